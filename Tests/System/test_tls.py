@@ -343,7 +343,8 @@ def test_peers_by_name(authority, rule):
         cluster.ctl("put", "k", "v", check=True)
         member = cluster.members[0]
         url = f"https://127.0.0.1:{member.peer_port}/version"
-        assert curl("--insecure", *authority.curl_flags("mallory"), url).returncode != 0
+        refused = curl("--insecure", "--show-error", "--tls-max", "1.2", *authority.curl_flags("mallory"), url)
+        assert refused.returncode != 0 and "bad certificate" in refused.stderr
         member.wait_log("client certificate authentication failed")
 
 

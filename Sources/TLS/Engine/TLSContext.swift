@@ -208,8 +208,9 @@ public final class TLSContext: Sendable {
       (names.isEmpty || names.contains(leaf.commonName))
       && (hosts.isEmpty || hosts.contains { leaf.isValid(forHost: $0) })
     if isAllowed { return nil }
+    // The other end is told "bad certificate", as by Go (`ssl_x509err2alert` in OpenSSL's statem_lib.c).
     return (
-      TLSError("client certificate authentication failed"), X509_V_ERR_APPLICATION_VERIFICATION
+      TLSError("client certificate authentication failed"), X509_V_ERR_CERT_REJECTED
     )
   }
 }
