@@ -24,6 +24,9 @@ PROGRAMS = {
 }
 ETCDCTL = {"3.4": pathlib.Path("/usr/bin/etcdctl"), "3.5": ETCD_BIN / "etcdctl"}
 ETCDUTL = ETCD_BIN / "etcdutl"
+# Folders with `etcd` and `etcdutl` of releases that no package has, by their names; separated like those of PATH.
+RELEASES = {folder.name: folder for folder in map(pathlib.Path, filter(None, os.environ.get("APUS_ETCD", "").split(":")))}
+PROGRAMS |= {kind: folder / "etcd" for kind, folder in RELEASES.items()}
 APUSCTL = BUILD / "apusctl"
 APUSUTL = BUILD / "apusutl"
 

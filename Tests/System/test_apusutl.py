@@ -10,8 +10,9 @@ import signal
 import subprocess
 import time
 
+import grpc
 import pytest
-from harness import APUSUTL, ETCDUTL, Cluster
+from harness import APUSUTL, ETCDCTL, ETCDUTL, RELEASES, Cluster
 from test_takeover import fill
 
 KINDS = ["etcd34", "etcd35", "apus"]
@@ -110,6 +111,22 @@ def test_restored_members_hold_the_same(backups, kind):
     hashed = json.loads(ours("hashkv", file, "-w", "json"))
     assert hashed["hash"] == expected["hash"][0] and hashed["compactRevision"] == 20
     assert identity
+
+
+@pytest.mark.parametrize("etcd", ["etcd34", "etcd35", *RELEASES])
+@pytest.mark.parametrize("to_apus", [True, False], ids=["to-apus", "to-etcd"])
+def test_backups_go_both_ways(api, etcd, to_apus, tmp_path):
+    """With the tool of the release that is to serve them."""
+    tools = {"apus": APUSUTL, "etcd34": ETCDCTL["3.4"], "etcd35": ETCDUTL} | {kind: at / "etcdutl" for kind, at in RELEASES.items()}
+    source, target = (etcd, "apus") if to_apus else ("apus", etcd)
+    with Cluster((source,)) as cluster, grpc.insecure_channel(cluster.endpoints[0]) as channel:
+        fill(cluster)
+        api.grpc.MaintenanceStub(channel).Alarm(api.rpc.AlarmRequest(action="ACTIVATE", memberID=7, alarm="NOSPACE"))
+        expected = held(cluster)
+        cluster.ctl("snapshot", "save", str(tmp_path / "backup.db"), check=True)
+    assert "NOSPACE" in expected["alarms"] and expected["leases"] and expected["users"]
+    with restored(tools[target], tmp_path / "backup.db", target) as cluster:
+        assert held(cluster) == expected
 
 
 def test_ids_are_those_of_etcd(backups, tmp_path):
@@ -271,7 +288,7 @@ def stopped(backups, tmp_path_factory):
         yield data, told, member, lease
 
 
-@pytest.mark.parametrize("kind", ["etcd34", "etcd35"])
+@pytest.mark.parametrize("kind", ["etcd34", "etcd35", *RELEASES])
 def test_etcd_goes_on_with_exported_data(stopped, kind, tmp_path):
     data, told, _, _ = stopped
     with Cluster((kind,)) as cluster:

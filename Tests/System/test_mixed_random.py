@@ -7,7 +7,7 @@ import random
 
 import grpc
 import pytest
-from harness import Cluster
+from harness import RELEASES, Cluster
 from test_mixed_edges import until
 
 import protos
@@ -220,7 +220,7 @@ class Run:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-@pytest.mark.parametrize("kinds", [("apus", "etcd34", "apus"), ("apus", "etcd35", "etcd35")])
+@pytest.mark.parametrize("kinds", [("apus", "etcd34", "apus"), *(("apus", kind, kind) for kind in ["etcd35", *RELEASES])])
 def test_all_members_stay_equal(kinds, seed):
     with Cluster(kinds, flags=["--bcrypt-cost", "4"]) as cluster:
         run = Run(cluster, seed)

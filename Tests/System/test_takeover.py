@@ -6,7 +6,7 @@ import subprocess
 import time
 
 import pytest
-from harness import ETCDCTL, ETCDUTL, Cluster
+from harness import ETCDCTL, ETCDUTL, RELEASES, Cluster
 
 TOOLS = {
     "etcdutl": [str(ETCDUTL), "snapshot", "restore"],
@@ -87,7 +87,7 @@ def test_a_restored_cluster_serves(tmp_path, tool, kinds):
 
 
 @pytest.mark.parametrize("snapshots", [False, True], ids=["log-only", "with-snapshots"])
-@pytest.mark.parametrize("old, new", [("etcd34", "apus"), ("etcd35", "apus")])
+@pytest.mark.parametrize("old, new", [(kind, "apus") for kind in ["etcd34", "etcd35", *RELEASES]])
 def test_members_go_on_under_another_program(old, new, snapshots):
     """Each member of a cluster of etcd is stopped, by force too, and Apus is started on its data."""
     flags = ["--snapshot-count", "15"] if snapshots else []
