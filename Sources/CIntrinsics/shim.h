@@ -64,3 +64,6 @@ static inline int apus_is_on_btrfs(const char *path) {
 
 // Gives free memory of all heaps back to the system.
 static inline void apus_trim_heaps(void) { malloc_trim(0); }
+
+// Asks for memory that will be read soon. Never faults.
+static inline void apus_prefetch(const void *address) { __builtin_prefetch(address); }

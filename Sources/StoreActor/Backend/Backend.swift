@@ -293,11 +293,16 @@ extension Environment {
       }
       let isNewest = last.map { $0 < revision } ?? true
       try putStored(txn, .key, key, value, append: isNewest)
-      if isNewest { last = revision }
+      if isNewest { last = revision } else { rearranges(txn) }
     case .removeRecord:
+      rearranges(txn)
       let ordinary = UnsafeRawBufferPointer(rebasing: key[..<RevisionKey.byteCount])
       if try !deleteStored(txn, .key, ordinary) { _ = try deleteStored(txn, .key, key) }
     }
+  }
+
+  private func rearranges(_ txn: OpaquePointer) {
+    lastRearrangement.store(mdb_txn_id(txn), ordering: .releasing)
   }
 
   private func lastRevision(_ txn: OpaquePointer) throws(BackendError) -> Revision? {

@@ -21,6 +21,8 @@ final class Environment: Sendable {
   private let readers: ReaderTable
   /// Whether the disk is known to have the meta pages as they can be read.
   let hasProvenMetas: Atomic<Bool>
+  /// The last transaction that did more to the `key` table than to append. Set before its commit.
+  let lastRearrangement = Atomic<Int>(0)
 
   static let mapBytesMin = 16 << 20
   static let readersMax: UInt32 = 1_024
@@ -232,10 +234,10 @@ struct TableCursor: ~Copyable {
 
   func next() throws(BackendError) -> Entry? { try move(MDB_NEXT, MDB_val()) }
 
-  /// The value at exactly `key`. Cheap if that lies on the page where the cursor stands: the way from the
+  /// The entry at exactly `key`. Cheap if that lies on the page where the cursor stands: the way from the
   /// tree's root is spared.
-  func find(_ key: UnsafeRawBufferPointer) throws(BackendError) -> UnsafeRawBufferPointer? {
-    try move(MDB_SET, MDB_val(key))?.value
+  func find(_ key: UnsafeRawBufferPointer) throws(BackendError) -> Entry? {
+    try move(MDB_SET_KEY, MDB_val(key))
   }
 
   /// Goes on in another read transaction, or in this one once it was renewed.

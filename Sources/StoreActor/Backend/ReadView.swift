@@ -15,6 +15,12 @@ public final class ReadView {
   /// Stands where the last record was read: those of a range often lie side by side.
   private var records: TableCursor
   private var lastRead = Revision(main: -1)
+  /// LMDB copies the pages that a transaction changes and leaves all others in place (`mdb_page_touch`), and an
+  /// append changes no leaf but the last. So a record on any other leaf stays where it is until
+  /// ``Environment/lastRearrangement``. Unchecked exclusivity: only ever read, added to or replaced in one step.
+  @exclusivity(unchecked) private var cache = RecordCache()
+  /// Of the newest record, once it was looked up: a key that is a page away from it is on another leaf.
+  private var lastKey: UnsafeRawPointer?
 
   init(_ backend: Backend) throws(BackendError) {
     self.backend = backend
@@ -41,11 +47,18 @@ public final class ReadView {
   /// Moves to the newest commit, and to the newest file. Invalidates buffers handed out before.
   public func renew() throws(BackendError) {
     let current = backend.environment
+    lastKey = nil
     if current === environment {
+      let before = mdb_txn_id(txn)
       mdb_txn_reset(txn)
-      try current.check(mdb_txn_renew(txn), "renew")
+      let code = mdb_txn_renew(txn)
+      if code != 0 || current.lastRearrangement.load(ordering: .acquiring) > before {
+        cache = RecordCache()
+      }
+      try current.check(code, "renew")
       try records.renew(txn)
     } else {
+      cache = RecordCache()
       let begun = try current.beginRead()
       do {
         records = try TableCursor(current, begun, .key)
@@ -84,13 +97,23 @@ public final class ReadView {
 
   /// The record of the `key` table at `revision`, be it a tombstone or not.
   public func record(at revision: Revision) throws(BackendError) -> UnsafeRawBufferPointer? {
+    if let record = cache.record(at: revision) { return record }
+    if lastKey == nil { lastKey = try records.last()?.key.baseAddress }
+    guard let (key, value) = try search(revision) else { return nil }
+    if let lastKey, let start = key.baseAddress, abs(start - lastKey) >= environment.pageBytes {
+      cache.insert(value, at: revision)
+    }
+    return value
+  }
+
+  private func search(_ revision: Revision) throws(BackendError) -> TableCursor.Entry? {
     let mayBeNext = revision.mayFollow(lastRead)
     lastRead = revision
     return try RevisionKey.withBytes(revision) { (key) throws(BackendError) in
       let ordinary = UnsafeRawBufferPointer(rebasing: key[..<RevisionKey.byteCount])
       // Keys that were written one after the other are often read so: no search then.
       if mayBeNext, let next = try records.next(), next.key.compare(ordinary) == 0 {
-        return next.value
+        return next
       }
       if let found = try records.find(ordinary) { return found }
       return try records.find(key)

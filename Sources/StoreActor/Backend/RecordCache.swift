@@ -1,0 +1,48 @@
+import Base
+import Glibc
+
+/// Where in the mapped file records were found, so that the next read of one needs no search.
+///
+/// The keys of a range lie all over a store that has lived, and each search of LMDB's tree misses the processor's
+/// caches several times. A direct-mapped table of 12 MiB, whose pages take memory only once they are used.
+/// ``ReadView`` says for how long a place holds.
+struct RecordCache: ~Copyable {
+  private struct Slot {
+    var main: Int64
+    var sub: UInt32
+    var byteCount: UInt32
+    var start: UnsafeRawPointer?
+  }
+
+  private static let slotCount = 1 << 19
+  private static let byteCount = slotCount * MemoryLayout<Slot>.stride
+
+  /// Nil while the cache is empty.
+  private var slots: UnsafeMutablePointer<Slot>?
+
+  deinit { if let slots { munmap(slots, Self.byteCount) } }
+
+  func record(at revision: Revision) -> UnsafeRawBufferPointer? {
+    guard let slot = slots?[Self.index(of: revision)], let start = slot.start,
+      slot.main == revision.main, Int64(slot.sub) == revision.sub
+    else { return nil }
+    return UnsafeRawBufferPointer(start: start, count: Int(slot.byteCount))
+  }
+
+  mutating func insert(_ record: UnsafeRawBufferPointer, at revision: Revision) {
+    guard let sub = UInt32(exactly: revision.sub) else { return }
+    if slots == nil {
+      let zeros = mmap(
+        nil, Self.byteCount, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
+      guard zeros != MAP_FAILED else { return }
+      slots = zeros?.bindMemory(to: Slot.self, capacity: Self.slotCount)
+    }
+    slots?[Self.index(of: revision)] = Slot(
+      main: revision.main, sub: sub, byteCount: UInt32(record.count), start: record.baseAddress)
+  }
+
+  /// Consecutive revisions never collide; the changes of one transaction are spread by the golden ratio.
+  private static func index(of revision: Revision) -> Int {
+    Int(truncatingIfNeeded: revision.main &+ revision.sub &* 324_027) & (slotCount - 1)
+  }
+}
