@@ -17,6 +17,8 @@ final class MemberPeerHost: PeerHost {
   private let secondLife: SecondLifeGuard?
   /// Reads received snapshots.
   private let examiner: ThreadExecutor
+  /// The last entry of the snapshot that it reads; 0 = none.
+  private let examined = Atomic<LogIndex>(0)
   private let log: EtcdLogger
   /// Ticks of an election timeout that a member need not wait for once its first peer is there; taken once.
   private let ticksToSkip: Mutex<Int?>
@@ -36,7 +38,11 @@ final class MemberPeerHost: PeerHost {
   }
 
   func received(_ messages: [Message]) {
-    raft.send(.messages(secondLife?.pass(messages) ?? messages))
+    var messages = secondLife?.pass(messages) ?? messages
+    // Raft would reject what follows a snapshot that it has not heard of yet, and the leader would make another one.
+    let index = examined.load(ordering: .acquiring)
+    if index != 0 { messages.removeAll { $0.kind == .append && $0.index == index } }
+    raft.send(.messages(messages))
   }
 
   func unreachable(_ member: MemberID) { raft.send(.unreachable(member)) }
@@ -49,7 +55,9 @@ final class MemberPeerHost: PeerHost {
   /// Raft hears of it once it is known to be good: there is no way back from then on.
   func snapshotReceived(_ message: Message, path: String) {
     guard let snapshot = message.snapshot else { return }
-    examiner.execute { [raft, log] in
+    examined.store(snapshot.metadata.index, ordering: .releasing)
+    examiner.execute { [self] in
+      defer { examined.store(0, ordering: .releasing) }
       do {
         try ReceivedStore.examine(path, snapshot)
         log.info("received database snapshot", ("path", path), ("from", message.from.hex))

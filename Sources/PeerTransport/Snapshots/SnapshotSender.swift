@@ -49,9 +49,6 @@ final class SnapshotSender {
     progress = (0, hub.now)
   }
 
-  /// Removes a file that is not going to be sent.
-  static func discard(_ path: String) { unlink(path) }
-
   /// - Parameter onEnd: called once, after the host was told, never from within this call.
   func start(_ onEnd: @escaping (SnapshotSender, Bool) -> Void) {
     self.onEnd = onEnd
@@ -190,7 +187,7 @@ final class SnapshotSender {
     connection?.close()
     connection = nil
     if descriptor >= 0 { close(descriptor) }
-    Self.discard(path)
+    hub.discardSnapshot(path)
     let seconds = Double(hub.loop.now - began) / 1e9
     if let failure {
       hub.log(.warn, "failed to send database snapshot", fields + [("error", failure)])

@@ -71,7 +71,7 @@ extension Backend {
   /// Bytes per transaction of bulk copies: bounds the memory that LMDB's dirty pages take.
   public static let copySliceBytes = 32 << 20
   /// The same for copies beside a running load: what a sync of the log may have to wait for.
-  static let gentleSliceBytes = 4 << 20
+  static let gentleSliceBytes = 1 << 20
 
   /// Rewrites the file without free pages and puts it in place. BACKEND thread; blocks it for the
   /// whole copy. Readers go on with what they see until they renew; the old file's space is given

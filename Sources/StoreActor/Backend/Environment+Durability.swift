@@ -1,4 +1,3 @@
-import CIntrinsics
 import CLMDB
 import Glibc
 import Synchronization
@@ -59,14 +58,8 @@ extension Environment {
     mdb_reader_check(handle, &count)
   }
 
-  /// Has what was written go to the disk now, and waits for it. Makes nothing durable, but leaves
-  /// later syncs, also those of other files, little to wait for.
-  /// - Throws: what the disk did not take is lost, and no later sync tells of it again.
+  /// See ``OwnedFile/writeBack(_:_:)``.
   func writeBack() throws(BackendError) {
-    guard let descriptor else { return }
-    let code = apus_write_back(descriptor)
-    // Refused as a call, by a sandbox or for this kind of file: nothing was looked at.
-    guard code != 0, ![ENOSYS, EPERM, EINVAL, ESPIPE].contains(code) else { return }
-    throw .system(path, "write back", code)
+    if let descriptor { try OwnedFile.writeBack(descriptor, path) }
   }
 }

@@ -87,9 +87,10 @@ public enum SnapshotFile {
         try bytes.withBuffer { (raw) throws(BackendError) in try file.write(raw, at: offset) }
       }
       while true {
-        try pass.advance(maxBytes: readBytes)
+        try pass.advance(maxBytes: Backend.gentleSliceBytes)
         let pages = pass.takePages()
         try write(pages, at: offset)
+        try OwnedFile.writeBack(file.descriptor, path)
         offset += pages.count
         guard let layout = pass.layout else { continue }
         try write(layout.metas, at: 0)

@@ -1,4 +1,5 @@
 import Base
+import CIntrinsics
 import Glibc
 
 /// Names inside a store's directory.
@@ -73,6 +74,16 @@ struct OwnedFile: ~Copyable {
       guard count > 0 else { throw .system(path, "write", count < 0 ? errno : ENOSPC) }
       done += count
     }
+  }
+
+  /// Has what was written go to the disk now, and waits for it. Makes nothing durable, but leaves
+  /// later syncs, also those of other files, little to wait for.
+  /// - Throws: what the disk did not take is lost, and no later sync tells of it again.
+  static func writeBack(_ descriptor: Int32, _ path: String) throws(BackendError) {
+    let code = apus_write_back(descriptor)
+    // Refused as a call, by a sandbox or for this kind of file: nothing was looked at.
+    guard code != 0, ![ENOSYS, EPERM, EINVAL, ESPIPE].contains(code) else { return }
+    throw .system(path, "write back", code)
   }
 
   func sync() throws(BackendError) {
