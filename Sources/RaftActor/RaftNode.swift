@@ -14,6 +14,8 @@ public enum RaftInput: Sendable {
   case announceCommit
   /// The time that a commit waits for entries to go with it is over.
   case announcementDue
+  /// Clients watch at this member, or read from it without asking the leader.
+  case observed
   /// Stand for election at once; for a member that is alone.
   case campaign
   /// Requests that only count if this member still leads in this term.
@@ -56,9 +58,8 @@ public struct LogBatch: Sendable {
 ///
 /// A shell without decisions of its own, but for when the log is short enough to keep.
 public actor RaftNode {
-  /// Entry bytes in memory beyond which the log is trimmed early, and those kept for slow members.
-  private static let logBytesMax = 256 << 20
-  private static let catchUpBytesMax = 64 << 20
+  /// Entry bytes after which the log on disk is trimmed, however few entries that are.
+  private static let bytesBetweenTrims = 256 << 20
   /// What may wait for a leader.
   private static let parkedBytesMax = 64 << 20
 
@@ -107,6 +108,7 @@ public actor RaftNode {
   @exclusivity(unchecked) private var asked: UInt64 = 0
   @exclusivity(unchecked) private var persisted: UInt64 = 0
   private var trimmedThrough: LogIndex
+  private var bytesAtTrim: UInt64 = 0
   private var configurationChangedAt: LogIndex = 0
   /// Proposals that wait for a leader, oldest first: an election is no reason to refuse them.
   private var parked: [(ids: [UInt64], payloads: [Bytes], tick: Int)] = []
@@ -160,6 +162,7 @@ public actor RaftNode {
     case .advance(let ticks): for _ in 0..<ticks where core.role == .follower { core.tick() }
     case .announceCommit: core.announceCommit()
     case .announcementDue: announcementDue()
+    case .observed: core.observed()
     case .campaign:
       campaignsWhenReady = true
       campaignIfReady()
@@ -199,6 +202,7 @@ public actor RaftNode {
       core.reportSnapshot(member, succeeded: succeeded)
     case .snapshotInstalled(let index):
       trimmedThrough = max(trimmedThrough, index)
+      bytesAtTrim = 0
       core.snapshotInstalled(index)
     }
   }
@@ -324,35 +328,19 @@ public actor RaftNode {
   /// and the log together are always complete.
   private func trimLog(stored: LogIndex) {
     let point = min(stored, core.applied)
-    let isLong = point >= trimmedThrough + policy.entriesBetween
-    let isLarge = point > trimmedThrough && core.log.bytes > Self.logBytesMax
-    guard isLong || isLarge, point >= configurationChangedAt else { return }
     guard let term = core.log.term(at: point) else { return }
-    let metadata = SnapshotMetadata(index: point, term: term, confState: core.confState)
-    trimmedThrough = point
-    core.compact(through: catchUpStart(before: point))
-    // A snapshot record counts only up to the commit index before it.
-    writeState()
-    host?.persist(
-      LogBatch(sequence: asked, snapshot: metadata, mustSync: true, releaseThrough: point))
-  }
-
-  /// The entry up to which a slow member would need a snapshot: as many entries as the policy keeps
-  /// stay, but not more than a bound of bytes.
-  private func catchUpStart(before point: LogIndex) -> LogIndex {
-    let log = core.log
-    let first = log.baseIndex
-    var low = max(first, point > policy.catchUpEntries ? point - policy.catchUpEntries : 0)
-    var high = point
-    let above = log.bytes(after: point)
-    while low < high {
-      let middle = low + (high - low) / 2
-      if log.bytes(after: middle) - above > Self.catchUpBytesMax {
-        low = middle + 1
-      } else {
-        high = middle
-      }
+    let bytes = core.log.cumulativeBytes(at: point)
+    let isLong = point >= trimmedThrough + policy.entriesBetween
+    let isLarge = bytes > bytesAtTrim + UInt64(Self.bytesBetweenTrims)
+    if isLong || isLarge, point >= configurationChangedAt {
+      (trimmedThrough, bytesAtTrim) = (point, bytes)
+      // A snapshot record counts only up to the commit index before it.
+      writeState()
+      let metadata = SnapshotMetadata(index: point, term: term, confState: core.confState)
+      host?.persist(
+        LogBatch(sequence: asked, snapshot: metadata, mustSync: true, releaseThrough: point))
     }
-    return low
+    let expired = trimmedThrough - min(trimmedThrough, policy.catchUpEntries)
+    core.compact(through: core.lastUnneeded(stored: point, expired: expired))
   }
 }

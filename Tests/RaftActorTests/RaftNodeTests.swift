@@ -62,7 +62,11 @@ private final class NodeHarness {
   /// Member 2 has everything up to here.
   func acknowledge(_ index: LogIndex) {
     send(
-      .messages([Message(kind: .appendResponse, to: 1, from: 2, term: 1, index: index)]))
+      .messages([
+        Message(
+          kind: .appendResponse, to: 1, from: 2, term: 1, index: index,
+          context: RaftCore.commitsCanWait)
+      ]))
   }
 
   /// The commits that member 2 was told of.

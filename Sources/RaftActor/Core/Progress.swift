@@ -19,6 +19,8 @@ struct Progress: Sendable {
   var recentActive: Bool
   /// It has forwarded a write or a read since the last quorum check: clients wait for what it applies.
   var forwards = false
+  /// Its last acknowledgement did not say that commits can wait.
+  var isObserved = false
   /// No append leaves until a response arrives.
   var paused = false
   /// The next flush sends an append even if it is empty.
@@ -50,6 +52,7 @@ struct Progress: Sendable {
     enter(.probe)
     recentActive = false
     forwards = false
+    isObserved = false
     snapshotRequested = false
     appendDue = false
     sentCommit = 0
@@ -87,6 +90,17 @@ struct Progress: Sendable {
   }
 
   var isPaused: Bool { paused || state == .snapshot }
+
+  /// The entry behind which the member will go on from the log, unless it is silent or lost.
+  var resumesAfter: LogIndex? {
+    if snapshotRequested { return match }
+    switch state {
+    case .snapshot: return pendingSnapshot
+    case .replicate: return recentActive ? next - 1 : nil
+    // Only behind a snapshot, or an election, is a probe ahead of what was acknowledged.
+    case .probe: return recentActive && next > match + 1 ? next - 1 : nil
+    }
+  }
 
   /// Whether an append would tell the member of a commit it does not know.
   func canRaiseCommit(to commit: LogIndex) -> Bool { commit > sentCommit && sentCommit < next - 1 }

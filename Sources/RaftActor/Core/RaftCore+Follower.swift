@@ -1,6 +1,10 @@
 import Base
 
 extension RaftCore {
+  /// The context of an append's response by which a follower says that nobody observes it. etcd neither writes
+  /// nor reads one there (`stepLeader` in raft.go), so its members hear of each commit at once, as they expect.
+  static let commitsCanWait: Bytes = [1]
+
   /// An append, heartbeat or snapshot of the present term.
   mutating func onLeaderMessage(_ message: Message) {
     // Nobody else can lead this term.
@@ -50,7 +54,11 @@ extension RaftCore {
   }
 
   private mutating func acceptAppend(of message: Message, index: LogIndex) {
-    send(Message(kind: .appendResponse, to: message.from, term: term, index: index))
+    let canWait = configuration.announcesCommitLazily && observedTicks == 0
+    send(
+      Message(
+        kind: .appendResponse, to: message.from, term: term, index: index,
+        context: canWait ? Self.commitsCanWait : []))
   }
 
   /// The hint is the last position here that the leader may hold: it can skip whole terms.

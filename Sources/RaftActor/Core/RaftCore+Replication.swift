@@ -167,7 +167,9 @@ extension RaftCore {
     let next = members[slot].next
     let isThrottled = members[slot].state == .replicate && members[slot].inflight.isFull
     let hasNews = next <= log.lastIndex && !isThrottled
-    let isAwaited = announcesCommit || (announcesToForwarders && members[slot].forwards)
+    let isAwaited =
+      announcesCommit || members[slot].isObserved
+      || (announcesToForwarders && members[slot].forwards)
     let mustTell = isAwaited && members[slot].canRaiseCommit(to: commit)
     guard hasNews || members[slot].appendDue || mustTell else { return }
     let previous = next - 1
@@ -195,6 +197,7 @@ extension RaftCore {
       onRejection(message, slot)
       return
     }
+    members[slot].isObserved = configuration.announcesCommitLazily && message.context.isEmpty
     let isNews = members[slot].acknowledge(message.index)
     let probe = members[slot].state == .probe && members[slot].match == message.index
     guard isNews || probe else { return }

@@ -28,8 +28,8 @@ public struct RaftCore: Sendable {
     public var maxApplyBytes: Int
     public var preVote: Bool
     /// A commit without entries to go with it is told to followers only when the owner calls
-    /// ``RaftCore/announceCommit()``, with a read round, or with the next tick; at once if it may
-    /// be one of theirs that waits for it, or a change of members.
+    /// ``RaftCore/announceCommit()``, with a read round, or with the next tick; at once if a client
+    /// of theirs may wait for it, or if it is a change of members.
     public var announcesCommitLazily: Bool
 
     public init(
@@ -102,6 +102,8 @@ public struct RaftCore: Sendable {
   var announcesToForwarders = false
   /// The last entry that a follower has proposed.
   var forwardedThrough: LogIndex = 0
+  /// For so many ticks more this member asks its leader to tell it of each commit at once.
+  var observedTicks = 0
   var reads = ReadQueue()
   /// An accepted snapshot that the owner has not installed; 0 = none.
   public internal(set) var pendingSnapshot: LogIndex = 0
@@ -172,6 +174,7 @@ public struct RaftCore: Sendable {
   /// Time passes: one tick is one heartbeat interval of the cluster (100 ms by default).
   public mutating func tick() {
     electionElapsed += 1
+    observedTicks = max(0, observedTicks - 1)
     if role == .leader {
       tickLeader()
     } else if electionElapsed >= electionTimeout && isPromotable {
@@ -223,6 +226,10 @@ public struct RaftCore: Sendable {
 
   /// Followers are to be told the commit index, whether or not there are entries for them.
   public mutating func announceCommit() { announcesCommit = true }
+
+  /// Clients watch here, or read without asking the leader: they would feel a commit that is told late. Holds
+  /// for an election timeout.
+  public mutating func observed() { observedTicks = configuration.electionTicks }
 
   /// The state machine now is the snapshot at `index`.
   public mutating func snapshotInstalled(_ index: LogIndex) {

@@ -36,13 +36,25 @@ public struct RaftLog: Sendable {
 
   private func slot(_ index: LogIndex) -> Int { head + Int(index - baseIndex) - 1 }
 
-  private func cumulativeBytes(at index: LogIndex) -> UInt64 {
+  /// Bytes of all entries up to `index` since this value was made or reset, dropped ones included.
+  func cumulativeBytes(at index: LogIndex) -> UInt64 {
     index == baseIndex ? droppedBytes : byteEnds[slot(index)]
   }
 
   /// Bytes of the entries after `index`, up to the last.
   func bytes(after index: LogIndex) -> Int {
     Int(cumulativeBytes(at: lastIndex) - cumulativeBytes(at: max(index, baseIndex)))
+  }
+
+  /// The lowest base that leaves no more than `bytes` of entries up to `index`.
+  func base(keeping bytes: Int, through index: LogIndex) -> LogIndex {
+    let end = cumulativeBytes(at: index)
+    var (low, high) = (baseIndex, index)
+    while low < high {
+      let middle = low + (high - low) / 2
+      if end - cumulativeBytes(at: middle) > bytes { low = middle + 1 } else { high = middle }
+    }
+    return low
   }
 
   /// The term at `index`; nil below the base or beyond the end.

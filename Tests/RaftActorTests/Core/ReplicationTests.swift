@@ -72,6 +72,25 @@ import Testing
     #expect(group.applied(other) == [1, 2, 3])
   }
 
+  @Test func aFollowerThatIsObservedHearsOfCommitsAtOnce() {
+    var group = CoreGroup([1, 2, 3]) { $0.announcesCommitLazily = true }
+    group.elect(1)
+    _ = group.with(3) { $0.observed() }
+    propose(1, &group)
+    #expect(group.applied(3) == [1] && group.applied(2) == [])
+    for _ in 0..<10 { for id in group.ids { group.tick(id) } }
+    propose(2, &group)
+    #expect(group.applied(3) == [1], "its clients have gone")
+  }
+
+  /// As a member of etcd.
+  @Test func aFollowerThatDoesNotSayThatItCanWaitHearsOfCommitsAtOnce() {
+    var group = CoreGroup([1, 2, 3]) { $0.announcesCommitLazily = $0.id != 3 }
+    group.elect(1)
+    propose(1, &group)
+    #expect(group.applied(3) == [1] && group.applied(2) == [])
+  }
+
   private func propose(_ payload: UInt8, _ group: inout CoreGroup, at id: MemberID = 1) {
     _ = group.with(id) { $0.propose([[payload]]) }
     group.settle()
