@@ -108,3 +108,26 @@ def test_calls_larger_than_any_window(kind):
         read = bench(endpoint, "range", "--span", "20", "--key-space", "20", "--total", "20", "--streams=10")
         # 20 MB each: windows of 16 MiB for a stream, and of 256 MiB for all, are used up and opened again.
         assert read["results"]["range"]["count"] == 20 and not read["errors"], read
+
+
+def test_two_clusters_in_one_table(member):
+    with Cluster(("etcd35",)) as other:
+        words = ["compare", "-e", member.endpoint, "--against", other.endpoints[0], "--key-space=200", "--rounds=1", "-d", "0.3"]
+        other.ctl("put", "apus-bench/mine", "kept", check=True)
+        refused = run(*words)
+        assert refused.returncode == 1 and "another --prefix" in refused.stderr
+        done = run(*words, "--prefix=free/")
+        assert done.returncode == 0 and "error" not in done.stdout, done.stdout + done.stderr
+        ours, theirs, ratio = re.search(r"^put, 1 x 1 +([\d,]+) +([\d,]+) +([\d.]+)x", done.stdout, re.MULTILINE).groups()
+        assert float(ratio) == pytest.approx(int(ours.replace(",", "")) / int(theirs.replace(",", "")), rel=0.1)
+        assert other.ctl("get", "", "--prefix").stdout == "apus-bench/mine\nkept\n"
+        assert other.ctl("lease", "list").stdout == "found 0 leases\n"
+
+
+def test_an_interrupted_load_is_reported(member):
+    with subprocess.Popen([BENCH, "put", "-e", member.endpoint, "--rate=100", "--streams=50", "--duration=50", "--json"],
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE) as load:
+        load.stderr.readline()
+        load.send_signal(signal.SIGINT)
+        report = json.loads(load.stdout.read())
+    assert report["seconds"] < 40 and report["results"]["put"]["count"] == pytest.approx(100 * report["seconds"], abs=2)

@@ -11,9 +11,11 @@ struct Bench: AsyncParsableCommand {
       Closed loop by default: every connection keeps --streams calls in flight. With --rate, calls \
       are sent by the clock, and a slow server shows in the times instead of slowing the clock.
       Ends with 1 if every call failed, or no connection came about; single failures are counted.
+      Ctrl-C ends a load early, with its report.
 
       Examples:
 
+        apus-bench compare -e 10.0.0.1:2379 --against 10.0.1.1:2379
         apus-bench put -c 16 -s 64 -d 5
         apus-bench put -c 16 -s 64 --rate 20000 --json
         apus-bench txn --puts 100 --sequential --key-space 1000000 --total 10000 -c 4 -s 8
@@ -25,7 +27,7 @@ struct Bench: AsyncParsableCommand {
     subcommands: [
       PutCommand.self, RangeCommand.self, TxnCommand.self, MixedCommand.self, WatchCommand.self,
       LeaseGrantCommand.self,
-      LeaseKeepAliveCommand.self,
+      LeaseKeepAliveCommand.self, CompareCommand.self,
     ])
 }
 

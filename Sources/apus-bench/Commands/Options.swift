@@ -57,13 +57,16 @@ struct ServerOptions: ParsableArguments {
   }
 
   /// The servers of the load, the leader alone if that was asked for.
-  func resolve() async throws -> LoadTarget {
+  func resolve(_ others: String? = nil) async throws -> LoadTarget {
+    try await access(to: others ?? endpoints).open(leaderOnly: targetLeader)
+  }
+
+  func access(to endpoints: String) throws -> LoadAccess {
     let all = try endpoints.split(separator: ",").map { try Endpoint(String($0)) }
     guard let first = all.first else { throw ValidationError("--endpoints names no server") }
     let hasFlags = cacert != nil || cert != nil || insecureSkipTLSVerify
-    let access = LoadAccess(
+    return LoadAccess(
       endpoints: all, tls: first.isSecure ?? hasFlags ? try tlsSource() : nil, user: try login())
-    return try await access.open(leaderOnly: targetLeader)
   }
 
   private func tlsSource() throws -> TLSContextSource {
@@ -167,14 +170,7 @@ struct KeyOptions: ParsableArguments {
       keySpace: keySpace)
     load.isSequential = sequential
     load.seed = seed
-    // Printable and without pattern, so that nothing is gained by compression.
-    var state = seed &+ 88_172_645_463_325_252
-    load.value = (0..<valueSize).map { _ in
-      state ^= state << 13
-      state ^= state >> 7
-      state ^= state << 17
-      return 33 + UInt8(state % 94)
-    }
+    load.setValue(byteCount: valueSize)
     return load
   }
 }

@@ -34,6 +34,10 @@ struct WatchCommand: AsyncParsableCommand {
   @Option(help: "Puts in flight, on a connection of their own.")
   var putsInFlight = 16
 
+  @Option(
+    help: "Where the puts go, if not to --endpoints: to watch at one member what another is sent.")
+  var putEndpoints: String?
+
   @Option(help: "Puts per second; 0 for as many as are answered.")
   var rate = 0.0
 
@@ -66,15 +70,18 @@ struct WatchCommand: AsyncParsableCommand {
     output.progress.line("\(watchers) watchers are there")
     let before = processorSeconds()
     var report = Report(command: "watch")
+    var seconds = duration
     if putsInFlight > 0 {
       let nanoseconds = UInt64(duration * 1e9)
       let puts = try await LoadRunner.run(
-        workload, putPlan(target), progress: output.progress
+        workload, putPlan(putEndpoints == nil ? target : try await server.resolve(putEndpoints)),
+        progress: output.progress
       ) { begin in
         watch.loop.execute { watch.begin(from: begin, end: begin + nanoseconds) }
       }
       report = Report(command: "watch", puts, generatorCPU: 0)
-      report.facts = [("seconds", .rounded(Double(puts.elapsedNanoseconds) / 1e9))]
+      seconds = Double(puts.elapsedNanoseconds) / 1e9
+      report.facts = [("seconds", .rounded(seconds))]
       try await waitForLastEvents(watch)
     } else {
       try await Task.sleep(for: .seconds(duration))
@@ -82,7 +89,7 @@ struct WatchCommand: AsyncParsableCommand {
     let result = await withCheckedContinuation { waiter in
       watch.loop.execute { waiter.resume(returning: watch.finish()) }
     }
-    add(result, to: &report, cpu: processorSeconds() - before)
+    add(result, to: &report, seconds: seconds, cpu: processorSeconds() - before)
     try output.show(report)
   }
 
@@ -97,13 +104,13 @@ struct WatchCommand: AsyncParsableCommand {
     }
   }
 
-  private func add(_ result: WatchResult, to report: inout Report, cpu: Double) {
+  private func add(_ result: WatchResult, to report: inout Report, seconds: Double, cpu: Double) {
     report.facts.append(("watchers", .int(result.created)))
     report.facts.append(("events", .int(result.events)))
     if result.events > 0 {
       report.rows.append(
         ReportRow(
-          name: "event", latencies: result.latencies, perSecond: Double(result.inTime) / duration))
+          name: "event", latencies: result.latencies, perSecond: Double(result.inTime) / seconds))
       report.facts.append(
         ("generator_cpu_us_per_event", .rounded(cpu * 1e6 / Double(result.events))))
     }

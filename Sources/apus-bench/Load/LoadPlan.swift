@@ -31,6 +31,7 @@ struct LoadResult: Sendable {
   var ended = 0
   var receivedBytes = 0
   var elapsedNanoseconds: UInt64 = 0
+  var wasInterrupted = false
 
   mutating func add(_ other: LoadResult) {
     for (method, more) in other.latencies { latencies[method, default: Latencies()].add(more) }
@@ -38,6 +39,7 @@ struct LoadResult: Sendable {
     for (text, count) in other.errors { errors[text, default: 0] += count }
     unanswered += other.unanswered
     ended += other.ended
+    wasInterrupted = wasInterrupted || other.wasInterrupted
     receivedBytes += other.receivedBytes
     elapsedNanoseconds = max(elapsedNanoseconds, other.elapsedNanoseconds)
   }

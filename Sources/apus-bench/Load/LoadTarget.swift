@@ -35,14 +35,19 @@ struct LoadAccess {
   func open(leaderOnly: Bool) async throws -> LoadTarget {
     var target = LoadTarget(endpoints: endpoints, tls: tls)
     guard leaderOnly || user != nil else { return target }
-    var options = EtcdClient.Configuration()
-    options.tls = tls.map { EtcdClient.TLS($0) }
-    if let user { options.credentials = .password(user: user.name, password: user.password) }
-    let client = try EtcdClient(endpoints: endpoints, configuration: options)
+    let client = try client()
     defer { client.close() }
     target.token = try await token(client)
     if leaderOnly { target.endpoints = [try await leader(client)] }
     return target
+  }
+
+  /// For what comes before and after a load. The caller closes it.
+  func client() throws -> EtcdClient {
+    var options = EtcdClient.Configuration()
+    options.tls = tls.map { EtcdClient.TLS($0) }
+    if let user { options.credentials = .password(user: user.name, password: user.password) }
+    return try EtcdClient(endpoints: endpoints, configuration: options)
   }
 
   /// Nil also if the servers do not ask for users.

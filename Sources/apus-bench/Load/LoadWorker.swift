@@ -1,6 +1,7 @@
 // One thread of the generator: its connections, and the next request for every free slot.
 
 import Actors
+import Glibc
 import Synchronization
 
 /// Drives a share of the connections on a loop of its own.
@@ -44,6 +45,7 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
   private var nextDue = 0
   private var pacer: Pacer?
   private var drainTimer: LoopTimer?
+  private var signals: [SignalSource] = []
 
   init(_ workload: Workload, _ plan: LoadPlan, number: Int) throws {
     self.plan = plan
@@ -137,6 +139,9 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
     loop.preconditionOnLoop()
     onDone = done
     phase = .running
+    signals = [SIGINT, SIGTERM].compactMap {
+      try? SignalSource($0, loop: loop) { [unowned self] in interrupt() }
+    }
     self.begin = share.rate > 0 ? begin : monotonicNanoseconds()
     recordFrom = self.begin + plan.warmUpNanoseconds
     end = recordFrom.addingReportingOverflow(plan.durationNanoseconds).partialValue
@@ -241,6 +246,15 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
   }
 
   // MARK: End
+
+  /// The load ends now, and is reported as far as it came. A second signal ends the process.
+  private func interrupt() {
+    for signal in signals { signal.close() }
+    result.wasInterrupted = true
+    end = min(end, monotonicNanoseconds())
+    recordFrom = min(recordFrom, end)
+    drain()
+  }
 
   private func endIfIdle() {
     if inFlight == 0, phase == .draining || issued >= share.total { finish() }

@@ -31,6 +31,12 @@ struct Workload: Sendable {
   var countOnly = false
   /// Leases are numbered from here.
   var leaseBase: UInt64 = 0
+
+  /// Printable and without pattern, so that nothing is gained by compression.
+  mutating func setValue(byteCount: Int) {
+    var random = SeededGenerator(seed: seed)
+    value = (0..<byteCount).map { _ in 33 + UInt8(random.next() % 94) }
+  }
 }
 
 /// Writes one request after the other.

@@ -67,11 +67,7 @@ struct Report {
     members += facts
     members.append(("time_unit", .string("us")))
     members.append(("results", .members(rows.map { ($0.name, $0.json) })))
-    members.append(
-      (
-        "errors",
-        .members(errors.sorted { $0.key < $1.key }.map { ($0.key, JSONValue.int($0.value)) })
-      ))
+    members.append(("errors", .counts(errors)))
     members.append(("unanswered", .int(unanswered)))
     return JSONValue.members(members).spacedText
   }
@@ -98,7 +94,7 @@ struct Report {
     return text
   }
 
-  private static func columns(_ lines: [[String]]) -> String {
+  static func columns(_ lines: [[String]]) -> String {
     let widths = lines[0].indices.map { column in lines.map { $0[column].count }.max() ?? 0 }
     return lines.map { line in
       line.enumerated().map { column, cell in
