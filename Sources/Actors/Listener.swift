@@ -36,10 +36,9 @@ public final class Listener: LoopResource, @unchecked Sendable {
   private let isTCP: Bool
   private let unlinkPath: String?
   private let poll: UnsafeMutablePointer<uv_poll_t>
-  /// Who takes the connections, in turns. Empty once closed, so that a closure that refers to the listener
+  /// Who takes the next connection. Nil once closed, so that a closure that refers to the listener
   /// keeps nothing alive.
-  private var receivers: [StreamReceiver]
-  private var nextReceiver = 0
+  private var receiver: (() -> StreamReceiver)?
   private var resourceID: UInt64 = 0
   private var isOpen = true
   private var retry: LoopTimer?
@@ -56,29 +55,28 @@ public final class Listener: LoopResource, @unchecked Sendable {
     security: (any StreamSecurity)? = nil, onAccept: @escaping (StreamConnection) -> Void
   ) throws(ListenError) -> Listener {
     let receiver = StreamReceiver(loop: loop, security: security, onAccept: onAccept)
-    return try listen(on: address, loop: loop, options: options, receivers: [receiver])
+    return try listen(on: address, loop: loop, options: options, receiver: { receiver })
   }
 
-  /// The same for several receivers, on this loop or others, which get the connections in turns.
+  /// The same for several receivers, on this loop or others: `receiver` chooses one for each connection.
   public static func listen(
     on address: ListenAddress, loop: EventLoop, options: Options = Options(),
-    receivers: [StreamReceiver]
+    receiver: @escaping () -> StreamReceiver
   ) throws(ListenError) -> Listener {
     loop.preconditionOnLoop()
-    precondition(!receivers.isEmpty, "nobody takes the connections")
     switch address {
     case .tcp(let host, let port):
       let descriptor = try openTCP(host, port, address, options)
-      return try Listener(loop, descriptor, address, unlinkPath: nil, receivers)
+      return try Listener(loop, descriptor, address, unlinkPath: nil, receiver)
     case .unix(let path):
       let descriptor = try openUnix(path, address, options)
-      return try Listener(loop, descriptor, address, unlinkPath: path, receivers)
+      return try Listener(loop, descriptor, address, unlinkPath: path, receiver)
     }
   }
 
   private init(
     _ loop: EventLoop, _ descriptor: Int32, _ address: ListenAddress, unlinkPath: String?,
-    _ receivers: [StreamReceiver]
+    _ receiver: @escaping () -> StreamReceiver
   ) throws(ListenError) {
     let handle = UnsafeMutablePointer<uv_poll_t>.allocate(capacity: 1)
     let status = uv_poll_init(loop.uv, handle, descriptor)
@@ -91,7 +89,7 @@ public final class Listener: LoopResource, @unchecked Sendable {
     self.loop = loop
     self.descriptor = descriptor
     self.unlinkPath = unlinkPath
-    self.receivers = receivers
+    self.receiver = receiver
     poll = handle
     isTCP = unlinkPath == nil
     boundPort = local?.port ?? 0
@@ -118,7 +116,7 @@ public final class Listener: LoopResource, @unchecked Sendable {
 
   fileprivate func didClose() {
     poll.deallocate()
-    receivers = []
+    receiver = nil
     loop.unregister(resourceID)
   }
 
@@ -135,7 +133,7 @@ public final class Listener: LoopResource, @unchecked Sendable {
       if accepted >= 0 {
         // Children are started on this thread too, so none can inherit it in between.
         _ = fcntl(accepted, F_SETFD, FD_CLOEXEC)
-        adopt(accepted)
+        receiver?().take(accepted, isTCP: isTCP)
         continue
       }
       switch errno {
@@ -146,12 +144,6 @@ public final class Listener: LoopResource, @unchecked Sendable {
       default: return
       }
     }
-  }
-
-  private func adopt(_ accepted: Int32) {
-    let receiver = receivers[nextReceiver]
-    nextReceiver = (nextReceiver + 1) % receivers.count
-    receiver.take(accepted, isTCP: isTCP)
   }
 
   /// The socket stays readable, so polling on would spin until a descriptor is free.

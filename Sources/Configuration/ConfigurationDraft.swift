@@ -438,8 +438,8 @@ extension ConfigurationDraft {
     where values.signed(flag) < 0 {
       throw Self.refused("--\(flag) must not be negative")
     }
-    for flag in ["max-txn-ops", "max-request-bytes", "io-threads"] where values.unsigned(flag) == 0
-    {
+    for flag in ["max-txn-ops", "max-request-bytes", "write-window-bytes", "client-queue-bytes"]
+    where values.unsigned(flag) == 0 {
       throw Self.refused("--\(flag) must be >0")
     }
     guard values.unsigned("io-threads") <= MemberConfiguration.ioThreadsMax else {

@@ -31,10 +31,11 @@ public struct FeatureGates: Sendable, Equatable {
     public var support: FlagSpec.Support {
       switch self {
       // Checkpoints that are in the log are in the store's file, too: with or without the gate.
-      case .txnModeWriteWithSharedBuffer, .fastLeaseKeepAlive, .priorityRequest,
+      case .txnModeWriteWithSharedBuffer, .priorityRequest,
         .leaseCheckpointPersist, .allAlpha, .allBeta:
         .accepted
-      case .initialCorruptCheck, .compactHashCheck, .leaseCheckpoint: .supported
+      case .initialCorruptCheck, .compactHashCheck, .leaseCheckpoint, .fastLeaseKeepAlive:
+        .supported
       case .stopGRPCServiceOnDefrag, .setMemberLocalAddr: .unfinished
       }
     }

@@ -64,8 +64,14 @@ extension FlagTable {
       "grpc-keepalive-timeout", .duration, default: "20s",
       "Wait for a ping's answer before closing; 0: as by default."),
     FlagSpec(
-      "io-threads", .unsigned, default: "1",
-      "Threads that serve clients. More serve more of them, each a little later."),
+      "io-threads", .unsigned, default: "0",
+      "Threads that serve clients; 0: as many as the load needs and the processors allow."),
+    FlagSpec(
+      "write-window-bytes", .unsigned, default: "2097152",
+      "Clients' writes on their way through the log; beyond it clients take turns."),
+    FlagSpec(
+      "client-queue-bytes", .unsigned, default: "268435456",
+      "Writes of one client that may wait for their turn; more are refused."),
     FlagSpec(
       "socket-reuse-port", .bool, "Set SO_REUSEPORT on listeners.",
       key: .at("socket-options.reuse-port")),

@@ -91,8 +91,10 @@ public struct MemberConfiguration: Sendable {
   public var maxTxnOps: Int
   public var maxRequestBytes: Int64
   public var maxConcurrentStreams: UInt32
-  /// Threads that serve clients: 1 to ``ioThreadsMax``.
+  /// Threads that serve clients, up to ``ioThreadsMax``; 0 = by load.
   public var ioThreads: Int
+  public var writeWindowBytes: Int
+  public var clientQueueBytes: Int
   /// Zero: the transport's own default.
   public var keepaliveMinTime: Duration
   /// Zero: no pings to clients.
@@ -204,6 +206,8 @@ extension MemberConfiguration {
     maxRequestBytes = Int64(clamping: values.unsigned("max-request-bytes"))
     maxConcurrentStreams = UInt32(clamping: values.unsigned("max-concurrent-streams"))
     ioThreads = Int(clamping: values.unsigned("io-threads"))
+    writeWindowBytes = Int(clamping: values.unsigned("write-window-bytes"))
+    clientQueueBytes = Int(clamping: values.unsigned("client-queue-bytes"))
     keepaliveMinTime = values.duration("grpc-keepalive-min-time")
     keepaliveInterval = values.duration("grpc-keepalive-interval")
     keepaliveTimeout = values.duration("grpc-keepalive-timeout")

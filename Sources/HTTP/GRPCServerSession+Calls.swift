@@ -195,6 +195,7 @@ extension GRPCServerSession {
       let text = String(decoding: GRPCStatus.percentEncode(status.message), as: UTF8.self)
       fields.append(HTTPField("grpc-message", text))
     }
+    if let hint = status.hint { fields.append(HTTPField("apus-hint", hint)) }
     return fields
   }
 

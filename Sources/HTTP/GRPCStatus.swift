@@ -4,6 +4,8 @@ public import Base
 public struct GRPCStatus: Error, Equatable, Sendable, CustomStringConvertible {
   public var code: StatusCode
   public var message: String
+  /// What to do about it, in the trailer `apus-hint`: clients of etcd know errors by their exact message.
+  public var hint: String?
 
   public init(_ code: StatusCode, _ message: String = "") {
     self.code = code

@@ -99,6 +99,26 @@ extension KVStore {
     return try response.serializedBytes()
   }
 
+  /// A keepalive waits for what is committed, which may grant or revoke its lease. But a slow disk or a backlog of
+  /// writes must not let leases expire: after a whole tick one that is known here is renewed anyway. etcd 3.7 does
+  /// so at once (`LeaseRenew` in v3_server.go).
+  func renewOverdue() {
+    guard machine.lessor.isPrimary else { return }
+    func isOfKnownLease(_ read: StoreRead) -> Bool {
+      if case .leaseKeepAlive(let lease) = read.kind {
+        machine.lessor.contains(lease)
+      } else {
+        false
+      }
+    }
+    for (position, waiting) in waitingReads.enumerated() where waiting.tick < ticks - 1 {
+      let renewals = waiting.reads.filter(isOfKnownLease)
+      guard !renewals.isEmpty else { continue }
+      waitingReads[position].reads.removeAll(where: isOfKnownLease)
+      serve(renewals)
+    }
+  }
+
   /// Renews the leases whose keepalives waited for this.
   func renewCheckpointed(_ leases: [LeaseID]) {
     guard !awaitingCheckpoint.isEmpty else { return }

@@ -4,12 +4,20 @@ import EtcdAPI
 import RaftActor
 import SwiftProtobuf
 
+/// Reads that wait for an entry to be applied.
+struct WaitingReads {
+  var reads: [StoreRead]
+  let atLeast: LogIndex
+  /// When they came.
+  let tick: Int
+}
+
 extension KVStore {
   func serveWaitingReads() {
     guard !waitingReads.isEmpty else { return }
-    var rest: [(atLeast: LogIndex, reads: [StoreRead])] = []
-    for (atLeast, reads) in waitingReads {
-      if atLeast <= machine.applied { serve(reads) } else { rest.append((atLeast, reads)) }
+    var rest: [WaitingReads] = []
+    for waiting in waitingReads {
+      if waiting.atLeast <= machine.applied { serve(waiting.reads) } else { rest.append(waiting) }
     }
     waitingReads = rest
   }

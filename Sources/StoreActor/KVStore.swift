@@ -31,6 +31,8 @@ public actor KVStore {
     /// The most that a commit is put off: ticks, and entries applied.
     public var commitTicks = 1
     public var commitEntries: UInt64 = 10_000
+    /// Feature gate `FastLeaseKeepAlive`: see `renewOverdue`.
+    public var renewsAheadOfLog = false
 
     public init(
       quotaBytes: Int64?, electionTimeout: UInt64, fragmentBytes: Int, snapshotDirectory: String,
@@ -85,7 +87,7 @@ public actor KVStore {
   var role: RaftCore.SoftState
 
   /// Reads that wait for an entry, by arrival.
-  var waitingReads: [(atLeast: LogIndex, reads: [StoreRead])] = []
+  var waitingReads: [WaitingReads] = []
   var longReads = LongReadTurns()
   /// Between two slices; ended by an input.
   var longReadsPause = false
@@ -207,7 +209,7 @@ public actor KVStore {
       if atLeast <= machine.applied {
         serve(reads)
       } else {
-        waitingReads.append((atLeast, reads))
+        waitingReads.append(WaitingReads(reads: reads, atLeast: atLeast, tick: ticks))
       }
     case .watch(let commands): for command in commands { handle(command) }
     case .tick: tick()
@@ -378,6 +380,7 @@ public actor KVStore {
     ticks += 1
     reportIsDue = true
     retryCommits()
+    if settings.renewsAheadOfLog { renewOverdue() }
     if ticks >= lastSealTick + settings.commitTicks { sealIfIdle() }
     hubHasWork = true
     if settings.progressTicks > 0, ticks % settings.progressTicks == 0 { hub.progressTick() }

@@ -85,7 +85,7 @@ extension ActorsSuite {
       run(loop)
     }
 
-    /// Connections go to the loops in turns, and live on the one that got them.
+    /// Connections live on the loop that got them.
     @Test func sharesConnectionsAmongLoops() throws {
       let loops = try (0..<3).map { _ in try EventLoop() }
       let served = Mutex<[Int]>([])
@@ -98,8 +98,13 @@ extension ActorsSuite {
             }, onEnd: { _ in server.close() })
         }
       }
+      var turn = -1
       let listener = try Listener.listen(
-        on: .tcp(host: "127.0.0.1", port: 0), loop: loops[0], receivers: receivers)
+        on: .tcp(host: "127.0.0.1", port: 0), loop: loops[0],
+        receiver: {
+          turn += 1
+          return receivers[turn % receivers.count]
+        })
       for (index, loop) in loops.enumerated().dropFirst() {
         try loop.start(name: "loop-\(index)")
       }

@@ -88,7 +88,7 @@ import Testing
       ["--peer-client-cert-file=/c"],
       "ClientKeyFile and ClientCertFile must both be present or both absent: key: , cert: /c]"
     ),
-    (["--io-threads=0"], "--io-threads must be >0"),
+    (["--write-window-bytes=0"], "--write-window-bytes must be >0"),
     (["--io-threads=8"], "--io-threads must be at most 7"),
     (
       ["--feature-gates=AllAlpha=true"],

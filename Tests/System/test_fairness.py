@@ -1,10 +1,13 @@
 """Clients take turns."""
 
 import re
+import signal
 import urllib.request
 
+import grpc
 from harness import Cluster
-from load import bench
+from load import bench, fill
+from test_mixed_edges import until
 
 
 def test_metrics_name_who_writes_more_than_the_log_takes():
@@ -18,3 +21,39 @@ def test_metrics_name_who_writes_more_than_the_log_takes():
         metrics = urllib.request.urlopen(endpoint + "/metrics", timeout=10).read().decode()
         held = re.search(r'^apus_client_held_writes_total\{client="address:127.0.0.1"\} (\d+)$', metrics, re.MULTILINE)
         assert int(held[1]) > 0
+
+
+def counted(endpoint, name):
+    metrics = urllib.request.urlopen(f"http://{endpoint}/metrics", timeout=10).read().decode()
+    return float(re.search(rf'^{name}{{client="address:127.0.0.1"}} (\S+)$', metrics, re.MULTILINE)[1])
+
+
+def test_a_full_queue_refuses_its_own_client_alone(api):
+    with Cluster(flags=["--write-window-bytes=1000", "--client-queue-bytes=5000", "--election-timeout=3000"]) as cluster:
+        endpoint, followers = cluster.leader().endpoint, cluster.followers()
+        greedy, modest = (api.grpc.KVStub(grpc.insecure_channel(endpoint, options=[("grpc.use_local_subchannel_pool", 1)]))
+                          for _ in range(2))
+        request = api.rpc.PutRequest(key=b"k", value=b"v" * 1000)
+        greedy.Put(request, timeout=10)
+        for follower in followers:
+            follower.signal(signal.SIGSTOP)
+        # One is in the log, five wait.
+        calls = [greedy.Put.future(request, timeout=10) for _ in range(7)]
+        until(lambda: any(call.done() for call in calls), 5)
+        calls.append(modest.Put.future(request, timeout=10))
+        until(lambda: counted(endpoint, "apus_client_held_writes_total") == 6, 5)
+        for follower in followers:
+            follower.signal(signal.SIGCONT)
+        (refused,) = (call for call in calls if call.exception())
+        assert (refused.code(), refused.details()) == (grpc.StatusCode.RESOURCE_EXHAUSTED, "etcdserver: too many requests")
+        assert "--client-queue-bytes" in dict(refused.trailing_metadata())["apus-hint"]
+        assert counted(endpoint, "apus_client_refused_writes_total") == 1
+
+
+def test_metrics_name_who_lists_much():
+    with Cluster(("apus",)) as cluster:
+        endpoint = cluster.endpoints[0]
+        fill(endpoint, 1000, size=1000)
+        for span in (10, 1000):
+            bench(endpoint, "range", "--key-space=1000", f"--span={span}", "--total=20")
+        assert 20e6 < counted(endpoint, "apus_client_long_read_bytes_total") < 21e6

@@ -4,10 +4,12 @@ import pathlib
 import queue
 import signal
 import threading
+import time
 
 import grpc
 import pytest
 from harness import Cluster
+from load import bench
 
 THREADS = 3
 
@@ -131,3 +133,14 @@ def test_an_orderly_end_and_a_new_leader(api, cluster):
     assert answer.kvs[0].value == b"x"
     other.channel.close()
     leader.start().wait_ready()
+
+
+def test_threads_of_a_large_machine_rest_until_they_are_needed():
+    cluster = Cluster(("apus",), flags=["--io-threads=0"])
+    member = cluster.members[0]
+    member.environment = {"GOMAXPROCS": "8"}
+    with cluster:
+        time.sleep(0.5)
+        before = thread_times(member)
+        bench(member.endpoint, "put", "--connections=8", "--rate=100", "--duration=2")
+        assert len(before) == 4 and thread_times(member) == before

@@ -75,7 +75,7 @@ public struct PasswordWorkers: Sendable {
 
   /// Half the processors, at most four.
   public static var defaultCount: Int {
-    min(4, max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)) / 2))
+    min(4, max(1, Processors.count / 2))
   }
 
   public init(count: Int = defaultCount) throws(ThreadError) {

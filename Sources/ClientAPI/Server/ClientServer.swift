@@ -73,13 +73,15 @@ public actor ClientServer {
     }
   }
 
-  /// Binds an address of clients; `receivers` of this server or others get the connections in turns.
+  /// Binds an address of clients; `receivers` has one of each server.
   public func listen(
     on address: StreamAddress, receivers: [StreamReceiver], reusePort: Bool, loop: EventLoop
   ) throws(ListenError) {
+    let threads = turn.settings.threads
     listeners.append(
       try Listener.listen(
-        on: address, loop: loop, options: .init(reusePort: reusePort), receivers: receivers))
+        on: address, loop: loop, options: .init(reusePort: reusePort),
+        receiver: { receivers[threads.nextServer()] }))
   }
 
   /// Binds the addresses that serve `/metrics`, `/health`, `/livez` and `/readyz` only, from the start

@@ -14,9 +14,7 @@ struct HeldWrites {
 
   private final class Line {
     let client: ClientIdentity
-    var writes: [Write] = []
-    /// The first one that waits.
-    var head = 0
+    var writes = FirstInFirstOut<Write>()
     var bytes = 0
     /// What it may still send in this round; below 0 after a large write.
     var credit = HeldWrites.bytesPerRound
@@ -59,18 +57,12 @@ struct HeldWrites {
       position = (position + 1) % round.count
     }
     let line = round[position]
-    let write = line.writes[line.head]
-    line.head += 1
+    guard let write = line.writes.popFirst() else { preconditionFailure("an empty line has ended") }
     line.credit -= write.entry.count
     line.bytes -= write.entry.count
     bytes -= write.entry.count
     count -= 1
-    if line.head == line.writes.count {
-      end(line)
-    } else if line.head > 1024, line.head * 2 > line.writes.count {
-      line.writes.removeFirst(line.head)
-      line.head = 0
-    }
+    if line.writes.count == 0 { end(line) }
     return write
   }
 

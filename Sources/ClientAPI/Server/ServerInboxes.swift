@@ -3,27 +3,23 @@ import Base
 import RaftActor
 import StoreActor
 
-/// The inboxes of a member's gateways as one: what is sent here reaches the gateway that it concerns,
+/// The inboxes of a member's client servers as one: what is sent here reaches the server that it concerns,
 /// or all of them.
 ///
-/// There is one gateway on Raft's loop. With `--io-threads` above 1 that one sees to what the member
-/// itself and its peers ask for, and clients are served by as many others, each on a loop of its own.
-/// The id of a request, or of a stream, tells whose it is.
+/// The first is on Raft's loop, and sees to what the member itself and its peers ask for; ``ClientThreads`` says
+/// which serve clients. The id of a request, or of a stream, tells whose it is.
 public struct ServerInboxes: Sendable {
   public let inboxes: [Inbox<ServerInput>]
+  public let threads: ClientThreads
 
-  /// - Parameter clientLoops: loops besides Raft's that serve clients.
-  public init(clientLoops: Int) {
-    inboxes = (0...clientLoops).map {
-      Inbox(name: $0 == 0 ? "gateway" : "gateway \($0)", limit: ClientServer.inboxLimit)
+  public init(_ threads: ClientThreads) {
+    self.threads = threads
+    inboxes = (0...threads.extraCount).map {
+      Inbox(name: "client server \($0)", limit: ClientServer.inboxLimit)
     }
   }
 
   public func send(_ input: ServerInput) {
-    guard inboxes.count > 1 else {
-      inboxes[0].send(input)
-      return
-    }
     switch input {
     case .replies(let replies): share(replies, by: \.id) { .replies($0) }
     case .watch(let deliveries): share(deliveries, by: \.stream) { .watch($0) }
@@ -34,13 +30,13 @@ public struct ServerInboxes: Sendable {
       .encodedJSON(let id, _), .peerResponse(let id, _, _), .worked(let id, _, _):
       inboxes[owner(of: id)].send(input)
     case .forwarded, .relayed, .promote, .propose, .proposeLegacy, .read: inboxes[0].send(input)
-    case .softState, .linkChanged, .spaceAlarmSettled, .tokensCountFromEntry, .tick, .serve,
-      .shutdown:
+    case .tick: for inbox in inboxes.prefix(threads.usedCount) { inbox.send(input) }
+    case .softState, .linkChanged, .spaceAlarmSettled, .tokensCountFromEntry, .serve, .shutdown:
       for inbox in inboxes { inbox.send(input) }
     }
   }
 
-  /// An id that no gateway has made is nobody's, and ignored wherever it arrives.
+  /// An id that no server has made is nobody's, and ignored wherever it arrives.
   private func owner(of id: UInt64) -> Int {
     let origin = RequestIDGenerator.origin(of: id)
     return origin < inboxes.count ? origin : 0
@@ -49,6 +45,10 @@ public struct ServerInboxes: Sendable {
   private func share<Element>(
     _ elements: [Element], by id: (Element) -> UInt64, _ input: ([Element]) -> ServerInput
   ) {
+    guard threads.usedCount > 1 else {
+      inboxes[0].send(input(elements))
+      return
+    }
     var shares = Array(repeating: [Element](), count: inboxes.count)
     for element in elements { shares[owner(of: id(element))].append(element) }
     for (inbox, share) in zip(inboxes, shares) where !share.isEmpty { inbox.send(input(share)) }

@@ -3,8 +3,8 @@ import HTTP
 
 /// What of the configuration concerns clients.
 public struct ServerSettings: Sendable {
-  /// Of this member (``ServerInboxes``).
-  public var servers: Int
+  /// Shared by the servers of this member.
+  public var threads = ClientThreads(wanted: 1, processors: 1)
   public var member: MemberID
   public var cluster: ClusterID
   public var maxRequestBytes: Int
@@ -23,18 +23,19 @@ public struct ServerSettings: Sendable {
   public var slowApply: Duration
   /// Writes of clients on their way through the log. Those that are more take turns (``HeldWrites``).
   public var writeWindowBytes = 2 << 20
-  /// Client connections open at a time.
+  /// What one client may have waiting there.
+  public var clientQueueBytes = 256 << 20
+  /// Client connections open at a time, at all servers together.
   public var connectionsMax: Int
   public var http: HTTPSettings
 
   public init(
-    servers: Int, member: MemberID, cluster: ClusterID, maxRequestBytes: Int, maxTxnOps: Int,
+    member: MemberID, cluster: ClusterID, maxRequestBytes: Int, maxTxnOps: Int,
     maxConcurrentStreams: Int? = nil, reportedQuota: Int64,
     requestTimeout: Duration, electionTicks: Int, tickInterval: Duration, strictReconfigCheck: Bool,
     keepaliveMinTime: Duration, keepaliveInterval: Duration, keepaliveTimeout: Duration,
     slowRequest: Duration, slowApply: Duration, connectionsMax: Int, http: HTTPSettings
   ) {
-    self.servers = servers
     self.member = member
     self.cluster = cluster
     self.maxRequestBytes = maxRequestBytes

@@ -1,6 +1,7 @@
 import Actors
 import Base
 import EtcdAPI
+import HTTP
 import Observability
 import RaftActor
 import StoreActor
@@ -43,7 +44,7 @@ extension Turn {
       propose(entry, id)
     } else {
       let client = ClientIdentity(caller, call.connectionNumber)
-      try refuseBacklog(of: client)
+      guard hasRoom(for: client) else { return refuseFullQueue(call, of: caller) }
       heldWrites.add(HeldWrites.Write(id: id, entry: entry), of: client)
       metrics.clients.countHeldWrite(of: call.clientName(caller))
     }
@@ -99,11 +100,19 @@ extension Turn {
     else { throw .tooManyRequests }
   }
 
-  /// A client's line may be as long as what is left for others.
-  private func refuseBacklog(of client: ClientIdentity) throws(EtcdError) {
-    guard heldWrites.bytes(of: client) <= Self.pendingBytesMax - waiting.writeBytes else {
-      throw .tooManyRequests
-    }
+  /// However high its limit, a client's line is no longer than what is left for others.
+  private func hasRoom(for client: ClientIdentity) -> Bool {
+    heldWrites.bytes(of: client)
+      < min(settings.clientQueueBytes, Self.pendingBytesMax - waiting.writeBytes)
+  }
+
+  private func refuseFullQueue(_ call: Call, of caller: AuthCaller) {
+    metrics.clients.countRefusedWrite(of: call.clientName(caller))
+    var status = GRPCStatus(.tooManyRequests)
+    status.hint =
+      "too many writes of this client wait for their turn: "
+      + "send fewer at a time, or raise --client-queue-bytes"
+    call.finish(status)
   }
 
   /// Of clients' writes, on their way through the log.
@@ -229,7 +238,13 @@ extension Turn {
   func answer(_ reply: StoreReply) {
     guard let waiter = waiting.take(reply.id)?.waiter else { return }
     switch (waiter, reply.outcome) {
-    case (.call(let call), .message(let first)): call.reply(first, rest: reply.rest)
+    case (.call(let call), .message(let first)):
+      if !reply.rest.isEmpty {
+        metrics.clients.countLongRead(
+          bytes: reply.rest.reduce(first.count) { $0 + $1.count },
+          of: call.clientName((try? caller(of: call)) ?? .anonymous))
+      }
+      call.reply(first, rest: reply.rest)
     case (_, .message(let first)) where !reply.rest.isEmpty:
       waiter.answer(.message(first + reply.rest.joined()))
     default: waiter.answer(reply.outcome)
@@ -262,6 +277,8 @@ extension Turn {
         ("sent-request-id", readRounds.lastID), ("retry-timeout", ReadCoordinator.retryInterval))
     }
     expire()
+    if hasReadLocally || storeStatus.watch.watchers > 0 { raft.send(.observed) }
+    hasReadLocally = false
   }
 
   /// Fails what has waited too long.

@@ -44,6 +44,8 @@ final class Turn {
   @exclusivity(unchecked) var reads = ReadBatches()
   @exclusivity(unchecked) var watchCommands: [WatchCommand] = []
   @exclusivity(unchecked) var readRounds: ReadCoordinator
+  /// Since the last tick.
+  @exclusivity(unchecked) var hasReadLocally = false
   var stall: StallGuard
   var applyLag = ApplyLag()
   @exclusivity(unchecked) var heldWrites = HeldWrites()
@@ -140,6 +142,7 @@ final class Turn {
     if !reads.local.isEmpty {
       serve(reads.local, atLeast: 0)
       reads.local = []
+      hasReadLocally = true
     }
     if !reads.ofLeases.isEmpty {
       // A lease that was granted through another member is known here once all that is committed is applied.

@@ -59,7 +59,8 @@ final class MemberProcess {
     }
 
     let loop = try EventLoop()
-    let clientLoops = try (0..<clientLoopCount).map { _ in try EventLoop() }
+    let threads = ClientThreads(wanted: configuration.ioThreads, processors: Processors.count)
+    let clientLoops = try (0..<threads.extraCount).map { _ in try EventLoop() }
     let logThread = try ThreadExecutor(name: "apus-log")
     let storeThread = try ThreadExecutor(name: "apus-store")
     let backendThread = try ThreadExecutor(name: "apus-backend")
@@ -72,7 +73,7 @@ final class MemberProcess {
       backendThread: backendThread,
       exportThread: exportThread, jsonThread: jsonThread,
       log: log, metrics: metrics, security: security, fatal: fatal, auth: auth,
-      servers: ServerInboxes(clientLoops: clientLoops.count))
+      servers: ServerInboxes(threads))
     let member = try wiring.start()
     for (index, loop) in clientLoops.enumerated() { try loop.start(name: "apus-io-\(index + 1)") }
     loop.run()
@@ -82,9 +83,6 @@ final class MemberProcess {
     logThread.stop()
     return member.signal
   }
-
-  /// A single thread for clients is Raft's own, which saves each put two hand-overs.
-  private var clientLoopCount: Int { configuration.ioThreads == 1 ? 0 : configuration.ioThreads }
 
   /// How clients are told apart. The threads that check passwords are not waited for at the end.
   private func makeAuth() throws -> GatewayAuth {

@@ -28,14 +28,14 @@ extension MemberWiring {
     }
   }
 
-  /// The first is Raft's, and serves clients only if there is no other.
+  /// The first is Raft's.
   var serverLoops: [EventLoop] { [loop] + clientLoops }
 
   private var serverSettings: ServerSettings {
     // gRPC takes 0 for no limit (grpc.MaxConcurrentStreams).
     let streams = configuration.maxConcurrentStreams
-    return ServerSettings(
-      servers: servers.inboxes.count, member: storage.member, cluster: storage.cluster,
+    var settings = ServerSettings(
+      member: storage.member, cluster: storage.cluster,
       maxRequestBytes: Int(configuration.maxRequestBytes), maxTxnOps: configuration.maxTxnOps,
       maxConcurrentStreams: [0, .max].contains(streams) ? nil : Int(streams),
       reportedQuota: configuration.quotaBackendBytes,
@@ -48,7 +48,11 @@ extension MemberWiring {
       keepaliveTimeout: configuration.keepaliveTimeout,
       slowRequest: configuration.warningUnaryRequestDuration,
       slowApply: configuration.warningApplyDuration,
-      connectionsMax: Self.connectionsMax / max(1, clientLoops.count), http: httpSettings)
+      connectionsMax: Self.connectionsMax, http: httpSettings)
+    settings.threads = servers.threads
+    settings.writeWindowBytes = configuration.writeWindowBytes
+    settings.clientQueueBytes = configuration.clientQueueBytes
+    return settings
   }
 
   /// What the process may open, less some for files and peers, as in etcd.

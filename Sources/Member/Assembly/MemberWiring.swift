@@ -15,7 +15,7 @@ struct MemberWiring {
   let storage: MemberStorage
   let snapshotDirectory: String
   let loop: EventLoop
-  /// Serve clients in place of `loop`; empty unless that is asked for.
+  /// Serve clients in place of `loop`, as ``ClientThreads`` says.
   let clientLoops: [EventLoop]
   let logThread: ThreadExecutor
   let storeThread: ThreadExecutor
@@ -87,30 +87,29 @@ struct MemberWiring {
     return member
   }
 
-  /// The first server accepts all connections. It serves them itself only if there is no other.
+  /// The first server accepts all connections.
   private func listen(_ servers: [ClientServer]) throws {
-    let all = Array(zip(servers, serverLoops))
-    let serving = all.count == 1 ? all[...] : all.dropFirst()
     let (urls, httpURLs) = (configuration.listenClientURLs, configuration.listenClientHTTPURLs)
-    try listen(on: urls, for: httpURLs.isEmpty ? .all : .grpc, servers[0], serving)
-    try listen(on: httpURLs, for: .http, servers[0], serving)
+    try listen(on: urls, for: httpURLs.isEmpty ? .all : .grpc, servers)
+    try listen(on: httpURLs, for: .http, servers)
     let metricsListeners = security.metricsListeners(
       configuration.listenMetricsURLs, loop: loop)
     try servers[0].assumeIsolated { try $0.listenForMetrics(on: metricsListeners, loop: loop) }
   }
 
   private func listen(
-    on urls: [EtcdURL], for protocols: ClientEndpoint.Protocols, _ first: ClientServer,
-    _ serving: ArraySlice<(ClientServer, EventLoop)>
+    on urls: [EtcdURL], for protocols: ClientEndpoint.Protocols, _ servers: [ClientServer]
   ) throws {
     let reusePort = configuration.socketReusePort
-    let receivers = serving.map { server, loop in
-      let addresses = security.clientListeners(urls, loop: loop, among: serving.count)
+    let receivers = zip(servers, serverLoops).map { server, loop in
+      // Connections go to the first one alone, or to the others.
+      let sharing = loop === self.loop ? 1 : clientLoops.count
+      let addresses = security.clientListeners(urls, loop: loop, among: sharing)
       return server.assumeIsolated { $0.receivers(of: addresses, for: protocols, loop: loop) }
     }
     for (index, address) in urls.listenAddresses.enumerated() {
       let receivers = receivers.map { $0[index] }
-      try first.assumeIsolated {
+      try servers[0].assumeIsolated {
         try $0.listen(on: address, receivers: receivers, reusePort: reusePort, loop: loop)
       }
     }

@@ -21,7 +21,7 @@ import Testing
     }
   }
 
-  private let inboxes = ServerInboxes(clientLoops: 2)
+  private let inboxes = ServerInboxes(ClientThreads(wanted: 2, processors: 2))
 
   /// Runs `body`, and returns what arrived where.
   private func heard(_ body: (ServerInboxes) -> Void) throws -> [[String]] {

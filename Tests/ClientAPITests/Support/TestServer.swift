@@ -21,7 +21,7 @@ final class TestServer: @unchecked Sendable {
 
   init(_ change: (inout ServerSettings) -> Void = { _ in }) throws {
     var settings = ServerSettings(
-      servers: 1, member: TestMember.id, cluster: 9, maxRequestBytes: 1000, maxTxnOps: 3,
+      member: TestMember.id, cluster: 9, maxRequestBytes: 1000, maxTxnOps: 3,
       reportedQuota: 0, requestTimeout: .seconds(7), electionTicks: 10,
       tickInterval: .milliseconds(100), strictReconfigCheck: true, keepaliveMinTime: .zero,
       keepaliveInterval: .zero, keepaliveTimeout: .zero, slowRequest: .seconds(Int64.max),

@@ -75,6 +75,7 @@ final class StoreHarness {
       snapshotDirectory: scratch.path, progressTicks: 1000, slowApply: .max,
       compactionBatch: compactionBatch)
     settings.spacePolicy = .auto
+    settings.renewsAheadOfLog = true
     store = KVStore(
       machine: machine, backend: backend, backendInbox: writer.inbox, settings: settings,
       executor: executor, tokens: SharedTokens(ttl: .seconds(300)), host: RecordingHost(told),
@@ -185,9 +186,9 @@ final class StoreHarness {
     return proposals.count
   }
 
-  func read(_ kind: StoreRead.Kind) -> UInt64 {
+  func read(_ kind: StoreRead.Kind, atLeast index: LogIndex = 0) -> UInt64 {
     let id = nextID()
-    store.inbox.send(.read([StoreRead(id: id, kind: kind)], atLeast: 0))
+    store.inbox.send(.read([StoreRead(id: id, kind: kind)], atLeast: index))
     return id
   }
 

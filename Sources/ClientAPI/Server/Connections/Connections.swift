@@ -3,6 +3,7 @@ import Base
 import HTTP
 import Observability
 import StoreActor
+import Synchronization
 import TLS
 
 /// The open connections of a server, and those that have something to send at the end of the turn.
@@ -18,6 +19,9 @@ final class Connections {
   private static let touchedMax = 64
 
   private let turn: Turn
+  private let threads: ClientThreads
+  /// When this thread's load was last told, and its processor time until then.
+  private var reported: (at: Instant, used: Duration)?
   private let number: Int
   private let usesCertificateNames: Bool
   private var open: [UInt64: ClientConnection] = [:]
@@ -35,6 +39,7 @@ final class Connections {
 
   init(_ turn: Turn, number: Int, usesCertificateNames: Bool) {
     self.turn = turn
+    threads = turn.settings.threads
     self.number = number
     next = UInt64(number) << 48 + 1
     self.usesCertificateNames = usesCertificateNames
@@ -51,6 +56,7 @@ final class Connections {
       connection.certificateCommonName = stream.verifiedCertificate?.commonName
     }
     open[connection.id] = connection
+    threads.connections.add(1, ordering: .relaxed)
     stream.onWritable = {
       self.turn.refreshTime()
       connection.becameWritable()
@@ -70,7 +76,7 @@ final class Connections {
   /// without a request for longest; once per tick, since finding them costs.
   private func hasRoom() -> Bool {
     let limit = turn.settings.connectionsMax
-    guard open.count >= limit else { return true }
+    guard threads.connections.load(ordering: .relaxed) >= limit else { return true }
     guard evictedAt != ticks else { return false }
     evictedAt = ticks
     let idle = open.values.compactMap { connection in
@@ -87,7 +93,7 @@ final class Connections {
     turn.log.warn(
       "too many client connections; closing idle ones", ("limit", limit),
       ("closed", min(surplus, idle.count)))
-    return open.count < limit
+    return threads.connections.load(ordering: .relaxed) < limit
   }
 
   private func read(from connection: ClientConnection) {
@@ -97,7 +103,7 @@ final class Connections {
         turn.metrics.network.clientReceivedBytes.increment(by: UInt64(bytes.count))
         turn.refreshTime()
         // The client may know already what another server of this member has told it.
-        if turn.settings.servers > 1 { turn.refreshStatus() }
+        if self.threads.usedCount > 1 { turn.refreshStatus() }
         connection.receive(bytes, now: turn.now)
       },
       onEnd: { error in
@@ -108,6 +114,7 @@ final class Connections {
 
   func closed(_ connection: ClientConnection) {
     open[connection.id] = nil
+    threads.connections.subtract(1, ordering: .relaxed)
     reportEnd()
   }
 
@@ -125,7 +132,19 @@ final class Connections {
   /// One heartbeat interval has passed.
   func tick() {
     ticks += 1
-    if ticks % 10 == 0 { for connection in open.values { connection.tick(now: turn.now) } }
+    guard ticks % 10 == 0 else { return }
+    for connection in open.values { connection.tick(now: turn.now) }
+    if threads.extraCount > 0 { reportLoad() }
+  }
+
+  private func reportLoad() {
+    let (now, used) = (turn.now, Processors.timeOfThread)
+    defer { reported = (now, used) }
+    guard let reported, now > reported.at else { return }
+    let share = (used - reported.used) / (now - reported.at)
+    if let count = threads.report(share: share, of: number, now: now) {
+      turn.log.info("threads that take new client connections changed", ("io-threads", count))
+    }
   }
 
   /// Takes no more connections, and asks the clients of those that are there to go elsewhere.

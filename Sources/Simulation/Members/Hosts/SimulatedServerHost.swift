@@ -84,7 +84,7 @@ extension ClientServer {
     _ loop: ReplayExecutor, _ options: SimulationOptions, incarnation: Int
   ) -> ClientServer {
     let settings = ServerSettings(
-      servers: 1, member: id, cluster: World.cluster, maxRequestBytes: 1 << 20, maxTxnOps: 128,
+      member: id, cluster: World.cluster, maxRequestBytes: 1 << 20, maxTxnOps: 128,
       reportedQuota: 0,
       requestTimeout: .nanoseconds(5 * World.second + 2 * options.electionTimeout),
       electionTicks: options.electionTicks, tickInterval: .microseconds(options.tick),

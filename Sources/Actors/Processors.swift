@@ -1,0 +1,30 @@
+import Base
+import CLibUV
+import Glibc
+
+/// What the machine has for this process.
+public enum Processors {
+  /// Those it may run on, within its container's quota. `GOMAXPROCS` overrides both, as it does for etcd.
+  public static var count: Int {
+    if let count = getenv("GOMAXPROCS").flatMap({ Int(String(cString: $0)) }), count > 0 {
+      return count
+    }
+    let limit = (try? WholeFile.read("/sys/fs/cgroup/cpu.max")).flatMap(count(allowedBy:))
+    return min(Int(uv_available_parallelism()), limit ?? .max)
+  }
+
+  /// - Parameter quota: time and period, or `max` and period (the kernel's cgroup-v2.rst, "cpu.max").
+  static func count(allowedBy quota: Bytes) -> Int? {
+    let numbers = String(decoding: quota, as: UTF8.self).split(whereSeparator: \.isWhitespace)
+      .compactMap { Int($0) }
+    guard numbers.count == 2, numbers[1] > 0 else { return nil }
+    return max(1, numbers[0] / numbers[1])
+  }
+
+  /// What the calling thread has used.
+  public static var timeOfThread: Duration {
+    var time = timespec()
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+    return .nanoseconds(time.tv_sec * 1_000_000_000 + time.tv_nsec)
+  }
+}
