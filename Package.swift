@@ -191,7 +191,8 @@ let package = Package(
       name: "TLSTests", dependencies: ["TLS", "Actors", "Base", "COpenSSL"],
       swiftSettings: settings),
     .testTarget(
-      name: "HTTPTests", dependencies: ["HTTP", "Base", "CNGHTTP2"], swiftSettings: settings),
+      name: "HTTPTests", dependencies: ["HTTP", "Base", "CNGHTTP2", "TestSupport"],
+      swiftSettings: settings),
     .testTarget(
       name: "RaftActorTests", dependencies: ["RaftActor", "Actors", "Base", "TestSupport"],
       swiftSettings: settings),
@@ -222,7 +223,7 @@ let package = Package(
       name: "MemberTests",
       dependencies: [
         "Member", "ClientAPI", "PeerTransport", "Configuration", "Observability", "Base", "Actors",
-        "HTTP", "RaftActor", "StoreActor", "EtcdAPI", protobuf,
+        "HTTP", "RaftActor", "StoreActor", "EtcdAPI", "TestSupport", protobuf,
       ],
       swiftSettings: settings),
     .testTarget(
@@ -248,7 +249,7 @@ let package = Package(
       swiftSettings: settings),
     .testTarget(
       name: "launcherTests",
-      dependencies: ["launcher", "Configuration", "Actors", "Base", arguments],
+      dependencies: ["launcher", "Configuration", "Actors", "Base", "TestSupport", arguments],
       swiftSettings: settings),
   ]
 )

@@ -1,5 +1,6 @@
 // The libuv loop as a serial executor: sockets, timers and actors share one thread.
 
+import Base
 import CLibUV
 import Glibc
 import Synchronization
@@ -33,10 +34,10 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   /// Work items run per turn before sockets are polled again.
   static let itemsPerTurnMax = 4096
   /// Time spent on work items per turn before sockets are polled again.
-  static let workNanosecondsPerTurnMax: UInt64 = 4_000_000
+  static let workTimePerTurnMax: Duration = .milliseconds(4)
   private static let roundsPerTurnMax = 4
   /// Time for the work that is still queued when everything has been closed.
-  private static let farewellNanosecondsMax: UInt64 = 50_000_000
+  private static let farewellTimeMax: Duration = .milliseconds(50)
   private static let farewellRoundsMax = 8
   static let readBufferBytes = 256 * 1024
 
@@ -50,7 +51,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
 
   private struct Budget {
     var items = EventLoop.itemsPerTurnMax
-    let deadline: UInt64
+    let deadline: Instant
 
     func mustReadClock(after item: WorkItem) -> Bool {
       if case .drain = item { true } else { items % 64 == 0 }
@@ -139,7 +140,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     for _ in 0..<Self.farewellRoundsMax {
       closeResources()
       var budget = Budget(
-        items: .max, deadline: monotonicNanoseconds() + Self.farewellNanosecondsMax)
+        items: .max, deadline: Instant.now + Self.farewellTimeMax)
       _ = drain(&budget)
       if resources.isEmpty { break }
     }
@@ -193,9 +194,6 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   /// True on the loop thread.
   public var isCurrent: Bool { owner.load(ordering: .relaxed) == currentThreadID() }
 
-  /// Nanoseconds of the monotonic clock, read now. Any thread.
-  public var now: UInt64 { monotonicNanoseconds() }
-
   public func schedule(_ drain: any InboxDrain) { append(.drain(drain)) }
 
   public func execute(_ body: @escaping @Sendable () -> Void) { append(.closure(body)) }
@@ -236,7 +234,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   // MARK: End of a turn
 
   fileprivate func endTurn() {
-    var budget = Budget(deadline: monotonicNanoseconds() + Self.workNanosecondsPerTurnMax)
+    var budget = Budget(deadline: Instant.now + Self.workTimePerTurnMax)
     var mayBlock = false
     var mustStop = false
     for _ in 0..<Self.roundsPerTurnMax {
@@ -275,7 +273,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     bytesSinceHooks += bytes
     guard readsSinceHooks >= readsBetweenHooksMax || bytesSinceHooks >= Self.bytesBetweenHooksMax
     else { return }
-    var budget = Budget(deadline: monotonicNanoseconds() + Self.workNanosecondsPerTurnMax)
+    var budget = Budget(deadline: Instant.now + Self.workTimePerTurnMax)
     // Twice: what hooks pass on is work for others on this loop, and their hooks send off what comes of it.
     for _ in 0..<2 {
       _ = drain(&budget)
@@ -304,7 +302,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
         item.run(on: executor)
         budget.items -= 1
         // A drain may be long, so the clock is read after each; other work is mostly short.
-        if budget.mustReadClock(after: item), monotonicNanoseconds() >= budget.deadline {
+        if budget.mustReadClock(after: item), Instant.now >= budget.deadline {
           budget.items = 0
         }
       }

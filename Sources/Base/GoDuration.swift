@@ -132,6 +132,8 @@ public enum GoDuration {
 extension Duration {
   /// Whole nanoseconds, clamped to what an `Int64` holds (about 292 years).
   public var wholeNanoseconds: Int64 {
+    // Up to 18 seconds the attoseconds fit one word; `components` is a division of 128 bits.
+    if _high == 0 { return Int64(_low / 1_000_000_000) }
     let (seconds, attoseconds) = components
     let (product, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
     let limit = seconds < 0 ? Int64.min : Int64.max
@@ -146,8 +148,11 @@ extension Duration {
   /// Cut, not rounded.
   public var wholeMilliseconds: Int64 { wholeNanoseconds / 1_000_000 }
 
+  public var secondsRoundedUp: Int64 { components.seconds + (components.attoseconds > 0 ? 1 : 0) }
+
   public var inSeconds: Double {
-    Double(components.seconds) + Double(components.attoseconds) * 1e-18
+    if _high == 0 { return Double(_low) / 1e18 }
+    return Double(components.seconds) + Double(components.attoseconds) * 1e-18
   }
 }
 

@@ -5,6 +5,8 @@ internal import Glibc
 /// `ContinuousClock` reckons in 128 bits, which is felt where every request is timed. Here only what adds or compares
 /// a `Duration` does.
 public struct Instant: Comparable, Hashable, Sendable {
+  /// Earlier than all others.
+  public static let zero = Instant(nanoseconds: 0)
   /// Later than all others.
   public static let never = Instant(nanoseconds: .max)
 

@@ -11,8 +11,8 @@ public enum ProcessMemory {
     return pages.count == 3 ? (pages[1] - pages[2]) * Int(getpagesize()) : nil
   }
 
-  /// Processor time of all threads so far: nanoseconds.
-  public static var processorTime: UInt64 { UInt64(clock()) * 1_000 }
+  /// Processor time of all threads so far.
+  public static var processorTime: Duration { .microseconds(clock()) }
 
   /// Gives free memory of all heaps back to the system.
   public static func trimHeaps() { apus_trim_heaps() }

@@ -245,7 +245,7 @@ extension MemberConfiguration {
 
   static let progressIntervalMin: Duration = .milliseconds(100)
 
-  /// One gateway is Raft's, the others have one each.
+  /// One client server is Raft's, the others have one each.
   static let ioThreadsMax = UInt64(RequestIDGenerator.originsMax - 1)
 }
 

@@ -1,4 +1,4 @@
-/// What a server session allows and announces. Times are nanoseconds.
+/// What a server session allows and announces.
 public struct GRPCServerConfiguration: Sendable {
   /// Largest message accepted, after decompression too.
   public var receiveMessageBytesMax = 2_097_152
@@ -14,11 +14,11 @@ public struct GRPCServerConfiguration: Sendable {
   public var writableLowBytes = 64 << 10
   /// Whether pings faster than the policy end the connection.
   public var enforcesPingPolicy = true
-  public var pingIntervalMin: UInt64 = 5 * 1_000_000_000
-  public var keepaliveInterval: UInt64 = 7200 * 1_000_000_000
-  public var keepaliveTimeout: UInt64 = 20 * 1_000_000_000
+  public var pingIntervalMin: Duration = .seconds(5)
+  public var keepaliveInterval: Duration = .seconds(7200)
+  public var keepaliveTimeout: Duration = .seconds(20)
   /// How long a graceful shutdown waits for the peer to have seen the first GOAWAY.
-  public var drainNoticeTime: UInt64 = 5 * 1_000_000_000
+  public var drainNoticeTime: Duration = .seconds(5)
   /// Calls that a client may cancel at once, and more per second. Whoever cancels more has further calls refused.
   public var streamResetsBurst: UInt64 = 10_000
   public var streamResetsPerSecond: UInt64 = 2_000
@@ -34,8 +34,8 @@ public struct GRPCServerConfiguration: Sendable {
   public init() {}
 
   /// Sets the server's own pings as etcd does (embed/etcd.go): if one of the times is 0, both stay gRPC's.
-  public mutating func setKeepalive(interval: UInt64, timeout: UInt64) {
-    guard interval > 0, timeout > 0 else { return }
+  public mutating func setKeepalive(interval: Duration, timeout: Duration) {
+    guard interval > .zero, timeout > .zero else { return }
     keepaliveInterval = interval
     keepaliveTimeout = timeout
   }

@@ -1,11 +1,10 @@
-import Base
+public import Base
 import CNGHTTP2
 
 /// The server side of one HTTP/2 connection that carries gRPC. Bytes in, bytes out.
 ///
 /// Used by one thread. The owner passes what the socket gave to ``receive(_:now:)``, and once
 /// per loop turn, while its socket accepts data, writes out ``appendOutput(to:limitBytes:)``.
-/// Times are nanoseconds on one monotonic clock of the owner's choice.
 public final class GRPCServerSession: HTTP2Session {
   let context: GRPCServerContext
 
@@ -14,7 +13,7 @@ public final class GRPCServerSession: HTTP2Session {
   @exclusivity(unchecked) private(set) var delegate: (any GRPCServerDelegate)?
   /// Calls whose stream is open. Removal reorders them.
   @exclusivity(unchecked) private var calls: [ServerCall] = []
-  @exclusivity(unchecked) private(set) var now: UInt64 = 0
+  @exclusivity(unchecked) private(set) var now = Instant.zero
   /// The header block of which a part has arrived, from one ``receive(_:now:)`` to the next.
   private var incompleteHeaders: IncomingHeaders?
   @exclusivity(unchecked) private var headerBlocks: HeaderBlockReader
@@ -32,12 +31,12 @@ public final class GRPCServerSession: HTTP2Session {
   private var writable: [ServerCall] = []
   /// Streams of plain requests that were answered before they had ended, and when they are reset:
   /// clients that read nothing behind a reset, curl among them, would not see the answer.
-  private var unread: [(stream: Int32, until: UInt64)] = []
+  private var unread: [(stream: Int32, until: Instant)] = []
   private var drain = Drain.none
   @exclusivity(unchecked) private var isTerminating = false
 
-  private enum Drain { case none, noticed(until: UInt64), announced }
-  private static let unreadNanosecondsMax: UInt64 = 5_000_000_000
+  private enum Drain { case none, noticed(until: Instant), announced }
+  private static let unreadTimeMax: Duration = .seconds(5)
   private static let drainPing: [UInt8] = Array("draining".utf8)
   private static let keepalivePing: [UInt8] = Array("areyouup".utf8)
 
@@ -78,7 +77,7 @@ public final class GRPCServerSession: HTTP2Session {
   ///
   /// - Returns: false if the connection is over: write out what ``appendOutput(to:limitBytes:)``
   ///   still has, then close the socket and call ``close()``.
-  public func receive(_ bytes: UnsafeRawBufferPointer, now: UInt64) -> Bool {
+  public func receive(_ bytes: UnsafeRawBufferPointer, now: Instant) -> Bool {
     guard !isFinished, !isTerminating else { return false }
     precondition(!isInside, "receive entered from a delegate call")
     self.now = now
@@ -132,7 +131,7 @@ public final class GRPCServerSession: HTTP2Session {
   /// Time-driven work: keepalive and the second step of a shutdown. Once a second is enough.
   ///
   /// - Returns: false if the connection is over, as with ``receive(_:now:)``.
-  public func tick(now: UInt64) -> Bool {
+  public func tick(now: Instant) -> Bool {
     guard !isFinished else { return false }
     self.now = now
     if case .noticed(let until) = drain, now >= until { announceDrain() }
@@ -148,11 +147,11 @@ public final class GRPCServerSession: HTTP2Session {
 
   /// Begins a graceful end: the peer is told to start no more calls, those open go on.
   /// ``isFinished`` turns true after the last one.
-  public func shutdown(now: UInt64) {
+  public func shutdown(now: Instant) {
     guard case .none = drain, !isFinished else { return }
     self.now = now
     // Two steps, so that calls which crossed the first GOAWAY on their way are still served.
-    drain = .noticed(until: now &+ context.configuration.drainNoticeTime)
+    drain = .noticed(until: now + context.configuration.drainNoticeTime)
     nghttp2_submit_shutdown_notice(connection.raw)
     connection.ping(Self.drainPing)
   }
@@ -225,7 +224,7 @@ extension GRPCServerSession {
       return
     }
     if isPlainRequest(stream) {
-      unread.append((stream, now + Self.unreadNanosecondsMax))
+      unread.append((stream, now + Self.unreadTimeMax))
     } else {
       connection.reset(stream, NGHTTP2_NO_ERROR)
     }
@@ -290,12 +289,10 @@ extension GRPCServerSession {
         stream, httpStatus: 415,
         GRPCStatus(.invalidArgument, "invalid gRPC request content-type \"\(type)\""))
     }
-    var deadline: UInt64?
+    var deadline: Instant?
     switch context.incoming.timeout {
     case .none: break
-    case .nanoseconds(let timeout):
-      let (sum, overflow) = now.addingReportingOverflow(timeout)
-      deadline = overflow ? .max : sum
+    case .nanoseconds(let timeout): deadline = now + .nanoseconds(timeout)
     case .malformed(let text):
       return refuse(
         stream, httpStatus: 400, GRPCStatus(.internal, "malformed grpc-timeout: \"\(text)\""))
@@ -319,7 +316,7 @@ extension GRPCServerSession {
   }
 
   private func open(
-    stream: Int32, kind: ServerCall.Kind, deadline: UInt64?, encoding: MessageEncoding
+    stream: Int32, kind: ServerCall.Kind, deadline: Instant?, encoding: MessageEncoding
   ) {
     if context.incoming.fields != lastFields { lastFields = context.sharedFields() }
     let route = findRoute()

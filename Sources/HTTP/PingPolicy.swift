@@ -1,17 +1,19 @@
-/// How often a peer may ping: the server's side of gRPC keepalive. Times are nanoseconds.
+import Base
+
+/// How often a peer may ping: the server's side of gRPC keepalive.
 struct PingPolicy {
   /// Pings closer together than this are strikes while calls are open.
-  let intervalMin: UInt64
+  let intervalMin: Duration
   /// Without open calls the peer has no reason to ping more often than this.
-  static let idleIntervalMin: UInt64 = 2 * 3600 * 1_000_000_000
+  static let idleIntervalMin: Duration = .seconds(2 * 3600)
   /// Strikes forgiven; the next one ends the connection.
   static let strikesMax = 2
 
   private var strikes = 0
-  private var lastPing: UInt64?
+  private var lastPing: Instant?
   private var wroteSincePing = false
 
-  init(intervalMin: UInt64) {
+  init(intervalMin: Duration) {
     self.intervalMin = intervalMin
   }
 
@@ -21,7 +23,7 @@ struct PingPolicy {
   }
 
   /// Returns false if this ping is one too many.
-  mutating func onPing(now: UInt64, hasOpenCalls: Bool) -> Bool {
+  mutating func onPing(now: Instant, hasOpenCalls: Bool) -> Bool {
     defer { lastPing = now }
     if wroteSincePing {
       wroteSincePing = false
@@ -29,37 +31,37 @@ struct PingPolicy {
       return true
     }
     let required = hasOpenCalls ? intervalMin : Self.idleIntervalMin
-    if let lastPing, now < lastPing &+ required { strikes += 1 }
+    if let lastPing, now < lastPing + required { strikes += 1 }
     return strikes <= Self.strikesMax
   }
 }
 
-/// Our own pings on a quiet connection. Times are nanoseconds.
+/// Our own pings on a quiet connection.
 struct Keepalive {
   enum OnTick: Equatable { case nothing, sendPing, dead }
 
-  let interval: UInt64
-  let timeout: UInt64
-  private var lastRead: UInt64
-  private var pingSent: UInt64?
+  let interval: Duration
+  let timeout: Duration
+  private var lastRead: Instant
+  private var pingSent: Instant?
 
-  init(interval: UInt64, timeout: UInt64, now: UInt64) {
+  init(interval: Duration, timeout: Duration, now: Instant) {
     self.interval = interval
     self.timeout = timeout
     lastRead = now
   }
 
   /// Anything received proves the peer alive.
-  mutating func onRead(now: UInt64) {
+  mutating func onRead(now: Instant) {
     lastRead = now
     pingSent = nil
   }
 
-  mutating func tick(now: UInt64) -> OnTick {
+  mutating func tick(now: Instant) -> OnTick {
     if let pingSent {
-      return now >= pingSent &+ timeout ? .dead : .nothing
+      return now >= pingSent + timeout ? .dead : .nothing
     }
-    guard interval != .max, now >= lastRead, now - lastRead >= interval else { return .nothing }
+    guard now - lastRead >= interval else { return .nothing }
     pingSent = now
     return .sendPing
   }
@@ -70,7 +72,7 @@ struct TokenBucket {
   let burst: UInt64
   let perSecond: UInt64
   private var tokens: UInt64
-  private var refilled: UInt64 = 0
+  private var refilled: Instant = .zero
 
   init(burst: UInt64, perSecond: UInt64) {
     self.burst = burst
@@ -78,23 +80,23 @@ struct TokenBucket {
     tokens = burst
   }
 
-  mutating func isEmpty(now: UInt64) -> Bool {
+  mutating func isEmpty(now: Instant) -> Bool {
     if tokens == 0 { refill(now: now) }
     return tokens == 0
   }
 
   /// Takes one token; false if there is none.
-  mutating func take(now: UInt64) -> Bool {
+  mutating func take(now: Instant) -> Bool {
     refill(now: now)
     guard tokens > 0 else { return false }
     tokens -= 1
     return true
   }
 
-  private mutating func refill(now: UInt64) {
+  private mutating func refill(now: Instant) {
     if now > refilled {
       let nanosecondsPerToken = 1_000_000_000 / max(perSecond, 1)
-      let gained = (now - refilled) / max(nanosecondsPerToken, 1)
+      let gained = (now - refilled).nanoseconds / max(nanosecondsPerToken, 1)
       if gained > 0 {
         tokens = gained >= burst ? burst : min(burst, tokens + gained)
         refilled = now

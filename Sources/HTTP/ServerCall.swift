@@ -29,7 +29,7 @@ public final class ServerCall: ReceivingCall {
   /// Index of ``path`` in the configuration's routes, -1 if it is not there.
   public let route: Int
   /// Absolute time by which the client wants its answer, on the clock given to `receive`.
-  public let deadline: UInt64?
+  public let deadline: Instant?
   /// All metadata the peer sent, without the fields the protocol itself uses.
   public let fields: HeaderFields
   /// The peer reset the call or the connection is lost, before it was finished.
@@ -65,7 +65,7 @@ public final class ServerCall: ReceivingCall {
   @exclusivity(unchecked) var wasAnnounced = false
 
   init(
-    id: Int32, kind: Kind, path: String, route: Int, deadline: UInt64?, fields: HeaderFields,
+    id: Int32, kind: Kind, path: String, route: Int, deadline: Instant?, fields: HeaderFields,
     encoding: MessageEncoding, session: GRPCServerSession
   ) {
     self.id = id
@@ -83,7 +83,7 @@ public final class ServerCall: ReceivingCall {
   /// A call without a session: `owner` hears its answers. What a session's delegate is told of a call
   /// its owner tells the handler itself.
   public init(
-    path: String, route: Int, deadline: UInt64?, fields: HeaderFields, owner: any LocalCallOwner
+    path: String, route: Int, deadline: Instant?, fields: HeaderFields, owner: any LocalCallOwner
   ) {
     id = 0
     kind = .grpc

@@ -100,7 +100,7 @@ final class PeerHub {
   }
 
   /// Of the monotonic clock.
-  var now: Duration { .nanoseconds(loop.now) }
+  var now: Duration { Instant.now - Instant.zero }
 
   /// What a connection to `url` goes through; nil for a plain one.
   func security(for url: PeerURL) -> TLSDialer? {

@@ -235,7 +235,7 @@ final class RemotePeer {
     guard now >= probeDue, !isProbing, !isRemoved else { return }
     probeDue = now + Self.probeInterval
     isProbing = true
-    let start = hub.loop.now
+    let start = Instant.now
     let timeout = hub.configuration.streamTimeout
     request(
       PeerCall(
@@ -246,12 +246,12 @@ final class RemotePeer {
       })
   }
 
-  private func didProbe(_ result: Result<PeerResponse, PeerError>, _ start: UInt64) {
+  private func didProbe(_ result: Result<PeerResponse, PeerError>, _ start: Instant) {
     isProbing = false
     let failure: String
     switch result {
     case .success(let response) where response.status == 200:
-      return hub.metrics[id].roundTrip.observe(Double(hub.loop.now - start) / 1e9)
+      return hub.metrics[id].roundTrip.observe(Instant.now.seconds(since: start))
     case .success(let response): failure = "unexpected status \(response.status)"
     case .failure(.stopped): return
     case .failure(let error): failure = error.description

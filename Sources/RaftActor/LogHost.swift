@@ -10,10 +10,10 @@ public protocol LogHost: AnyObject, Sendable {
   func measured(_ measure: LogMeasure)
 }
 
-/// Facts for the metrics. Times are nanoseconds.
+/// Facts for the metrics.
 public enum LogMeasure: Sendable {
-  case wrote(bytes: Int, nanoseconds: UInt64)
-  case synced(nanoseconds: UInt64)
+  case wrote(bytes: Int, took: Duration)
+  case synced(took: Duration)
   /// A snapshot's mark was encoded, and written durably.
-  case marked(encoding: UInt64, saving: UInt64)
+  case marked(encoding: Duration, saving: Duration)
 }

@@ -1,39 +1,39 @@
+import Base
+
 /// Decides which thread writes a batch of the log: the LOG thread, or the loop in its place.
 ///
 /// A write that the loop does itself saves two hand-overs between threads, a sixth of the put of a single
 /// client. But the loop then serves neither clients nor heartbeats until the disk is done. So it only does
 /// this for a few entries, when it has used less than half of its processor, on a disk whose syncs take less
 /// than a millisecond in the mean, and not for a minute after a sync that took 100 ms.
-///
-/// All times are nanoseconds of the monotonic clock.
 struct LogSyncPolicy: Sendable {
   /// Entries of a batch beyond which there is enough work for two threads.
   static let entriesMax = 4
   static let bytesMax = 64 << 10
   /// The mean time of a sync up to which the loop can wait for it.
-  static let promptSync: UInt64 = 1_000_000
+  static let promptSync: Duration = .milliseconds(1)
   /// A single sync that nobody should wait for again soon, and how soon.
-  static let stall: UInt64 = 100_000_000
-  static let stallMemory: UInt64 = 60_000_000_000
+  static let stall: Duration = .milliseconds(100)
+  static let stallMemory: Duration = .seconds(60)
   /// How long the loop's use of its processor is watched before it counts.
-  static let window: UInt64 = 5_000_000
+  static let window: Duration = .milliseconds(5)
 
   /// Mean time of a sync, of the last sixteen or so. A disk has to prove that it is quick.
-  private var meanSync: UInt64 = 16 * promptSync
-  private var stalledUntil: UInt64 = 0
-  private var windowStart: (time: UInt64, used: UInt64) = (0, 0)
+  private var meanSync = promptSync * 16
+  private var stalledUntil: Instant = .zero
+  private var windowStart: (time: Instant, used: Duration) = (.zero, .zero)
   private var isCalm = false
 
   /// A sync has taken so long, on whichever thread.
-  mutating func synced(nanoseconds: UInt64, now: UInt64) {
-    meanSync = meanSync - meanSync / 16 + nanoseconds / 16
-    if nanoseconds >= Self.stall { stalledUntil = now + Self.stallMemory }
+  mutating func synced(took: Duration, now: Instant) {
+    meanSync += (took - meanSync) / 16
+    if took >= Self.stall { stalledUntil = now + Self.stallMemory }
   }
 
   /// Whether the loop should write this batch itself.
   ///
   /// - Parameter processorTime: what the loop's thread has used in all; asked for once per window.
-  mutating func isForLoop(_ batch: LogBatch, now: UInt64, processorTime: () -> UInt64) -> Bool {
+  mutating func isForLoop(_ batch: LogBatch, now: Instant, processorTime: () -> Duration) -> Bool {
     let elapsed = now - windowStart.time
     if elapsed >= Self.window {
       let used = processorTime()

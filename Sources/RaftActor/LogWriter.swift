@@ -12,8 +12,8 @@ public actor LogWriter {
   /// Zeros written ahead between two batches, when idle and when not.
   private static let idleSliceBytes = 1 << 20
   private static let busySliceBytes = 256 << 10
-  /// Nanoseconds between two marks of how far the log is synced, while it is written all the time.
-  private static let markInterval: UInt64 = 50_000_000
+  /// Between two marks of how far the log is synced, while it is written all the time.
+  private static let markInterval: Duration = .milliseconds(50)
 
   /// Room that is left when the alarm is raised: enough for what operators do to make more.
   private static let reserveBytes = 16 << 20
@@ -24,7 +24,7 @@ public actor LogWriter {
     var sequence: UInt64 = 0
     var mustSync = false
     var released: LogIndex?
-    var markEncoding: UInt64?
+    var markEncoding: Duration?
   }
 
   private nonisolated let executor: any ActorExecutor
@@ -41,7 +41,7 @@ public actor LogWriter {
   private let syncs: Bool
   /// What has to be done, and told, once everything appended is written.
   private var due = Due()
-  private var markedAt: UInt64 = 0
+  private var markedAt: Instant = .zero
   private var isPreparing = false
   private var isClosed = false
 
@@ -68,7 +68,7 @@ public actor LogWriter {
   public nonisolated func submit(_ batch: LogBatch) {
     let isForLoop = syncPolicy.withLock {
       $0.isForLoop(
-        batch, now: monotonicNanoseconds(), processorTime: threadProcessorNanoseconds)
+        batch, now: .now, processorTime: { Processors.timeOfThread })
     }
     if isForLoop { inbox.hold(batch) } else { inbox.send(batch) }
   }
@@ -84,9 +84,9 @@ public actor LogWriter {
     guard !isClosed else { return }
     for batch in batches {
       if let snapshot = batch.snapshot {
-        let start = monotonicNanoseconds()
+        let start = Instant.now
         log.append(snapshot: snapshot)
-        due.markEncoding = monotonicNanoseconds() - start
+        due.markEncoding = Instant.now - start
       }
       log.append(hardState: batch.hardState, entries: batch.entries)
       due.sequence = batch.sequence
@@ -124,20 +124,20 @@ public actor LogWriter {
     prepareRoom()
   }
 
-  private func flush(sync: Bool, markEncoding: UInt64?) throws(WALError) {
+  private func flush(sync: Bool, markEncoding: Duration?) throws(WALError) {
     let bytes = log.pendingBytes
-    let start = monotonicNanoseconds()
+    let start = Instant.now
     var isOnDisk = false
     if sync { isOnDisk = try log.writeForSync() } else { try log.flush(sync: false, marks: false) }
-    let written = monotonicNanoseconds()
-    host.measured(.wrote(bytes: bytes, nanoseconds: written - start))
+    let written = Instant.now
+    host.measured(.wrote(bytes: bytes, took: written - start))
     guard sync else { return }
     try log.flush(sync: true, marks: false)
-    let synced = monotonicNanoseconds()
+    let synced = Instant.now
     // The disk's time for the data counts as the sync's, wherever it was waited for.
     let took = synced - (isOnDisk ? start : written)
-    syncPolicy.withLock { $0.synced(nanoseconds: took, now: synced) }
-    host.measured(.synced(nanoseconds: took))
+    syncPolicy.withLock { $0.synced(took: took, now: synced) }
+    host.measured(.synced(took: took))
     if let markEncoding {
       host.measured(.marked(encoding: markEncoding, saving: synced - start))
     }
@@ -146,7 +146,7 @@ public actor LogWriter {
   /// Marks how far the log was synced, after those who wait for the sync were told: now and then
   /// under load, and with the hard state that Raft has written when there is nothing else to write.
   private func markSynced(isIdle: Bool) throws(WALError) {
-    let now = monotonicNanoseconds()
+    let now = Instant.now
     guard isIdle || now - markedAt >= Self.markInterval else { return }
     markedAt = now
     try log.writeMark()

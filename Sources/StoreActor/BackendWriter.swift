@@ -21,15 +21,15 @@ public enum BackendInput: Sendable {
 
 /// What that thread reports.
 public enum BackendReport: Sendable {
-  case committed(id: UInt64, index: LogIndex, nanoseconds: UInt64)
+  case committed(id: UInt64, index: LogIndex, took: Duration)
   case defragmented(id: UInt64, BackendError?)
   case defragmentationBegan
-  case defragmentationEnded(nanoseconds: UInt64, BackendError?)
+  case defragmentationEnded(took: Duration, BackendError?)
   /// The file holds the store as of this entry.
   case exported(id: UInt64, path: String, Result<LogIndex, BackendError>)
   case pinned(id: UInt64, Result<SnapshotSource, BackendError>)
   case installed(Result<SnapshotContents, BackendError>)
-  case hashed(id: UInt64, Result<UInt32, BackendError>, nanoseconds: UInt64)
+  case hashed(id: UInt64, Result<UInt32, BackendError>, took: Duration)
   /// A commit failed. Of a full disk or map nothing was written: it may be tried again.
   case failed(BackendError)
 }
@@ -59,7 +59,7 @@ public actor BackendWriter: InboxActor {
   /// Callers of the defragmentation under way, and of the one after it.
   private var defragmenting: [UInt64] = []
   private var defragmentNext: [UInt64] = []
-  private var defragmentationStart: UInt64 = 0
+  private var defragmentationStart: Instant = .zero
   /// Space of replaced files is left to give back.
   private var reclaims = false
   private let host: any BackendHost
@@ -107,9 +107,9 @@ public actor BackendWriter: InboxActor {
           }))
     case .reclaim: reclaim()
     case .hash(let id):
-      let start = monotonicNanoseconds()
+      let start = Instant.now
       let result = Result { () throws(BackendError) in try backend.hashBackend() }
-      host.report(.hashed(id: id, result, nanoseconds: monotonicNanoseconds() - start))
+      host.report(.hashed(id: id, result, took: Instant.now - start))
     }
   }
 
@@ -137,7 +137,7 @@ public actor BackendWriter: InboxActor {
 
   private func beginDefragment(_ ids: [UInt64]) {
     defragmenting = ids
-    defragmentationStart = monotonicNanoseconds()
+    defragmentationStart = Instant.now
     host.report(.defragmentationBegan)
     do throws(BackendError) {
       try backend.beginDefragment()
@@ -172,8 +172,8 @@ public actor BackendWriter: InboxActor {
   }
 
   private func reportEnd(_ error: BackendError?) {
-    let took = monotonicNanoseconds() - defragmentationStart
-    host.report(.defragmentationEnded(nanoseconds: took, error))
+    let took = Instant.now - defragmentationStart
+    host.report(.defragmentationEnded(took: took, error))
   }
 
   /// Leaves the disk to others for as long as the slice before took, unless memory fills meanwhile.
@@ -196,13 +196,13 @@ public actor BackendWriter: InboxActor {
   }
 
   private func commit(_ sealed: SealedBuffer) {
-    let start = monotonicNanoseconds()
+    let start = Instant.now
     do throws(BackendError) {
       try backend.commit(sealed)
       host.report(
         .committed(
           id: sealed.id, index: sealed.consistentIndex,
-          nanoseconds: monotonicNanoseconds() - start))
+          took: Instant.now - start))
       if reclaims { reclaim() }
     } catch {
       host.report(.failed(error))

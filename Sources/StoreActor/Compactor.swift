@@ -1,60 +1,60 @@
 public import Actors
-import Base
+public import Base
 
 /// When to compact by itself (`--auto-compaction-mode`, `--auto-compaction-retention`): a value
-/// machine with etcd's schedule. Times are nanoseconds of the monotonic clock.
+/// machine with etcd's schedule.
 public struct CompactionSchedule: Sendable {
   public enum Policy: Equatable, Sendable {
     case off
     /// Keep about this much time of history.
-    case periodic(retention: UInt64)
+    case periodic(retention: Duration)
     /// Keep this many revisions.
     case revisions(Int64)
   }
 
-  private static let hour: UInt64 = 3_600_000_000_000
-  private static let revisionInterval: UInt64 = 300_000_000_000
+  private static let hour: Duration = .seconds(3600)
+  private static let revisionInterval: Duration = .seconds(300)
   /// Between two compactions for want of space, and after one that failed.
-  private static let roomInterval: UInt64 = 250_000_000
-  private static let roomRetry: UInt64 = 5_000_000_000
+  private static let roomInterval: Duration = .milliseconds(250)
+  private static let roomRetry: Duration = .seconds(5)
 
   private let policy: Policy
-  private var nextLook: UInt64
+  private var nextLook: Instant
   /// Revisions seen at past looks, oldest first.
   private var samples: [Int64] = []
-  private var lastSuccess: UInt64
+  private var lastSuccess: Instant
   private var hasSucceeded = false
   private var lastRevision: Int64 = 0
   private var proposed: Int64?
   /// Whether that was for want of space: the schedule goes on as if there had been none.
   private var makesRoom = false
-  private var nextRoom: UInt64 = 0
+  private var nextRoom: Instant = .zero
 
-  public init(policy: Policy, now: UInt64) {
+  public init(policy: Policy, now: Instant) {
     self.policy = policy
     lastSuccess = now
     nextLook = now
     switch policy {
-    case .off: nextLook = .max
+    case .off: nextLook = .never
     case .periodic: break
-    case .revisions: nextLook += Self.revisionInterval
+    case .revisions: nextLook = nextLook + Self.revisionInterval
     }
   }
 
-  /// Nanoseconds between two looks at the revision.
-  public var interval: UInt64 {
+  /// Between two looks at the revision.
+  public var interval: Duration {
     switch policy {
-    case .off: .max
-    case .periodic(let retention): max(1, min(retention, Self.hour) / 10)
+    case .off: .seconds(Int64.max)
+    case .periodic(let retention): max(.nanoseconds(1), min(retention, Self.hour) / 10)
     case .revisions: Self.revisionInterval
     }
   }
 
   /// - Parameter mayCompact: only the leader compacts; the others keep taking samples.
   /// - Returns: the revision to compact at. Nothing more happens before `finished` tells how it went.
-  public mutating func tick(now: UInt64, revision: Int64, mayCompact: Bool) -> Int64? {
+  public mutating func tick(now: Instant, revision: Int64, mayCompact: Bool) -> Int64? {
     guard policy != .off, proposed == nil, now >= nextLook else { return nil }
-    nextLook += interval
+    nextLook = nextLook + interval
     if nextLook <= now { nextLook = now + interval }
     switch policy {
     case .off: return nil
@@ -67,7 +67,7 @@ public struct CompactionSchedule: Sendable {
       }
       // After the decision, as etcd does: what is compacted is at least the whole period old.
       samples.append(revision)
-      let window = Int(clamping: retention / interval) + 1
+      let window = Int(clamping: retention.nanoseconds / interval.nanoseconds) + 1
       if samples.count > window { samples.removeFirst(samples.count - window) }
     }
     return proposed
@@ -78,7 +78,7 @@ public struct CompactionSchedule: Sendable {
   ///
   /// - Returns: the revision, as ``tick(now:revision:mayCompact:)`` does.
   public mutating func makeRoom(
-    now: UInt64, revision: Int64, compacted: Int64, shortage: StoreSpace.Shortage
+    now: Instant, revision: Int64, compacted: Int64, shortage: StoreSpace.Shortage
   ) -> Int64? {
     guard shortage != .none, proposed == nil, now >= nextRoom else { return nil }
     let target: Int64
@@ -86,7 +86,9 @@ public struct CompactionSchedule: Sendable {
     case .off: target = shortage == .here ? revision : revision - (revision - compacted) / 2
     case .revisions(let kept): target = revision - kept
     case .periodic(let retention):
-      guard samples.count > Int(clamping: retention / interval) else { return nil }
+      guard samples.count > Int(clamping: retention.nanoseconds / interval.nanoseconds) else {
+        return nil
+      }
       target = samples[0]
     }
     guard target > compacted, target > 0 else { return nil }
@@ -96,13 +98,13 @@ public struct CompactionSchedule: Sendable {
     return target
   }
 
-  private func isDue(_ now: UInt64, _ retention: UInt64) -> Bool {
+  private func isDue(_ now: Instant, _ retention: Duration) -> Bool {
     now - lastSuccess >= (hasSucceeded ? min(retention, Self.hour) : retention)
   }
 
   /// - Parameter succeeded: also if history was compacted further already. Otherwise the next look
   ///   tries again.
-  public mutating func finished(now: UInt64, succeeded: Bool) {
+  public mutating func finished(now: Instant, succeeded: Bool) {
     guard let revision = proposed else { return }
     proposed = nil
     if makesRoom {
@@ -154,7 +156,7 @@ public actor Compactor: InboxActor {
   }
 
   public func handle(_ input: CompactorInput) {
-    let now = monotonicNanoseconds()
+    let now = Instant.now
     switch input {
     case .tick(let revision, let isLeader, let space):
       if let target = schedule.tick(now: now, revision: revision, mayCompact: isLeader) {

@@ -27,14 +27,14 @@ extension KVStore {
 
   func handle(_ report: BackendReport) {
     switch report {
-    case .committed(let id, let index, let nanoseconds):
+    case .committed(let id, let index, let took):
       committing.removeAll { $0.id <= id }
       guard installing == nil else { return }
       reading { () throws(BackendError) in
         try machine.kv.store.buffers.didCommit(through: id)
       }
       bufferCommitted(id)
-      host.measured(.commit(nanoseconds: nanoseconds))
+      host.measured(.commit(took: took))
       host.stored(index)
     case .failed(let error): commitFailed(error)
     case .defragmented(let id, let error):
@@ -46,10 +46,10 @@ extension KVStore {
         replies.append(reply(id, error) { [] })
       }
     case .defragmentationBegan: host.measured(.defragmentationBegan)
-    case .defragmentationEnded(let nanoseconds, let error):
-      host.measured(.defragmentationEnded(nanoseconds: nanoseconds, error))
-    case .hashed(let id, let result, let nanoseconds):
-      host.measured(.hashed(nanoseconds: nanoseconds))
+    case .defragmentationEnded(let took, let error):
+      host.measured(.defragmentationEnded(took: took, error))
+    case .hashed(let id, let result, let took):
+      host.measured(.hashed(took: took))
       switch result {
       case .success(let hash):
         let message = Etcdserverpb_HashResponse.with {

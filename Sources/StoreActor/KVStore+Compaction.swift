@@ -8,13 +8,13 @@ extension KVStore {
   private static let batchesPerCommit = 10
   /// What a slice that only looks through the keys does at most: about a quarter of a millisecond.
   private static let keysPerSlice = 4_000
-  private static let forgottenPerSlice = 8_000
+  private static let marksPerSlice = 8_000
 
   /// Sees to what an accepted compaction leaves to do.
   func compactionAccepted(_ compaction: AcceptedCompaction) {
     hub.compacted(to: compaction.revision)
     if !compactionUnderWay {
-      compactionBegan = (monotonicNanoseconds(), machine.kv.removedRecords)
+      compactionBegan = (Instant.now, machine.kv.removedRecords)
     }
     compactionUnderWay = true
     writtenAtCompaction = writtenBytes
@@ -51,9 +51,9 @@ extension KVStore {
   /// disk, and whatever has arrived.
   func compactSlice() {
     guard hasCompactionWork else { return }
-    let start = monotonicNanoseconds()
+    let start = Instant.now
     let isDone = advanceCompaction()
-    host.measured(.compactionStep(nanoseconds: monotonicNanoseconds() - start))
+    host.measured(.compactionStep(took: Instant.now - start))
     if isDone { return compactionFinished() }
     if fillsTransaction, compactionCommit == nil {
       seal()
@@ -72,7 +72,7 @@ extension KVStore {
       return false
     }
     return machine.kv.compactionStep(
-      keys: Self.keysPerSlice, forgets: Self.forgottenPerSlice,
+      keys: Self.keysPerSlice, marks: Self.marksPerSlice,
       drops: max(1, settings.compactionBatch))
   }
 
@@ -90,7 +90,7 @@ extension KVStore {
       host.compactionFinished(
         FinishedCompaction(
           revision: finished, hash: compactionHashes.hash(at: finished)?.hash,
-          nanoseconds: monotonicNanoseconds() - compactionBegan.at,
+          took: Instant.now - compactionBegan.at,
           records: machine.kv.removedRecords - compactionBegan.removed,
           sizeBytes: Int64(backend.sizeBytes), sizeInUseBytes: Int64(backend.sizeInUseBytes)))
       measureCompaction()
@@ -137,7 +137,7 @@ extension KVStore {
     releaseHashReads()
     compactionCommit = nil
     quota.measuredBuffer = nil
-    compactionBegan = (monotonicNanoseconds(), machine.kv.removedRecords)
+    compactionBegan = (Instant.now, machine.kv.removedRecords)
     removedAtCommit = machine.kv.removedRecords
     reportedCompactRevision = machine.kv.finishedCompactRevision
     compactionUnderWay =

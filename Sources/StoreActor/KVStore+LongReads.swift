@@ -64,7 +64,7 @@ final class LongHash: LongRead {
   var cursor: HashCursor
   /// Of what the store holds now, not what a compaction has left.
   let isComputed: Bool
-  let startedAt = monotonicNanoseconds()
+  let startedAt = Instant.now
 
   init(id: UInt64, cursor: HashCursor, isComputed: Bool) {
     self.cursor = cursor
@@ -79,8 +79,8 @@ extension KVStore {
   static let sliceBytes = 256 << 10
   private static let streamRowsMax = 10_000
   private static let streamPartBytes = 1 << 20
-  /// Others count as being served for so long after the last of them: nanoseconds.
-  private static let busyNanoseconds: UInt64 = 20_000_000
+  /// Others count as being served for so long after the last of them.
+  private static let busyTime: Duration = .milliseconds(20)
 
   var hasLongReads: Bool { !longReadsPause && longReads.hasReady }
 
@@ -103,7 +103,7 @@ extension KVStore {
     } catch {
       fail(read.id, EtcdError(.internal, "\(error)"))
     }
-    if hasLongReads, clock() < servedAt + Self.busyNanoseconds {
+    if hasLongReads, clock() < servedAt + Self.busyTime {
       longReadsPause = true
       host.pause(.longReads)
     }
@@ -151,7 +151,7 @@ extension KVStore {
       }
       _ = try machine.kv.advance(&read.cursor, records: Self.sliceVisits)
       guard let result = read.cursor.result else { return false }
-      host.measured(.hashedRevision(nanoseconds: monotonicNanoseconds() - read.startedAt))
+      host.measured(.hashedRevision(took: Instant.now - read.startedAt))
       answer(read.id, [try message(result)])
     default: preconditionFailure("a long read of unknown kind")
     }

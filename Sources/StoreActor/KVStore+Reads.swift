@@ -23,7 +23,7 @@ extension KVStore {
   }
 
   func serve(_ reads: [StoreRead]) {
-    var before = monotonicNanoseconds()
+    var before = Instant.now
     var repliedAt = before
     for read in reads {
       var succeeded = true
@@ -43,7 +43,7 @@ extension KVStore {
         fail(read.id, EtcdError(.internal, "\(error)"))
       }
       // One look at the clock per read: the end of one is the beginning of the next.
-      let after = monotonicNanoseconds()
+      let after = Instant.now
       if case .range = read.kind { host.rangeTook(succeeded, after - before) }
       before = after
       deliverOutput(since: &repliedAt, now: after)

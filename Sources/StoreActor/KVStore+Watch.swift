@@ -21,7 +21,7 @@ extension KVStore {
     hubHasWork = true
   }
 
-  /// Encodes on this thread what the gateway only has to send.
+  /// Encodes on this thread what the client server only has to send.
   func deliverWatchOutput() {
     let term = machine.appliedTerm
     host.deliver(

@@ -1,5 +1,5 @@
 public import Actors
-import Base
+public import Base
 import EtcdAPI
 import RaftActor
 import Synchronization
@@ -17,15 +17,15 @@ public actor KVStore {
     /// Bytes beyond which this member raises the NOSPACE alarm; nil = no quota.
     public var quotaBytes: Int64?
     public var spacePolicy = SpacePolicy.manual
-    /// Nanoseconds by which a new leader extends all leases.
-    public var electionTimeout: UInt64
+    /// The time by which a new leader extends all leases.
+    public var electionTimeout: Duration
     public var fragmentBytes: Int
     /// Where files on their way to members and clients are put.
     public var snapshotDirectory: String
     /// Rounds of progress notifications, in ticks.
     public var progressTicks: Int
-    /// Nanoseconds beyond which applying a batch is reported as slow.
-    public var slowApply: UInt64
+    /// The time beyond which applying a batch is reported as slow.
+    public var slowApply: Duration
     /// Records that compaction removes between two pauses.
     public var compactionBatch: Int
     /// The most that a commit is put off: ticks, and entries applied.
@@ -35,8 +35,8 @@ public actor KVStore {
     public var renewsAheadOfLog = false
 
     public init(
-      quotaBytes: Int64?, electionTimeout: UInt64, fragmentBytes: Int, snapshotDirectory: String,
-      progressTicks: Int, slowApply: UInt64, compactionBatch: Int
+      quotaBytes: Int64?, electionTimeout: Duration, fragmentBytes: Int, snapshotDirectory: String,
+      progressTicks: Int, slowApply: Duration, compactionBatch: Int
     ) {
       self.compactionBatch = compactionBatch
       self.slowApply = slowApply
@@ -55,9 +55,9 @@ public actor KVStore {
   static let commitsInFlight = 2
   /// What a follower with a full disk keeps in memory.
   static let waitingBytesMax = 256 << 20
-  /// Nanoseconds after which the first answers of a batch leave while others are still being made: sending
+  /// The time after which the first answers of a batch leave while others are still being made: sending
   /// them is work for another thread.
-  static let repliesHeldMax: UInt64 = 250_000
+  static let repliesHeldMax: Duration = .microseconds(250)
 
   private nonisolated let executor: any ActorExecutor
   public nonisolated var unownedExecutor: UnownedSerialExecutor {
@@ -70,8 +70,8 @@ public actor KVStore {
   public nonisolated var status: StoreStatus { sharedStatus.withLock { $0 } }
 
   let settings: Settings
-  /// Monotonic nanoseconds: what leases count down by.
-  let clock: @Sendable () -> UInt64
+  /// What leases count down by.
+  let clock: @Sendable () -> Instant
   let backend: Backend
   let backendInbox: Inbox<BackendInput>
   let host: any StoreHost
@@ -91,8 +91,8 @@ public actor KVStore {
   var longReads = LongReadTurns()
   /// Between two slices; ended by an input.
   var longReadsPause = false
-  /// When entries were applied or short reads answered: monotonic nanoseconds.
-  var servedAt: UInt64 = 0
+  /// When entries were applied or short reads answered.
+  var servedAt: Instant = .zero
   /// In the batch under way.
   var hasServed = false
   /// Keepalives of expired leases: answered when the revocation is applied.
@@ -114,7 +114,7 @@ public actor KVStore {
   /// Replies that are due once a buffer is in the file.
   var uncommittedReplies: [(buffer: UInt64, reply: StoreReply)] = []
   /// When the compaction under way was accepted, and the records removed until then.
-  var compactionBegan: (at: UInt64, removed: UInt64) = (0, 0)
+  var compactionBegan: (at: Instant, removed: UInt64) = (.zero, 0)
   /// Defragmentations to be begun after the compaction under way.
   var waitingDefragments: [UInt64] = []
 
@@ -152,7 +152,7 @@ public actor KVStore {
     machine: sending StateMachine<DiskRecords>, backend: Backend,
     inbox: Inbox<StoreInput> = makeInbox(), backendInbox: Inbox<BackendInput>, settings: Settings,
     executor: any ActorExecutor, tokens: SharedTokens, host: any StoreHost,
-    clock: @escaping @Sendable () -> UInt64 = { monotonicNanoseconds() }
+    clock: @escaping @Sendable () -> Instant = { Instant.now }
   ) {
     self.clock = clock
     self.inbox = inbox
@@ -174,7 +174,7 @@ public actor KVStore {
     compactionUnderWay = machine.kv.finishedCompactRevision < machine.kv.compactRevision
     reportedCompactRevision = machine.kv.finishedCompactRevision
     compactionHashes = CompactionHashes(resuming: machine.kv, backend)
-    compactionBegan = (monotonicNanoseconds(), 0)
+    compactionBegan = (Instant.now, 0)
     sharedStatus = Mutex(Self.status(&self.machine, backend, &hub, compactionHashes.taken, quota))
   }
 
@@ -251,7 +251,7 @@ public actor KVStore {
   }
 
   /// Sends what there is so far if it has been kept for long enough.
-  func deliverOutput(since last: inout UInt64, now: UInt64) {
+  func deliverOutput(since last: inout Instant, now: Instant) {
     guard now - last >= Self.repliesHeldMax, !replies.isEmpty else { return }
     last = now
     deliverOutput()
@@ -312,7 +312,7 @@ public actor KVStore {
       if after - before > settings.slowApply {
         host.measured(
           .slowApply(
-            nanoseconds: after - before, request: RequestText.entry(entry), failure: failure))
+            took: after - before, request: RequestText.entry(entry), failure: failure))
       }
       before = after
       deliverOutput(since: &repliedAt, now: after)

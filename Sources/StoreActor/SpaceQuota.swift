@@ -1,3 +1,5 @@
+import Base
+
 /// Who makes room in the store (`--space-policy`).
 public enum SpacePolicy: Sendable {
   /// The operator: the quota counts the file with its free pages, as etcd does.
@@ -43,8 +45,7 @@ public struct StoreSpace: Equatable, Sendable {
 /// room, up to a ceiling. The quota is firm once two in a row had to leave too much, or once none has come for
 /// ``patience``: history is to be kept, or who leads does not compact.
 struct SpaceQuota: Sendable {
-  /// Nanoseconds.
-  static let patience: UInt64 = 5_000_000_000
+  static let patience: Duration = .seconds(5)
   private static let slackBytesMin: Int64 = 64 << 20
 
   let policy: SpacePolicy
@@ -55,7 +56,7 @@ struct SpaceQuota: Sendable {
   var measuredBuffer: UInt64?
   var diskHasRoom = true
   /// The quota is reached since then, or since a compaction was last at work.
-  private var reachedAt: UInt64?
+  private var reachedAt: Instant?
   /// Compactions since then that did not help. The first may have begun when half of the history was enough.
   private var fruitless = 0
   private var isFirm = false
@@ -84,7 +85,7 @@ struct SpaceQuota: Sendable {
   }
 
   /// Looks at the store now and then.
-  mutating func observe(used: Int64, isCompacting: Bool, now: UInt64) {
+  mutating func observe(used: Int64, isCompacting: Bool, now: Instant) {
     guard let quota = bytes, used >= quota else {
       (reachedAt, fruitless, isFirm) = (nil, 0, false)
       return
@@ -111,17 +112,17 @@ struct SpaceQuota: Sendable {
 /// Tells when space that nobody needs should go back to the file system: when at least half of the file has been
 /// free for some time, so that less is copied than is won.
 struct FreeSpace: Sendable {
-  /// Nanoseconds. Members take turns of this length.
-  static let turn: UInt64 = 60_000_000_000
+  /// Members take turns of this length.
+  static let turn: Duration = .seconds(60)
   static let bytesMin: Int64 = 64 << 20
-  /// After a failure: nanoseconds.
-  private static let pause: UInt64 = 600_000_000_000
+  /// After a failure.
+  private static let pause: Duration = .seconds(600)
 
-  private var since: UInt64?
-  private var notBefore: UInt64 = 0
+  private var since: Instant?
+  private var notBefore: Instant = .zero
 
   /// - Parameter position: of this member among all.
-  mutating func isDue(fileBytes: Int64, usedBytes: Int64, position: Int, now: UInt64) -> Bool {
+  mutating func isDue(fileBytes: Int64, usedBytes: Int64, position: Int, now: Instant) -> Bool {
     let free = fileBytes - usedBytes
     guard free >= Self.bytesMin, free >= usedBytes else {
       since = nil
@@ -129,10 +130,10 @@ struct FreeSpace: Sendable {
     }
     let began = since ?? now
     since = began
-    return now >= max(notBefore, began + Self.turn * UInt64(position + 1))
+    return now >= max(notBefore, began + Self.turn * (position + 1))
   }
 
-  mutating func ended(succeeded: Bool, now: UInt64) {
+  mutating func ended(succeeded: Bool, now: Instant) {
     since = nil
     if !succeeded { notBefore = now + Self.pause }
   }

@@ -40,9 +40,9 @@ public protocol StoreHost: AnyObject, Sendable {
 
   func measured(_ measure: StoreMeasure)
   /// How long applying one request took, and whether it had its effect. Called for each.
-  func applyTook(_ kind: InternalRequestEnvelope.Kind, _ succeeded: Bool, _ nanoseconds: UInt64)
+  func applyTook(_ kind: InternalRequestEnvelope.Kind, _ succeeded: Bool, _ took: Duration)
   /// How long one range took that was answered at once.
-  func rangeTook(_ succeeded: Bool, _ nanoseconds: UInt64)
+  func rangeTook(_ succeeded: Bool, _ took: Duration)
   /// The member cannot go on.
   func failed(_ reason: String) -> Never
 }

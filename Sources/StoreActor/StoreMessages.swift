@@ -55,7 +55,7 @@ public enum WatchCaller: Sendable {
   case refused(EtcdError)
 }
 
-/// A request of a watch stream. Stream ids are the gateway's, unique while the process runs.
+/// A request of a watch stream. Stream ids are the client server's, unique while the process runs.
 public enum WatchCommand: Sendable {
   case open(UInt64)
   case close(UInt64)
@@ -127,20 +127,20 @@ public struct StoreStatus: Sendable {
   public var compactionHashes: [KeyValueHash]
 }
 
-/// Facts for the metrics. Times are nanoseconds.
+/// Facts for the metrics.
 public enum StoreMeasure: Sendable {
-  case commit(nanoseconds: UInt64)
+  case commit(took: Duration)
   case applied(ApplyCounts)
   /// An entry took longer than operators want to know of.
-  case slowApply(nanoseconds: UInt64, request: String, failure: EtcdError?)
+  case slowApply(took: Duration, request: String, failure: EtcdError?)
   case expired(leases: Int)
   /// One slice of a compaction.
-  case compactionStep(nanoseconds: UInt64)
+  case compactionStep(took: Duration)
   case defragmentationBegan
-  case defragmentationEnded(nanoseconds: UInt64, BackendError?)
+  case defragmentationEnded(took: Duration, BackendError?)
   /// Of the whole file, and of the history up to a revision.
-  case hashed(nanoseconds: UInt64)
-  case hashedRevision(nanoseconds: UInt64)
+  case hashed(took: Duration)
+  case hashedRevision(took: Duration)
   /// A follower's disk is full; so many bytes wait for room.
   case diskFull(waiting: Int)
   /// The file is about to be rewritten without its free pages, though nobody has asked for it.
@@ -153,7 +153,7 @@ public struct FinishedCompaction: Sendable {
   /// Of the history before it, if that was taken.
   public var hash: UInt32?
   /// Since it was accepted, or since this member's start.
-  public var nanoseconds: UInt64
+  public var took: Duration
   /// Records removed.
   public var records: UInt64
   public var sizeBytes: Int64

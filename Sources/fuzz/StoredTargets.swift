@@ -75,7 +75,8 @@ struct RequestTarget: FuzzTarget {
     StateMachine(
       settings: .init(member: 1, cluster: 2, maxLearners: 1),
       kv: KeyValueMachine(store: MemoryRecordStore()),
-      lessor: Lessor(ttlMin: 1, retryPeriod: 1), alarms: AlarmSet(), membership: Membership(),
+      lessor: Lessor(ttlMin: 1, retryPeriod: .nanoseconds(1)), alarms: AlarmSet(),
+      membership: Membership(),
       applied: 0, appliedTerm: 0)
   }
 
@@ -140,7 +141,8 @@ struct RequestTarget: FuzzTarget {
       var output = ApplyOutput()
       do {
         try machine.apply(
-          Entry(term: 1, index: index, kind: kind, data: input), now: 0, hasSpace: { _ in true },
+          Entry(term: 1, index: index, kind: kind, data: input), now: .zero,
+          hasSpace: { _ in true },
           output: &output)
       } catch {
         // A member stops at what it cannot apply: the next input starts anew.

@@ -130,7 +130,7 @@ struct HTTP2Target: FuzzTarget {
         sent[message.lowerBound - GRPCMessageFramer.prefixBytes] = 1
       }
       up += sent
-      _ = sent.withUnsafeBytes { server.receive($0, now: 1) }
+      _ = sent.withUnsafeBytes { server.receive($0, now: .zero) }
       let answered = server.takeOutput()
       down += answered
       _ = answered.withUnsafeBytes { client.receive($0) }
@@ -148,7 +148,7 @@ struct HTTP2Target: FuzzTarget {
     configuration.routes = ["/etcdserverpb.KV/Put"]
     let server = GRPCServerSession(configuration: configuration, delegate: delegate)
     input.inPieces(&random) { piece in
-      let goesOn = server.receive(piece, now: 1)
+      let goesOn = server.receive(piece, now: .zero)
       _ = server.takeOutput()
       return goesOn
     }

@@ -1,4 +1,5 @@
 import Actors
+import Base
 import Glibc
 import Testing
 
@@ -7,7 +8,7 @@ extension ActorsSuite {
     @Test func firesOnceRepeatsAndStops() throws {
       let loop = try EventLoop()
       var order: [String] = []
-      let begin = loop.now
+      let begin = Instant.now
       let once = LoopTimer(loop: loop) { order.append("once") }
       once.schedule(after: .milliseconds(10))
       let never = LoopTimer(loop: loop) { order.append("never") }
@@ -37,7 +38,7 @@ extension ActorsSuite {
       #expect(order == ["once"])
       #expect(ticks == 4)
       #expect(rounds == 3)
-      #expect(loop.now - begin >= 28_000_000)
+      #expect(Instant.now - begin >= .milliseconds(28))
     }
 
     @Test func armedTimerKeepsItselfAlive() throws {
@@ -117,10 +118,10 @@ extension ActorsSuite {
     }
 
     @Test func doesNotWaitForEverForAGrandchildThatHoldsThePipes() throws {
-      let begin = monotonicNanoseconds()
+      let begin = Instant.now
       let outcome = try shell("sleep 30 & echo started")
       #expect(outcome == Outcome(output: "started\n", exits: [.status(0)]))
-      #expect(monotonicNanoseconds() - begin < 20_000_000_000)
+      #expect(Instant.now - begin < .seconds(20))
     }
 
     @Test func throwsIfTheProgramIsMissing() throws {

@@ -1,4 +1,5 @@
 import Actors
+import Base
 import EtcdAPI
 import EtcdClient
 import HTTP
@@ -67,7 +68,7 @@ private final class FakeConnection: GRPCServerDelegate {
     stream.onWritable = { self.flush() }
     stream.startReading(
       onBytes: { bytes in
-        let isAlive = self.session?.receive(bytes, now: monotonicNanoseconds()) ?? false
+        let isAlive = self.session?.receive(bytes, now: Instant.now) ?? false
         self.flush()
         if !isAlive { self.end() }
       }, onEnd: { _ in self.end() })

@@ -1,4 +1,6 @@
+import Base
 import HTTP
+import TestSupport
 
 /// A delegate that writes down what happens and answers as a test tells it.
 final class Recorder: GRPCServerDelegate {
@@ -105,7 +107,7 @@ final class Wire {
     var total = 0
     while true {
       let up = client.takeOutput(limitBytes: outputLimit)
-      feed(up) { _ = server.receive($0, now: now) }
+      feed(up) { _ = server.receive($0, now: .at(now)) }
       let down = server.takeOutput(limitBytes: outputLimit)
       feed(down) { _ = client.receive($0, now: now) }
       if up.isEmpty, down.isEmpty { return total }
@@ -146,7 +148,7 @@ func pattern(_ count: Int) -> [UInt8] { (0..<count).map { UInt8(truncatingIfNeed
 extension GRPCServerSession {
   /// Feeds an array at a fixed time.
   func take(_ bytes: [UInt8], now: UInt64 = 1) -> Bool {
-    bytes.withUnsafeBytes { receive($0, now: now) }
+    bytes.withUnsafeBytes { receive($0, now: .at(now)) }
   }
 }
 

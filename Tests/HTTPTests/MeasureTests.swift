@@ -1,5 +1,7 @@
+import Base
 import Glibc
 import HTTP
+import TestSupport
 import Testing
 
 /// Prints how fast the sessions are; off unless `APUS_MEASURE` is set. Build for release.

@@ -1,5 +1,6 @@
 import Base
 import HTTP
+import TestSupport
 import Testing
 
 @Suite struct ProtocolRuleTests {
@@ -194,9 +195,9 @@ import Testing
     #expect(firstStatus(answer) == 400)
     #expect(answer.suffix(11) == Frame.data(1, bytes("no"), ends: true)[...])
     _ = session.take(Frame.data(1, bytes("body")), now: 2 * second)
-    #expect(session.tick(now: 3 * second))
+    #expect(session.tick(now: .at(3 * second)))
     #expect(session.takeOutput().isEmpty && session.openCallCount == 1)
-    #expect(session.tick(now: 7 * second))
+    #expect(session.tick(now: .at(7 * second)))
     #expect(session.takeOutput() == Frame.frame(3, 0, 1, [0, 0, 0, 0]))
     #expect(session.openCallCount == 0)
     session.close()
@@ -218,7 +219,7 @@ import Testing
     let wire = Wire()
     let (call, outcome) = wire.start()
     wire.run()
-    wire.server.shutdown(now: wire.now)
+    wire.server.shutdown(now: .at(wire.now))
     wire.run()
     #expect(wire.client.isDraining)
     #expect(!wire.server.isFinished)
@@ -240,9 +241,9 @@ import Testing
     wire.run()
     wire.server.shutdown(now: 0)
     _ = wire.server.takeOutput()
-    #expect(wire.server.tick(now: 4 * Self.second))
+    #expect(wire.server.tick(now: .at(4 * Self.second)))
     #expect(!wire.server.isFinished)
-    _ = wire.server.tick(now: 5 * Self.second)
+    _ = wire.server.tick(now: .at(5 * Self.second))
     _ = wire.server.takeOutput()
     #expect(wire.server.isFinished)
   }
@@ -253,7 +254,7 @@ import Testing
     wire.run()
     let (call, outcome) = wire.start()
     call.halfClose()
-    wire.server.shutdown(now: wire.now)
+    wire.server.shutdown(now: .at(wire.now))
     wire.run()
     #expect(outcome.status == .ok)
   }
@@ -306,13 +307,13 @@ import Testing
     let wire = Wire()
     wire.run()
     let start = wire.now
-    #expect(wire.server.tick(now: start + 7199 * Self.second))
+    #expect(wire.server.tick(now: .at(start + 7199 * Self.second)))
     #expect(!wire.server.wantsWrite)
-    #expect(wire.server.tick(now: start + 7200 * Self.second))
+    #expect(wire.server.tick(now: .at(start + 7200 * Self.second)))
     #expect(wire.server.wantsWrite)
     _ = wire.server.takeOutput()
-    #expect(wire.server.tick(now: start + 7219 * Self.second))
-    #expect(!wire.server.tick(now: start + 7220 * Self.second))
+    #expect(wire.server.tick(now: .at(start + 7219 * Self.second)))
+    #expect(!wire.server.tick(now: .at(start + 7220 * Self.second)))
     #expect(wire.server.isFinished)
   }
 
@@ -331,8 +332,8 @@ import Testing
 
   @Test func clientKeepalive() {
     var configuration = GRPCClientConfiguration(authority: "x")
-    configuration.keepaliveInterval = 10 * Self.second
-    configuration.keepaliveTimeout = Self.second
+    configuration.keepaliveInterval = .seconds(10)
+    configuration.keepaliveTimeout = .seconds(1)
     let wire = Wire(client: configuration)
     let (_, outcome) = wire.start()
     wire.run()
@@ -371,15 +372,15 @@ import Testing
   @Test(arguments: [(0, 5_000_000_000), (1_000_000_000, 0), (0, 0)] as [(UInt64, UInt64)])
   func keepaliveWithAZeroIsTheDefault(interval: UInt64, timeout: UInt64) {
     var configuration = GRPCServerConfiguration()
-    configuration.setKeepalive(interval: interval, timeout: timeout)
+    configuration.setKeepalive(interval: .nanoseconds(interval), timeout: .nanoseconds(timeout))
     let session = GRPCServerSession(configuration: configuration, delegate: Recorder())
     #expect(session.take(Frame.preface))
     _ = session.takeOutput()
     for second in 1...20 {
-      #expect(session.tick(now: UInt64(second) * Self.second))
+      #expect(session.tick(now: .at(UInt64(second) * Self.second)))
       #expect(session.takeOutput().isEmpty)
     }
-    #expect(session.tick(now: 7201 * Self.second))
+    #expect(session.tick(now: .at(7201 * Self.second)))
     #expect(session.takeOutput().starts(with: [0, 0, 8, 6]))
     session.close()
   }

@@ -1,5 +1,6 @@
 import Base
 import HTTP
+import TestSupport
 import Testing
 
 @Suite struct UnaryTests {
@@ -25,7 +26,7 @@ import Testing
     #expect(served.metadata("hasleader") == "true")
     #expect(served.metadata("authorization") == nil)
     #expect(served.binaryMetadata("x-bin") == [0, 1, 2, 255])
-    #expect(served.deadline == wire.now + 3_000_000_000)
+    #expect(served.deadline == .at(wire.now + 3_000_000_000))
     #expect(served.fields.all.map(\.name).contains(":authority"))
     #expect(wire.server.openCallCount == 0)
     #expect(wire.client.openCallCount == 0)

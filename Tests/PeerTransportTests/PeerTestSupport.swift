@@ -133,8 +133,8 @@ final class TestPeer: Sendable {
     _ what: String, seconds: Double = 5, sourceLocation: SourceLocation = #_sourceLocation,
     _ condition: (News) -> Bool
   ) -> Bool {
-    let deadline = monotonicNanoseconds() + UInt64(seconds * 1e9)
-    while monotonicNanoseconds() < deadline {
+    let deadline = Instant.now + .seconds(seconds)
+    while Instant.now < deadline {
       if condition(news) { return true }
       usleep(2000)
     }

@@ -1,4 +1,5 @@
 import Base
+import TestSupport
 import Testing
 
 @testable import RaftActor
@@ -21,14 +22,16 @@ struct LogSyncPolicyTests {
   private static func proven() -> LogSyncPolicy {
     var policy = LogSyncPolicy()
     for step in 1...100 as ClosedRange<UInt64> {
-      policy.synced(nanoseconds: quick, now: step * 10 * millisecond)
-      _ = policy.isForLoop(batch(), now: step * 10 * millisecond) { step * 2 * millisecond }
+      policy.synced(took: .nanoseconds(quick), now: .at(step * 10 * millisecond))
+      _ = policy.isForLoop(batch(), now: .at(step * 10 * millisecond)) {
+        .nanoseconds(step * 2 * millisecond)
+      }
     }
     return policy
   }
 
   private func isForLoop(_ policy: inout LogSyncPolicy, _ batch: LogBatch = batch()) -> Bool {
-    policy.isForLoop(batch, now: 1_001 * Self.millisecond) { 0 }
+    policy.isForLoop(batch, now: .at(1_001 * Self.millisecond)) { .zero }
   }
 
   @Test func theLoopWritesInACalmMomentOnAQuickDisk() {
@@ -41,11 +44,11 @@ struct LogSyncPolicyTests {
     var first: Int?
     for step in 1...200 {
       let now = UInt64(step) * 10 * Self.millisecond
-      if policy.isForLoop(Self.batch(), now: now, processorTime: { 0 }) {
+      if policy.isForLoop(Self.batch(), now: .at(now), processorTime: { .zero }) {
         first = step
         break
       }
-      policy.synced(nanoseconds: Self.quick, now: now)
+      policy.synced(took: .nanoseconds(Self.quick), now: .at(now))
     }
     #expect((20...100).contains(first ?? 0))
   }
@@ -65,29 +68,31 @@ struct LogSyncPolicyTests {
   @Test func aBusyLoopDoesNotWait() {
     var policy = Self.proven()
     let later = 1_010 * Self.millisecond
-    let busy = policy.isForLoop(Self.batch(), now: later) { 206 * Self.millisecond }
+    let busy = policy.isForLoop(Self.batch(), now: .at(later)) {
+      .nanoseconds(206 * Self.millisecond)
+    }
     #expect(!busy)
-    let calm = policy.isForLoop(Self.batch(), now: later + 10 * Self.millisecond) {
-      208 * Self.millisecond
+    let calm = policy.isForLoop(Self.batch(), now: .at(later + 10 * Self.millisecond)) {
+      .nanoseconds(208 * Self.millisecond)
     }
     #expect(calm)
   }
 
   @Test func aSlowDiskIsLeftToItsThread() {
     var policy = Self.proven()
-    for _ in 0..<16 { policy.synced(nanoseconds: 3 * Self.millisecond, now: 0) }
+    for _ in 0..<16 { policy.synced(took: .nanoseconds(3 * Self.millisecond), now: 0) }
     #expect(!isForLoop(&policy))
-    for _ in 0..<64 { policy.synced(nanoseconds: Self.quick, now: 0) }
+    for _ in 0..<64 { policy.synced(took: .nanoseconds(Self.quick), now: 0) }
     #expect(isForLoop(&policy))
   }
 
   @Test func aStallIsRememberedForLong() {
     var policy = Self.proven()
     let stalledAt = 1_000 * Self.millisecond
-    policy.synced(nanoseconds: LogSyncPolicy.stall, now: stalledAt)
-    for _ in 0..<1_000 { policy.synced(nanoseconds: Self.quick, now: stalledAt) }
+    policy.synced(took: LogSyncPolicy.stall, now: .at(stalledAt))
+    for _ in 0..<1_000 { policy.synced(took: .nanoseconds(Self.quick), now: .at(stalledAt)) }
     #expect(!isForLoop(&policy))
-    let late = stalledAt + LogSyncPolicy.stallMemory
-    #expect(policy.isForLoop(Self.batch(), now: late) { 300 * Self.millisecond })
+    let late = stalledAt + LogSyncPolicy.stallMemory.nanoseconds
+    #expect(policy.isForLoop(Self.batch(), now: .at(late)) { .nanoseconds(300 * Self.millisecond) })
   }
 }

@@ -1,4 +1,5 @@
 import Base
+import TestSupport
 import Testing
 
 @testable import StoreActor
@@ -27,16 +28,16 @@ struct CompactionScheduleTests {
     succeeds: Bool = true
   ) {
     for row in rows {
-      let target = schedule.tick(now: row.at, revision: row.revision, mayCompact: mayCompact)
+      let target = schedule.tick(now: .at(row.at), revision: row.revision, mayCompact: mayCompact)
       #expect(target == row.compacts, "at \(row.at / Self.second) s")
-      if target != nil { schedule.finished(now: row.at, succeeded: succeeds) }
+      if target != nil { schedule.finished(now: .at(row.at), succeeded: succeeds) }
     }
   }
 
   /// An hour: samples every six minutes, the first compaction after an hour, then every hour.
   @Test func periodOfAnHour() {
-    var schedule = CompactionSchedule(policy: .periodic(retention: Self.hour), now: 0)
-    #expect(schedule.interval == 6 * Self.minute)
+    var schedule = CompactionSchedule(policy: .periodic(retention: .nanoseconds(Self.hour)), now: 0)
+    #expect(schedule.interval == .seconds(360))
     var rows = (0..<10).map { Row(UInt64($0) * 6 * Self.minute, Int64($0) * 10 + 1) }
     rows.append(Row(60 * Self.minute, 101, 1))
     rows += (11..<20).map { Row(UInt64($0) * 6 * Self.minute, Int64($0) * 10 + 1) }
@@ -48,13 +49,13 @@ struct CompactionScheduleTests {
   /// Above an hour: samples every six minutes still; first after the period, then every hour.
   @Test func periodOfADay() {
     let period = 24 * Self.hour
-    var schedule = CompactionSchedule(policy: .periodic(retention: period), now: 0)
+    var schedule = CompactionSchedule(policy: .periodic(retention: .nanoseconds(period)), now: 0)
     var seen: [(minute: UInt64, revision: Int64)] = []
     for step in UInt64(0)...300 {
       let now = step * 6 * Self.minute
-      if let target = schedule.tick(now: now, revision: Int64(step) + 1, mayCompact: true) {
+      if let target = schedule.tick(now: .at(now), revision: Int64(step) + 1, mayCompact: true) {
         seen.append((now / Self.minute, target))
-        schedule.finished(now: now, succeeded: true)
+        schedule.finished(now: .at(now), succeeded: true)
       }
     }
     #expect(seen.map(\.minute) == [24, 25, 26, 27, 28, 29, 30].map { $0 * 60 })
@@ -63,15 +64,17 @@ struct CompactionScheduleTests {
   }
 
   @Test func shortPeriodKeepsAtLeastThePeriod() {
-    var schedule = CompactionSchedule(policy: .periodic(retention: 2 * Self.second), now: 0)
+    var schedule = CompactionSchedule(
+      policy: .periodic(retention: .nanoseconds(2 * Self.second)), now: 0)
     var last: UInt64 = 0
     for tick in UInt64(0)..<200 {
       // The revision tells the time of its making, in tenths of a second.
       let now = tick * 100_000_000
-      guard let target = schedule.tick(now: now, revision: Int64(tick) + 1, mayCompact: true) else {
+      guard let target = schedule.tick(now: .at(now), revision: Int64(tick) + 1, mayCompact: true)
+      else {
         continue
       }
-      schedule.finished(now: now, succeeded: true)
+      schedule.finished(now: .at(now), succeeded: true)
       #expect(tick - UInt64(target - 1) >= 20)
       #expect(tick - UInt64(target - 1) <= 24)
       #expect(now - last >= 2 * Self.second)
@@ -81,7 +84,7 @@ struct CompactionScheduleTests {
   }
 
   @Test func othersSampleButDoNotCompact() {
-    var schedule = CompactionSchedule(policy: .periodic(retention: Self.hour), now: 0)
+    var schedule = CompactionSchedule(policy: .periodic(retention: .nanoseconds(Self.hour)), now: 0)
     let rows = (0...15).map { Row(UInt64($0) * 6 * Self.minute, Int64($0) + 1) }
     run(&schedule, rows, mayCompact: false)
     // A new leader goes on with the samples that it has taken as a follower.
@@ -89,7 +92,7 @@ struct CompactionScheduleTests {
   }
 
   @Test func nothingNewIsNotCompactedAgain() {
-    var schedule = CompactionSchedule(policy: .periodic(retention: Self.hour), now: 0)
+    var schedule = CompactionSchedule(policy: .periodic(retention: .nanoseconds(Self.hour)), now: 0)
     var rows = (0..<10).map { Row(UInt64($0) * 6 * Self.minute, 5) }
     rows.append(Row(Self.hour, 5, 5))
     rows += (11..<40).map { Row(UInt64($0) * 6 * Self.minute, 5) }
@@ -97,7 +100,7 @@ struct CompactionScheduleTests {
   }
 
   @Test func failuresAreTriedAgainAtTheNextLook() {
-    var schedule = CompactionSchedule(policy: .periodic(retention: Self.hour), now: 0)
+    var schedule = CompactionSchedule(policy: .periodic(retention: .nanoseconds(Self.hour)), now: 0)
     run(&schedule, (0..<10).map { Row(UInt64($0) * 6 * Self.minute, Int64($0) + 1) })
     run(
       &schedule,
@@ -108,10 +111,10 @@ struct CompactionScheduleTests {
 
   @Test func onlyOneIsUnderWay() {
     var schedule = CompactionSchedule(policy: .revisions(10), now: 0)
-    #expect(schedule.tick(now: 5 * Self.minute, revision: 20, mayCompact: true) == 10)
-    #expect(schedule.tick(now: 10 * Self.minute, revision: 30, mayCompact: true) == nil)
-    schedule.finished(now: 11 * Self.minute, succeeded: true)
-    #expect(schedule.tick(now: 11 * Self.minute, revision: 31, mayCompact: true) == 21)
+    #expect(schedule.tick(now: .at(5 * Self.minute), revision: 20, mayCompact: true) == 10)
+    #expect(schedule.tick(now: .at(10 * Self.minute), revision: 30, mayCompact: true) == nil)
+    schedule.finished(now: .at(11 * Self.minute), succeeded: true)
+    #expect(schedule.tick(now: .at(11 * Self.minute), revision: 31, mayCompact: true) == 21)
   }
 
   @Test func revisions() {
@@ -140,27 +143,32 @@ struct CompactionScheduleTests {
     var off = CompactionSchedule(policy: .off, now: 0)
     #expect(off.makeRoom(now: 0, revision: 100, compacted: 0, shortage: .none) == nil)
     #expect(off.makeRoom(now: 0, revision: 100, compacted: 20, shortage: .near) == 60)
-    #expect(off.makeRoom(now: Self.second, revision: 100, compacted: 20, shortage: .near) == nil)
-    off.finished(now: Self.second, succeeded: true)
-    #expect(off.makeRoom(now: Self.second, revision: 110, compacted: 60, shortage: .here) == 110)
-    off.finished(now: Self.second, succeeded: false)
     #expect(
-      off.makeRoom(now: 2 * Self.second, revision: 120, compacted: 60, shortage: .here) == nil)
+      off.makeRoom(now: .at(Self.second), revision: 100, compacted: 20, shortage: .near) == nil)
+    off.finished(now: .at(Self.second), succeeded: true)
     #expect(
-      off.makeRoom(now: 7 * Self.second, revision: 120, compacted: 120, shortage: .here) == nil)
+      off.makeRoom(now: .at(Self.second), revision: 110, compacted: 60, shortage: .here) == 110)
+    off.finished(now: .at(Self.second), succeeded: false)
+    #expect(
+      off.makeRoom(now: .at(2 * Self.second), revision: 120, compacted: 60, shortage: .here) == nil)
+    #expect(
+      off.makeRoom(now: .at(7 * Self.second), revision: 120, compacted: 120, shortage: .here) == nil
+    )
 
     var revisions = CompactionSchedule(policy: .revisions(30), now: 0)
     #expect(revisions.makeRoom(now: 0, revision: 100, compacted: 80, shortage: .here) == nil)
     #expect(revisions.makeRoom(now: 0, revision: 100, compacted: 0, shortage: .near) == 70)
 
-    var periodic = CompactionSchedule(policy: .periodic(retention: Self.hour), now: 0)
+    var periodic = CompactionSchedule(policy: .periodic(retention: .nanoseconds(Self.hour)), now: 0)
     run(&periodic, (0..<10).map { Row(UInt64($0) * 6 * Self.minute, Int64($0) + 1) })
     #expect(
-      periodic.makeRoom(now: 55 * Self.minute, revision: 99, compacted: 0, shortage: .here) == nil)
+      periodic.makeRoom(now: .at(55 * Self.minute), revision: 99, compacted: 0, shortage: .here)
+        == nil)
     run(&periodic, [Row(60 * Self.minute, 11, 1), Row(66 * Self.minute, 12)])
     #expect(
-      periodic.makeRoom(now: 67 * Self.minute, revision: 99, compacted: 1, shortage: .here) == 2)
-    periodic.finished(now: 67 * Self.minute, succeeded: true)
+      periodic.makeRoom(now: .at(67 * Self.minute), revision: 99, compacted: 1, shortage: .here)
+        == 2)
+    periodic.finished(now: .at(67 * Self.minute), succeeded: true)
     // The schedule goes on as if there had been none.
     run(&periodic, (12..<20).map { Row(UInt64($0) * 6 * Self.minute, Int64($0) + 1) })
     run(&periodic, [Row(120 * Self.minute, 21, 10)])

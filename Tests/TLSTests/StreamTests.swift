@@ -130,7 +130,7 @@ import Testing
     let loop = try EventLoop()
     var limits = TLSAcceptor.Limits()
     limits.silentMax = 4
-    limits.milliseconds = 2000
+    limits.patience = .seconds(2)
     var reasons: [String] = []
     let security = acceptor(loop, limits) { reasons.append($0.error.description) }
     let listener = try Listener.listen(on: here, loop: loop, security: security) { server in
@@ -199,7 +199,7 @@ import Testing
     var events: [String] = []
     let listener = try Listener.listen(on: here, loop: loop) { connection in
       let guest = HandshakeGuest(
-        id: 1, connection: connection, milliseconds: 50,
+        id: 1, connection: connection, patience: .milliseconds(50),
         onTimeout: {
           events.append("timeout")
           connection.close()

@@ -16,11 +16,11 @@ final class Logins {
 
   private let turn: Turn
   private let passwords: PasswordJobs
-  private let provider: GatewayAuth.Provider
+  private let provider: ServerAuth.Provider
   /// A member of etcd 3.5.0 to 3.5.2 is there, which counts tokens from their own entry.
   var countsFromEntry = false
 
-  init(_ turn: Turn, passwords: PasswordJobs, provider: GatewayAuth.Provider) {
+  init(_ turn: Turn, passwords: PasswordJobs, provider: ServerAuth.Provider) {
     self.turn = turn
     self.passwords = passwords
     self.provider = provider

@@ -23,7 +23,7 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
   /// What the budget knows of the value that is arriving.
   private var heldBytes = 0
   private let metadata: HeaderFields
-  private let deadline: UInt64?
+  private let deadline: Instant?
   private var call: ServerCall?
   private var scanner = JSONScanner()
   /// The value that is arriving.
@@ -43,7 +43,7 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
 
   /// - Parameter deadline: absolute time by which the client wants its answer.
   init(
-    _ exchange: HTTPExchange, route: JSONRoute, metadata: HeaderFields, deadline: UInt64?,
+    _ exchange: HTTPExchange, route: JSONRoute, metadata: HeaderFields, deadline: Instant?,
     services: Services
   ) {
     budget = services.turn.session.receiveBudget

@@ -46,15 +46,14 @@ final class JSONGateway {
     {
       return exchange.respond(JSONStatus.response(CrossSiteRule.refusal))
     }
-    var deadline: UInt64?
+    var deadline: Instant?
     if let text = exchange.headers.first("grpc-timeout"), !text.isEmpty {
       let timeout = Array(text.utf8).withUnsafeBufferPointer { GRPCTimeout.parse($0) }
       guard let timeout else {
         return exchange.respond(
           JSONStatus.response(GRPCStatus(.invalidArgument, "invalid grpc-timeout: \(text)")))
       }
-      let (sum, overflow) = turn.now.nanoseconds.addingReportingOverflow(timeout)
-      deadline = overflow ? .max : sum
+      deadline = turn.now + .nanoseconds(timeout)
     }
     exchange.handler = JSONCall(
       exchange, route: route, metadata: Self.metadata(of: exchange.headers), deadline: deadline,

@@ -67,7 +67,7 @@ final class Call {
     return "address:\(HTTPSettings.hostName(connection?.stream.peerAddress ?? ""))"
   }
 
-  var deadline: Instant? { rpc.deadline.map(Instant.init) }
+  var deadline: Instant? { rpc.deadline }
   var isCancelled: Bool { rpc.isCancelled }
   var isOver: Bool { rpc.isFinished || rpc.isCancelled }
   /// Bytes that wait for the client.

@@ -1,4 +1,4 @@
-import Base
+public import Base
 public import HTTP
 
 /// Calls that are made inside of this process, below HTTP/2: those of the simulator's clients. On the server's executor.
@@ -8,7 +8,7 @@ extension ClientServer {
   ///   - deadline: on the host's clock.
   ///   - owner: hears the answers.
   public func begin(
-    _ path: String, deadline: UInt64? = nil, fields: [HTTPField] = [], owner: any LocalCallOwner
+    _ path: String, deadline: Instant? = nil, fields: [HTTPField] = [], owner: any LocalCallOwner
   ) -> ServerCall {
     turn.refreshTime()
     let call = ServerCall(

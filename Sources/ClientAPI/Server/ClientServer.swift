@@ -29,7 +29,7 @@ public actor ClientServer {
   ///   - startedAt: ``WallClock``.
   public init(
     number: Int, settings: ServerSettings, inbox: Inbox<ServerInput>,
-    executor: any TurnExecutor, host: any ServerHost, auth: GatewayAuth, metrics: MemberMetrics,
+    executor: any TurnExecutor, host: any ServerHost, auth: ServerAuth, metrics: MemberMetrics,
     log: EtcdLogger, startedAt: Duration
   ) {
     self.inbox = inbox

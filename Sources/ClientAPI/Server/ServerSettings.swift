@@ -67,13 +67,13 @@ extension GRPCServerConfiguration {
     self.init()
     receiveMessageBytesMax = settings.maxRequestBytes + (512 << 10)
     concurrentStreamsMax = settings.maxConcurrentStreams
-    pingIntervalMin = settings.keepaliveMinTime.nanoseconds
+    pingIntervalMin = settings.keepaliveMinTime
     enforcesPingPolicy = settings.keepaliveMinTime > .zero
     setKeepalive(
-      interval: settings.keepaliveInterval.nanoseconds,
-      timeout: settings.keepaliveTimeout.nanoseconds)
+      interval: settings.keepaliveInterval,
+      timeout: settings.keepaliveTimeout)
     // Within the time that a shutdown has.
-    drainNoticeTime = 1_000_000_000
+    drainNoticeTime = .seconds(1)
     streamWindowBytes = max(1 << 20, receiveMessageBytesMax + (1 << 16))
     acceptsHTTP = true
     routes = APIMethod.routes

@@ -42,9 +42,9 @@ final class Services {
   private var ticks = 0
   private var leaderlessTicks = 0
 
-  let auth: GatewayAuth
+  let auth: ServerAuth
 
-  init(_ turn: Turn, number: Int = 0, inbox: Inbox<ServerInput>, auth: GatewayAuth) {
+  init(_ turn: Turn, number: Int = 0, inbox: Inbox<ServerInput>, auth: ServerAuth) {
     self.turn = turn
     self.number = number
     self.inbox = inbox

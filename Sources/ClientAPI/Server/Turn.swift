@@ -57,7 +57,7 @@ final class Turn {
   ///   - number: which of the member's servers this is, from 0 on (``ServerInboxes``).
   ///   - startedAt: ``WallClock``, for ids.
   init(
-    number: Int = 0, settings: ServerSettings, host: any ServerHost, auth: GatewayAuth,
+    number: Int = 0, settings: ServerSettings, host: any ServerHost, auth: ServerAuth,
     metrics: MemberMetrics, log: EtcdLogger, startedAt: Duration
   ) {
     self.settings = settings

@@ -25,18 +25,6 @@ package struct CallOptions: Sendable {
 }
 
 extension Duration {
-  /// Not negative; saturates.
-  var clampedNanoseconds: UInt64 {
-    let (seconds, attoseconds) = components
-    guard seconds >= 0, attoseconds >= 0 else { return 0 }
-    let scaled = UInt64(seconds).multipliedReportingOverflow(by: 1_000_000_000)
-    let sum = scaled.partialValue.addingReportingOverflow(UInt64(attoseconds / 1_000_000_000))
-    return scaled.overflow || sum.overflow ? .max : sum.partialValue
-  }
-
-  /// Rounded up, so that a timer does not fire before the time is over.
-  var clampedMilliseconds: Int {
-    let milliseconds = clampedNanoseconds / 1_000_000
-    return Int(min(milliseconds, UInt64(Int32.max)) + 1)
-  }
+  /// For a timer that must not fire before this is over: the loop's may be a millisecond early.
+  var timerDelay: Duration { max(self, .zero) + .milliseconds(1) }
 }

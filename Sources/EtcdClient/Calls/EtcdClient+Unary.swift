@@ -1,15 +1,14 @@
 // The way of a call with one request and one answer.
 
 import Actors
+import Base
 import EtcdAPI
 import HTTP
 import SwiftProtobuf
 
 extension EtcdClient {
-  func deadline(_ timeout: CallOptions.Timeout) -> UInt64? {
-    guard let limit = limit(timeout) else { return nil }
-    let (sum, overflow) = monotonicNanoseconds().addingReportingOverflow(limit.clampedNanoseconds)
-    return overflow ? nil : sum
+  func deadline(_ timeout: CallOptions.Timeout) -> Instant? {
+    limit(timeout).map { Instant.now + $0 }
   }
 
   func limit(_ timeout: CallOptions.Timeout) -> Duration? {

@@ -52,12 +52,11 @@ private final class MetricsRequest: ClientOperation {
   ) {
     let request = MetricsRequest(pool, completion)
     request.operationID = pool.add(request)
-    let milliseconds = timeout.clampedMilliseconds
     let timer = LoopTimer(loop: pool.loop) { request.finish(.failure(.deadlineExceeded())) }
-    timer.schedule(after: .milliseconds(milliseconds))
+    timer.schedule(after: timeout.timerDelay)
     request.timer = timer
     request.connector = Connector.connect(
-      to: endpoint.address, timeout: .milliseconds(milliseconds), loop: pool.loop,
+      to: endpoint.address, timeout: timeout.timerDelay, loop: pool.loop,
       security: pool.pageSecurity(endpoint).map {
         TLSDialer(source: $0, serverName: pool.configuration.serverName(at: endpoint))
       }

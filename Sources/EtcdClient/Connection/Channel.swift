@@ -19,8 +19,8 @@ final class Channel: @unchecked Sendable {
     case closed
   }
 
-  private static let pauseMillisecondsMin = 50
-  private static let pauseMillisecondsMax = 3000
+  private static let pauseMin: Duration = .milliseconds(50)
+  private static let pauseMax: Duration = .seconds(3)
 
   let endpoint: Endpoint
   private let loop: EventLoop
@@ -63,7 +63,7 @@ final class Channel: @unchecked Sendable {
     guard case .idle = state else { return }
     let connector = Connector.connect(
       to: endpoint.address,
-      timeout: .milliseconds(configuration.connectTimeout.clampedMilliseconds),
+      timeout: configuration.connectTimeout.timerDelay,
       loop: loop, security: security
     ) { result in
       switch result {
@@ -100,7 +100,7 @@ final class Channel: @unchecked Sendable {
     let transport = Transport(
       stream: stream, endpoint: endpoint, isSecure: security != nil, configuration: configuration)
     let timer = LoopTimer(loop: loop) { transport.close("handshake: i/o timeout") }
-    timer.schedule(after: .milliseconds(configuration.connectTimeout.clampedMilliseconds))
+    timer.schedule(after: configuration.connectTimeout.timerDelay)
     state = .handshaking(transport, timer)
     transport.onReady = { [weak transport] in
       if let transport { self.becomeReady(transport) }
@@ -150,16 +150,16 @@ final class Channel: @unchecked Sendable {
     configuration.logger.log(
       level: failures == 0 ? .info : .debug, "no connection, trying again",
       metadata: ["endpoint": "\(endpoint)", "error": "\(reason)"])
-    let base = min(Self.pauseMillisecondsMin << min(failures, 10), Self.pauseMillisecondsMax)
+    let base = min(Self.pauseMin * (1 << min(failures, 10)), Self.pauseMax)
     failures += 1
     // Clients of a member that went away must not come back in step.
-    let jitter = Int.random(in: -base / 5...base / 5)
+    let jitter = Double.random(in: 0.8...1.2)
     let timer = LoopTimer(loop: loop) {
       guard case .pausing = self.state else { return }
       self.state = .idle
       self.onChange()
     }
-    timer.schedule(after: .milliseconds(base + jitter))
+    timer.schedule(after: base * jitter)
     state = .pausing(timer)
   }
 }

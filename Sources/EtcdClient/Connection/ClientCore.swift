@@ -1,6 +1,7 @@
 // What calls share, and how a task meets the loop.
 
 import Actors
+import Base
 import HTTP
 import Synchronization
 
@@ -37,7 +38,7 @@ final class ClientCore: Sendable {
 
   func unary(
     _ method: EtcdMethod, _ payload: [UInt8], endpoint: Endpoint?, metadata: [HTTPField],
-    deadline: UInt64?
+    deadline: Instant?
   ) async throws(EtcdClientError) -> [UInt8] {
     let handle = CancellationHandle()
     let outcome = await withTaskCancellationHandler {

@@ -27,7 +27,7 @@ final class DownloadOperation<Response: Message & Sendable>: ClientOperation, @u
     operationID = pool.add(self)
     if let timeout {
       let timer = LoopTimer(loop: pool.loop) { self.finish(.deadlineExceeded()) }
-      timer.schedule(after: .milliseconds(timeout.clampedMilliseconds))
+      timer.schedule(after: timeout.timerDelay)
       self.timer = timer
     }
     let stream = MessageStream(pool: pool)

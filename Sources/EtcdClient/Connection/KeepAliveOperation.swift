@@ -9,7 +9,7 @@ import SwiftProtobuf
 /// Renews a lease every third of its TTL until it is gone. Loop thread only, checked; hence the
 /// unchecked conformance.
 final class KeepAliveOperation: ClientOperation, @unchecked Sendable {
-  private static let reopenMilliseconds = 500
+  private static let reopenTime: Duration = .milliseconds(500)
 
   private let pool: ChannelPool
   private let payload: [UInt8]
@@ -57,7 +57,7 @@ final class KeepAliveOperation: ClientOperation, @unchecked Sendable {
     if hasRoom { hasRoom = buffer.push(response) }
     if isOnce { return finish(nil) }
     let ttl = min(response.ttl, Int64(Int32.max) / 1000)
-    schedule(after: max(Int(ttl) * 1000 / 3, 100))
+    schedule(after: max(.seconds(ttl) / 3, .milliseconds(100)))
     let expiry = self.expiry ?? LoopTimer(loop: pool.loop) { self.finish(nil) }
     expiry.schedule(after: .seconds(Int(ttl)))
     self.expiry = expiry
@@ -67,9 +67,9 @@ final class KeepAliveOperation: ClientOperation, @unchecked Sendable {
 
   func resume() { hasRoom = true }
 
-  private func schedule(after milliseconds: Int) {
+  private func schedule(after delay: Duration) {
     let renewal = self.renewal ?? LoopTimer(loop: pool.loop) { self.renew() }
-    renewal.schedule(after: .milliseconds(milliseconds))
+    renewal.schedule(after: delay)
     self.renewal = renewal
   }
 
@@ -90,7 +90,7 @@ final class KeepAliveOperation: ClientOperation, @unchecked Sendable {
       refreshes += 1
       pool.tokens.logIn(with: pool, deadline: nil) { failure in
         guard !self.isFinished else { return }
-        if let failure { self.finish(failure) } else { self.schedule(after: 1) }
+        if let failure { self.finish(failure) } else { self.schedule(after: .milliseconds(1)) }
       }
       return
     }
@@ -98,7 +98,7 @@ final class KeepAliveOperation: ClientOperation, @unchecked Sendable {
     if isFinal || (isOnce && status.code != .unavailable) {
       return finish(EtcdClientError(status))
     }
-    schedule(after: Self.reopenMilliseconds)
+    schedule(after: Self.reopenTime)
   }
 
   private func finish(_ error: EtcdClientError?) {

@@ -1,6 +1,7 @@
 // Who the client is, and the token that says so.
 
 import Actors
+import Base
 import EtcdAPI
 import HTTP
 import SwiftProtobuf
@@ -34,7 +35,7 @@ final class TokenSource: @unchecked Sendable {
   /// Logs in, once for all that ask meanwhile. `done` gets nil also if the cluster does not ask for
   /// names: then there is no token. Not called from within this method.
   func logIn(
-    with pool: ChannelPool, deadline: UInt64?, _ done: @escaping (EtcdClientError?) -> Void
+    with pool: ChannelPool, deadline: Instant?, _ done: @escaping (EtcdClientError?) -> Void
   ) {
     pool.loop.preconditionOnLoop()
     guard case .password(let user, let password) = credentials else { return done(nil) }

@@ -7,11 +7,11 @@ import HTTP
 /// A connected stream with a gRPC session. Loop thread only, checked; hence the unchecked
 /// conformance. Its stream keeps it alive until the connection is closed.
 final class Transport: @unchecked Sendable {
-  private static let tickMilliseconds = 1000
+  private static let tickTime: Duration = .seconds(1)
 
   private let stream: StreamConnection
   private let loop: EventLoop
-  private let keepalive: (interval: UInt64, timeout: UInt64)?
+  private let keepalive: (interval: Duration, timeout: Duration)?
   /// Set for life by the initialiser: a session needs its owner.
   fileprivate var session: CallSession!
   fileprivate var calls: [Int: TransportCall] = [:]
@@ -21,9 +21,9 @@ final class Transport: @unchecked Sendable {
   private var isFlushScheduled = false
   private var hasAnnouncedDrain = false
   private var ticker: LoopTimer?
-  private var lastRead: UInt64 = 0
+  private var lastRead: Instant = .zero
   /// When a sign of life was asked for; nil if the server owes none.
-  private var pinged: UInt64?
+  private var pinged: Instant?
   /// Called once, when ``isReady`` turns true.
   var onReady: (() -> Void)?
   /// Called once, when the server wants no new calls here; open calls go on.
@@ -39,7 +39,7 @@ final class Transport: @unchecked Sendable {
     loop = stream.loop
     // Servers end connections that ask more often than every five seconds.
     keepalive = configuration.keepaliveInterval.map {
-      (max($0, .seconds(10)).clampedNanoseconds, configuration.keepaliveTimeout.clampedNanoseconds)
+      (max($0, .seconds(10)), configuration.keepaliveTimeout)
     }
     var settings = CallSession.Settings(
       fields: RequestFields(
@@ -86,7 +86,7 @@ final class Transport: @unchecked Sendable {
 
   private func receive(_ bytes: UnsafeRawBufferPointer) {
     guard !isEnded else { return }
-    lastRead = loop.now
+    lastRead = Instant.now
     pinged = nil
     let isAlive = session.receive(bytes)
     guard !isEnded else { return }
@@ -135,16 +135,16 @@ final class Transport: @unchecked Sendable {
   /// Signs of life matter while calls are open, and only then.
   private func startTicking() {
     guard keepalive != nil, ticker == nil, !isEnded else { return }
-    lastRead = max(lastRead, loop.now)
+    lastRead = max(lastRead, Instant.now)
     let timer = LoopTimer(loop: loop) { [weak self] in self?.tick() }
     timer.schedule(
-      after: .milliseconds(Self.tickMilliseconds), every: .milliseconds(Self.tickMilliseconds))
+      after: Self.tickTime, every: Self.tickTime)
     ticker = timer
   }
 
   private func tick() {
     guard let keepalive else { return }
-    let now = loop.now
+    let now = Instant.now
     if let pinged {
       if now - pinged >= keepalive.timeout { end("keepalive timeout") }
     } else if calls.isEmpty {

@@ -11,7 +11,7 @@ import HTTP
 /// even if the server answered `DeadlineExceeded` or `Canceled`.
 enum RetryRule {
   static let attemptsMax = 100
-  static let pauseMilliseconds = 25
+  static let pauseTime: Duration = .milliseconds(25)
 
   /// - Parameters:
   ///   - isSafe: repeating the call cannot change anything twice.
@@ -48,7 +48,7 @@ final class UnaryOperation: ClientOperation, @unchecked Sendable {
   private let endpoint: Endpoint?
   private let metadata: [HTTPField]
   /// Absolute, on the loop's clock.
-  private let deadline: UInt64?
+  private let deadline: Instant?
   private var completion: ((Outcome) -> Void)?
   private var operationID: UInt64 = 0
   private var attempts = 0
@@ -61,7 +61,7 @@ final class UnaryOperation: ClientOperation, @unchecked Sendable {
 
   init(
     pool: ChannelPool, method: EtcdMethod, payload: [UInt8], endpoint: Endpoint?,
-    metadata: [HTTPField], deadline: UInt64?, completion: @escaping (Outcome) -> Void
+    metadata: [HTTPField], deadline: Instant?, completion: @escaping (Outcome) -> Void
   ) {
     self.pool = pool
     self.method = method
@@ -75,14 +75,13 @@ final class UnaryOperation: ClientOperation, @unchecked Sendable {
   func begin() {
     operationID = pool.add(self)
     if let deadline {
-      let now = pool.loop.now
+      let now = Instant.now
       guard deadline > now else { return cancel(.deadlineExceeded()) }
       let timer = LoopTimer(loop: pool.loop) {
         self.cancel(
           .deadlineExceeded(self.call == nil ? self.pool.connectionError(self.endpoint) : nil))
       }
-      let milliseconds = (deadline - now) / 1_000_000 + 1
-      timer.schedule(after: .milliseconds(Int(clamping: min(milliseconds, UInt64(Int32.max)))))
+      timer.schedule(after: (deadline - now).timerDelay)
       self.timer = timer
     }
     attempt()
@@ -99,11 +98,12 @@ final class UnaryOperation: ClientOperation, @unchecked Sendable {
   }
 
   private func start(on transport: Transport) {
-    let now = pool.loop.now
+    let now = Instant.now
     if let deadline, deadline <= now { return cancel(.deadlineExceeded()) }
     var fields = metadata + ownFields
     if let deadline {
-      fields.append(HTTPField("grpc-timeout", GRPCTimeout.format(nanoseconds: deadline - now)))
+      fields.append(
+        HTTPField("grpc-timeout", GRPCTimeout.format(nanoseconds: (deadline - now).nanoseconds)))
     }
     let call = transport.startCall(method, metadata: fields)
     self.call = call
@@ -151,11 +151,9 @@ final class UnaryOperation: ClientOperation, @unchecked Sendable {
     let mustPause = RetryRule.pauses(afterAttempt: attempts, endpoints: endpoints)
     // Never from within the session that has just reported the end.
     let pause = LoopTimer(loop: pool.loop) { self.attempt() }
-    let jitter = RetryRule.pauseMilliseconds / 10
     pause.schedule(
-      after: .milliseconds(
-        mustPause
-          ? RetryRule.pauseMilliseconds + Int.random(in: -jitter...jitter) : 0))
+      after: mustPause
+        ? RetryRule.pauseTime * Double.random(in: 0.9...1.1) : .zero)
     self.pause = pause
   }
 

@@ -31,7 +31,7 @@ struct WatchCursor {
 
 /// One watcher on a stream of its own. Loop thread only, checked; hence the unchecked conformance.
 final class WatchOperation: ClientOperation, @unchecked Sendable {
-  private static let reopenMilliseconds = 100
+  private static let reopenTime: Duration = .milliseconds(100)
 
   private let pool: ChannelPool
   private let request: Etcdserverpb_WatchCreateRequest
@@ -138,7 +138,7 @@ final class WatchOperation: ClientOperation, @unchecked Sendable {
       "a watch has lost its member, going on at another",
       metadata: ["revision": "\(cursor.nextRevision)", "error": "\(status.message)"])
     let pause = LoopTimer(loop: pool.loop) { self.open() }
-    pause.schedule(after: .milliseconds(Self.reopenMilliseconds))
+    pause.schedule(after: Self.reopenTime)
     self.pause = pause
   }
 

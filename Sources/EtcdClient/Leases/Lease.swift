@@ -1,5 +1,6 @@
 // Leases: keys that go away with their owner.
 
+import Base
 import EtcdAPI
 
 extension EtcdClient {
@@ -69,9 +70,7 @@ extension EtcdClient {
 
 extension Duration {
   /// Rounded up, and at least one.
-  var wholeSeconds: Int64 {
-    max(components.seconds + (components.attoseconds > 0 ? 1 : 0), 1)
-  }
+  var wholeSeconds: Int64 { max(secondsRoundedUp, 1) }
 }
 
 extension LeaseSession {

@@ -30,20 +30,20 @@ final class HeapTrimmer: Sendable {
 struct TrimMoment {
   /// What has to have come on top, or a quarter if that is more.
   static let growthBytes = 32 << 20
-  /// Nanoseconds of processor time within a second.
-  static let calm: UInt64 = 100_000_000
+  /// Processor time within a second.
+  static let calm: Duration = .milliseconds(100)
   /// A member that is never calm is held up once for each such growth.
   static let secondsOfPatience = 60
   /// Seconds before each try: what is in use at one may be free at the next. What is left after the last stays.
   static let pauses = [0, 4, 16, 64]
 
   private var lowestBytes = Int.max
-  private var processorTime: UInt64 = 0
+  private var processorTime: Duration = .zero
   private var tries = 0
   /// Since the growth, or since the last try.
   private var seconds = 0
 
-  mutating func isNow(ownBytes: Int, processorTime: UInt64) -> Bool {
+  mutating func isNow(ownBytes: Int, processorTime: Duration) -> Bool {
     let isCalm = processorTime - self.processorTime < Self.calm
     self.processorTime = processorTime
     lowestBytes = min(lowestBytes, ownBytes)

@@ -32,11 +32,11 @@ struct InitialClusterSource {
 /// Replaces host names in URLs by addresses, for a comparison of URLs that differ as text. A name that is
 /// not known yet may be known soon: it is asked for again for half a minute in all, as etcd does.
 final class HostResolution {
-  private static let budget: UInt64 = 30_000_000_000
+  private static let budget: Duration = .seconds(30)
   private static let pauseMicroseconds: UInt32 = 1_000_000
 
   private let log: EtcdLogger
-  private let deadline = monotonicNanoseconds() + HostResolution.budget
+  private let deadline = Instant.now + HostResolution.budget
 
   init(log: EtcdLogger) { self.log = log }
 
@@ -55,7 +55,7 @@ final class HostResolution {
           "failed to resolve URL Host", ("url", url), ("host", url.authority),
           ("retry-interval", Duration.seconds(1)), ("error", error.description))
       }
-      guard monotonicNanoseconds() < deadline else { return nil }
+      guard Instant.now < deadline else { return nil }
       usleep(Self.pauseMicroseconds)
     }
   }

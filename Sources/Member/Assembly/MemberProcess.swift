@@ -85,12 +85,12 @@ final class MemberProcess {
   }
 
   /// How clients are told apart. The threads that check passwords are not waited for at the end.
-  private func makeAuth() throws -> GatewayAuth {
+  private func makeAuth() throws -> ServerAuth {
     let options: AuthTokenOptions
-    let provider: GatewayAuth.Provider
+    let provider: ServerAuth.Provider
     do throws(AuthTokenOptions.Failure) {
       options = try AuthTokenOptions(configuration.authToken)
-      provider = try GatewayAuth.Provider(options)
+      provider = try ServerAuth.Provider(options)
     } catch {
       log.warn(
         "failed to create token provider", ("error", error.description),
@@ -111,7 +111,7 @@ final class MemberProcess {
         ("default-cost", Bcrypt.defaultCost), ("given-cost", cost))
       cost = Bcrypt.defaultCost
     }
-    return GatewayAuth(
+    return ServerAuth(
       provider: provider, tokens: SharedTokens(ttl: configuration.authTokenTTL),
       workers: try PasswordWorkers(), bcryptCost: cost,
       usesCertificateNames: configuration.clientSecurity.clientCertAuth)

@@ -274,18 +274,18 @@ struct StorageLoader {
     self.log.info(
       "defragmenting at start", ("path", storeDirectory), ("size-bytes", backend.sizeBytes),
       ("size-in-use-bytes", backend.sizeInUseBytes), ("threshold-bytes", threshold))
-    let start = monotonicNanoseconds()
+    let start = Instant.now
     try backend.beginDefragment()
     while try !backend.continueDefragment(maxBytes: Backend.copySliceBytes) {}
     try backend.finishDefragment()
     self.log.info(
       "finished defragmenting directory", ("path", storeDirectory),
       ("current-db-size-bytes", backend.sizeBytes),
-      ("took", Duration.nanoseconds(Int64(monotonicNanoseconds() - start))))
+      ("took", Instant.now - start))
   }
 
   /// Between two checkpoints of a lease, as in etcd.
-  private static let leaseCheckpointInterval: UInt64 = 300_000_000_000
+  private static let leaseCheckpointInterval: Duration = .seconds(300)
 
   private func assemble(
     log: sending WriteAheadLog, backend: Backend, member: MemberID, cluster: ClusterID,
@@ -293,10 +293,10 @@ struct StorageLoader {
     isNew: Bool, joins: [PeerMember] = [], oldestRelease: Release? = nil
   ) throws -> MemberStorage {
     try defragmentAtStart(backend)
-    let electionTimeout = UInt64(configuration.electionTimeout.wholeNanoseconds)
+    let electionTimeout = configuration.electionTimeout
     let lessor = Lessor(
       ttlMin: Lessor.ttlMin(electionTimeout: electionTimeout),
-      retryPeriod: UInt64(configuration.requestTimeout.wholeNanoseconds),
+      retryPeriod: configuration.requestTimeout,
       checkpointInterval: configuration.featureGates.isEnabled(.leaseCheckpoint)
         ? Self.leaseCheckpointInterval : nil)
     var machine = try StoreLoader.load(

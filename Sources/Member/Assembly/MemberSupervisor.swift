@@ -51,8 +51,8 @@ actor MemberSupervisor {
   private var signals: [SignalSource] = []
   private let tickInterval: Duration
   private var ticks = 0
-  /// Monotonic nanoseconds of the last tick, as leader.
-  private var tickedAt: UInt64?
+  /// The last tick, as leader.
+  private var tickedAt: Instant?
   private var softState = RaftCore.SoftState(role: .follower, leader: 0, term: 0)
 
   private enum Phase { case running, transferring, draining, ended }
@@ -105,10 +105,10 @@ actor MemberSupervisor {
 
   /// Each tick of a leader sends heartbeats; twice the interval between two is too long.
   private func noteLateness() {
-    let now = executor.now
+    let now = Instant.now
     defer { tickedAt = softState.role == .leader ? now : nil }
     guard softState.role == .leader, let tickedAt else { return }
-    let excess = .nanoseconds(now - tickedAt) - tickInterval * 2
+    let excess = (now - tickedAt) - tickInterval * 2
     if excess > .zero { member.heartbeatsLate(by: excess) }
   }
 

@@ -14,7 +14,7 @@ extension MemberWiring {
         preVote: configuration.preVote, announcesCommitLazily: true),
       hardState: storage.hardState, snapshot: storage.base, entries: storage.entries,
       applied: storage.applied, confState: storage.confState,
-      generator: SeededGenerator(seed: storage.member ^ monotonicNanoseconds()))
+      generator: SeededGenerator(seed: storage.member ^ Instant.now.nanoseconds))
     return RaftNode(
       core: core,
       policy: .init(

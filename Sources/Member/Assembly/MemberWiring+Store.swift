@@ -20,11 +20,11 @@ extension MemberWiring {
     let tick = configuration.heartbeatInterval.nanoseconds
     let progress = configuration.watchProgressNotifyInterval.nanoseconds
     var settings = KVStore.Settings(
-      quotaBytes: quotaBytes, electionTimeout: configuration.electionTimeout.nanoseconds,
+      quotaBytes: quotaBytes, electionTimeout: configuration.electionTimeout,
       fragmentBytes: Int(configuration.maxRequestBytes) + (512 << 10),
       snapshotDirectory: snapshotDirectory,
       progressTicks: Int(max(1, progress / max(1, tick))),
-      slowApply: configuration.warningApplyDuration.nanoseconds,
+      slowApply: configuration.warningApplyDuration,
       compactionBatch: configuration.compactionBatchLimit)
     settings.spacePolicy = configuration.makesRoom ? .auto : .manual
     settings.commitTicks = Int(
@@ -52,11 +52,11 @@ extension MemberWiring {
     let (policy, mode): (CompactionSchedule.Policy, String) =
       switch configuration.autoCompaction {
       case .off: (.off, "")
-      case .periodic(let time): (.periodic(retention: time.nanoseconds), "periodic")
+      case .periodic(let time): (.periodic(retention: time), "periodic")
       case .revision(let kept): (.revisions(kept), "revision")
       }
     return Compactor(
-      schedule: CompactionSchedule(policy: policy, now: monotonicNanoseconds()),
+      schedule: CompactionSchedule(policy: policy, now: .now),
       inbox: inbox, executor: storeThread,
       host: MemberCompactorHost(
         compactor: inbox, servers: servers, mode: mode, metrics: metrics,

@@ -26,7 +26,7 @@ struct MemberWiring {
   let metrics: MemberMetrics
   let security: MemberSecurity
   let fatal: FatalExit
-  let auth: GatewayAuth
+  let auth: ServerAuth
 
   // Inboxes exist before the actors behind them, which refer to each other.
   let servers: ServerInboxes

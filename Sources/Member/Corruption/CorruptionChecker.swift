@@ -66,10 +66,10 @@ actor CorruptionChecker: InboxActor {
     cluster = wiring.storage.cluster
     let configuration = wiring.configuration
     schedule = CorruptionSchedule(
-      hashes: configuration.corruptCheckTime.nanoseconds,
+      hashes: configuration.corruptCheckTime,
       compactions: configuration.featureGates.isEnabled(.compactHashCheck)
-        ? configuration.compactHashCheckTime.nanoseconds : 0,
-      now: monotonicNanoseconds())
+        ? configuration.compactHashCheckTime : .zero,
+      now: .now)
     inbox = wiring.corruptionInbox
     executor = wiring.loop
     servers = wiring.servers
@@ -91,7 +91,7 @@ actor CorruptionChecker: InboxActor {
     let isLeader = self.isLeader
     if !isLeader { check = nil }
     if check != nil { return askAgain() }
-    switch schedule.tick(now: monotonicNanoseconds(), mayRun: isLeader) {
+    switch schedule.tick(now: .now, mayRun: isLeader) {
     case .hashes:
       begin(.first)
       hashOwn(isLinearizable: false)

@@ -1,4 +1,5 @@
 import Actors
+import Base
 import Observability
 import RaftActor
 
@@ -31,18 +32,17 @@ final class MemberLogHost: LogHost {
 
   func measured(_ measure: LogMeasure) {
     switch measure {
-    case .wrote(let bytes, let nanoseconds):
+    case .wrote(let bytes, let took):
       disk.walWriteBytes.add(Int64(bytes))
-      disk.walWrite.observe(Double(nanoseconds) / 1e9)
-    case .synced(let nanoseconds):
-      disk.walFsync.observe(Double(nanoseconds) / 1e9)
-      let took = Duration.nanoseconds(nanoseconds)
+      disk.walWrite.observe(took.inSeconds)
+    case .synced(let took):
+      disk.walFsync.observe(took.inSeconds)
       guard took > Self.slowSync else { return }
       log.warn("slow fdatasync", ("took", took), ("expected-duration", Self.slowSync))
     case .marked(let encoding, let saving):
-      disk.snapMarshalling.observe(Double(encoding) / 1e9)
-      disk.snapFsync.observe(Double(saving) / 1e9)
-      disk.snapSaveTotal.observe(Double(encoding + saving) / 1e9)
+      disk.snapMarshalling.observe(encoding.inSeconds)
+      disk.snapFsync.observe(saving.inSeconds)
+      disk.snapSaveTotal.observe((encoding + saving).inSeconds)
     }
   }
 }

@@ -141,12 +141,12 @@ final class MemberStoreHost: StoreHost {
   func measured(_ measure: StoreMeasure) { measures.add(measure) }
 
   func applyTook(
-    _ kind: InternalRequestEnvelope.Kind, _ succeeded: Bool, _ nanoseconds: UInt64
+    _ kind: InternalRequestEnvelope.Kind, _ succeeded: Bool, _ took: Duration
   ) {
-    measures.applyTimes.observe(kind, succeeded: succeeded, nanoseconds: nanoseconds)
+    measures.applyTimes.observe(kind, succeeded: succeeded, took: took)
   }
 
-  func rangeTook(_ succeeded: Bool, _ nanoseconds: UInt64) {
-    (succeeded ? measures.ranges : measures.failedRanges).observe(Double(nanoseconds) / 1e9)
+  func rangeTook(_ succeeded: Bool, _ took: Duration) {
+    (succeeded ? measures.ranges : measures.failedRanges).observe(took.inSeconds)
   }
 }

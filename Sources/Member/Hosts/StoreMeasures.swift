@@ -31,27 +31,27 @@ struct StoreMeasures: Sendable {
 
   func add(_ measure: StoreMeasure) {
     switch measure {
-    case .commit(let nanoseconds):
-      metrics.disk.backendCommit.observe(seconds(nanoseconds))
-      metrics.disk.commitWrite.observe(seconds(nanoseconds))
+    case .commit(let took):
+      metrics.disk.backendCommit.observe(took.inSeconds)
+      metrics.disk.commitWrite.observe(took.inSeconds)
     case .applied(let counts): metrics.count(counts)
-    case .slowApply(let nanoseconds, let request, let failure):
+    case .slowApply(let took, let request, let failure):
       metrics.server.slowApplies.increment()
       log.warn(
-        "apply request took too long", ("took", Duration.nanoseconds(Int64(nanoseconds))),
+        "apply request took too long", ("took", took),
         ("expected-duration", slowApply), ("prefix", ""), ("request", request),
         ("response", ""), ("error", failure?.message))
     case .expired(let leases): metrics.lease.expired.increment(by: UInt64(leases))
-    case .compactionStep(let nanoseconds):
-      metrics.mvcc.compactionPause.observe(Double(nanoseconds) / 1e6)
+    case .compactionStep(let took):
+      metrics.mvcc.compactionPause.observe(took.inSeconds * 1000)
       // The same step removes revisions from the index.
-      metrics.mvcc.indexCompactionPause.observe(Double(nanoseconds) / 1e6)
+      metrics.mvcc.indexCompactionPause.observe(took.inSeconds * 1000)
     case .defragmentationBegan:
       metrics.disk.defragInflight.set(true)
       log.info("defragmenting", ("path", directory), ("current-db-size-bytes", backend.sizeBytes))
-    case .defragmentationEnded(let nanoseconds, let error):
+    case .defragmentationEnded(let took, let error):
       metrics.disk.defragInflight.set(false)
-      metrics.disk.backendDefrag.observe(seconds(nanoseconds))
+      metrics.disk.backendDefrag.observe(took.inSeconds)
       if let error {
         log.warn("failed to defragment", ("path", directory), ("error", "\(error)"))
       } else {
@@ -59,11 +59,11 @@ struct StoreMeasures: Sendable {
           "finished defragmenting directory", ("path", directory),
           ("current-db-size-bytes", backend.sizeBytes),
           ("current-db-size-in-use-bytes", backend.sizeInUseBytes),
-          ("took", Duration.nanoseconds(Int64(nanoseconds))))
+          ("took", took))
       }
-    case .hashed(let nanoseconds): metrics.mvcc.hashDuration.observe(seconds(nanoseconds))
-    case .hashedRevision(let nanoseconds):
-      metrics.mvcc.hashRevDuration.observe(seconds(nanoseconds))
+    case .hashed(let took): metrics.mvcc.hashDuration.observe(took.inSeconds)
+    case .hashedRevision(let took):
+      metrics.mvcc.hashRevDuration.observe(took.inSeconds)
     case .diskFull(let bytes):
       log.warn(
         "the disk of the data directory is full; changes wait in memory until there is room",
@@ -90,8 +90,6 @@ struct StoreMeasures: Sendable {
   }
 }
 
-private func seconds(_ nanoseconds: UInt64) -> Double { Double(nanoseconds) / 1e9 }
-
 extension MemberMetrics {
   fileprivate func count(_ counts: ApplyCounts) {
     mvcc.rangeTotal.increment(by: counts.ranges)
@@ -108,7 +106,7 @@ extension MemberMetrics {
   fileprivate func finished(_ compaction: FinishedCompaction, unixSeconds: Int64) {
     mvcc.compactionKeys.increment(by: compaction.records)
     mvcc.compactionLast.set(unixSeconds)
-    mvcc.compactionTotal.observe(Double(compaction.nanoseconds) / 1e6)
+    mvcc.compactionTotal.observe(compaction.took.inSeconds * 1000)
   }
 }
 
@@ -116,7 +114,7 @@ extension EtcdLogger {
   fileprivate func finished(_ compaction: FinishedCompaction) {
     let size = ("current-db-size-bytes", compaction.sizeBytes)
     let inUse = ("current-db-size-in-use-bytes", compaction.sizeInUseBytes)
-    let took = ("took", Duration.nanoseconds(Int64(compaction.nanoseconds)))
+    let took = ("took", compaction.took)
     let revision = ("compact-revision", compaction.revision)
     let records = ("number-of-keys-compacted", compaction.records)
     if let hash = compaction.hash {
@@ -144,13 +142,13 @@ final class ApplyTimes: Sendable {
     }
   }
 
-  func observe(_ kind: InternalRequestEnvelope.Kind, succeeded: Bool, nanoseconds: UInt64) {
+  func observe(_ kind: InternalRequestEnvelope.Kind, succeeded: Bool, took: Duration) {
     let position = kind.rawValue - InternalRequestEnvelope.Kind.range.rawValue
     let histogram =
       position < Self.kinds.count
       ? histograms[2 * position + (succeeded ? 1 : 0)]
       : metrics.applyDuration.series("v3", Self.name(kind), succeeded ? "true" : "false")
-    histogram?.observe(Double(nanoseconds) / 1e9)
+    histogram?.observe(took.inSeconds)
   }
 
   /// etcd's names of requests: `Put`, `LeaseGrant`, `AuthUserAdd`.

@@ -1,4 +1,5 @@
 import Actors
+import Base
 import Observability
 import PeerTransport
 import TLS
@@ -12,7 +13,7 @@ final class HandshakeLog {
   private let message: String
   private let log: EtcdLogger
   private let loop: EventLoop
-  private var second: UInt64 = 0
+  private var secondEnd = Instant.zero
   private var lines = 0
   private var suppressed = 0
   private var weak: Set<String> = []
@@ -24,8 +25,8 @@ final class HandshakeLog {
   }
 
   func note(_ rejection: TLSRejection) {
-    let now = loop.now / 1_000_000_000
-    if now != second { (second, lines) = (now, 0) }
+    let now = Instant.now
+    if now >= secondEnd { (secondEnd, lines) = (now + .seconds(1), 0) }
     lines += 1
     guard lines <= Self.linesPerSecondMax else {
       suppressed += 1

@@ -1,4 +1,5 @@
 import Actors
+import Base
 import Glibc
 import Synchronization
 
@@ -81,8 +82,8 @@ final class LineWriter: Sendable {
   }
 
   /// Waits until everything is written, or the time is over.
-  func flush(milliseconds: Int) {
-    let end = monotonicNanoseconds() + UInt64(milliseconds) * 1_000_000
-    while state.withLock({ $0.isBusy }), monotonicNanoseconds() < end { usleep(500) }
+  func flush(within time: Duration) {
+    let end = Instant.now + time
+    while state.withLock({ $0.isBusy }), Instant.now < end { usleep(500) }
   }
 }

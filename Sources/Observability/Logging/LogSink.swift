@@ -49,7 +49,7 @@ public final class LogSink: Sendable {
   private typealias Output = @Sendable (LogLine) -> Void
 
   /// How long the last words may take to get out.
-  private static let flushMilliseconds = 1_000
+  private static let flushTime: Duration = .seconds(1)
 
   private let state: Mutex<State>
   private let format: LogFormat
@@ -106,7 +106,7 @@ public final class LogSink: Sendable {
 
   /// Waits until the outputs have what was logged, but not for ever: the process is about to end.
   public func flush() {
-    for writer in writers { writer.flush(milliseconds: Self.flushMilliseconds) }
+    for writer in writers { writer.flush(within: Self.flushTime) }
   }
 
   /// Writes one line. `fields` adds its fields through the encoder, in order.

@@ -1,6 +1,6 @@
 /// The counters of every RPC, in the names of the Go gRPC library's Prometheus middleware.
 ///
-/// Fed by the client gateway. All series exist with 0 from the start.
+/// Fed by the client server. All series exist with 0 from the start.
 public struct GRPCMetrics: Sendable {
   public enum CallType: String, Sendable {
     case unary
@@ -8,7 +8,7 @@ public struct GRPCMetrics: Sendable {
     case bidiStream = "bidi_stream"
   }
 
-  /// The counters of one method. Kept by the gateway next to the method's handler.
+  /// The counters of one method. Kept by the client server next to the method's handler.
   public final class Method: Sendable {
     public let service: String
     public let name: String

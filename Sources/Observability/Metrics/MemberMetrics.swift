@@ -55,7 +55,7 @@ public struct MemberMetrics: Sendable {
   static let timeBounds = Histogram.exponential(0.001, 2, 14)
 }
 
-/// Fed by the Raft node, the gateway and the apply loop; the quota by the configuration.
+/// Fed by the Raft node, the client server and the apply loop; the quota by the configuration.
 public struct ServerMetrics: Sendable {
   public let hasLeader: Gauge
   public let isLeader: Gauge
@@ -325,7 +325,7 @@ public struct MVCCMetrics: Sendable {
   }
 }
 
-/// Fed by the watch hub, and by the gateway that sends what it makes.
+/// Fed by the watch hub, and by the client server that sends what it makes.
 public struct WatchMetrics: Sendable {
   /// Time to hand one response to its connection; per event; answers to requests; progress.
   public let sendStream: Histogram
@@ -383,7 +383,7 @@ public struct LeaseMetrics: Sendable {
   }
 }
 
-/// Fed by the peer transport, the snapshot streams and the client gateway. Label values are
+/// Fed by the peer transport, the snapshot streams and the client server. Label values are
 /// member ids in hex without padding. Peers shall be given their series at the start, so that rates
 /// have a zero to begin from: see ``addPeer(local:remote:)``.
 public struct NetworkMetrics: Sendable {

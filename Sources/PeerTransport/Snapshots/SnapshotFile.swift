@@ -107,9 +107,9 @@ final class SnapshotFile: @unchecked Sendable {
       discard()
       return report(.failed("the file was changed on its way: its checksum is not the sender's"))
     }
-    let start = monotonicNanoseconds()
+    let start = Instant.now
     guard fsync(descriptor) == 0 else { return fail("sync \(temporaryPath)") }
-    syncs.observe(Double(monotonicNanoseconds() - start) / 1e9)
+    syncs.observe(Instant.now.seconds(since: start))
     let path = "\(directory)/\(index.paddedHex).snap.db"
     // The same snapshot may have come before; what is there is complete.
     if access(path, F_OK) == 0 {

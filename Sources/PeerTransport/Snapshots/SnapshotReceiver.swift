@@ -24,7 +24,7 @@ final class SnapshotReceiver {
   private var receivedBytes = 0
   private var isPaused = false
   private var isEnded = false
-  private let began: UInt64
+  private let began: Instant
   let token: UInt64
   private let checksum: UInt32?
 
@@ -42,7 +42,7 @@ final class SnapshotReceiver {
     self.hub = hub
     self.onSlow = onSlow
     self.onEnd = onEnd
-    began = hub.loop.now
+    began = Instant.now
     let post = hub.post
     file = SnapshotFile(
       directory: hub.configuration.snapshotDirectory, executor: executor,
@@ -151,7 +151,7 @@ final class SnapshotReceiver {
     if !succeeded { file.abandon() }
     hub.endSnapshotReceiver(token)
     if let message {
-      let seconds = Double(hub.loop.now - began) / 1e9
+      let seconds = Instant.now.seconds(since: began)
       hub.metrics.snapshotReceiveEnded(
         from: message.from, succeeded: succeeded, seconds: seconds)
     }

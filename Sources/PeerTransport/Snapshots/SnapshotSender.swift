@@ -37,7 +37,7 @@ final class SnapshotSender {
   private var isEnded = false
   private var sentBytes = 0
   private var progress: (acknowledged: Int, at: Duration)
-  private let began: UInt64
+  private let began: Instant
 
   init(message: Message, path: String, url: PeerURL, to member: MemberID, hub: PeerHub) {
     self.message = message
@@ -45,7 +45,7 @@ final class SnapshotSender {
     self.url = url
     self.member = member
     self.hub = hub
-    began = hub.loop.now
+    began = Instant.now
     progress = (0, hub.now)
   }
 
@@ -188,7 +188,7 @@ final class SnapshotSender {
     connection = nil
     if descriptor >= 0 { close(descriptor) }
     hub.discardSnapshot(path)
-    let seconds = Double(hub.loop.now - began) / 1e9
+    let seconds = Instant.now.seconds(since: began)
     if let failure {
       hub.log(.warn, "failed to send database snapshot", fields + [("error", failure)])
     } else {

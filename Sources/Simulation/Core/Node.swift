@@ -63,7 +63,7 @@ final class Node {
   /// The oracle's checksum of everything applied.
   var chain: UInt64 = 0
 
-  // What the gateway keeps.
+  // What the client server keeps.
   var waiters: [UInt64: (client: Int, operation: UInt64)] = [:]
   var reads: [UInt64: PendingRead] = [:]
   var confirmedReads: [PendingRead] = []

@@ -17,7 +17,7 @@ extension World {
         var machine = node.machine
         var output = ApplyOutput()
         for entry in entries {
-          try? machine.apply(entry, now: 0, hasSpace: { _ in true }, output: &output)
+          try? machine.apply(entry, now: .zero, hasSpace: { _ in true }, output: &output)
           output.removeAll()
         }
         first = StoreImage(machine, chain: 0)
@@ -60,7 +60,8 @@ extension World {
 
   private func makeLessor() -> Lessor {
     Lessor(
-      ttlMin: Lessor.ttlMin(electionTimeout: electionTimeout), retryPeriod: 2 * Self.second,
+      ttlMin: Lessor.ttlMin(electionTimeout: .nanoseconds(electionTimeout)),
+      retryPeriod: .nanoseconds(2 * Self.second),
       checkpointInterval: nil)
   }
 

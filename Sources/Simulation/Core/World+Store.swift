@@ -48,7 +48,8 @@ extension World {
     steps += 1
     do {
       try node.machine.apply(
-        entry, now: node.clock(now), hasSpace: { _ in true }, output: &node.output)
+        entry, now: Instant(nanoseconds: node.clock(now)), hasSpace: { _ in true },
+        output: &node.output)
     } catch {
       throw Violation(.determinism, "\(node.id) cannot apply entry \(entry.index): \(error)")
     }
@@ -100,12 +101,14 @@ extension World {
 
   private func promoteLessor(_ node: Node) {
     node.promotesAtTerm = nil
-    node.machine.lessor.promote(now: plantedPromotion(node.clock(now)), extend: electionTimeout)
+    node.machine.lessor.promote(
+      now: Instant(nanoseconds: plantedPromotion(node.clock(now))),
+      extend: .nanoseconds(electionTimeout))
   }
 
   func tickStore(_ node: Node) {
     guard node.ticks % 5 == 0, node.machine.lessor.isPrimary else { return }
-    for lease in node.machine.lessor.expired(now: node.clock(now)) {
+    for lease in node.machine.lessor.expired(now: Instant(nanoseconds: node.clock(now))) {
       guard let core = node.core, core.role == .leader, core.term == node.soft.term else { return }
       var writer = ProtobufWriter()
       writer.field(1, signed: lease)
@@ -120,7 +123,7 @@ extension World {
   private func renew(
     _ lease: LeaseID, on node: Node, _ client: Int, _ operation: UInt64
   ) throws(Violation) {
-    switch node.machine.lessor.renew(lease, now: node.clock(now)) {
+    switch node.machine.lessor.renew(lease, now: Instant(nanoseconds: node.clock(now))) {
     case .renewed(let ttl):
       guard waits(client, operation) else { return }
       try oracle.renewed(lease, ttl: ttl, since: clients[client].since, on: node)

@@ -83,7 +83,7 @@ extension World {
 
   /// Hands over what the hub has queued, and checks it.
   func deliverWatchOutput(_ node: Node) throws(Violation) {
-    // Now and then the gateway is late: then the next turn takes more.
+    // Now and then the client server is late: then the next turn takes more.
     guard node.hub.hasOutput, isHealing || !chance(1, of: 4) else { return }
     for delivery in node.hub.takeOutput() {
       guard

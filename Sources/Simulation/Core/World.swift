@@ -82,7 +82,7 @@ public final class World: SimulatedWorld {
     self.options = drawn
     random = SeededGenerator(seed: seed)
     oracle = Oracle(
-      keys: drawn.keys, ttlMin: Lessor.ttlMin(electionTimeout: drawn.electionTimeout))
+      keys: drawn.keys, ttlMin: Lessor.ttlMin(electionTimeout: .nanoseconds(drawn.electionTimeout)))
   }
 
   // MARK: - Running

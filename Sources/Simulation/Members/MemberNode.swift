@@ -46,7 +46,7 @@ final class MemberClock: Sendable {
   private let time = Atomic<UInt64>(0)
 
   func set(_ now: UInt64) { time.store(now, ordering: .relaxed) }
-  var now: UInt64 { time.load(ordering: .relaxed) }
+  var now: Instant { Instant(nanoseconds: time.load(ordering: .relaxed)) }
 }
 
 /// The actors of a running member, wired as a member process wires them.

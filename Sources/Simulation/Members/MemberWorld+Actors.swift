@@ -36,8 +36,9 @@ extension MemberWorld {
     let store = KVStore(
       machine: machine, backend: backend, inbox: storeInbox, backendInbox: backendInbox,
       settings: KVStore.Settings(
-        quotaBytes: nil, electionTimeout: electionTimeout, fragmentBytes: 2 << 20,
-        snapshotDirectory: node.folder, progressTicks: 20, slowApply: .max, compactionBatch: 3),
+        quotaBytes: nil, electionTimeout: .nanoseconds(electionTimeout), fragmentBytes: 2 << 20,
+        snapshotDirectory: node.folder, progressTicks: 20, slowApply: .seconds(Int64.max),
+        compactionBatch: 3),
       executor: storeThread, tokens: SharedTokens(ttl: .seconds(Int64.max)),
       host: SimulatedStoreHost(raft.inbox, toServer, outbox), clock: { clock.now })
     let serverHost = SimulatedServerHost(raft, store, clock, outbox)

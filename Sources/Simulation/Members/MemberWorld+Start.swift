@@ -111,7 +111,8 @@ extension MemberWorld {
         backend: backend,
         settings: .init(member: id, cluster: World.cluster, maxLearners: 2),
         lessor: Lessor(
-          ttlMin: Lessor.ttlMin(electionTimeout: electionTimeout), retryPeriod: 2 * World.second),
+          ttlMin: Lessor.ttlMin(electionTimeout: .nanoseconds(electionTimeout)),
+          retryPeriod: .nanoseconds(2 * World.second)),
         position: position, failed: { preconditionFailure("the store cannot be read: \($0)") })
     } catch {
       throw Violation(.atomicApply, "the store of \(id) cannot be loaded: \(error)")

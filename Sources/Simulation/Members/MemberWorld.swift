@@ -79,7 +79,8 @@ public final class MemberWorld: SimulatedWorld {
     trace = Trace(linesMax: storyLines)
     random = SeededGenerator(seed: seed)
     oracle = Oracle(
-      keys: options.keys, ttlMin: Lessor.ttlMin(electionTimeout: options.electionTimeout))
+      keys: options.keys,
+      ttlMin: Lessor.ttlMin(electionTimeout: .nanoseconds(options.electionTimeout)))
     let base = access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp"
     root = "\(base)/apus-simulation-\(getpid())-\(seed)"
   }

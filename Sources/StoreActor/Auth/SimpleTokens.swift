@@ -64,7 +64,7 @@ public struct SimpleTokens: Sendable {
   }
 }
 
-/// The tokens of a member: the store assigns them as it applies entries, the gateway looks them up.
+/// The tokens of a member: the store assigns them as it applies entries, the client server looks them up.
 ///
 /// A table under a lock rather than messages between the two: a token has to be known here before anybody can see
 /// the entry that assigned it as applied.

@@ -6,8 +6,7 @@ import Base
 /// deadline and puts it back. Thus one entry per lease, however often it is renewed.
 struct DeadlineHeap: Sendable {
   struct Entry: Sendable {
-    /// Monotonic nanoseconds.
-    var due: UInt64
+    var due: Instant
     var lease: LeaseID
     /// Tells a lease from an earlier one with the same id.
     var incarnation: UInt64

@@ -4,7 +4,7 @@ public import Base
 ///
 /// Grants, revocations, attachments and checkpoints are replicated: every member applies the same
 /// ones and reaches the same state. Deadlines exist on the leader only, between `promote` and
-/// `demote`. Times are monotonic nanoseconds, passed in; elsewhere a lease never ends by itself.
+/// `demote`. Times are passed in; elsewhere a lease never ends by itself.
 public struct Lessor: Sendable {
   /// In seconds.
   public static let ttlMax: Int64 = 9_000_000_000
@@ -19,20 +19,18 @@ public struct Lessor: Sendable {
     let incarnation: UInt64
     var keys: Set<Bytes> = []
     /// Meaningful on the leader only.
-    var deadline: UInt64 = .max
+    var deadline: Instant = .never
     /// A checkpoint was handed out and not yet seen applied.
     var checkpointInFlight = false
     /// An entry in `checkpoints` stands for this lease.
     var checkpointIsScheduled = false
   }
 
-  private static let second: UInt64 = 1_000_000_000
-
   /// Shortest TTL granted, in seconds.
   public let ttlMin: Int64
   /// An expired lease is reported again after this time.
-  private let retryPeriod: UInt64
-  private let checkpointInterval: UInt64?
+  private let retryPeriod: Duration
+  private let checkpointInterval: Duration?
 
   private var table: [LeaseID: Lease] = [:]
   private var leaseByKey: [Bytes: LeaseID] = [:]
@@ -47,19 +45,18 @@ public struct Lessor: Sendable {
 
   /// - Parameters:
   ///   - ttlMin: seconds; the same on every member, see `ttlMin(electionTimeout:)`.
-  ///   - retryPeriod: nanoseconds to wait for a revocation before an expired lease is reported again
+  ///   - retryPeriod: how long to wait for a revocation before an expired lease is reported again
   ///     (the request timeout).
-  ///   - checkpointInterval: nanoseconds between checkpoints of a long lease; nil = none are due.
-  public init(ttlMin: Int64, retryPeriod: UInt64, checkpointInterval: UInt64? = nil) {
+  ///   - checkpointInterval: between checkpoints of a long lease; nil = none are due.
+  public init(ttlMin: Int64, retryPeriod: Duration, checkpointInterval: Duration? = nil) {
     self.ttlMin = ttlMin
-    self.retryPeriod = max(1, retryPeriod)
-    self.checkpointInterval = checkpointInterval.map { max(1, $0) }
+    self.retryPeriod = max(.nanoseconds(1), retryPeriod)
+    self.checkpointInterval = checkpointInterval.map { max(.nanoseconds(1), $0) }
   }
 
   /// 1.5 election timeouts, in whole seconds rounded up.
-  /// - Parameter electionTimeout: nanoseconds.
-  public static func ttlMin(electionTimeout: UInt64) -> Int64 {
-    Int64((electionTimeout / 2 * 3 + second - 1) / second)
+  public static func ttlMin(electionTimeout: Duration) -> Int64 {
+    (electionTimeout * 3 / 2).secondsRoundedUp
   }
 
   // MARK: Replicated operations
@@ -79,7 +76,7 @@ public struct Lessor: Sendable {
   /// - Returns: the record to store; its `ttl` is what was granted.
   /// - Throws: `notFound` for id 0, `ttlTooLarge`, `exists`.
   public mutating func grant(
-    _ id: LeaseID, ttl: Int64, now: UInt64
+    _ id: LeaseID, ttl: Int64, now: Instant
   ) throws(LeaseError) -> LeaseRecord {
     guard id != 0 else { throw .notFound }
     guard ttl <= Self.ttlMax else { throw .ttlTooLarge }
@@ -87,7 +84,7 @@ public struct Lessor: Sendable {
     let granted = max(ttl, ttlMin)
     table[id] = makeLease(ttl: granted)
     if isPrimary {
-      setDeadline(id, Self.after(granted, from: now))
+      setDeadline(id, now + .seconds(granted))
       scheduleCheckpoint(id, now: now)
     }
     return LeaseRecord(id: id, ttl: granted)
@@ -179,14 +176,14 @@ public struct Lessor: Sendable {
   ///
   /// Every lease gets its checkpointed remaining time, else its full TTL, and the extension. With
   /// more than 1000 leases, expiries are spread so that at most 750 fall due per second.
-  /// - Parameter extend: nanoseconds: the election timeout, in which nobody could be renewed.
-  public mutating func promote(now: UInt64, extend: UInt64) {
+  /// - Parameter extend: the election timeout, in which nobody could be renewed.
+  public mutating func promote(now: Instant, extend: Duration) {
     isPrimary = true
     var entries: [DeadlineHeap.Entry] = []
     entries.reserveCapacity(table.count)
     for (id, lease) in table {
       let seconds = lease.remainingTTL > 0 ? lease.remainingTTL : lease.ttl
-      let due = Self.after(seconds, from: now).addingClamped(extend)
+      let due = now + .seconds(seconds) + extend
       entries.append(.init(due: due, lease: id, incarnation: lease.incarnation))
     }
     entries.sort { $0.precedes($1) }
@@ -211,20 +208,20 @@ public struct Lessor: Sendable {
   }
 
   /// Answers a keepalive. The owner must have proved its leadership if its clock stood still.
-  public mutating func renew(_ id: LeaseID, now: UInt64) -> RenewOutcome {
+  public mutating func renew(_ id: LeaseID, now: Instant) -> RenewOutcome {
     guard isPrimary else { return .notPrimary }
     guard let lease = table[id] else { return .notFound }
     guard now < lease.deadline else { return .expiredPendingRevoke }
     if lease.remainingTTL > 0 || lease.checkpointInFlight { return .clearCheckpointFirst }
     // The heap entry stays where it is, earlier than the new deadline; `expired` puts it back.
-    table[id]?.deadline = max(lease.deadline, Self.after(lease.ttl, from: now))
+    table[id]?.deadline = max(lease.deadline, now + .seconds(lease.ttl))
     scheduleCheckpoint(id, now: now)
     return .renewed(ttl: lease.ttl)
   }
 
   /// Takes leases whose time is up and whose revocation is to be proposed, earliest first. Each is
   /// returned again after the retry period while it exists.
-  public mutating func expired(now: UInt64, limit: Int = 500) -> [LeaseID] {
+  public mutating func expired(now: Instant, limit: Int = 500) -> [LeaseID] {
     guard isPrimary else { return [] }
     var expired: [LeaseID] = []
     while expired.count < limit, let first = deadlines.first, first.due <= now {
@@ -234,27 +231,25 @@ public struct Lessor: Sendable {
         entry.due = lease.deadline
       } else {
         expired.append(entry.lease)
-        entry.due = now.addingClamped(retryPeriod)
+        entry.due = now + retryPeriod
       }
-      if entry.due < .max { deadlines.insert(entry) }
+      if entry.due < .never { deadlines.insert(entry) }
     }
     return expired
   }
 
   /// What is left of a lease; nil if there is none (the client is told TTL -1).
   /// - Throws: `notPrimary`: ask the leader.
-  public func timeToLive(_ id: LeaseID, now: UInt64) throws(LeaseError) -> LeaseTimeToLive? {
+  public func timeToLive(_ id: LeaseID, now: Instant) throws(LeaseError) -> LeaseTimeToLive? {
     guard isPrimary else { throw .notPrimary }
     guard let lease = table[id] else { return nil }
-    let remaining =
-      lease.deadline >= now
-      ? Int64((lease.deadline - now) / Self.second) : -Int64((now - lease.deadline) / Self.second)
+    let remaining = (lease.deadline - now).components.seconds
     return LeaseTimeToLive(remaining: remaining, granted: lease.ttl)
   }
 
   /// When `expired` or `dueCheckpoints` may have something to return next; nil if never. It may be
   /// early, not late.
-  public var nextDue: UInt64? {
+  public var nextDue: Instant? {
     switch (deadlines.first?.due, checkpoints.first?.due) {
     case (let expiry?, let checkpoint?): min(expiry, checkpoint)
     case (let expiry, let checkpoint): expiry ?? checkpoint
@@ -262,17 +257,15 @@ public struct Lessor: Sendable {
   }
 
   /// Takes checkpoints that are to be proposed now.
-  public mutating func dueCheckpoints(now: UInt64, limit: Int = 1000) -> [LeaseCheckpoint] {
+  public mutating func dueCheckpoints(now: Instant, limit: Int = 1000) -> [LeaseCheckpoint] {
     guard isPrimary else { return [] }
     var due: [LeaseCheckpoint] = []
     while due.count < limit, let first = checkpoints.first, first.due <= now {
       let entry = checkpoints.removeFirst()
       guard let lease = table[entry.lease], lease.incarnation == entry.incarnation else { continue }
       table[entry.lease]?.checkpointIsScheduled = false
-      let left = lease.deadline > now ? lease.deadline - now : 0
-      let remaining = Int64(
-        min(left.addingClamped(Self.second - 1) / Self.second, UInt64(Int64.max)))
-      if left > 0, remaining < lease.ttl {
+      let remaining = (lease.deadline - now).secondsRoundedUp
+      if remaining > 0, remaining < lease.ttl {
         table[entry.lease]?.checkpointInFlight = true
         due.append(LeaseCheckpoint(id: entry.lease, remainingTTL: remaining))
       }
@@ -291,18 +284,18 @@ public struct Lessor: Sendable {
     return Lease(ttl: ttl, incarnation: incarnations)
   }
 
-  private mutating func setDeadline(_ id: LeaseID, _ deadline: UInt64) {
+  private mutating func setDeadline(_ id: LeaseID, _ deadline: Instant) {
     guard let incarnation = table[id]?.incarnation else { return }
     table[id]?.deadline = deadline
     deadlines.insert(.init(due: deadline, lease: id, incarnation: incarnation))
   }
 
   /// Checkpoints matter to leases that outlive the interval; a lease's last stretch needs none.
-  private mutating func scheduleCheckpoint(_ id: LeaseID, now: UInt64) {
+  private mutating func scheduleCheckpoint(_ id: LeaseID, now: Instant) {
     guard let checkpointInterval, let lease = table[id], !lease.checkpointIsScheduled else {
       return
     }
-    let due = now.addingClamped(checkpointInterval)
+    let due = now + checkpointInterval
     guard lease.deadline > due else { return }
     table[id]?.checkpointIsScheduled = true
     checkpoints.insert(.init(due: due, lease: id, incarnation: lease.incarnation))
@@ -322,24 +315,10 @@ public struct Lessor: Sendable {
 
   /// Moves sorted deadlines later, none earlier, until they keep their distance.
   private static func pace(_ entries: inout [DeadlineHeap.Entry]) {
-    let distance = (second + expiriesPerSecondMax - 1) / expiriesPerSecondMax
+    let distance = Duration.seconds(1) / expiriesPerSecondMax + .nanoseconds(1)
     for position in entries.indices.dropFirst() {
-      let earliest = entries[position - 1].due.addingClamped(distance)
+      let earliest = entries[position - 1].due + distance
       entries[position].due = max(entries[position].due, earliest)
     }
-  }
-
-  private static func after(_ seconds: Int64, from now: UInt64) -> UInt64 {
-    let (nanoseconds, overflow) = UInt64(max(0, seconds))
-      .multipliedReportingOverflow(by: second)
-    return overflow ? .max : now.addingClamped(nanoseconds)
-  }
-}
-
-extension UInt64 {
-  /// The sum, at most `UInt64.max`: a deadline that far off never comes.
-  fileprivate func addingClamped(_ other: UInt64) -> UInt64 {
-    let (sum, overflow) = addingReportingOverflow(other)
-    return overflow ? .max : sum
   }
 }

@@ -7,7 +7,7 @@ struct CompactionPass: Sendable {
 extension KeyValueMachine {
   /// Puts a new limit to history in force: reads below `revision` are refused from here on.
   ///
-  /// The owner stores ``compactRevision`` as scheduled, then calls ``compactionStep(keys:forgets:drops:)``
+  /// The owner stores ``compactRevision`` as scheduled, then calls ``compactionStep(keys:marks:drops:)``
   /// until it is done, and stores ``finishedCompactRevision``.
   /// - Throws: `compacted` if the limit is there or above already, `futureRevision`.
   public mutating func compact(at revision: Int64) throws(KVError) {
@@ -22,11 +22,11 @@ extension KeyValueMachine {
   /// pass begins anew; what it removed before stays removed, and the outcome is the same.
   /// - Parameters:
   ///   - keys: about how many keys to look at.
-  ///   - forgets: at most how many changes the index forgets.
+  ///   - marks: at most how many changes the index forgets.
   ///   - drops: at most how many records to remove, oldest first.
   /// - Returns: whether nothing is left to do.
   public mutating func compactionStep(
-    keys: Int, forgets: Int = .max, drops: Int = .max
+    keys: Int, marks: Int = .max, drops: Int = .max
   ) -> Bool {
     guard finishedCompactRevision < compactRevision else { return true }
     // Taken out, so that it is changed in place.
@@ -34,7 +34,7 @@ extension KeyValueMachine {
     compaction = nil
     if !pass.cursor.isDone {
       var cursor = pass.cursor
-      index.compact(&cursor, keys: keys, drops: forgets) { pass.unneeded.add($0) }
+      index.compact(&cursor, keys: keys, drops: marks) { pass.unneeded.add($0) }
       pass.cursor = cursor
     }
     if pass.cursor.isDone {

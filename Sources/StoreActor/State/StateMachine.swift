@@ -148,8 +148,8 @@ public struct StateMachine<Records: RecordStore> {
   private let callerBits: UInt64
   /// What was applied since they were last taken.
   var counts = ApplyCounts()
-  /// Monotonic nanoseconds of the entry under way; only a leader's lease clocks read it.
-  private(set) var clock: UInt64 = 0
+  /// The time of the entry under way; only a leader's lease clocks read it.
+  private(set) var clock: Instant = .zero
 
   public init(
     settings: Settings, kv: KeyValueMachine<Records>, lessor: Lessor, alarms: AlarmSet,
@@ -172,11 +172,11 @@ public struct StateMachine<Records: RecordStore> {
   /// Applies the next entry.
   ///
   /// - Parameters:
-  ///   - now: monotonic nanoseconds, from which a leader counts granted leases down.
+  ///   - now: from which a leader counts granted leases down.
   ///   - hasSpace: whether this member's own quota allows `cost` more bytes.
   /// - Throws: ``UnknownEntry``: the member must stop.
   public mutating func apply(
-    _ entry: Entry, now: UInt64, hasSpace: (Int64) -> Bool, output: inout ApplyOutput
+    _ entry: Entry, now: Instant, hasSpace: (Int64) -> Bool, output: inout ApplyOutput
   ) throws {
     clock = now
     precondition(

@@ -1,4 +1,5 @@
 import Actors
+import Base
 
 /// A client that has connected and is not served yet. Loop thread only.
 final class HandshakeGuest {
@@ -19,27 +20,27 @@ final class HandshakeGuest {
   private let onTimeout: () -> Void
   private var deadline: LoopTimer?
   /// What is left of the time that the client may take, all its pauses together.
-  private var patience: UInt64
-  private var silentSince: UInt64 = 0
+  private var patience: Duration
+  private var silentSince: Instant = .zero
 
   init(
-    id: UInt64, connection: StreamConnection, milliseconds: Int, onTimeout: @escaping () -> Void,
+    id: UInt64, connection: StreamConnection, patience: Duration, onTimeout: @escaping () -> Void,
     completion: @escaping (StreamError?) -> Void
   ) {
     self.id = id
     self.connection = connection
     self.completion = completion
     self.onTimeout = onTimeout
-    patience = UInt64(milliseconds) * 1_000_000
+    self.patience = patience
   }
 
   /// Whether it is the client's turn.
   var isSilent: Bool { deadline != nil }
 
   func waitForClient() {
-    silentSince = connection.loop.now
+    silentSince = Instant.now
     let timer = LoopTimer(loop: connection.loop, onFire: onTimeout)
-    timer.schedule(after: .milliseconds(Int(patience / 1_000_000)))
+    timer.schedule(after: patience)
     deadline = timer
   }
 
@@ -48,6 +49,6 @@ final class HandshakeGuest {
     guard let deadline else { return }
     deadline.cancel()
     self.deadline = nil
-    patience -= min(patience, connection.loop.now - silentSince)
+    patience -= min(patience, Instant.now - silentSince)
   }
 }

@@ -1,9 +1,10 @@
 import Actors
+import Base
 
 /// Handshakes that have work to do, a little of it per turn of the loop: a storm of new connections
 /// must not hold up those that are there, nor the heartbeats of the member.
 final class HandshakeQueue {
-  private static let nanosecondsPerTurnMax: UInt64 = 1_000_000
+  private static let timePerTurnMax: Duration = .milliseconds(1)
 
   private let loop: EventLoop
   private var waiting: ArraySlice<() -> Void> = []
@@ -21,11 +22,11 @@ final class HandshakeQueue {
   }
 
   private func work() {
-    let end = loop.now + Self.nanosecondsPerTurnMax
+    let end = Instant.now + Self.timePerTurnMax
     repeat {
       guard let step = waiting.popFirst() else { return }
       step()
-    } while loop.now < end
+    } while Instant.now < end
     // Half of the time is left to others; armed at once it would fire before sockets are looked at.
     if !waiting.isEmpty { timer?.schedule(after: .milliseconds(1)) }
   }

@@ -23,7 +23,7 @@ public final class TLSAcceptor: StreamSecurity {
     public var handshakesMax = 2048
     /// The time that a client may be silent, all in all. Long, since a machine on which hundreds of them
     /// begin at once is busy, too.
-    public var milliseconds = 60_000
+    public var patience: Duration = .seconds(60)
 
     public init() {}
   }
@@ -99,7 +99,7 @@ public final class TLSAcceptor: StreamSecurity {
     last += 1
     let id = last
     let guest = HandshakeGuest(
-      id: id, connection: connection, milliseconds: limits.milliseconds,
+      id: id, connection: connection, patience: limits.patience,
       onTimeout: { [weak self] in self?.end(id, TLSError("tls: handshake: i/o timeout")) },
       completion: completion)
     guests[id] = guest

@@ -1,8 +1,12 @@
 // A clock for a loop, finer than the loop's own timers.
 
 import Actors
+import Base
 import Glibc
 import Synchronization
+
+/// The generator reckons in the unit of its histograms, and of the stamps in its values.
+func monotonicNanoseconds() -> UInt64 { Instant.now.nanoseconds }
 
 /// Calls back on a loop at every tick of a grid of times, until stopped.
 final class Pacer: Sendable {

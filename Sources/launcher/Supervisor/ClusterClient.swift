@@ -78,7 +78,7 @@ struct ClusterClient: Sendable {
   }
 
   private static let triesMax = 60
-  private static let pauseMilliseconds: UInt64 = 500
+  private static let pauseTime: Duration = .milliseconds(500)
 
   /// A cluster refuses changes until its members have been connected for five seconds, and promotions
   /// until the learner has what the leader has: both are worth waiting for.
@@ -95,7 +95,7 @@ struct ClusterClient: Sendable {
           throw ControlError("\(what) was refused: \(error.message)\(Self.advice(error.message))")
         }
       }
-      try? await Task.sleep(nanoseconds: Self.pauseMilliseconds * 1_000_000)
+      try? await Task.sleep(for: Self.pauseTime)
     }
   }
 

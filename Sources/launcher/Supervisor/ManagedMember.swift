@@ -1,6 +1,7 @@
 // One member as the supervisor keeps it.
 
 import Actors
+import Base
 import Configuration
 
 struct ManagedMember: ~Copyable {
@@ -17,8 +18,7 @@ struct ManagedMember: ~Copyable {
   let joins: Bool
   var child: ChildProcess?
   var identity: ProcessIdentity?
-  /// Monotonic nanoseconds.
-  var startedAt: UInt64 = 0
+  var startedAt: Instant = .zero
   /// Also tells one process of the member from the next.
   var starts = 0
   /// This process has served clients.
@@ -46,7 +46,7 @@ struct ManagedMember: ~Copyable {
     planner = RestartPlanner(policy: cluster.restart)
   }
 
-  mutating func prepareRun(at now: UInt64) {
+  mutating func prepareRun(at now: Instant) {
     starts += 1
     startedAt = now
     role = .unknown

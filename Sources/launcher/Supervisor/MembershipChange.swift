@@ -10,8 +10,8 @@ struct MembershipChange {
   let request: ControlRequest
   let session: ControlSession
 
-  private static let joinMilliseconds = 60_000
-  private static let leaveMilliseconds = 10_000
+  private static let joinTime: Duration = .seconds(60)
+  private static let leaveTime: Duration = .seconds(10)
 
   // MARK: Add
 
@@ -92,7 +92,7 @@ struct MembershipChange {
     let index = try admit(plan, in: file, joining: initialCluster(listed, plan), supervisor)
     supervisor.spawn(index)
     let run = supervisor.members[index].starts
-    let serves = await supervisor.wait(atMostMilliseconds: Self.joinMilliseconds) {
+    let serves = await supervisor.wait(atMost: Self.joinTime) {
       $0.members[index].phase != .starting || $0.members[index].starts != run || $0.endIsRequested
     }
     guard serves, supervisor.members[index].phase == .running else {
@@ -238,7 +238,7 @@ struct MembershipChange {
       say("is no member of the cluster any more (\(hex(known.id)))", plan.name, supervisor)
     }
     if supervisor.members[index].phase.isAlive {
-      await supervisor.wait(atMostMilliseconds: Self.leaveMilliseconds) {
+      await supervisor.wait(atMost: Self.leaveTime) {
         !$0.members[index].phase.isAlive
       }
       if supervisor.members[index].phase.isAlive {

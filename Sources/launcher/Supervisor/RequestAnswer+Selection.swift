@@ -13,7 +13,7 @@ enum MemberWord: String, CaseIterable, Sendable {
 }
 
 extension RequestAnswer {
-  private static let electionMilliseconds = 5000
+  private static let electionTime: Duration = .seconds(5)
 
   /// The members that a request names.
   func select(_ supervisor: isolated Supervisor) async throws(ControlError) -> [Int] {
@@ -66,7 +66,7 @@ extension RequestAnswer {
       }
     }
     await supervisor.refreshRoles()
-    await supervisor.wait(atMostMilliseconds: Self.electionMilliseconds) { supervisor in
+    await supervisor.wait(atMost: Self.electionTime) { supervisor in
       if found(supervisor) == nil { supervisor.pollRoles() }
       return found(supervisor) != nil || supervisor.endIsRequested
     }

@@ -7,7 +7,7 @@ struct RequestAnswer {
   let request: ControlRequest
   let session: ControlSession
 
-  private static let serveMilliseconds = 30_000
+  private static let serveTime: Duration = .seconds(30)
 
   /// Carries out a request and answers it.
   func give(by supervisor: isolated Supervisor) async {
@@ -58,7 +58,7 @@ struct RequestAnswer {
     }
     let run = supervisor.members[index].starts
     supervisor.kill(index)
-    await supervisor.wait(atMostMilliseconds: Supervisor.killMilliseconds) {
+    await supervisor.wait(atMost: Supervisor.killTime) {
       !$0.members[index].phase.isAlive || $0.members[index].starts != run
     }
     supervisor.announce("killed on request (pid \(child.pid))", index)
@@ -82,7 +82,7 @@ struct RequestAnswer {
     }
     supervisor.spawn(index)
     let run = supervisor.members[index].starts
-    let serves = await supervisor.wait(atMostMilliseconds: Self.serveMilliseconds) {
+    let serves = await supervisor.wait(atMost: Self.serveTime) {
       $0.members[index].phase != .starting || $0.members[index].starts != run || $0.endIsRequested
     }
     let pid = supervisor.members[index].child.map { " (pid \($0.pid))" } ?? ""

@@ -1,6 +1,7 @@
 // Single members: start, output, end, restart.
 
 import Actors
+import Base
 import Configuration
 import Glibc
 
@@ -13,7 +14,7 @@ extension Supervisor {
   /// `emptied`.
   func spawn(_ index: Int) {
     precondition(!members[index].phase.isAlive, "a member has one process")
-    members[index].prepareRun(at: loop.now)
+    members[index].prepareRun(at: .now)
     defer {
       saveProcesses()
       showProgress()
@@ -47,7 +48,7 @@ extension Supervisor {
     if isFollowing, let child = members[index].child {
       announce("serves clients (pid \(child.pid))", index)
     } else if !console.isTerminal {
-      let wait = Clock.wait(nanoseconds: loop.now - members[index].startedAt)
+      let wait = Clock.wait(Instant.now - members[index].startedAt)
       console.print("  \(members[index].plan.name) serves after \(wait)")
     }
     showProgress()
@@ -113,7 +114,7 @@ extension Supervisor {
     show(
       [members[index].output.finish(), members[index].errors.finish()].compactMap(\.self), index)
     let before = members[index].phase
-    let seconds = Int((loop.now - members[index].startedAt) / 1_000_000_000)
+    let seconds = Int((Instant.now - members[index].startedAt).components.seconds)
     members[index].child = nil
     members[index].identity = nil
     members[index].role = .unknown
@@ -159,7 +160,7 @@ extension Supervisor {
   func stop(_ index: Int) async -> String {
     let name = members[index].plan.name
     let run = members[index].starts
-    let began = loop.now
+    let began = Instant.now
     members[index].phase = isHurried ? .killing : .stopping
     members[index].child?.signal(isHurried ? SIGKILL : SIGTERM)
     // A paused process only acts on SIGTERM when it goes on.
@@ -167,13 +168,13 @@ extension Supervisor {
     let hasEnded: (isolated Supervisor) -> Bool = {
       !$0.members[index].phase.isAlive || $0.members[index].starts != run
     }
-    if await wait(atMostMilliseconds: Self.stopMilliseconds, until: hasEnded) {
+    if await wait(atMost: Self.stopTime, until: hasEnded) {
       let how = isHurried ? "killed" : "stopped"
-      return "\(name) \(how) after \(Clock.wait(nanoseconds: loop.now - began))"
+      return "\(name) \(how) after \(Clock.wait(Instant.now - began))"
     }
     kill(index)
-    if await wait(atMostMilliseconds: Self.killMilliseconds, until: hasEnded) {
-      return "\(name) did not stop within \(Self.stopMilliseconds / 1000) s and was killed"
+    if await wait(atMost: Self.killTime, until: hasEnded) {
+      return "\(name) did not stop within \(Self.stopTime.components.seconds) s and was killed"
     }
     return "\(name) cannot be killed; it waits for the kernel"
   }
@@ -197,10 +198,10 @@ extension Supervisor {
   }
 
   func report() -> ClusterReport {
-    let now = loop.now
+    let now = Instant.now
     let reports = present.map { index in
       let isAlive = members[index].phase.isAlive
-      let seconds = Int((now - members[index].startedAt) / 1_000_000_000)
+      let seconds = Int((now - members[index].startedAt).components.seconds)
       return MemberReport(
         name: members[index].plan.name,
         pid: isAlive ? members[index].child?.pid : nil,

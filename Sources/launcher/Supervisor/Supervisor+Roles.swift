@@ -68,8 +68,8 @@ extension Supervisor {
 
   /// Knows the roles of now when it returns.
   func refreshRoles() async {
-    await wait(atMostMilliseconds: 1500) { !$0.pollIsUnderWay }
+    await wait(atMost: .milliseconds(1500)) { !$0.pollIsUnderWay }
     pollRoles()
-    await wait(atMostMilliseconds: 1500) { !$0.pollIsUnderWay }
+    await wait(atMost: .milliseconds(1500)) { !$0.pollIsUnderWay }
   }
 }

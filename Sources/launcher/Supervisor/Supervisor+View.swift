@@ -1,11 +1,12 @@
 // The members at work, above the log.
 
 import Actors
+import Base
 import Configuration
 import Glibc
 
 extension Supervisor {
-  private static let viewMilliseconds = 500
+  private static let viewTime: Duration = .milliseconds(500)
 
   func openView() {
     watch = MemberWatch()
@@ -41,7 +42,7 @@ extension Supervisor {
       guard watch != nil else { return }
       watch?.endRound()
       showView()
-      await wait(atMostMilliseconds: Self.viewMilliseconds) { $0.watch == nil }
+      await wait(atMost: Self.viewTime) { $0.watch == nil }
     }
   }
 
@@ -52,7 +53,7 @@ extension Supervisor {
         group.addTask { (index, run, await client.answer(of: plan)) }
       }
       for await (index, run, answer) in group {
-        watch?.add(answer, of: index, run: run, at: loop.now)
+        watch?.add(answer, of: index, run: run, at: .now)
       }
     }
   }
@@ -63,7 +64,7 @@ extension Supervisor {
     let rows = zip(present, reports).map { index, report in
       watch.row(report, of: index, run: members[index].starts)
     }
-    let up = Clock.uptime(seconds: Int((loop.now - startedAt) / 1_000_000_000))
+    let up = Clock.uptime(seconds: Int((Instant.now - startedAt).components.seconds))
     let leads =
       watch.leader.map { "\(members[$0.member].plan.name) leads in term \($0.term)" }
       ?? "nobody leads"

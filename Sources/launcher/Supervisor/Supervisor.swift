@@ -1,6 +1,7 @@
 // The actor that runs a cluster: starts the members, watches them, stops them.
 
 import Actors
+import Base
 import Configuration
 import Glibc
 
@@ -21,10 +22,10 @@ struct SupervisorOptions: Sendable {
 /// Owns the members' processes. Lives on an event loop; its methods are in several files:
 /// this one has the course of things, the others members, roles and data.
 actor Supervisor {
-  static let stopMilliseconds = 10_000
-  static let killMilliseconds = 5_000
-  private static let rolePollMilliseconds = 2000
-  private static let firstLeaderMilliseconds = 3000
+  static let stopTime: Duration = .seconds(10)
+  static let killTime: Duration = .seconds(5)
+  private static let rolePollTime: Duration = .seconds(2)
+  private static let firstLeaderTime: Duration = .seconds(3)
 
   nonisolated let loop: EventLoop
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
@@ -32,7 +33,7 @@ actor Supervisor {
   let options: SupervisorOptions
   let console: Console
   var formatter: LogFormatter
-  let startedAt: UInt64
+  let startedAt: Instant
   /// In order of their coming; positions stay. Those that have left are in `departed`.
   var members = MemberList()
   var departed: Set<Int> = []
@@ -71,7 +72,7 @@ actor Supervisor {
     cluster = options.cluster
     self.console = console
     self.loop = loop
-    startedAt = loop.now
+    startedAt = Instant.now
     formatter = LogFormatter(
       names: options.cluster.members.map(\.name), style: options.logStyle,
       palette: console.palette)
@@ -159,7 +160,7 @@ actor Supervisor {
     // A member whose log says nothing, for its level or its destination, is asked instead.
     let probe = LoopTimer(loop: loop) { self.pollRoles() }
     probe.schedule(after: .milliseconds(1500), every: .seconds(1))
-    let allServe = await wait(atMostMilliseconds: options.startSeconds * 1000) { supervisor in
+    let allServe = await wait(atMost: .seconds(options.startSeconds)) { supervisor in
       supervisor.endIsRequested
         || supervisor.members.indices.allSatisfy {
           supervisor.members[$0].phase != .starting && supervisor.members[$0].restartTimer == nil
@@ -178,11 +179,11 @@ actor Supervisor {
 
   private func showTable() async {
     pollRoles()
-    await wait(atMostMilliseconds: Self.firstLeaderMilliseconds) { supervisor in
+    await wait(atMost: Self.firstLeaderTime) { supervisor in
       if !supervisor.knowsAllRoles { supervisor.pollRoles() }
       return supervisor.knowsAllRoles || supervisor.endIsRequested
     }
-    let wait = Clock.wait(nanoseconds: loop.now - startedAt)
+    let wait = Clock.wait(Instant.now - startedAt)
     console.print(lines: [""] + report().startLines(console.palette) + [""])
     let config = cluster.path == "cluster.conf" ? "" : " --config \(cluster.path)"
     console.print(
@@ -192,8 +193,8 @@ actor Supervisor {
     isFollowing = true
     let timer = LoopTimer(loop: loop) { self.pollRoles() }
     timer.schedule(
-      after: .milliseconds(Self.rolePollMilliseconds),
-      every: .milliseconds(Self.rolePollMilliseconds))
+      after: Self.rolePollTime,
+      every: Self.rolePollTime)
     rolePoll = timer
     if options.showsTable && !endIsRequested { openView() }
   }
@@ -203,7 +204,7 @@ actor Supervisor {
     let late = members.indices.filter { members[$0].phase == .starting }
     if late.isEmpty || isFollowing || endIsRequested { return }
     let names = late.map { console.palette.name(members[$0].plan.name, of: $0) }
-    let seconds = (loop.now - startedAt) / 1_000_000_000
+    let seconds = (Instant.now - startedAt).components.seconds
     console.showTransient("Waiting for \(names.joined(separator: ", ")) (\(seconds) s)")
   }
 
@@ -253,19 +254,19 @@ actor Supervisor {
 
   /// Suspends until the condition holds. It is evaluated after each change of a member.
   ///
-  /// - Parameter atMostMilliseconds: nil waits for ever.
+  /// - Parameter atMost: nil waits for ever.
   /// - Returns: false if the time ended first.
   @discardableResult
   func wait(
-    atMostMilliseconds: Int? = nil, until condition: @escaping (isolated Supervisor) -> Bool
+    atMost: Duration? = nil, until condition: @escaping (isolated Supervisor) -> Bool
   ) async -> Bool {
     if condition(self) { return true }
     lastWaiter += 1
     let id = lastWaiter
     var timer: LoopTimer?
-    if let atMostMilliseconds {
+    if let atMost {
       timer = LoopTimer(loop: loop) { self.resume(id, false) }
-      timer?.schedule(after: .milliseconds(atMostMilliseconds))
+      timer?.schedule(after: atMost)
     }
     return await withCheckedContinuation { continuation in
       waiters.append(

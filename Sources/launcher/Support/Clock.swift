@@ -21,8 +21,8 @@ enum Clock {
   }
 
   /// A wait with one decimal: `0.7 s`.
-  static func wait(nanoseconds: UInt64) -> String {
-    let tenths = (nanoseconds + 50_000_000) / 100_000_000
+  static func wait(_ time: Duration) -> String {
+    let tenths = (time.wholeMilliseconds + 50) / 100
     return "\(tenths / 10).\(tenths % 10) s"
   }
 }

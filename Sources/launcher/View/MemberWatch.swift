@@ -1,5 +1,6 @@
 // Asks the members again and again what they are doing.
 
+import Base
 import EtcdAPI
 import EtcdClient
 
@@ -39,12 +40,12 @@ struct MemberWatch {
   /// A minute of them.
   private static let ticksMax = 120
 
-  /// One member's latest answer. Times in nanoseconds.
+  /// One member's latest answer.
   private struct Track {
     /// A process of the member, so that rates do not reach across its end.
     let run: Int
     let answer: MemberAnswer
-    let time: UInt64
+    let time: Instant
     var writesPerSecond: Double?
   }
 
@@ -52,7 +53,7 @@ struct MemberWatch {
   private(set) var writes: [Double] = []
 
   /// - Parameter answer: nil if the member did not say anything.
-  mutating func add(_ answer: MemberAnswer?, of member: Int, run: Int, at time: UInt64) {
+  mutating func add(_ answer: MemberAnswer?, of member: Int, run: Int, at time: Instant) {
     guard let answer else {
       tracks[member] = nil
       return
@@ -60,7 +61,7 @@ struct MemberWatch {
     var track = Track(run: run, answer: answer, time: time)
     if let before = tracks[member], before.run == run, time > before.time {
       track.writesPerSecond =
-        Double(max(0, answer.revision - before.answer.revision)) * 1e9 / Double(time - before.time)
+        Double(max(0, answer.revision - before.answer.revision)) / time.seconds(since: before.time)
     }
     tracks[member] = track
   }

@@ -36,7 +36,7 @@ func makeMachine() -> StateMachine<MemoryRecordStore> {
   StateMachine(
     settings: .init(member: member, cluster: 7, maxLearners: 1),
     kv: KeyValueMachine(store: MemoryRecordStore()),
-    lessor: Lessor(ttlMin: 2, retryPeriod: 7_000_000_000), alarms: AlarmSet(),
+    lessor: Lessor(ttlMin: 2, retryPeriod: .seconds(7)), alarms: AlarmSet(),
     membership: Membership(), applied: 0, appliedTerm: 0)
 }
 
@@ -118,7 +118,7 @@ final class PutPath: GRPCServerDelegate, CallSessionOwner {
       }
       bytes.removeAll(keepingCapacity: true)
       client.appendOutput(to: &bytes)
-      _ = bytes.withUnsafeBytes { server.receive($0, now: 1) }
+      _ = bytes.withUnsafeBytes { server.receive($0, now: .zero) }
       _ = core.propose(payloads)
       payloads.removeAll(keepingCapacity: true)
       try settle()
@@ -137,7 +137,7 @@ final class PutPath: GRPCServerDelegate, CallSessionOwner {
       try log.flush(sync: false)
       if effects.mustSync { core.persisted(effects.sequence) }
       for entry in effects.committed {
-        try machine.apply(entry, now: 0, hasSpace: { _ in true }, output: &output)
+        try machine.apply(entry, now: .zero, hasSpace: { _ in true }, output: &output)
         for reply in output.replies {
           if case .message(let message) = reply.outcome {
             calls.removeValue(forKey: reply.id)?.reply(message: message)
@@ -191,7 +191,7 @@ final class FollowerPath {
         if effects.mustSync { follower.persisted(effects.sequence) }
         for answer in effects.sendAfterSync { _ = answer.encoded() }
         for entry in effects.committed {
-          try machine.apply(entry, now: 0, hasSpace: { _ in true }, output: &output)
+          try machine.apply(entry, now: .zero, hasSpace: { _ in true }, output: &output)
           output.removeAll()
           follower.applied(through: entry.index)
         }
@@ -211,7 +211,7 @@ struct RangePath {
         data: InternalRequestEnvelope.wrap(
           .put, payload: putRequest(number), requestID: UInt64(number + 1)))
       do {
-        try machine.apply(entry, now: 0, hasSpace: { _ in true }, output: &output)
+        try machine.apply(entry, now: .zero, hasSpace: { _ in true }, output: &output)
       } catch {
         preconditionFailure("\(error)")
       }

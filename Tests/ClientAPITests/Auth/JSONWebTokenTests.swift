@@ -197,18 +197,18 @@ private func failure(_ body: () throws -> Void) -> AuthTokenOptions.Failure? {
   }
 
   private func authenticator(
-    _ provider: GatewayAuth.Provider, _ board: SharedTokens, names: Bool = false
+    _ provider: ServerAuth.Provider, _ shared: SharedTokens, names: Bool = false
   ) throws -> Authenticator {
     Authenticator(
-      GatewayAuth(
-        provider: provider, tokens: board, workers: try PasswordWorkers(count: 1), bcryptCost: 4,
+      ServerAuth(
+        provider: provider, tokens: shared, workers: try PasswordWorkers(count: 1), bcryptCost: 4,
         usesCertificateNames: names))
   }
 
   @Test func aTokenCountsBeforeACertificate() throws {
-    let board = SharedTokens(ttl: .nanoseconds(1_000))
-    board.apply(.assigned(letters: "abc", index: 10, user: "alice"), now: 0)
-    var some = try authenticator(.simple, board, names: true)
+    let shared = SharedTokens(ttl: .nanoseconds(1_000))
+    shared.apply(.assigned(letters: "abc", index: 10, user: "alice"), now: 0)
+    var some = try authenticator(.simple, shared, names: true)
     func caller(_ token: String?, _ name: String?) throws -> AuthCaller {
       try some.caller(
         Credentials(token: token, certificateName: name), state: state(), applied: 20, now: 1)
@@ -220,7 +220,7 @@ private func failure(_ body: () throws -> Void) -> AuthTokenOptions.Failure? {
     #expect(try caller(nil, nil) == .anonymous)
     #expect(throws: EtcdError.invalidAuthToken) { try caller("", "bob") }
     #expect(throws: EtcdError.invalidAuthToken) { try caller("abc.8", "bob") }
-    var others = try authenticator(.simple, board)
+    var others = try authenticator(.simple, shared)
     #expect(
       try others.caller(
         Credentials(certificateName: "bob"), state: state(), applied: 20, now: 1) == .anonymous)

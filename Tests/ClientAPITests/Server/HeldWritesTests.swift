@@ -77,7 +77,7 @@ import Testing
   private func nextKeys() throws -> [String] {
     try server.takeProposals().map { id, envelope, data in
       try server.answer(id, Etcdserverpb_PutResponse())
-      let put = try Etcdserverpb_PutRequest(serializedBytes: data[envelope.payload])
+      let put = try Etcdserverpb_PutRequest(serializedBytes: Bytes(data[envelope.payload]))
       return String(decoding: put.key, as: UTF8.self)
     }
   }

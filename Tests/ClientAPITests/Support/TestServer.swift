@@ -28,7 +28,7 @@ final class TestServer: @unchecked Sendable {
       slowApply: .seconds(Int64.max),
       connectionsMax: 10, http: HTTPSettings())
     change(&settings)
-    let auth = GatewayAuth(
+    let auth = ServerAuth(
       provider: .simple, tokens: SharedTokens(ttl: .seconds(300)),
       workers: PasswordWorkers(executors: [workers]), bcryptCost: 4, usesCertificateNames: false)
     turn = Turn(
@@ -61,7 +61,7 @@ final class TestServer: @unchecked Sendable {
     let client = TestClient()
     let rpc = ServerCall(
       path: method.path, route: method.rawValue,
-      deadline: timeout.map { (member.now + $0).nanoseconds },
+      deadline: timeout.map { member.now + $0 },
       fields: HeaderFields(fields), owner: client)
     services.started(rpc, on: nil)
     return (client, rpc)

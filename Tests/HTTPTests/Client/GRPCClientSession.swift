@@ -1,5 +1,6 @@
 import Base
 import CNGHTTP2
+import TestSupport
 
 @testable import HTTP
 
@@ -18,8 +19,8 @@ struct GRPCClientConfiguration: Sendable {
   var writableLowBytes = 64 << 10
   /// A quiet connection with open calls is pinged after this; `.max` for never. Servers end
   /// connections that ping more often than every 5 s.
-  var keepaliveInterval: UInt64 = .max
-  var keepaliveTimeout: UInt64 = 20 * 1_000_000_000
+  var keepaliveInterval: Duration = .seconds(Int64.max)
+  var keepaliveTimeout: Duration = .seconds(20)
 
   init(authority: String) {
     self.authority = authority
@@ -170,7 +171,7 @@ final class GRPCClientSession: HTTP2Session {
     }
     guard !isFinished else { return false }
     if keepalive == nil || calls.isEmpty { noteRead(now: now) }
-    switch keepalive?.tick(now: now) {
+    switch keepalive?.tick(now: .at(now)) {
     case .sendPing: connection.ping(Self.keepalivePing)
     case .dead: fail("keepalive timeout")
     case .nothing, nil: break
@@ -210,9 +211,9 @@ extension GRPCClientSession {
     if keepalive == nil {
       keepalive = Keepalive(
         interval: configuration.keepaliveInterval, timeout: configuration.keepaliveTimeout,
-        now: now)
+        now: .at(now))
     }
-    keepalive?.onRead(now: now)
+    keepalive?.onRead(now: .at(now))
   }
 
   func onGoAway(code: UInt32, debug: String) {

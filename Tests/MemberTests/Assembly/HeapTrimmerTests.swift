@@ -12,7 +12,7 @@ struct HeapTrimmerTests {
   ) -> [Int] {
     (1...count).filter { _ in
       time += isBusy ? 1_000_000_000 : 1_000_000
-      return moment.isNow(ownBytes: ownBytes, processorTime: time)
+      return moment.isNow(ownBytes: ownBytes, processorTime: .nanoseconds(time))
     }
   }
 

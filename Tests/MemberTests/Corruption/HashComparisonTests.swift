@@ -1,6 +1,7 @@
 import Base
 import HTTP
 import StoreActor
+import TestSupport
 import Testing
 
 @testable import Member
@@ -93,8 +94,9 @@ struct HashComparisonTests {
   // MARK: - When
 
   @Test func schedule() {
-    var schedule = CorruptionSchedule(hashes: 10, compactions: 4, now: 100)
-    let checks = (100...120).map { schedule.tick(now: $0, mayRun: true) }
+    var schedule = CorruptionSchedule(
+      hashes: .nanoseconds(10), compactions: .nanoseconds(4), now: 100)
+    let checks = (100...120).map { schedule.tick(now: .at($0), mayRun: true) }
     let expected: [UInt64: CorruptionSchedule.Check] = [
       104: .compactions, 108: .compactions, 110: .hashes, 112: .compactions, 116: .compactions,
       120: .hashes,
@@ -105,8 +107,8 @@ struct HashComparisonTests {
     #expect(schedule.tick(now: 200, mayRun: false) == nil)
     #expect(schedule.tick(now: 203, mayRun: true) == nil)
     #expect(schedule.tick(now: 204, mayRun: true) == .compactions)
-    var off = CorruptionSchedule(hashes: 0, compactions: 0, now: 0)
-    #expect(off.tick(now: .max, mayRun: true) == nil)
+    var off = CorruptionSchedule(hashes: .zero, compactions: .zero, now: 0)
+    #expect(off.tick(now: .at(.max), mayRun: true) == nil)
   }
 
   // MARK: - Pages

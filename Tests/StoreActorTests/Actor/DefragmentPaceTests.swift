@@ -25,7 +25,8 @@ struct DefragmentPaceTests {
       harness.settle()
       #expect(harness.reply(to: put) != nil)
     }
-    #expect(rests >= 400 * 40_000 / Backend.gentleSliceBytes)
+    // A slice ends with the record that fills it.
+    #expect(rests >= 400 * 40_000 / (Backend.gentleSliceBytes + 40_000))
     // What was the file is given back afterwards.
     while !harness.endRests().isEmpty { harness.settle() }
     #expect(harness.backend.reclaim(maxBytes: 1) == .done)

@@ -12,7 +12,7 @@ struct LeaseCheckpointTests {
   private static let second: UInt64 = 1_000_000_000
 
   private func harness(leases: Int, ttl: Int64) throws -> StoreHarness {
-    let harness = try StoreHarness(leaseCheckpointInterval: 300 * Self.second)
+    let harness = try StoreHarness(leaseCheckpointInterval: .seconds(300))
     harness.becomeLeader()
     for id in 1...leases {
       try harness.apply(

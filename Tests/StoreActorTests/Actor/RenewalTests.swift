@@ -1,5 +1,6 @@
 import Actors
 import EtcdAPI
+import RaftActor
 import SwiftProtobuf
 import Testing
 

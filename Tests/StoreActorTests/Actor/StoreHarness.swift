@@ -48,8 +48,8 @@ final class StoreHarness {
 
   /// - Parameter crashed: whose file to go on with, as its last commit has left it.
   init(
-    after crashed: StoreHarness? = nil, leaseCheckpointInterval: UInt64? = nil,
-    electionTimeout: UInt64 = 1_000_000_000,
+    after crashed: StoreHarness? = nil, leaseCheckpointInterval: Duration? = nil,
+    electionTimeout: Duration = .seconds(1),
     compactionBatch: Int = 1000, quotaBytes: Int64? = nil
   ) throws {
     scratch = try ScratchDirectory()
@@ -65,21 +65,21 @@ final class StoreHarness {
     let machine = try StoreLoader.load(
       backend: backend, settings: .init(member: Self.member, cluster: 7, maxLearners: 1),
       lessor: Lessor(
-        ttlMin: 1, retryPeriod: 7_000_000_000, checkpointInterval: leaseCheckpointInterval),
+        ttlMin: 1, retryPeriod: .seconds(7), checkpointInterval: leaseCheckpointInterval),
       failed: { fatalError("\($0)") })
     writer = BackendWriter(
       backend: backend, executor: backendExecutor, exporter: backendExecutor,
       host: WriterHost(told: told))
     var settings = KVStore.Settings(
       quotaBytes: quotaBytes, electionTimeout: electionTimeout, fragmentBytes: 2 << 20,
-      snapshotDirectory: scratch.path, progressTicks: 1000, slowApply: .max,
+      snapshotDirectory: scratch.path, progressTicks: 1000, slowApply: .seconds(Int64.max),
       compactionBatch: compactionBatch)
     settings.spacePolicy = .auto
     settings.renewsAheadOfLog = true
     store = KVStore(
       machine: machine, backend: backend, backendInbox: writer.inbox, settings: settings,
       executor: executor, tokens: SharedTokens(ttl: .seconds(300)), host: RecordingHost(told),
-      clock: { told.clock.withLock { $0 } })
+      clock: { .at(told.clock.withLock { $0 }) })
     index = store.status.applied
     told.reports.withLock { $0 = store.inbox }
     writer.start()
@@ -257,7 +257,7 @@ private final class RecordingHost: StoreHost {
   func membershipChanged(_ membership: Membership) {}
   func compactionFinished(_ compaction: FinishedCompaction) {}
   func applyTook(
-    _ kind: InternalRequestEnvelope.Kind, _ succeeded: Bool, _ nanoseconds: UInt64
+    _ kind: InternalRequestEnvelope.Kind, _ succeeded: Bool, _ took: Duration
   ) {}
-  func rangeTook(_ succeeded: Bool, _ nanoseconds: UInt64) {}
+  func rangeTook(_ succeeded: Bool, _ took: Duration) {}
 }

@@ -1,5 +1,6 @@
 import Base
 import StoreActor
+import TestSupport
 import Testing
 
 /// Random operations against a model that scans everything.
@@ -18,7 +19,7 @@ import Testing
 
   private struct World {
     var generator: SeededGenerator
-    var lessor = Lessor(ttlMin: 2, retryPeriod: retry)
+    var lessor = Lessor(ttlMin: 2, retryPeriod: .nanoseconds(retry))
     var model: [LeaseID: Model] = [:]
     var now: UInt64 = 0
     var isPrimary = false
@@ -46,7 +47,7 @@ import Testing
 
     mutating func grant(_ id: LeaseID) {
       let ttl = Int64(below(12))
-      let result = Result { () throws(LeaseError) in try lessor.grant(id, ttl: ttl, now: now) }
+      let result = Result { () throws(LeaseError) in try lessor.grant(id, ttl: ttl, now: .at(now)) }
       if id == 0 {
         #expect(result == .failure(.notFound))
       } else if model[id] != nil {
@@ -84,7 +85,7 @@ import Testing
     }
 
     mutating func renew(_ id: LeaseID) {
-      let outcome = lessor.renew(id, now: now)
+      let outcome = lessor.renew(id, now: .at(now))
       guard isPrimary else {
         #expect(outcome == .notPrimary)
         return
@@ -120,7 +121,7 @@ import Testing
     mutating func changeLeader() {
       isPrimary.toggle()
       guard isPrimary else { return lessor.demote() }
-      lessor.promote(now: now, extend: second)
+      lessor.promote(now: .at(now), extend: .nanoseconds(second))
       for (id, lease) in model {
         let seconds = lease.remaining > 0 ? lease.remaining : lease.ttl
         let deadline = now + UInt64(seconds + 1) * second
@@ -141,7 +142,7 @@ import Testing
 
     mutating func expire() throws {
       let limit = 1 + below(4)
-      let reported = lessor.expired(now: now, limit: limit)
+      let reported = lessor.expired(now: .at(now), limit: limit)
       let due = isPrimary ? model.filter { $0.value.report <= now } : [:]
       #expect(reported.count == min(limit, due.count))
       for id in reported {
@@ -157,7 +158,7 @@ import Testing
       #expect(lessor.keys(of: id) == model[id]?.keys.sorted { $0.precedes($1) })
       #expect(lessor.lease(ofKey: key) == model.first { $0.value.keys.contains(key) }?.key)
       guard isPrimary else { return }
-      let left = try? lessor.timeToLive(id, now: now)?.remaining
+      let left = try? lessor.timeToLive(id, now: .at(now))?.remaining
       let expected = model[id].map {
         (Int64(bitPattern: $0.deadline) - Int64(bitPattern: now)) / Int64(second)
       }
@@ -172,17 +173,17 @@ import Testing
   }
 
   @Test func aHundredThousandLeases() throws {
-    var lessor = Lessor(ttlMin: 2, retryPeriod: Self.retry)
-    lessor.promote(now: 0, extend: 0)
+    var lessor = Lessor(ttlMin: 2, retryPeriod: .nanoseconds(Self.retry))
+    lessor.promote(now: 0, extend: .zero)
     for id: LeaseID in 1...100_000 { _ = try lessor.grant(id, ttl: 10 + id % 50, now: 0) }
     var renewed = 0
     for id: LeaseID in 1...100_000 where id % 2 == 0 {
-      if lessor.renew(id, now: 5 * Self.second) == .renewed(ttl: 10 + id % 50) { renewed += 1 }
+      if lessor.renew(id, now: .at(5 * Self.second)) == .renewed(ttl: 10 + id % 50) { renewed += 1 }
     }
     #expect(renewed == 50_000)
     var ended = 0
     for tick: UInt64 in 0..<200 {
-      for id in lessor.expired(now: tick * Self.second / 2, limit: 2000) {
+      for id in lessor.expired(now: .at(tick * Self.second / 2), limit: 2000) {
         _ = try lessor.revoke(id)
         ended += 1
       }

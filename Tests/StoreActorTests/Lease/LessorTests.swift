@@ -1,4 +1,5 @@
 import Base
+import TestSupport
 import Testing
 
 @testable import StoreActor
@@ -7,19 +8,19 @@ import Testing
   private static let second: UInt64 = 1_000_000_000
   private let second = Self.second
 
-  private func lessor(primary: Bool = true, checkpointInterval: UInt64? = nil) -> Lessor {
+  private func lessor(primary: Bool = true, checkpointInterval: Duration? = nil) -> Lessor {
     var lessor = Lessor(
-      ttlMin: 2, retryPeriod: 7 * second, checkpointInterval: checkpointInterval)
-    if primary { lessor.promote(now: 0, extend: 0) }
+      ttlMin: 2, retryPeriod: .nanoseconds(7 * second), checkpointInterval: checkpointInterval)
+    if primary { lessor.promote(now: 0, extend: .zero) }
     return lessor
   }
 
   private func bytes(_ key: String) -> Bytes { Bytes(key.utf8) }
 
   @Test func shortestTTLIsOneAndAHalfElectionTimeouts() {
-    #expect(Lessor.ttlMin(electionTimeout: second) == 2)
-    #expect(Lessor.ttlMin(electionTimeout: 2 * second) == 3)
-    #expect(Lessor.ttlMin(electionTimeout: 100_000_000) == 1)
+    #expect(Lessor.ttlMin(electionTimeout: .nanoseconds(second)) == 2)
+    #expect(Lessor.ttlMin(electionTimeout: .nanoseconds(2 * second)) == 3)
+    #expect(Lessor.ttlMin(electionTimeout: .milliseconds(100)) == 1)
   }
 
   @Test func grantRaisesShortTTLsAndRefusesLongOnes() throws {
@@ -32,7 +33,7 @@ import Testing
     #expect(throws: LeaseError.exists) { try lessor.grant(3, ttl: 9, now: 0) }
     #expect(throws: LeaseError.notFound) { try lessor.grant(0, ttl: 9, now: 0) }
     #expect(lessor.leases == [-5, 1, 3, 4])
-    #expect(lessor.expired(now: .max - 1) == [-5, 1, 3, 4])
+    #expect(lessor.expired(now: .at(.max - 1)) == [-5, 1, 3, 4])
   }
 
   @Test func revokeReturnsKeysInByteOrder() throws {
@@ -70,39 +71,39 @@ import Testing
   @Test func leasesEndOnTheLeaderOnlyAndNeverEarly() throws {
     var follower = lessor(primary: false)
     _ = try follower.grant(1, ttl: 5, now: 0)
-    #expect(follower.expired(now: .max) == [])
+    #expect(follower.expired(now: .at(.max)) == [])
     #expect(follower.renew(1, now: 0) == .notPrimary)
     #expect(throws: LeaseError.notPrimary) { try follower.timeToLive(1, now: 0) }
     #expect(follower.nextDue == nil)
     var leader = lessor()
-    _ = try leader.grant(1, ttl: 5, now: second)
-    #expect(leader.nextDue == 6 * second)
-    #expect(leader.expired(now: 6 * second - 1) == [])
-    #expect(leader.expired(now: 6 * second) == [1])
+    _ = try leader.grant(1, ttl: 5, now: .at(second))
+    #expect(leader.nextDue == .at(6 * second))
+    #expect(leader.expired(now: .at(6 * second - 1)) == [])
+    #expect(leader.expired(now: .at(6 * second)) == [1])
   }
 
   @Test func anExpiredLeaseIsReportedOncePerRetryPeriodAndNotRenewed() throws {
     var lessor = lessor()
     _ = try lessor.grant(1, ttl: 5, now: 0)
-    #expect(lessor.renew(1, now: 5 * second - 1) == .renewed(ttl: 5))
-    #expect(lessor.expired(now: 5 * second) == [], "renewed")
+    #expect(lessor.renew(1, now: .at(5 * second - 1)) == .renewed(ttl: 5))
+    #expect(lessor.expired(now: .at(5 * second)) == [], "renewed")
     let end = 10 * second - 1
-    #expect(lessor.renew(1, now: end) == .expiredPendingRevoke)
-    #expect(lessor.expired(now: end) == [1])
-    #expect(lessor.expired(now: end + 7 * second - 1) == [])
-    #expect(lessor.renew(1, now: end) == .expiredPendingRevoke)
-    #expect(lessor.expired(now: end + 7 * second) == [1])
+    #expect(lessor.renew(1, now: .at(end)) == .expiredPendingRevoke)
+    #expect(lessor.expired(now: .at(end)) == [1])
+    #expect(lessor.expired(now: .at(end + 7 * second - 1)) == [])
+    #expect(lessor.renew(1, now: .at(end)) == .expiredPendingRevoke)
+    #expect(lessor.expired(now: .at(end + 7 * second)) == [1])
     _ = try lessor.revoke(1)
-    #expect(lessor.renew(1, now: end) == .notFound)
-    #expect(lessor.expired(now: end + 90 * second) == [])
+    #expect(lessor.renew(1, now: .at(end)) == .notFound)
+    #expect(lessor.expired(now: .at(end + 90 * second)) == [])
   }
 
   @Test func aRenewedLeaseEndsExactlyAtItsNewDeadline() throws {
     var lessor = lessor()
     _ = try lessor.grant(1, ttl: 5, now: 0)
     #expect(lessor.renew(1, now: 3) == .renewed(ttl: 5))
-    #expect(lessor.expired(now: 5 * second + 2) == [])
-    #expect(lessor.expired(now: 5 * second + 3) == [1])
+    #expect(lessor.expired(now: .at(5 * second + 2)) == [])
+    #expect(lessor.expired(now: .at(5 * second + 3)) == [1])
   }
 
   @Test func aNewLeaseWithAnOldIDHasItsOwnDeadline() throws {
@@ -110,22 +111,24 @@ import Testing
     _ = try lessor.grant(1, ttl: 5, now: 0)
     _ = try lessor.revoke(1)
     _ = try lessor.grant(1, ttl: 50, now: 0)
-    #expect(lessor.expired(now: 6 * second) == [])
-    #expect(lessor.expired(now: 50 * second) == [1])
-    #expect(lessor.expired(now: 51 * second) == [])
+    #expect(lessor.expired(now: .at(6 * second)) == [])
+    #expect(lessor.expired(now: .at(50 * second)) == [1])
+    #expect(lessor.expired(now: .at(51 * second)) == [])
   }
 
   @Test func scansAreLimitedAndEarliestFirst() throws {
     var lessor = lessor()
     for id: LeaseID in 1...9 { _ = try lessor.grant(id, ttl: 20 - id, now: 0) }
-    #expect(lessor.expired(now: 100 * second, limit: 4) == [9, 8, 7, 6])
-    #expect(lessor.expired(now: 100 * second, limit: 9) == [5, 4, 3, 2, 1])
+    #expect(lessor.expired(now: .at(100 * second), limit: 4) == [9, 8, 7, 6])
+    #expect(lessor.expired(now: .at(100 * second), limit: 9) == [5, 4, 3, 2, 1])
   }
 
   @Test func timeToLiveTruncatesTowardZero() throws {
     var lessor = lessor()
     _ = try lessor.grant(1, ttl: 5, now: 0)
-    func remaining(_ now: UInt64) throws -> Int64? { try lessor.timeToLive(1, now: now)?.remaining }
+    func remaining(_ now: UInt64) throws -> Int64? {
+      try lessor.timeToLive(1, now: .at(now))?.remaining
+    }
     #expect(try lessor.timeToLive(1, now: 0) == LeaseTimeToLive(remaining: 5, granted: 5))
     #expect(try remaining(1) == 4)
     #expect(try remaining(5 * second + 999_999_999) == 0)
@@ -141,64 +144,64 @@ import Testing
       lessor.checkpoint(2, remainingTTL: 30)
         == .put(LeaseRecord(id: 2, ttl: 100, remainingTTL: 30)))
     #expect(lessor.checkpoint(3, remainingTTL: 30) == nil)
-    lessor.promote(now: 1000 * second, extend: 2 * second)
-    #expect(lessor.expired(now: 1032 * second - 1) == [])
-    #expect(lessor.expired(now: 1032 * second) == [2])
-    #expect(lessor.expired(now: 1102 * second - 1).contains(1) == false)
+    lessor.promote(now: .at(1000 * second), extend: .nanoseconds(2 * second))
+    #expect(lessor.expired(now: .at(1032 * second - 1)) == [])
+    #expect(lessor.expired(now: .at(1032 * second)) == [2])
+    #expect(lessor.expired(now: .at(1102 * second - 1)).contains(1) == false)
     lessor.demote()
-    #expect(lessor.expired(now: .max) == [])
-    lessor.promote(now: 2000 * second, extend: 0)
-    #expect(lessor.expired(now: 2030 * second) == [2], "clocks start anew")
+    #expect(lessor.expired(now: .at(.max)) == [])
+    lessor.promote(now: .at(2000 * second), extend: .zero)
+    #expect(lessor.expired(now: .at(2030 * second)) == [2], "clocks start anew")
   }
 
   @Test func manyExpiriesAfterAPromotionAreSpread() throws {
     var lessor = lessor(primary: false)
     let records = (1...3000).map { LeaseRecord(id: $0, ttl: $0 <= 100 ? 100 : 10) }
     lessor.restore(records)
-    lessor.promote(now: 0, extend: second)
-    #expect(lessor.expired(now: 11 * second - 1, limit: .max) == [])
+    lessor.promote(now: 0, extend: .nanoseconds(second))
+    #expect(lessor.expired(now: .at(11 * second - 1), limit: .max) == [])
     var counts: [Int] = []
     for tick: UInt64 in 11..<16 {
-      counts.append(lessor.expired(now: (tick + 1) * second - 1, limit: .max).count)
+      counts.append(lessor.expired(now: .at((tick + 1) * second - 1), limit: .max).count)
     }
     #expect(counts.allSatisfy { $0 <= 750 })
     #expect(counts.reduce(0, +) == 2900)
-    #expect(lessor.expired(now: 101 * second - 1).allSatisfy { $0 > 100 }, "only retries")
+    #expect(lessor.expired(now: .at(101 * second - 1)).allSatisfy { $0 > 100 }, "only retries")
   }
 
   @Test func aThousandLeasesMayFallDueTogether() throws {
     var lessor = lessor(primary: false)
     lessor.restore((1...1000).map { LeaseRecord(id: $0, ttl: 10) })
-    lessor.promote(now: 0, extend: 0)
-    #expect(lessor.expired(now: 10 * second, limit: 2000).count == 1000)
+    lessor.promote(now: 0, extend: .zero)
+    #expect(lessor.expired(now: .at(10 * second), limit: 2000).count == 1000)
   }
 
   @Test func checkpointsOfLongLeases() throws {
     let minute = 60 * second
-    var lessor = lessor(checkpointInterval: 5 * minute)
+    var lessor = lessor(checkpointInterval: .seconds(300))
     _ = try lessor.grant(1, ttl: 1000, now: 0)
     _ = try lessor.grant(2, ttl: 300, now: 0)
-    #expect(lessor.dueCheckpoints(now: 5 * minute - 1) == [])
+    #expect(lessor.dueCheckpoints(now: .at(5 * minute - 1)) == [])
     #expect(
-      lessor.dueCheckpoints(now: 5 * minute) == [LeaseCheckpoint(id: 1, remainingTTL: 700)])
-    #expect(lessor.renew(1, now: 5 * minute) == .clearCheckpointFirst, "one is on its way")
+      lessor.dueCheckpoints(now: .at(5 * minute)) == [LeaseCheckpoint(id: 1, remainingTTL: 700)])
+    #expect(lessor.renew(1, now: .at(5 * minute)) == .clearCheckpointFirst, "one is on its way")
     _ = lessor.checkpoint(1, remainingTTL: 700)
-    #expect(lessor.renew(1, now: 5 * minute) == .clearCheckpointFirst, "one is stored")
+    #expect(lessor.renew(1, now: .at(5 * minute)) == .clearCheckpointFirst, "one is stored")
     #expect(lessor.checkpoint(1, remainingTTL: 0) == .put(LeaseRecord(id: 1, ttl: 1000)))
-    #expect(lessor.renew(1, now: 5 * minute) == .renewed(ttl: 1000))
+    #expect(lessor.renew(1, now: .at(5 * minute)) == .renewed(ttl: 1000))
     #expect(
-      lessor.dueCheckpoints(now: 10 * minute) == [LeaseCheckpoint(id: 1, remainingTTL: 700)])
+      lessor.dueCheckpoints(now: .at(10 * minute)) == [LeaseCheckpoint(id: 1, remainingTTL: 700)])
     _ = try lessor.revoke(1)
-    #expect(lessor.dueCheckpoints(now: 60 * minute) == [])
+    #expect(lessor.dueCheckpoints(now: .at(60 * minute)) == [])
   }
 
   @Test func checkpointingResumesAfterARenewalNearTheEnd() throws {
-    var lessor = lessor(checkpointInterval: 10 * second)
+    var lessor = lessor(checkpointInterval: .seconds(10))
     _ = try lessor.grant(1, ttl: 15, now: 0)
-    #expect(lessor.dueCheckpoints(now: 10 * second).count == 1)
+    #expect(lessor.dueCheckpoints(now: .at(10 * second)).count == 1)
     _ = lessor.checkpoint(1, remainingTTL: 0)
-    #expect(lessor.renew(1, now: 12 * second) == .renewed(ttl: 15))
-    #expect(lessor.dueCheckpoints(now: 22 * second).map(\.remainingTTL) == [5])
+    #expect(lessor.renew(1, now: .at(12 * second)) == .renewed(ttl: 15))
+    #expect(lessor.dueCheckpoints(now: .at(22 * second)).map(\.remainingTTL) == [5])
   }
 
   @Test func recordsSurviveStorage() throws {
@@ -222,10 +225,10 @@ import Testing
   @Test func revokedLeasesLeaveNothingBehind() throws {
     var heap = DeadlineHeap()
     for lease: LeaseID in 0..<50 {
-      heap.insert(.init(due: UInt64(lease * 7 % 50), lease: lease, incarnation: 1))
+      heap.insert(.init(due: .at(UInt64(lease * 7 % 50)), lease: lease, incarnation: 1))
     }
     heap.prune { $0.lease % 2 == 0 }
-    var due: [UInt64] = []
+    var due: [Instant] = []
     while heap.count > 0 { due.append(heap.removeFirst().due) }
     #expect(due.count == 25)
     #expect(due == due.sorted())

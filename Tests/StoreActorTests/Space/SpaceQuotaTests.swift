@@ -1,3 +1,5 @@
+import Base
+import TestSupport
 import Testing
 
 @testable import StoreActor
@@ -35,7 +37,7 @@ struct SpaceQuotaTests {
     let used = Self.quota + 1
     quota.observe(used: used, isCompacting: false, now: 0)
     for second in 1..<20 {
-      quota.observe(used: used, isCompacting: true, now: UInt64(second) * Self.second)
+      quota.observe(used: used, isCompacting: true, now: .at(UInt64(second) * Self.second))
     }
     #expect(try #require(quota.left(used: used)) > 0)
     // The first may have begun when half of the history was enough.
@@ -44,16 +46,16 @@ struct SpaceQuotaTests {
     quota.compacted(keeping: Self.quota)
     #expect(try #require(quota.left(used: used)) < 0)
     // Keys were deleted.
-    quota.observe(used: Self.quota / 2, isCompacting: false, now: 30 * Self.second)
+    quota.observe(used: Self.quota / 2, isCompacting: false, now: .at(30 * Self.second))
     #expect(try #require(quota.left(used: Self.quota)) > 0)
   }
 
   @Test func withoutACompactionTheQuotaIsFirmSoon() throws {
     var quota = quota(.auto)
-    quota.observe(used: Self.quota, isCompacting: false, now: Self.second)
-    quota.observe(used: Self.quota, isCompacting: false, now: 5 * Self.second)
+    quota.observe(used: Self.quota, isCompacting: false, now: .at(Self.second))
+    quota.observe(used: Self.quota, isCompacting: false, now: .at(5 * Self.second))
     #expect(try #require(quota.left(used: Self.quota)) > 0)
-    quota.observe(used: Self.quota, isCompacting: false, now: 6 * Self.second)
+    quota.observe(used: Self.quota, isCompacting: false, now: .at(6 * Self.second))
     #expect(quota.left(used: Self.quota) == 0)
   }
 
@@ -64,7 +66,7 @@ struct SpaceQuotaTests {
     minutes.filter { minute in
       space.isDue(
         fileBytes: FreeSpace.bytesMin * 4, usedBytes: used, position: position,
-        now: minute * FreeSpace.turn)
+        now: .at(minute * FreeSpace.turn.nanoseconds))
     }
   }
 
@@ -72,7 +74,7 @@ struct SpaceQuotaTests {
     var (first, second) = (FreeSpace(), FreeSpace())
     #expect(due(&first, position: 0, at: [0, 1]) == [1])
     #expect(due(&second, position: 1, at: [0, 1, 2]) == [2])
-    first.ended(succeeded: false, now: FreeSpace.turn)
+    first.ended(succeeded: false, now: .at(FreeSpace.turn.nanoseconds))
     #expect(due(&first, position: 0, at: [3, 5, 10, 11]) == [11])
   }
 

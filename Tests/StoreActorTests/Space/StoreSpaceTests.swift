@@ -3,6 +3,7 @@ import Base
 import EtcdAPI
 import RaftActor
 import SwiftProtobuf
+import TestSupport
 import Testing
 
 @testable import StoreActor
@@ -20,11 +21,11 @@ struct StoreSpaceTests {
     let status = harness.store.status
     guard !status.space.isCompacting else { return }
     let target = schedule.makeRoom(
-      now: harness.now, revision: status.revision, compacted: status.space.compactRevision,
+      now: .at(harness.now), revision: status.revision, compacted: status.space.compactRevision,
       shortage: status.space.shortage)
     guard let target else { return }
     try harness.apply(.compaction, Etcdserverpb_CompactionRequest.with { $0.revision = target })
-    schedule.finished(now: harness.now, succeeded: true)
+    schedule.finished(now: .at(harness.now), succeeded: true)
     harness.settle()
     while harness.record.pauses.contains(.compaction) {
       harness.endPauses()

@@ -3,6 +3,7 @@ import EtcdAPI
 import FoundationEssentials
 import RaftActor
 import SwiftProtobuf
+import TestSupport
 import Testing
 
 @testable import StoreActor
@@ -13,7 +14,7 @@ struct Applier {
   var machine = StateMachine(
     settings: .init(member: member, cluster: 7, maxLearners: 1),
     kv: KeyValueMachine(store: MemoryRecordStore()),
-    lessor: Lessor(ttlMin: 2, retryPeriod: 7_000_000_000), alarms: AlarmSet(),
+    lessor: Lessor(ttlMin: 2, retryPeriod: .seconds(7)), alarms: AlarmSet(),
     membership: Membership(), applied: 0, appliedTerm: 0)
   var output = ApplyOutput()
   var hasSpace = true

@@ -66,7 +66,7 @@ final class ClientConnection: GRPCServerDelegate {
     if sniffer != nil {
       sniff(bytes, now: now)
     } else if let session {
-      if !session.receive(bytes, now: now.nanoseconds) { return sessionEnded(session) }
+      if !session.receive(bytes, now: now) { return sessionEnded(session) }
       // Most requests are answered later, and then tell of themselves.
       if session.wantsWrite { touch() }
     } else {
@@ -145,7 +145,7 @@ final class ClientConnection: GRPCServerDelegate {
       if let http1 { return http1.shutdown() }
       return close()
     }
-    session.shutdown(now: now.nanoseconds)
+    session.shutdown(now: now)
     touch()
   }
 
@@ -160,7 +160,7 @@ final class ClientConnection: GRPCServerDelegate {
   func tick(now: Instant) {
     guard !isClosed else { return }
     if let session {
-      if isLingering || !session.tick(now: now.nanoseconds) { close() }
+      if isLingering || !session.tick(now: now) { close() }
       touch()
     } else if let since = owingSince, now - since > Self.headTime {
       close()

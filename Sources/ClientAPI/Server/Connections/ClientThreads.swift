@@ -19,7 +19,7 @@ public final class ClientThreads: Sendable {
     var turn = 0
     /// Of each server's thread, at its last report.
     var shares: [Double]
-    var neededAt = Instant(nanoseconds: 0)
+    var neededAt = Instant.zero
   }
 
   /// Servers besides the first.

@@ -43,7 +43,7 @@ final class SimulatedServerHost: ServerHost {
 
   var raftStatus: RaftCore.Status { node.status }
   var storeStatus: StoreStatus { keyValues.status }
-  var now: Instant { Instant(nanoseconds: clock.now) }
+  var now: Instant { clock.now }
 
   func post(id: UInt64, to member: MemberID, path: String, body: Bytes, headers: [HTTPField]) {
     outbox.add(.ask(PeerQuestion(id: id, member: member, path: path, body: body)))
@@ -92,7 +92,7 @@ extension ClientServer {
       keepaliveMinTime: .zero, keepaliveInterval: .zero, keepaliveTimeout: .zero,
       slowRequest: .seconds(Int64.max), slowApply: .seconds(Int64.max), connectionsMax: 1,
       http: HTTPSettings())
-    let auth = GatewayAuth(
+    let auth = ServerAuth(
       provider: .simple, tokens: SharedTokens(ttl: .seconds(Int64.max)),
       workers: PasswordWorkers(executors: [loop]), bcryptCost: 4, usesCertificateNames: false)
     // Ids must differ from those of the process before.

@@ -62,6 +62,6 @@ final class SimulatedStoreHost: StoreHost {
   // Nobody reads metrics.
   func compactionFinished(_ compaction: FinishedCompaction) {}
   func measured(_ measure: StoreMeasure) {}
-  func applyTook(_ kind: InternalRequestEnvelope.Kind, _ succeeded: Bool, _ nanoseconds: UInt64) {}
-  func rangeTook(_ succeeded: Bool, _ nanoseconds: UInt64) {}
+  func applyTook(_ kind: InternalRequestEnvelope.Kind, _ succeeded: Bool, _ took: Duration) {}
+  func rangeTook(_ succeeded: Bool, _ took: Duration) {}
 }

@@ -14,7 +14,7 @@ struct Credentials {
 struct TokenPending: Error {}
 
 /// How callers are told apart, and with what.
-public struct GatewayAuth: Sendable {
+public struct ServerAuth: Sendable {
   public enum Provider: Sendable {
     case simple
     case jwt(JSONWebTokens)
@@ -40,7 +40,7 @@ public struct GatewayAuth: Sendable {
   }
 }
 
-extension GatewayAuth.Provider {
+extension ServerAuth.Provider {
   public init(_ options: AuthTokenOptions) throws(AuthTokenOptions.Failure) {
     switch options {
     case .simple: self = .simple
@@ -50,16 +50,16 @@ extension GatewayAuth.Provider {
   }
 }
 
-/// Finds out who a caller is. Owned by the gateway.
+/// Finds out who a caller is. Owned by the client server.
 struct Authenticator {
   /// Tokens whose signature was found good lately; to check one again costs 100 us.
   private var verified: [String: JSONWebTokens.Verified] = [:]
   private static let verifiedMax = 4096
   private static let bearer = "Bearer "
 
-  let auth: GatewayAuth
+  let auth: ServerAuth
 
-  init(_ auth: GatewayAuth) { self.auth = auth }
+  init(_ auth: ServerAuth) { self.auth = auth }
 
   /// - Parameters:
   ///   - state: users and roles as this member knows them.
