@@ -17,8 +17,8 @@ final class SnapshotFile: @unchecked Sendable {
     case failed(String)
   }
 
-  /// The kernel is made to write early, so that the final sync is short.
-  private static let syncBytes = 32 << 20
+  /// The kernel is made to write early, so that no sync, here or of the log, has much to wait for.
+  private static let syncBytes = 2 << 20
 
   private let directory: String
   private let executor: ThreadExecutor

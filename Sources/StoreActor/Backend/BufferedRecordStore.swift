@@ -116,6 +116,8 @@ public final class BufferedRecordStore {
     return try view.record(at: revision).map(body)
   }
 
+  func prefetch(_ revision: Revision) { view.prefetch(revision) }
+
   /// Visits records from `first` on, in order of revision, until `body` returns false.
   public func scan(
     from first: Revision = Revision(main: 0), reading part: RecordPart = .whole,

@@ -1,4 +1,5 @@
 public import Base
+import CIntrinsics
 import CLMDB
 import Glibc
 import Synchronization
@@ -104,6 +105,12 @@ public final class ReadView {
       cache.insert(value, at: revision)
     }
     return value
+  }
+
+  /// Has the processor fetch the beginning of a record whose place is known; it finds the rest by itself.
+  func prefetch(_ revision: Revision) {
+    guard let start = cache.record(at: revision)?.baseAddress else { return }
+    for line in 0..<6 { apus_prefetch(start + line * 64) }
   }
 
   private func search(_ revision: Revision) throws(BackendError) -> TableCursor.Entry? {

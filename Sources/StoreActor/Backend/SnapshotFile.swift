@@ -233,7 +233,7 @@ extension Backend {
       let target = try Self.makeTemporary(directory, options, owner)
       let contents: SnapshotContents
       do throws(BackendError) {
-        contents = try target.load(snapshot: path, overrides: overrides)
+        contents = try target.load(snapshot: path, overrides: overrides, isBesideLog: true)
         guard contents.consistentIndex >= state.consistentIndex else {
           throw .snapshotTooOld(
             file: path, index: contents.consistentIndex, current: state.consistentIndex)
@@ -277,12 +277,14 @@ extension Backend {
 }
 
 extension Environment {
-  /// Fills an empty environment. Commits every 32 MiB, which bounds the memory of dirty pages.
+  /// Fills an empty environment.
+  ///
+  /// - Parameter isBesideLog: the member runs, and syncs of its log would wait for what piles up unwritten.
   fileprivate func load(
     snapshot path: String, overrides: SnapshotOverrides, checksHash: Bool = true,
-    progress: ReadProgress? = nil
+    isBesideLog: Bool = false, progress: ReadProgress? = nil
   ) throws(BackendError) -> SnapshotContents {
-    var loader = try BulkLoader(self)
+    var loader = try BulkLoader(self, isGentle: isBesideLog)
     let contents = try SnapshotFile.read(
       path, overrides: overrides, checksHash: checksHash, progress: progress
     ) { (bucket, key, value) throws(BackendError) in
@@ -296,10 +298,12 @@ extension Environment {
 /// Writes ascending entries in transactions of bounded size.
 private struct BulkLoader: ~Copyable {
   private let environment: Environment
+  private let isGentle: Bool
   private var txn: OpaquePointer?
   private var pendingBytes = 0
 
-  init(_ environment: Environment) throws(BackendError) {
+  init(_ environment: Environment, isGentle: Bool) throws(BackendError) {
+    self.isGentle = isGentle
     self.environment = environment
     txn = try environment.beginWrite()
   }
@@ -316,8 +320,11 @@ private struct BulkLoader: ~Copyable {
       try environment.put(txn, bucket, key, value)
     }
     pendingBytes += key.count + value.count + 16
-    guard pendingBytes >= Backend.copySliceBytes else { return }
+    guard pendingBytes >= (isGentle ? Backend.gentleSliceBytes : Backend.copySliceBytes) else {
+      return
+    }
     try finish()
+    if isGentle { try environment.writeBack() }
     self.txn = try environment.beginWrite()
     pendingBytes = 0
   }

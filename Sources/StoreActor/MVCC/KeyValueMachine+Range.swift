@@ -128,6 +128,11 @@ extension KeyValueMachine {
 
   private func scan(_ cursor: inout RangeCursor, visits: Int, bytes: Int) {
     guard let bounds = cursor.rest else { return }
+    // Asked for together, records come from memory side by side instead of one after the other.
+    _ = index.scan(bounds, at: cursor.revision, visitsMax: min(visits, cursor.recordsWanted, 256)) {
+      store.prefetch($0.mark.revision)
+      return true
+    }
     let before = cursor.rows.byteCount
     let end = index.scan(bounds, at: cursor.revision, visitsMax: visits) { visible in
       if cursor.wantsRow {

@@ -57,6 +57,8 @@ public struct RangeCursor: Sendable {
   // MARK: - Reading
 
   var wantsRow: Bool { sorter.map { !$0.hasAll } ?? (rowsTotal < limit) }
+  /// Records that a read in key order has yet to copy, at most.
+  var recordsWanted: Int { keysOnly ? 0 : limit - rowsTotal }
   var hasAll: Bool { countIsKnown && !wantsRow }
 
   /// The count is final from the start, so that reading may stop at the limit.

@@ -20,6 +20,9 @@ public protocol RecordStore {
     at revision: Revision, _ body: (UnsafeRawBufferPointer) -> Result
   ) -> Result
 
+  /// A hint: this record will be read in a moment.
+  func prefetch(_ revision: Revision)
+
   /// Visits records with `first <= revision <= last` in order until `body` returns false.
   ///
   /// `body` gets the revision, whether it is a tombstone, and the record; the buffer is valid only
@@ -35,6 +38,8 @@ public protocol RecordStore {
 }
 
 extension RecordStore {
+  public func prefetch(_ revision: Revision) {}
+
   func forEachRecord(
     from first: Revision, through last: Revision,
     _ body: (Revision, Bool, UnsafeRawBufferPointer) -> Bool

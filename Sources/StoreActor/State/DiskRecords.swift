@@ -29,6 +29,8 @@ public struct DiskRecords: RecordStore {
     preconditionFailure("the index knows \(revision), the store does not")
   }
 
+  public func prefetch(_ revision: Revision) { buffers.prefetch(revision) }
+
   public func forEachRecord(
     from first: Revision, through last: Revision, reading part: RecordPart,
     _ body: (Revision, Bool, UnsafeRawBufferPointer) -> Bool
