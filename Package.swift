@@ -16,6 +16,10 @@ let inlining: [SwiftSetting] =
   Context.environment["APUS_INLINING"] == nil
   ? [] : [.unsafeFlags(["-cross-module-optimization"], .when(configuration: .release))]
 
+/// For modules that run once, or wait for people: optimising them would take longer than it ever saves.
+let unoptimised: [SwiftSetting] =
+  inlining.isEmpty ? [] : [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+
 let protobuf = Target.Dependency.product(name: "SwiftProtobuf", package: "swift-protobuf")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
@@ -57,13 +61,13 @@ let package = Package(
     .target(name: "Base", dependencies: ["CIntrinsics"], swiftSettings: settings + inlining),
     .target(
       name: "EtcdAPI", dependencies: ["Base", protobuf],
-      swiftSettings: [.swiftLanguageMode(.v6)] + inlining),
+      swiftSettings: [.swiftLanguageMode(.v6)]),
     .target(name: "YAML", dependencies: ["CLibYAML"], swiftSettings: settings),
     .target(
       name: "Actors", dependencies: ["Base", "CIntrinsics", "CLibUV", "CResolver"],
       swiftSettings: settings + inlining),
     .target(
-      name: "TLS", dependencies: ["Base", "Actors", "COpenSSL"], swiftSettings: settings + inlining),
+      name: "TLS", dependencies: ["Base", "Actors", "COpenSSL"], swiftSettings: settings),
     .target(
       name: "HTTP", dependencies: ["Base", "CNGHTTP2", "CZlib", "CHTTPParser"],
       swiftSettings: settings + inlining),
@@ -91,7 +95,7 @@ let package = Package(
       ],
       swiftSettings: settings),
     // Judges a cluster by its figures, for apusctl and the page.
-    .target(name: "Diagnosis", dependencies: ["Base"], swiftSettings: settings),
+    .target(name: "Diagnosis", dependencies: ["Base"], swiftSettings: settings + unoptimised),
     .target(
       name: "ClientAPI",
       dependencies: [
@@ -151,7 +155,7 @@ let package = Package(
         "Actors", "Base", "TLS", "EtcdAPI", "EtcdClient", "Configuration", arguments,
         protobuf,
       ],
-      swiftSettings: settings),
+      swiftSettings: settings + unoptimised),
     .executableTarget(
       name: "apus-bench",
       dependencies: [
