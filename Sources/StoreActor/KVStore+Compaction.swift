@@ -5,7 +5,7 @@ import RaftActor
 // Removing what compaction has made superfluous, in slices between batches.
 
 extension KVStore {
-  private static let batchesPerCommit = 10
+  private static let batchesPerCommit = 3
   /// What a slice that only looks through the keys does at most: about a quarter of a millisecond.
   private static let keysPerSlice = 4_000
   private static let marksPerSlice = 8_000

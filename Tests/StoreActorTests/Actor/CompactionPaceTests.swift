@@ -54,7 +54,7 @@ struct CompactionPaceTests {
       pauses += 1
       harness.endPauses()
       harness.settle()
-      // Ten batches of 100 records of 1 KB, and as many that were removed during the commit before.
+      // Three batches of 100 records of 1 KB, and as many that were removed during the commit before.
       #expect(left - harness.backend.sizeInUseBytes < 3 << 20)
       left = harness.backend.sizeInUseBytes
     }
