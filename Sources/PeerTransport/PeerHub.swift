@@ -215,7 +215,7 @@ final class PeerHub {
   private func handleStopped(_ input: PeerInput) {
     guard case .command(let command) = input else { return }
     switch command {
-    case .snapshotFile(_, let path): discardSnapshot(path)
+    case .snapshotFile(_, let path): SnapshotSender.discard(path)
     case .post(_, let question), .get(_, let question): question.completion(.failure(.stopped))
     case .send, .members, .stop: break
     }
@@ -228,7 +228,7 @@ final class PeerHub {
       if let peer = peer(member) {
         peer.announceSnapshotFile(path)
       } else {
-        discardSnapshot(path)
+        SnapshotSender.discard(path)
       }
     case .members(let members, let removed): setMembers(members, removed)
     case .post(let member, let question): post(question, to: member)
@@ -463,9 +463,6 @@ final class PeerHub {
     guard let thread = snapshotThread() else { return post(.checksum(token: token, nil)) }
     thread.execute { post(.checksum(token: token, SnapshotFile.checksum(path))) }
   }
-
-  /// Removes a file that is not going to be sent, or was.
-  func discardSnapshot(_ path: String) { SnapshotFile.remove(path, freeingOn: fileExecutor) }
 
   func didReceiveSnapshot(_ message: Message, _ path: String) {
     // What came before it is delivered before it.

@@ -99,7 +99,7 @@ final class RemotePeer {
   /// Raft has one snapshot at a time on its way to a member, and may think better of it: a file
   /// that is still unclaimed belongs to no message any more.
   func announceSnapshotFile(_ path: String) {
-    if let stale = snapshotFile, stale != path { hub.discardSnapshot(stale) }
+    if let stale = snapshotFile, stale != path { SnapshotSender.discard(stale) }
     snapshotFile = path
   }
 
@@ -108,7 +108,7 @@ final class RemotePeer {
       return hub.host.snapshotSent(to: id, succeeded: false)
     }
     guard let url = addresses.current, snapshotSenders.count < Self.snapshotsMax else {
-      hub.discardSnapshot(path)
+      SnapshotSender.discard(path)
       return hub.host.snapshotSent(to: id, succeeded: false)
     }
     let sender = SnapshotSender(message: message, path: path, url: url, to: id, hub: hub)
@@ -299,7 +299,7 @@ final class RemotePeer {
     requests.stop()
     for sender in snapshotSenders { sender.abort() }
     snapshotSenders = []
-    if let path = snapshotFile.take() { hub.discardSnapshot(path) }
+    if let path = snapshotFile.take() { SnapshotSender.discard(path) }
     if isActive {
       isActive = false
       changed()

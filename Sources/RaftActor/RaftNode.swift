@@ -58,8 +58,8 @@ public struct LogBatch: Sendable {
 ///
 /// A shell without decisions of its own, but for when the log is short enough to keep.
 public actor RaftNode {
-  /// Entry bytes after which the log on disk is trimmed, however few entries that are.
-  private static let bytesBetweenTrims = 256 << 20
+  /// Entry bytes after which the log on disk is trimmed, however few entries that are: a segment at a time.
+  private static let bytesBetweenTrims = 64 << 20
   /// What may wait for a leader.
   private static let parkedBytesMax = 64 << 20
 

@@ -48,7 +48,6 @@ public protocol BackendHost: Sendable {
 public actor BackendWriter: InboxActor {
   public static let inboxLimit = 1 << 16
   private static let restMax: Duration = .milliseconds(50)
-  private static let reclaimSliceBytes = 64 << 20
   /// Commits beyond this that the copy has yet to repeat are reason to hurry.
   private static let journalBytesAtRest = 128 << 20
 
@@ -185,7 +184,7 @@ public actor BackendWriter: InboxActor {
 
   private func reclaim() {
     let started = Instant.now
-    switch backend.reclaim(maxBytes: Self.reclaimSliceBytes) {
+    switch backend.reclaim(maxBytes: UnlinkedFile.sliceBytes) {
     case .done: reclaims = false
     case .goesOn:
       reclaims = false

@@ -130,14 +130,6 @@ final class SnapshotFile: @unchecked Sendable {
     return fsync(folder) == 0
   }
 
-  /// The name goes at once. Pages and blocks are freed by whoever closes the file last (unlink(2)), which takes
-  /// longer for a large one than the loop can spare.
-  static func remove(_ path: String, freeingOn thread: ThreadExecutor?) {
-    let descriptor = thread == nil ? -1 : open(path, O_RDONLY | O_CLOEXEC)
-    unlink(path)
-    if descriptor >= 0 { thread?.execute { close(descriptor) } }
-  }
-
   /// CRC-32C of a whole file, nil if it cannot be read. Any thread; blocks for the disk.
   static func checksum(_ path: String) -> UInt32? {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)

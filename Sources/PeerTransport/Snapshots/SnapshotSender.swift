@@ -49,6 +49,9 @@ final class SnapshotSender {
     progress = (0, hub.now)
   }
 
+  /// Removes a file that was sent, or is not going to be.
+  static func discard(_ path: String) { UnlinkedFile.unlink(path, inSlices: true) }
+
   /// - Parameter onEnd: called once, after the host was told, never from within this call.
   func start(_ onEnd: @escaping (SnapshotSender, Bool) -> Void) {
     self.onEnd = onEnd
@@ -187,7 +190,7 @@ final class SnapshotSender {
     connection?.close()
     connection = nil
     if descriptor >= 0 { close(descriptor) }
-    hub.discardSnapshot(path)
+    Self.discard(path)
     let seconds = Instant.now.seconds(since: began)
     if let failure {
       hub.log(.warn, "failed to send database snapshot", fields + [("error", failure)])

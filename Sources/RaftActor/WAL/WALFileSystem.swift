@@ -1,3 +1,4 @@
+import Actors
 import Base
 import CIntrinsics
 import Glibc
@@ -147,7 +148,7 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
   }
 
   public func remove(_ path: String) throws(SystemError) {
-    if unlink(path) == 0 { return }
+    if UnlinkedFile.unlink(path, inSlices: false) == 0 { return }
     if errno == EISDIR || errno == EPERM, rmdir(path) == 0 { return }
     throw SystemError(code: errno)
   }

@@ -1,3 +1,4 @@
+import Actors
 public import Base
 import Glibc
 public import RaftActor
@@ -65,7 +66,7 @@ public enum ReceivedStore {
   }
 
   public static func remove(_ path: String) {
-    unlink(path)
+    UnlinkedFile.unlink(path, inSlices: true)
     unlink(path + membersSuffix)
   }
 }

@@ -1,0 +1,18 @@
+import Actors
+import Glibc
+import Testing
+
+@Suite struct UnlinkedFileTests {
+  /// As a backup by `cp -l` has one.
+  @Test func aFileShrinksOnlyOnceItsLastNameIsGone() throws {
+    let path = "/tmp/apus-unlinked-\(getpid())"
+    let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+    try #require(ftruncate(descriptor, 20 << 20) == 0 && link(path, path + "-link") == 0)
+    let file = UnlinkedFile(descriptor)
+    defer { withExtendedLifetime(file) {} }
+    #expect(UnlinkedFile.unlink(path, inSlices: false) == 0 && access(path, F_OK) != 0)
+    #expect(file.shrink(by: 8 << 20) && lseek(descriptor, 0, SEEK_END) == 20 << 20)
+    unlink(path + "-link")
+    #expect(!file.shrink(by: 8 << 20) && lseek(descriptor, 0, SEEK_END) == 12 << 20)
+  }
+}
