@@ -12,38 +12,58 @@ import platform
 import resource
 import statistics
 import subprocess
+import tempfile
 import time
 
 import benchmark_page
+import floor
 import grpc
+import measure_beside
+from certificates import Authority
 from harness import PROGRAMS, ROOT, Cluster
-from load import LARGE_QUOTA, NothingAnswered, age, bench, cpu_seconds, drive, field, fill, memory_mib, settle, varint
-from measure_store import compaction
+from load import (
+    LARGE_QUOTA,
+    NothingAnswered,
+    age,
+    at_own_addresses,
+    bench,
+    cpu_seconds,
+    drive,
+    field,
+    fill,
+    memory_mib,
+    settle,
+    varint,
+)
 
 FIGURES = ROOT / ".build" / "benchmarks.json"
 
 MANY = ["--connections=16", "--streams=64"]
-# name, arguments of apus-bench, goal as text; reads first, as they leave nothing behind.
-WORKLOADS = [
-    ("linearizable read, 16 x 64", ["range", *MANY], ">= 3x"),
-    ("linearizable read, 128 x 1", ["range", "--connections=128"], ">= 2.5x"),
-    ("serializable read, 16 x 64", ["range", *MANY, "--serializable"], ">= 3x"),
-    ("serializable read, 128 x 1", ["range", "--connections=128", "--serializable"], ">= 1.8x"),
-    ("range of 100 keys, 16 x 4", ["range", "--connections=16", "--streams=4", "--span", "100"], ">= 3x"),
-    ("lease keepalive, 16 x 16", ["lease-keepalive", "--connections=16", "--streams=16", "--leases", "1000"], ""),
-    ("watch, 200 on one prefix", ["watch", "--watchers", "200", "--connections=4", "--streams=5", "--prefix", "watched/"],
-     ">= 2x"),
-    ("put, 1 connection", ["put"], "latency <= 0.5x"),
-    ("put, 128 x 1", ["put", "--connections=128"], ">= 3x"),
-    ("put, 16 x 64", ["put", *MANY], ">= 5x"),
-    ("9 reads to 1 put, 16 x 16", ["mixed", "--connections=16", "--streams=16"], ""),
-    ("txn compare-and-put, 16 x 64", ["txn", *MANY], ">= 5x"),
-    ("put of 4 KiB, 16 x 16", ["put", "--connections=16", "--streams=16", "--value-size", "4096"], ">= 3x"),
-    ("put of 64 KiB, 16 x 4", ["put", "--connections=16", "--streams=4", "--value-size", "65536"], ">= 3x"),
-]
-GOALS = {name: goal for name, _, goal in WORKLOADS}
+WATCH = ["watch", "--watchers=200", "--connections=4", "--streams=5", "--prefix=watched/"]
+LARGE_KEYS = ["--prefix=large/", "--key-space=10000"]
+AT_FOLLOWER = "watch at a follower, 100 puts/s"
 PEAK = "put, 16 x 64"
-ADDRESSES = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
+# Arguments of apus-bench by name; reads first, as they leave nothing behind.
+WORKLOADS = {
+    "linearizable read, 16 x 64": ["range", *MANY],
+    "linearizable read, 128 x 1": ["range", "--connections=128"],
+    "serializable read, 16 x 64": ["range", *MANY, "--serializable"],
+    "serializable read, 128 x 1": ["range", "--connections=128", "--serializable"],
+    "range of 100 keys, 16 x 4": ["range", "--connections=16", "--streams=4", "--span=100"],
+    "range of 10,000 keys of 1 KiB, 4 x 1": ["range", "--connections=4", "--span=10000", *LARGE_KEYS],
+    "lease keepalive, 16 x 16": ["lease-keepalive", "--connections=16", "--streams=16", "--leases=1000"],
+    "watch, 200 on one prefix": WATCH,
+    "watch, 200 on one prefix, 100 puts/s": [*WATCH, "--rate=100"],
+    AT_FOLLOWER: ["watch", "--watchers=1", "--prefix=watched/", "--rate=100"],
+    "put, 1 connection": ["put"],
+    "put, 128 x 1": ["put", "--connections=128"],
+    PEAK: ["put", *MANY],
+    "80 % reads, 16 x 64": ["mixed", *MANY, "--reads=0.8"],
+    "txn compare-and-put, 16 x 64": ["txn", *MANY],
+    "put of 4 KiB, 16 x 16": ["put", "--connections=16", "--streams=16", "--value-size=4096"],
+    "put of 64 KiB, 16 x 4": ["put", "--connections=16", "--streams=4", "--value-size=65536"],
+    "put of 1 MB, 4 x 1": ["put", "--connections=4", "--value-size=1000000"],
+}
 # How often each key is changed before anything is measured: a store that has just been loaded is too orderly.
 CHANGES = 3
 KEYS = 100_000
@@ -51,31 +71,30 @@ CURVE = [1, 4, 16, 64, 256, 1000, 4000, 10000]
 SHARES = (0.9, 1.0)
 
 
-def three_members(kind):
-    """At addresses of their own, as on three hosts."""
-    return Cluster((kind,) * 3, peer_addresses=ADDRESSES)
-
-
-def take_turns(clusters, workloads, rounds, seconds):
+def take_turns(clusters, workloads, rounds, seconds, access=()):
     """Every round of every workload on one cluster after the other, so that a slow minute of the machine is everybody's.
 
     Returns, by workload and name of the cluster, the figures of the rounds.
     """
     for cluster in clusters.values():
         endpoint = cluster.leader().endpoint
-        age(endpoint, KEYS, CHANGES * KEYS, size=256)
-        bench(endpoint, "lease-grant", "--total", "1000", "--streams=16")
-    settled = all(settle(cluster, cluster.leader().endpoint) for cluster in clusters.values())
+        age(endpoint, KEYS, CHANGES * KEYS, size=256, access=access)
+        age(endpoint, 10_000, CHANGES * 10_000, size=1024, access=[*access, *LARGE_KEYS])
+        bench(endpoint, "lease-grant", "--total", "1000", "--streams=16", *access)
+    settled = all(settle(cluster, cluster.leader().endpoint, access) for cluster in clusters.values())
     figures = {}
-    for workload, arguments, _ in workloads:
+    for workload, arguments in workloads.items():
         figures[workload] = {name: [] for name in clusters}
         for _ in range(rounds):
             for name in clusters:
                 # Who leads may have changed under load.
                 endpoint = clusters[name].leader().endpoint
-                figures[workload][name].append(drive(clusters[name], endpoint, arguments, seconds) | {"settled": settled})
+                words = [*arguments, *access]
+                if workload == AT_FOLLOWER:
+                    words, endpoint = [*words, "--put-endpoints", endpoint], clusters[name].followers()[0].endpoint
+                figures[workload][name].append(drive(clusters[name], endpoint, words, seconds) | {"settled": settled})
                 # The next one is not to pay for what this one has left to do.
-                settled = settle(clusters[name], endpoint)
+                settled = settle(clusters[name], endpoint, access)
         rates = (f"{name} {statistics.median(each['rate'] for each in of):,.0f}/s" for name, of in figures[workload].items())
         print(f"  {workload}: {', '.join(rates)}", flush=True)
     return figures
@@ -84,7 +103,7 @@ def take_turns(clusters, workloads, rounds, seconds):
 def idle(kinds, seconds=20):
     """Clusters that nobody calls, side by side: memory in MiB, and processor time in percent of a core."""
     with contextlib.ExitStack() as stack:
-        clusters = {kind: stack.enter_context(three_members(kind)) for kind in kinds}
+        clusters = {kind: stack.enter_context(at_own_addresses(kind)) for kind in kinds}
         for cluster in clusters.values():
             cluster.leader()
         time.sleep(8)  # New members still prepare their files.
@@ -98,7 +117,7 @@ def idle(kinds, seconds=20):
 def curve(kind, seconds):
     """Puts with one call in flight on each of more and more connections."""
     points = []
-    with three_members(kind) as cluster:
+    with at_own_addresses(kind) as cluster:
         endpoint = cluster.leader().endpoint
         age(endpoint, KEYS, CHANGES * KEYS, size=256)
         for connections in CURVE:
@@ -118,7 +137,7 @@ def curve(kind, seconds):
 def at_rates(kind, rates, seconds):
     """Puts sent by the clock; times count from when each was due."""
     results = []
-    with three_members(kind) as cluster:
+    with at_own_addresses(kind) as cluster:
         endpoint = cluster.leader().endpoint
         age(endpoint, KEYS, CHANGES * KEYS, size=256)
         for rate in rates:
@@ -166,7 +185,7 @@ class Run:
         self.figures = json.loads(FIGURES.read_text()) if FIGURES.exists() and options.only and not options.quick else {}
         if self.figures and self.figures["kinds"] != kinds:
             raise SystemExit(f"{FIGURES.name} is about {', '.join(self.figures['kinds'])}: measure all parts")
-        self.figures |= {"kinds": kinds, "cores": os.cpu_count(), "machine": platform.machine(), "keys": KEYS, "goals": GOALS}
+        self.figures |= {"kinds": kinds, "cores": os.cpu_count(), "machine": platform.machine(), "keys": KEYS}
 
     def alternate(self, what, kinds, figures):
         """What `figures` returns for each kind, round by round: the kinds take turns."""
@@ -178,9 +197,9 @@ class Run:
         return rounds
 
     def workloads(self, names):
-        chosen = [each for each in WORKLOADS if names is None or each[0] in names]
+        chosen = {name: words for name, words in WORKLOADS.items() if names is None or name in names}
         with contextlib.ExitStack() as stack:
-            clusters = {kind: stack.enter_context(three_members(kind)) for kind in self.kinds}
+            clusters = {kind: stack.enter_context(at_own_addresses(kind)) for kind in self.kinds}
             measured = take_turns(clusters, chosen, self.options.rounds, self.options.seconds)
             # After a few of the workloads memory means something else.
             if names is None:
@@ -209,16 +228,42 @@ class Run:
     def million(self):
         self.figures["million"] = {kind: million(kind) for kind in self.kinds}
 
-    def compaction(self):
+    def floor(self):
+        """With answers as long as those of Apus."""
+        self.figures["floor"] = {}
+        for name, kinds in self.figures.get("workloads", {}).items():
+            if name in WORKLOADS and (command := WORKLOADS[name][0]) not in ("watch", "mixed"):
+                self.figures["floor"][name] = floor.measure(
+                    WORKLOADS[name], kinds["apus"][0]["answer_bytes"], command in ("put", "txn"), self.options.seconds)
+
+    def setups(self):
+        """Two workloads on other clusters than three plain members."""
+        def measure(setup, access=(), **settings):
+            chosen = {f"{name}, {setup}": WORKLOADS[name] for name in ("linearizable read, 16 x 64", PEAK)}
+            with contextlib.ExitStack() as stack:
+                clusters = {kind: stack.enter_context(at_own_addresses(kind, ctl_flags=access, **settings)) for kind in self.kinds}
+                self.figures.setdefault("workloads", {}).update(
+                    take_turns(clusters, chosen, self.options.rounds, self.options.seconds, access))
+
+        self.figures = {"rounds": self.options.rounds, "seconds": self.options.seconds} | self.figures
+        measure("five members", count=5)
+        with tempfile.TemporaryDirectory() as folder:
+            authority = Authority(folder)
+            authority.sign("any", names="IP:127.0.0.1,IP:127.0.0.2,IP:127.0.0.3")
+            flags = [flag for side in ("", "peer-") for flag in (
+                *authority.server_flags("any", prefix=side), f"--{side}trusted-ca-file={authority.root}", f"--{side}client-cert-auth")]
+            measure("mutual TLS", authority.ctl_flags("any"), flags=flags, client_scheme="https", peer_scheme="https")
+
+    def beside(self):
         """Taken one after the other: what the disk is sent belongs to nobody."""
-        self.figures["compaction"] = {kind: compaction(kind) for kind in self.kinds}
+        self.figures["beside"] = {part.__doc__: {kind: part(kind) for kind in self.kinds} for part in measure_beside.PARTS.values()}
 
     def curves(self):
         rounds = self.alternate("connections", self.kinds, lambda kind: curve(kind, self.options.seconds))
         self.figures["curves"] = medians_by_point(rounds)
 
 
-PARTS = ["idle", "workloads", "rates", "million", "compaction", "curves"]
+PARTS = ["idle", "workloads", "floor", "setups", "rates", "million", "beside", "curves"]
 
 
 def version_of(program):
@@ -243,9 +288,9 @@ def main():
         parser.error("--add goes with --only: there is nothing to add to when all is measured anew")
     if options.quick:
         options.only = (options.only or []) + ["workloads"]
-    unknown = set(options.only or []) - set(PARTS) - set(GOALS)
+    unknown = set(options.only or []) - set(PARTS) - set(WORKLOADS)
     if unknown:
-        parser.error(f"no part or workload: {', '.join(sorted(unknown))}. Workloads: {'; '.join(GOALS)}")
+        parser.error(f"no part or workload: {', '.join(sorted(unknown))}. Workloads: {'; '.join(WORKLOADS)}")
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit[1], limit[1]))
     peers = {version_of(peer): pathlib.Path(peer) for peer in options.peer or [PROGRAMS["etcd34"], PROGRAMS["etcd35"]]}
@@ -253,7 +298,7 @@ def main():
     run = Run(options, ["apus", *peers])
     started = time.monotonic()
     for part in PARTS:
-        names = set(options.only or []) & set(GOALS) if part == "workloads" else set()
+        names = set(options.only or []) & set(WORKLOADS) if part == "workloads" else set()
         if options.only is None or part in options.only or names:
             run.workloads(names or None) if part == "workloads" else getattr(run, part)()
             print(f"{part}: done after {time.monotonic() - started:.0f} s", flush=True)

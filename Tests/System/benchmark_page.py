@@ -38,7 +38,7 @@ class Page:
         peers = " and ".join(self.peers)
         text = f"""Written by `scripts/bench`: three members of each at three addresses of one machine with {self.figures['cores']} cores ({self.figures['machine']}),
 `apus-bench` on the leader, fsync on, values of 256 B, keys at random among {self.figures['keys']:,}, each changed a few times before. Peers: {peers}.
-CPU is that of all three members; the generator shares their cores. "16 x 64" is 16 connections with 64 calls in flight each."""
+CPU is that of all members; the generator shares their cores. "16 x 64" is 16 connections with 64 calls in flight each."""
         if "workloads" in self.figures:
             text += f"""
 Workloads: medians of alternating rounds ({self.figures['rounds']} of {self.figures['seconds']} s); all clusters live side by side and take turns load by load. After each load its
@@ -50,7 +50,7 @@ cluster is left alone until puts and reads are answered fast again and the membe
         head = ["workload", "Apus"]
         for kind in self.peers:
             head += [self.names[kind], "ratio"]
-        rates = [head + ["goal"]]
+        rates = [head]
         head = ["workload"] + [f"{what} {self.names[kind]}" for what in ("p50, p99", "CPU per call") for kind in self.kinds]
         costs = [head]
         for name in names:
@@ -58,7 +58,8 @@ cluster is left alone until puts and reads are answered fast again and the membe
             row = [name, f"{rate[self.ours]:,.0f}/s"]
             for kind in self.peers:
                 row += [f"{rate[kind]:,.0f}/s", ratio(rate[self.ours], rate[kind])]
-            rates.append(row + [self.figures["goals"].get(name, "")])
+            if not name.endswith("puts/s"):  # by the clock: only times differ
+                rates.append(row)
             costs.append([name]
                          + [f"{self.median(name, kind, 'p50') / 1000:.2f}, {self.median(name, kind, 'p99') / 1000:.1f} ms"
                             for kind in self.kinds]
@@ -71,16 +72,22 @@ cluster is left alone until puts and reads are answered fast again and the membe
         for name, kinds in self.figures["workloads"].items():
             if name.startswith(("put", "txn")) and all("written" in each for each in kinds[self.ours]):
                 rows.append([name] + [f"{self.median(name, kind, 'written') / 1024:,.1f} KiB" for kind in self.kinds])
-        return "Written to the disk per call, by three members:\n\n" + table(*rows) if len(rows) > 1 else ""
+        return "Written to the disk per call, by all members:\n\n" + table(*rows) if len(rows) > 1 else ""
 
-    def compaction(self):
-        rows = [["a compaction of 300,000 changes to 20,000 keys of 1 KB"] + [self.names[kind] for kind in self.kinds]]
-        for title, form in (("time taken", "{took-s} s"), ("file before and after", "{before[file]} and {after[file]} MiB"),
-                            ("own memory before and after", "{before[own-memory]} and {after[own-memory]} MiB"),
-                            ("written to the disk", "{written} MiB"),
-                            ("200 puts/s beside it: p99, slowest", "{puts-during[p99]} and {puts-during[max]} ms")):
-            rows.append([title] + [form.format(**self.figures["compaction"][kind]) for kind in self.kinds])
-        return table(*rows)
+    def beside(self):
+        return "\n\n".join(
+            f"{title}\n\n" + table(["", *self.names.values()], *([row] + [kinds[kind][row] for kind in self.kinds] for row in kinds[self.ours]))
+            for title, kinds in self.figures["beside"].items())
+
+    def floor(self):
+        peer = self.peers[-1]
+        rows = [["workload", "bare program", f"ratio to {self.names[peer]}", "CPU per call", "CPU per call Apus"]]
+        for name, bare in self.figures["floor"].items():
+            rows.append([name, f"{bare['rate']:,.0f}/s", ratio(bare["rate"], self.median(name, peer, "rate")),
+                         f"{bare['cpu_us']:,.1f} us", f"{self.median(name, self.ours, 'cpu_us'):,.1f} us"])
+        return ("`Tests/System/floor.c` moves the same bytes through libuv and nghttp2, and has writes synced once by each of three\n"
+                "processes. It has no Raft and no store, and waits for each sync: its CPU is a floor, its rate of writes no ceiling.\n\n"
+                + table(*rows))
 
     def doubts(self, names):
         """What a reader should know about single rounds."""
@@ -99,46 +106,49 @@ cluster is left alone until puts and reads are answered fast again and the membe
         return "\n\n" + "\n".join(notes) if notes else ""
 
     def more(self):
-        """Everything else that is a figure of each side, beside its goal."""
+        """Everything else that is a figure of each side."""
         head = ["what", "Apus"]
         for kind in self.peers:
             head += [self.names[kind], "ratio"]
-        rows = [head + ["goal"]]
+        rows = [head]
 
-        def add(name, values, form, goal):
+        def add(name, values, form):
             row = [name, form.format(values[self.ours])]
             for kind in self.peers:
                 row += [form.format(values[kind]), ratio(values[self.ours], values[kind], 2)]
-            rows.append(row + [goal])
+            rows.append(row)
 
         workloads = self.figures.get("workloads", {})
         if "put, 1 connection" in workloads:
             add("put latency, 1 connection, median", {kind: self.median("put, 1 connection", kind, "p50") for kind in self.kinds},
-                "{:,.0f} us", "<= 0.5x")
+                "{:,.0f} us")
         if "put, 16 x 64" in workloads:
             add("processor time per put, 16 x 64, three members", {kind: self.median("put, 16 x 64", kind, "cpu_us") for kind in self.kinds},
-                "{:.1f} us", "<= 25 us")
+                "{:.1f} us")
+        for name in (name for name in workloads if "follower" in name):
+            lags = [f"{self.median(name, kind, 'p50') - self.median(name, kind, 'put_p50'):,.0f} us" for kind in self.kinds]
+            rows.append(["event at a follower after the put's answer, by medians", lags[0], *(cell for lag in lags[1:] for cell in (lag, ""))])
         if "memory" in self.figures:
-            add("resident memory after the workloads, three members", self.figures["memory"], "{:,.0f} MiB", "")
+            add("resident memory after the workloads, three members", self.figures["memory"], "{:,.0f} MiB")
         if "idle" in self.figures:
-            for what, name, form, goal in (("memory", "resident memory, idle, three members", "{:,.0f} MiB", "<= 0.3x"),
-                                           ("processor", "processor time, idle, three members", "{:.2f} %", "<= 1 % of a core")):
-                add(name, {kind: self.figures["idle"][kind][what] for kind in self.kinds}, form, goal)
+            for what, name, form in (("memory", "resident memory, idle, three members", "{:,.0f} MiB"),
+                                           ("processor", "processor time, idle, three members", "{:.2f} %")):
+                add(name, {kind: self.figures["idle"][kind][what] for kind in self.kinds}, form)
         if "million" in self.figures:
-            for what, name, form, goal in (("memory", "resident memory, a million keys, one member", "{:,.0f} MiB", "<= 0.5x"),
-                                           ("restart", "restart to serving a million keys", "{:.2f} s", "<= 0.3x")):
-                add(name, {kind: self.figures["million"][kind][what] for kind in self.kinds}, form, goal)
+            for what, name, form in (("memory", "resident memory, a million keys, one member", "{:,.0f} MiB"),
+                                           ("restart", "restart to serving a million keys", "{:.2f} s")):
+                add(name, {kind: self.figures["million"][kind][what] for kind in self.kinds}, form)
         return table(*rows) if len(rows) > 1 else ""
 
     def rates(self):
         kinds = list(self.figures["rates"])
         ours, theirs = (self.figures["rates"][kind] for kind in kinds)
         peer = self.names[kinds[1]]
-        rows = [["puts offered", f"done, Apus / {peer}", f"p50, Apus / {peer}", f"p99, Apus / {peer}", "ratio of p99", "goal"]]
+        rows = [["puts offered", f"done, Apus / {peer}", f"p50, Apus / {peer}", f"p99, Apus / {peer}", "ratio of p99"]]
         for left, right in zip(ours, theirs):
             rows.append([f"{left['offered']:,.0f}/s", f"{left['rate']:,.0f} / {right['rate']:,.0f}"]
                         + [f"{left[what] / 1000:.2f} / {right[what] / 1000:.2f} ms" for what in ("p50", "p99")]
-                        + [ratio(left["p99"], right["p99"], 3), "<= 0.5x"])
+                        + [ratio(left["p99"], right["p99"], 3)])
         return (f"90 % and 100 % of what {kinds[1]} made at 16 x 64, sent by the clock whether or not earlier "
                 "puts were answered; times\ncount from when each put was due.\n\n" + table(*rows))
 
@@ -154,7 +164,7 @@ cluster is left alone until puts and reads are answered fast again and the membe
             ends.append(f"{self.names[kind]} {points[-1]['rate'] / peak['rate'] - 1:+.0%}")
         return ("One put in flight on each connection; medians of such rounds, each after two seconds of load.\n"
                 f"At {connections[-1]:,} connections, against the best of the curve: "
-                f"{', '.join(ends)} (goal: no fall of more than 20 %).\n\n"
+                f"{', '.join(ends)}.\n\n"
                 "![Puts per second over connections](benchmark-throughput.svg)\n\n![p99 over connections](benchmark-p99.svg)\n\n"
                 + table(*rows))
 
@@ -179,8 +189,10 @@ cluster is left alone until puts and reads are answered fast again and the membe
         parts += [part for part in [self.more()] if part]
         if "rates" in self.figures:
             parts += ["### Puts at a fixed rate", self.rates()]
-        if "compaction" in self.figures:
-            parts += ["### Compaction", self.compaction()]
+        if self.figures.get("floor"):
+            parts += ["### The floor", self.floor()]
+        if "beside" in self.figures:
+            parts += ["### Beside other work", self.beside()]
         if "curves" in self.figures:
             parts += ["### Connections", self.curves()]
         return "\n\n".join(parts)

@@ -8,13 +8,19 @@ import re
 import subprocess
 import time
 
-from harness import BUILD
+from harness import BUILD, Cluster
 
 CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 BENCH = BUILD / "apus-bench"
 LARGE_QUOTA = ["--quota-backend-bytes", str(64 << 30)]
 # Leases of settle() have numbers from here on.
 settle_leases = itertools.count(1 << 40)
+
+
+def at_own_addresses(kind, count=3, flags=(), **settings):
+    """Members as on hosts of their own."""
+    addresses = [f"127.0.0.{number + 1}" for number in range(count)]
+    return Cluster((kind,) * count, flags=[*LARGE_QUOTA, *flags], peer_addresses=addresses, **settings)
 
 
 def varint(value):
@@ -30,11 +36,12 @@ def field(number, data):
 
 
 def cpu_seconds(cluster):
-    total = 0
-    for member in cluster.members:
-        fields = pathlib.Path(f"/proc/{member.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-        total += int(fields[11]) + int(fields[12])
-    return total / CLOCK_TICKS
+    return sum(process_seconds(member.process.pid) for member in cluster.members)
+
+
+def process_seconds(pid):
+    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / CLOCK_TICKS
 
 
 def memory_mib(cluster, what="VmRSS"):
@@ -67,10 +74,11 @@ def fill(endpoint, keys, size=256, access=()):
           "--connections=4", "--streams=8", "--value-size", str(size), *access)
 
 
-def age(endpoint, keys, changes, size=1000):
+def age(endpoint, keys, changes, size=1000, access=()):
     """Puts so many values at random keys, as months of use leave a store: live records lie scattered among old ones."""
-    fill(endpoint, keys, size=size)
-    bench(endpoint, "put", "--key-space", str(keys), "--total", str(changes), "--connections=4", "--streams=64", "--value-size", str(size))
+    fill(endpoint, keys, size=size, access=access)
+    bench(endpoint, "put", "--key-space", str(keys), "--total", str(changes), "--connections=4", "--streams=64", "--value-size", str(size),
+          *access)
 
 
 def written_mib(folder):
@@ -119,4 +127,5 @@ def drive(cluster, endpoint, arguments, seconds):
     return {"rate": row["per_second"], "p50": row["p50"], "p99": row["p99"], "failed": sum(report["errors"].values()),
             "unanswered": report["unanswered"], "cpu_us": used / max(row["count"], 1) * 1e6,
             "written": (written_mib(cluster.folder) - written) * 1048576 / max(row["count"], 1),
+            "answer_bytes": report.get("received_bytes_per_call", 0), "put_p50": results.get("put", row)["p50"],
             "generator_us": report.get("generator_cpu_us_per_call") or report.get("generator_cpu_us_per_event")}

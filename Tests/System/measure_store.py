@@ -12,14 +12,13 @@ import re
 import subprocess
 import threading
 import time
-from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from concurrent.futures import ProcessPoolExecutor
 
 import grpc
 from harness import Cluster
 from load import (
     BENCH,
     LARGE_QUOTA,
-    age,
     bench,
     cpu_seconds,
     drive,
@@ -28,7 +27,6 @@ from load import (
     memory_mib,
     settle,
     varint,
-    written_mib,
 )
 
 OPTIONS = [("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1)]
@@ -242,31 +240,6 @@ def defrag(kind, gib=1):
             "took-s": round(ended - started, 2), "quiet": quiet, "during": during, "slow-puts": slow[:20]}
 
 
-def compaction(kind, keys=20_000, changes=300_000):
-    """A store of which nearly all is history, compacted beside 200 puts per second: sizes in MiB."""
-    def sizes(member):
-        status = member.status()
-        return {"file": status["dbSize"] >> 20, "in-use": status["dbSizeInUse"] >> 20, "own-memory": round(memory_mib(cluster, "RssAnon"))}
-
-    with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
-        member, written = cluster.members[0], written_mib(cluster.folder)
-        age(member.endpoint, keys, changes)
-        result = {"written-by-puts": round(written_mib(cluster.folder) - written)}
-        settle(cluster, member.endpoint)
-        pace = Pace(member.endpoint, interval=0.005)
-        pace.start()
-        time.sleep(2)
-        status = member.status()
-        before, written, started = sizes(member), written_mib(cluster.folder), time.monotonic()
-        cluster.ctl("--command-timeout=300s", "compact", "--physical", str(status["header"]["revision"]), check=True, timeout=310)
-        ended = time.monotonic()
-        time.sleep(2)
-        pace.stop()
-        return result | {"before": before, "after": sizes(member), "took-s": round(ended - started, 2),
-                         "written": round(written_mib(cluster.folder) - written),
-                         "puts-before": Pace.worst(pace.puts, until=started), "puts-during": Pace.worst(pace.puts, started, ended + 1)}
-
-
 def leases(kind, total=100_000, ttl=20):
     """So many leases with a key each expire together beside a steady load, on three members."""
     with Cluster((kind,) * 3, flags=LARGE_QUOTA) as cluster:
@@ -431,27 +404,17 @@ def large_store(kind, gib=20):
     return result
 
 
-def neighbours(kind, seconds=5):
-    """Median and p99 of one client's small puts at three members, alone and beside another client's 32 large or 1,024 small ones in flight."""
-    loads = {"alone": None, "1 MB": ("-c", "4", "-s", "8", "--value-size", "1000000", "--key-space", "20"),
-             "100 KiB": ("-c", "4", "-s", "8", "--value-size", "102400", "--key-space", "100"),
-             "4 KiB": ("-c", "16", "-s", "64", "--value-size", "4096", "--key-space", "20000"), "256 B": ("-c", "16", "-s", "64")}
-    result = {}
-    with Cluster((kind,) * 3, flags=LARGE_QUOTA) as cluster:
-        endpoint = cluster.members[0].client_url
-        for name, words in loads.items():
-            with ThreadPoolExecutor() as pool:
-                other = words and pool.submit(bench, endpoint, "put", *words, "-d", str(seconds + 3))
-                time.sleep(1)
-                puts = bench(endpoint, "put", "-c", "1", "-s", "1", "-d", str(seconds))["results"]["put"]
-                result[name] = [ms(puts[which] / 1e6) for which in ("p50", "p99")]
-                if other:
-                    result[name].append(round(other.result()["results"]["put"]["per_second"]))
-    return result
+def full_quota(kind, seconds=600):
+    """The user's loop, 1 MiB after the other on one key, against a quota of 16 MiB that three members keep by themselves."""
+    with Cluster((kind,) * 3, flags=[f"--quota-backend-bytes={16 << 20}", "--space-policy=auto"]) as cluster:
+        report = bench(cluster.endpoints[0], "put", "--key-space=1", f"--value-size={1 << 20}", "--rate=15", f"--duration={seconds}")
+        puts = report["results"]["put"]
+        return {"puts": puts["count"], "errors": report["errors"], "file-mib": cluster.members[0].status()["dbSize"] >> 20} | {
+            what: ms(puts[what] / 1e6) for what in ("p50", "p99", "max")}
 
 
-MEASURES = {"restart": restart, "ranges": ranges, "cost": cost, "crowd": crowd, "compaction": compaction, "defrag": defrag, "leases": leases,
-            "watchers": watchers, "watchers-on-many": watchers_on_many, "small-keys": small_keys, "large-store": large_store, "neighbours": neighbours}
+MEASURES = {"restart": restart, "ranges": ranges, "cost": cost, "crowd": crowd, "defrag": defrag, "leases": leases,
+            "watchers": watchers, "watchers-on-many": watchers_on_many, "small-keys": small_keys, "large-store": large_store, "full-quota": full_quota}
 
 
 def main():

@@ -1,0 +1,28 @@
+"""The same loads on floor.c: what libuv, nghttp2 and fdatasync alone make of them."""
+
+import pathlib
+import subprocess
+import tempfile
+
+from load import bench, process_seconds
+from ports import free_ports
+
+
+def measure(arguments, answer_bytes, is_durable, seconds):
+    with tempfile.TemporaryDirectory() as folder:
+        subprocess.run(["gcc", "-O2", "-Wall", "-Werror", pathlib.Path(__file__).with_suffix(".c"), "-luv", "-lnghttp2",
+                        "-o", f"{folder}/floor"], check=True)
+        (port,) = free_ports(1)
+        command = [f"{folder}/floor", str(port), str(round(answer_bytes)), *([folder] if is_durable else [])]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as server:
+            try:
+                # Its followers end with it.
+                pids = [int(pid) for pid in server.stdout.readline().split()]
+                before = sum(map(process_seconds, pids))
+                report = bench(f"127.0.0.1:{port}", *arguments, f"--duration={seconds}")
+                used = sum(map(process_seconds, pids)) - before
+            finally:
+                server.kill()
+    assert not report["errors"], report
+    (row,) = report["results"].values()
+    return {"rate": row["per_second"], "cpu_us": used / row["count"] * 1e6}

@@ -1,0 +1,139 @@
+"""What a modest client feels beside maintenance and beside greedy clients: parts of scripts/bench.
+
+Each function returns rows of a table: a title, and the text of a cell.
+"""
+
+import contextlib
+import json
+import subprocess
+import tempfile
+import time
+
+from harness import Cluster
+from load import BENCH, LARGE_QUOTA, age, at_own_addresses, bench, fill, memory_mib, settle, written_mib
+
+
+class TimedPuts:
+    """Small puts by the clock for the length of a `with`; times count from when each was due."""
+
+    def __init__(self, endpoint, rate):
+        self.command = [BENCH, "put", "-e", endpoint, "--prefix=modest/", "--key-space=100", f"--rate={rate}", "--streams=256",
+                        "--duration=600", "--json", "--quiet"]
+
+    def __enter__(self):
+        self.process = subprocess.Popen(self.command, stdout=subprocess.PIPE)
+        time.sleep(0.2)
+        self.started = time.monotonic()
+        return self
+
+    def __exit__(self, *_):
+        self.seconds = time.monotonic() - self.started
+        self.process.terminate()
+        self.times = json.loads(self.process.communicate(timeout=30)[0])["results"]["put"]
+
+    def __str__(self):
+        return f"{self.seconds:.1f} s; {self.times['p99'] / 1000:,.0f}, {self.times['max'] / 1000:,.0f} ms"
+
+
+@contextlib.contextmanager
+def loads(endpoint, *commands):
+    """apus-bench with each of these lines, for the length of a `with`."""
+    processes = [subprocess.Popen([BENCH, *line.split(), "-e", endpoint, "--duration=600", "--quiet"], stdout=subprocess.DEVNULL)
+                 for line in commands]
+    try:
+        yield
+        assert all(each.poll() is None for each in processes), commands
+    finally:
+        for each in processes:
+            each.kill()
+            each.wait()
+
+
+def maintenance(kind, keys=20_000, changes=300_000):
+    """One member with 300,000 changes to 20,000 keys of 1 KB. Beside 200 puts/s: time taken; their p99, the slowest."""
+    def timed(*words):
+        settle(cluster, member.endpoint)
+        with TimedPuts(member.endpoint, 200) as puts:
+            cluster.ctl("--command-timeout=300s", *words, check=True, timeout=310)
+        return str(puts)
+
+    def sizes():
+        status = member.status()
+        return f"{status['dbSize'] >> 20}, {status['dbSizeInUse'] >> 20}, {memory_mib(cluster, 'RssAnon'):.0f} MiB"
+
+    with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
+        member, written = cluster.members[0], written_mib(cluster.folder)
+        age(member.endpoint, keys, changes)
+        rows = {"written to the disk by the changes": f"{written_mib(cluster.folder) - written:.0f} MiB"}
+        # Into memory: the client's disk is not the member's.
+        with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
+            rows["backup"] = timed("snapshot", "save", f"{folder}/backup.db")
+        rows["defragmentation"] = timed("defrag")
+        settle(cluster, member.endpoint)
+        rows["file, in use, own memory"], written = sizes(), written_mib(cluster.folder)
+        rows["`compact --physical`"] = timed("compact", "--physical", str(member.status()["header"]["revision"]))
+        rows["written to the disk by it"] = f"{written_mib(cluster.folder) - written:.0f} MiB"
+        time.sleep(2)
+        rows["file, in use, own memory after it"] = sizes()
+    return rows
+
+
+def follower(kind, keys=20_000, changes=300_000):
+    """A follower that has missed these changes comes back beside 1,000 puts/s: time taken; their p99, the slowest."""
+    with at_own_addresses(kind) as cluster:
+        leader, absent = cluster.leader(), cluster.followers()[0]
+        absent.stop()
+        age(leader.endpoint, keys, changes)
+        time.sleep(2)
+        with TimedPuts(leader.endpoint, 1000) as puts:
+            absent.start().wait_ready(120)
+            cluster.ctl("--command-timeout=60s", "get", "any", endpoints=[absent.endpoint], check=True, timeout=70)
+    return {"until it answers a linearizable read": str(puts)}
+
+
+NEIGHBOURS = {
+    "nobody": [],
+    "2 that list 100,000 keys, 4 that put": ["range -c 2 --span 100000", "put -c 4"],
+    "12 that list, 40 that put": ["range -c 12 --span 100000", "put -c 40"],
+    "one with 10,000 watches, 1,000 events/s": ["watch --watchers 10000 --one-key-each --key-space 10000 --rate 1000"],
+    "one with 1,024 puts of 256 B in flight": ["put -s 1024"],
+    "one with 32 puts of 100 KiB": ["put -s 32 --value-size 102400 --key-space 100 --prefix large/"],
+    "one with 32 puts of 1 MB": ["put -s 32 --value-size 1000000 --key-space 20 --prefix large/"],
+}
+
+
+def neighbours(kind, seconds=2):
+    """Median and p99 of 200 calls/s at three members, beside other clients: puts; linearizable reads; renewals of a lease."""
+    def times(*words):
+        (row,) = bench(endpoint, *words, "--rate=200", "--streams=256", f"--duration={seconds}")["results"].values()
+        return f"{row['p50'] / 1000:,.1f}, {row['p99'] / 1000:,.1f}"
+
+    rows = {}
+    with at_own_addresses(kind) as cluster:
+        endpoint = cluster.leader().endpoint
+        age(endpoint, 100_000, 100_000, size=256)
+        bench(endpoint, "lease-grant", "--total=1")
+        for name, commands in NEIGHBOURS.items():
+            settle(cluster, endpoint)
+            with loads(endpoint, *commands):
+                time.sleep(0.1)
+                rows[name] = f"{times('put')}; {times('range')}; {times('lease-keepalive', '--leases=1')} ms"
+    return rows
+
+
+def peak(kind):
+    """Own memory of one member when 20 clients ask for 100 MB each and go away."""
+    with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
+        endpoint = cluster.endpoints[0]
+        fill(endpoint, 100_000, size=1000)
+        settle(cluster, endpoint)
+        sizes = [memory_mib(cluster, "RssAnon")]
+        with loads(endpoint, "range -c 20 --span 100000"):
+            time.sleep(1.5)
+            sizes.append(memory_mib(cluster, "RssAnon"))
+        time.sleep(8)
+        sizes.append(memory_mib(cluster, "RssAnon"))
+    return {"before, when they go, 8 s later": ", ".join(f"{size:,.0f}" for size in sizes) + " MiB"}
+
+
+PARTS = {each.__name__: each for each in (maintenance, follower, peak, neighbours)}
