@@ -11,7 +11,7 @@ extension WriteAheadLog {
   }
 
   /// Beyond this the page cache is as quick.
-  static let directBytesMax = 512 << 10
+  static let directBytesMax = 64 << 10
 
   /// Writes what is pending as whole blocks: the bytes of the first one that are in the log already
   /// are written again as they are, and behind the last frame the log holds nothing but zeros.
