@@ -22,7 +22,8 @@ def disk_fault(ctx, member, rule, must_end):
         time.sleep(0.02)
     if must_end and member.disk_hits() > hits and member.running:
         ctx.problems.append(f"{member.name} goes on after {rule}: {member.log_text()[-1000:]}")
-    if not must_end and not member.running:
+    # A fault of the links that goes on beside this one may kill it.
+    if not must_end and not member.running and not member.stopped_on_purpose:
         ctx.problems.append(f"{member.name} ended with {member.process.returncode} after {rule}: "
                             f"{member.log_text()[-1500:]}")
     if member.disk_hits() == hits:
