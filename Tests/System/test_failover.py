@@ -1,6 +1,5 @@
 """Members are killed, paused and left behind; nothing acknowledged is lost, nothing stale is read."""
 
-import itertools
 import signal
 import threading
 import time
@@ -31,12 +30,12 @@ class Client:
 
 
 class Writers(threading.Thread):
-    """Puts without pause through the given members, and remembers what was acknowledged when."""
+    """Puts without pause through the given members, and remembers what was acknowledged."""
 
     def __init__(self, api, endpoints, prefix=b"load"):
         super().__init__(daemon=True)
         self.clients = [Client(api, endpoint) for endpoint in endpoints]
-        self.prefix, self.acknowledged, self.times = prefix, {}, []
+        self.prefix, self.acknowledged = prefix, {}
         self.halt = threading.Event()
 
     def run(self):
@@ -47,7 +46,6 @@ class Writers(threading.Thread):
             try:
                 client.put(key, b"%d" % number, timeout=0.4)
                 self.acknowledged[key] = b"%d" % number
-                self.times.append(time.monotonic())
             except grpc.RpcError:
                 time.sleep(0.005)
             number += 1
@@ -56,10 +54,12 @@ class Writers(threading.Thread):
         self.halt.set()
         self.join(10)
 
-    def longest_gap(self, since):
-        """Seconds between two acknowledgements after `since`."""
-        times = [since] + [each for each in self.times if each > since]
-        return max(after - before for before, after in itertools.pairwise(times))
+    def wait_for(self, count, timeout=20):
+        """Until so many more are acknowledged."""
+        wanted, deadline = len(self.acknowledged) + count, time.monotonic() + timeout
+        while len(self.acknowledged) < wanted:
+            assert time.monotonic() < deadline, "writes do not succeed"
+            time.sleep(0.02)
 
 
 def expect_all(api, cluster, acknowledged):
@@ -93,17 +93,16 @@ def test_kill_leader_under_load(api):
         for number, each in enumerate(writers):
             each.prefix = b"load/%d" % number
             each.start()
-        time.sleep(2)
-        killed_at = time.monotonic()
+            each.wait_for(500)
         leader.kill()
-        time.sleep(4)
+        # How soon is counted in ticks by ElectionTests, and measured by `scripts/faults --measure`.
+        for each in writers:
+            each.wait_for(500)
         leader.start()
         leader.wait_ready()
-        time.sleep(1)
         for each in writers:
+            each.wait_for(200)
             each.finish()
-            assert each.longest_gap(killed_at) < 2, "writes must succeed again within 2 s"
-            assert len(each.acknowledged) > 200
         expect_all(api, cluster, {k: v for each in writers for k, v in each.acknowledged.items()})
         expect_equal_hashes(api, cluster)
 

@@ -110,8 +110,12 @@ extension RaftCore {
 
   // MARK: - Votes
 
-  private mutating func requestVotes(kind: Message.Kind, term: Term, context: Bytes) {
+  /// - Parameter voter: the only one to ask, unless it has answered.
+  private mutating func requestVotes(
+    kind: Message.Kind, term: Term, context: Bytes, of voter: MemberID? = nil
+  ) {
     for member in members where member.id != id && !member.isLearner {
+      guard voter == nil || member.id == voter && member.granted == nil else { continue }
       send(
         Message(
           kind: kind, to: member.id, term: term, logTerm: log.lastTerm, index: log.lastIndex,
@@ -125,8 +129,14 @@ extension RaftCore {
     let response: Message.Kind = isPreVote ? .preVoteResponse : .voteResponse
     let isFree =
       vote == message.from || (vote == 0 && leader == 0) || (isPreVote && message.term > term)
-    guard isFree, log.isUpToDate(index: message.index, term: message.logTerm) else {
+    let isUpToDate = log.isUpToDate(index: message.index, term: message.logTerm)
+    guard isFree, isUpToDate else {
       send(Message(kind: response, to: message.from, term: term, reject: true))
+      // It ignored our request while it still counted on the old leader, and cannot win against our log:
+      // unless it is asked again, nobody leads for a whole timeout more.
+      if role == .preCandidate, !isUpToDate {
+        requestVotes(kind: .preVote, term: term + 1, context: [], of: message.from)
+      }
       return
     }
     if !isPreVote {

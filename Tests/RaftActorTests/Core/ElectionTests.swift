@@ -152,6 +152,24 @@ import Testing
     }
   }
 
+  /// Whichever survivor has the longer log, ticks first, or has drawn the shorter timeout.
+  @Test(arguments: [0, 2, 3] as [MemberID], [[2, 3], [3, 2]] as [[MemberID]])
+  func survivorsElectWithinOneTimeout(lagging: MemberID, order: [MemberID]) {
+    for timeouts in (10...12).flatMap({ first in (10...12).map { [first, $0] } }) {
+      var group = CoreGroup([1, 2, 3])
+      group.elect(1)
+      group.drops = { $0.to == lagging }
+      _ = group.with(1) { $0.propose([[7]]) }
+      group.settle()
+      group.drops = { $0.to == 1 || $0.from == 1 }
+      for (id, timeout) in zip(order, timeouts) {
+        _ = group.with(id) { $0.electionTimeout = timeout }
+      }
+      for _ in 0..<12 { for id in order { group.tick(id) } }
+      #expect(order.contains { group.core($0).role == .leader }, "\(timeouts)")
+    }
+  }
+
   @Test func aPreCandidateStepsBackForNobodyElse() {
     // A lower id, an older log, another round, and one that may not lead.
     let asked: [(MemberID, Term, LogIndex, Term)] = [
