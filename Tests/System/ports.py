@@ -6,7 +6,8 @@ import socket
 
 # Below those that kernels give to outgoing connections: these could take a member's port while it restarts. Every process that
 # runs tests beside others has its own, and begins somewhere in them, as somebody may run tests twice at once.
-_COUNT = 5000
+# `launcher add` goes on 10,000 higher.
+_COUNT = 2500
 _FIRST = 10_000 + _COUNT * (int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")) % 4)
 _NEXT = itertools.count(os.getpid() * 97)
 

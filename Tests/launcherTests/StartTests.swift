@@ -31,7 +31,10 @@ private func cluster(_ members: [MemberPlan], dataDirectory: String = "d") -> Cl
 }
 
 @Test func thePortsOfANewMemberGoOn() {
-  let free = FreeAddresses(beside: cluster([plan("m1", 2379), plan("m2", 22379)]))
+  let file = cluster([plan("m1", 2379), plan("m2", 22379)])
+  let moved = FreeAddresses(beside: file) { $0.port == 32379 }
+  #expect((moved.client.port, moved.peer.port) == (32380, 32381))
+  let free = FreeAddresses(beside: file) { _ in false }
   #expect(free.client.description == "http://127.0.0.1:32379")
   #expect(free.peer.description == "http://127.0.0.1:32380")
 }

@@ -307,20 +307,23 @@ struct MemberRoll {
   }
 }
 
-/// Addresses for one more member: the next ports in the manner of the others.
+/// Addresses for one more member: the next free ports in the manner of the others.
 struct FreeAddresses {
   private static let step: UInt16 = 10_000
   let client: EtcdURL
   let peer: EtcdURL
 
-  init(beside file: ClusterFile) {
+  init(beside file: ClusterFile, isInUse: (EtcdURL) -> Bool = Preflight.isInUse) {
     let taken = Set(file.members.flatMap { [$0.clientURL.port, $0.peerURL.port] })
     let last = file.members.last
     func next(_ url: EtcdURL?, _ fallback: UInt16, _ taken: Set<UInt16>) -> EtcdURL {
       let before = url?.port ?? fallback
       var port = before < UInt16.max - Self.step ? before + Self.step : before - Self.step
-      while taken.contains(port) { port = port < UInt16.max ? port + 1 : 1024 }
-      return EtcdURL(scheme: url?.scheme ?? .http, host: url?.host ?? "127.0.0.1", port: port)
+      while true {
+        let next = EtcdURL(scheme: url?.scheme ?? .http, host: url?.host ?? "127.0.0.1", port: port)
+        if !taken.contains(port), !isInUse(next) { return next }
+        port = port < UInt16.max ? port + 1 : 1024
+      }
     }
     client = next(last?.clientURL, 2379, taken)
     peer = next(last?.peerURL, 2380, taken.union([client.port]))

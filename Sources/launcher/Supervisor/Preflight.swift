@@ -100,6 +100,8 @@ enum Preflight {
     }
   }
 
+  static func isInUse(_ url: EtcdURL) -> Bool { bindError(url) == EADDRINUSE }
+
   /// Listens for a moment; 0 if that works.
   private static func bindError(_ url: EtcdURL) -> Int32 {
     var hints = addrinfo()
