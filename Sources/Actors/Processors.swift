@@ -6,7 +6,7 @@ import Glibc
 public enum Processors {
   /// Those it may run on, within its container's quota. `GOMAXPROCS` overrides both, as it does for etcd.
   public static var count: Int {
-    if let count = getenv("GOMAXPROCS").flatMap({ Int(String(cString: $0)) }), count > 0 {
+    if let count = ProcessEnvironment.variables["GOMAXPROCS"].flatMap({ Int($0) }), count > 0 {
       return count
     }
     let limit = (try? WholeFile.read("/sys/fs/cgroup/cpu.max")).flatMap(count(allowedBy:))

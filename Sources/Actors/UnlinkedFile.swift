@@ -1,3 +1,4 @@
+import Base
 import CLibUV
 import Glibc
 
@@ -33,9 +34,9 @@ public final class UnlinkedFile: Sendable {
   ///   back with a part of the content.
   @discardableResult
   public static func unlink(_ path: String, inSlices: Bool) -> Int32 {
-    var (status, disk) = (stat(), statvfs())
-    guard lstat(path, &status) == 0, status.st_size > sliceBytes, statvfs(path, &disk) == 0,
-      disk.f_bavail * disk.f_frsize >= roomBytesMin, let thread
+    var status = stat()
+    guard lstat(path, &status) == 0, status.st_size > sliceBytes,
+      Directory.freeBytes(at: path) ?? 0 >= roomBytesMin, let thread
     else { return Glibc.unlink(path) }
     let descriptor = open(path, (inSlices ? O_WRONLY : O_RDONLY) | O_CLOEXEC)
     let (result, error) = (Glibc.unlink(path), errno)

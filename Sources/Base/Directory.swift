@@ -2,6 +2,13 @@ internal import Glibc
 
 /// What lies in a directory.
 public enum Directory {
+  /// What anybody may still write to the file system of `path`.
+  public static func freeBytes(at path: String) -> Int64? {
+    var disk = statvfs()
+    guard statvfs(path, &disk) == 0 else { return nil }
+    return Int64(clamping: UInt64(disk.f_bavail) * UInt64(disk.f_frsize))
+  }
+
   /// The names in it, sorted.
   public static func names(_ path: String) throws(PathError) -> [String] {
     guard let stream = opendir(path) else { throw PathError("open", path) }

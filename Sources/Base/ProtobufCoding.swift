@@ -146,6 +146,17 @@ public struct ProtobufReader {
     public func bytes() throws(ProtobufError) -> Bytes { Bytes(try buffer()) }
   }
 
+  /// The value of one int64 field of a message; 0 if it is not there.
+  public static func int64(_ number: Int, in message: UnsafeRawBufferPointer) throws(ProtobufError)
+    -> Int64
+  {
+    var (reader, value) = (Self(message), Int64(0))
+    while let field = try reader.next() {
+      if field.number == number { value = try field.int64() }
+    }
+    return value
+  }
+
   /// The next field, or nil at the end.
   public mutating func next() throws(ProtobufError) -> Field? {
     guard offset < buffer.count else { return nil }

@@ -42,7 +42,7 @@ public enum HelpText {
     let width = (command.subcommands.map(\.name.count).max() ?? 0) + 1
     func rows(_ commands: [CommandSpec]) -> String {
       commands.sorted { $0.name < $1.name }.map {
-        "  \(pad($0.name, width))\($0.summary)\n"
+        "  \($0.name.padded(to: width))\($0.summary)\n"
       }.joined()
     }
     var text = ""
@@ -59,7 +59,7 @@ public enum HelpText {
   public static func flagList(_ flags: [FlagSpec]) -> String {
     let rows = flagRows(flags)
     let width = (rows.map(\.0.count).max() ?? 0) + 3
-    return rows.map { pad($0.0, width) + $0.1 + "\n" }.joined()
+    return rows.map { $0.0.padded(to: width) + $0.1 + "\n" }.joined()
   }
 
   /// The flags in order: how each is written, and what it does.
@@ -90,9 +90,5 @@ public enum HelpText {
     case .duration: " (default \(flag.initial))"
     case .list: " (default [\(flag.initial)])"
     }
-  }
-
-  private static func pad(_ text: String, _ width: Int) -> String {
-    text + String(repeating: " ", count: max(0, width - text.count))
   }
 }

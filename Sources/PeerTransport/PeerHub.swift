@@ -69,7 +69,7 @@ final class PeerHub {
   private var lastChecksum: UInt64 = 0
   @exclusivity(unchecked) private var received: [Message] = []
   private var wasRemovedReported = false
-  private var refusalLogDue: Duration = .zero
+  private var refusalLogDue: Instant = .zero
   private var isStopped = false
 
   init(
@@ -100,7 +100,7 @@ final class PeerHub {
   }
 
   /// Of the monotonic clock.
-  var now: Duration { Instant.now - Instant.zero }
+  var now: Instant { .now }
 
   /// What a connection to `url` goes through; nil for a plain one.
   func security(for url: PeerURL) -> TLSDialer? {
@@ -301,7 +301,7 @@ final class PeerHub {
     dropRemotes { removed.contains($0.id) }
   }
 
-  private func add(_ member: PeerMember, now: Duration) {
+  private func add(_ member: PeerMember, now: Instant) {
     for peer in peers where peer.id == member.id { peer.stop() }
     peers.removeAll { $0.id == member.id }
     let peer = RemotePeer(member: member, hub: self)

@@ -26,11 +26,11 @@ final class RemotePeer {
 
   private(set) var isActive = false
   private var unreachableReported = false
-  private var removedAt: Duration?
-  private var probeDue: Duration
+  private var removedAt: Instant?
+  private var probeDue: Instant
   private var isProbing = false
-  private var unhealthyLogDue: Duration = .zero
-  private var refusalLogDue: Duration = .zero
+  private var unhealthyLogDue: Instant = .zero
+  private var refusalLogDue: Instant = .zero
 
   init(member: PeerMember, hub: PeerHub) {
     id = member.id
@@ -231,7 +231,7 @@ final class RemotePeer {
     }
   }
 
-  private func probe(now: Duration) {
+  private func probe(now: Instant) {
     guard now >= probeDue, !isProbing, !isRemoved else { return }
     probeDue = now + Self.probeInterval
     isProbing = true
@@ -270,11 +270,11 @@ final class RemotePeer {
 
   func update(_ urls: [String]) { addresses.update(urls) }
 
-  func remove(now: Duration) {
+  func remove(now: Instant) {
     if removedAt == nil { removedAt = now }
   }
 
-  func tick(now: Duration) {
+  func tick(now: Instant) {
     for reader in readers { reader.tick(now: now) }
     for kind in PeerStreamKind.allCases where !writer(kind).tick(now: now) {
       lostWriter(kind, "i/o timeout")
@@ -285,7 +285,7 @@ final class RemotePeer {
     probe(now: now)
   }
 
-  func isGraceOver(now: Duration) -> Bool {
+  func isGraceOver(now: Instant) -> Bool {
     removedAt.map { now >= $0 + Self.graceTime } ?? false
   }
 

@@ -88,9 +88,7 @@ extension KVStore {
 
   /// True if it cannot be told.
   private func diskHasRoom(for bytes: Int64) -> Bool {
-    var status = statvfs()
-    guard statvfs(backend.directory, &status) == 0 else { return true }
-    return Int64(clamping: UInt64(status.f_bavail) * UInt64(status.f_frsize)) >= bytes
+    Directory.freeBytes(at: backend.directory) ?? .max >= bytes
   }
 }
 

@@ -1,5 +1,6 @@
 // Ranges of keys.
 
+import Base
 package import FoundationEssentials
 
 /// Bounds with a meaning of their own.
@@ -8,15 +9,5 @@ package enum KeyRange {
   package static let zero = Data([0])
 
   /// The smallest key greater than all keys with this prefix.
-  package static func end(ofPrefix prefix: Data) -> Data {
-    var bytes = Array(prefix)
-    while let last = bytes.last {
-      if last < 0xff {
-        bytes[bytes.count - 1] = last + 1
-        return Data(bytes)
-      }
-      bytes.removeLast()
-    }
-    return zero
-  }
+  package static func end(ofPrefix prefix: Data) -> Data { Data(Bytes(prefix).prefixEnd) }
 }

@@ -33,8 +33,8 @@ final class PeerClientConnection {
   private var phase = Phase.closed
   private let codec = HTTP1ClientCodec()
   private var call: PeerCall?
-  private var deadline: Duration = .zero
-  private var idleSince: Duration = .zero
+  private var deadline: Instant = .zero
+  private var idleSince: Instant = .zero
   private var head: HTTP1ResponseHead?
   private var body: Bytes = []
   private var isComplete = false
@@ -177,7 +177,7 @@ final class PeerClientConnection {
     if !isClosed { end(error) }
   }
 
-  func tick(now: Duration) {
+  func tick(now: Instant) {
     if call != nil {
       if now >= deadline { abort(.timeout) }
     } else if now >= idleSince + Self.idleTime {

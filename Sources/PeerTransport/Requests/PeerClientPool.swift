@@ -60,7 +60,7 @@ final class PeerClientPool {
     startNext()
   }
 
-  func tick(now: Duration) {
+  func tick(now: Instant) {
     for connection in connections { connection.tick(now: now) }
   }
 

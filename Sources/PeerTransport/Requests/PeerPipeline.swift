@@ -21,7 +21,7 @@ final class PeerPipeline {
   private let hub: PeerHub
   private let id: MemberID
   private let pool: PeerClientPool
-  private var blockedUntil: Duration = .zero
+  private var blockedUntil: Instant = .zero
   var onOutcome: (Outcome) -> Void = { _ in }
 
   init(hub: PeerHub, id: MemberID, addresses: PeerAddresses) {
@@ -64,7 +64,7 @@ final class PeerPipeline {
     }
   }
 
-  func tick(now: Duration) { pool.tick(now: now) }
+  func tick(now: Instant) { pool.tick(now: now) }
 
   func stop() { pool.stop() }
 }

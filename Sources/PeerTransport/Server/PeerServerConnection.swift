@@ -51,7 +51,7 @@ final class PeerServerConnection {
   private var incoming: Incoming?
   private var slots: [Slot] = []
   private var slotCount: UInt64 = 0
-  private var lastHeard: Duration
+  private var lastHeard: Instant
   private var heardSinceTick = false
   private var isPaused = false
 
@@ -312,7 +312,7 @@ final class PeerServerConnection {
 
   // MARK: Time
 
-  func tick(now: Duration) {
+  func tick(now: Instant) {
     if heardSinceTick {
       heardSinceTick = false
       if case .draining = phase {} else { lastHeard = now }

@@ -36,7 +36,7 @@ final class SnapshotSender {
   private var isAnswered = false
   private var isEnded = false
   private var sentBytes = 0
-  private var progress: (acknowledged: Int, at: Duration)
+  private var progress: (acknowledged: Int, at: Instant)
   private let began: Instant
 
   init(message: Message, path: String, url: PeerURL, to member: MemberID, hub: PeerHub) {
@@ -171,7 +171,7 @@ final class SnapshotSender {
     end("unexpected http status \(status ?? 0): \(text)")
   }
 
-  func tick(now: Duration) {
+  func tick(now: Instant) {
     guard let connection, !isEnded else { return }
     let acknowledged = sentBytes - connection.queuedBytes
     if acknowledged != progress.acknowledged { progress = (acknowledged, now) }

@@ -25,12 +25,12 @@ final class PeerStreamReader {
   private let peer: RemotePeer
   private let hub: PeerHub
   private var phase = Phase.waiting
-  private var dialDue: Duration = .zero
+  private var dialDue: Instant = .zero
   private var url: PeerURL?
   private var codec = HTTP1ClientCodec()
   private var messages = MessageStreamDecoder()
   private var appends: MsgAppV2Decoder
-  private var lastHeard: Duration = .zero
+  private var lastHeard: Instant = .zero
   private var heardSinceTick = false
   private var refusal: (status: Int, body: Bytes)?
   /// Why the bytes under way end the stream.
@@ -47,7 +47,7 @@ final class PeerStreamReader {
 
   var isStreaming: Bool { if case .streaming = phase { true } else { false } }
 
-  func tick(now: Duration) {
+  func tick(now: Instant) {
     switch phase {
     case .waiting:
       if now >= dialDue { dial(now) }
@@ -77,7 +77,7 @@ final class PeerStreamReader {
 
   // MARK: Opening
 
-  private func dial(_ now: Duration) {
+  private func dial(_ now: Instant) {
     dialDue = now + Self.redialInterval
     guard !peer.isRemoved, let url = peer.addresses.current else { return }
     self.url = url

@@ -26,8 +26,8 @@ final class PeerStreamWriter {
   /// What the socket had not taken when the chunk was begun.
   private var queuedBytes = 0
   private var writtenBytes = 0
-  private var heartbeatDue: Duration = .zero
-  private var progress: (acknowledged: Int, at: Duration) = (0, .zero)
+  private var heartbeatDue: Instant = .zero
+  private var progress: (acknowledged: Int, at: Instant) = (0, .zero)
 
   init(kind: PeerStreamKind, configuration: PeerConfiguration) {
     self.kind = kind
@@ -39,7 +39,7 @@ final class PeerStreamWriter {
   var isDirty: Bool { !chunk.isEmpty }
 
   /// Takes over a connection whose response head has been written; an earlier one is closed.
-  func attach(_ connection: StreamConnection, now: Duration) {
+  func attach(_ connection: StreamConnection, now: Instant) {
     self.connection?.close()
     self.connection = connection
     encoder = MsgAppV2Encoder()
@@ -105,7 +105,7 @@ final class PeerStreamWriter {
 
   /// Keeps the stream alive.
   /// - Returns: false if the other end has taken nothing for too long.
-  func tick(now: Duration) -> Bool {
+  func tick(now: Instant) -> Bool {
     guard let connection else { return true }
     let queued = connection.queuedBytes
     let acknowledged = writtenBytes - queued

@@ -18,7 +18,7 @@ public struct Trace: Sendable {
   mutating func note(_ time: UInt64, _ text: @autoclosure () -> String) {
     guard linesMax > 0 else { return }
     let milliseconds = String(time / 1_000_000)
-    let line = String(repeating: " ", count: max(0, 8 - milliseconds.count)) + milliseconds
+    let line = milliseconds.padded(to: 8, .right)
     if lines.count < linesMax {
       lines.append("\(line) ms  \(text())")
     } else {

@@ -16,7 +16,6 @@ struct EdgeReadAhead: ~Copyable {
   /// What may stand behind a value: a lease, as a tag and ten bytes.
   private static let tailBytes = 16
 
-  private let environment: Environment
   private let lead: TableCursor
   /// Records behind the scan's present one that the lead has passed.
   private var ahead = 0
@@ -25,11 +24,8 @@ struct EdgeReadAhead: ~Copyable {
   private var isAmongLong = false
 
   init(_ environment: Environment, _ txn: OpaquePointer) throws(BackendError) {
-    self.environment = environment
     lead = try TableCursor(environment, txn, .key)
   }
-
-  deinit { if isAmongLong { environment.advise(MADV_NORMAL) } }
 
   /// The scan has come to this record.
   mutating func visit(_ entry: TableCursor.Entry) throws(BackendError) {
@@ -49,13 +45,7 @@ struct EdgeReadAhead: ~Copyable {
 
   private mutating func note(isLong: Bool) {
     shortRun = isLong ? 0 : shortRun + 1
-    if isLong, !isAmongLong {
-      isAmongLong = true
-      environment.advise(MADV_RANDOM)
-    } else if isAmongLong, shortRun == Self.shortRunMax {
-      isAmongLong = false
-      environment.advise(MADV_NORMAL)
-    }
+    isAmongLong = isLong || isAmongLong && shortRun < Self.shortRunMax
   }
 
   private static func fetchEdges(_ record: UnsafeRawBufferPointer) {

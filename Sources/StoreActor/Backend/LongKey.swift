@@ -48,15 +48,3 @@ enum LongKey {
     )
   }
 }
-
-extension UnsafeRawBufferPointer {
-  /// Unsigned byte order, the shorter first on a tie.
-  func compare(_ other: UnsafeRawBufferPointer) -> Int {
-    let common = Swift.min(count, other.count)
-    if common > 0, let left = baseAddress, let right = other.baseAddress {
-      let order = Int(memcmp(left, right, common))
-      if order != 0 { return order }
-    }
-    return count - other.count
-  }
-}

@@ -132,8 +132,8 @@ struct LoadOptions: ParsableArguments {
   func plan(_ target: LoadTarget) -> LoadPlan {
     LoadPlan(
       target: target, connections: connections, streams: streams, workers: threads,
-      rate: rate, warmUpNanoseconds: UInt64(warmUp * 1e9),
-      durationNanoseconds: total > 0 ? UInt64(Int64.max) / 2 : UInt64(duration * 1e9),
+      rate: rate, warmUp: .seconds(warmUp),
+      duration: total > 0 ? .nanoseconds(Int64.max / 2) : .seconds(duration),
       total: total)
   }
 }

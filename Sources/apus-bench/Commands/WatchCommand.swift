@@ -72,15 +72,15 @@ struct WatchCommand: AsyncParsableCommand {
     var report = Report(command: "watch")
     var seconds = duration
     if putsInFlight > 0 {
-      let nanoseconds = UInt64(duration * 1e9)
+      let length = Duration.seconds(duration)
       let puts = try await LoadRunner.run(
         workload, putPlan(putEndpoints == nil ? target : try await server.resolve(putEndpoints)),
         progress: output.progress
       ) { begin in
-        watch.loop.execute { watch.begin(from: begin, end: begin + nanoseconds) }
+        watch.loop.execute { watch.begin(from: begin, end: begin + length) }
       }
       report = Report(command: "watch", puts, generatorCPU: 0)
-      seconds = Double(puts.elapsedNanoseconds) / 1e9
+      seconds = puts.elapsed.inSeconds
       report.facts = [("seconds", .rounded(seconds))]
       try await waitForLastEvents(watch)
     } else {
@@ -120,6 +120,6 @@ struct WatchCommand: AsyncParsableCommand {
   private func putPlan(_ target: LoadTarget) -> LoadPlan {
     LoadPlan(
       target: target, connections: 1, streams: putsInFlight, workers: 1, rate: rate,
-      warmUpNanoseconds: 0, durationNanoseconds: UInt64(duration * 1e9), total: 0)
+      warmUp: .zero, duration: .seconds(duration), total: 0)
   }
 }

@@ -48,8 +48,8 @@ struct ComparedCluster {
     // Anew each time: a token may have expired, another member may lead.
     let plan = LoadPlan(
       target: try await access.open(leaderOnly: isLeaderOnly), connections: load.connections,
-      streams: load.streams, workers: 1, rate: 0, warmUpNanoseconds: 0,
-      durationNanoseconds: time.nanoseconds, total: load.total)
+      streams: load.streams, workers: 1, rate: 0, warmUp: .zero,
+      duration: time, total: load.total)
     let result = try await LoadRunner.run(workload(load), plan, progress: Progress(isShown: false))
     if result.wasInterrupted { throw LoadError(description: "interrupted") }
     return Report(command: load.title, result, generatorCPU: 0)

@@ -16,17 +16,7 @@ struct KeyShape: Sendable {
   var count: Int { prefix.count + digits }
 
   /// The end of a range of all keys with the prefix.
-  var prefixEnd: [UInt8] {
-    var end = prefix
-    while let last = end.last {
-      if last < 0xff {
-        end[end.count - 1] = last + 1
-        return end
-      }
-      end.removeLast()
-    }
-    return [0]
-  }
+  var prefixEnd: [UInt8] { prefix.prefixEnd }
 }
 
 extension ProtobufWriter {

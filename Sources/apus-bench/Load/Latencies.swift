@@ -1,5 +1,6 @@
 // A histogram of times.
 
+import Base
 import Histogram
 
 /// Times from 1 ns to 10 minutes, exact to three digits.
@@ -8,8 +9,8 @@ struct Latencies: Sendable {
     highestTrackableValue: 600_000_000_000, numberOfSignificantValueDigits: .three)
   private(set) var count = 0
 
-  mutating func record(_ nanoseconds: UInt64, count: Int = 1) {
-    histogram.record(min(nanoseconds, 600_000_000_000), count: UInt64(count))
+  mutating func record(_ time: Duration, count: Int = 1) {
+    histogram.record(min(time.nanoseconds, 600_000_000_000), count: UInt64(count))
     self.count += count
   }
 

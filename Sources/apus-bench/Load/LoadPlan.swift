@@ -1,5 +1,7 @@
 // How a load is put on servers, apart from what its requests say.
 
+import Base
+
 /// Where the calls go, how many at a time, how fast, for how long.
 struct LoadPlan: Sendable {
   var target: LoadTarget
@@ -8,16 +10,16 @@ struct LoadPlan: Sendable {
   var workers: Int
   /// Calls per second by the clock; 0 sends the next one when the last was answered.
   var rate: Double
-  var warmUpNanoseconds: UInt64
-  var durationNanoseconds: UInt64
+  var warmUp: Duration
+  var duration: Duration
   /// Ends after so many calls; 0 for no such end.
   var total: Int
   /// Calls due within one tick of a fixed rate are sent together.
-  var tickNanoseconds: UInt64 = 1_000_000
-  var connectTimeoutMilliseconds = 10_000
+  var tick = Duration.milliseconds(1)
+  var connectTimeout = Duration.seconds(10)
 }
 
-/// What came of it. Times are nanoseconds.
+/// What came of it.
 struct LoadResult: Sendable {
   var latencies: [Method: Latencies] = [:]
   /// Of these, calls that were answered before the end. With a fixed rate, later answers count for
@@ -30,7 +32,7 @@ struct LoadResult: Sendable {
   /// warm-up too.
   var ended = 0
   var receivedBytes = 0
-  var elapsedNanoseconds: UInt64 = 0
+  var elapsed = Duration.zero
   var wasInterrupted = false
 
   mutating func add(_ other: LoadResult) {
@@ -41,6 +43,6 @@ struct LoadResult: Sendable {
     ended += other.ended
     wasInterrupted = wasInterrupted || other.wasInterrupted
     receivedBytes += other.receivedBytes
-    elapsedNanoseconds = max(elapsedNanoseconds, other.elapsedNanoseconds)
+    elapsed = max(elapsed, other.elapsed)
   }
 }

@@ -1,6 +1,7 @@
 // All workers of a load, from the first connection to the summed result.
 
 import Actors
+import Base
 import Glibc
 import Synchronization
 
@@ -16,7 +17,7 @@ enum LoadRunner {
   ///   - onBegin: called with the time when all connections are there and the load begins.
   static func run(
     _ workload: Workload, _ plan: LoadPlan, progress: Progress,
-    onBegin: (UInt64) -> Void = { _ in }
+    onBegin: (Instant) -> Void = { _ in }
   ) async throws -> LoadResult {
     var plan = plan
     plan.workers = max(1, min(plan.workers, plan.connections))
@@ -36,12 +37,12 @@ enum LoadRunner {
       }
       if let problem { throw LoadError(description: problem) }
     }
-    onBegin(monotonicNanoseconds())
+    onBegin(Instant.now)
     return await measure(workers, progress)
   }
 
   private static func measure(_ workers: [LoadWorker], _ progress: Progress) async -> LoadResult {
-    let begin = monotonicNanoseconds() + 5_000_000
+    let begin = Instant.now + .milliseconds(5)
     let reporter = Task {
       await progress.follow { workers.reduce(0) { $0 + $1.completed.load(ordering: .relaxed) } }
     }

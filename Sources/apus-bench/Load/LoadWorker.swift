@@ -1,6 +1,7 @@
 // One thread of the generator: its connections, and the next request for every free slot.
 
 import Actors
+import Base
 import Glibc
 import Synchronization
 
@@ -13,8 +14,8 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
 
   private static let connectsAtOnceMax = 128
   private static let flushedLaterMax = 32
-  private static let drainNanosecondsMax: UInt64 = 10_000_000_000
-  private static let reconnectMilliseconds = 200
+  private static let drainTimeMax = Duration.seconds(10)
+  private static let reconnectDelay = Duration.milliseconds(200)
 
   let loop: EventLoop
   /// Calls that have ended. Any thread.
@@ -36,10 +37,10 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
   private var result = LoadResult()
   private var inFlight = 0
   private var issued = 0
-  private var recordFrom: UInt64 = 0
-  private var begin: UInt64 = 0
-  private var end: UInt64 = 0
-  private var last: UInt64 = 0
+  private var recordFrom = Instant.zero
+  private var begin = Instant.zero
+  private var end = Instant.zero
+  private var last = Instant.zero
   /// Fixed rate: slots without a call, and the call that is due next.
   private var free: [(connection: Int, slot: Int)] = []
   private var nextDue = 0
@@ -93,7 +94,7 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
   private func connectMore() {
     while connecting < Self.connectsAtOnceMax, let next = unconnected.popLast() {
       connecting += 1
-      next.connect(timeoutMilliseconds: plan.connectTimeoutMilliseconds)
+      next.connect(timeout: plan.connectTimeout)
     }
     if connecting == 0, phase == .connecting { connected(nil) }
   }
@@ -125,9 +126,9 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
 
   private func connectAgain(_ connection: LoadConnection) {
     let timer = LoopTimer(loop: loop) { [unowned self, unowned connection] in
-      if phase == .running { connection.connect(timeoutMilliseconds: 2000) }
+      if phase == .running { connection.connect(timeout: .seconds(2)) }
     }
-    timer.schedule(after: .milliseconds(Self.reconnectMilliseconds))
+    timer.schedule(after: Self.reconnectDelay)
   }
 
   // MARK: Running
@@ -135,19 +136,19 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
   /// Starts the load; `done` gets the result after the last answer. Loop thread only.
   ///
   /// - Parameter begin: where the clock of a fixed rate begins; other loads begin at once.
-  func run(from begin: UInt64, _ done: @escaping (LoadResult) -> Void) {
+  func run(from begin: Instant, _ done: @escaping (LoadResult) -> Void) {
     loop.preconditionOnLoop()
     onDone = done
     phase = .running
     signals = [SIGINT, SIGTERM].compactMap {
       try? SignalSource($0, loop: loop) { [unowned self] in interrupt() }
     }
-    self.begin = share.rate > 0 ? begin : monotonicNanoseconds()
-    recordFrom = self.begin + plan.warmUpNanoseconds
-    end = recordFrom.addingReportingOverflow(plan.durationNanoseconds).partialValue
+    self.begin = share.rate > 0 ? begin : Instant.now
+    recordFrom = self.begin + plan.warmUp
+    end = recordFrom + plan.duration
     if share.rate > 0 {
       do {
-        pacer = try Pacer(loop: loop, begin: begin, tick: plan.tickNanoseconds) {
+        pacer = try Pacer(loop: loop, begin: begin, tick: plan.tick) {
           [unowned self] in pace(now: $0)
         }
       } catch {
@@ -160,16 +161,15 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
     }
     let timer = LoopTimer(loop: loop) { [unowned self] in drain() }
     // The clock of a fixed rate begins a little later than now.
-    let nanoseconds = end - min(monotonicNanoseconds(), end)
-    if nanoseconds < UInt64(Int32.max) * 1_000_000 {
-      timer.schedule(after: .milliseconds(Int(nanoseconds / 1_000_000) + 1))
+    if plan.duration < .milliseconds(Int32.max) {
+      timer.schedule(after: end - min(.now, end) + .milliseconds(1))
     }
     drainTimer = timer
   }
 
   private func fill(_ connection: LoadConnection) {
     guard phase == .running else { return }
-    let now = monotonicNanoseconds()
+    let now = Instant.now
     for slot in connection.slots.indices {
       if share.rate > 0 {
         free.append((connection.index, slot))
@@ -179,12 +179,12 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
     }
   }
 
-  private func next(_ connection: LoadConnection, _ slot: Int, now: UInt64) {
+  private func next(_ connection: LoadConnection, _ slot: Int, now: Instant) {
     guard now < end, issued < share.total, connection.isOpen else { return endIfIdle() }
     send(connection, slot, due: now)
   }
 
-  private func send(_ connection: LoadConnection, _ slot: Int, due: UInt64) {
+  private func send(_ connection: LoadConnection, _ slot: Int, due: Instant) {
     issued += 1
     inFlight += 1
     let method = maker.make(into: &request, now: due)
@@ -192,14 +192,14 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
   }
 
   /// When the call with this number is due: at the end of its tick, all of one tick at once.
-  private func due(_ number: Int) -> UInt64 {
+  private func due(_ number: Int) -> Instant {
     let exact = UInt64(Double(number) / share.rate * 1e9)
-    return begin + (exact / plan.tickNanoseconds + 1) * plan.tickNanoseconds
+    return begin + plan.tick * (exact / plan.tick.nanoseconds + 1)
   }
 
   /// Sends what is due, as far as slots are free. The rest goes as soon as one is, and counts from
   /// when it was due: a slow server cannot slow the clock.
-  private func pace(now: UInt64) {
+  private func pace(now: Instant) {
     guard phase == .running || phase == .draining else { return }
     while let place = free.last, due(nextDue) <= now, hasDue {
       free.removeLast()
@@ -213,7 +213,7 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
   private var hasDue: Bool { nextDue < share.total && due(nextDue) <= end }
 
   func callEnded(
-    _ connection: LoadConnection, slot: Int, code: Int, message: String, now: UInt64
+    _ connection: LoadConnection, slot: Int, code: Int, message: String, now: Instant
   ) {
     inFlight -= 1
     completed.add(1, ordering: .relaxed)
@@ -234,7 +234,7 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
     }
   }
 
-  private func record(_ method: Method, from start: UInt64, _ now: UInt64) {
+  private func record(_ method: Method, from start: Instant, _ now: Instant) {
     guard start >= recordFrom else { return }
     // Closed loop: what is answered after the end is not part of the rate.
     guard share.rate > 0 || now <= end else { return }
@@ -251,7 +251,7 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
   private func interrupt() {
     for signal in signals { signal.close() }
     result.wasInterrupted = true
-    end = min(end, monotonicNanoseconds())
+    end = min(end, Instant.now)
     recordFrom = min(recordFrom, end)
     drain()
   }
@@ -268,10 +268,10 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
     pacer?.stop()
     drainTimer?.cancel()
     // The timer may be a millisecond early; the calls of the last tick are due all the same.
-    if share.rate > 0 { pace(now: max(monotonicNanoseconds(), end)) }
+    if share.rate > 0 { pace(now: max(Instant.now, end)) }
     if inFlight == 0 { return finish() }
     let timer = LoopTimer(loop: loop) { [unowned self] in finish() }
-    timer.schedule(after: .milliseconds(Int(Self.drainNanosecondsMax / 1_000_000)))
+    timer.schedule(after: Self.drainTimeMax)
     drainTimer = timer
   }
 
@@ -294,7 +294,7 @@ final class LoadWorker: LoadConnectionOwner, @unchecked Sendable {
     }
     result.ended = completed.load(ordering: .relaxed)
     result.receivedBytes = connections.reduce(0) { $0 + $1.receivedBytes }
-    result.elapsedNanoseconds = (plan.total > 0 ? max(last, recordFrom) : end) &- recordFrom
+    result.elapsed = (plan.total > 0 ? max(last, recordFrom) : end) - recordFrom
     let done = onDone
     onDone = nil
     done?(result)

@@ -5,9 +5,6 @@ import Base
 import Glibc
 import Synchronization
 
-/// The generator reckons in the unit of its histograms, and of the stamps in its values.
-func monotonicNanoseconds() -> UInt64 { Instant.now.nanoseconds }
-
 /// Calls back on a loop at every tick of a grid of times, until stopped.
 final class Pacer: Sendable {
   private let isStopped = Atomic<Bool>(false)
@@ -17,19 +14,20 @@ final class Pacer: Sendable {
   ///   - begin: the grid's origin on the monotonic clock.
   ///   - onTick: gets the present time, on the loop. Ticks that come late are not made up for.
   init(
-    loop: EventLoop, begin: UInt64, tick: UInt64, onTick: @escaping (UInt64) -> Void
+    loop: EventLoop, begin: Instant, tick: Duration, onTick: @escaping (Instant) -> Void
   ) throws(ThreadError) {
     // Used on the loop only.
     nonisolated(unsafe) let onTick = onTick
     thread = try ThreadExecutor(name: "pacer")
     thread.execute { [self] in
-      var next = begin
+      let tick = tick.nanoseconds
+      var next = begin.nanoseconds
       while !isStopped.load(ordering: .relaxed) {
-        next = max(next + tick, monotonicNanoseconds() / tick * tick)
+        next = max(next + tick, Instant.now.nanoseconds / tick * tick)
         var time = timespec(tv_sec: Int(next / 1_000_000_000), tv_nsec: Int(next % 1_000_000_000))
         clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &time, nil)
         loop.execute { [self] in
-          if !isStopped.load(ordering: .relaxed) { onTick(monotonicNanoseconds()) }
+          if !isStopped.load(ordering: .relaxed) { onTick(Instant.now) }
         }
       }
     }

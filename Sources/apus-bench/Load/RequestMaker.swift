@@ -71,7 +71,7 @@ struct RequestMaker {
   }
 
   /// Replaces what `buffer` holds by the next request, with room for its frame as sessions want it.
-  mutating func make(into buffer: inout [UInt8], now: UInt64) -> Method {
+  mutating func make(into buffer: inout [UInt8], now: Instant) -> Method {
     // Moved out and back, so that appending does not copy.
     var bytes: [UInt8] = []
     swap(&bytes, &buffer)
@@ -83,7 +83,7 @@ struct RequestMaker {
     return method
   }
 
-  private mutating func write(into writer: inout ProtobufWriter, now: UInt64) -> Method {
+  private mutating func write(into writer: inout ProtobufWriter, now: Instant) -> Method {
     switch load.kind {
     case .put: return put(into: &writer, now: now)
     case .range: return range(into: &writer)
@@ -102,8 +102,9 @@ struct RequestMaker {
     }
   }
 
-  private mutating func put(into writer: inout ProtobufWriter, now: UInt64) -> Method {
-    writer.put(load.keys, number(), value: load.value, stamp: load.stampsValues ? now : 0)
+  private mutating func put(into writer: inout ProtobufWriter, now: Instant) -> Method {
+    writer.put(
+      load.keys, number(), value: load.value, stamp: load.stampsValues ? now.nanoseconds : 0)
     writer.field(3, load.lease)
     return .put
   }

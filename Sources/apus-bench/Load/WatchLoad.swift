@@ -39,8 +39,8 @@ final class WatchLoad: LoadConnectionOwner, @unchecked Sendable {
   private var onCreated: ((String?) -> Void)?
   private var isEnding = false
   /// Events of puts that were sent before this are not counted.
-  private var from: UInt64 = .max
-  private var end: UInt64 = .max
+  private var from: Instant = .never
+  private var end: Instant = .never
 
   init(_ plan: WatchPlan) throws {
     self.plan = plan
@@ -63,11 +63,11 @@ final class WatchLoad: LoadConnectionOwner, @unchecked Sendable {
   func open(_ done: @escaping (String?) -> Void) {
     loop.preconditionOnLoop()
     onCreated = done
-    for connection in connections { connection.connect(timeoutMilliseconds: 10_000) }
+    for connection in connections { connection.connect(timeout: .seconds(10)) }
   }
 
   /// Counts events of puts from the first time on; those that come by the second are in time.
-  func begin(from: UInt64, end: UInt64) {
+  func begin(from: Instant, end: Instant) {
     loop.preconditionOnLoop()
     self.from = from
     self.end = end
@@ -129,11 +129,12 @@ final class WatchLoad: LoadConnectionOwner, @unchecked Sendable {
           done?(nil)
         }
       }
-      guard batch.events > 0, batch.stamp >= from else { return }
+      let sent = Instant(nanoseconds: batch.stamp)
+      guard batch.events > 0, sent >= from else { return }
       result.events += batch.events
       if connection.now <= end { result.inTime += batch.events }
       delivered.add(batch.events, ordering: .relaxed)
-      result.latencies.record(connection.now &- batch.stamp, count: batch.events)
+      result.latencies.record(connection.now - sent, count: batch.events)
     } catch {
       fail("a watch response that is no protobuf: \(error)")
     }
@@ -144,6 +145,6 @@ final class WatchLoad: LoadConnectionOwner, @unchecked Sendable {
   }
 
   func callEnded(
-    _ connection: LoadConnection, slot: Int, code: Int, message: String, now: UInt64
+    _ connection: LoadConnection, slot: Int, code: Int, message: String, now: Instant
   ) {}
 }

@@ -38,7 +38,7 @@ struct Report {
 
   init(command: String, _ result: LoadResult, generatorCPU: Double) {
     self.command = command
-    let seconds = Double(result.elapsedNanoseconds) / 1e9
+    let seconds = result.elapsed.inSeconds
     var all = Latencies()
     for method in Method.allCases {
       guard let times = result.latencies[method] else { continue }
@@ -95,12 +95,9 @@ struct Report {
   }
 
   static func columns(_ lines: [[String]]) -> String {
-    let widths = lines[0].indices.map { column in lines.map { $0[column].count }.max() ?? 0 }
+    let columns = TextColumns(lines)
     return lines.map { line in
-      line.enumerated().map { column, cell in
-        let pad = String(repeating: " ", count: widths[column] - cell.count)
-        return column == 0 ? cell + pad : pad + cell
-      }.joined(separator: "  ") + "\n"
+      columns.align(line) { $0 == 0 ? .left : .right }.joined(separator: "  ") + "\n"
     }.joined()
   }
 

@@ -8,7 +8,7 @@ import EtcdClient
 protocol LoadConnectionOwner: AnyObject {
   /// A unary call is over. `code` is its gRPC status; -1 if the connection broke.
   func callEnded(
-    _ connection: LoadConnection, slot: Int, code: Int, message: String, now: UInt64)
+    _ connection: LoadConnection, slot: Int, code: Int, message: String, now: Instant)
   func watchReceived(_ connection: LoadConnection, stream: Int, _ message: UnsafeRawBufferPointer)
   func watchEnded(_ connection: LoadConnection, stream: Int, code: Int, message: String)
   /// The connection is usable, or is gone for the reason given.
@@ -23,7 +23,7 @@ final class LoadConnection: @unchecked Sendable {
   struct Slot {
     var method = Method.put
     /// When the call was due.
-    var start: UInt64 = 0
+    var start = Instant.zero
   }
 
   let server: LoadServer
@@ -31,7 +31,7 @@ final class LoadConnection: @unchecked Sendable {
   private(set) var slots: [Slot]
   /// It takes calls.
   var isOpen: Bool { session?.acceptsCalls ?? false }
-  private(set) var now: UInt64 = 0
+  private(set) var now = Instant.zero
   /// Bytes of messages so far.
   var receivedBytes: Int { earlierBytes + (session?.receivedBytes ?? 0) }
   private var earlierBytes = 0
@@ -59,10 +59,10 @@ final class LoadConnection: @unchecked Sendable {
 
   // MARK: Life
 
-  func connect(timeoutMilliseconds: Int) {
+  func connect(timeout: Duration) {
     loop.preconditionOnLoop()
     Connector.connect(
-      to: server.endpoint.address, timeout: .milliseconds(timeoutMilliseconds), loop: loop,
+      to: server.endpoint.address, timeout: timeout, loop: loop,
       security: server.security
     ) { [self] result in
       switch result {
@@ -100,7 +100,7 @@ final class LoadConnection: @unchecked Sendable {
   private func lose(_ reason: String) {
     guard stream != nil else { return }
     close()
-    now = monotonicNanoseconds()
+    now = Instant.now
     isLost = true
     session?.close(reason)
     owner.connectionLost(self, reason: reason)
@@ -111,7 +111,7 @@ final class LoadConnection: @unchecked Sendable {
   /// Sends a request. The slot must be free and the connection open.
   ///
   /// - Parameter request: gets a buffer to write the next one into.
-  func start(slot: Int, method: Method, request: inout [UInt8], due: UInt64) {
+  func start(slot: Int, method: Method, request: inout [UInt8], due: Instant) {
     slots[slot] = Slot(method: method, start: due)
     session?.begin(at: slot, method.call, &request)
   }
@@ -126,7 +126,7 @@ final class LoadConnection: @unchecked Sendable {
 
   private func receive(_ bytes: UnsafeRawBufferPointer) {
     guard stream != nil, let session else { return }
-    now = monotonicNanoseconds()
+    now = Instant.now
     if !session.receive(bytes) { lose(session.endReason ?? "") }
   }
 

@@ -46,7 +46,7 @@ enum Commands {
 
   @Sendable
   private static func version(_ call: Invocation) async throws(CommandFailure) {
-    call.console.print("\(Apusctl.contractName) version: \(Apusctl.version)")
-    call.console.print("API version: \(Apusctl.apiVersion)")
+    call.console.print("\(Apusctl.contractName) version: \(Program.version)")
+    call.console.print("API version: \(Program.apiVersion)")
   }
 }

@@ -60,7 +60,7 @@ enum DoctorCommand {
 
   private static func show(_ checkup: Checkup, _ console: Console) {
     func column(_ text: String, _ width: Int) -> String {
-      text + String(repeating: " ", count: max(1, width - text.count))
+      (text + " ").padded(to: width)
     }
     for outcome in checkup.outcomes {
       let state = outcome.state == .unseen ? "-" : outcome.state.rawValue

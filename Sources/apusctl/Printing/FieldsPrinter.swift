@@ -5,7 +5,7 @@ import CommandKit
 import EtcdAPI
 import FoundationEssentials
 
-struct FieldsPrinter {
+struct FieldsPrinter: OperationPrinter {
   /// Cluster, member and lease ids in hexadecimal.
   var hexIDs = false
   private(set) var text = TextBuffer()
@@ -76,13 +76,7 @@ struct FieldsPrinter {
     header(response.header)
     field("Succeeded", response.succeeded)
     for operation in response.responses {
-      switch operation.response {
-      case .responseRange(let response): range(response)
-      case .responsePut(let response): put(response)
-      case .responseDeleteRange(let response): deleteRange(response)
-      case .responseTxn(let response): txn(response)
-      case nil: break
-      }
+      self.operation(operation)
     }
   }
 

@@ -5,7 +5,7 @@ import CommandKit
 import EtcdAPI
 import FoundationEssentials
 
-struct SimplePrinter {
+struct SimplePrinter: OperationPrinter {
   /// Keys and values as `\x..` escapes.
   var isHex = false
   /// No key lines.
@@ -67,13 +67,7 @@ struct SimplePrinter {
     text.line(response.succeeded ? "SUCCESS" : "FAILURE")
     for operation in response.responses {
       text.line("")
-      switch operation.response {
-      case .responseRange(let response): range(response)
-      case .responsePut(let response): put(response)
-      case .responseDeleteRange(let response): deleteRange(response)
-      case .responseTxn(let response): txn(response)
-      case nil: break
-      }
+      self.operation(operation)
     }
   }
 

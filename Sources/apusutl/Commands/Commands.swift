@@ -32,7 +32,7 @@ enum Commands {
 
   @Sendable
   private static func version(_ call: Invocation) async throws(CommandFailure) {
-    call.console.print("\(Apusutl.contractName) version: \(Apusutl.version)")
-    call.console.print("API version: \(Apusutl.apiVersion)")
+    call.console.print("\(Apusutl.contractName) version: \(Program.version)")
+    call.console.print("API version: \(Program.apiVersion)")
   }
 }

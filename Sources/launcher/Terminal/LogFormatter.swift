@@ -1,5 +1,7 @@
 // Log lines and events as the terminal shows them.
 
+import Base
+
 /// How members' log lines are shown.
 enum LogStyle: String, CaseIterable, Sendable {
   /// Time, level, member, message, fields.

@@ -38,10 +38,3 @@ struct Palette: Equatable, Sendable {
     return paint(text, cycle[member % cycle.count])
   }
 }
-
-extension String {
-  /// The text filled up with spaces to `width` characters.
-  func padded(to width: Int) -> String {
-    self + String(repeating: " ", count: Swift.max(0, width - count))
-  }
-}

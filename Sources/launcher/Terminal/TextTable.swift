@@ -1,5 +1,7 @@
 // Aligned columns.
 
+import Base
+
 /// A table for people: a header, rows, two spaces between columns, no lines.
 struct TextTable {
   struct Cell {
@@ -28,9 +30,7 @@ struct TextTable {
 
   /// The lines, without spaces at their ends.
   func lines(_ palette: Palette) -> [String] {
-    let widths = header.indices.map { column in
-      rows.reduce(header[column].count) { max($0, $1[column].text.count) }
-    }
+    let widths = TextColumns([header] + rows.map { $0.map(\.text) }).widths
     let titles = header.map { Cell($0, .dim) }
     return ([titles] + rows).map { Self.line($0, widths, palette) }
   }

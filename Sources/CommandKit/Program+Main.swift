@@ -1,0 +1,21 @@
+import Base
+import Glibc
+
+extension Program {
+  /// The release of etcd's tools whose forms these are.
+  public static let version = "3.7.1"
+  public static let apiVersion = "3.7"
+
+  /// Runs this process's command line, and ends it.
+  ///
+  /// - Parameter alias: the name of etcd's tool, which help uses if the program was called by it.
+  public static func main(
+    _ name: String, alias: String,
+    _ make: (_ name: String, Console, _ environment: [String: String]) -> Program
+  ) async -> Never {
+    ProcessInput.ignoreClosedPipes()
+    let program = make(
+      ProcessInput.programName == alias ? alias : name, .standard, ProcessEnvironment.variables)
+    exit(await program.run(ProcessInput.words))
+  }
+}
