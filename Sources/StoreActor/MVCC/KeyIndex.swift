@@ -6,9 +6,9 @@ public import Base
 /// whole index is a value without reference counting per node; the keys of a node are contiguous;
 /// every branch knows how many live keys each child holds, which makes counting O(log n).
 ///
-/// Memory per key, measured with a million keys of 20 bytes, the key and unused capacity included: 108
-/// bytes when they arrive in random order (nodes 69 % full: 70 for the entry, 6 for the offset, 30 for
-/// the key), 86 when in ascending order. A key with three or more uncompacted changes adds an array:
+/// Memory per key, measured with a million keys of 20 bytes, the key and unused capacity included: 114
+/// bytes when they arrive in random order (nodes 69 % full: 70 for the entry, 12 for offset and head, 30 for
+/// the key), 90 when in ascending order. A key with three or more uncompacted changes adds an array:
 /// about 56 bytes and 16 per older change.
 public struct KeyIndex: Sendable {
   struct Leaf: Sendable {

@@ -1,32 +1,67 @@
 import Base
-import Glibc
+import CIntrinsics
 
 /// Sorted keys in one contiguous buffer: the keys of one node of the index.
 ///
-/// A key costs its own bytes plus four for its end offset.
+/// A key costs its own bytes plus eight. A search waits for memory more than it computes, so it goes by four bytes of each
+/// key that lie side by side, and looks at the keys themselves only where those are equal.
 struct PackedKeys: Sendable {
+  fileprivate struct Slot {
+    var end: UInt32
+    /// What follows the shared prefix, big-endian, filled with zeros.
+    var head: UInt32 = 0
+  }
+
   private(set) var bytes: Bytes = []
-  private var ends: [UInt32] = []
+  private var slots: [Slot] = []
+  /// All keys begin alike for at least so long.
+  private var sharedBytes = 0
 
-  init(reserving keys: Int = 0) { ends.reserveCapacity(keys) }
+  init(reserving keys: Int = 0) { slots.reserveCapacity(keys) }
 
-  var count: Int { ends.count }
+  var count: Int { slots.count }
 
   /// Bytes of heap behind these keys, unused capacity included.
-  var footprint: Int { bytes.capacity + ends.capacity * 4 }
+  var footprint: Int { bytes.capacity + slots.capacity * MemoryLayout<Slot>.stride }
 
-  subscript(slot: Int) -> Bytes { Bytes(bytes[start(of: slot)..<Int(ends[slot])]) }
+  subscript(slot: Int) -> Bytes { Bytes(bytes[start(of: slot)..<Int(slots[slot].end)]) }
 
-  private func start(of slot: Int) -> Int { slot == 0 ? 0 : Int(ends[slot - 1]) }
+  private func start(of slot: Int) -> Int { slot == 0 ? 0 : Int(slots[slot - 1].end) }
 
   /// The keys in place.
   struct View {
     fileprivate let bytes: UnsafeRawBufferPointer
-    fileprivate let ends: UnsafeBufferPointer<UInt32>
+    fileprivate let slots: UnsafeBufferPointer<Slot>
+    fileprivate let sharedBytes: Int
 
     subscript(slot: Int) -> UnsafeRawBufferPointer {
-      let start = slot == 0 ? 0 : Int(ends[slot - 1])
-      return UnsafeRawBufferPointer(rebasing: bytes[start..<Int(ends[slot])])
+      let start = slot == 0 ? 0 : Int(slots[slot - 1].end)
+      return UnsafeRawBufferPointer(rebasing: bytes[start..<Int(slots[slot].end)])
+    }
+
+    @inline(__always)
+    fileprivate func search(_ key: UnsafeRawBufferPointer) -> (slot: Int, found: Bool) {
+      guard let first = slots.baseAddress, !slots.isEmpty else { return (0, false) }
+      for line in 1...8 { apus_prefetch(UnsafeRawPointer(first) + line * 64) }
+      let side = compareWithPrefix(key)
+      guard side == 0 else { return (side < 0 ? 0 : slots.count, false) }
+      let head = PackedKeys.head(of: key, from: sharedBytes)
+      var (low, high) = (0, slots.count)
+      while low < high {
+        let middle = (low + high) >> 1
+        var order = Int(slots[middle].head) - Int(head)
+        if order == 0 { order = self[middle].compare(key) }
+        if order == 0 { return (middle, true) }
+        if order < 0 { low = middle + 1 } else { high = middle }
+      }
+      return (low, false)
+    }
+
+    /// 0 if `key` begins like all others; there has to be one.
+    @inline(__always)
+    fileprivate func compareWithPrefix(_ key: UnsafeRawBufferPointer) -> Int {
+      UnsafeRawBufferPointer(start: key.baseAddress, count: min(key.count, sharedBytes))
+        .compare(UnsafeRawBufferPointer(start: bytes.baseAddress, count: sharedBytes))
     }
   }
 
@@ -34,72 +69,79 @@ struct PackedKeys: Sendable {
   @inline(__always)
   func withKeys<Result>(_ body: (View) -> Result) -> Result {
     bytes.withUnsafeBytes { bytes in
-      ends.withUnsafeBufferPointer { body(View(bytes: bytes, ends: $0)) }
-    }
-  }
-
-  /// The first slot whose key is not below `key`, and whether it holds `key` itself.
-  func search(_ key: UnsafeRawBufferPointer) -> (slot: Int, found: Bool) {
-    bytes.withUnsafeBytes { all in
-      ends.withUnsafeBufferPointer { ends in
-        var low = 0
-        var high = ends.count
-        while low < high {
-          let middle = (low + high) >> 1
-          let start = middle == 0 ? 0 : Int(ends[middle - 1])
-          let count = Int(ends[middle]) - start
-          let common = min(count, key.count)
-          var order = 0
-          if common > 0, let left = all.baseAddress, let right = key.baseAddress {
-            order = Int(memcmp(left + start, right, common))
-          }
-          if order == 0 { order = count - key.count }
-          if order == 0 { return (middle, true) }
-          if order < 0 { low = middle + 1 } else { high = middle }
-        }
-        return (low, false)
+      slots.withUnsafeBufferPointer {
+        body(View(bytes: bytes, slots: $0, sharedBytes: sharedBytes))
       }
     }
   }
 
+  /// The first slot whose key is not below `key`, and whether it holds `key` itself.
+  @inline(__always)
+  func search(_ key: UnsafeRawBufferPointer) -> (slot: Int, found: Bool) {
+    withKeys { $0.search(key) }
+  }
+
+  @inline(__always)
+  private static func head(of key: UnsafeRawBufferPointer, from start: Int) -> UInt32 {
+    (0..<4).reduce(0) { $0 << 8 | (start + $1 < key.count ? UInt32(key[start + $1]) : 0) }
+  }
+
+  // MARK: - Changes
+
   mutating func insert(_ key: UnsafeRawBufferPointer, at slot: Int) {
-    let position = start(of: slot)
-    let grown = UInt32(truncatingIfNeeded: key.count)
     precondition(bytes.count + key.count <= Int(UInt32.max), "a node holds at most 4 GiB of keys")
-    if slot == ends.count {
-      bytes.append(contentsOf: key)
-      ends.append(UInt32(truncatingIfNeeded: bytes.count))
-      return
-    }
+    let sharesPrefix = count > 0 && withKeys { $0.compareWithPrefix(key) == 0 }
+    let position = start(of: slot)
     bytes.insert(contentsOf: key, at: position)
-    ends.insert(UInt32(truncatingIfNeeded: position) + grown, at: slot)
-    ends.withUnsafeMutableBufferPointer { ends in
-      for later in (slot + 1)..<ends.count { ends[later] += grown }
-    }
+    slots.insert(Slot(end: UInt32(position), head: Self.head(of: key, from: sharedBytes)), at: slot)
+    moveEnds(from: slot, by: key.count)
+    if !sharesPrefix { renewHeads() }
   }
 
   mutating func remove(at slot: Int) {
-    let from = start(of: slot)
-    let to = Int(ends[slot])
-    bytes.removeSubrange(from..<to)
-    ends.remove(at: slot)
-    for later in slot..<ends.count { ends[later] -= UInt32(to - from) }
+    let key = start(of: slot)..<Int(slots[slot].end)
+    bytes.removeSubrange(key)
+    slots.remove(at: slot)
+    moveEnds(from: slot, by: -key.count)
   }
 
   mutating func append(_ other: PackedKeys) {
-    let base = UInt32(bytes.count)
-    bytes.append(contentsOf: other.bytes)
-    for end in other.ends { ends.append(base + end) }
+    slots += other.slots
+    moveEnds(from: count - other.count, by: bytes.count)
+    bytes += other.bytes
+    renewHeads()
   }
 
   /// Moves the keys from `slot` on into a buffer of their own.
   mutating func split(at slot: Int, reserving keys: Int) -> PackedKeys {
     var right = PackedKeys(reserving: keys)
     let cut = start(of: slot)
-    right.bytes.append(contentsOf: bytes[cut...])
-    for end in ends[slot...] { right.ends.append(end - UInt32(cut)) }
+    right.bytes += bytes[cut...]
+    right.slots += slots[slot...]
+    right.moveEnds(from: 0, by: -cut)
+    right.renewHeads()
     bytes.removeSubrange(cut...)
-    ends.removeSubrange(slot...)
+    slots.removeSubrange(slot...)
+    renewHeads()
     return right
+  }
+
+  private mutating func moveEnds(from first: Int, by distance: Int) {
+    slots.withUnsafeMutableBufferPointer { slots in
+      for slot in first..<slots.count { slots[slot].end &+= UInt32(truncatingIfNeeded: distance) }
+    }
+  }
+
+  /// What the first and the last key share, all do.
+  private mutating func renewHeads() {
+    guard count > 0 else { return }
+    sharedBytes = withKeys { keys in
+      let (first, last) = (keys[0], keys[count - 1])
+      let most = min(first.count, last.count)
+      return (0..<most).first { first[$0] != last[$0] } ?? most
+    }
+    for slot in slots.indices {
+      slots[slot].head = withKeys { Self.head(of: $0[slot], from: sharedBytes) }
+    }
   }
 }
