@@ -1,3 +1,5 @@
+import Base
+
 /// What the server sessions of one thread share: their configuration, and memory that none of them
 /// needs beyond one call.
 ///
@@ -36,8 +38,8 @@ public final class GRPCServerContext {
   }
 
   /// Whether the path of the block is that of the configuration's route `index`.
-  func isRoute(_ index: Int) -> Bool { index < routes.count && routes[index] == incoming.path }
+  func isRoute(_ index: Int) -> Bool { index < routes.count && routes[index].equals(incoming.path) }
 
   /// The index of the block's path in the configuration's routes.
-  func findRoute() -> Int? { routes.firstIndex { $0 == incoming.path } }
+  func findRoute() -> Int? { routes.firstIndex { $0.equals(incoming.path) } }
 }

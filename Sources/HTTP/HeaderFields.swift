@@ -1,3 +1,5 @@
+import Base
+
 /// One header or metadata entry. HTTP/2 names are lower case.
 public struct HTTPField: Equatable, Sendable {
   public var name: String
@@ -29,6 +31,8 @@ public struct HeaderFields: Sendable, Equatable {
   }
 
   public var isEmpty: Bool { bytes.isEmpty }
+
+  public static func == (left: Self, right: Self) -> Bool { left.bytes.equals(right.bytes) }
 
   /// Precondition: the name is shorter than 64 KiB (header lists are bounded far below).
   mutating func append(

@@ -75,15 +75,11 @@ extension KVStore {
   }
 
   func keepAlive(_ lease: LeaseID, id: UInt64) throws -> Bytes? {
-    var response = Etcdserverpb_LeaseKeepAliveResponse.with {
-      $0.header = machine.header()
-      $0.id = lease
-    }
     switch machine.lessor.renew(lease, now: clock()) {
     case .renewed(let ttl):
-      response.ttl = ttl
       machine.counts.renewals += 1
-    case .notFound: break
+      return renewal(of: lease, ttl: ttl)
+    case .notFound: return renewal(of: lease, ttl: 0)
     case .expiredPendingRevoke:
       expiring.append((id, lease))
       return nil
@@ -96,7 +92,10 @@ extension KVStore {
       return nil
     case .notPrimary: throw EtcdError.notPrimaryLessor
     }
-    return try response.serializedBytes()
+  }
+
+  private func renewal(of lease: LeaseID, ttl: Int64) -> Bytes {
+    machine.responseEncoder.renewal(of: lease, ttl: ttl, revision: machine.kv.currentRevision)
   }
 
   /// A keepalive waits for what is committed, which may grant or revoke its lease. But a slow disk or a backlog of
@@ -140,13 +139,7 @@ extension KVStore {
     if !awaitingCheckpoint.isEmpty { renewCheckpointed([lease]) }
     guard !expiring.isEmpty else { return }
     for waiting in expiring where waiting.lease == lease {
-      let response = Etcdserverpb_LeaseKeepAliveResponse.with {
-        $0.header = machine.header()
-        $0.id = lease
-      }
-      if let message: Bytes = try? response.serializedBytes() {
-        replies.append(StoreReply(id: waiting.id, outcome: .message(message)))
-      }
+      replies.append(StoreReply(id: waiting.id, outcome: .message(renewal(of: lease, ttl: 0))))
     }
     expiring.removeAll { $0.lease == lease }
   }

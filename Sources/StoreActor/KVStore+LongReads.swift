@@ -18,10 +18,10 @@ class LongRead {
 }
 
 final class LongRange: LongRead {
-  let request: Etcdserverpb_RangeRequest
+  let request: RangeOperation
   var cursor: RangeCursor
 
-  init(id: UInt64, request: Etcdserverpb_RangeRequest, cursor: RangeCursor) {
+  init(id: UInt64, request: RangeOperation, cursor: RangeCursor) {
     self.request = request
     self.cursor = cursor
     super.init(id: id)

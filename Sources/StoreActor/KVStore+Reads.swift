@@ -96,7 +96,7 @@ extension KVStore {
     longReads.add(long, of: read.reader)
   }
 
-  private func range(_ request: Etcdserverpb_RangeRequest, _ read: StoreRead) throws -> Bytes? {
+  private func range(_ request: RangeOperation, _ read: StoreRead) throws -> Bytes? {
     if request.rangeEnd.isEmpty {
       return machine.responseEncoder.encode(try machine.kv.range(request))
     }

@@ -5,11 +5,12 @@ public import RaftActor
 /// A read, or a question about leases, that waits under `id`.
 public struct StoreRead: Sendable {
   public enum Kind: Sendable {
-    case range(Etcdserverpb_RangeRequest)
+    /// Indirect, as a read is copied several times on its way.
+    indirect case range(RangeOperation)
     /// Only ranges in both branches.
     case txn(Txn)
     /// A range answered in parts; see ``StoreHost/stream(_:_:)``.
-    case rangeStream(Etcdserverpb_RangeRequest)
+    indirect case rangeStream(RangeOperation)
     /// At a compacted revision it is the one that the compaction took, unless `isComputed` asks for what the
     /// store holds now.
     case hashKV(revision: Int64, isComputed: Bool = false)

@@ -131,7 +131,11 @@ struct RequestTarget: FuzzTarget {
     let read = try? Txn(decoding: input[...], levels: Txn.levelsMax)
     precondition(plain == read, "a transaction is read in two ways")
     _ = try? Etcdserverpb_WatchRequest(serializedBytes: input)
-    _ = try? Etcdserverpb_RangeRequest(serializedBytes: input)
+    if let range = try? Etcdserverpb_RangeRequest(serializedBytes: input) {
+      precondition(
+        (try? RangeOperation(decoding: input[...])) == RangeOperation(range),
+        "two readers of a range differ")
+    }
     if index > 5_000 {
       machine = Self.makeMachine()
       index = 0

@@ -61,7 +61,7 @@ struct HealthPages {
       $0.key = .init("health".utf8)
       $0.limit = 1
     }
-    turn.read(.range(request), serializable ? .local : .linearizable) { outcome in
+    turn.read(.range(RangeOperation(request)), serializable ? .local : .linearizable) { outcome in
       if case .failure(let error) = outcome { done(error) } else { done(nil) }
     }
   }

@@ -21,7 +21,7 @@ struct KVService {
 
   func range(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let message = Bytes(message)
-    let request = try Etcdserverpb_RangeRequest(serializedBytes: message)
+    let request = try RangeOperation(decoding: message[...])
     call.remember(message)
     try RequestValidation.validate(request)
     if !request.serializable, turn.isLearner { throw EtcdError.learnerUnsupported }
@@ -75,6 +75,6 @@ struct KVService {
   }
 }
 
-extension Etcdserverpb_RangeRequest {
+extension RangeOperation {
   var freshness: Freshness { serializable ? .local : .linearizable }
 }

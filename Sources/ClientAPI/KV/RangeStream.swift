@@ -20,7 +20,7 @@ final class RangeStream: CallObserver {
 
 extension KVService {
   func rangeStream(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
-    let request = try Etcdserverpb_RangeRequest(copying: message)
+    let request = try RangeOperation(decoding: Bytes(message)[...])
     try RequestValidation.validate(request)
     guard request.sortOrder == .none || request.sortOrder == .ascend && request.sortTarget == .key
     else {

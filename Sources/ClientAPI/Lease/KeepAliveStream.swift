@@ -3,7 +3,6 @@ import Base
 import EtcdAPI
 import HTTP
 import StoreActor
-import SwiftProtobuf
 
 /// A client's keepalive stream: renewals are answered one after the other, in order.
 final class KeepAliveStream: CallObserver {
@@ -15,7 +14,8 @@ final class KeepAliveStream: CallObserver {
     let lease: LeaseID
     let since: Instant
     /// Of the moment before the renewal, as in etcd.
-    let header: Etcdserverpb_ResponseHeader
+    let revision: Int64
+    let term: Term
   }
 
   let id: UInt64
@@ -36,6 +36,7 @@ final class KeepAliveStream: CallObserver {
   }
 
   func renew(_ lease: LeaseID) {
+    if current == nil, queue.count == 0 { return begin(lease) }
     queue.append(lease)
     if queue.count > Self.queuedMax { call.pauseReceiving() }
     next()
@@ -58,8 +59,14 @@ final class KeepAliveStream: CallObserver {
       if hasClientFinished { call.finish(.ok) }
       return
     }
-    current = Renewal(lease: lease, since: turn.now, header: turn.header())
+    begin(lease)
     if queue.count < Self.queuedMax / 2 { call.resumeReceiving() }
+  }
+
+  private func begin(_ lease: LeaseID) {
+    current = Renewal(
+      lease: lease, since: turn.now, revision: turn.storeStatus.revision,
+      term: turn.storeStatus.appliedTerm)
     ask()
   }
 
@@ -103,6 +110,8 @@ final class KeepAliveStream: CallObserver {
     }
   }
 
+  var waitsForRetry: Bool { retryAt != nil }
+
   func retry(leaderChanged: Bool) {
     guard let current, let retryAt, leaderChanged || retryAt <= turn.now else { return }
     if turn.now - current.since > turn.settings.requestTimeout {
@@ -121,15 +130,12 @@ final class KeepAliveStream: CallObserver {
       retryAt = turn.now + Self.retryInterval
     case .failure(let error): call.fail(error)
     case .message(let message):
-      guard let renewed = try? Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: message) else {
+      guard let ttl = message.withUnsafeBytes({ try? ProtobufReader.int64(3, in: $0) }) else {
         return call.fail(.unreadableAnswer)
       }
-      call.send(
-        Etcdserverpb_LeaseKeepAliveResponse.with {
-          $0.header = current.header
-          $0.id = current.lease
-          $0.ttl = renewed.ttl
-        })
+      var encoder = service.encoder
+      encoder.raftTerm = current.term
+      call.send(encoder.renewal(of: current.lease, ttl: ttl, revision: current.revision))
       self.current = nil
       next()
     }

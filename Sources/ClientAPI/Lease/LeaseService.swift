@@ -10,8 +10,13 @@ import SwiftProtobuf
 final class LeaseService {
   private let turn: Turn
   private var keepAlives: [UInt64: KeepAliveStream] = [:]
+  let encoder: ResponseEncoder
 
-  init(_ turn: Turn) { self.turn = turn }
+  init(_ turn: Turn) {
+    self.turn = turn
+    encoder = ResponseEncoder(
+      clusterID: turn.settings.cluster, memberID: turn.settings.member, raftTerm: 0)
+  }
 
   func grant(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     var request = try Etcdserverpb_LeaseGrantRequest(copying: message)
@@ -100,7 +105,10 @@ final class LeaseService {
   func ended(_ stream: KeepAliveStream) { keepAlives[stream.id] = nil }
 
   func keepAlive(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
-    let lease = try Etcdserverpb_LeaseKeepAliveRequest(copying: message).id
+    // What is unusual or damaged is for swift-protobuf.
+    let lease =
+      try (try? ProtobufReader.int64(1, in: message))
+      ?? Etcdserverpb_LeaseKeepAliveRequest(copying: message).id
     (call.observer as? KeepAliveStream)?.renew(lease)
   }
 
@@ -108,19 +116,21 @@ final class LeaseService {
   ///
   /// - Parameter leaderChanged: without waiting any longer.
   func retryKeepAlives(leaderChanged: Bool = false) {
-    for stream in inOrder { stream.retry(leaderChanged: leaderChanged) }
+    for stream in streams(where: \.waitsForRetry) { stream.retry(leaderChanged: leaderChanged) }
   }
 
   /// There has been no leader for long.
   func endLeaderless() {
-    for stream in inOrder where stream.call.needsLeader { stream.call.fail(.noLeader) }
+    for stream in streams(where: \.call.needsLeader) { stream.call.fail(.noLeader) }
   }
 
   func shutDown() {
-    for stream in inOrder { stream.call.fail(.stopped) }
+    for stream in streams(where: { _ in true }) { stream.call.fail(.stopped) }
   }
 
-  private var inOrder: [KeepAliveStream] { keepAlives.values.sorted { $0.id < $1.id } }
+  private func streams(where condition: (KeepAliveStream) -> Bool) -> [KeepAliveStream] {
+    keepAlives.values.filter(condition).sorted { $0.id < $1.id }
+  }
 }
 
 extension EtcdError {

@@ -18,8 +18,6 @@ extension Call {
   /// Longer requests are not kept until they are answered.
   private static let rememberedBytesMax = 1024
 
-  private var counters: GRPCMetrics.Method { turn.metrics.grpc.methods[method.metricsIndex] }
-
   func countStart() { counters.started.increment() }
 
   func countReceived(bytes: Int) {

@@ -2,6 +2,7 @@ import Actors
 import Base
 import EtcdAPI
 import HTTP
+import Observability
 import StoreActor
 import SwiftProtobuf
 
@@ -31,6 +32,7 @@ final class Call {
   let connection: ClientConnection?
   let startedAt: Instant
   let turn: Turn
+  let counters: GRPCMetrics.Method
 
   var observer: (any CallObserver)?
   /// A read that may take long, which the store gives up when the call ends.
@@ -53,6 +55,7 @@ final class Call {
     self.connection = connection
     self.turn = turn
     startedAt = turn.now
+    counters = turn.metrics.grpc.methods[method.metricsIndex]
   }
 
   // MARK: - The client's side
@@ -90,6 +93,7 @@ final class Call {
     guard !isOver else { return }
     let bytes = rest.reduce(message.count) { $0 + $1.count }
     countSent(bytes: bytes)
+    if !rest.isEmpty { connection?.longAnswerBytes += bytes }
     rpc.reply(message: message, rest: rest)
     end(code: 0, responseBytes: bytes)
   }

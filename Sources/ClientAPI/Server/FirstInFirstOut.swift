@@ -8,9 +8,9 @@ struct FirstInFirstOut<Element> {
   mutating func append(_ element: Element) { incoming.append(element) }
 
   mutating func popFirst() -> Element? {
-    if outgoing.isEmpty {
-      outgoing = incoming.reversed()
-      incoming.removeAll(keepingCapacity: true)
+    if outgoing.isEmpty, !incoming.isEmpty {
+      swap(&incoming, &outgoing)
+      outgoing.reverse()
     }
     return outgoing.popLast()
   }

@@ -259,7 +259,8 @@ final class Services {
     cluster.tick()
     lease.retryKeepAlives()
     concurrency.tick()
-    if ticks % 10 == 0 { auth.tokens.change { $0.expire(now: now) } }
+    guard ticks % 10 == 0 else { return }
+    auth.tokens.change { $0.expire(now: now) }
     metricsPage.update()
   }
 

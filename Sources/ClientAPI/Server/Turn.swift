@@ -32,6 +32,7 @@ final class Turn {
   @exclusivity(unchecked) private(set) var deadline: Instant
   @exclusivity(unchecked) private(set) var raftStatus: RaftCore.Status
   @exclusivity(unchecked) private(set) var storeStatus: StoreStatus
+  @exclusivity(unchecked) private var wasLearner: Bool
   /// 0 if there is none.
   private(set) var leader: MemberID = 0
   /// When this member became leader, if it is.
@@ -73,6 +74,7 @@ final class Turn {
     deadline = now + settings.requestTimeout
     raftStatus = host.raftStatus
     storeStatus = host.storeStatus
+    wasLearner = storeStatus.membership.isLearner(settings.member)
     ids = RequestIDGenerator(
       member: settings.member, startedAt: startedAt, origin: number)
     stall = StallGuard(tickInterval: settings.tickInterval)
@@ -86,9 +88,8 @@ final class Turn {
 
   /// A learner looks again each time: nothing tells this server of its promotion, and its clients know already.
   var isLearner: Bool {
-    guard storeStatus.membership[id: settings.member]?.isLearner ?? false else { return false }
-    refreshStatus()
-    return storeStatus.membership[id: settings.member]?.isLearner ?? false
+    if wasLearner { refreshStatus() }
+    return wasLearner
   }
 
   func refreshTime() {
@@ -99,6 +100,7 @@ final class Turn {
   func refreshStatus() {
     raftStatus = host.raftStatus
     storeStatus = host.storeStatus
+    wasLearner = storeStatus.membership.isLearner(settings.member)
   }
 
   /// - Returns: whether another member leads than before, or none.

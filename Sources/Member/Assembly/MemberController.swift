@@ -109,6 +109,7 @@ actor MemberController: InboxActor {
   private func tick() {
     ticks += 1
     if !isPublished, ticks % 5 == 0 { publish() }
+    guard ticks % Self.urgentTicks == 0 || ticks % Self.versionTicks == 0 else { return }
     let asks = softState.role == .leader || !isPublished || hasOlderMembers
     // Answers to an older round say nothing: slow members are given their time.
     let isUrgent = hasOlderMembers && membership.oldestRelease == nil && isEveryoneAsked

@@ -197,7 +197,7 @@ extension World {
       $0.revision = asked
     }
     let result = Result<[Bytes], KVError> { () throws(KVError) in
-      try node.machine.kv.range(request).rows.records
+      try node.machine.kv.range(RangeOperation(request)).rows.records
     }
     try oracle.checkRows(from: from, to: to, asked: asked, result, on: node)
   }

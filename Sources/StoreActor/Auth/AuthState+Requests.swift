@@ -4,7 +4,7 @@ public import EtcdAPI
 /// Which rights requests need, in etcd's order of questions.
 extension AuthState {
   public func checkRange(
-    _ caller: AuthCaller, _ request: Etcdserverpb_RangeRequest
+    _ caller: AuthCaller, _ request: RangeOperation
   ) throws(EtcdError) {
     guard isEnabled else { return }
     try check(caller, .read, KeyRange(key: Bytes(request.key), rangeEnd: Bytes(request.rangeEnd)))

@@ -24,7 +24,8 @@ public struct WriteBatch: Sendable {
   /// Reserves room for about as much as `other` holds: the next batch is often of that size.
   init(sizedLike other: WriteBatch) {
     operations.reserveCapacity(min(other.operations.count, 1 << 16))
-    arena.reserveCapacity(min(other.arena.count, 4 << 20))
+    // To grow is to copy all of it; what is not touched takes no memory.
+    arena.reserveCapacity(min(other.arena.count * 3 / 2, 16 << 20))
   }
 
   public var isEmpty: Bool { operations.isEmpty }

@@ -7,7 +7,7 @@ extension KeyValueMachine {
   ///
   /// For ranges that may be long, ``openRange(_:)`` does it in slices.
   /// - Throws: `compacted` or `futureRevision`.
-  public func range(_ request: Etcdserverpb_RangeRequest) throws(KVError) -> RangeResult {
+  public func range(_ request: RangeOperation) throws(KVError) -> RangeResult {
     let revision = try readRevision(request.revision)
     return executeRange(request, at: revision, newest: currentRevision)
   }
@@ -22,7 +22,7 @@ extension KeyValueMachine {
 
   /// - Parameter newest: the newest revision visible to this read; also the header's.
   func executeRange(
-    _ request: Etcdserverpb_RangeRequest, at revision: Int64, newest: Int64
+    _ request: RangeOperation, at revision: Int64, newest: Int64
   ) -> RangeResult {
     if request.rangeEnd.isEmpty && RangeCursor.isPlain(request) {
       return single(request, at: revision, newest: newest)
@@ -33,7 +33,7 @@ extension KeyValueMachine {
   }
 
   private func single(
-    _ request: Etcdserverpb_RangeRequest, at revision: Int64, newest: Int64
+    _ request: RangeOperation, at revision: Int64, newest: Int64
   ) -> RangeResult {
     var result = RangeResult(revision: newest)
     request.key.withUnsafeBytes { key in
@@ -87,12 +87,12 @@ extension KeyValueMachine {
   ///
   /// - Parameter request: validated.
   /// - Throws: `compacted` or `futureRevision`.
-  public func openRange(_ request: Etcdserverpb_RangeRequest) throws(KVError) -> RangeCursor {
+  public func openRange(_ request: RangeOperation) throws(KVError) -> RangeCursor {
     cursor(request, at: try readRevision(request.revision), newest: currentRevision)
   }
 
   func cursor(
-    _ request: Etcdserverpb_RangeRequest, at revision: Int64, newest: Int64
+    _ request: RangeOperation, at revision: Int64, newest: Int64
   ) -> RangeCursor {
     var cursor = RangeCursor(request, revision: revision, headerRevision: newest)
     if revision == newest { cursor.knowCount(index.count(in: cursor.range)) }
@@ -205,7 +205,7 @@ extension KeyValueMachine {
 }
 
 extension KeyRange {
-  public init(_ request: Etcdserverpb_RangeRequest) {
+  public init(_ request: RangeOperation) {
     self.init(key: Bytes(request.key), rangeEnd: Bytes(request.rangeEnd))
   }
 

@@ -143,7 +143,7 @@ extension KeyValueMachine {
   }
 
   /// Unlike a range on its own, only revision 0 is passed over here, not negative ones.
-  func checkRange(_ request: Etcdserverpb_RangeRequest) throws(KVError) {
+  func checkRange(_ request: RangeOperation) throws(KVError) {
     if request.revision == 0 { return }
     if request.revision > currentRevision { throw .futureRevision }
     if request.revision < compactRevision { throw .compacted }
@@ -195,7 +195,7 @@ extension KeyValueMachine {
   /// A range can be put off if nothing that this transaction still writes is of the revision that it reads:
   /// inside of one revision, a later look could not tell what came after it.
   private func read(
-    _ range: Etcdserverpb_RangeRequest, _ step: WriteStep, at place: [Int], _ number: Int,
+    _ range: RangeOperation, _ step: WriteStep, at place: [Int], _ number: Int,
     reader: inout TxnReader
   ) -> OperationResult {
     let newest = step.visible
@@ -214,7 +214,7 @@ extension KeyValueMachine {
 
   /// About how many keys reading a range looks at: the index knows how many there are now.
   private func looksAt(
-    _ range: Etcdserverpb_RangeRequest, at revision: Int64, newest: Int64
+    _ range: RangeOperation, at revision: Int64, newest: Int64
   ) -> Int {
     let count = index.count(in: KeyRange(range))
     guard revision == newest, RangeCursor.isPlain(range) else { return count }

@@ -58,9 +58,8 @@ public struct PutOperation: Equatable, Sendable {
 
   /// - Parameter request: what the fields were found in.
   init(_ fields: PutFields, in request: ArraySlice<UInt8>) {
-    let start = request.startIndex
-    key = Bytes(request[start + fields.key.lowerBound..<start + fields.key.upperBound])
-    value = request[start + fields.value.lowerBound..<start + fields.value.upperBound]
+    key = Bytes(request.part(fields.key))
+    value = request.part(fields.value)
     lease = fields.lease
     prevKv = fields.prevKv
     ignoreValue = fields.ignoreValue
@@ -82,5 +81,12 @@ extension UnsafeRawBufferPointer {
   func range(of part: UnsafeRawBufferPointer) -> Range<Int> {
     guard let base = baseAddress, let start = part.baseAddress else { return 0..<0 }
     return (start - base)..<(start - base + part.count)
+  }
+}
+
+extension ArraySlice {
+  /// - Parameter offsets: from this slice's beginning.
+  func part(_ offsets: Range<Int>) -> Self {
+    self[startIndex + offsets.lowerBound..<startIndex + offsets.upperBound]
   }
 }

@@ -1,5 +1,5 @@
 import Base
-public import EtcdAPI
+import EtcdAPI
 
 /// A range read that is under way: pinned to one revision, resumable between applies.
 public struct RangeCursor: Sendable {
@@ -23,7 +23,7 @@ public struct RangeCursor: Sendable {
   /// Rows wait here if key order is not the answer's.
   var sorter: RowSorter?
 
-  init(_ request: Etcdserverpb_RangeRequest, revision: Int64, headerRevision: Int64) {
+  init(_ request: RangeOperation, revision: Int64, headerRevision: Int64) {
     self.revision = revision
     self.headerRevision = headerRevision
     range = KeyRange(request)
@@ -90,12 +90,12 @@ public struct RangeCursor: Sendable {
   // MARK: - Requests
 
   /// The answer is in key order and unfiltered.
-  public static func isPlain(_ request: Etcdserverpb_RangeRequest) -> Bool {
+  public static func isPlain(_ request: RangeOperation) -> Bool {
     if request.countOnly { return true }
     return request.sortTarget == .key && request.sortOrder != .descend && !hasFilter(request)
   }
 
-  public static func hasFilter(_ request: Etcdserverpb_RangeRequest) -> Bool {
+  public static func hasFilter(_ request: RangeOperation) -> Bool {
     !RowSorter.Filter(request).isEmpty
   }
 }

@@ -5,7 +5,7 @@ import FoundationEssentials
 /// The checks of a request that need no state: done by the member that receives it.
 public enum RequestValidation {
   /// - Throws: `keyNotProvided`, then `invalidSortOption`.
-  public static func validate(_ request: Etcdserverpb_RangeRequest) throws(KVError) {
+  public static func validate(_ request: RangeOperation) throws(KVError) {
     if request.key.isEmpty { throw .keyNotProvided }
     if case .UNRECOGNIZED = request.sortOrder { throw .invalidSortOption }
     if case .UNRECOGNIZED = request.sortTarget { throw .invalidSortOption }
@@ -111,7 +111,7 @@ public enum TxnRules {
   }
 
   private static func allRanges(
-    _ request: Txn, _ condition: (Etcdserverpb_RangeRequest) -> Bool
+    _ request: Txn, _ condition: (RangeOperation) -> Bool
   ) -> Bool {
     func allRanges(_ operations: [Txn.Operation]) -> Bool {
       operations.allSatisfy {

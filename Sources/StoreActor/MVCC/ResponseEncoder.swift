@@ -64,6 +64,15 @@ public struct ResponseEncoder: Sendable {
   public func encode(_ result: DeleteRangeResult) -> Bytes { collect { append(result, to: &$0) } }
   public func encode(_ result: TxnResult) -> Bytes { collect { append(result, to: &$0) } }
 
+  /// An encoded etcdserverpb.LeaseKeepAliveResponse. A lease that is gone has no time to live.
+  public func renewal(of lease: LeaseID, ttl: Int64, revision: Int64) -> Bytes {
+    var writer = ProtobufWriter(reserving: 72)
+    writer.field(1, always: header(revision))
+    writer.field(2, signed: lease)
+    writer.field(3, signed: ttl)
+    return writer.bytes
+  }
+
   /// The content of an etcdserverpb.ResponseHeader, for responses written elsewhere.
   public func header(_ revision: Int64) -> Bytes {
     var writer = ProtobufWriter(reserving: identity.count + 22)

@@ -31,7 +31,7 @@ struct RowSorter: Sendable {
   /// Where the rows to answer are stored, the last one first; filled once all were offered.
   private var order: [Revision] = []
 
-  init(_ request: Etcdserverpb_RangeRequest) {
+  init(_ request: RangeOperation) {
     target = request.sortTarget
     filter = Filter(request)
     descends = request.sortOrder == .descend
@@ -125,7 +125,7 @@ extension RowSorter {
     private let minCreated: Int64
     private let maxCreated: Int64
 
-    init(_ request: Etcdserverpb_RangeRequest) {
+    init(_ request: RangeOperation) {
       minMod = request.minModRevision
       maxMod = request.maxModRevision
       minCreated = request.minCreateRevision

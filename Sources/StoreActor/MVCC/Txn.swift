@@ -9,7 +9,7 @@ public struct Txn: Equatable, Sendable {
   public var failure: [Operation] = []
 
   public enum Operation: Equatable, Sendable {
-    case range(Etcdserverpb_RangeRequest)
+    case range(RangeOperation)
     case put(PutOperation)
     case deleteRange(Etcdserverpb_DeleteRangeRequest)
     case txn(Txn)
@@ -43,7 +43,7 @@ extension Txn {
 extension Txn.Operation {
   init(_ operation: Etcdserverpb_RequestOp) {
     switch operation.request {
-    case .requestRange(let range): self = .range(range)
+    case .requestRange(let range): self = .range(RangeOperation(range))
     case .requestPut(let put): self = .put(PutOperation(put))
     case .requestDeleteRange(let delete): self = .deleteRange(delete)
     case .requestTxn(let nested): self = .txn(Txn(nested))

@@ -79,7 +79,7 @@ private struct UsualTxn {
     }
     guard content.field == Self.content(of: comparison.target) else { return comparison }
     comparison.number = content.number
-    comparison.value = part(content.value)
+    comparison.value = contents.part(content.value)
     return comparison
   }
 
@@ -100,38 +100,14 @@ private struct UsualTxn {
     guard let field = try reader.next() else { return .empty }
     let content = try field.buffer()
     guard try reader.next() == nil else { throw Unusual() }
+    let request = contents.part(bytes.range(of: content))
     switch field.number {
-    case 1: return .range(try readRange(content))
-    case 2:
-      let start = contents.startIndex + bytes.range(of: content).lowerBound
-      return .put(
-        PutOperation(
-          try PutFields(parsing: content), in: contents[start..<start + content.count]))
+    case 1: return .range(try RangeOperation(decoding: request))
+    case 2: return .put(PutOperation(try PutFields(parsing: content), in: request))
     case 3:
       return .deleteRange(try Etcdserverpb_DeleteRangeRequest(serializedBytes: Bytes(content)))
     default: throw Unusual()
     }
-  }
-
-  /// What compare-and-put asks for in the other case.
-  private func readRange(_ buffer: UnsafeRawBufferPointer) throws -> Etcdserverpb_RangeRequest {
-    var range = Etcdserverpb_RangeRequest()
-    var reader = ProtobufReader(buffer)
-    while let field = try reader.next() {
-      switch field.number {
-      case 1: range.key = Data(try field.buffer())
-      case 2: range.rangeEnd = Data(try field.buffer())
-      case 3: range.limit = try field.int64()
-      case 4: range.revision = try field.int64()
-      default: return try Etcdserverpb_RangeRequest(serializedBytes: Bytes(buffer))
-      }
-    }
-    return range
-  }
-
-  private func part(_ range: Range<Int>) -> ArraySlice<UInt8> {
-    let start = contents.startIndex
-    return contents[start + range.lowerBound..<start + range.upperBound]
   }
 
   /// Numbers of enumerations have 32 bits.

@@ -85,6 +85,8 @@ public struct Membership: Equatable, Sendable {
     self.oldestRelease = oldestRelease
   }
 
+  public func isLearner(_ id: MemberID) -> Bool { members.contains { $0.id == id && $0.isLearner } }
+
   public subscript(id id: MemberID) -> MemberRecord? {
     members.first { $0.id == id }
   }

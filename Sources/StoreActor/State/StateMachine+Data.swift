@@ -46,7 +46,7 @@ extension StateMachine {
       }
     case .range:
       // Apus never proposes one; old members may. It has no effect, only an answer.
-      let request = try Etcdserverpb_RangeRequest(serializedBytes: body)
+      let request = try RangeOperation(decoding: payload)
       try auth.checkRange(caller, request)
       return responseEncoder.encode(try kv.range(request))
     case .compaction: return try applyCompaction(body, isOwn: isOwn, output: &output)

@@ -158,6 +158,8 @@ extension WatchOutput {
     guard case .events(var batch) = consume self else {
       preconditionFailure("a watcher's last batch moved")
     }
+    // Where a second one comes, more do.
+    if batch.events.count == 1 { batch.events.reserveCapacity(16) }
     batch.events.append(event)
     batch.bytes += bytes
     batch.headerRevision = max(batch.headerRevision, headerRevision)

@@ -222,7 +222,7 @@ struct RangePath {
     writer.field(2, key(200))
     for _ in 0..<count {
       do {
-        let request = try Etcdserverpb_RangeRequest(serializedBytes: writer.bytes)
+        let request = try RangeOperation(decoding: writer.bytes[...])
         var cursor = try machine.kv.openRange(request)
         let isWhole = try machine.kv.advance(&cursor, visits: 1000, bytes: 1 << 20)
         precondition(isWhole)

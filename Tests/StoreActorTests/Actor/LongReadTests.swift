@@ -14,7 +14,7 @@ struct LongReadTests {
 
   private func sorted(
     _ order: Etcdserverpb_RangeRequest.SortOrder, _ target: Etcdserverpb_RangeRequest.SortTarget
-  ) -> Etcdserverpb_RangeRequest {
+  ) -> RangeOperation {
     .with("k", "l") {
       $0.sortOrder = order
       $0.sortTarget = target
@@ -22,8 +22,8 @@ struct LongReadTests {
   }
 
   private var requests: [StoreRead.Kind] {
-    let all = Etcdserverpb_RangeRequest.with("k", "l")
-    let filtered = Etcdserverpb_RangeRequest.with("k", "l") { $0.minCreateRevision = 1 }
+    let all = RangeOperation.with("k", "l")
+    let filtered = RangeOperation.with("k", "l") { $0.minCreateRevision = 1 }
     return [
       .range(all), .range(filtered), .range(sorted(.descend, .key)),
       .range(sorted(.ascend, .mod)), .range(sorted(.descend, .value)),
@@ -220,5 +220,14 @@ struct LongReadTests {
     #expect(sizes.prefix(4) == [10, 20, 40, 80])
     #expect(merged.kvs.count == Self.keys && merged.count == Int64(Self.keys))
     #expect(merged.header.revision == 1 + Int64(Self.keys) / 100)
+  }
+}
+
+extension RangeOperation {
+  fileprivate static func with(
+    _ key: String, _ end: String = "",
+    _ change: (inout Etcdserverpb_RangeRequest) -> Void = { _ in }
+  ) -> Self {
+    Etcdserverpb_RangeRequest.with(key, end, change).operation
   }
 }

@@ -2,6 +2,7 @@ import Base
 import EtcdAPI
 import Foundation
 import SwiftProtobuf
+import Testing
 
 @testable import StoreActor
 
@@ -197,5 +198,32 @@ extension KeyValueMachine {
     effects: inout ApplyEffects
   ) throws(KVError) -> PutResult {
     try put(PutOperation(request), leaseExists: leaseExists, effects: &effects)
+  }
+}
+
+// Tests ask with the API's messages, which go through the store's own decoder.
+
+extension Etcdserverpb_RangeRequest {
+  var operation: RangeOperation {
+    let bytes: Bytes? = try? serializedBytes()
+    #expect(
+      bytes.flatMap { try? RangeOperation(decoding: ([9] + $0)[1...]) } == RangeOperation(self))
+    return RangeOperation(self)
+  }
+}
+
+extension KeyValueMachine {
+  func range(_ request: Etcdserverpb_RangeRequest) throws(KVError) -> RangeResult {
+    try range(request.operation)
+  }
+
+  func openRange(_ request: Etcdserverpb_RangeRequest) throws(KVError) -> RangeCursor {
+    try openRange(request.operation)
+  }
+}
+
+extension RequestValidation {
+  static func validate(_ request: Etcdserverpb_RangeRequest) throws(KVError) {
+    try validate(request.operation)
   }
 }

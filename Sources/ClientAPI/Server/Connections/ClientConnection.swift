@@ -39,6 +39,8 @@ final class ClientConnection: GRPCServerDelegate {
   /// Of the last call.
   private var client: ClientProfile?
   var isTouched = false
+  /// About what is left to send of answers that came in pieces.
+  var longAnswerBytes = 0
   private var isClosed = false
   /// Everything is answered, and the client has been asked to go: it may still be sending, and would lose what it has
   /// not read yet if the socket were closed on that (RFC 9293, 3.6.1).
@@ -116,18 +118,23 @@ final class ClientConnection: GRPCServerDelegate {
     if let session {
       var left = Self.outputBytesPerTurn
       while session.wantsWrite, stream.queuedBytes < Self.outputBytesMax {
-        guard left > 0 else {
-          touch()
-          break
-        }
+        guard left > 0 else { return goOnLater() }
         let count = send(from: session, limitBytes: left)
         if count == 0 { break }
         left -= count
+        longAnswerBytes = max(0, longAnswerBytes - count)
       }
       if session.isFinished { sessionEnded(session) }
     } else {
       http1?.flush()
     }
+  }
+
+  /// Events do not wait in line with long answers: watchers that fall behind are read from history, which costs more.
+  private func goOnLater() {
+    guard longAnswerBytes > 0, !isTouched else { return touch() }
+    isTouched = true
+    endpoint.connections.backlogged(self)
   }
 
   /// Hands what the session has to the socket; returns how many bytes.

@@ -36,6 +36,9 @@ final class Connections {
   private var evictedAt = -1
   // Unchecked exclusivity: looked at in every turn, and only ever emptied, filled and copied in one step.
   @exclusivity(unchecked) private var touched: [ClientConnection] = []
+  /// Those in the midst of long answers. One of them goes on in each turn, so that many hold up a
+  /// short answer no more than one does.
+  private var backlog = FirstInFirstOut<ClientConnection>()
 
   init(_ turn: Turn, number: Int, usesCertificateNames: Bool) {
     self.turn = turn
@@ -164,6 +167,8 @@ final class Connections {
   /// There is output to be flushed at the end of this turn.
   func touched(_ connection: ClientConnection) { touched.append(connection) }
 
+  func backlogged(_ connection: ClientConnection) { backlog.append(connection) }
+
   func flushIfMany() {
     if touched.count >= Self.touchedMax { flush() }
   }
@@ -173,7 +178,9 @@ final class Connections {
   func flush() -> Bool {
     var flushed: [ClientConnection] = []
     swap(&flushed, &touched)
+    let next = backlog.popFirst()
     for connection in flushed { connection.flush() }
-    return !touched.isEmpty
+    next?.flush()
+    return !touched.isEmpty || backlog.count > 0
   }
 }
