@@ -26,7 +26,8 @@ struct LogSyncPolicy: Sendable {
 
   /// A sync has taken so long, on whichever thread.
   mutating func synced(took: Duration, now: Instant) {
-    meanSync += (took - meanSync) / 16
+    // To divide a `Duration` takes a microsecond.
+    meanSync = .nanoseconds((meanSync.wholeNanoseconds * 15 + took.wholeNanoseconds) / 16)
     if took >= Self.stall { stalledUntil = now + Self.stallMemory }
   }
 

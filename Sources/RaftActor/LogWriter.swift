@@ -9,9 +9,8 @@ import Synchronization
 /// for want of room what was appended waits, up to a bound.
 public actor LogWriter {
   public static let inboxLimit = 1 << 20
-  /// Zeros written ahead between two batches, when idle and when not.
-  private static let idleSliceBytes = 1 << 20
-  private static let busySliceBytes = 256 << 10
+  /// Zeros written ahead between two batches: the next one waits for them.
+  private static let sliceBytes = 256 << 10
   /// Between two marks of how far the log is synced, while it is written all the time.
   private static let markInterval: Duration = .milliseconds(50)
 
@@ -170,8 +169,7 @@ public actor LogWriter {
     guard !isClosed else { return }
     let isIdle = inbox.count == 0
     do throws(WALError) {
-      let bytes = isIdle ? Self.idleSliceBytes : Self.busySliceBytes
-      if try !log.prepareRoom(sliceBytes: bytes), isIdle { prepareSoon() }
+      if try !log.prepareRoom(sliceBytes: Self.sliceBytes), isIdle { prepareSoon() }
     } catch {
       // A full disk is no end yet: the tail has room, and goes on to grow if it must.
       guard error.isRefusalForSpace else { return host.failed(error) }
