@@ -18,6 +18,7 @@ import time
 import benchmark_page
 import floor
 import grpc
+import h2load
 import measure_beside
 from certificates import Authority
 from harness import PROGRAMS, ROOT, Cluster
@@ -232,9 +233,22 @@ class Run:
         """With answers as long as those of Apus."""
         self.figures["floor"] = {}
         for name, kinds in self.figures.get("workloads", {}).items():
-            if name in WORKLOADS and (command := WORKLOADS[name][0]) not in ("watch", "mixed"):
-                self.figures["floor"][name] = floor.measure(
-                    WORKLOADS[name], kinds["apus"][0]["answer_bytes"], command in ("put", "txn"), self.options.seconds)
+            words = WORKLOADS.get(name.removesuffix(", five members"))
+            if words == WATCH:
+                self.figures["floor"][name] = floor.measure_watch(200, self.options.seconds)
+            elif words and words[0] != "watch":
+                self.figures["floor"][name] = floor.measure(words, kinds["apus"][0]["answer_bytes"], words[0] in ("put", "txn", "mixed"),
+                                                            self.options.seconds, members=3 if name in WORKLOADS else 5)
+
+    def h2load(self):
+        with contextlib.ExitStack() as stack:
+            clusters = {kind: stack.enter_context(at_own_addresses(kind)) for kind in self.kinds}
+            for cluster in clusters.values():
+                age(cluster.leader().endpoint, KEYS, CHANGES * KEYS, size=256)
+                h2load.prepare(cluster)
+            self.figures["h2load"] = {
+                name: self.alternate(name, self.kinds, lambda kind, load=load: h2load.rate(clusters[kind], *load, self.options.seconds))
+                for name, load in h2load.LOADS.items()}
 
     def setups(self):
         """Two workloads on other clusters than three plain members."""
@@ -263,7 +277,7 @@ class Run:
         self.figures["curves"] = medians_by_point(rounds)
 
 
-PARTS = ["idle", "workloads", "floor", "setups", "rates", "million", "beside", "curves"]
+PARTS = ["idle", "workloads", "setups", "floor", "h2load", "rates", "million", "beside", "curves"]
 
 
 def version_of(program):

@@ -85,9 +85,16 @@ cluster is left alone until puts and reads are answered fast again and the membe
         for name, bare in self.figures["floor"].items():
             rows.append([name, f"{bare['rate']:,.0f}/s", ratio(bare["rate"], self.median(name, peer, "rate")),
                          f"{bare['cpu_us']:,.1f} us", f"{self.median(name, self.ours, 'cpu_us'):,.1f} us"])
-        return ("`Tests/System/floor.c` moves the same bytes through libuv and nghttp2, and has writes synced once by each of three\n"
-                "processes. It has no Raft and no store, and waits for each sync: its CPU is a floor, its rate of writes no ceiling.\n\n"
+        return ("`Tests/System/floor.c` moves the same bytes through libuv and nghttp2, and has writes synced once by a process\n"
+                "for each member. It has no Raft and no store, and waits for each sync: its CPU is a floor, its rate of writes no ceiling.\n\n"
                 + table(*rows))
+
+    def h2load(self):
+        rows = [["workload", "Apus", *(cell for kind in self.peers for cell in (self.names[kind], "ratio"))]]
+        for name, rounds in self.figures["h2load"].items():
+            ours, *theirs = (statistics.median(rounds[kind]) for kind in self.kinds)
+            rows.append([name, f"{ours:,.0f}/s", *(cell for rate in theirs for cell in (f"{rate:,.0f}/s", ratio(ours, rate)))])
+        return "nghttp2's `h2load` sends one request again and again, so these are of one key, in the same aged store.\n\n" + table(*rows)
 
     def doubts(self, names):
         """What a reader should know about single rounds."""
@@ -189,6 +196,8 @@ cluster is left alone until puts and reads are answered fast again and the membe
         parts += [part for part in [self.more()] if part]
         if "rates" in self.figures:
             parts += ["### Puts at a fixed rate", self.rates()]
+        if "h2load" in self.figures:
+            parts += ["### By another generator", self.h2load()]
         if self.figures.get("floor"):
             parts += ["### The floor", self.floor()]
         if "beside" in self.figures:

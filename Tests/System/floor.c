@@ -1,9 +1,9 @@
 // The least that a call can cost on libuv, nghttp2 and fdatasync: the floor of scripts/bench.
 //
-//   floor PORT ANSWER_BYTES [FOLDER]
+//   floor PORT ANSWER_BYTES [FOLDER]       built with -DFOLLOWERS=2
 //
 // Answers every gRPC call with so many zeros, without looking at it. With a folder, what came in a turn of the
-// loop is first synced there by this process and by two others, as by three members. No Raft, no store.
+// loop is first synced there by this process and by its followers, as by members. No Raft, no store.
 // A line with the ids of the processes says that it is ready.
 #include <fcntl.h>
 #include <nghttp2/nghttp2.h>
@@ -18,7 +18,7 @@
 #define FIELD(name, value) \
   {(uint8_t *)name, (uint8_t *)value, sizeof name - 1, sizeof value - 1, NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE}
 
-enum { LOG_BYTES = 64 << 20, CONNECTIONS_MAX = 1024, FOLLOWERS = 2 };
+enum { LOG_BYTES = 64 << 20, CONNECTIONS_MAX = 1024 };
 
 typedef struct {
   uv_tcp_t socket;

@@ -8,10 +8,10 @@ from load import bench, process_seconds
 from ports import free_ports
 
 
-def measure(arguments, answer_bytes, is_durable, seconds):
+def measure(arguments, answer_bytes, is_durable, seconds, members=3):
     with tempfile.TemporaryDirectory() as folder:
         subprocess.run(["gcc", "-O2", "-Wall", "-Werror", pathlib.Path(__file__).with_suffix(".c"), "-luv", "-lnghttp2",
-                        "-o", f"{folder}/floor"], check=True)
+                        f"-DFOLLOWERS={members - 1}", "-o", f"{folder}/floor"], check=True)
         (port,) = free_ports(1)
         command = [f"{folder}/floor", str(port), str(round(answer_bytes)), *([folder] if is_durable else [])]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as server:
@@ -24,5 +24,11 @@ def measure(arguments, answer_bytes, is_durable, seconds):
             finally:
                 server.kill()
     assert not report["errors"], report
-    (row,) = report["results"].values()
+    row = report["results"].get("all") or next(iter(report["results"].values()))
     return {"rate": row["per_second"], "cpu_us": used / row["count"] * 1e6}
+
+
+def measure_watch(watchers, seconds, event_bytes=300):
+    """Per event. Those of a put travel as its answer: the same bytes and syncs, on as many connections."""
+    put = measure(["put", "--connections=4", "--streams=4"], watchers * event_bytes, True, seconds)
+    return {"rate": put["rate"] * watchers, "cpu_us": put["cpu_us"] / watchers}
