@@ -57,3 +57,21 @@ def test_metrics_name_who_lists_much():
         for span in (10, 1000):
             bench(endpoint, "range", "--key-space=1000", f"--span={span}", "--total=20")
         assert 20e6 < counted(endpoint, "apus_client_long_read_bytes_total") < 21e6
+
+
+def test_long_answers_that_take_turns_all_arrive_whole(api):
+    """Though some of their clients go away meanwhile."""
+    with Cluster(("apus",)) as cluster:
+        endpoint = cluster.endpoints[0]
+        fill(endpoint, 8000, size=1000)
+        options = [("grpc.use_local_subchannel_pool", 1), ("grpc.max_receive_message_length", -1)]
+        channels = [grpc.insecure_channel(endpoint, options=options) for _ in range(8)]
+        everything = api.rpc.RangeRequest(key=b"bench/", range_end=b"bench0")
+        lists = [api.grpc.KVStub(channel).Range.future(everything, timeout=60) for channel in channels for _ in range(2)]
+        first = lists[0].result()
+        for channel in channels[6:]:
+            channel.close()
+        assert len(first.kvs) == 8000 and all(each.result().kvs == first.kvs for each in lists[:12])
+        for channel in channels[:6]:
+            assert api.grpc.KVStub(channel).Put(api.rpc.PutRequest(key=b"after"), timeout=20).header.revision > first.header.revision
+            channel.close()
