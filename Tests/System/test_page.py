@@ -199,6 +199,8 @@ def test_secured_members_want_a_certificate_and_a_login(tmp_path):
         for command in ("user add root:secret", "user grant-role root root", "auth enable"):
             cluster.ctl(*command.split(), check=True)
         member, other = cluster.members
+        for each in cluster.members:  # only the one that answered is sure to have applied it
+            cluster.ctl("--user", "root:secret", "get", "any", endpoints=[each.endpoint], check=True)
         context = ssl.create_default_context(cafile=authority.root)
 
         def call(path, body, token=None):
