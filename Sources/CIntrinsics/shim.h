@@ -67,3 +67,9 @@ static inline void apus_trim_heaps(void) { malloc_trim(0); }
 
 // Asks for memory that will be read soon. Never faults.
 static inline void apus_prefetch(const void *address) { __builtin_prefetch(address); }
+
+/// memmem(3), which the C library only shows to programs that ask for GNU's extensions.
+static inline const void *apus_find(const void *bytes, size_t count, const void *wanted, size_t wanted_count) {
+  extern void *memmem(const void *, size_t, const void *, size_t);
+  return memmem(bytes, count, wanted, wanted_count);
+}

@@ -15,8 +15,10 @@ public enum BackendInput: Sendable {
   /// Replaces the store by a received file.
   case install(path: String)
   case hash(id: UInt64)
-  /// Gives back a slice of the space of a file that was replaced.
+  /// Gives back the space of removed values, and of a file that was replaced.
   case reclaim
+  /// The next slice of it.
+  case continueReclaim
 }
 
 /// What that thread reports.
@@ -59,7 +61,7 @@ public actor BackendWriter: InboxActor {
   private var defragmenting: [UInt64] = []
   private var defragmentNext: [UInt64] = []
   private var defragmentationStart: Instant = .zero
-  /// Space of replaced files is left to give back.
+  /// A `continueReclaim` is on its way.
   private var reclaims = false
   private let host: any BackendHost
 
@@ -104,7 +106,8 @@ public actor BackendWriter: InboxActor {
           Result { () throws(BackendError) in
             try ReceivedStore.install(path, into: backend)
           }))
-    case .reclaim: reclaim()
+    case .reclaim: if !reclaims { reclaim() }
+    case .continueReclaim: reclaim()
     case .hash(let id):
       let start = Instant.now
       let result = Result { () throws(BackendError) in try backend.hashBackend() }
@@ -184,13 +187,12 @@ public actor BackendWriter: InboxActor {
 
   private func reclaim() {
     let started = Instant.now
-    switch backend.reclaim(maxBytes: UnlinkedFile.sliceBytes) {
-    case .done: reclaims = false
-    case .goesOn:
-      reclaims = false
-      rest(since: started, then: .reclaim)
-    // Tried again with each commit: there is always another one.
-    case .waitsForReaders: reclaims = true
+    do throws(BackendError) {
+      // For what waits for readers the store asks again.
+      reclaims = try backend.reclaim(maxBytes: UnlinkedFile.sliceBytes) == .goesOn
+      if reclaims { rest(since: started, then: .continueReclaim) }
+    } catch {
+      host.report(.failed(error))
     }
   }
 
@@ -202,7 +204,6 @@ public actor BackendWriter: InboxActor {
         .committed(
           id: sealed.id, index: sealed.consistentIndex,
           took: Instant.now - start))
-      if reclaims { reclaim() }
     } catch {
       host.report(.failed(error))
     }

@@ -1,3 +1,4 @@
+import Actors
 import Base
 import EtcdAPI
 import Glibc
@@ -24,6 +25,7 @@ extension KVStore {
     quota.observe(
       used: usedBytes, isCompacting: compactionUnderWay || quota.measuredBuffer != nil, now: clock()
     )
+    reclaim()
     guard ticks % Self.ticksBetweenLooks == 0 else { return }
     if machine.alarms.contains(.nospace) { quota.diskHasRoom = diskHasRoom(for: Self.diskBytesMin) }
     giveBackSpace()
@@ -33,7 +35,7 @@ extension KVStore {
   var usedBytes: Int64 { Self.usedBytes(quota.policy, machine.kv.store.buffers) }
 
   private static func usedBytes(_ policy: SpacePolicy, _ buffers: BufferedRecordStore) -> Int64 {
-    policy == .auto ? buffers.sizes.inUse : buffers.sizes.file
+    policy == .auto ? buffers.sizes.inUse : buffers.sizes.taken
   }
 
   /// Through `inout`, for it would be handed copies of the whole state.
@@ -67,6 +69,13 @@ extension KVStore {
   }
 
   // MARK: - Giving space back
+
+  /// Lets go of files that only this view still holds, and has them deleted.
+  private func reclaim() {
+    guard backend.hasGarbage, installing == nil, !isEnding else { return }
+    reading { () throws(BackendError) in try machine.kv.store.buffers.renew() }
+    backendInbox.send(.reclaim)
+  }
 
   private func giveBackSpace() {
     guard !compactionUnderWay, installing == nil, !givesBackSpace else { return }

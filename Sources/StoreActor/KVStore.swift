@@ -322,6 +322,9 @@ public actor KVStore {
 
   /// Sees to what an entry left to do, in the step that makes it readable.
   private func finish(_ entry: Entry) {
+    if entry.data.count >= EntryPlaces.longBytes {
+      machine.kv.store.buffers.noteOrigin(entry, ofLast: output.effects.changes.count)
+    }
     for write in output.writes {
       if let value = write.value {
         machine.kv.store.buffers.put(write.bucket, write.key, value)

@@ -2,7 +2,7 @@ import Base
 
 /// Who makes room in the store (`--space-policy`).
 public enum SpacePolicy: Sendable {
-  /// The operator: the quota counts the file with its free pages, as etcd does.
+  /// The operator: the quota counts free pages too, as etcd does.
   case manual
   /// The member: the quota counts what is in use, and history goes when that runs short.
   case auto

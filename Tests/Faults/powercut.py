@@ -141,7 +141,7 @@ class Disk:
         for each in sorted(path.iterdir()):
             if each.is_dir():
                 node = self.scan(each)
-            else:
+            elif (node := self.files.get(each.stat().st_ino)) is None:
                 node = self.new_file()
                 subprocess.run(["cp", "--sparse=always", each, node.path], check=True)
                 self.files[each.stat().st_ino] = node
@@ -200,6 +200,9 @@ class Disk:
                     folder, last = self.split(name)
                     folder.change((last, Folder()))
                 case "N": self.rename(*name.split(">"))
+                case "L":
+                    (source, old), (target, new) = map(self.split, name.split(">"))
+                    target.change((new, source.now[old]))
                 case "U":
                     folder, last = self.split(name)
                     folder.change((last, None))
@@ -233,6 +236,7 @@ class Disk:
         self.replay()
         mode = mode or random.choice(["none", "all", "prefix", "bytes", "sectors", "sectors", "mixed", "mixed"])
         lost = undone = 0
+        seen = set()  # a file may have two names
 
         def walk(folder):
             nonlocal lost, undone
@@ -242,7 +246,8 @@ class Disk:
             for name, node in sorted(folder.durable.items()):
                 if isinstance(node, Folder):
                     walk(node)
-                else:
+                elif node not in seen:
+                    seen.add(node)
                     lost += node.cut(random.choice(["none", "all", "prefix", "bytes", "sectors"])
                                      if mode == "mixed" else mode, random)
 
@@ -257,7 +262,7 @@ class Disk:
         walk(self.top)
         shutil.rmtree(self.root)
         place(self.top, self.root)
-        for each in self.images.iterdir():  # links of one file under two names would share writes: none are left
+        for each in self.images.iterdir():  # or they would share the next writes
             each.unlink()
         self.arm()
         return f"{mode}, {lost} bytes lost, {undone} names undone"

@@ -143,7 +143,9 @@ class Worker(threading.Thread):
 
     def value(self):
         self.sequence += 1
-        return b"%d:%d" % (self.client, self.sequence)
+        # Some go to the store's value files, a few stay in the log's segments.
+        padding = 17_000 if self.sequence % 97 == 0 else 600 if self.sequence % 5 == 0 else 0
+        return b"%d:%d" % (self.client, self.sequence) + b" " * padding
 
     def key(self):
         return self.random.choice(HOT)

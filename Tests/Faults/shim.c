@@ -2,9 +2,9 @@
 
    FAULT_RULES    File calls fail, come up short, take long or are the process's last, as a file of rules says.
      A rule is a line "call path-part action number times": call is write, sync, range (sync_file_range), dirsync,
-     create, truncate, rename, unlink or any; action is errno, short, delay (milliseconds), torn (that many new bytes, then SIGKILL),
+     create, truncate, rename, link, unlink or any; action is errno, short, delay (milliseconds), torn (that many new bytes, then SIGKILL),
      kill (SIGKILL before the call, after letting `number` such calls pass) or killed (the same, after the
-     call); times < 0 means always. The path of a rename is "from>to". Rules are read again whenever the file
+     call); times < 0 means always. The path of a rename or link is "from>to". Rules are read again whenever the file
      changes. Each hit adds a line to "<rules>.hits".
 
    FAULT_JOURNAL  Everything that changes files below FAULT_ROOT, and every sync, is written down, so that
@@ -52,7 +52,7 @@ static uint64_t last_token;
 
 struct record {
   /* Begin of a process, Create, Make folder, Write, write Zeros, Truncate, Reserve room, Sync of a file begun,
-     sync of a Directory begun, End of the sync or synchronous write `token`, reName, Unlink */
+     sync of a Directory begun, End of the sync or synchronous write `token`, reName, Link, Unlink */
   char kind;
   char is_synchronous;
   uint16_t name_size;
@@ -366,6 +366,17 @@ int rename(const char *from, const char *to) {
   if (hit_path("rename", both, &rule)) { errno = (int)rule.number; return -1; }
   int result = (int)syscall(SYS_renameat, AT_FDCWD, from, AT_FDCWD, to);
   if (result == 0 && is_ours(to)) note('N', 0, both, 0, 0, 0, 0, NULL, 0);
+  after(&rule);
+  return result;
+}
+
+int link(const char *from, const char *to) {
+  struct rule rule;
+  char both[2 * PATH_SIZE];
+  snprintf(both, sizeof both, "%s>%s", from, to);
+  if (hit_path("link", both, &rule)) { errno = (int)rule.number; return -1; }
+  int result = (int)syscall(SYS_linkat, AT_FDCWD, from, AT_FDCWD, to, 0);
+  if (result == 0 && is_ours(to)) note('L', 0, both, 0, 0, 0, 0, NULL, 0);
   after(&rule);
   return result;
 }

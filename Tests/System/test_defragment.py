@@ -1,5 +1,6 @@
 """Defragmentation while the member serves: what it gives back, whom it keeps waiting, and kills."""
 
+import contextlib
 import os
 import threading
 import time
@@ -44,6 +45,31 @@ def store_file(member):
     return member.data / "member" / "store" / "store.lmdb"
 
 
+def wait_until_store_is_below(member, size):
+    """What its files take on the disk."""
+    deadline = time.monotonic() + 20
+    while True:
+        with contextlib.suppress(FileNotFoundError):
+            sizes = {each.name: each.stat().st_blocks * 512 for each in store_file(member).parent.iterdir()}
+            if sum(sizes.values()) < size:
+                return
+            assert time.monotonic() < deadline, sizes
+        time.sleep(0.1)
+
+
+def test_a_compaction_alone_gives_back_the_room_of_long_values(api):
+    with Cluster(("apus",)) as cluster:
+        member = cluster.leader()
+        with grpc.insecure_channel(member.endpoint) as channel:
+            fill(api.grpc.KVStub(channel), api, rounds=7)
+        # They were written once: the store has the log's files.
+        inodes = {each.stat().st_ino for each in member.data.glob("member/store/values-*")}
+        assert inodes and inodes <= {each.stat().st_ino for each in member.data.glob("member/wal/*.wal")}
+        cluster.ctl("compact", str(member.status()["header"]["revision"]), check=True)
+        wait_until_store_is_below(member, 70 << 20)
+        assert member.status()["dbSize"] < 70 << 20
+
+
 @pytest.mark.alone
 def test_gives_space_back_while_it_serves(api):
     with Cluster(("apus",) * 3) as cluster:
@@ -62,10 +88,7 @@ def test_gives_space_back_while_it_serves(api):
             load.ended.set()
             load.join(10)
         assert after["dbSize"] < 40 << 20
-        # The file itself, and no more of the old one.
-        assert store_file(member).stat().st_size < 40 << 20
-        assert sorted(os.listdir(store_file(member).parent)) == [
-            "store.lmdb", "store.lmdb-lock", "store.lock"]
+        wait_until_store_is_below(member, 40 << 20)
         assert len(load.times) > 5
         assert max(load.times) < 3, sorted(load.times)[-5:]
         # Everything is still there, what was written meanwhile included.

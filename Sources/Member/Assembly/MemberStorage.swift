@@ -207,6 +207,8 @@ struct StorageLoader {
     }
     try installReceived(recovered.snapshot, into: backend)
     removeLeftovers(includingReceived: true)
+    var hardState = recovered.hardState
+    if options.isCopy { try dropUncopied(backend, log, &hardState) }
     if configuration.initialClusterState == .new, recovered.isUntouched {
       // The first start was interrupted between making the log and writing its first entries.
       let identities = try initialCluster.newCluster()
@@ -216,8 +218,22 @@ struct StorageLoader {
     }
     return try assemble(
       log: log, backend: backend, member: recovered.metadata.nodeID,
-      cluster: recovered.metadata.clusterID, hardState: recovered.hardState,
+      cluster: recovered.metadata.clusterID, hardState: hardState,
       base: recovered.snapshot, entries: recovered.entries, confState: nil, isNew: false)
+  }
+
+  /// A copy whose tree is newer than its values goes back to the last revision that it has whole.
+  private func dropUncopied(
+    _ backend: Backend, _ log: WriteAheadLog, _ hardState: inout HardState
+  ) throws {
+    guard let revision = try backend.firstUncopiedRevision() else { return }
+    // Later entries must not be applied over the gap, after a crash either.
+    hardState.commit = min(hardState.commit, backend.progress.consistentIndex)
+    log.append(hardState: hardState, entries: [])
+    try log.flush(sync: true)
+    self.log.warn(
+      "the newest values are not in this copy: its keys go back to the revision before them",
+      ("revision", revision - 1), ("discarded-changes", try backend.removeRecords(from: revision)))
   }
 
   private var etcdDirectory: EtcdDirectory {
@@ -227,7 +243,9 @@ struct StorageLoader {
   }
 
   private var options: BackendOptions {
-    BackendOptions(noSync: configuration.unsafeNoFsync)
+    var options = BackendOptions(noSync: configuration.unsafeNoFsync)
+    options.isCopy = configuration.forceNewCluster
+    return options
   }
 
   private func openLog(
@@ -292,6 +310,7 @@ struct StorageLoader {
     hardState: HardState, base: SnapshotMetadata, entries: [Entry], confState: ConfState?,
     isNew: Bool, joins: [PeerMember] = [], oldestRelease: Release? = nil
   ) throws -> MemberStorage {
+    log.places = backend.entryPlaces
     try defragmentAtStart(backend)
     let electionTimeout = configuration.electionTimeout
     let lessor = Lessor(

@@ -46,6 +46,8 @@ public protocol WALFileSystem {
   func lock(_ file: Int32) throws(SystemError) -> Bool
 
   func exists(_ path: String) -> Bool
+  /// Whether there is a hard link to the file, or may be.
+  func hasOtherName(_ path: String) -> Bool
   /// Names in a directory, in any order.
   func list(_ directory: String) throws(SystemError) -> [String]
   /// Makes a directory and all above it, durably; one that exists is no error, and its name is made
@@ -130,6 +132,11 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
   }
 
   public func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
+
+  public func hasOtherName(_ path: String) -> Bool {
+    var information = stat()
+    return stat(path, &information) != 0 || information.st_nlink > 1
+  }
 
   public func list(_ directory: String) throws(SystemError) -> [String] {
     do throws(PathError) { return try Directory.names(directory) } catch {

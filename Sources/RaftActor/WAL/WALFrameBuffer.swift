@@ -66,25 +66,28 @@ struct WALFrameBuffer: ~Copyable {
 
   private static func roundedUp(_ bytes: Int) -> Int { (bytes + blockBytes - 1) & -blockBytes }
 
-  mutating func append(_ entry: Entry) {
+  /// - Returns: where its data begins in ``bytes``.
+  @discardableResult
+  mutating func append(_ entry: Entry) -> Int {
     withUnsafeTemporaryAllocation(byteCount: Entry.headerBytesMax, alignment: 8) { scratch in
-      guard let start = scratch.baseAddress else { return }
+      guard let start = scratch.baseAddress else { preconditionFailure("a header has bytes") }
       let header = UnsafeRawBufferPointer(start: start, count: entry.encodeHeader(to: start))
-      entry.data.withUnsafeBytes { append(.entry, header, $0) }
+      return entry.data.withUnsafeBytes { append(.entry, header, $0) }
     }
   }
 
   mutating func append(_ kind: WALRecord.Kind, _ data: Bytes) {
-    data.withUnsafeBytes { append(kind, UnsafeRawBufferPointer(start: nil, count: 0), $0) }
+    _ = data.withUnsafeBytes { append(kind, UnsafeRawBufferPointer(start: nil, count: 0), $0) }
   }
 
   /// The record that opens a segment and carries the checksum over.
   mutating func appendSegmentStart() { append(.crc, []) }
 
   /// One frame whose data is `head` followed by `body`.
+  /// - Returns: where `body` begins in ``bytes``.
   private mutating func append(
     _ kind: WALRecord.Kind, _ head: UnsafeRawBufferPointer, _ body: UnsafeRawBufferPointer
-  ) {
+  ) -> Int {
     crc = CRC32C.extend(CRC32C.extend(crc, head), body)
     let dataCount = head.count + body.count
     reserve(Self.envelopeBytesMax + dataCount + 8)
@@ -102,6 +105,7 @@ struct WALFrameBuffer: ~Copyable {
     let top: UInt64 = padding == 0 ? 0 : 0x80 | UInt64(padding)
     start.storeBytes(of: (UInt64(length) | top << 56).littleEndian, as: UInt64.self)
     count += 8 + length + padding
+    return count - padding - body.count
   }
 
   private static func copy(

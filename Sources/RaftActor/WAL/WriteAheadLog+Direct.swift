@@ -17,6 +17,8 @@ extension WriteAheadLog {
   /// are written again as they are, and behind the last frame the log holds nothing but zeros.
   /// - Returns: false if the page cache must be used.
   func writePendingDirectly() throws(WALError) -> Bool {
+    // A file that somebody reads through a map must not be written past the page cache (open(2), "O_DIRECT").
+    guard !isTailShared, !sharesPending else { return false }
     let count = buffer.count
     guard count > 0, count <= Self.directBytesMax,
       count <= options.unsyncedBytesMax - unsyncedBytes, let file = directTail()

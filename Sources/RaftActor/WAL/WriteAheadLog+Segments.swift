@@ -4,6 +4,7 @@ public import Base
 extension WriteAheadLog {
   /// Lets go of segments that hold nothing behind `index`, the index of a durable snapshot.
   public func release(through index: LogIndex) {
+    places?.forget(through: index)
     guard let keep = segments.lastIndex(where: { $0.name.firstIndex < index }) else { return }
     releaseSegments(before: segments[keep].name)
   }
@@ -16,13 +17,13 @@ extension WriteAheadLog {
   }
 
   /// Removes the oldest released segments while more than `keep` exist. One of them becomes the
-  /// next segment if none is being prepared.
+  /// next segment if none is being prepared, unless somebody else has a name for it.
   /// - Returns: how many are gone.
   public func purge(keep: Int) throws(WALError) -> Int {
     try guarded { () throws(WALError) in
       var gone = 0
       while segments.count > max(keep, 1), let oldest = segments.first, oldest.file == nil {
-        if next == nil {
+        if next == nil, !storage.files.hasOtherName(oldest.path) {
           try recycle(oldest.path)
         } else {
           try storage.remove(oldest.path)
@@ -56,6 +57,7 @@ extension WriteAheadLog {
     try syncTail()
     try writeDueMark()
     closeDirectTail()
+    isTailShared = false
     let name = WALSegmentName(sequence: old.name.sequence + 1, firstIndex: lastIndex + 1)
     let start = try writeSegmentStart(to: next.file, next.path)
     let segment = Segment(name, in: directory, file: next.file)

@@ -67,8 +67,15 @@ public final class WriteAheadLog {
 
   var buffer: WALFrameBuffer
   /// Bytes of `buffer` that are in the log already, of a flush that then found no room.
-  private var written = 0
+  private(set) var written = 0
   var direct = DirectTail.untried
+  /// Is told where long entries lie.
+  public var places: EntryPlaces?
+  var pendingPlaces: [EntryPlaces.Place] = []
+  var pendingLongBytes = 0
+  /// The store may read the tail.
+  var isTailShared = false
+  var unsharedWrites = 0
   var unsyncedBytes = 0
   /// How far the log was synced, as far as its owner file does not say so yet.
   var unwrittenMark: SyncedMark?
@@ -93,6 +100,7 @@ public final class WriteAheadLog {
     self.lastIndex = lastIndex
     buffer = WALFrameBuffer(crc: crc)
     segmentCount = segments.count
+    isTailShared = storage.files.hasOtherName(tail.path)
   }
 
   deinit { closeFiles() }
@@ -103,7 +111,12 @@ public final class WriteAheadLog {
   /// Queues entries, then the hard state if it is given and not empty. No input or output.
   /// - Parameter entries: contiguous; they replace what the log holds at their indexes and behind.
   public func append(hardState: HardState?, entries: [Entry]) {
-    for entry in entries { buffer.append(entry) }
+    for entry in entries {
+      let offset = buffer.append(entry)
+      if entry.data.count >= EntryPlaces.longBytes, places != nil {
+        notePlace(of: entry, at: offset)
+      }
+    }
     if let last = entries.last { lastIndex = last.index }
     if let hardState, hardState != HardState() {
       buffer.append(.state, hardState.encoded())
@@ -130,8 +143,9 @@ public final class WriteAheadLog {
     try guarded { () throws(WALError) in
       try writePending(syncFollows: sync)
       if sync { try syncTail() }
+      sharePlaces()
       if marks { try writeDueMark() }
-      if position >= options.segmentBytes { try cut() }
+      if position >= options.segmentBytes || wantsOwnSegment { try cut() }
     }
   }
 

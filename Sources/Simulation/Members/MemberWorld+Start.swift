@@ -123,8 +123,10 @@ extension MemberWorld {
     _ node: MemberNode, _ position: SnapshotMetadata
   ) throws(Violation) -> Backend {
     do {
-      let backend = try Backend.open(
-        directory: node.folder, options: BackendOptions(mapBytes: 1 << 28, noSync: true))
+      var options = BackendOptions(mapBytes: 1 << 28, noSync: true)
+      // Every other member keeps the workload's short values in files.
+      if node.slot % 2 == 0 { (options.longValueBytes, options.valueFileBytes) = (1, 1 << 10) }
+      let backend = try Backend.open(directory: node.folder, options: options)
       guard backend.progress.consistentIndex < position.index else { return backend }
       let path = MemberNode.receivedPath(position.index, in: node.folder)
       try ReceivedStore.check(path, endsAt: position.index)
@@ -174,7 +176,7 @@ extension MemberWorld {
     let next = "\(root)/\(node.id)-\(node.incarnation)"
     mkdir(next, 0o700)
     for name in (try? Directory.names(node.folder)) ?? []
-    where name == "store.lmdb" || name.hasPrefix("received-") {
+    where name == "store.lmdb" || name.hasPrefix("values-") || name.hasPrefix("received-") {
       Self.copy("\(node.folder)/\(name)", to: "\(next)/\(name)")
     }
     try? Directory.removeAll(node.folder)

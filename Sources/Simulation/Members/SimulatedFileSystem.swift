@@ -186,6 +186,8 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
     }
   }
 
+  public func hasOtherName(_ path: String) -> Bool { false }
+
   public func exists(_ path: String) -> Bool {
     state.withLock { $0.live[path] != nil || $0.directories.contains(path) }
   }

@@ -1,43 +1,36 @@
 import Base
-import CLMDB
 import Synchronization
-
-/// A read transaction that stays where it is.
-final class PinnedTransaction {
-  let environment: Environment
-  let txn: OpaquePointer
-
-  init(_ environment: Environment) throws(BackendError) {
-    self.environment = environment
-    txn = try environment.beginRead()
-  }
-
-  deinit { mdb_txn_abort(txn) }
-}
 
 /// A defragmentation under way: the copy, what it copies from, and what was committed since.
 final class DefragmentCopy {
-  let source: PinnedTransaction
+  /// Nil until the first slice.
+  private var source: PinnedTransaction?
   let target: Environment
   var bucket: BackendBucket? = BackendBucket.allCases.first
   /// Last key copied in `bucket`; empty at its beginning.
   var lastKey: Bytes = []
-  var journal: [(batch: WriteBatch, consistentIndex: UInt64, term: Term)] = []
+  var journal: [(batch: WriteBatch, progress: Backend.Progress?)] = []
   var journalBytes = 0
 
-  init(source: PinnedTransaction, target: Environment) {
-    self.source = source
-    self.target = target
+  init(target: Environment) { self.target = target }
+
+  /// The live file has taken a transaction.
+  func repeatLater(_ batch: WriteBatch, _ progress: Backend.Progress?) {
+    guard source != nil else { return }
+    journal.append((batch, progress))
+    journalBytes += batch.byteCount
   }
 
   var isCopied: Bool { bucket == nil }
 
   /// Copies on from where the last call stopped, about `maxBytes`, in one transaction.
-  func copy(maxBytes: Int) throws(BackendError) {
+  func copy(from live: Environment, maxBytes: Int) throws(BackendError) {
+    let source = if let source { source } else { try PinnedTransaction(live) }
+    self.source = source
     try target.write { (txn) throws(BackendError) in
       var budget = maxBytes
       while let bucket, budget > 0 {
-        budget = try copy(bucket, budget, txn)
+        budget = try copy(bucket, of: source, budget, txn)
         guard budget > 0 else { return }
         let next = BackendBucket(rawValue: bucket.rawValue + 1)
         self.bucket = next
@@ -48,7 +41,7 @@ final class DefragmentCopy {
 
   /// Returns the budget left; positive means that the table is complete.
   private func copy(
-    _ bucket: BackendBucket, _ maxBytes: Int, _ txn: OpaquePointer
+    _ bucket: BackendBucket, of source: PinnedTransaction, _ maxBytes: Int, _ txn: OpaquePointer
   ) throws(BackendError) -> Int {
     var budget = maxBytes
     let cursor = try TableCursor(source.environment, source.txn, bucket)
@@ -73,7 +66,8 @@ extension Backend {
   /// The same for copies beside a running load: what a sync of the log may have to wait for.
   static let gentleSliceBytes = 1 << 20
 
-  /// Rewrites the file without free pages and puts it in place. BACKEND thread; blocks it for the
+  /// Empties value files with removed values, rewrites the tree without free pages and puts it in place.
+  /// BACKEND thread; blocks it for the
   /// whole copy. Readers go on with what they see until they renew; the old file's space is given
   /// back when the last of them has done so. On an error the old file stays in use.
   public func defragment() throws(BackendError) {
@@ -91,8 +85,8 @@ extension Backend {
       precondition(state.copy == nil, "a defragmentation is under way")
       guard !state.isUnusable else { throw .unusable(file: environment.path) }
       let target = try Self.makeTemporary(directory, options, owner)
-      state.copy = DefragmentCopy(
-        source: try PinnedTransaction(environment), target: target)
+      state.copy = DefragmentCopy(target: target)
+      state.values.wantAllGarbage()
     }
   }
 
@@ -102,7 +96,11 @@ extension Backend {
     try writer.withLock { (state) throws(BackendError) in
       guard let copy = state.copy else { preconditionFailure("no defragmentation is under way") }
       do throws(BackendError) {
-        try copy.copy(maxBytes: maxBytes)
+        // Values first, as the records of those that move change.
+        if !state.values.collection.wanted.isEmpty, try collectValues(maxBytes: maxBytes, &state) {
+          return false
+        }
+        try copy.copy(from: environment, maxBytes: maxBytes)
         try copy.target.writeBack()
       } catch {
         state.copy = nil
@@ -124,8 +122,9 @@ extension Backend {
       }
       state.copy = nil
       do throws(BackendError) {
-        for (batch, index, term) in copy.journal {
-          try copy.target.apply(batch, consistentIndex: index, term: term)
+        var counted = ValueUsage()
+        for (batch, progress) in copy.journal {
+          try copy.target.apply(batch, progress: progress, usage: &counted)
         }
         try copy.target.sealAfterBulkLoad(syncEachCommit: !options.noSync)
       } catch {
@@ -133,6 +132,7 @@ extension Backend {
         throw error
       }
       try swapIn(copy.target, &state)
+      try publish(state)
     }
   }
 
@@ -154,11 +154,6 @@ extension Backend {
       throw error
     }
     state.replaced.add(environment)
-    try adopt(target, with: state.committedBuffer)
-  }
-
-  /// Gives back a part of the space of files that were replaced, about `maxBytes`. BACKEND thread.
-  public func reclaim(maxBytes: Int) -> ReplacedFiles.Progress {
-    writer.withLock { $0.replaced.reclaim(maxBytes: maxBytes) }
+    adopt(target)
   }
 }

@@ -1,6 +1,7 @@
 public import Base
 import CLMDB
 import Glibc
+public import RaftActor
 import Synchronization
 
 public struct BackendOptions: Sendable {
@@ -8,6 +9,12 @@ public struct BackendOptions: Sendable {
   public var mapBytes: Int
   /// Leave durability to the kernel (`--unsafe-no-fsync`). A power cut may then damage the file.
   public var noSync: Bool
+  /// Values of this length and more lie in value files.
+  public var longValueBytes = EntryPlaces.longBytes
+  /// Of those that the store writes itself.
+  public var valueFileBytes = 64 << 20
+  /// Opens a store that lacks values, for ``Backend/firstUncopiedRevision()``.
+  public var isCopy = false
 
   public init(mapBytes: Int = 1 << 40, noSync: Bool = false) {
     self.mapBytes = mapBytes
@@ -15,12 +22,27 @@ public struct BackendOptions: Sendable {
   }
 }
 
-/// The store on disk: an LMDB file in a directory of its own.
+/// The store on disk: an LMDB file (the tree) and the files of its long values (``ValueLog``), in a directory of their own.
 ///
 /// Commits, defragmentation and snapshot installs exclude each other (they belong on the BACKEND
 /// thread, and block it). Sizes and new read views are for any thread.
 public final class Backend: Sendable {
+  public typealias Progress = (consistentIndex: LogIndex, term: Term)
+
+  struct Sizes {
+    /// What LMDB has handed out, free pages included.
+    var tree = 0
+    /// That and the values, removed ones included.
+    var allocated = 0
+    var inUse = 0
+    /// The last sealed buffer that they include.
+    var buffer: UInt64 = 0
+  }
+
   public let directory: String
+  /// For the log, which tells there what it has written.
+  public let entryPlaces: EntryPlaces
+  let values: ValueDirectory
   let options: BackendOptions
   let owner: DirectoryLock
 
@@ -28,15 +50,14 @@ public final class Backend: Sendable {
   let writer: Mutex<WriterState>
   private let generationCounter = Atomic<UInt64>(1)
   private let bufferCounter = Atomic<UInt64>(0)
-  private let allocatedBytes = Atomic<Int>(0)
-  private let inUseBytes = Atomic<Int>(0)
-  /// The last sealed buffer that both include.
-  private let measuredBuffer = Atomic<UInt64>(0)
+  private let measured = Mutex(Sizes())
+  private let garbage = Atomic(false)
   let views = Atomic<Int>(0)
 
   struct WriterState {
     var consistentIndex: UInt64
     var term: Term
+    let values: ValueLog
     /// Set by a write or sync whose outcome is unknown; ends all writing through this handle.
     var isUnusable = false
     var copy: DefragmentCopy?
@@ -101,8 +122,13 @@ public final class Backend: Sendable {
     self.owner = owner
     current = Mutex(environment)
     let (index, term) = try Self.readProgress(environment)
-    writer = Mutex(WriterState(consistentIndex: index, term: term))
-    try refreshSizes(environment, with: 0)
+    entryPlaces = EntryPlaces()
+    values = try ValueDirectory(directory)
+    let log = ValueLog(values, places: entryPlaces, options: options)
+    log.adopt(try ValueUsage(counting: environment))
+    if !options.isCopy { try log.requireWholeFiles() }
+    writer = Mutex(WriterState(consistentIndex: index, term: term, values: log))
+    try writer.withLock { (state) throws(BackendError) in try publish(state) }
   }
 
   // MARK: State
@@ -112,27 +138,22 @@ public final class Backend: Sendable {
   /// Increases whenever another file takes the place of the live one.
   public var generation: UInt64 { generationCounter.load(ordering: .acquiring) }
 
-  /// Bytes of the file handed out, free pages included: etcd's `dbSize`. Any thread, no I/O.
-  public var sizeBytes: Int { allocatedBytes.load(ordering: .relaxed) }
+  /// Bytes of tree and values, free pages and removed values included: etcd's `dbSize`. Any thread, no I/O.
+  public var sizeBytes: Int { sizes.allocated }
 
   /// The part of `sizeBytes` that is not free: etcd's `dbSizeInUse`. Any thread, no I/O.
-  public var sizeInUseBytes: Int { inUseBytes.load(ordering: .relaxed) }
+  public var sizeInUseBytes: Int { sizes.inUse }
 
-  /// The file's size and the part in use, and the last sealed buffer that they include. Any thread, no I/O.
-  ///
-  /// Sizes from before a buffer's commit may come with its id, never the other way round: for a moment a
-  /// buffer may count nowhere, but not twice.
-  var sizes: (allocated: Int, inUse: Int, buffer: UInt64) {
-    let allocated = allocatedBytes.load(ordering: .acquiring)
-    let inUse = inUseBytes.load(ordering: .acquiring)
-    return (allocated, inUse, measuredBuffer.load(ordering: .relaxed))
-  }
+  var sizes: Sizes { measured.withLock { $0 } }
+
+  /// Whether ``reclaim(maxBytes:)`` has something to do, at once or when views have moved on. Any thread.
+  var hasGarbage: Bool { garbage.load(ordering: .relaxed) }
 
   /// Read views that exist now. Any thread.
   public var openViews: Int { views.load(ordering: .relaxed) }
 
   /// Index and term of the last commit. Waits for a running commit or defragmentation step.
-  public var progress: (consistentIndex: UInt64, term: Term) {
+  public var progress: Progress {
     writer.withLock { ($0.consistentIndex, $0.term) }
   }
 
@@ -145,29 +166,26 @@ public final class Backend: Sendable {
   /// The last id that was given out.
   var lastBufferID: UInt64 { bufferCounter.load(ordering: .relaxed) }
 
-  /// - Parameter buffer: the last one that is in the file.
-  private func refreshSizes(
-    _ environment: Environment, with buffer: UInt64
-  ) throws(BackendError) {
-    let allocated: Int
-    let inUse: Int
+  /// Tells other threads what the writer has left.
+  func publish(_ state: WriterState) throws(BackendError) {
+    garbage.store(state.values.hasGarbage || !state.replaced.isEmpty, ordering: .relaxed)
     do throws(BackendError) {
-      (allocated, inUse) = try environment.measure()
+      let tree = try environment.measure()
+      let usage = state.values.usage
+      let sizes = Sizes(
+        tree: tree.allocated, allocated: tree.allocated + usage.liveBytes + usage.deadBytes,
+        inUse: tree.inUse + usage.liveBytes, buffer: state.committedBuffer)
+      measured.withLock { $0 = sizes }
     } catch {
       // The sizes of the commit before will do.
-      if error.mayPass { return }
-      throw error
+      if !error.mayPass { throw error }
     }
-    measuredBuffer.store(buffer, ordering: .relaxed)
-    allocatedBytes.store(allocated, ordering: .releasing)
-    inUseBytes.store(inUse, ordering: .releasing)
   }
 
   /// Makes `environment`, whose file is in place already, the one that everybody uses.
-  func adopt(_ environment: Environment, with buffer: UInt64) throws(BackendError) {
+  func adopt(_ environment: Environment) {
     current.withLock { $0 = environment }
     generationCounter.add(1, ordering: .releasing)
-    try refreshSizes(environment, with: buffer)
   }
 
   private static func readProgress(
@@ -195,7 +213,7 @@ public final class Backend: Sendable {
 
   /// Writes `batch` with the index and term it brings the store to, in one transaction.
   ///
-  /// Durable on return (unless `noSync`). Blocks for the write and one `fdatasync`: BACKEND thread.
+  /// Durable on return (unless `noSync`). Blocks for the writes and their syncs: BACKEND thread.
   /// - Parameter buffer: the id of the sealed buffer that the batch is from.
   /// - Precondition: neither index nor term is lower than at the last commit.
   /// - Throws: an error that `mayPass` if a later try may succeed; any other ends writing through this
@@ -206,20 +224,48 @@ public final class Backend: Sendable {
     try writer.withLock { (state) throws(BackendError) in
       precondition(consistentIndex >= state.consistentIndex, "consistent index goes back")
       precondition(term >= state.term, "term goes back")
-      let environment = self.environment
       guard !state.isUnusable else { throw .unusable(file: environment.path) }
+      var stored = batch
       do throws(BackendError) {
-        try environment.apply(batch, consistentIndex: consistentIndex, term: term)
+        stored = try state.values.separate(batch, through: consistentIndex)
       } catch {
-        state.isUnusable = error.leavesDurabilityUnknown
-        throw error
+        state.values.discard()
+        // On a full disk the tree may have free pages: it takes whole records, too.
+        if !error.mayPass { throw error }
       }
+      try write(stored, progress: (consistentIndex, term), &state)
       state.consistentIndex = consistentIndex
       state.term = term
-      state.copy?.journal.append((batch, consistentIndex, term))
-      state.copy?.journalBytes += batch.byteCount
+      state.values.collection.isCompacting = batch.removesRecords
+      state.values.collection.lacksRoom = false
+      entryPlaces.forget(through: consistentIndex)
       if let buffer { state.committedBuffer = buffer }
-      try refreshSizes(environment, with: state.committedBuffer)
+      try publish(state)
+    }
+  }
+
+  /// One transaction of the tree. The values that it refers to are durable.
+  func write(
+    _ batch: WriteBatch, progress: Progress?, _ state: inout WriterState
+  ) throws(BackendError) {
+    let environment = self.environment
+    let before = environment.lastTransaction
+    var usage = state.values.usage
+    defer {
+      // One whose last sync has failed is there all the same.
+      if environment.lastTransaction > before {
+        state.values.usage = usage
+        state.values.keep()
+        state.copy?.repeatLater(batch, progress)
+      } else if !state.isUnusable {
+        state.values.discard()
+      }
+    }
+    do throws(BackendError) {
+      try environment.apply(batch, progress: progress, usage: &usage)
+    } catch {
+      state.isUnusable = error.leavesDurabilityUnknown
+      throw error
     }
   }
 
@@ -250,129 +296,5 @@ public final class Backend: Sendable {
     try FileSystem.rename(
       directory + "/" + StoreFile.temporary, to: directory + "/" + StoreFile.data)
     try FileSystem.syncDirectory(directory)
-  }
-}
-
-// MARK: - Applying a batch
-
-extension Environment {
-  func apply(
-    _ batch: WriteBatch, consistentIndex: UInt64, term: Term
-  ) throws(BackendError) {
-    try write { (txn) throws(BackendError) in
-      var last: Revision?
-      if batch.operations.contains(where: { $0.kind == .putRecord }) {
-        last = try lastRevision(txn)
-      }
-      try batch.arena.withBuffer { (arena) throws(BackendError) in
-        for operation in batch.operations {
-          try apply(operation, arena, txn, &last)
-        }
-      }
-      try putNumber(txn, BackendKey.consistentIndex, consistentIndex)
-      try putNumber(txn, BackendKey.term, term)
-    }
-  }
-
-  private func apply(
-    _ operation: WriteBatch.Operation, _ arena: UnsafeRawBufferPointer, _ txn: OpaquePointer,
-    _ last: inout Revision?
-  ) throws(BackendError) {
-    let keyEnd = operation.offset + Int(operation.keyCount)
-    let key = UnsafeRawBufferPointer(rebasing: arena[operation.offset..<keyEnd])
-    let value = UnsafeRawBufferPointer(
-      rebasing: arena[keyEnd..<(keyEnd + Int(operation.valueCount))])
-    switch operation.kind {
-    case .put:
-      try put(txn, operation.bucket, key, value)
-    case .delete:
-      try delete(txn, operation.bucket, key)
-    case .putRecord:
-      guard let revision = RevisionKey.parse(key)?.revision else {
-        throw .badKey(bucket: .key, byteCount: key.count)
-      }
-      let isNewest = last.map { $0 < revision } ?? true
-      try putStored(txn, .key, key, value, append: isNewest)
-      if isNewest { last = revision } else { rearranges(txn) }
-    case .removeRecord:
-      rearranges(txn)
-      let ordinary = UnsafeRawBufferPointer(rebasing: key[..<RevisionKey.byteCount])
-      if try !deleteStored(txn, .key, ordinary) { _ = try deleteStored(txn, .key, key) }
-    }
-  }
-
-  private func rearranges(_ txn: OpaquePointer) {
-    lastRearrangement.store(mdb_txn_id(txn), ordering: .releasing)
-  }
-
-  private func lastRevision(_ txn: OpaquePointer) throws(BackendError) -> Revision? {
-    let cursor = try TableCursor(self, txn, .key)
-    guard let (key, _) = try cursor.last() else { return nil }
-    guard let (revision, _) = RevisionKey.parse(key) else {
-      throw .corrupted(file: path, detail: "a key of the key table")
-    }
-    return revision
-  }
-
-  func put(
-    _ txn: OpaquePointer, _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer,
-    _ value: UnsafeRawBufferPointer
-  ) throws(BackendError) {
-    guard !key.isEmpty, key.count <= LongKey.keyBytesMax else {
-      throw .badKey(bucket: bucket, byteCount: key.count)
-    }
-    guard LongKey.needsLongForm(key) else { return try putStored(txn, bucket, key, value) }
-    let storedKey = LongKey.storedKey(key)
-    let storedValue = LongKey.storedValue(key, value)
-    try storedKey.withBuffer { (key) throws(BackendError) in
-      try storedValue.withBuffer { (value) throws(BackendError) in
-        try putStored(txn, bucket, key, value)
-      }
-    }
-  }
-
-  private func delete(
-    _ txn: OpaquePointer, _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer
-  ) throws(BackendError) {
-    guard !key.isEmpty else { return }
-    guard LongKey.needsLongForm(key) else {
-      _ = try deleteStored(txn, bucket, key)
-      return
-    }
-    let storedKey = LongKey.storedKey(key)
-    _ = try storedKey.withBuffer { (raw) throws(BackendError) in
-      try deleteStored(txn, bucket, raw)
-    }
-  }
-
-  func putStored(
-    _ txn: OpaquePointer, _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer,
-    _ value: UnsafeRawBufferPointer, append: Bool = false
-  ) throws(BackendError) {
-    var key = MDB_val(key)
-    var value = MDB_val(value)
-    try check(
-      mdb_put(txn, table(bucket), &key, &value, append ? UInt32(MDB_APPEND) : 0), "write")
-  }
-
-  private func deleteStored(
-    _ txn: OpaquePointer, _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer
-  ) throws(BackendError) -> Bool {
-    var key = MDB_val(key)
-    let code = mdb_del(txn, table(bucket), &key, nil)
-    if code == MDB_NOTFOUND { return false }
-    try check(code, "delete")
-    return true
-  }
-
-  private func putNumber(
-    _ txn: OpaquePointer, _ key: Bytes, _ number: UInt64
-  ) throws(BackendError) {
-    let value = number.bigEndianBytes
-    try key.withBuffer { (key) throws(BackendError) in
-      try value.withBuffer { (value) throws(BackendError) in
-        try putStored(txn, .meta, key, value)
-      }
-    }
   }
 }

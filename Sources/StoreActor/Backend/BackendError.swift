@@ -17,6 +17,8 @@ public enum BackendError: Error, Equatable, Sendable {
   case refused(file: String, operation: String, reason: String)
   /// The content is not what a store wrote.
   case corrupted(file: String, detail: String)
+  /// Records refer to a file that is not there.
+  case missing(file: String)
   /// The file ends before pages that it should hold.
   case cutShort(file: String, byteCount: Int, expected: Int)
   /// An earlier write failed in a way that leaves durability unknown; open the store anew.
@@ -95,6 +97,9 @@ extension BackendError: CustomStringConvertible {
     case .cutShort(let file, let byteCount, let expected):
       "\(file) is cut short: it has \(byteCount) of \(expected) bytes, as after a copy that broke off. "
         + "Copy it again, or replace this member's data from a snapshot or rejoin it"
+    case .missing(let file):
+      "\(file) is missing, and values of the store with it. Put it back, or replace this member's data "
+        + "from a snapshot or rejoin it"
     case .corrupted(let file, let detail):
       "\(file) is damaged (\(detail)); replace this member's data from a snapshot or rejoin it"
     case .unusable(let file):

@@ -1,4 +1,5 @@
 public import Base
+import RaftActor
 
 /// The store's records as the STORE thread sees them: the committed file, under the buffers that are
 /// on their way into it, under the buffer being filled.
@@ -27,12 +28,14 @@ public final class BufferedRecordStore {
     sealed.reduce(active.byteCount) { $0 + $1.buffer.byteCount }
   }
 
-  /// The file's size and the part in use, once all that waits is in it: that fills free pages first.
-  public var sizes: (file: Int64, inUse: Int64) {
+  /// The store's size and the part in use, once all that waits is in it: that fills free room first.
+  ///
+  /// `taken` is without removed values, and lets values have the tree's free pages: etcd would write there again.
+  public var sizes: (file: Int64, inUse: Int64, taken: Int64) {
     let written = backend.sizes
     var inUse = written.inUse + active.byteCount
     for waiting in sealed where waiting.id > written.buffer { inUse += waiting.buffer.byteCount }
-    return (Int64(max(written.allocated, inUse)), Int64(inUse))
+    return (Int64(max(written.allocated, inUse)), Int64(inUse), Int64(max(written.tree, inUse)))
   }
 
   /// True when nothing was applied since the last `seal`.
@@ -48,6 +51,9 @@ public final class BufferedRecordStore {
     active.append(revision, isTombstone: isTombstone, record)
     if firstBuffered == nil { firstBuffered = revision }
   }
+
+  /// The newest `count` records were made by this entry.
+  func noteOrigin(_ entry: Entry, ofLast count: Int) { active.noteOrigin(entry, ofLast: count) }
 
   /// Hides the record at once and deletes it with the next commit (compaction).
   public func remove(_ revision: Revision) {

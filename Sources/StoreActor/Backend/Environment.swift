@@ -119,7 +119,24 @@ final class Environment: Sendable {
 
   func table(_ bucket: BackendBucket) -> MDB_dbi { tables[Int(bucket.rawValue)] }
 
+  /// What a key of the `key` table says.
+  func revision(
+    of key: UnsafeRawBufferPointer
+  ) throws(BackendError) -> (revision: Revision, isTombstone: Bool) {
+    guard let parsed = RevisionKey.parse(key) else {
+      throw .corrupted(file: path, detail: "a key of the key table")
+    }
+    return parsed
+  }
+
   // MARK: Transactions
+
+  /// The newest one that readers see.
+  var lastTransaction: Int {
+    var info = MDB_envinfo()
+    mdb_env_info(handle, &info)
+    return info.me_last_txnid
+  }
 
   func beginRead() throws(BackendError) -> OpaquePointer {
     var txn: OpaquePointer?
@@ -242,6 +259,14 @@ struct TableCursor: ~Copyable {
   func seek(_ key: UnsafeRawBufferPointer) throws(BackendError) -> Entry? {
     key.isEmpty ? try move(MDB_FIRST, MDB_val()) : try move(MDB_SET_RANGE, MDB_val(key))
   }
+
+  /// The first record at or after `revision`.
+  func seek(_ revision: Revision) throws(BackendError) -> Entry? {
+    try RevisionKey.bytes(revision).withBuffer { (key) throws(BackendError) in try seek(key) }
+  }
+
+  /// Removes the entry at which it stands.
+  func delete() throws(BackendError) { try environment.check(mdb_cursor_del(cursor, 0), "delete") }
 
   private func move(_ operation: MDB_cursor_op, _ from: MDB_val) throws(BackendError) -> Entry? {
     var key = from

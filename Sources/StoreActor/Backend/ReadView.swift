@@ -7,7 +7,7 @@ import Synchronization
 /// The committed content of the store at one moment.
 ///
 /// Belongs to the thread that uses it (it is not Sendable); any thread may make its own. Buffers it
-/// hands out stay valid until `renew()` or the view's end. Pages it can see are not reused meanwhile,
+/// hands out stay valid until `renew()` or the view's end; records only until the next is read. Pages it can see are not reused meanwhile,
 /// so a long-lived view makes the file grow: renew after every commit.
 public final class ReadView {
   private let backend: Backend
@@ -22,9 +22,12 @@ public final class ReadView {
   @exclusivity(unchecked) private var cache = RecordCache()
   /// Of the newest record, once it was looked up: a key that is a page away from it is on another leaf.
   private var lastKey: UnsafeRawPointer?
+  private var files: ValueFiles
+  @exclusivity(unchecked) private var joined = JoinedRecord()
 
   init(_ backend: Backend) throws(BackendError) {
     self.backend = backend
+    files = backend.values.files
     environment = backend.environment
     txn = try environment.beginRead()
     do {
@@ -34,6 +37,8 @@ public final class ReadView {
       throw error
     }
     backend.views.add(1, ordering: .relaxed)
+    // A commit may have come between files and transaction.
+    try renew()
   }
 
   deinit {
@@ -47,6 +52,10 @@ public final class ReadView {
 
   /// Moves to the newest commit, and to the newest file. Invalidates buffers handed out before.
   public func renew() throws(BackendError) {
+    files = try backend.values.files(for: renewTransaction)
+  }
+
+  private func renewTransaction() throws(BackendError) {
     let current = backend.environment
     lastKey = nil
     if current === environment {
@@ -73,7 +82,7 @@ public final class ReadView {
     }
   }
 
-  /// The value at `key`, or nil.
+  /// The value at `key`, or nil. The `key` table has ``record(at:)``.
   public func get(
     _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer
   ) throws(BackendError) -> UnsafeRawBufferPointer? {
@@ -98,19 +107,43 @@ public final class ReadView {
 
   /// The record of the `key` table at `revision`, be it a tombstone or not.
   public func record(at revision: Revision) throws(BackendError) -> UnsafeRawBufferPointer? {
-    if let record = cache.record(at: revision) { return record }
+    guard let (stored, value) = try find(revision) else { return nil }
+    guard let value, let record = SeparatedRecord(stored) else { return stored }
+    return joined.join(record, UnsafeRawBufferPointer(start: value, count: record.place.byteCount))
+  }
+
+  private func find(_ revision: Revision) throws(BackendError) -> RecordCache.Found? {
+    if let found = cache.record(at: revision) { return found }
     if lastKey == nil { lastKey = try records.last()?.key.baseAddress }
-    guard let (key, value) = try search(revision) else { return nil }
-    if let lastKey, let start = key.baseAddress, abs(start - lastKey) >= environment.pageBytes {
-      cache.insert(value, at: revision)
+    guard let (key, stored) = try search(revision) else { return nil }
+    var found: RecordCache.Found = (stored, nil)
+    if let place = SeparatedRecord(stored)?.place {
+      found.value = try files.value(at: place).baseAddress
     }
-    return value
+    if let lastKey, let start = key.baseAddress, abs(start - lastKey) >= environment.pageBytes {
+      cache.insert(found, at: revision)
+    }
+    return found
   }
 
   /// Has the processor fetch the beginning of a record whose place is known; it finds the rest by itself.
   func prefetch(_ revision: Revision) {
-    guard let start = cache.record(at: revision)?.baseAddress else { return }
-    for line in 0..<6 { apus_prefetch(start + line * 64) }
+    guard let (stored, value) = cache.record(at: revision), let start = stored.baseAddress else {
+      return
+    }
+    if value != nil { for line in 0..<2 { apus_prefetch(start + line * 64) } }
+    for line in 0..<6 { apus_prefetch((value ?? start) + line * 64) }
+  }
+
+  private func read(
+    _ part: RecordPart, of stored: UnsafeRawBufferPointer, _ joined: inout JoinedRecord
+  ) throws(BackendError) -> UnsafeRawBufferPointer {
+    guard let record = SeparatedRecord(stored) else { return stored }
+    switch part {
+    case .whole: return joined.join(record, try files.value(at: record.place))
+    case .edges: return record.fields
+    case .length: return joined.join(record, nil)
+    }
   }
 
   private func search(_ revision: Revision) throws(BackendError) -> TableCursor.Entry? {
@@ -141,8 +174,9 @@ public final class ReadView {
   /// Visits entries with `from <= key < to` in byte order until `body` returns false.
   ///
   /// - Parameter to: nil means to the end.
+  /// - Parameter part: what `body` will read of a record of the `key` table.
   public func scan(
-    _ bucket: BackendBucket, from: Bytes = [], to: Bytes? = nil,
+    _ bucket: BackendBucket, from: Bytes = [], to: Bytes? = nil, reading part: RecordPart = .whole,
     _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(BackendError) ->
       Bool
   ) throws(BackendError) {
@@ -151,7 +185,9 @@ public final class ReadView {
     let start = Bytes(from.prefix(LongKey.plainBytesMax))
     var entry = try start.withBuffer { (raw) throws(BackendError) in try cursor.seek(raw) }
     var run: [TableCursor.Entry] = []
-    while let (key, value) = entry {
+    var joined = JoinedRecord()
+    while let (key, stored) = entry {
+      let value = bucket == .key ? try read(part, of: stored, &joined) : stored
       entry = try cursor.next()
       if LongKey.isLongForm(key) {
         guard let whole = LongKey.split(value) else {
@@ -194,27 +230,18 @@ public final class ReadView {
   ) throws(BackendError) {
     let cursor = try TableCursor(environment, txn, .key)
     var readAhead = part == .edges ? try EdgeReadAhead(environment, txn) : nil
-    let start = RevisionKey.bytes(first)
-    var entry = try start.withBuffer { (raw) throws(BackendError) in try cursor.seek(raw) }
-    while let (key, value) = entry {
-      try readAhead?.visit((key, value))
-      guard let (revision, isTombstone) = RevisionKey.parse(key) else {
-        throw .corrupted(file: environment.path, detail: "a key of the key table")
-      }
-      guard body(revision, isTombstone, value) else { return }
+    var entry = try cursor.seek(first)
+    var joined = JoinedRecord()
+    while let (key, stored) = entry {
+      try readAhead?.visit((key, stored))
+      let (revision, isTombstone) = try environment.revision(of: key)
+      guard body(revision, isTombstone, try read(part, of: stored, &joined)) else { return }
       entry = try cursor.next()
     }
   }
 
   /// The newest record's revision, or nil when the `key` table is empty.
-  public func lastRevision() throws(BackendError) -> Revision? {
-    let cursor = try TableCursor(environment, txn, .key)
-    guard let (key, _) = try cursor.last() else { return nil }
-    guard let (revision, _) = RevisionKey.parse(key) else {
-      throw .corrupted(file: environment.path, detail: "a key of the key table")
-    }
-    return revision
-  }
+  public func lastRevision() throws(BackendError) -> Revision? { try environment.lastRevision(txn) }
 }
 
 extension Revision {

@@ -1,17 +1,21 @@
 import Base
 import Glibc
 
-/// Where in the mapped file records were found, so that the next read of one needs no search.
+/// Where in the mapped files records were found, so that the next read of one needs no search.
 ///
 /// The keys of a range lie all over a store that has lived, and each search of LMDB's tree misses the processor's
-/// caches several times. A direct-mapped table of 12 MiB, whose pages take memory only once they are used.
+/// caches several times. A direct-mapped table of 16 MiB, whose pages take memory only once they are used.
 /// ``ReadView`` says for how long a place holds.
 struct RecordCache: ~Copyable {
+  /// What the tree holds, and the value if that lies apart. Its checksum was right.
+  typealias Found = (stored: UnsafeRawBufferPointer, value: UnsafeRawPointer?)
+
   private struct Slot {
     var main: Int64
     var sub: UInt32
     var byteCount: UInt32
     var start: UnsafeRawPointer?
+    var value: UnsafeRawPointer?
   }
 
   private static let slotCount = 1 << 19
@@ -22,14 +26,14 @@ struct RecordCache: ~Copyable {
 
   deinit { if let slots { munmap(slots, Self.byteCount) } }
 
-  func record(at revision: Revision) -> UnsafeRawBufferPointer? {
+  func record(at revision: Revision) -> Found? {
     guard let slot = slots?[Self.index(of: revision)], let start = slot.start,
       slot.main == revision.main, Int64(slot.sub) == revision.sub
     else { return nil }
-    return UnsafeRawBufferPointer(start: start, count: Int(slot.byteCount))
+    return (UnsafeRawBufferPointer(start: start, count: Int(slot.byteCount)), slot.value)
   }
 
-  mutating func insert(_ record: UnsafeRawBufferPointer, at revision: Revision) {
+  mutating func insert(_ found: Found, at revision: Revision) {
     guard let sub = UInt32(exactly: revision.sub) else { return }
     if slots == nil {
       let zeros = mmap(
@@ -38,7 +42,8 @@ struct RecordCache: ~Copyable {
       slots = zeros?.bindMemory(to: Slot.self, capacity: Self.slotCount)
     }
     slots?[Self.index(of: revision)] = Slot(
-      main: revision.main, sub: sub, byteCount: UInt32(record.count), start: record.baseAddress)
+      main: revision.main, sub: sub, byteCount: UInt32(found.stored.count),
+      start: found.stored.baseAddress, value: found.value)
   }
 
   /// Consecutive revisions never collide; the changes of one transaction are spread by the golden ratio.

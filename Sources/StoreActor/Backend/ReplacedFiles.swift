@@ -15,6 +15,8 @@ public struct ReplacedFiles {
   /// A file that nobody reads any more.
   private var shrinking: UnlinkedFile?
 
+  var isEmpty: Bool { environments.isEmpty && shrinking == nil }
+
   /// Keeps the file until it can be given back.
   mutating func add(_ environment: Environment) { environments.append(environment) }
 

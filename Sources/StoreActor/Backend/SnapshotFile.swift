@@ -1,7 +1,5 @@
 public import Base
-import CLMDB
 import Glibc
-import Synchronization
 
 /// What a snapshot file says about the cluster that wrote it.
 public struct SnapshotContents: Sendable, Equatable {
@@ -36,6 +34,9 @@ public struct SnapshotContents: Sendable, Equatable {
     case .key:
       guard let (revision, _) = RevisionKey.parse(key) else {
         return .badEntry(bucket: "key", reason: "a key that is no revision")
+      }
+      guard SeparatedRecord(value) == nil else {
+        return .badEntry(bucket: "key", reason: "a record that is no key-value")
       }
       lastRevision = revision
       recordCount += 1
@@ -214,126 +215,5 @@ public enum SnapshotFile {
       try merger.finish(take)
     }
     return contents
-  }
-}
-
-extension Backend {
-  /// Replaces the whole content with that of a snapshot file, while the process runs. BACKEND
-  /// thread; blocks it. Read views keep the old content until renewed. On an error the old content
-  /// stays. Cancels a defragmentation.
-  ///
-  /// - Throws: `snapshotTooOld` if its index is below that of the last commit.
-  public func installSnapshot(
-    path: String, overrides: SnapshotOverrides = SnapshotOverrides()
-  ) throws(BackendError) -> SnapshotContents {
-    try writer.withLock { (state) throws(BackendError) in
-      guard !state.isUnusable else { throw .unusable(file: environment.path) }
-      state.copy = nil
-      state.refused = nil
-      let target = try Self.makeTemporary(directory, options, owner)
-      let contents: SnapshotContents
-      do throws(BackendError) {
-        contents = try target.load(snapshot: path, overrides: overrides, isBesideLog: true)
-        guard contents.consistentIndex >= state.consistentIndex else {
-          throw .snapshotTooOld(
-            file: path, index: contents.consistentIndex, current: state.consistentIndex)
-        }
-        try target.sealAfterBulkLoad(syncEachCommit: !options.noSync)
-      } catch {
-        try? Self.removeTemporaries(directory)
-        throw error
-      }
-      state.committedBuffer = lastBufferID
-      try swapIn(target, &state)
-      state.consistentIndex = contents.consistentIndex
-      state.term = contents.term ?? 0
-      return contents
-    }
-  }
-
-  /// Makes `directory` (created if absent) a store with the content of a snapshot file, replacing
-  /// what is there in one atomic step. For a store that is not open: restore, import, start.
-  ///
-  /// - Parameter checksHash: false if the caller has compared the SHA-256, or wants none compared.
-  public static func importSnapshot(
-    path: String, into directory: String, options: BackendOptions = BackendOptions(),
-    overrides: SnapshotOverrides = SnapshotOverrides(), checksHash: Bool = true,
-    progress: ReadProgress? = nil
-  ) throws(BackendError) -> SnapshotContents {
-    try FileSystem.makeDirectory(directory)
-    let owner = try DirectoryLock(directory: directory)
-    let target = try makeTemporary(directory, options, owner)
-    do throws(BackendError) {
-      let contents = try target.load(
-        snapshot: path, overrides: overrides, checksHash: checksHash, progress: progress)
-      try target.sealAfterBulkLoad(syncEachCommit: true)
-      try putInPlace(directory)
-      return contents
-    } catch {
-      try? removeTemporaries(directory)
-      throw error
-    }
-  }
-}
-
-extension Environment {
-  /// Fills an empty environment.
-  ///
-  /// - Parameter isBesideLog: the member runs, and syncs of its log would wait for what piles up unwritten.
-  fileprivate func load(
-    snapshot path: String, overrides: SnapshotOverrides, checksHash: Bool = true,
-    isBesideLog: Bool = false, progress: ReadProgress? = nil
-  ) throws(BackendError) -> SnapshotContents {
-    var loader = try BulkLoader(self, isGentle: isBesideLog)
-    let contents = try SnapshotFile.read(
-      path, overrides: overrides, checksHash: checksHash, progress: progress
-    ) { (bucket, key, value) throws(BackendError) in
-      try loader.put(bucket, key, value)
-    }
-    try loader.finish()
-    return contents
-  }
-}
-
-/// Writes ascending entries in transactions of bounded size.
-private struct BulkLoader: ~Copyable {
-  private let environment: Environment
-  private let isGentle: Bool
-  private var txn: OpaquePointer?
-  private var pendingBytes = 0
-
-  init(_ environment: Environment, isGentle: Bool) throws(BackendError) {
-    self.isGentle = isGentle
-    self.environment = environment
-    txn = try environment.beginWrite()
-  }
-
-  deinit { if let txn { mdb_txn_abort(txn) } }
-
-  mutating func put(
-    _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer
-  ) throws(BackendError) {
-    guard let txn else { preconditionFailure("the loader is finished") }
-    if bucket == .key {
-      try environment.putStored(txn, bucket, key, value, append: true)
-    } else {
-      try environment.put(txn, bucket, key, value)
-    }
-    pendingBytes += key.count + value.count + 16
-    guard pendingBytes >= (isGentle ? Backend.gentleSliceBytes : Backend.copySliceBytes) else {
-      return
-    }
-    try finish()
-    if isGentle { try environment.writeBack() }
-    self.txn = try environment.beginWrite()
-    pendingBytes = 0
-  }
-
-  /// Commits what is pending.
-  mutating func finish() throws(BackendError) {
-    guard let txn else { return }
-    // A failed commit frees the transaction as well.
-    self.txn = nil
-    try environment.commit(txn)
   }
 }

@@ -5,6 +5,7 @@ import Base
 struct SnapshotPass {
   private let view: ReadView
   private let overrides: SnapshotOverrides
+  private let part: RecordPart
   private(set) var writer: BoltWriter
   private var bucket = BackendBucket.allCases.first
   private var merger: SnapshotOverrides.Merger?
@@ -16,6 +17,7 @@ struct SnapshotPass {
   init(_ view: ReadView, _ overrides: SnapshotOverrides, keepsPages: Bool) {
     self.view = view
     self.overrides = overrides
+    part = keepsPages ? .whole : .length
     writer = BoltWriter(keepsPages: keepsPages)
   }
 
@@ -45,7 +47,7 @@ struct SnapshotPass {
     var budget = maxBytes
     if merger.keepsSource {
       var last: Bytes?
-      try view.scan(bucket, from: start) { (key, value) throws(BackendError) in
+      try view.scan(bucket, from: start, reading: part) { (key, value) throws(BackendError) in
         try merger.pass(key, value) { writer.put($0, $1) }
         budget -= key.count + value.count + 16
         if budget <= 0 { last = Bytes(key) }

@@ -86,6 +86,10 @@ struct OwnedFile: ~Copyable {
     throw .system(path, "write back", code)
   }
 
+  func syncData() throws(BackendError) {
+    guard fdatasync(descriptor) == 0 else { throw .system(path, "fdatasync", errno) }
+  }
+
   func sync() throws(BackendError) {
     guard fsync(descriptor) == 0 else { throw .system(path, "fsync", errno) }
   }
@@ -96,14 +100,20 @@ enum FileSystem {
 
   /// Makes creations and renames inside `directory` durable.
   static func syncDirectory(_ directory: String) throws(BackendError) {
-    try durably { () throws(PathError) in try DurableDirectory.sync(directory) }
+    try translating { () throws(PathError) in try DurableDirectory.sync(directory) }
   }
 
   static func makeDirectory(_ path: String) throws(BackendError) {
-    try durably { () throws(PathError) in try DurableDirectory.make(path) }
+    try translating { () throws(PathError) in try DurableDirectory.make(path) }
   }
 
-  private static func durably(
+  static func names(in directory: String) throws(BackendError) -> [String] {
+    var names: [String] = []
+    try translating { () throws(PathError) in names = try Directory.names(directory) }
+    return names
+  }
+
+  private static func translating(
     _ body: () throws(PathError) -> Void
   ) throws(BackendError) {
     do throws(PathError) { try body() } catch {

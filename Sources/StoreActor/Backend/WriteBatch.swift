@@ -14,10 +14,22 @@ public struct WriteBatch: Sendable {
     let valueCount: UInt32
     /// Where the key starts in the arena; the value follows it.
     let offset: Int
+
+    func parts(in arena: UnsafeRawBufferPointer) -> TableCursor.Entry {
+      let keyEnd = offset + Int(keyCount)
+      return (
+        UnsafeRawBufferPointer(rebasing: arena[offset..<keyEnd]),
+        UnsafeRawBufferPointer(rebasing: arena[keyEnd..<keyEnd + Int(valueCount)])
+      )
+    }
   }
 
   private(set) var operations: [Operation] = []
   private(set) var arena: Bytes = []
+  private(set) var longestRecord = 0
+  private(set) var removesRecords = false
+  /// By ascending operation.
+  var origins: [(operation: Int, origin: ValueOrigin)] = []
 
   public init() {}
 
@@ -50,6 +62,7 @@ public struct WriteBatch: Sendable {
     RevisionKey.append(revision, isTombstone: isTombstone, to: &arena)
     let keyCount = arena.count - offset
     arena.append(contentsOf: record)
+    longestRecord = max(longestRecord, record.count)
     operations.append(
       Operation(
         kind: .putRecord, bucket: .key, keyCount: UInt32(keyCount),
@@ -58,6 +71,7 @@ public struct WriteBatch: Sendable {
 
   /// Removes the record at `revision`, ordinary or tombstone; absence is no error.
   public mutating func removeRecord(_ revision: Revision) {
+    removesRecords = true
     let offset = arena.count
     RevisionKey.append(revision, isTombstone: true, to: &arena)
     operations.append(
@@ -66,8 +80,31 @@ public struct WriteBatch: Sendable {
         offset: offset))
   }
 
+  /// A copy with other bytes for those records, tombstones aside, for which `replacement` has any.
+  func replacingRecords(
+    _ replacement: (UnsafeRawBufferPointer, ValueOrigin?) throws(BackendError) -> Bytes?
+  ) throws(BackendError) -> WriteBatch {
+    var result = WriteBatch()
+    var origins = origins[...]
+    try arena.withBuffer { (arena) throws(BackendError) in
+      for (index, operation) in operations.enumerated() {
+        let (key, value) = operation.parts(in: arena)
+        let origin = origins.first?.operation == index ? origins.removeFirst().origin : nil
+        if operation.kind == .putRecord, key.count == RevisionKey.byteCount,
+          let other = try replacement(value, origin)
+        {
+          result.add(.putRecord, .key, key, other)
+        } else {
+          result.add(operation.kind, operation.bucket, key, value)
+        }
+      }
+    }
+    return result
+  }
+
   private mutating func add(
-    _ kind: Operation.Kind, _ bucket: BackendBucket, _ key: Bytes, _ value: Bytes
+    _ kind: Operation.Kind, _ bucket: BackendBucket, _ key: some Collection<UInt8>,
+    _ value: some Collection<UInt8>
   ) {
     operations.append(
       Operation(
@@ -80,9 +117,6 @@ public struct WriteBatch: Sendable {
   func withValue<Result>(
     of operation: Operation, _ body: (UnsafeRawBufferPointer) -> Result
   ) -> Result {
-    let start = operation.offset + Int(operation.keyCount)
-    return arena.withUnsafeBytes {
-      body(UnsafeRawBufferPointer(rebasing: $0[start..<(start + Int(operation.valueCount))]))
-    }
+    arena.withUnsafeBytes { body(operation.parts(in: $0).value) }
   }
 }

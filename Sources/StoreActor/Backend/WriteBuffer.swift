@@ -1,4 +1,5 @@
 public import Base
+import RaftActor
 import Synchronization
 
 /// Changes applied but not yet committed, readable by revision.
@@ -51,6 +52,10 @@ public struct WriteBuffer: Sendable {
     operationIndexes.append(Int32(batch.count))
     revisions.append(revision)
     batch.putRecord(revision, isTombstone: isTombstone, record)
+  }
+
+  mutating func noteOrigin(_ entry: Entry, ofLast count: Int) {
+    batch.noteOrigin(entry, of: operationIndexes.suffix(count))
   }
 
   /// Deletes a record, of this buffer or of what is older, at this buffer's commit.

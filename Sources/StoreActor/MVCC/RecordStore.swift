@@ -51,8 +51,10 @@ extension RecordStore {
 /// What a scan reads of each record; a hint to what has to come from the disk.
 public enum RecordPart: Sendable {
   case whole
-  /// Its fields but not its value, which may be long: the first bytes and the last.
+  /// Its fields but not its value, which may be long: the first bytes and the last. The value may be left out.
   case edges
+  /// None of its bytes.
+  case length
 }
 
 /// Records in memory: for tests and simulation.

@@ -84,7 +84,7 @@ public struct StoredKeyValue: Equatable, Sendable {
 }
 
 /// Writes protobuf fields into memory that is known to be large enough.
-private struct FieldOutput {
+struct FieldOutput {
   private let buffer: UnsafeMutableRawBufferPointer
   private(set) var count = 0
 
@@ -97,11 +97,14 @@ private struct FieldOutput {
   }
 
   mutating func bytes(_ number: UInt8, _ value: UnsafeRawBufferPointer) {
-    guard !value.isEmpty, let source = value.baseAddress, let base = buffer.baseAddress else {
-      return
-    }
+    guard !value.isEmpty else { return }
     byte(number << 3 | 2)
     varint(UInt64(value.count))
+    raw(value)
+  }
+
+  mutating func raw(_ value: UnsafeRawBufferPointer) {
+    guard let source = value.baseAddress, let base = buffer.baseAddress else { return }
     precondition(count + value.count <= buffer.count)
     memcpy(base + count, source, value.count)
     count += value.count

@@ -52,6 +52,7 @@ enum DefragCommand {
           bar.advance(Backend.copySliceBytes)
         }
         try backend.finishDefragment()
+        while try backend.reclaim(maxBytes: .max) == .goesOn {}
         return (before, backend.sizeBytes)
       } catch {
         throw CommandFailure(error)

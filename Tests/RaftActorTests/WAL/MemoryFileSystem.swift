@@ -234,6 +234,8 @@ final class MemoryFileSystem: WALFileSystem {
     return true
   }
 
+  func hasOtherName(_ path: String) -> Bool { false }
+
   func exists(_ path: String) -> Bool {
     guard let (directory, name) = try? split(path) else { return false }
     return directory.live[name] != nil

@@ -9,8 +9,8 @@ import Testing
 struct DefragmentPaceTests {
   @Test func restsBetweenSlices() throws {
     let harness = try StoreHarness()
-    let value = String(repeating: "x", count: 40_000)
-    for number in 0..<400 { try harness.put("k\(number)", value) }
+    let value = String(repeating: "x", count: 400)
+    for number in 0..<12_000 { try harness.put("k\(number)", value) }
     harness.settle()
     let id = harness.nextID()
     harness.store.inbox.send(.defragment(id: id))
@@ -25,10 +25,9 @@ struct DefragmentPaceTests {
       harness.settle()
       #expect(harness.reply(to: put) != nil)
     }
-    // A slice ends with the record that fills it.
-    #expect(rests >= 400 * 40_000 / (Backend.gentleSliceBytes + 40_000))
+    #expect(rests >= 12_000 * 400 / Backend.gentleSliceBytes)
     // What was the file is given back afterwards.
     while !harness.endRests().isEmpty { harness.settle() }
-    #expect(harness.backend.reclaim(maxBytes: 1) == .done)
+    #expect(try harness.backend.reclaim(maxBytes: 1) == .done)
   }
 }

@@ -68,17 +68,17 @@ import Testing
   @Test func replacedFilesAreGivenBackInSlices() throws {
     try fillAndThinOut()
     let full = backend.sizeBytes
-    #expect(backend.reclaim(maxBytes: 1 << 20) == .done)
+    #expect(try backend.reclaim(maxBytes: 1 << 20) == .done)
     do {
       let view = try backend.makeReadView()
       try backend.defragment()
-      #expect(backend.reclaim(maxBytes: 1 << 20) == .waitsForReaders)
+      #expect(try backend.reclaim(maxBytes: 1 << 20) == .waitsForReaders)
       #expect(view.isStale)
     }
     var slices = 0
-    while backend.reclaim(maxBytes: full / 8) == .goesOn { slices += 1 }
+    while try backend.reclaim(maxBytes: full / 8) == .goesOn { slices += 1 }
     #expect(slices >= 6)
-    #expect(backend.reclaim(maxBytes: 1) == .done)
+    #expect(try backend.reclaim(maxBytes: 1) == .done)
     #expect(try contents(backend).count > 100)
   }
 

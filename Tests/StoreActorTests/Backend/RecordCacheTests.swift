@@ -41,9 +41,9 @@ import Testing
   @Test func revisionsOfOneSlotAreToldApart() {
     Bytes(repeating: 1, count: 3).withUnsafeBytes { record in
       var cache = RecordCache()
-      cache.insert(record, at: Revision(main: 5))
+      cache.insert((record, nil), at: Revision(main: 5))
       let found = [Revision(main: 5), Revision(main: 5 + 1 << 19), Revision(main: 5, sub: 1 << 19)]
-        .map { cache.record(at: $0)?.count }
+        .map { cache.record(at: $0)?.stored.count }
       #expect(found == [3, nil, nil])
     }
   }

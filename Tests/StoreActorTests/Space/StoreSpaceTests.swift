@@ -18,6 +18,7 @@ struct StoreSpaceTests {
     harness.now += 300_000_000
     harness.store.inbox.send(.tick)
     harness.settle()
+    while !harness.endRests().isEmpty { harness.settle() }
     let status = harness.store.status
     guard !status.space.isCompacting else { return }
     let target = schedule.makeRoom(

@@ -1,0 +1,122 @@
+import Base
+import CLMDB
+import Synchronization
+
+// Writing a batch to the tables.
+
+extension Environment {
+  /// - Parameter progress: nil leaves index and term as they are.
+  func apply(
+    _ batch: WriteBatch, progress: Backend.Progress?, usage: inout ValueUsage
+  ) throws(BackendError) {
+    try write { (txn) throws(BackendError) in
+      var last = try lastRevision(txn)
+      try batch.arena.withBuffer { (arena) throws(BackendError) in
+        for operation in batch.operations {
+          try apply(operation, arena, txn, &last, &usage)
+        }
+      }
+      guard let progress else { return }
+      try putNumber(txn, BackendKey.consistentIndex, progress.consistentIndex)
+      try putNumber(txn, BackendKey.term, progress.term)
+    }
+  }
+
+  private func apply(
+    _ operation: WriteBatch.Operation, _ arena: UnsafeRawBufferPointer, _ txn: OpaquePointer,
+    _ last: inout Revision?, _ usage: inout ValueUsage
+  ) throws(BackendError) {
+    let (key, value) = operation.parts(in: arena)
+    switch operation.kind {
+    case .put:
+      try put(txn, operation.bucket, key, value)
+    case .delete:
+      try delete(txn, operation.bucket, key)
+    case .putRecord:
+      guard let revision = RevisionKey.parse(key)?.revision else {
+        throw .badKey(bucket: .key, byteCount: key.count)
+      }
+      let isNewest = last.map { $0 < revision } ?? true
+      if !isNewest, let old = try TableCursor(self, txn, .key).find(key) {
+        usage.remove(old.value, isMoved: true)
+      }
+      try putStored(txn, .key, key, value, append: isNewest)
+      usage.add(value, at: revision)
+      if isNewest { last = revision } else { rearranges(txn) }
+    case .removeRecord:
+      rearranges(txn)
+      let ordinary = UnsafeRawBufferPointer(rebasing: key[..<RevisionKey.byteCount])
+      let cursor = try TableCursor(self, txn, .key)
+      guard let old = try cursor.find(ordinary) else { return try deleteStored(txn, .key, key) }
+      usage.remove(old.value, isMoved: false)
+      try cursor.delete()
+    }
+  }
+
+  private func rearranges(_ txn: OpaquePointer) {
+    lastRearrangement.store(mdb_txn_id(txn), ordering: .releasing)
+  }
+
+  func lastRevision(_ txn: OpaquePointer) throws(BackendError) -> Revision? {
+    let cursor = try TableCursor(self, txn, .key)
+    guard let (key, _) = try cursor.last() else { return nil }
+    return try revision(of: key).revision
+  }
+
+  func put(
+    _ txn: OpaquePointer, _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer,
+    _ value: UnsafeRawBufferPointer
+  ) throws(BackendError) {
+    guard !key.isEmpty, key.count <= LongKey.keyBytesMax else {
+      throw .badKey(bucket: bucket, byteCount: key.count)
+    }
+    guard LongKey.needsLongForm(key) else { return try putStored(txn, bucket, key, value) }
+    let storedKey = LongKey.storedKey(key)
+    let storedValue = LongKey.storedValue(key, value)
+    try storedKey.withBuffer { (key) throws(BackendError) in
+      try storedValue.withBuffer { (value) throws(BackendError) in
+        try putStored(txn, bucket, key, value)
+      }
+    }
+  }
+
+  private func delete(
+    _ txn: OpaquePointer, _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer
+  ) throws(BackendError) {
+    guard !key.isEmpty else { return }
+    guard LongKey.needsLongForm(key) else { return try deleteStored(txn, bucket, key) }
+    let storedKey = LongKey.storedKey(key)
+    try storedKey.withBuffer { (raw) throws(BackendError) in
+      try deleteStored(txn, bucket, raw)
+    }
+  }
+
+  func putStored(
+    _ txn: OpaquePointer, _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer,
+    _ value: UnsafeRawBufferPointer, append: Bool = false
+  ) throws(BackendError) {
+    var key = MDB_val(key)
+    var value = MDB_val(value)
+    try check(
+      mdb_put(txn, table(bucket), &key, &value, append ? UInt32(MDB_APPEND) : 0), "write")
+  }
+
+  private func deleteStored(
+    _ txn: OpaquePointer, _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer
+  ) throws(BackendError) {
+    var key = MDB_val(key)
+    let code = mdb_del(txn, table(bucket), &key, nil)
+    if code != MDB_NOTFOUND { try check(code, "delete") }
+  }
+
+  private func putNumber(
+    _ txn: OpaquePointer, _ key: Bytes, _ number: UInt64
+  ) throws(BackendError) {
+    let value = number.bigEndianBytes
+    try key.withBuffer { (key) throws(BackendError) in
+      try value.withBuffer { (value) throws(BackendError) in
+        try putStored(txn, .meta, key, value)
+      }
+    }
+  }
+}

@@ -1,0 +1,27 @@
+import Base
+import CLMDB
+
+/// A read transaction that stays where it is. For the writer: it holds no value files.
+final class PinnedTransaction {
+  let environment: Environment
+  let txn: OpaquePointer
+
+  init(_ environment: Environment) throws(BackendError) {
+    self.environment = environment
+    txn = try environment.beginRead()
+  }
+
+  deinit { mdb_txn_abort(txn) }
+
+  /// Visits what the `key` table holds from `first` on, until `body` returns false.
+  func scanStored(
+    from first: Revision, _ body: (Revision, UnsafeRawBufferPointer) throws(BackendError) -> Bool
+  ) throws(BackendError) {
+    defer { withExtendedLifetime(self) {} }
+    let cursor = try TableCursor(environment, txn, .key)
+    var entry = try cursor.seek(first)
+    while let (key, stored) = entry, try body(environment.revision(of: key).revision, stored) {
+      entry = try cursor.next()
+    }
+  }
+}

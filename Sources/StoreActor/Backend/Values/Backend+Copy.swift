@@ -1,0 +1,53 @@
+import Base
+import Synchronization
+
+// A store that was copied file by file while its member ran: the tree may be newer than the value files.
+
+extension Backend {
+  /// The first revision whose values had not been written when their files were copied; nil if all are there.
+  ///
+  /// - Throws: if anything else is missing, as then the copy is not just a moment older.
+  public func firstUncopiedRevision() throws(BackendError) -> Int64? {
+    let files = values.files
+    let newest = ValueFile.Kind.allCases.compactMap { kind in
+      files.all.filter { $0.value.name.kind == kind }.keys.max()
+    }
+    let compacted = try withExtendedLifetime(makeReadView()) { (view) throws(BackendError) in
+      try view.get(.meta, BackendKey.scheduledCompactRevision).flatMap(RevisionKey.parse)
+    }
+    let short = writer.withLock {
+      Set($0.values.usage.files.filter { (try? files.value(at: $0.value.last)) == nil }.keys)
+    }
+    var first: Int64?
+    try PinnedTransaction(environment).scanStored(from: Revision(main: 0)) {
+      (revision, stored) throws(BackendError) in
+      guard let place = SeparatedRecord(stored)?.place, short.contains(place.file) else {
+        return true
+      }
+      do throws(BackendError) { _ = try files.value(at: place) } catch {
+        guard newest.contains(place.file) || place.file > newest.max() ?? .max,
+          revision.main > compacted?.revision.main ?? 0
+        else { throw error }
+        first = first ?? revision.main
+      }
+      return true
+    }
+    return first
+  }
+
+  /// Takes the keys back to what they were before `revision`.
+  /// - Returns: how many changes are gone.
+  public func removeRecords(from revision: Int64) throws(BackendError) -> Int {
+    var batch = WriteBatch()
+    try PinnedTransaction(environment).scanStored(from: Revision(main: revision)) { revision, _ in
+      batch.removeRecord(revision)
+      return true
+    }
+    try writer.withLock { (state) throws(BackendError) in
+      try write(batch, progress: nil, &state)
+      state.values.adopt(try ValueUsage(counting: environment))
+      try publish(state)
+    }
+    return batch.count
+  }
+}

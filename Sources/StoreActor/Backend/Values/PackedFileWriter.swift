@@ -1,0 +1,65 @@
+import Base
+import Glibc
+
+/// Appends values to a new file of the store's own.
+final class PackedFileWriter {
+  private static let pendingBytesMax = 256 << 10
+
+  let number: ValueFile.Number
+  private let capacity: Int
+  private let file: OwnedFile
+  private var pending: Bytes = []
+  private var writtenCount = 0
+  private var syncedCount = 0
+  /// How far records may refer to it.
+  private var keptCount = 0
+
+  init(in directory: ValueDirectory, capacity: Int) throws(BackendError) {
+    let added = try directory.add(.packed, capacity: capacity) { (path) throws(BackendError) in
+      try OwnedFile(path: path, flags: O_RDWR | O_CREAT | O_EXCL)
+    }
+    number = added.name.number
+    self.capacity = capacity
+    file = try OwnedFile(path: added.path, flags: O_WRONLY)
+  }
+
+  func fits(_ byteCount: Int) -> Bool { writtenCount + pending.count + byteCount <= capacity }
+
+  /// - Returns: its offset.
+  func append(_ value: UnsafeRawBufferPointer) throws(BackendError) -> Int {
+    let offset = writtenCount + pending.count
+    if pending.count + value.count > Self.pendingBytesMax { try writePending() }
+    if value.count > Self.pendingBytesMax {
+      try write(value)
+    } else {
+      pending.append(contentsOf: value)
+    }
+    return offset
+  }
+
+  func flush(sync: Bool) throws(BackendError) {
+    try writePending()
+    guard sync, syncedCount < writtenCount else { return }
+    try file.syncData()
+    syncedCount = writtenCount
+  }
+
+  /// See ``OwnedFile/writeBack(_:_:)``.
+  func writeBack() throws(BackendError) { try OwnedFile.writeBack(file.descriptor, file.path) }
+
+  /// A commit refers to what was flushed.
+  func keep() { keptCount = writtenCount }
+
+  /// Gives back the room of what no commit refers to. The writer is of no use afterwards.
+  func discardRest() { ftruncate(file.descriptor, off_t(keptCount)) }
+
+  private func writePending() throws(BackendError) {
+    try pending.withBuffer { (bytes) throws(BackendError) in try write(bytes) }
+    pending.removeAll(keepingCapacity: true)
+  }
+
+  private func write(_ bytes: UnsafeRawBufferPointer) throws(BackendError) {
+    try file.write(bytes, at: writtenCount)
+    writtenCount += bytes.count
+  }
+}

@@ -1,0 +1,99 @@
+import Base
+
+/// Where a value lies.
+struct ValuePlace: Equatable, Sendable {
+  var file: ValueFile.Number
+  var offset: Int
+  var byteCount: Int
+  /// CRC-32C of the value.
+  var checksum: UInt32
+}
+
+/// What the `key` table holds of a record whose value lies in a value file: its place, and the other fields.
+struct SeparatedRecord {
+  /// Begins with a wire type that no protobuf message has, so that readers of format 1 refuse it. Ends with the
+  /// format's number.
+  private static let mark: UInt32 = 0x02_53_41_07
+  private static let headerBytes = 22
+  /// Fits a leaf, so that longer records are told apart without a look at their own pages.
+  private static let bytesMax = 1_536
+  private static let valueTag: UInt8 = 5 << 3 | 2
+
+  var place: ValuePlace
+  /// An mvccpb.KeyValue without a value.
+  let fields: UnsafeRawBufferPointer
+  /// Bytes of `fields` that stand before the value.
+  private let headCount: Int
+
+  /// Nil for a record that is stored whole.
+  init?(_ stored: UnsafeRawBufferPointer) {
+    guard stored.count >= Self.headerBytes, stored.count <= Self.bytesMax,
+      stored.littleEndian(UInt32.self, at: 0) == Self.mark
+    else { return nil }
+    place = ValuePlace(
+      file: stored.littleEndian(UInt32.self, at: 4),
+      offset: Int(stored.littleEndian(UInt32.self, at: 8)),
+      byteCount: Int(stored.littleEndian(UInt32.self, at: 12)),
+      checksum: stored.littleEndian(UInt32.self, at: 16))
+    headCount = Int(stored.littleEndian(UInt16.self, at: 20))
+    fields = UnsafeRawBufferPointer(rebasing: stored[Self.headerBytes...])
+    guard headCount <= fields.count else { return nil }
+  }
+
+  /// Of the whole record.
+  var byteCount: Int { fields.count + Self.prefixCount(place.byteCount) + place.byteCount }
+
+  /// Puts the record together, byte for byte as it was.
+  /// - Parameter record: of ``byteCount`` bytes.
+  func join(_ value: UnsafeRawBufferPointer, into record: UnsafeMutableRawBufferPointer) {
+    var output = FieldOutput(record)
+    output.raw(UnsafeRawBufferPointer(rebasing: fields[..<headCount]))
+    output.bytes(5, value)
+    output.raw(UnsafeRawBufferPointer(rebasing: fields[headCount...]))
+  }
+
+  func encoded() -> Bytes {
+    Self.encode(place, head: fields[..<headCount], tail: fields[headCount...])
+  }
+
+  // MARK: - From a whole record
+
+  /// The value of a record, if it is as long as that and the record can be put together again.
+  static func value(of record: UnsafeRawBufferPointer, atLeast bytesMin: Int) -> Range<Int>? {
+    guard record.count > bytesMin, let value = try? StoredKeyValue(parsing: record).value,
+      value.count >= bytesMin, headerBytes + record.count - value.count <= bytesMax,
+      // Else its length is not written in the shortest way.
+      record[value.lowerBound - prefixCount(value.count)] == valueTag
+    else { return nil }
+    return value
+  }
+
+  static func encode(
+    _ record: UnsafeRawBufferPointer, without value: Range<Int>, at place: ValuePlace
+  ) -> Bytes {
+    encode(
+      place, head: record[..<(value.lowerBound - prefixCount(value.count))],
+      tail: record[value.upperBound...])
+  }
+
+  private static func encode(
+    _ place: ValuePlace, head: Slice<UnsafeRawBufferPointer>, tail: Slice<UnsafeRawBufferPointer>
+  ) -> Bytes {
+    var bytes: Bytes = []
+    bytes.reserveCapacity(headerBytes + head.count + tail.count)
+    bytes.appendLittleEndian(mark)
+    bytes.appendLittleEndian(place.file)
+    bytes.appendLittleEndian(UInt32(place.offset))
+    bytes.appendLittleEndian(UInt32(place.byteCount))
+    bytes.appendLittleEndian(place.checksum)
+    bytes.appendLittleEndian(UInt16(head.count))
+    bytes.append(contentsOf: UnsafeRawBufferPointer(rebasing: head))
+    bytes.append(contentsOf: UnsafeRawBufferPointer(rebasing: tail))
+    return bytes
+  }
+
+  /// Tag and length.
+  private static func prefixCount(_ valueCount: Int) -> Int {
+    1 + ProtobufWriter.varintCount(UInt64(valueCount))
+  }
+}

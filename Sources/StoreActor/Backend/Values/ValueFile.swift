@@ -1,0 +1,69 @@
+import Base
+import Glibc
+
+/// A file in which long values lie, mapped for reading. What a record refers to in it never changes.
+final class ValueFile: Sendable {
+  typealias Number = UInt32
+
+  enum Kind: String, CaseIterable {
+    /// Written by the store: one value after the other.
+    case packed
+    /// A segment of the log under a second name.
+    case segment
+  }
+
+  struct Name: CustomStringConvertible {
+    /// Sorts behind the tree's file: who copies a running member by name gets all values that it refers to.
+    private static let prefix = "values-"
+
+    let number: Number
+    let kind: Kind
+
+    static func stem(_ number: Number) -> String { prefix + UInt64(number).paddedHex.suffix(8) }
+
+    var description: String { "\(Self.stem(number)).\(kind.rawValue)" }
+
+    static func parse(_ text: String) -> Name? {
+      guard let number = Number(text.dropFirst(prefix.count).prefix(8), radix: 16) else {
+        return nil
+      }
+      return Kind.allCases.map { Name(number: number, kind: $0) }.first { $0.description == text }
+    }
+  }
+
+  let name: Name
+  let path: String
+  /// When it was opened.
+  let byteCount: Int
+  // Read-only, and mapped for as long as this object lives.
+  private nonisolated(unsafe) let map: UnsafeRawBufferPointer
+
+  /// - Parameter capacity: how long it may become; 0 if it does not grow.
+  init(_ name: Name, _ file: borrowing OwnedFile, capacity: Int = 0) throws(BackendError) {
+    self.name = name
+    path = file.path
+    byteCount = try file.byteCount()
+    let count = max(byteCount, capacity)
+    let start = count > 0 ? mmap(nil, count, PROT_READ, MAP_SHARED, file.descriptor, 0) : nil
+    guard start != MAP_FAILED else { throw .system(file.path, "mmap", errno) }
+    map = UnsafeRawBufferPointer(start: start, count: count)
+  }
+
+  deinit { munmap(UnsafeMutableRawPointer(mutating: map.baseAddress), map.count) }
+
+  var capacity: Int { map.count }
+
+  func uncheckedValue(at place: ValuePlace) throws(BackendError) -> UnsafeRawBufferPointer {
+    let end = place.offset + place.byteCount
+    guard end <= map.count else { throw .cutShort(file: path, byteCount: map.count, expected: end) }
+    return UnsafeRawBufferPointer(rebasing: map[place.offset..<end])
+  }
+
+  func value(at place: ValuePlace) throws(BackendError) -> UnsafeRawBufferPointer {
+    let value = try uncheckedValue(at: place)
+    guard CRC32C.extend(0, value) == place.checksum else {
+      throw .corrupted(file: path, detail: "wrong checksum of the value at offset \(place.offset)")
+    }
+    return value
+  }
+}

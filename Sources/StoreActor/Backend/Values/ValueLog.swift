@@ -1,0 +1,115 @@
+import Base
+import RaftActor
+
+/// Keeps long values out of the tree, in files that are only appended to (key-value separation).
+///
+/// Who may do what with a value:
+/// - **Read**: any thread, through a ``ReadView``, which holds the files that its records refer to.
+/// - **Write and move**: this type, for the store's writer. A value is durable before a commit refers to it.
+/// - **Free**: this type, whole files alone: when no record refers to one, that is durable, and no view holds it.
+final class ValueLog {
+  let directory: ValueDirectory
+  var usage = ValueUsage()
+  var collection = Collection()
+  private(set) var links: SegmentLinks
+  private let options: BackendOptions
+  private var packed: PackedFileWriter?
+
+  init(_ directory: ValueDirectory, places: EntryPlaces, options: BackendOptions) {
+    self.directory = directory
+    self.options = options
+    links = SegmentLinks(places, directory)
+  }
+
+  /// Starts over with the records of another tree.
+  func adopt(_ counted: ValueUsage) {
+    usage = counted
+    collection.sweep = nil
+    for (number, file) in directory.files.all {
+      close(number)
+      guard file.name.kind == .packed, let live = usage.files[number]?.liveBytes else { continue }
+      usage.files[number]?.deadBytes = max(0, file.byteCount - live)
+    }
+  }
+
+  /// Looks at the last value of each file: to read behind a file's end later would be a bus error.
+  func requireWholeFiles() throws(BackendError) {
+    let files = directory.files
+    for used in usage.files.values { _ = try files.value(at: used.last) }
+  }
+
+  // MARK: - Writing
+
+  /// The batch as the tree is to hold it. Its long values are durable on return.
+  ///
+  /// - Parameter index: of the last entry that it comes from.
+  func separate(_ batch: WriteBatch, through index: LogIndex) throws(BackendError) -> WriteBatch {
+    guard batch.longestRecord > options.longValueBytes else { return batch }
+    var entries = links.places.places(through: index)[...]
+    let separated = try batch.replacingRecords { (record, origin) throws(BackendError) in
+      guard let origin else { return try separate(record) }
+      entries = entries.drop { $0.index < origin.index }
+      guard let entry = entries.first, (entry.index, entry.term) == (origin.index, origin.term)
+      else { return try separate(record) }
+      return try separate(record, logged: (entry, origin.offset))
+    }
+    try flush()
+    return separated
+  }
+
+  /// What the tree is to hold in the place of a record; nil: the record itself. To be followed by ``flush()``.
+  ///
+  /// - Parameter logged: where the log has its value.
+  func separate(
+    _ record: UnsafeRawBufferPointer, logged: (entry: EntryPlaces.Place, offset: Int)? = nil
+  ) throws(BackendError) -> Bytes? {
+    guard let range = SeparatedRecord.value(of: record, atLeast: options.longValueBytes) else {
+      return nil
+    }
+    let value = UnsafeRawBufferPointer(rebasing: record[range])
+    let checksum = CRC32C.extend(0, value)
+    if let (entry, offset) = logged,
+      let place = try links.place(
+        in: entry, offset: offset, byteCount: value.count, checksum: checksum)
+    {
+      return SeparatedRecord.encode(record, without: range, at: place)
+    }
+    return SeparatedRecord.encode(record, without: range, at: try append(value, checksum: checksum))
+  }
+
+  func append(_ value: UnsafeRawBufferPointer, checksum: UInt32) throws(BackendError) -> ValuePlace
+  {
+    let writer = try writer(for: value.count)
+    return ValuePlace(
+      file: writer.number, offset: try writer.append(value), byteCount: value.count,
+      checksum: checksum)
+  }
+
+  private func writer(for byteCount: Int) throws(BackendError) -> PackedFileWriter {
+    if let packed, packed.fits(byteCount) { return packed }
+    try flush()
+    let writer = try PackedFileWriter(
+      in: directory, capacity: max(options.valueFileBytes, byteCount))
+    packed = writer
+    return writer
+  }
+
+  func flush() throws(BackendError) { try packed?.flush(sync: !options.noSync) }
+
+  func writeBack() throws(BackendError) { try packed?.writeBack() }
+
+  /// The tree refers to what was written.
+  func keep() { packed?.keep() }
+
+  /// It does not, and never will. What comes next goes to a new file: after a failed sync, later ones prove nothing.
+  func discard() {
+    packed?.discardRest()
+    packed = nil
+  }
+
+  /// No more values are to be placed in it.
+  func close(_ file: ValueFile.Number) {
+    links.close(file)
+    if packed?.number == file { packed = nil }
+  }
+}

@@ -1,0 +1,48 @@
+import Base
+
+/// What the records of the `key` table use of each value file. Counted when the store is opened, never stored.
+struct ValueUsage {
+  struct File {
+    var liveBytes = 0
+    /// Of values whose records were removed.
+    var deadBytes = 0
+    /// All records that refer to it are among these.
+    var revisions: ClosedRange<Revision>
+    /// The one that lies farthest behind.
+    var last: ValuePlace
+
+    fileprivate mutating func add(_ place: ValuePlace, at revision: Revision) {
+      liveBytes += place.byteCount
+      revisions = min(revisions.lowerBound, revision)...max(revisions.upperBound, revision)
+      if place.offset > last.offset { last = place }
+    }
+  }
+
+  var files: [ValueFile.Number: File] = [:]
+
+  init() {}
+
+  init(counting environment: Environment) throws(BackendError) {
+    try PinnedTransaction(environment).scanStored(from: Revision(main: 0)) { revision, stored in
+      add(stored, at: revision)
+      return true
+    }
+  }
+
+  var liveBytes: Int { files.values.reduce(0) { $0 + $1.liveBytes } }
+  var deadBytes: Int { files.values.reduce(0) { $0 + $1.deadBytes } }
+
+  mutating func add(_ stored: UnsafeRawBufferPointer, at revision: Revision) {
+    guard let place = SeparatedRecord(stored)?.place else { return }
+    files[place.file, default: File(revisions: revision...revision, last: place)]
+      .add(place, at: revision)
+  }
+
+  /// - Parameter isMoved: its value counts at another place from now on.
+  mutating func remove(_ stored: UnsafeRawBufferPointer, isMoved: Bool) {
+    guard let place = SeparatedRecord(stored)?.place, let index = files.index(forKey: place.file)
+    else { return }
+    files.values[index].liveBytes -= place.byteCount
+    if !isMoved { files.values[index].deadBytes += place.byteCount }
+  }
+}

@@ -1,0 +1,131 @@
+"""Long values outlast a power cut or an error at each call that writes, shares, moves or frees their files."""
+
+import contextlib
+import errno
+import random
+import time
+
+import grpc
+import pytest
+
+import protos
+
+from .injectors import FaultCluster
+from .recorder import Stubs
+from .test_disk_errors import name, takes_writes, until
+
+# The log is let go of early, so that it cannot make up for what the store loses.
+FLAGS = ("--backend-batch-limit=4", "--snapshot-count=5", "--max-wals=1")
+PACKED, SHARED = 2_000, 20_000  # bytes of a value that the store writes, of one that it leaves in the log
+CALLS = [("create", ".packed"), ("write", ".packed"), ("sync", ".packed"), ("link", ".segment"), ("sync", ".segment"),
+         ("dirsync", "/store"), ("write", "store.lmdb"), ("sync", "store.lmdb"), ("unlink", "values-")]
+
+
+class Writer:
+    """Knows what each key may hold: its last acknowledged value, or a later one."""
+
+    def __init__(self, member):
+        self.member, self.rpc, self.allowed = member, protos.load().rpc, {}
+        self.random, self.count = random.Random(1), 0
+
+    @contextlib.contextmanager
+    def connected(self):
+        calls = Stubs(protos.load(), self.member.endpoint)
+        with calls.channel:
+            yield calls.kv
+
+    def write(self):
+        """A few values that stay for some rounds, among values that are replaced."""
+        self.count += 1
+        with self.connected() as kv:
+            for number in range(16):
+                key = b"cold%d" % (self.count % 3 * 2 + number) if number < 2 else b"hot%d" % (number % 2)
+                value = self.random.randbytes(SHARED if number % 2 else PACKED)
+                self.allowed.setdefault(key, {None}).add(value)
+                self.revision = kv.Put(self.rpc.PutRequest(key=key, value=value), timeout=10).header.revision
+                self.allowed[key] = {value}
+
+    def compact(self):
+        with self.connected() as kv:
+            kv.Compact(self.rpc.CompactionRequest(revision=self.revision, physical=True), timeout=10)
+
+    def until_hit(self):
+        hits = self.member.disk_hits()
+        with contextlib.suppress(grpc.RpcError):
+            for _ in range(50):
+                self.write()
+                self.compact()
+                time.sleep(0.15)
+                if self.member.disk_hits() > hits:
+                    break
+        assert self.member.disk_hits() > hits
+
+    def check_after_power_cut(self, mode=None):
+        self.member.kill()
+        self.member.disk()
+        self.member.disk_image.cut(self.random, mode)
+        self.member.start()
+        self.member.wait_ready()
+        with self.connected() as kv:
+            found = {each.key: each.value for each in kv.Range(self.rpc.RangeRequest(key=b"c", range_end=b"i"), timeout=10).kvs}
+        assert [key for key, values in self.allowed.items() if found.get(key) not in values] == []
+
+
+@pytest.fixture
+def cluster():
+    with FaultCluster(1, powered=True, flags=FLAGS) as cluster:
+        yield cluster
+
+
+@pytest.mark.parametrize("call, path", CALLS)
+def test_power_cut_at_each_call(cluster, call, path):
+    member, = cluster.members
+    writer = Writer(member)
+    for action, passed, mode in (("killed", 0, "sectors"), ("kill", 1, "none"), ("killed", 3, "mixed")):
+        member.stopped_on_purpose = True
+        member.disk((call, path, action, passed, 1))
+        writer.until_hit()
+        writer.check_after_power_cut(mode)
+
+
+@pytest.mark.parametrize("call, path, code", [
+    *((call, path, errno.ENOSPC) for call, path in CALLS if "lmdb" not in path), ("link", ".segment", errno.EXDEV)], ids=name)
+def test_writes_go_on_where_a_file_cannot_be_had(cluster, call, path, code):
+    member, = cluster.members
+    writer = Writer(member)
+    writer.write()
+    member.disk((call, path, "errno", code, -1))
+    writer.until_hit()
+    writer.write()
+    writer.compact()
+    member.disk()
+    writer.write()
+    writer.compact()
+    assert until(lambda: len(list(member.data.glob("member/store/values-*"))) <= 3)
+    writer.check_after_power_cut("none")
+
+
+@pytest.mark.parametrize("call", ["write", "sync"])
+def test_values_that_cannot_move_stay(cluster, call):
+    member, = cluster.members
+    writer = Writer(member)
+    writer.write()
+    writer.compact()
+    member.disk((call, "store.lmdb", "errno", errno.ENOSPC, -1))
+    assert cluster.ctl("defrag").returncode != 0
+    member.disk()
+    assert takes_writes(cluster)
+    cluster.ctl("defrag", check=True)
+    writer.check_after_power_cut("none")
+
+
+@pytest.mark.parametrize("call", ["write", "sync"])
+def test_a_broken_disk_ends_the_member(cluster, call):
+    member, = cluster.members
+    writer = Writer(member)
+    member.stopped_on_purpose = True
+    member.disk((call, ".packed", "errno", errno.EIO, 1))
+    writer.until_hit()
+    assert until(lambda: not member.running)
+    assert ".packed" in member.log_text().splitlines()[-1]
+    writer.check_after_power_cut()
