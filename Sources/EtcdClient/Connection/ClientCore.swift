@@ -41,6 +41,7 @@ final class ClientCore: Sendable {
     deadline: Instant?
   ) async throws(EtcdClientError) -> [UInt8] {
     let handle = CancellationHandle()
+    let wasCancelled = Task.isCancelled
     let outcome = await withTaskCancellationHandler {
       await withCheckedContinuation { continuation in
         let operation = UnaryOperation(
@@ -49,6 +50,8 @@ final class ClientCore: Sendable {
         ) { continuation.resume(returning: $0) }
         let isAccepted = submit {
           operation.begin()
+          // In the same turn, or it may be sent and answered first.
+          if wasCancelled { operation.cancel(.cancelled) }
         }
         if isAccepted {
           handle.set { [self] in _ = submit { operation.cancel(.cancelled) } }
