@@ -61,7 +61,10 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   private let shared = Mutex(Shared())
   private let owner: Atomic<UInt>
   let uv: UnsafeMutablePointer<uv_loop_t>
-  private let wake: UnsafeMutablePointer<uv_async_t>
+  /// An eventfd. With `uv_async_t` a loop that has woken waits until the sender's call has returned, and yields
+  /// for that (`uv__async_spin`, libuv 1.44): where it has displaced the sender, it loses a whole time slice.
+  private let wakeSignal: Int32
+  private let wake: UnsafeMutablePointer<uv_poll_t>
   private let prepare: UnsafeMutablePointer<uv_prepare_t>
   private let idle: UnsafeMutablePointer<uv_idle_t>
   /// Shared by all streams of the loop: valid during one read callback.
@@ -93,13 +96,15 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     prepare = .allocate(capacity: 1)
     idle = .allocate(capacity: 1)
     readBuffer = .allocate(byteCount: Self.readBufferBytes, alignment: 16)
-    var status = uv_loop_init(uv)
+    wakeSignal = eventfd(0, Int32(EFD_CLOEXEC | EFD_NONBLOCK))
+    var status = wakeSignal < 0 ? -errno : uv_loop_init(uv)
     if status == 0 {
-      status = uv_async_init(uv, wake, eventLoopWoken)
+      status = uv_poll_init(uv, wake, wakeSignal)
       // Without handles a loop closes at once.
       if status != 0 { uv_loop_close(uv) }
     }
     guard status == 0 else {
+      if wakeSignal >= 0 { close(wakeSignal) }
       uv.deallocate()
       wake.deallocate()
       prepare.deallocate()
@@ -107,6 +112,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
       readBuffer.deallocate()
       throw EventLoopError(errno: -status)
     }
+    uv_poll_start(wake, Int32(UV_READABLE.rawValue), eventLoopWoken)
     uv_prepare_init(uv, prepare)
     uv_idle_init(uv, idle)
     prepare.pointee.data = Unmanaged.passUnretained(self).toOpaque()
@@ -123,6 +129,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     uv_run(uv, UV_RUN_DEFAULT)
     let status = uv_loop_close(uv)
     precondition(status == 0, "event loop closed with handles open")
+    close(wakeSignal)
     idle.deallocate()
     prepare.deallocate()
     wake.deallocate()
@@ -178,7 +185,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
       shared.stopRequested = true
       return Self.claimWake(&shared)
     }
-    if mustWake && !isCurrent { uv_async_send(wake) }
+    if mustWake && !isCurrent { eventfd_write(wakeSignal, 1) }
   }
 
   /// Stops a loop begun with ``start(name:)`` and waits for its thread. Not on the loop thread.
@@ -222,7 +229,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
       return Self.claimWake(&shared)
     }
     // On the loop thread a callback is running, and the end of the turn is still to come.
-    if mustWake && !isCurrent { uv_async_send(wake) }
+    if mustWake && !isCurrent { eventfd_write(wakeSignal, 1) }
   }
 
   private static func claimWake(_ shared: inout Shared) -> Bool {
@@ -331,8 +338,13 @@ protocol LoopResource: AnyObject {
   func loopWillClose()
 }
 
-private func eventLoopWoken(_ handle: UnsafeMutablePointer<uv_async_t>?) {
+private func eventLoopWoken(
+  _ handle: UnsafeMutablePointer<uv_poll_t>?, _ status: Int32, _ events: Int32
+) {
   // Waking up is all it is for: the end of the turn does the work.
+  var descriptor: uv_os_fd_t = -1
+  var count: eventfd_t = 0
+  if let handle, uv_fileno(asHandle(handle), &descriptor) == 0 { eventfd_read(descriptor, &count) }
 }
 
 private func eventLoopIdles(_ handle: UnsafeMutablePointer<uv_idle_t>?) {}
