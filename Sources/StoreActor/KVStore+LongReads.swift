@@ -13,6 +13,8 @@ class LongRead {
   var isReady = true
   /// Shared by the long reads of one reader. Set for life by ``LongReadTurns/add(_:of:)``.
   var turns: ReaderTurns!
+  /// Of its answer, so far.
+  var byteCount: Int { 0 }
 
   init(id: UInt64) { self.id = id }
 }
@@ -20,6 +22,7 @@ class LongRead {
 final class LongRange: LongRead {
   let request: RangeOperation
   var cursor: RangeCursor
+  override var byteCount: Int { cursor.rows.byteCount }
 
   init(id: UInt64, request: RangeOperation, cursor: RangeCursor) {
     self.request = request

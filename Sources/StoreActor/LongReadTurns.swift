@@ -14,6 +14,12 @@ final class ReaderTurns {
 
 /// Long reads under way, and whose turn it is.
 struct LongReadTurns {
+  /// Of the answers that have grown beyond this, one goes on at a time: long lists then end one after the other,
+  /// and not all together with all their rows in memory.
+  static let sideBySideBytes = 4 << 20
+
+  /// The id of that one.
+  private var ahead: UInt64?
   private(set) var reads: [LongRead] = []
   private var slices: UInt64 = 0
 
@@ -34,7 +40,10 @@ struct LongReadTurns {
   /// Takes out the next one for a slice: of the reader whose last one is longest ago, the read that has waited longest.
   mutating func takeNext() -> LongRead? {
     var next: (position: Int, lastSlice: UInt64)?
+    let share = Self.sideBySideBytes
+    if !reads.contains(where: { $0.id == ahead }) { ahead = nil }
     for (position, read) in reads.enumerated() where read.isReady {
+      guard read.byteCount <= share || ahead == nil || ahead == read.id else { continue }
       guard read.turns.lastSlice < next?.lastSlice ?? .max else { continue }
       next = (position, read.turns.lastSlice)
     }
@@ -42,6 +51,7 @@ struct LongReadTurns {
     slices += 1
     let read = reads.remove(at: next.position)
     read.turns.lastSlice = slices
+    if read.byteCount > share { ahead = read.id }
     return read
   }
 

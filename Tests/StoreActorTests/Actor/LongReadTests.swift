@@ -91,6 +91,22 @@ struct LongReadTests {
     #expect(slices >= 3)
   }
 
+  @Test func longAnswersEndOneByOneAndReadersTakeTurns() {
+    final class Growing: LongRead {
+      var slices = 0
+      override var byteCount: Int { slices * LongReadTurns.sideBySideBytes }
+    }
+    var turns = LongReadTurns()
+    for id in 1...10 as ClosedRange<UInt64> { turns.add(Growing(id: id), of: .connection(id / 10)) }
+    var ended: [UInt64] = []
+    while let read = turns.takeNext() as? Growing {
+      read.slices += 1
+      if read.slices == 30 { ended.append(read.id) } else { turns.putBack(read) }
+      #expect(turns.reads.count { $0.byteCount > 2 * LongReadTurns.sideBySideBytes } <= 1)
+    }
+    #expect(ended.count == 10 && ended.prefix(2).contains(10))
+  }
+
   /// Reads that came together, and take longer than answers are kept.
   @Test func theFirstAnswersDoNotWaitForTheLast() throws {
     let harness = try StoreHarness()
