@@ -1,6 +1,7 @@
 import Base
 import CLibUV
 import Glibc
+import Synchronization
 
 /// An open file without a name, closed when its owner goes.
 ///
@@ -8,10 +9,13 @@ import Glibc
 /// second and more, and syncs of other files wait for the journal, or for the disk to discard the blocks.
 public final class UnlinkedFile: Sendable {
   /// What is freed without anybody feeling it.
-  public static let sliceBytes = 8 << 20
+  public static let sliceBytes = 2 << 20
   /// With less room on its disk a file is freed at once: somebody may be waiting for that.
   private static let roomBytesMin = 1 << 30
   private static let thread = try? ThreadExecutor(name: "apus-unlink")
+  /// Files that the thread has yet to free. With more than a few, it does without slices.
+  private static let waiting = Atomic(0)
+  private static let waitingMax = 32
 
   private let descriptor: Int32
 
@@ -28,25 +32,30 @@ public final class UnlinkedFile: Sendable {
     return ftruncate(descriptor, status.st_size - off_t(bytes)) != 0
   }
 
-  /// `unlink`, but a large file is freed by a thread that nobody waits for.
+  /// `unlink`, but a large file is freed in slices by a thread that nobody waits for.
   ///
-  /// - Parameter inSlices: spares other files' syncs, too. Only where no harm is done if a crash brings the name
-  ///   back with a part of the content.
+  /// - Parameter directory: the file's, to be synced first if a crash must not bring the name back with a part of
+  ///   the content.
   @discardableResult
-  public static func unlink(_ path: String, inSlices: Bool) -> Int32 {
+  public static func unlink(_ path: String, syncing directory: String? = nil) -> Int32 {
     var status = stat()
-    guard lstat(path, &status) == 0, status.st_size > sliceBytes,
-      Directory.freeBytes(at: path) ?? 0 >= roomBytesMin, let thread
+    guard lstat(path, &status) == 0, status.st_size > sliceBytes, status.st_nlink == 1,
+      Directory.freeBytes(at: path) ?? 0 >= roomBytesMin, let thread,
+      case let descriptor = open(path, O_WRONLY | O_CLOEXEC), descriptor >= 0
     else { return Glibc.unlink(path) }
-    let descriptor = open(path, (inSlices ? O_WRONLY : O_RDONLY) | O_CLOEXEC)
-    let (result, error) = (Glibc.unlink(path), errno)
-    if descriptor >= 0 {
-      thread.execute {
-        let file = UnlinkedFile(descriptor)
-        while inSlices, !file.shrink(by: sliceBytes) { usleep(10_000) }
-      }
+    let file = UnlinkedFile(descriptor)
+    guard Glibc.unlink(path) == 0 else { return -1 }
+    do throws(PathError) { if let directory { try DurableDirectory.sync(directory) } } catch {
+      errno = error.errno
+      return -1
     }
-    errno = error
-    return result
+    waiting.add(1, ordering: .relaxed)
+    thread.execute {
+      while waiting.load(ordering: .relaxed) <= waitingMax, !file.shrink(by: sliceBytes) {
+        usleep(4_000)
+      }
+      waiting.subtract(1, ordering: .relaxed)
+    }
+    return 0
   }
 }

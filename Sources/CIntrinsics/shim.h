@@ -9,19 +9,36 @@
 #include <sys/vfs.h>
 
 #if defined(__x86_64__)
-// SSE 4.2 is older than every machine that runs this, but is still asked for at run time.
+// SSE 4.2 and PCLMULQDQ are older than every machine that runs this, but are still asked for at run time.
 static inline int apus_has_crc32c(void) { return __builtin_cpu_supports("sse4.2"); }
 
-__attribute__((target("sse4.2")))
+static inline uint64_t apus_word(const uint8_t *bytes) {
+  uint64_t word;
+  memcpy(&word, bytes, 8);
+  return word;
+}
+
+// The state after n more zero bytes; `power` is x^(8n - 33) modulo the polynomial, with its bits reversed.
+__attribute__((target("sse4.2,pclmul")))
+static inline uint64_t apus_crc32c_shift(uint64_t state, long long power) {
+  typedef long long pair __attribute__((vector_size(16)));
+  return __builtin_ia32_crc32di(0, __builtin_ia32_pclmulqdq128((pair){state, 0}, (pair){power, 0}, 0)[0]);
+}
+
+__attribute__((target("sse4.2,pclmul")))
 static inline uint32_t apus_crc32c(uint32_t state, const uint8_t *bytes, size_t count) {
   uint64_t wide = state;
-  while (count >= 8) {
-    uint64_t word;
-    memcpy(&word, bytes, 8);
-    wide = __builtin_ia32_crc32di(wide, word);
-    bytes += 8;
-    count -= 8;
+  // The instruction takes three cycles, and one can begin in each: so three parts go side by side.
+  for (; count >= 768 && __builtin_cpu_supports("pclmul"); bytes += 768, count -= 768) {
+    uint64_t second = 0, third = 0;
+    for (int at = 0; at < 256; at += 8) {
+      wide = __builtin_ia32_crc32di(wide, apus_word(bytes + at));
+      second = __builtin_ia32_crc32di(second, apus_word(bytes + 256 + at));
+      third = __builtin_ia32_crc32di(third, apus_word(bytes + 512 + at));
+    }
+    wide = apus_crc32c_shift(wide, 0xdd7e3b0c) ^ apus_crc32c_shift(second, 0xb9e02b86) ^ third;
   }
+  for (; count >= 8; bytes += 8, count -= 8) wide = __builtin_ia32_crc32di(wide, apus_word(bytes));
   state = (uint32_t)wide;
   while (count > 0) {
     state = __builtin_ia32_crc32qi(state, *bytes);
@@ -41,11 +58,11 @@ static inline uint32_t apus_crc32c(uint32_t state, const uint8_t *bytes, size_t 
 
 extern int sync_file_range(int file, int64_t offset, int64_t bytes, unsigned int flags);
 
-// Hands a file's changed pages to the disk and waits for them: no journal commit, no cache flush.
+// Waits for the pages of the last call, and hands the disk those changed since: no journal commit, no cache flush.
 // Returns an errno value or 0. Linux tells an error of writing back once per open file (errseq_t in
 // mm/filemap.c): one that is passed over here is gone, and the next fdatasync answers 0.
 static inline int apus_write_back(int file) {
-  return sync_file_range(file, 0, 0, 1 | 2 | 4) == 0 ? 0 : errno; // wait before, write, wait after
+  return sync_file_range(file, 0, 0, 1 | 2) == 0 ? 0 : errno; // wait before, write
 }
 
 extern int fallocate(int file, int mode, int64_t offset, int64_t bytes);

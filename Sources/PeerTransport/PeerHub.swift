@@ -10,8 +10,7 @@ enum PeerInput: Sendable {
   case command(PeerCommand)
   case respond(id: UInt64, status: Int, headers: [HTTPField], body: Bytes)
   case snapshotFile(token: UInt64, SnapshotFile.Event)
-  /// nil if the file could not be read.
-  case checksum(token: UInt64, UInt32?)
+  case snapshotPiece(token: UInt64, SnapshotSender.Piece)
 }
 
 /// The state of a ``PeerTransport``: its peers, connections and what waits for the end of the turn.
@@ -65,8 +64,8 @@ final class PeerHub {
   private var snapshotReceivers: [UInt64: SnapshotReceiver] = [:]
   private var lastSnapshotReceiver: UInt64 = 0
   private var fileExecutor: ThreadExecutor?
-  private var checksums: [UInt64: (UInt32?) -> Void] = [:]
-  private var lastChecksum: UInt64 = 0
+  private var pieceReaders: [UInt64: (SnapshotSender.Piece) -> Void] = [:]
+  private var lastPiece: UInt64 = 0
   @exclusivity(unchecked) private var received: [Message] = []
   private var wasRemovedReported = false
   private var refusalLogDue: Instant = .zero
@@ -167,7 +166,7 @@ final class PeerHub {
     // It has at most a few queued megabytes to finish.
     fileExecutor?.stop()
     fileExecutor = nil
-    checksums = [:]
+    pieceReaders = [:]
   }
 
   private func tick() {
@@ -208,28 +207,22 @@ final class PeerHub {
       connections[place.connection]?.answer(
         place.slot, status: status, headers: headers, body: body)
     case .snapshotFile(let token, let event): snapshotReceivers[token]?.handle(event)
-    case .checksum(let token, let checksum): checksums.removeValue(forKey: token)?(checksum)
+    case .snapshotPiece(let token, let piece): pieceReaders.removeValue(forKey: token)?(piece)
     }
   }
 
   private func handleStopped(_ input: PeerInput) {
     guard case .command(let command) = input else { return }
     switch command {
-    case .snapshotFile(_, let path): SnapshotSender.discard(path)
     case .post(_, let question), .get(_, let question): question.completion(.failure(.stopped))
-    case .send, .members, .stop: break
+    case .send, .snapshotBody, .members, .stop: break
     }
   }
 
   private func handle(_ command: PeerCommand) {
     switch command {
     case .send(let messages): for message in messages { send(message) }
-    case .snapshotFile(let member, let path):
-      if let peer = peer(member) {
-        peer.announceSnapshotFile(path)
-      } else {
-        SnapshotSender.discard(path)
-      }
+    case .snapshotBody(let member, let body): peer(member)?.announceSnapshot(body)
     case .members(let members, let removed): setMembers(members, removed)
     case .post(let member, let question): post(question, to: member)
     case .get(let url, let question): get(question, from: url)
@@ -454,14 +447,14 @@ final class PeerHub {
     return fileExecutor
   }
 
-  /// Reads a file that is about to be sent, on the thread of such files. Not called back after `stop`.
-  func checksum(of path: String, _ body: @escaping (UInt32?) -> Void) {
-    lastChecksum += 1
-    let token = lastChecksum
-    checksums[token] = body
+  /// Reads a piece of a snapshot that is being sent, on the thread of such files. Not called back after `stop`.
+  func readPiece(of snapshot: any SnapshotBody, _ body: @escaping (SnapshotSender.Piece) -> Void) {
+    lastPiece += 1
+    let token = lastPiece
+    pieceReaders[token] = body
     let post = post
-    guard let thread = snapshotThread() else { return post(.checksum(token: token, nil)) }
-    thread.execute { post(.checksum(token: token, SnapshotFile.checksum(path))) }
+    let executor: any ActorExecutor = snapshotThread() ?? loop
+    executor.execute { post(.snapshotPiece(token: token, Result(catching: snapshot.next))) }
   }
 
   func didReceiveSnapshot(_ message: Message, _ path: String) {

@@ -10,9 +10,8 @@ public enum PeerCommand: Sendable {
   /// A snapshot needs its file announced before it.
   case send([Message])
   /// The store file that goes with the next snapshot message to that member; it takes the place of
-  /// one that no message has claimed. The transport removes the file when it has been sent, could
-  /// not be, or is replaced.
-  case snapshotFile(to: MemberID, path: String)
+  /// one that no message has claimed.
+  case snapshotBody(to: MemberID, any SnapshotBody)
   /// The whole membership as it is now (the own id may be in it), and every id ever removed.
   case members([PeerMember], removed: [MemberID])
   /// See ``PeerTransport/post(to:path:body:contentType:headers:completion:)``.

@@ -21,7 +21,7 @@ final class RemotePeer {
   private let requests: PeerClientPool
   private var readers: [PeerStreamReader] = []
   /// Announced for the next snapshot message.
-  private var snapshotFile: String?
+  private var announced: (body: any SnapshotBody, until: Instant)?
   private var snapshotSenders: [SnapshotSender] = []
 
   private(set) var isActive = false
@@ -98,20 +98,15 @@ final class RemotePeer {
 
   /// Raft has one snapshot at a time on its way to a member, and may think better of it: a file
   /// that is still unclaimed belongs to no message any more.
-  func announceSnapshotFile(_ path: String) {
-    if let stale = snapshotFile, stale != path { SnapshotSender.discard(stale) }
-    snapshotFile = path
-  }
+  func announceSnapshot(_ body: any SnapshotBody) { announced = (body, hub.now + .seconds(10)) }
 
   private func sendSnapshot(_ message: Message) {
-    guard let path = snapshotFile.take() else {
+    guard let body = announced.take()?.body, let url = addresses.current,
+      snapshotSenders.count < Self.snapshotsMax
+    else {
       return hub.host.snapshotSent(to: id, succeeded: false)
     }
-    guard let url = addresses.current, snapshotSenders.count < Self.snapshotsMax else {
-      SnapshotSender.discard(path)
-      return hub.host.snapshotSent(to: id, succeeded: false)
-    }
-    let sender = SnapshotSender(message: message, path: path, url: url, to: id, hub: hub)
+    let sender = SnapshotSender(message: message, body: body, url: url, to: id, hub: hub)
     snapshotSenders.append(sender)
     sender.start { [weak self] sender, succeeded in
       guard let self else { return }
@@ -281,6 +276,7 @@ final class RemotePeer {
     }
     pipeline.tick(now: now)
     requests.tick(now: now)
+    if let until = announced?.until, now >= until { announced = nil }
     for sender in snapshotSenders { sender.tick(now: now) }
     probe(now: now)
   }
@@ -299,7 +295,7 @@ final class RemotePeer {
     requests.stop()
     for sender in snapshotSenders { sender.abort() }
     snapshotSenders = []
-    if let path = snapshotFile.take() { SnapshotSender.discard(path) }
+    announced = nil
     if isActive {
       isActive = false
       changed()

@@ -8,9 +8,7 @@ public enum BackendInput: Sendable {
   case defragment(id: UInt64)
   /// The next slice of it.
   case continueDefragment
-  /// Writes the store as of the last commit to a file.
-  case export(id: UInt64, path: String, overrides: SnapshotOverrides)
-  /// Pins the store for a client's snapshot, with what these buffers add if they are not in the file.
+  /// Pins the store for a snapshot, with what these buffers add if they are not in the file.
   case pin(id: UInt64, overrides: SnapshotOverrides, waiting: [SealedBuffer])
   /// Replaces the store by a received file.
   case install(path: String)
@@ -27,8 +25,6 @@ public enum BackendReport: Sendable {
   case defragmented(id: UInt64, BackendError?)
   case defragmentationBegan
   case defragmentationEnded(took: Duration, BackendError?)
-  /// The file holds the store as of this entry.
-  case exported(id: UInt64, path: String, Result<LogIndex, BackendError>)
   case pinned(id: UInt64, Result<SnapshotSource, BackendError>)
   case installed(Result<SnapshotContents, BackendError>)
   case hashed(id: UInt64, Result<UInt32, BackendError>, took: Duration)
@@ -36,7 +32,7 @@ public enum BackendReport: Sendable {
   case failed(BackendError)
 }
 
-/// The member around a ``BackendWriter``. Called on its thread and on the exporter's.
+/// The member around a ``BackendWriter``. Called on its thread.
 public protocol BackendHost: Sendable {
   /// For the store.
   func report(_ report: BackendReport)
@@ -56,7 +52,6 @@ public actor BackendWriter: InboxActor {
   public nonisolated let executor: any ActorExecutor
   public nonisolated let inbox: Inbox<BackendInput>
   private let backend: Backend
-  private let exporter: any ActorExecutor
   /// Callers of the defragmentation under way, and of the one after it.
   private var defragmenting: [UInt64] = []
   private var defragmentNext: [UInt64] = []
@@ -65,15 +60,13 @@ public actor BackendWriter: InboxActor {
   private var reclaims = false
   private let host: any BackendHost
 
-  /// - Parameter exporter: where snapshot files are written, which takes long for large stores.
   public init(
     backend: Backend, inbox: Inbox<BackendInput> = makeInbox(), executor: any ActorExecutor,
-    exporter: any ActorExecutor, host: any BackendHost
+    host: any BackendHost
   ) {
     self.backend = backend
     self.inbox = inbox
     self.executor = executor
-    self.exporter = exporter
     self.host = host
   }
 
@@ -88,11 +81,9 @@ public actor BackendWriter: InboxActor {
     case .defragment(let id):
       if defragmenting.isEmpty { beginDefragment([id]) } else { defragmentNext.append(id) }
     case .continueDefragment: continueDefragment()
-    case .export(let id, let path, let overrides):
-      export(id, path, overrides)
     case .pin(let id, let overrides, let waiting):
       let result = Result { () throws(BackendError) in
-        try backend.makeSnapshotSource(overrides, waiting: waiting).source
+        try backend.makeSnapshotSource(overrides, waiting: waiting)
       }
       host.report(.pinned(id: id, result))
     case .install(let path):
@@ -112,26 +103,6 @@ public actor BackendWriter: InboxActor {
       let start = Instant.now
       let result = Result { () throws(BackendError) in try backend.hashBackend() }
       host.report(.hashed(id: id, result, took: Instant.now - start))
-    }
-  }
-
-  /// Pins what is committed now; the file is written on a thread of its own, so that commits go on.
-  private func export(_ id: UInt64, _ path: String, _ overrides: SnapshotOverrides) {
-    let host = host
-    do throws(BackendError) {
-      let (source, index) = try backend.makeSnapshotSource(overrides)
-      exporter.execute {
-        host.report(
-          .exported(
-            id: id, path: path,
-            Result { () throws(BackendError) in
-              _ = try SnapshotFile.export(
-                from: source.takeView(), to: path, overrides: overrides)
-              return index
-            }))
-      }
-    } catch {
-      host.report(.exported(id: id, path: path, .failure(error)))
     }
   }
 

@@ -59,8 +59,7 @@ extension KVStore {
         replies.append(reply(id, nil) { try message.serializedBytes() })
       case .failure(let error): replies.append(reply(id, error) { [] })
       }
-    case .exported(let id, let path, let result): exported(id, path, result)
-    case .pinned(let id, let result): host.exported(id, result)
+    case .pinned(let id, let result): pinned(id, result)
     case .installed(let result): installed(result)
     }
   }
@@ -125,20 +124,19 @@ extension KVStore {
 
   func makeSnapshot(for member: MemberID) {
     nextExport += 1
-    snapshotRequests[nextExport] = member
-    exportedAt[nextExport] = Snapshot(
+    let snapshot = Snapshot(
       metadata: SnapshotMetadata(
         index: machine.applied, term: machine.appliedTerm,
         confState: machine.membership.confState),
       data: machine.membership.v2StoreJSON())
+    snapshotRequests[nextExport] = (member, snapshot)
     seal()
     var overrides = SnapshotOverrides()
     overrides.setConfState(machine.membership.confState)
     if let version = machine.membership.clusterVersion, isSchemaVersion(version) {
       overrides.set(.meta, BackendKey.storageVersion, Bytes(version.utf8))
     }
-    let path = "\(settings.snapshotDirectory)/send-\(nextExport).db"
-    backendInbox.send(.export(id: nextExport, path: path, overrides: overrides))
+    backendInbox.send(.pin(id: nextExport, overrides: overrides, waiting: committing))
   }
 
   func exportSnapshot(id: UInt64) {
@@ -155,17 +153,15 @@ extension KVStore {
     return parts.count >= 2 && (parts[0], parts[1]) >= (3, 6)
   }
 
-  private func exported(_ id: UInt64, _ path: String, _ result: Result<LogIndex, BackendError>) {
-    guard let member = snapshotRequests.removeValue(forKey: id) else {
-      preconditionFailure("a file was written that nobody asked for")
+  private func pinned(_ id: UInt64, _ result: Result<SnapshotSource, BackendError>) {
+    guard let (member, snapshot) = snapshotRequests.removeValue(forKey: id) else {
+      return host.exported(id, result)
     }
-    let snapshot = exportedAt.removeValue(forKey: id)
-    // A commit that found the disk full leaves the file behind the state: not what was announced.
-    if case .success(let index) = result, index == snapshot?.metadata.index {
-      host.snapshotMade(member, snapshot, path)
-    } else {
-      host.snapshotMade(member, nil, path)
+    // A snapshot that was installed meanwhile is not what was announced.
+    guard case .success(let source) = result, source.index == snapshot.metadata.index else {
+      return host.snapshotMade(member, nil)
     }
+    host.snapshotMade(member, (snapshot, MemberSnapshot(source)))
   }
 
   // MARK: - Snapshots in

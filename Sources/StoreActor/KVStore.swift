@@ -20,8 +20,6 @@ public actor KVStore {
     /// The time by which a new leader extends all leases.
     public var electionTimeout: Duration
     public var fragmentBytes: Int
-    /// Where files on their way to members and clients are put.
-    public var snapshotDirectory: String
     /// Rounds of progress notifications, in ticks.
     public var progressTicks: Int
     /// The time beyond which applying a batch is reported as slow.
@@ -35,7 +33,7 @@ public actor KVStore {
     public var renewsAheadOfLog = false
 
     public init(
-      quotaBytes: Int64?, electionTimeout: Duration, fragmentBytes: Int, snapshotDirectory: String,
+      quotaBytes: Int64?, electionTimeout: Duration, fragmentBytes: Int,
       progressTicks: Int, slowApply: Duration, compactionBatch: Int
     ) {
       self.compactionBatch = compactionBatch
@@ -43,7 +41,6 @@ public actor KVStore {
       self.quotaBytes = quotaBytes
       self.electionTimeout = electionTimeout
       self.fragmentBytes = fragmentBytes
-      self.snapshotDirectory = snapshotDirectory
       self.progressTicks = progressTicks
     }
   }
@@ -132,9 +129,9 @@ public actor KVStore {
   var spaceWarningDue = 0
   var sealedIndex: LogIndex
   var lastSealTick = 0
-  var snapshotRequests: [UInt64: MemberID] = [:]
-  var nextExport: UInt64 = 1 << 63
-  var exportedAt: [UInt64: Snapshot] = [:]
+  var snapshotRequests: [UInt64: (MemberID, Snapshot)] = [:]
+  /// Below the ids of calls, which have the time in them.
+  var nextExport: UInt64 = 0
   var installing: (snapshot: Snapshot, path: String)?
   /// A newer snapshot that arrived meanwhile.
   var installNext: (snapshot: Snapshot, path: String)?

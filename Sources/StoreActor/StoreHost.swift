@@ -20,8 +20,8 @@ public protocol StoreHost: AnyObject, Sendable {
   func configurationApplied(_ change: ConfChange, _ index: LogIndex)
   /// The file holds everything up to this entry.
   func stored(_ index: LogIndex)
-  /// The answer to ``StoreInput/makeSnapshot(for:)``; nil = there is none, whatever lies at `path`.
-  func snapshotMade(_ member: MemberID, _ snapshot: Snapshot?, _ path: String)
+  /// The answer to ``StoreInput/makeSnapshot(for:)``; nil = there is none.
+  func snapshotMade(_ member: MemberID, _ made: (snapshot: Snapshot, body: any SnapshotBody)?)
   func snapshotInstalled(_ index: LogIndex)
   /// What a client's snapshot is made of.
   func exported(_ id: UInt64, _ result: Result<SnapshotSource, BackendError>)

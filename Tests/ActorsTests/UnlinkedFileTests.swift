@@ -10,7 +10,7 @@ import Testing
     try #require(ftruncate(descriptor, 20 << 20) == 0 && link(path, path + "-link") == 0)
     let file = UnlinkedFile(descriptor)
     defer { withExtendedLifetime(file) {} }
-    #expect(UnlinkedFile.unlink(path, inSlices: false) == 0 && access(path, F_OK) != 0)
+    #expect(UnlinkedFile.unlink(path) == 0 && access(path, F_OK) != 0)
     #expect(file.shrink(by: 8 << 20) && lseek(descriptor, 0, SEEK_END) == 20 << 20)
     unlink(path + "-link")
     #expect(!file.shrink(by: 8 << 20) && lseek(descriptor, 0, SEEK_END) == 12 << 20)

@@ -3,6 +3,7 @@ import Base
 import Glibc
 import HTTP
 import RaftActor
+import Synchronization
 import Testing
 
 @testable import PeerTransport
@@ -26,14 +27,20 @@ private func content(_ count: Int) -> Bytes {
   }
 }
 
-private func writeFile(_ path: String, _ bytes: Bytes) {
-  let descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0o600)
-  defer { close(descriptor) }
-  var rest = bytes[...]
-  while !rest.isEmpty {
-    let count = rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
-    if count <= 0 { return }
-    rest = rest.dropFirst(count)
+private final class Body: SnapshotBody {
+  private let bytes: Bytes?
+  private let offset = Mutex(0)
+
+  /// - Parameter bytes: nil for one that cannot be read.
+  init(_ bytes: Bytes?) { self.bytes = bytes }
+
+  func next() throws -> Bytes? {
+    guard let bytes else { throw SystemError(code: EIO) }
+    return offset.withLock { offset in
+      let piece = Bytes(bytes[offset...].prefix(300_000))
+      offset = piece.isEmpty ? 0 : offset + piece.count
+      return piece.isEmpty ? nil : piece
+    }
   }
 }
 
@@ -60,17 +67,14 @@ extension PeerTransportTests {
       try withPeers(2, sharedLoop: sharedLoop) { peers in
         let bytes = content(50 << 20)
         for (sender, receiver) in [(peers[0], peers[1]), (peers[1], peers[0])] {
-          let path = "\(sender.directory)/outgoing"
-          writeFile(path, bytes)
           let message = snapshot(sender.id, receiver.id, index: 0x1f)
-          sender.submit(.snapshotFile(to: receiver.id, path: path))
+          sender.submit(.snapshotBody(to: receiver.id, Body(bytes)))
           sender.submit(.send([message, heartbeat(sender.id, receiver.id, 1)]))
           sender.wait("the file is sent", seconds: 20) { $0.snapshotsSent == [true] }
           let arrived = try #require(receiver.news.snapshots.first)
           #expect(arrived.message == message)
           #expect(arrived.path == "\(receiver.directory)/000000000000001f.snap.db")
           #expect(readFile(arrived.path) == bytes)
-          #expect(access(path, F_OK) != 0, "the sent file is removed")
           // Messages go past a snapshot under way.
           #expect(receiver.news.received == [heartbeat(sender.id, receiver.id, 1)])
         }
@@ -81,33 +85,26 @@ extension PeerTransportTests {
 
     @Test func anEmptyFileAndAMissingOne() throws {
       try withPeers(2) { peers in
-        let path = "\(peers[0].directory)/empty"
-        writeFile(path, [])
-        peers[0].submit(.snapshotFile(to: 2, path: path))
+        peers[0].submit(.snapshotBody(to: 2, Body([])))
         peers[0].submit(.send([snapshot(1, 2, index: 5)]))
         peers[0].wait("sent") { $0.snapshotsSent == [true] }
         #expect(peers[1].news.snapshots.count == 1)
         peers[0].submit(.send([snapshot(1, 2, index: 6)]))
         peers[0].wait("no file announced") { $0.snapshotsSent == [true, false] }
-        peers[0].submit(.snapshotFile(to: 2, path: "/nonexistent/file"))
+        peers[0].submit(.snapshotBody(to: 2, Body(nil)))
         peers[0].submit(.send([snapshot(1, 2, index: 7)]))
-        peers[0].wait("no file there") { $0.snapshotsSent == [true, false, false] }
+        peers[0].wait("it cannot be read") { $0.snapshotsSent == [true, false, false] }
         #expect((try? Directory.names(peers[1].directory)) == ["0000000000000005.snap.db"])
       }
     }
 
     @Test func anUnclaimedFileGivesWayToTheNext() throws {
       try withPeers(2) { peers in
-        let stale = "\(peers[0].directory)/stale"
-        let fresh = "\(peers[0].directory)/fresh"
-        writeFile(stale, [1])
-        writeFile(fresh, [2, 2])
-        peers[0].submit(.snapshotFile(to: 2, path: stale))
-        peers[0].submit(.snapshotFile(to: 2, path: fresh))
+        peers[0].submit(.snapshotBody(to: 2, Body([1])))
+        peers[0].submit(.snapshotBody(to: 2, Body([2, 2])))
         peers[0].submit(.send([snapshot(1, 2, index: 8)]))
         peers[0].wait("sent") { $0.snapshotsSent == [true] }
         #expect(readFile("\(peers[1].directory)/0000000000000008.snap.db") == [2, 2])
-        #expect((try? Directory.names(peers[0].directory)) == [])
       }
     }
 
@@ -116,12 +113,9 @@ extension PeerTransportTests {
       defer { peer.stop() }
       peer.submit(
         .members([PeerMember(id: 2, urls: ["http://127.0.0.1:\(freePort())"])], removed: []))
-      let path = "\(peer.directory)/outgoing"
-      writeFile(path, [1, 2, 3])
-      peer.submit(.snapshotFile(to: 2, path: path))
+      peer.submit(.snapshotBody(to: 2, Body([1, 2, 3])))
       peer.submit(.send([snapshot(1, 2, index: 5)]))
       peer.wait("a failure") { $0.snapshotsSent == [false] }
-      #expect((try? Directory.names(peer.directory)) == [])
     }
 
     @Test func whatIsNotASnapshotIsRefused() throws {

@@ -12,7 +12,7 @@ extension MemberWiring {
   func makeBackendWriter() -> BackendWriter {
     let inbox = BackendWriter.makeInbox()
     return BackendWriter(
-      backend: storage.backend, inbox: inbox, executor: backendThread, exporter: exportThread,
+      backend: storage.backend, inbox: inbox, executor: backendThread,
       host: MemberBackendHost(writer: inbox, store: storeInbox, loop: loop))
   }
 
@@ -22,7 +22,6 @@ extension MemberWiring {
     var settings = KVStore.Settings(
       quotaBytes: quotaBytes, electionTimeout: configuration.electionTimeout,
       fragmentBytes: Int(configuration.maxRequestBytes) + (512 << 10),
-      snapshotDirectory: snapshotDirectory,
       progressTicks: Int(max(1, progress / max(1, tick))),
       slowApply: configuration.warningApplyDuration,
       compactionBatch: configuration.compactionBatchLimit)

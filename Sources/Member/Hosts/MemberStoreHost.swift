@@ -78,13 +78,9 @@ final class MemberStoreHost: StoreHost {
 
   func stored(_ index: LogIndex) { raft.send(.stored(index)) }
 
-  func snapshotMade(_ member: MemberID, _ snapshot: Snapshot?, _ path: String) {
-    if snapshot == nil {
-      unlink(path)
-    } else {
-      peers.submit(.snapshotFile(to: member, path: path))
-    }
-    raft.send(.snapshotMade(for: member, snapshot))
+  func snapshotMade(_ member: MemberID, _ made: (snapshot: Snapshot, body: any SnapshotBody)?) {
+    if let made { peers.submit(.snapshotBody(to: member, made.body)) }
+    raft.send(.snapshotMade(for: member, made?.snapshot))
   }
 
   func snapshotInstalled(_ index: LogIndex) {

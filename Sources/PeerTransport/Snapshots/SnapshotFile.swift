@@ -17,9 +17,6 @@ final class SnapshotFile: @unchecked Sendable {
     case failed(String)
   }
 
-  /// The kernel is made to write early, so that no sync, here or of the log, has much to wait for.
-  private static let syncBytes = 2 << 20
-
   private let directory: String
   private let executor: ThreadExecutor
   private let report: @Sendable (Event) -> Void
@@ -65,9 +62,9 @@ final class SnapshotFile: @unchecked Sendable {
     guard written else { return fail("write \(temporaryPath)") }
     checksum = CRC32C.extend(checksum, bytes)
     unsyncedBytes += bytes.count
-    if unsyncedBytes >= Self.syncBytes {
+    if unsyncedBytes >= WriteBack.sliceBytes {
       unsyncedBytes = 0
-      if fdatasync(descriptor) != 0 { return fail("sync \(temporaryPath)") }
+      if let code = WriteBack.start(descriptor) { return fail("write back \(temporaryPath)", code) }
     }
     report(.wrote(bytes.count))
   }
@@ -130,24 +127,8 @@ final class SnapshotFile: @unchecked Sendable {
     return fsync(folder) == 0
   }
 
-  /// CRC-32C of a whole file, nil if it cannot be read. Any thread; blocks for the disk.
-  static func checksum(_ path: String) -> UInt32? {
-    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else { return nil }
-    defer { close(descriptor) }
-    var checksum: UInt32 = 0
-    let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 4096)
-    defer { buffer.deallocate() }
-    while true {
-      let count = read(descriptor, buffer.baseAddress, buffer.count)
-      guard count >= 0 else { return nil }
-      if count == 0 { return checksum }
-      checksum = CRC32C.extend(checksum, UnsafeRawBufferPointer(rebasing: buffer[..<count]))
-    }
-  }
-
-  private func fail(_ operation: String) {
-    let text = "\(operation): \(SystemText.error(errno))"
+  private func fail(_ operation: String, _ code: Int32 = errno) {
+    let text = "\(operation): \(SystemText.error(code))"
     discard()
     report(.failed(text))
   }

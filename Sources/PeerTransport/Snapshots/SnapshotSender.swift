@@ -1,15 +1,13 @@
 import Actors
 import Base
-import Glibc
 import HTTP
 import Observability
 import RaftActor
 
 /// Sends one snapshot message and its file by `POST /raft/snapshot`, a slice at a time.
 final class SnapshotSender {
-  private static let sliceBytes = 256 << 10
-  /// Slices per loop turn, so that a fast receiver does not keep the loop from other work.
-  private static let slicesPerTurn = 4
+  typealias Piece = Result<Bytes?, any Error>
+
   private static let stallTime: Duration = .seconds(30)
   /// The receiver syncs its file before it answers.
   private static let answerTime: Duration = .seconds(600)
@@ -20,16 +18,15 @@ final class SnapshotSender {
   static let checksumHeader = "X-Apus-Snapshot-CRC32C"
 
   private let message: Message
-  private let path: String
+  private var body: (any SnapshotBody)?
   private let member: MemberID
   private let hub: PeerHub
   private var onEnd: (SnapshotSender, Bool) -> Void = { _, _ in }
-  private var descriptor: Int32 = -1
+  private var isReading = false
   private var remaining = 0
-  private var checksum: UInt32?
+  private var checksum: UInt32 = 0
   private var connector: Connector?
   private var connection: StreamConnection?
-  private var nextTurn: LoopTimer?
   private let codec = HTTP1ClientCodec()
   private var status: Int?
   private var answer: Bytes = []
@@ -39,9 +36,9 @@ final class SnapshotSender {
   private var progress: (acknowledged: Int, at: Instant)
   private let began: Instant
 
-  init(message: Message, path: String, url: PeerURL, to member: MemberID, hub: PeerHub) {
+  init(message: Message, body: any SnapshotBody, url: PeerURL, to member: MemberID, hub: PeerHub) {
     self.message = message
-    self.path = path
+    self.body = body
     self.url = url
     self.member = member
     self.hub = hub
@@ -49,18 +46,31 @@ final class SnapshotSender {
     progress = (0, hub.now)
   }
 
-  /// Removes a file that was sent, or is not going to be.
-  static func discard(_ path: String) { UnlinkedFile.unlink(path, inSlices: true) }
-
   /// - Parameter onEnd: called once, after the host was told, never from within this call.
   func start(_ onEnd: @escaping (SnapshotSender, Bool) -> Void) {
     self.onEnd = onEnd
     hub.metrics.snapshotSendBegan(to: member)
     hub.log(.info, "sending database snapshot", fields)
-    hub.checksum(of: path) { checksum in
-      guard !self.isEnded else { return }
-      self.checksum = checksum
-      self.connect()
+    measure()
+  }
+
+  /// Length and checksum go before the file, so it is read twice.
+  private func measure() {
+    read { [self] piece in
+      guard let piece else { return connect() }
+      measure()
+      remaining += piece.count
+      checksum = CRC32C.extend(checksum, piece)
+    }
+  }
+
+  private func read(then step: @escaping (Bytes?) -> Void) {
+    guard let body, !isReading else { return }
+    isReading = true
+    hub.readPiece(of: body) { [self] piece in
+      isReading = false
+      guard !isEnded else { return }
+      do { step(try piece.get()) } catch { end("\(error)") }
     }
   }
 
@@ -90,18 +100,12 @@ final class SnapshotSender {
     connection.lowWatermark = 256 << 10
     connection.onWritable = { self.pump() }
     connection.startReading(onBytes: { self.receive($0) }, onEnd: { self.didEnd($0) })
-    descriptor = open(path, O_RDONLY | O_CLOEXEC)
-    var info = stat()
-    guard descriptor >= 0, fstat(descriptor, &info) == 0 else {
-      return end("open \(path): \(SystemText.error(errno))")
-    }
-    remaining = Int(info.st_size)
     let prefix = SnapshotHeaderDecoder.encode(message)
     var head: Bytes = []
     HTTP1Encoder.requestHead(
       method: "POST", target: "/raft/snapshot", host: url.authority,
       headers: hub.raftHeaders + [HTTPField("Content-Type", "application/octet-stream")]
-        + (checksum.map { [HTTPField(Self.checksumHeader, UInt64($0).hex)] } ?? []),
+        + [HTTPField(Self.checksumHeader, UInt64(checksum).hex)],
       body: .length(prefix.count + remaining), keepAlive: false, to: &head)
     write(head + prefix)
     progress = (0, hub.now)
@@ -113,31 +117,17 @@ final class SnapshotSender {
     connection?.write(bytes)
   }
 
-  /// Sends slices until the socket is full, the turn's share is done, or the file is.
+  /// Sends pieces until the socket is full or the file is done.
   private func pump() {
-    guard let connection, !isEnded else { return }
-    var slices = Self.slicesPerTurn
-    while remaining > 0, connection.isWritable {
-      guard slices > 0 else { return continueNextTurn() }
-      slices -= 1
-      var failure: String?
-      let wanted = min(remaining, Self.sliceBytes)
-      let slice = Bytes(unsafeUninitializedCapacity: wanted) { buffer, count in
-        let got = read(descriptor, buffer.baseAddress, wanted)
-        count = max(0, got)
-        if got < 0 { failure = "read \(path): \(SystemText.error(errno))" }
-        if got == 0 { failure = "read \(path): file is shorter than it was" }
-      }
-      if let failure { return end(failure) }
-      remaining -= slice.count
-      write(slice)
+    // The answer may take long.
+    if remaining <= 0 { body = nil }
+    guard connection?.isWritable == true else { return }
+    read { [self] piece in
+      guard let piece else { return end("the snapshot is shorter than it was") }
+      remaining -= piece.count
+      pump()
+      write(piece)
     }
-  }
-
-  private func continueNextTurn() {
-    let timer = nextTurn ?? LoopTimer(loop: hub.loop) { [weak self] in self?.pump() }
-    nextTurn = timer
-    timer.schedule(after: .zero)
   }
 
   // MARK: The answer
@@ -186,11 +176,9 @@ final class SnapshotSender {
     guard !isEnded else { return }
     isEnded = true
     connector?.cancel()
-    nextTurn?.cancel()
     connection?.close()
     connection = nil
-    if descriptor >= 0 { close(descriptor) }
-    Self.discard(path)
+    body = nil
     let seconds = Instant.now.seconds(since: began)
     if let failure {
       hub.log(.warn, "failed to send database snapshot", fields + [("error", failure)])

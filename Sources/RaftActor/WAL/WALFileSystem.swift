@@ -155,7 +155,8 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
   }
 
   public func remove(_ path: String) throws(SystemError) {
-    if UnlinkedFile.unlink(path, inSlices: false) == 0 { return }
+    let directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+    if UnlinkedFile.unlink(path, syncing: directory) == 0 { return }
     if errno == EISDIR || errno == EPERM, rmdir(path) == 0 { return }
     throw SystemError(code: errno)
   }

@@ -7,7 +7,7 @@ struct FrameAssembler {
   private var held: Bytes = []
 
   /// Memory kept between frames; what a larger frame took is given back.
-  private static let keptBytesMax = 1 << 20
+  private static let keptBytesMax = 2 << 20
 
   /// Calls `body` with the next `count` bytes once they are there.
   /// - Returns: nil while bytes are missing; everything of `input` is consumed then.
@@ -21,6 +21,8 @@ struct FrameAssembler {
       return try body(frame)
     }
     let part = min(count - held.count, input.count)
+    // To grow is to copy. A length is only believed as far as requests go.
+    held.reserveCapacity(min(count, Self.keptBytesMax))
     held.append(contentsOf: input[..<part])
     input = UnsafeRawBufferPointer(rebasing: input[part...])
     guard held.count == count else { return nil }

@@ -37,9 +37,10 @@ public struct InternalRequestEnvelope: Equatable, Sendable {
   private static let headerField = 100
   private static let putTag = UInt8(Kind.put.rawValue << 3 | 2)
 
-  /// Whether an entry is a put or empty: what is applied in microseconds whatever it says.
+  /// Whether an entry is a short put or empty: what is applied in microseconds whatever it says.
   public static func isBrief(_ entry: Entry) -> Bool {
-    entry.kind == .normal && (entry.data.first.map { $0 == putTag } ?? true)
+    entry.kind == .normal && entry.data.count <= 32 << 10
+      && (entry.data.first.map { $0 == putTag } ?? true)
   }
 
   /// Puts an already encoded request into an InternalRaftRequest: fields ascending, as etcd writes.

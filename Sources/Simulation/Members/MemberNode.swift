@@ -21,7 +21,7 @@ enum MemberOutput: Sendable {
   case ended(SimulatedCall, GRPCStatus)
   case ask(PeerQuestion)
   case answerPeer(UInt64, StoreReply.Outcome)
-  case snapshotMade(MemberID, Snapshot?, path: String)
+  case snapshotMade(MemberID, Snapshot, any SnapshotBody)
   case pause(StorePause)
   case announceLater
   case membership(Membership)
@@ -55,14 +55,13 @@ struct MemberActors {
   let logThread: ReplayExecutor
   let storeThread: ReplayExecutor
   let backendThread: ReplayExecutor
-  let exportThread: ReplayExecutor
   let raft: RaftNode
   let log: LogWriter
   let store: KVStore
   let backend: BackendWriter
   let server: ClientServer
 
-  var executors: [ReplayExecutor] { [loop, logThread, storeThread, backendThread, exportThread] }
+  var executors: [ReplayExecutor] { [loop, logThread, storeThread, backendThread] }
 }
 
 /// One member: its disks, which outlive it, and its actors while it runs.

@@ -16,7 +16,6 @@ extension MemberWorld {
     let logThread = ReplayExecutor(name: "log")
     let storeThread = ReplayExecutor(name: "store")
     let backendThread = ReplayExecutor(name: "backend")
-    let exportThread = ReplayExecutor(name: "export")
     let storeInbox = KVStore.makeInbox()
     let backendInbox = BackendWriter.makeInbox()
     let toServer = ServerLink(
@@ -31,13 +30,13 @@ extension MemberWorld {
     let logWriter = LogWriter(
       log: log, segmentsKept: 5, executor: logThread, host: SimulatedLogHost(outbox))
     let writer = BackendWriter(
-      backend: backend, inbox: backendInbox, executor: backendThread, exporter: exportThread,
+      backend: backend, inbox: backendInbox, executor: backendThread,
       host: SimulatedBackendHost(writer: backendInbox, store: storeInbox))
     let store = KVStore(
       machine: machine, backend: backend, inbox: storeInbox, backendInbox: backendInbox,
       settings: KVStore.Settings(
         quotaBytes: nil, electionTimeout: .nanoseconds(electionTimeout), fragmentBytes: 2 << 20,
-        snapshotDirectory: node.folder, progressTicks: 20, slowApply: .seconds(Int64.max),
+        progressTicks: 20, slowApply: .seconds(Int64.max),
         compactionBatch: 3),
       executor: storeThread, tokens: SharedTokens(ttl: .seconds(Int64.max)),
       host: SimulatedStoreHost(raft.inbox, toServer, outbox), clock: { clock.now })
@@ -55,7 +54,7 @@ extension MemberWorld {
         raft.inbox, logWriter.inbox, storeInbox, toServer, outbox, folder: node.folder))
     return MemberActors(
       loop: loop, logThread: logThread, storeThread: storeThread, backendThread: backendThread,
-      exportThread: exportThread, raft: raft, log: logWriter, store: store, backend: writer,
+      raft: raft, log: logWriter, store: store, backend: writer,
       server: server)
   }
 }

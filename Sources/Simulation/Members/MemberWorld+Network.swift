@@ -34,12 +34,12 @@ extension MemberWorld {
   private func sendSnapshot(_ message: Message, from node: MemberNode, isLost: Bool) {
     let index = message.snapshot?.metadata.index ?? 0
     let key = SnapshotFileKey(from: node.id, to: message.to, index: index)
-    let path = snapshotFiles.removeValue(forKey: key)
+    let file = snapshotFiles.removeValue(forKey: key)
     var isSent = false
-    if let path, !isLost, access(path, F_OK) == 0 {
+    if let file, !isLost {
       filesMade += 1
       let copy = "\(root)/sent-\(filesMade).db"
-      Self.copy(path, to: copy)
+      try? WholeFile.write(file, to: copy)
       queue.add(
         .deliver(MemberPacket(message, file: copy)),
         at: now + 200_000 + delay(options.messageDelay))

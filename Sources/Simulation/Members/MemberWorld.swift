@@ -64,7 +64,7 @@ public final class MemberWorld: SimulatedWorld {
   let root: String
   var filesMade = 0
   /// Files of snapshots that were made and not sent yet, by sender, receiver and index.
-  var snapshotFiles: [SnapshotFileKey: String] = [:]
+  var snapshotFiles: [SnapshotFileKey: Bytes] = [:]
 
   struct SnapshotFileKey: Hashable {
     let from: MemberID
@@ -220,10 +220,11 @@ public final class MemberWorld: SimulatedWorld {
     case .ended(let call, let status): try ended(call, status, by: node)
     case .ask(let question): ask(question, from: node)
     case .answerPeer(let number, let outcome): answer(questions[Int(number)], outcome)
-    case .snapshotMade(let member, let snapshot, let path):
-      guard let snapshot else { break }
+    case .snapshotMade(let member, let snapshot, let body):
       let key = SnapshotFileKey(from: node.id, to: member, index: snapshot.metadata.index)
-      snapshotFiles[key] = path
+      var file: Bytes = []
+      while let piece = try? body.next() { file += piece }
+      snapshotFiles[key] = file
     case .pause(let kind):
       queue.add(
         .pauseEnded(node.slot, incarnation: node.incarnation, kind),

@@ -90,7 +90,7 @@ extension Backend {
     }
   }
 
-  /// Copies about `maxBytes` more, and waits until they are on the disk. True when only
+  /// Copies about `maxBytes` more, and sends them to the disk. True when only
   /// `finishDefragment` is left to do. An error cancels the defragmentation.
   public func continueDefragment(maxBytes: Int) throws(BackendError) -> Bool {
     try writer.withLock { (state) throws(BackendError) in

@@ -131,7 +131,7 @@ private struct BulkLoader: ~Copyable {
       try environment.put(txn, bucket, key, value)
     }
     pendingBytes += key.count + value.count + 16
-    guard pendingBytes >= (isGentle ? Backend.gentleSliceBytes : Backend.copySliceBytes) else {
+    guard pendingBytes >= (isGentle ? WriteBack.sliceBytes : Backend.copySliceBytes) else {
       return
     }
     try finish()

@@ -125,7 +125,8 @@ public final class Backend: Sendable {
     entryPlaces = EntryPlaces()
     values = try ValueDirectory(directory)
     let log = ValueLog(values, places: entryPlaces, options: options)
-    log.adopt(try ValueUsage(counting: environment))
+    // Without any, those that are missing are noticed when the keys are read.
+    if !values.files.all.isEmpty { log.adopt(try ValueUsage(counting: environment)) }
     if !options.isCopy { try log.requireWholeFiles() }
     writer = Mutex(WriterState(consistentIndex: index, term: term, values: log))
     try writer.withLock { (state) throws(BackendError) in try publish(state) }

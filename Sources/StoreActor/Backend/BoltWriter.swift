@@ -20,8 +20,10 @@ public struct BoltWriter {
 
   /// Finished pages, each once.
   public mutating func takePages() -> Bytes {
-    defer { pages.bytes = [] }
-    return pages.bytes
+    let taken = pages.bytes
+    pages.bytes = []
+    pages.bytes.reserveCapacity(taken.count + 2 * BoltFormat.pageBytes)
+    return taken
   }
 
   public mutating func beginBucket(_ name: Bytes) {

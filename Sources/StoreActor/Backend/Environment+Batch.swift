@@ -11,9 +11,9 @@ extension Environment {
   ) throws(BackendError) {
     try write { (txn) throws(BackendError) in
       var last = try lastRevision(txn)
-      try batch.arena.withBuffer { (arena) throws(BackendError) in
-        for operation in batch.operations {
-          try apply(operation, arena, txn, &last, &usage)
+      for operation in batch.operations {
+        try batch.withParts(of: operation) { (key, value) throws(BackendError) in
+          try apply(operation, key, value, txn, &last, &usage)
         }
       }
       guard let progress else { return }
@@ -23,10 +23,10 @@ extension Environment {
   }
 
   private func apply(
-    _ operation: WriteBatch.Operation, _ arena: UnsafeRawBufferPointer, _ txn: OpaquePointer,
+    _ operation: WriteBatch.Operation, _ key: UnsafeRawBufferPointer,
+    _ value: UnsafeRawBufferPointer, _ txn: OpaquePointer,
     _ last: inout Revision?, _ usage: inout ValueUsage
   ) throws(BackendError) {
-    let (key, value) = operation.parts(in: arena)
     switch operation.kind {
     case .put:
       try put(txn, operation.bucket, key, value)

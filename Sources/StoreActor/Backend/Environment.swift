@@ -1,4 +1,5 @@
 import Base
+import CIntrinsics
 import CLMDB
 import Glibc
 import Synchronization
@@ -243,6 +244,16 @@ struct TableCursor: ~Copyable {
   func last() throws(BackendError) -> Entry? { try move(MDB_LAST, MDB_val()) }
 
   func next() throws(BackendError) -> Entry? { try move(MDB_NEXT, MDB_val()) }
+
+  /// For long scans. A leaf is filled from its end, so that the processor does not guess what is read next; the
+  /// next leaf mostly lies behind this one, with entries of like size.
+  func nextOfMany() throws(BackendError) -> Entry? {
+    let entry = try next()
+    if let start = entry?.key.baseAddress {
+      for line in -1...1 { apus_prefetch(start + environment.pageBytes + line * 64) }
+    }
+    return entry
+  }
 
   /// The entry at exactly `key`. Cheap if that lies on the page where the cursor stands: the way from the
   /// tree's root is spared.

@@ -21,7 +21,7 @@ final class PinnedTransaction {
     let cursor = try TableCursor(environment, txn, .key)
     var entry = try cursor.seek(first)
     while let (key, stored) = entry, try body(environment.revision(of: key).revision, stored) {
-      entry = try cursor.next()
+      entry = try cursor.nextOfMany()
     }
   }
 }

@@ -131,8 +131,8 @@ public final class ReadView {
     guard let (stored, value) = cache.record(at: revision), let start = stored.baseAddress else {
       return
     }
-    if value != nil { for line in 0..<2 { apus_prefetch(start + line * 64) } }
-    for line in 0..<6 { apus_prefetch((value ?? start) + line * 64) }
+    for line in 0..<min(6, stored.count / 64 + 2) { apus_prefetch(start + line * 64) }
+    if let value { for line in 0..<17 { apus_prefetch(value + line * 64) } }
   }
 
   private func read(
@@ -141,7 +141,9 @@ public final class ReadView {
     guard let record = SeparatedRecord(stored) else { return stored }
     switch part {
     case .whole: return joined.join(record, try files.value(at: record.place))
-    case .edges: return record.fields
+    case .edges:
+      _ = try files.file(of: record.place)
+      return record.fields
     case .length: return joined.join(record, nil)
     }
   }
@@ -188,7 +190,7 @@ public final class ReadView {
     var joined = JoinedRecord()
     while let (key, stored) = entry {
       let value = bucket == .key ? try read(part, of: stored, &joined) : stored
-      entry = try cursor.next()
+      entry = try cursor.nextOfMany()
       if LongKey.isLongForm(key) {
         guard let whole = LongKey.split(value) else {
           throw .corrupted(file: environment.path, detail: "long key in \(bucket.name)")
@@ -236,7 +238,7 @@ public final class ReadView {
       try readAhead?.visit((key, stored))
       let (revision, isTombstone) = try environment.revision(of: key)
       guard body(revision, isTombstone, try read(part, of: stored, &joined)) else { return }
-      entry = try cursor.next()
+      entry = try cursor.nextOfMany()
     }
   }
 

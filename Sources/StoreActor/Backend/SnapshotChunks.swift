@@ -1,11 +1,6 @@
 public import Base
 
-/// What a view shows as a snapshot file, in the pieces of etcd's Snapshot stream. The file is on no disk:
-/// it is made while it is sent.
-///
-/// Its first bytes say where its last pages are, so the view is gone through twice: the first time only
-/// to lay the pages out. The view stays as long as this object lives, and keeps the pages it shows from
-/// being used again.
+/// ``SnapshotPages`` in the pieces of etcd's Snapshot stream, and their hash.
 public final class SnapshotChunks {
   public struct Chunk: Sendable, Equatable {
     public let blob: Bytes
@@ -15,10 +10,8 @@ public final class SnapshotChunks {
 
   /// etcd's size of one piece.
   public static let chunkBytesMax = 32 << 10
-  private static let stepBytes = 256 << 10
 
-  private var layoutPass: SnapshotPass?
-  private var pass: SnapshotPass
+  private var pages: SnapshotPages
   private var digest = SHA256Stream()
   private var pending: Bytes = []
   private var pendingStart = 0
@@ -27,31 +20,27 @@ public final class SnapshotChunks {
   public private(set) var byteCount = 0
 
   public init(view: ReadView, overrides: SnapshotOverrides = SnapshotOverrides()) {
-    layoutPass = SnapshotPass(view, overrides, keepsPages: false)
-    pass = SnapshotPass(view, overrides, keepsPages: true)
+    pages = SnapshotPages(view, overrides)
   }
 
   /// Lays out what `maxBytes` of entries take. True once the first piece can be had.
   public func prepare(maxBytes: Int) throws(BackendError) -> Bool {
-    guard layoutPass != nil else { return true }
-    try layoutPass?.advance(maxBytes: maxBytes)
-    guard let layout = layoutPass?.layout else { return false }
-    layoutPass = nil
+    guard let layout = try pages.prepare(maxBytes: maxBytes) else { return false }
     byteCount = layout.byteCount
-    pending = layout.metas
     return true
   }
 
   /// The next piece, or nil after the last. Reads from disk: not on the LOOP thread.
   /// - Precondition: `prepare` has returned true.
   public func next(maxBytes: Int = chunkBytesMax) throws(BackendError) -> Chunk? {
-    precondition(layoutPass == nil, "the pieces are laid out first")
+    precondition(byteCount > 0, "the pieces are laid out first")
     guard offset < byteCount else { return nil }
-    while pending.count - pendingStart < maxBytes, pass.layout == nil {
-      try pass.advance(maxBytes: Self.stepBytes)
+    while pending.count - pendingStart < min(maxBytes, byteCount - offset),
+      let more = try pages.next()
+    {
       pending.removeFirst(pendingStart)
       pendingStart = 0
-      pending += pass.takePages()
+      pending += more
     }
     let end = min(pendingStart + maxBytes, pending.count)
     let blob = Bytes(pending[pendingStart..<end])

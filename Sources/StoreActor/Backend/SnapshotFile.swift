@@ -88,7 +88,7 @@ public enum SnapshotFile {
         try bytes.withBuffer { (raw) throws(BackendError) in try file.write(raw, at: offset) }
       }
       while true {
-        try pass.advance(maxBytes: Backend.gentleSliceBytes)
+        try pass.advance(maxBytes: WriteBack.sliceBytes)
         let pages = pass.takePages()
         try write(pages, at: offset)
         try OwnedFile.writeBack(file.descriptor, path)

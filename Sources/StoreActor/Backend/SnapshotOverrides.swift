@@ -34,8 +34,7 @@ public struct SnapshotOverrides: Sendable {
   /// The changes of a commit that has not reached the file.
   mutating func add(_ batch: WriteBatch) {
     for operation in batch.operations {
-      let end = operation.offset + Int(operation.keyCount)
-      let key = Bytes(batch.arena[operation.offset..<end])
+      let key = batch.withParts(of: operation) { key, _ in Bytes(key) }
       switch operation.kind {
       case .put, .putRecord:
         set(operation.bucket, key, batch.withValue(of: operation) { Bytes($0) })

@@ -7,9 +7,12 @@ import Synchronization
 /// slots).
 public final class SnapshotSource: Sendable {
   let overrides: SnapshotOverrides
+  /// Of the last entry in it.
+  let index: LogIndex
   private let slot: Mutex<ReadView?>
 
-  init(_ view: sending ReadView, _ overrides: SnapshotOverrides) {
+  init(_ view: sending ReadView, _ overrides: SnapshotOverrides, index: LogIndex) {
+    self.index = index
     slot = Mutex(view)
     self.overrides = overrides
   }
@@ -33,16 +36,16 @@ extension Backend {
   /// - Parameter waiting: buffers that may have found no room in the file: what they hold is added.
   func makeSnapshotSource(
     _ overrides: SnapshotOverrides, waiting: [SealedBuffer] = []
-  ) throws(BackendError) -> (source: SnapshotSource, index: LogIndex) {
+  ) throws(BackendError) -> SnapshotSource {
     guard openViews < Self.sourcesMax else { throw .tooManyReaders(file: environment.path) }
     let (committed, index) = writer.withLock { ($0.committedBuffer, $0.consistentIndex) }
     let missing = waiting.filter { $0.id > committed }
     let view = try makeReadView()
-    guard let last = missing.last else { return (SnapshotSource(view, overrides), index) }
+    guard let last = missing.last else { return SnapshotSource(view, overrides, index: index) }
     var all = SnapshotOverrides()
     for sealed in missing { all.add(sealed.buffer.batch) }
     all.setProgress(consistentIndex: last.consistentIndex, term: last.term)
     all.add(overrides)
-    return (SnapshotSource(view, all), last.consistentIndex)
+    return SnapshotSource(view, all, index: last.consistentIndex)
   }
 }

@@ -1,5 +1,4 @@
 import Base
-import CIntrinsics
 import Glibc
 
 /// Names inside a store's directory.
@@ -76,14 +75,9 @@ struct OwnedFile: ~Copyable {
     }
   }
 
-  /// Has what was written go to the disk now, and waits for it. Makes nothing durable, but leaves
-  /// later syncs, also those of other files, little to wait for.
-  /// - Throws: what the disk did not take is lost, and no later sync tells of it again.
+  /// See ``WriteBack``.
   static func writeBack(_ descriptor: Int32, _ path: String) throws(BackendError) {
-    let code = apus_write_back(descriptor)
-    // Refused as a call, by a sandbox or for this kind of file: nothing was looked at.
-    guard code != 0, ![ENOSYS, EPERM, EINVAL, ESPIPE].contains(code) else { return }
-    throw .system(path, "write back", code)
+    if let code = WriteBack.start(descriptor) { throw .system(path, "write back", code) }
   }
 
   func syncData() throws(BackendError) {

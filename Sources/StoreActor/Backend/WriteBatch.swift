@@ -2,7 +2,7 @@ public import Base
 
 /// Changes of the store's tables, in order, that are committed together.
 ///
-/// One arena holds all keys and values, so a batch costs no allocation per operation, and a copy of
+/// One arena holds all keys and short values, so a batch costs no allocation per operation, and a copy of
 /// the value shares the storage.
 public struct WriteBatch: Sendable {
   struct Operation: Sendable {
@@ -12,20 +12,19 @@ public struct WriteBatch: Sendable {
     let bucket: BackendBucket
     let keyCount: UInt32
     let valueCount: UInt32
-    /// Where the key starts in the arena; the value follows it.
+    /// Where the value is among the long records; -1: behind the key.
+    var long: Int32 = -1
+    /// Where the key starts in the arena.
     let offset: Int
-
-    func parts(in arena: UnsafeRawBufferPointer) -> TableCursor.Entry {
-      let keyEnd = offset + Int(keyCount)
-      return (
-        UnsafeRawBufferPointer(rebasing: arena[offset..<keyEnd]),
-        UnsafeRawBufferPointer(rebasing: arena[keyEnd..<keyEnd + Int(valueCount)])
-      )
-    }
   }
 
+  /// From here on to keep a record costs less than to copy it.
+  private static let longBytes = 2 << 10
+
   private(set) var operations: [Operation] = []
-  private(set) var arena: Bytes = []
+  private var arena: Bytes = []
+  private var longRecords: [Bytes] = []
+  private var longByteCount = 0
   private(set) var longestRecord = 0
   private(set) var removesRecords = false
   /// By ascending operation.
@@ -43,7 +42,7 @@ public struct WriteBatch: Sendable {
   public var isEmpty: Bool { operations.isEmpty }
   public var count: Int { operations.count }
   /// Bytes of keys and values.
-  public var byteCount: Int { arena.count }
+  public var byteCount: Int { arena.count + longByteCount }
 
   /// - Precondition: not for the `key` table, which has `putRecord`.
   public mutating func put(_ bucket: BackendBucket, _ key: Bytes, _ value: Bytes) {
@@ -61,12 +60,19 @@ public struct WriteBatch: Sendable {
     let offset = arena.count
     RevisionKey.append(revision, isTombstone: isTombstone, to: &arena)
     let keyCount = arena.count - offset
-    arena.append(contentsOf: record)
+    let isLong = record.count >= Self.longBytes
+    if isLong {
+      longRecords.append(record)
+      longByteCount += record.count
+    } else {
+      arena.append(contentsOf: record)
+    }
     longestRecord = max(longestRecord, record.count)
     operations.append(
       Operation(
         kind: .putRecord, bucket: .key, keyCount: UInt32(keyCount),
-        valueCount: UInt32(record.count), offset: offset))
+        valueCount: UInt32(record.count), long: isLong ? Int32(longRecords.count - 1) : -1,
+        offset: offset))
   }
 
   /// Removes the record at `revision`, ordinary or tombstone; absence is no error.
@@ -86,9 +92,8 @@ public struct WriteBatch: Sendable {
   ) throws(BackendError) -> WriteBatch {
     var result = WriteBatch()
     var origins = origins[...]
-    try arena.withBuffer { (arena) throws(BackendError) in
-      for (index, operation) in operations.enumerated() {
-        let (key, value) = operation.parts(in: arena)
+    for (index, operation) in operations.enumerated() {
+      try withParts(of: operation) { (key, value) throws(BackendError) in
         let origin = origins.first?.operation == index ? origins.removeFirst().origin : nil
         if operation.kind == .putRecord, key.count == RevisionKey.byteCount,
           let other = try replacement(value, origin)
@@ -117,6 +122,23 @@ public struct WriteBatch: Sendable {
   func withValue<Result>(
     of operation: Operation, _ body: (UnsafeRawBufferPointer) -> Result
   ) -> Result {
-    arena.withUnsafeBytes { body(operation.parts(in: $0).value) }
+    withParts(of: operation) { body($1) }
+  }
+
+  func withParts<Result, Failure>(
+    of operation: Operation,
+    _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(Failure) ->
+      Result
+  ) throws(Failure) -> Result {
+    try arena.withBuffer { (arena) throws(Failure) in
+      let end = operation.offset + Int(operation.keyCount)
+      let key = UnsafeRawBufferPointer(rebasing: arena[operation.offset..<end])
+      guard operation.long >= 0 else {
+        return try body(key, .init(rebasing: arena[end..<end + Int(operation.valueCount)]))
+      }
+      return try longRecords[Int(operation.long)].withBuffer { (value) throws(Failure) in
+        try body(key, value)
+      }
+    }
   }
 }

@@ -186,10 +186,15 @@ public struct KeyIndex: Sendable {
 
   /// Takes in one stored change while the index is rebuilt, in order within each key. The counts are
   /// wrong until ``finishRestore()``. A tombstone has `created` and `version` 0.
+  ///
+  /// - Parameter near: the leaf of the key before, which often is this one's too.
   mutating func restore(
-    _ key: UnsafeRawBufferPointer, mark: Mark, created: Int64, version: Int64
+    _ key: UnsafeRawBufferPointer, mark: Mark, created: Int64, version: Int64, near: inout Int32
   ) {
-    let location = find(key)
+    let (slot, found) = leaves[Int(near)].keys.search(key)
+    let isInside = slot > 0 && (slot < leaves[Int(near)].keys.count || leaves[Int(near)].next < 0)
+    let location = found || isInside ? Location(leaf: near, slot: slot, isKnown: found) : find(key)
+    near = location.leaf
     guard location.isKnown else {
       insert(KeyEntry(latest: mark, created: created, version: version), key: key, at: location)
       return

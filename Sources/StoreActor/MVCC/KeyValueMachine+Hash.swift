@@ -86,7 +86,7 @@ extension KeyValueMachine {
     return cursor
   }
 
-  /// Hashes on for about `records` records. Starts over if the store was compacted meanwhile.
+  /// Hashes on for about `records` records; a long one counts once more for each 2 KiB. Starts over if the store was compacted meanwhile.
   ///
   /// - Returns: whether the hash is complete.
   /// - Throws: `compacted` when compaction has passed the revision.
@@ -105,7 +105,7 @@ extension KeyValueMachine {
         next = revision
         return false
       }
-      left -= 1
+      left -= 1 + record.count >> 11
       if counts(revision, isTombstone, record, cursor) {
         crc = CRC32C.extend(Self.extend(crc, revision, isTombstone), record)
       }

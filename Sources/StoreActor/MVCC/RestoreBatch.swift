@@ -30,20 +30,21 @@ struct RestoreBatch {
 
   /// Moves everything into the index. Changes of one key stay in order.
   mutating func flush(into index: inout KeyIndex) {
-    var sorted = items
-    items.removeAll(keepingCapacity: true)
+    var leaf: Int32 = 0
     keys.withUnsafeBytes { keys in
       func key(_ item: Item) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: keys[item.start..<(item.start + item.count)])
       }
-      sorted.sort { left, right in
+      items.sort { left, right in
         let order = key(left).compare(key(right))
         return order != 0 ? order < 0 : left.mark.revision < right.mark.revision
       }
-      for item in sorted {
-        index.restore(key(item), mark: item.mark, created: item.created, version: item.version)
+      for item in items {
+        index.restore(
+          key(item), mark: item.mark, created: item.created, version: item.version, near: &leaf)
       }
     }
+    items.removeAll(keepingCapacity: true)
     keys.removeAll(keepingCapacity: true)
   }
 }

@@ -66,7 +66,7 @@ public enum ReceivedStore {
   }
 
   public static func remove(_ path: String) {
-    UnlinkedFile.unlink(path, inSlices: true)
+    UnlinkedFile.unlink(path)
     unlink(path + membersSuffix)
   }
 }

@@ -12,6 +12,6 @@ enum TestSnapshot {
     defer { try? FileManager.default.removeItem(at: folder) }
     let backend = try Backend.open(
       directory: folder.path, options: BackendOptions(mapBytes: 1 << 24, noSync: true))
-    return try backend.makeSnapshotSource(SnapshotOverrides()).source
+    return try backend.makeSnapshotSource(SnapshotOverrides())
   }
 }

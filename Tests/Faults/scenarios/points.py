@@ -45,16 +45,6 @@ def defragment(ctx, member):
     answered(member, "Defragment", ctx.api.rpc.DefragmentRequest(), 8)
 
 
-def save(ctx, member):
-    calls = Stubs(ctx.api, member.endpoint)
-    try:
-        for _ in calls.maintenance.Snapshot(ctx.api.rpc.SnapshotRequest(), timeout=8):
-            pass
-    except Exception:  # it dies of it
-        pass
-    calls.channel.close()
-
-
 def compact(ctx, member):
     calls = Stubs(ctx.api, member.endpoint)
     client = next(ctx.recorder.client_ids)
@@ -71,21 +61,9 @@ def fall_behind(ctx, member):
     member.start()
 
 
-def help_up(ctx, member):
-    """Another member needs a snapshot, which this one sends if it leads."""
-    other = ctx.random.choice([m for m in ctx.members if m is not member])
-    other.kill()
-    ctx.wait(1.2, 2)
-    ctx.start(other)
-
-
 def start_again(ctx, member):
     member.kill()
     member.start()
-
-
-def leader(ctx):
-    return ctx.leader()
 
 
 def follower(ctx):
@@ -122,9 +100,6 @@ POINTS = {
     "defragment: before the swap": ("rename", "store.lmdb.tmp>", "kill", 0, defragment, on_any),
     "defragment: swapped": ("rename", "store.lmdb.tmp>", "killed", 0, defragment, on_any),
     "defragment: swap synced": ("dirsync", "/store", "killed", 0, defragment, on_any),
-    "save: writing": ("write", "client-", "killed", 3, save, on_any),
-    "send: writing": ("write", "send-", "killed", 0, help_up, leader),
-    "send: sent": ("unlink", "send-", "kill", 0, help_up, leader),
     "receive: writing": ("write", "/snap/tmp", "killed", 1, fall_behind, follower),
     "receive: before the sync": ("sync", "/snap/tmp", "kill", 0, fall_behind, follower),
     "receive: synced": ("sync", "/snap/tmp", "killed", 0, fall_behind, follower),
@@ -156,7 +131,7 @@ def crash_points(ctx):
     member.disk((call, part, action, ctx.random.randint(0, most), 1))
     work = threading.Thread(target=trigger, args=(ctx, member))
     work.start()
-    deadline = time.monotonic() + (6 if trigger in (nothing, compact, defragment, save) else 15)
+    deadline = time.monotonic() + (6 if trigger in (nothing, compact, defragment) else 15)
     while member.disk_hits() == hits and time.monotonic() < deadline:
         time.sleep(0.005)
     is_hit = member.disk_hits() > hits

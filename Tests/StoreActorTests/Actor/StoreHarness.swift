@@ -68,11 +68,11 @@ final class StoreHarness {
         ttlMin: 1, retryPeriod: .seconds(7), checkpointInterval: leaseCheckpointInterval),
       failed: { fatalError("\($0)") })
     writer = BackendWriter(
-      backend: backend, executor: backendExecutor, exporter: backendExecutor,
+      backend: backend, executor: backendExecutor,
       host: WriterHost(told: told))
     var settings = KVStore.Settings(
       quotaBytes: quotaBytes, electionTimeout: electionTimeout, fragmentBytes: 2 << 20,
-      snapshotDirectory: scratch.path, progressTicks: 1000, slowApply: .seconds(Int64.max),
+      progressTicks: 1000, slowApply: .seconds(Int64.max),
       compactionBatch: compactionBatch)
     settings.spacePolicy = .auto
     settings.renewsAheadOfLog = true
@@ -249,7 +249,7 @@ private final class RecordingHost: StoreHost {
   func applied(_ index: LogIndex) {}
   func configurationApplied(_ change: ConfChange, _ index: LogIndex) {}
   func stored(_ index: LogIndex) {}
-  func snapshotMade(_ member: MemberID, _ snapshot: Snapshot?, _ path: String) {}
+  func snapshotMade(_ member: MemberID, _ made: (snapshot: Snapshot, body: any SnapshotBody)?) {}
   func snapshotInstalled(_ index: LogIndex) {}
   func exported(_ id: UInt64, _ result: Result<SnapshotSource, BackendError>) {}
   func raiseNoSpace(_ alarmIsRaised: Bool) {}

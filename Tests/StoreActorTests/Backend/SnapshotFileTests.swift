@@ -130,14 +130,20 @@ import Testing
     var overrides = SnapshotOverrides()
     overrides.set(.meta, BackendKey.confState, Bytes(text: "{}"))
     let path = scratch.file("snapshot.db")
-    let (made, index) = try source.makeSnapshotSource(overrides, waiting: [waiting])
-    #expect(index == 701)
+    let made = try source.makeSnapshotSource(overrides, waiting: [waiting])
+    #expect(made.index == 701)
     _ = try SnapshotFile.export(from: made.takeView(), to: path, overrides: made.overrides)
     // The same once it is in the file.
     try source.commit(waiting)
     let later = scratch.file("later.db")
-    let (plain, _) = try source.makeSnapshotSource(overrides, waiting: [waiting])
+    let plain = try source.makeSnapshotSource(overrides, waiting: [waiting])
     _ = try SnapshotFile.export(from: plain.takeView(), to: later, overrides: plain.overrides)
+    let body = MemberSnapshot(try source.makeSnapshotSource(overrides))
+    for _ in 0..<2 {
+      var sent: Bytes = []
+      while let piece = try body.next() { sent += piece }
+      #expect(try sent == TestFile.read(later))
+    }
     #expect(try TestFile.read(path) == TestFile.read(later))
     #expect(try SnapshotFile.inspect(path).lastRevision == Revision(main: 9_000))
   }
@@ -147,7 +153,7 @@ import Testing
     try fill(source)
     var sources: [SnapshotSource] = []
     while sources.count < Backend.sourcesMax {
-      sources.append(try source.makeSnapshotSource(SnapshotOverrides()).source)
+      sources.append(try source.makeSnapshotSource(SnapshotOverrides()))
     }
     let file = scratch.file("a/store.lmdb")
     #expect(throws: BackendError.tooManyReaders(file: file)) {

@@ -175,6 +175,9 @@ private final class Fixture {
     unlink(path)
     #expect(throws: BackendError.missing(file: store.scratch.file("store/values-00000001.*"))) {
       try store.reopen()
+      try store.backend.makeReadView().scanRecords(from: Revision(main: 0), reading: .edges) {
+        _, _, _ in true
+      }
     }
   }
 

@@ -33,9 +33,9 @@ final class SimulatedStoreHost: StoreHost {
     raft.send(.configurationApplied(change, index: index))
   }
   func stored(_ index: LogIndex) { raft.send(.stored(index)) }
-  func snapshotMade(_ member: MemberID, _ snapshot: Snapshot?, _ path: String) {
-    outbox.add(.snapshotMade(member, snapshot, path: path))
-    raft.send(.snapshotMade(for: member, snapshot))
+  func snapshotMade(_ member: MemberID, _ made: (snapshot: Snapshot, body: any SnapshotBody)?) {
+    if let made { outbox.add(.snapshotMade(member, made.snapshot, made.body)) }
+    raft.send(.snapshotMade(for: member, made?.snapshot))
   }
   func snapshotInstalled(_ index: LogIndex) { raft.send(.snapshotInstalled(index)) }
   func proposeAsLeader(

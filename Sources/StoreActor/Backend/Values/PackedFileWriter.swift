@@ -45,7 +45,10 @@ final class PackedFileWriter {
   }
 
   /// See ``OwnedFile/writeBack(_:_:)``.
-  func writeBack() throws(BackendError) { try OwnedFile.writeBack(file.descriptor, file.path) }
+  func writeBack() throws(BackendError) {
+    try writePending()
+    try OwnedFile.writeBack(file.descriptor, file.path)
+  }
 
   /// A commit refers to what was flushed.
   func keep() { keptCount = writtenCount }

@@ -1,4 +1,6 @@
+import Actors
 import Base
+import Glibc
 
 // Giving back the room of removed values: what is left in a file moves to the newest one, then the file goes.
 
@@ -111,7 +113,10 @@ extension ValueLog {
     guard let unread else { return false }
     // After a failed sync the disk may have an older tree than can be read.
     try environment.proveMetas()
-    try FileSystem.remove(collection.emptied[unread].path)
+    let path = collection.emptied[unread].path
+    guard UnlinkedFile.unlink(path) == 0 || errno == ENOENT else {
+      throw .system(path, "unlink", errno)
+    }
     collection.emptied.remove(at: unread)
     return true
   }
