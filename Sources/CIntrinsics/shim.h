@@ -8,15 +8,15 @@
 #include <string.h>
 #include <sys/vfs.h>
 
-#if defined(__x86_64__)
-// SSE 4.2 and PCLMULQDQ are older than every machine that runs this, but are still asked for at run time.
-static inline int apus_has_crc32c(void) { return __builtin_cpu_supports("sse4.2"); }
-
 static inline uint64_t apus_word(const uint8_t *bytes) {
   uint64_t word;
   memcpy(&word, bytes, 8);
   return word;
 }
+
+#if defined(__x86_64__)
+// SSE 4.2 and PCLMULQDQ are older than every machine that runs this, but are still asked for at run time.
+static inline int apus_has_crc32c(void) { return __builtin_cpu_supports("sse4.2"); }
 
 // The state after n more zero bytes; `power` is x^(8n - 33) modulo the polynomial, with its bits reversed.
 __attribute__((target("sse4.2,pclmul")))
@@ -45,6 +45,17 @@ static inline uint32_t apus_crc32c(uint32_t state, const uint8_t *bytes, size_t 
     bytes += 1;
     count -= 1;
   }
+  return state;
+}
+#elif defined(__aarch64__)
+#include <sys/auxv.h>
+
+static inline int apus_has_crc32c(void) { return (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0; }
+
+__attribute__((target("crc")))
+static inline uint32_t apus_crc32c(uint32_t state, const uint8_t *bytes, size_t count) {
+  for (; count >= 8; bytes += 8, count -= 8) state = __builtin_arm_crc32cd(state, apus_word(bytes));
+  for (; count > 0; bytes += 1, count -= 1) state = __builtin_arm_crc32cb(state, *bytes);
   return state;
 }
 #else
