@@ -60,6 +60,7 @@ def write_error(ctx):
 def write_without_room(ctx):
     """a few writes to the log find no room: they are made again"""
     disk_fault(ctx, ctx.any(), ("write", "/wal/", "errno", ENOSPC, 3), False)
+    disarm(ctx)
 
 
 @scenario("F16", shimmed=True, exits=True)
