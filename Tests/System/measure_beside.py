@@ -72,8 +72,8 @@ def maintenance(kind, keys=20_000, changes=300_000):
         settle(cluster, member.endpoint)
         rows["file, in use, own memory"], written = sizes(), written_mib(cluster.folder)
         rows["`compact --physical`"] = timed("compact", "--physical", str(member.status()["header"]["revision"]))
+        time.sleep(2)  # what is left in value files moves afterwards
         rows["written to the disk by it"] = f"{written_mib(cluster.folder) - written:.0f} MiB"
-        time.sleep(2)
         rows["file, in use, own memory after it"] = sizes()
     return rows
 
