@@ -198,6 +198,18 @@ private final class Fixture {
     #expect(throws: BackendError.self) { try store.backend.firstUncopiedRevision() }
   }
 
+  @Test(arguments: [true, false]) func damageIsNotTakenForAnOlderCopy(isOld: Bool) throws {
+    let store = try Fixture()
+    try store.put(1, bytes: 1_000)
+    if isOld { store.index += 10_000 }
+    try store.put(1, bytes: 1)
+    store.backend = nil
+    try TestFile.write(Bytes(repeating: 1, count: isOld ? 10 : 1_000), store.files(.packed)[0])
+    store.options.isCopy = true
+    try store.reopen()
+    #expect(throws: BackendError.self) { try store.backend.firstUncopiedRevision() }
+  }
+
   @Test func aValueIsNotTakenForOneThatBeginsAlike() {
     let value = Bytes(repeating: 7, count: 600)
     var buffer = WriteBuffer()

@@ -4,6 +4,9 @@ import Synchronization
 // A store that was copied file by file while its member ran: the tree may be newer than the value files.
 
 extension Backend {
+  /// What may have been written while a copy was made. To drop more would be no repair.
+  private static let uncopiedRevisionsMax: Int64 = 10_000
+
   /// The first revision whose values had not been written when their files were copied; nil if all are there.
   ///
   /// - Throws: if anything else is missing, as then the copy is not just a moment older.
@@ -18,6 +21,8 @@ extension Backend {
     let short = writer.withLock {
       Set($0.values.usage.files.filter { (try? files.value(at: $0.value.last)) == nil }.keys)
     }
+    let last = try makeReadView().lastRevision()?.main ?? 0
+    let kept = max(compacted?.revision.main ?? 0, last - Self.uncopiedRevisionsMax)
     var first: Int64?
     try PinnedTransaction(environment).scanStored(from: Revision(main: 0)) {
       (revision, stored) throws(BackendError) in
@@ -25,8 +30,12 @@ extension Backend {
         return true
       }
       do throws(BackendError) { _ = try files.value(at: place) } catch {
+        // What is not written yet of a segment reads as zeros; other bytes there are damage.
+        if let value = try? files.file(of: place).uncheckedValue(at: place), value.last != 0 {
+          throw error
+        }
         guard newest.contains(place.file) || place.file > newest.max() ?? .max,
-          revision.main > compacted?.revision.main ?? 0
+          revision.main > kept
         else { throw error }
         first = first ?? revision.main
       }
