@@ -188,12 +188,15 @@ final class PeerHub {
 
   /// Hands on what the turn has brought, and sends what it has produced.
   private func endTurn() {
-    if !received.isEmpty {
-      let batch = received
-      received = []
-      host.received(batch)
-    }
+    deliverReceived()
     for peer in peers { peer.flush() }
+  }
+
+  func deliverReceived() {
+    guard !received.isEmpty else { return }
+    let batch = received
+    received = []
+    host.received(batch)
   }
 
   // MARK: Commands

@@ -159,6 +159,8 @@ final class RemotePeer {
     hub.log(
       .warn, "lost TCP streaming connection with remote peer",
       streamFields("stream-reader-type", reader.kind) + [("error", reason)])
+    // It may have brought something since the stream of the other direction was lost.
+    if !messageWriter.isAttached { reportUnreachable() }
   }
 
   private func streamFields(_ name: String, _ kind: PeerStreamKind) -> [(String, String)] {
@@ -203,6 +205,8 @@ final class RemotePeer {
   private func reportUnreachable() {
     if unreachableReported { return }
     unreachableReported = true
+    // Behind the report, a member's last words would pass for a sign of life.
+    hub.deliverReceived()
     hub.host.unreachable(id)
   }
 

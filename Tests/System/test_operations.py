@@ -93,6 +93,18 @@ def test_rolling_restart_under_load():
             assert cluster.ctl("get", "while", endpoints=[member.endpoint], check=True).stdout == f"while\n{member.name}\n"
 
 
+def test_a_write_waits_for_the_next_leader_though_the_last_words_came_late():
+    """A follower that was paused reads its leader's last heartbeats and the end of their connections in one turn."""
+    with Cluster(flags=["--election-timeout=2000"]) as cluster:
+        leader, follower = cluster.leader(), cluster.followers()[0]
+        follower.signal(signal.SIGSTOP)
+        time.sleep(0.3)
+        leader.kill()
+        follower.signal(signal.SIGCONT)
+        follower.wait_log("peer became inactive")
+        cluster.ctl("--command-timeout=15s", "put", "after", "1", endpoints=[follower.endpoint], check=True)
+
+
 def test_a_downgrade_is_answered():
     with Cluster(["apus"]) as cluster:
         def asked(action, version=""):

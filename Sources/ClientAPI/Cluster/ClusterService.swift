@@ -61,9 +61,7 @@ final class ClusterService {
   /// Who shall lead instead of the present leader: whoever is known to be at work.
   private var successor: MemberID? {
     guard turn.isLeader else { return turn.settings.member }
-    return turn.raftStatus.peers
-      .filter { $0.id != turn.settings.member && !$0.isLearner && $0.recentActive }
-      .max { ($0.match, $0.id) < ($1.match, $1.id) }?.id
+    return turn.raftStatus.successor
   }
 
   func update(_ call: Call, _ message: UnsafeRawBufferPointer) throws {

@@ -103,11 +103,9 @@ final class RunningMember: SupervisedMember {
   // MARK: - The end
 
   func transferLeadership() -> Bool {
-    let best = raft.status.peers
-      .filter { $0.id != id && !$0.isLearner && $0.recentActive }
-      .max { $0.match < $1.match }
-    if let best { raft.inbox.send(.transferLeader(to: best.id)) }
-    return best != nil
+    guard let successor = raft.status.successor else { return false }
+    raft.inbox.send(.transferLeader(to: successor))
+    return true
   }
 
   func stopServing() { servers.send(.shutdown) }

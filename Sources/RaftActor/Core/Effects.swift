@@ -109,3 +109,15 @@ extension RaftCore {
     public var peers: [PeerStatus]
   }
 }
+
+extension RaftCore.Status {
+  /// Who should lead next: of the other voters that answer, one with the longest log.
+  ///
+  /// After each quorum check nobody counts as heard for a round trip; then those will do whose entries flow.
+  public var successor: MemberID? {
+    let voters = peers.filter { $0.id != id && !$0.isLearner }
+    let heard = voters.filter(\.recentActive)
+    let able = heard.isEmpty ? voters.filter { $0.state == .replicate } : heard
+    return able.max { ($0.match, $0.id) < ($1.match, $1.id) }?.id
+  }
+}

@@ -170,6 +170,16 @@ import Testing
     }
   }
 
+  @Test func aLeaderKnowsItsSuccessorInEveryTick() {
+    var group = CoreGroup([1, 2, 3])
+    group.elect(1)
+    for _ in 0..<25 {
+      _ = group.with(1) { $0.tick() }
+      #expect(group.core(1).status.successor != nil)
+      group.settle()
+    }
+  }
+
   @Test func aPreCandidateStepsBackForNobodyElse() {
     // A lower id, an older log, another round, and one that may not lead.
     let asked: [(MemberID, Term, LogIndex, Term)] = [
