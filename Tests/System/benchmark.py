@@ -205,7 +205,7 @@ class Run:
             # After a few of the workloads memory means something else.
             if names is None:
                 self.figures["memory"] = {kind: memory_mib(clusters[kind]) for kind in self.kinds}
-        kept = self.figures.get("workloads", {}) if names or self.options.add else {}
+        kept = self.figures.get("workloads", {})  # those of `setups` are among them
         if self.options.add:
             for name, kinds in measured.items():
                 measured[name] = {kind: kept.get(name, {}).get(kind, []) + rounds for kind, rounds in kinds.items()}
