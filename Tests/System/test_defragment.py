@@ -88,6 +88,8 @@ def test_gives_space_back_while_it_serves(api):
             load.ended.set()
             load.join(10)
         assert after["dbSize"] < 40 << 20
+        assert sorted(name for name in os.listdir(store_file(member).parent) if not name.startswith("values-")) == [
+            "store.lmdb", "store.lmdb-lock", "store.lock"]
         wait_until_store_is_below(member, 40 << 20)
         assert len(load.times) > 5
         assert max(load.times) < 3, sorted(load.times)[-5:]

@@ -35,7 +35,7 @@ final class ValueFile: Sendable {
   let path: String
   /// When it was opened.
   let byteCount: Int
-  // Read-only, and mapped for as long as this object lives.
+  // Safe on any thread: the map is read-only, stays for as long as this object, and is read only where writing is done.
   private nonisolated(unsafe) let map: UnsafeRawBufferPointer
 
   /// - Parameter capacity: how long it may become; 0 if it does not grow.
