@@ -68,7 +68,8 @@ extension FlagTable {
       "Threads that serve clients; 0: as many as the load needs and the processors allow."),
     FlagSpec(
       "write-window-bytes", .unsigned, default: "2097152",
-      "Clients' writes on their way through the log; beyond it clients take turns."),
+      "Clients' writes on their way through the log; beyond it, or an eighth of it for one of several, clients take turns."
+    ),
     FlagSpec(
       "client-queue-bytes", .unsigned, default: "268435456",
       "Writes of one client that may wait for their turn; more are refused."),

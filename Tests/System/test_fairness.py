@@ -23,6 +23,16 @@ def test_metrics_name_who_writes_more_than_the_log_takes():
         assert int(held[1]) > 0
 
 
+def test_many_small_writes_are_held_only_beside_another_client():
+    with Cluster(("apus",)) as cluster:
+        endpoint = cluster.members[0].client_url
+        for connections, is_held in ((1, False), (2, True)):
+            done = bench(endpoint, "put", "-c", str(connections), "-s", "500", "--total", "5000")
+            assert done["results"]["put"]["count"] == 5000 and not done["errors"]
+            metrics = urllib.request.urlopen(endpoint + "/metrics", timeout=10).read().decode()
+            assert ("apus_client_held_writes_total{" in metrics) == is_held
+
+
 def counted(endpoint, name):
     metrics = urllib.request.urlopen(f"http://{endpoint}/metrics", timeout=10).read().decode()
     return float(re.search(rf'^{name}{{client="address:127.0.0.1"}} (\S+)$', metrics, re.MULTILINE)[1])

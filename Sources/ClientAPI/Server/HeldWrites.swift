@@ -4,8 +4,9 @@ import StoreActor
 /// Writes that wait for their way into the log, in a line for each client.
 ///
 /// The log is written, sent and applied in its order. So no more is let in than keeps disks and network busy
-/// (``ServerSettings/writeWindowBytes``), and the rest waits here, where a small write need not stand behind megabytes of
-/// somebody else. Lines have their turns by bytes: deficit round robin (Shreedhar and Varghese, 1995).
+/// (``ServerSettings/writeWindowBytes``), and of one client no more than its share (``WriteShares``). The rest waits here,
+/// where a small write need not stand behind megabytes of somebody else.
+/// Lines have their turns by bytes: deficit round robin (Shreedhar and Varghese, 1995).
 struct HeldWrites {
   struct Write {
     let id: UInt64
@@ -32,7 +33,7 @@ struct HeldWrites {
 
   var isEmpty: Bool { count == 0 }
 
-  func bytes(of client: ClientIdentity) -> Int { lines[client]?.bytes ?? 0 }
+  func bytes(of client: ClientIdentity) -> Int { isEmpty ? 0 : lines[client]?.bytes ?? 0 }
 
   mutating func add(_ write: Write, of client: ClientIdentity) {
     let line = lines[client] ?? begin(client)
@@ -50,13 +51,28 @@ struct HeldWrites {
   }
 
   /// Takes out the write whose turn it is. Those of one client come in their order.
-  mutating func next() -> Write? {
-    guard !round.isEmpty else { return nil }
-    while round[position].credit <= 0 {
-      round[position].credit += Self.bytesPerRound
+  ///
+  /// - Parameter mayGo: false for a client whose line is to be passed over.
+  mutating func next(
+    where mayGo: (ClientIdentity) -> Bool = { _ in true }
+  ) -> (write: Write, client: ClientIdentity)? {
+    var passedOver = 0
+    while passedOver < round.count {
+      let line = round[position]
+      if !mayGo(line.client) {
+        passedOver += 1
+      } else if line.credit > 0 {
+        return (takeFirst(of: line), line.client)
+      } else {
+        line.credit += Self.bytesPerRound
+        passedOver = 0
+      }
       position = (position + 1) % round.count
     }
-    let line = round[position]
+    return nil
+  }
+
+  private mutating func takeFirst(of line: Line) -> Write {
     guard let write = line.writes.popFirst() else { preconditionFailure("an empty line has ended") }
     line.credit -= write.entry.count
     line.bytes -= write.entry.count

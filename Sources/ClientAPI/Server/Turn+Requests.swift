@@ -40,16 +40,21 @@ extension Turn {
       authRevision: caller.revision)
     call.remember(entry: entry)
     guard entry.count <= settings.maxRequestBytes else { throw EtcdError.requestTooLarge }
-    if heldWrites.isEmpty, loggedBytes < settings.writeWindowBytes {
+    let client = ClientIdentity(caller, call.connectionNumber)
+    shares.asked(by: client, now: now)
+    let share = shares.share(of: client)
+    let goesAtOnce =
+      windowHasRoom && heldWrites.bytes(of: client) == 0 && shares.hasRoom(share, now: now)
+    if goesAtOnce {
       propose(entry, id)
     } else {
-      let client = ClientIdentity(caller, call.connectionNumber)
       guard hasRoom(for: client) else { return refuseFullQueue(call, of: caller) }
       heldWrites.add(HeldWrites.Write(id: id, entry: entry), of: client)
       metrics.clients.countHeldWrite(of: call.clientName(caller))
     }
     waiting.add(
-      id, .call(call), bytes: entry.count, isWrite: true, now: now, deadline: deadline)
+      id, .call(call), bytes: entry.count, isWrite: true, share: goesAtOnce ? share : nil, now: now,
+      deadline: deadline)
   }
 
   func propose(
@@ -115,14 +120,21 @@ extension Turn {
     call.finish(status)
   }
 
-  /// Of clients' writes, on their way through the log.
-  private var loggedBytes: Int { waiting.writeBytes - heldWrites.bytes }
+  /// Whether more of clients' writes may be on their way through the log.
+  private var windowHasRoom: Bool {
+    waiting.writeBytes - heldWrites.bytes < settings.writeWindowBytes
+  }
 
   /// Lets as many into the log as there is room for.
   func admitHeldWrites() {
-    while loggedBytes < settings.writeWindowBytes, let write = heldWrites.next() {
+    while windowHasRoom,
+      let (write, client) = heldWrites.next(where: {
+        shares.hasRoom(shares.share(of: $0), now: now)
+      })
+    {
       // Whoever has gone, or was told that it took too long, does not expect it any more.
       if waiting[write.id]?.call?.isOver == false {
+        waiting.charge(write.id, to: shares.share(of: client))
         propose(write.entry, write.id)
       } else {
         _ = waiting.take(write.id)
@@ -159,6 +171,7 @@ extension Turn {
     let id = ids.next()
     var read = StoreRead(id: id, kind: kind, caller: caller)
     read.connection = waiter.call?.connectionNumber ?? 0
+    if caller != nil { shares.asked(by: ClientIdentity(caller, read.connection), now: now) }
     switch freshness {
     case .local:
       waiting.add(id, waiter, now: now, deadline: isLimited ? deadline : nil)
@@ -277,6 +290,7 @@ extension Turn {
         ("sent-request-id", readRounds.lastID), ("retry-timeout", ReadCoordinator.retryInterval))
     }
     expire()
+    shares.prune()
     if hasReadLocally || storeStatus.watch.watchers > 0 { raft.send(.observed) }
     hasReadLocally = false
   }

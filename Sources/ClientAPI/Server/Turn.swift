@@ -50,6 +50,7 @@ final class Turn {
   var stall: StallGuard
   var applyLag = ApplyLag()
   @exclusivity(unchecked) var heldWrites = HeldWrites()
+  @exclusivity(unchecked) var shares: WriteShares
   /// What waits for the NOSPACE alarm.
   var refusedForSpace: [Waiter] = []
   var authenticator: Authenticator
@@ -77,6 +78,7 @@ final class Turn {
     wasLearner = storeStatus.membership.isLearner(settings.member)
     ids = RequestIDGenerator(
       member: settings.member, startedAt: startedAt, origin: number)
+    shares = WriteShares(windowBytes: settings.writeWindowBytes)
     stall = StallGuard(tickInterval: settings.tickInterval)
     readRounds = ReadCoordinator(giveUpAfter: settings.requestTimeout)
     authenticator = Authenticator(auth)

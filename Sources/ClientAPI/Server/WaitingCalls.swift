@@ -33,6 +33,8 @@ struct WaitingCalls {
     var bytes: Int
     var isWrite: Bool
     var startedAt: Instant
+    /// Of a client's write, once it is on its way through the log.
+    var share: WriteShares.Share?
   }
 
   private var entries: [UInt64: Entry] = [:]
@@ -46,10 +48,12 @@ struct WaitingCalls {
 
   /// - Parameter deadline: when to give up; nil = never.
   mutating func add(
-    _ id: UInt64, _ waiter: Waiter, bytes: Int = 0, isWrite: Bool = false, now: Instant,
-    deadline: Instant?
+    _ id: UInt64, _ waiter: Waiter, bytes: Int = 0, isWrite: Bool = false,
+    share: WriteShares.Share? = nil, now: Instant, deadline: Instant?
   ) {
-    entries[id] = Entry(waiter: waiter, bytes: bytes, isWrite: isWrite, startedAt: now)
+    entries[id] = Entry(
+      waiter: waiter, bytes: bytes, isWrite: isWrite, startedAt: now, share: share)
+    share?.add(bytes: bytes)
     if isWrite {
       writes += 1
       writeBytes += bytes
@@ -62,8 +66,16 @@ struct WaitingCalls {
     if entry.isWrite {
       writes -= 1
       writeBytes -= entry.bytes
+      entry.share?.remove(bytes: entry.bytes)
     }
     return entry
+  }
+
+  /// A write that was held goes into the log.
+  mutating func charge(_ id: UInt64, to share: WriteShares.Share) {
+    guard let index = entries.index(forKey: id) else { return }
+    entries.values[index].share = share
+    share.add(bytes: entries.values[index].bytes)
   }
 
   /// What waits under `id` is under way for as long as it takes.

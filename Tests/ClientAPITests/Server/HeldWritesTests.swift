@@ -20,9 +20,9 @@ import Testing
     for id in 0..<30 as Range<UInt64> { held.add(write(id, 1_000_000), of: .connection(1)) }
     for id in 100..<103 as Range<UInt64> { held.add(write(id, 100), of: .user("ann")) }
     #expect(held.bytes(of: .connection(1)) == 30_000_000)
-    let order = (0..<33).compactMap { _ in held.next()?.id }
+    let order = (0..<33).compactMap { _ in held.next()?.write.id }
     #expect(order == [0, 100, 101, 102] + Array(1..<30))
-    #expect(held.isEmpty && held.bytes == 0 && held.next() == nil)
+    #expect(held.isEmpty && held.bytes == 0 && held.next()?.client == nil)
     #expect(held.bytes(of: .connection(1)) == 0)
   }
 
@@ -34,7 +34,7 @@ import Testing
       held.add(write(20_000 + id, 5_000), of: .connection(3))
     }
     var taken: [[UInt64]] = [[], [], []]
-    while held.bytes(of: .connection(2)) > 0, let write = held.next() {
+    while held.bytes(of: .connection(2)) > 0, let (write, _) = held.next() {
       taken[Int(write.id / 10_000)].append(write.id)
     }
     #expect(taken.allSatisfy { $0 == $0.sorted() })
@@ -43,21 +43,32 @@ import Testing
     #expect(taken[1].count == 1000 && taken[2].count > 980)
   }
 
+  @Test func aLineThatIsPassedOverHoldsUpNoOther() {
+    var held = HeldWrites()
+    held.add(write(1, 10), of: .connection(1))
+    for id in 2...3 as ClosedRange<UInt64> { held.add(write(id, 100_000), of: .connection(2)) }
+    let order = (0..<3).map { _ in held.next { $0 != .connection(1) }?.write.id }
+    #expect(order == [2, 3, nil])
+    #expect(held.next()?.write.id == 1)
+  }
+
   @Test func manyClientsCostNoMoreThanTheirWrites() {
     var held = HeldWrites()
     for id in 0..<100_000 as Range<UInt64> { held.add(write(id, 10), of: .connection(id)) }
     var seen = Set<UInt64>()
-    while let write = held.next() { seen.insert(write.id) }
+    while let (write, _) = held.next() { seen.insert(write.id) }
     #expect(seen.count == 100_000)
   }
 }
 
-/// A server that lets 2,000 bytes into the log at a time.
+/// A server with two users that lets 2,000 bytes into the log at a time, or as many as a test says.
 @Suite struct WriteWindowTests {
   private let server: TestServer
 
-  init() throws {
-    server = try TestServer { $0.writeWindowBytes = 2_000 }
+  init() throws { try self.init(windowBytes: 2_000) }
+
+  private init(windowBytes: Int) throws {
+    server = try TestServer { $0.writeWindowBytes = windowBytes }
     server.enableAuth()
     for user in ["root", "ann"] as [AuthName] {
       server.services.auth.tokens.apply(
@@ -98,6 +109,36 @@ import Testing
     let metrics = String(decoding: server.turn.metrics.render(), as: UTF8.self)
     #expect(metrics.contains("apus_client_held_writes_total{client=\"user:root\"} 36"))
     #expect(metrics.contains("apus_client_held_writes_total{client=\"user:ann\"} 1"))
+  }
+
+  private func puts(_ count: Int, of user: String) throws {
+    for number in 0..<count { _ = try put("\(user)\(number)", of: user, byteCount: 10) }
+  }
+
+  @Test func aClientFillsTheWindowOnlyWhileNobodyElseAsks() throws {
+    let test = try Self(windowBytes: 2 << 20)
+    try test.puts(300, of: "root")
+    #expect(try test.nextKeys().count == 300)
+
+    _ = try test.server.call(
+      .range, Etcdserverpb_RangeRequest.with { $0.key = Data([1]) },
+      fields: [HTTPField("token", "ann.3")])
+    try test.puts(300, of: "root")
+    try test.puts(1, of: "ann")
+    #expect(try test.nextKeys() == (0..<128).map { "root\($0)" } + ["ann0"])
+    #expect(try test.nextKeys() == (128..<256).map { "root\($0)" })
+    try test.puts(200, of: "root")
+    test.server.wait(.seconds(1))
+    #expect(try test.nextKeys() == (Array(256..<300) + Array(0..<200)).map { "root\($0)" })
+  }
+
+  @Test func aWriteThatFailsGivesItsShareBack() throws {
+    try puts(1, of: "ann")
+    try puts(2, of: "root")
+    let ids = try server.takeProposals().map(\.id)
+    #expect(ids.count == 2)
+    server.receive(.proposalsDropped(ids, .overloaded))
+    #expect(try nextKeys() == ["root1"])
   }
 
   @Test func whatHasTakenTooLongDoesNotGetIntoTheLog() throws {
