@@ -42,6 +42,8 @@ public protocol WALFileSystem {
   func sync(_ file: Int32) throws(SystemError)
   func truncate(_ file: Int32, to count: Int) throws(SystemError)
   func size(_ file: Int32) throws(SystemError) -> Int
+  /// From where on the file system says that it holds nothing of a file, which reads as zeros there; nil if it does not tell.
+  func endOfData(_ file: Int32) -> Int?
   /// Takes an exclusive lock that lives as long as the open file; false if another has it.
   func lock(_ file: Int32) throws(SystemError) -> Bool
 
@@ -59,12 +61,17 @@ public protocol WALFileSystem {
   func syncDirectory(_ path: String) throws(SystemError)
 }
 
+extension WALFileSystem {
+  public func endOfData(_ file: Int32) -> Int? { nil }
+}
+
 /// The machine's own files.
 public struct PosixFileSystem: WALFileSystem, Sendable {
   // F_OFD_SETLK: owned by the open file, so that it also excludes a second log in this process and
   // is not dropped when another descriptor of the file is closed. etcd uses the same.
   private static let setOpenFileLock: Int32 = 37
-  /// O_DIRECT, which the C library only shows to programs that ask for GNU's extensions.
+  /// SEEK_DATA, SEEK_HOLE and O_DIRECT, which the C library only shows to programs that ask for GNU's extensions.
+  private static let seek: (data: Int32, hole: Int32) = (3, 4)
   #if arch(arm64)
     private static let direct: Int32 = 0o200000
   #else
@@ -119,6 +126,16 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
     return Int(information.st_size)
   }
 
+  /// Room that is reserved counts as a hole until it is written (lseek(2), "Seeking file data and holes").
+  public func endOfData(_ file: Int32) -> Int? {
+    var end = 0
+    while case let start = lseek(file, end, Self.seek.data), start >= 0 {
+      end = lseek(file, start, Self.seek.hole)
+      guard end > start else { return nil }
+    }
+    return errno == ENXIO ? end : nil
+  }
+
   public func lock(_ file: Int32) throws(SystemError) -> Bool {
     var request = flock()
     request.l_type = Int16(F_WRLCK)
@@ -155,7 +172,7 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
   }
 
   public func remove(_ path: String) throws(SystemError) {
-    let directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+    let directory = Path.directory(of: path)
     if UnlinkedFile.unlink(path, syncing: directory) == 0 { return }
     if errno == EISDIR || errno == EPERM, rmdir(path) == 0 { return }
     throw SystemError(code: errno)

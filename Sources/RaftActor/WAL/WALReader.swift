@@ -54,7 +54,7 @@ public struct WALReader {
     var crc: UInt32?
     for name in names[start...] {
       crc = try collect(
-        name, crc: crc, limit: name == last ? survey.tail.offset : nil, into: &collector)
+        name, crc: crc, limit: name == last ? survey.tail.offset : .max, into: &collector)
     }
     let commit = survey.hardState.commit
     guard commit <= collector.lastIndex else {
@@ -231,10 +231,9 @@ extension WALReader {
   }
 
   private func collect(
-    _ name: WALSegmentName, crc: UInt32?, limit: Int?, into collector: inout EntryCollector
+    _ name: WALSegmentName, crc: UInt32?, limit: Int, into collector: inout EntryCollector
   ) throws(WALError) -> UInt32 {
-    try storage.withContent(of: path(name)) { (content) throws(WALError) in
-      let bytes = UnsafeRawBufferPointer(rebasing: content[..<(limit ?? content.count)])
+    try storage.withContent(of: path(name), upTo: limit) { (bytes) throws(WALError) in
       var scanner = WALRecordScanner(bytes, crc: crc)
       let step = try scan(&scanner) { (record) throws(WALError) in
         if record.kind == .snapshot {

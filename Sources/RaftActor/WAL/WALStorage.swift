@@ -53,19 +53,11 @@ struct WALStorage {
     _ file: Int32, _ path: String, _ range: Range<Int>
   ) throws(WALError) {
     guard !range.isEmpty else { return }
-    let count = min(Self.zeroBlockBytes, range.count)
-    // Pages that nobody has written to take no memory, and read as zeros.
-    guard
-      let pages = mmap(nil, count, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0),
-      pages != MAP_FAILED
-    else { throw .io(operation: "allocate zeros for", file: path, errno: errno) }
-    defer { munmap(pages, count) }
-    let block = UnsafeRawBufferPointer(start: pages, count: count)
-    var offset = range.lowerBound
-    while offset < range.upperBound {
-      let part = min(count, range.upperBound - offset)
-      try writeAll(file, path, UnsafeRawBufferPointer(rebasing: block[..<part]), at: offset)
-      offset += part
+    try withZeros(min(Self.zeroBlockBytes, range.count), for: path) { (block) throws(WALError) in
+      for offset in stride(from: range.lowerBound, to: range.upperBound, by: block.count) {
+        let part = block.prefix(range.upperBound - offset)
+        try writeAll(file, path, UnsafeRawBufferPointer(rebasing: part), at: offset)
+      }
     }
   }
 
@@ -139,21 +131,52 @@ struct WALStorage {
     try attempt("list", directory) { () throws(SystemError) in try files.list(directory) }
   }
 
-  /// Reads a whole file; the bytes are valid inside `body`.
+  /// Reads a whole file, or up to `limit`; the bytes are valid inside `body`.
   ///
   /// Segments are read one at a time, so that at most one is in memory.
   func withContent<Value>(
-    of path: String, _ body: (UnsafeRawBufferPointer) throws(WALError) -> Value
+    of path: String, upTo limit: Int = .max,
+    _ body: (UnsafeRawBufferPointer) throws(WALError) -> Value
   ) throws(WALError) -> Value {
     let file = try attempt("open", path) { () throws(SystemError) in
       try files.openForReading(path)
     }
     defer { files.close(file) }
-    let size = try attempt("stat", path) { () throws(SystemError) in try files.size(file) }
-    let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 4096)
-    defer { buffer.deallocate() }
-    let count = try readAll(file, path, into: buffer)
-    if count != size { throw .io(operation: "read", file: path, errno: EIO) }
-    return try body(UnsafeRawBufferPointer(buffer))
+    let whole = try attempt("stat", path) { () throws(SystemError) in try files.size(file) }
+    let size = min(whole, limit)
+    return try withZeros(size, for: path) { (buffer) throws(WALError) in
+      // Most of a segment may be reserved room, which is slow to read: the kernel makes pages of zeros for it.
+      // It is left out if zeros at its beginning bear out what the file system says.
+      let end = min(size, files.endOfData(file) ?? size)
+      let proof = end..<min(size, end + Self.zeroBlockBytes)
+      try fill(buffer, 0..<proof.upperBound, from: file, path)
+      if WALTail.endOfContent(UnsafeRawBufferPointer(rebasing: buffer[proof])) > 0 {
+        try fill(buffer, proof.upperBound..<size, from: file, path)
+      }
+      return try body(UnsafeRawBufferPointer(buffer))
+    }
+  }
+
+  private func fill(
+    _ buffer: UnsafeMutableRawBufferPointer, _ range: Range<Int>, from file: Int32, _ path: String
+  ) throws(WALError) {
+    let part = UnsafeMutableRawBufferPointer(rebasing: buffer[range])
+    guard try readAll(file, path, into: part, at: range.lowerBound) == range.count else {
+      throw .io(operation: "read", file: path, errno: EIO)
+    }
+  }
+
+  /// Pages that nobody has written to take no memory, and read as zeros.
+  private func withZeros<Value>(
+    _ count: Int, for path: String,
+    _ body: (UnsafeMutableRawBufferPointer) throws(WALError) -> Value
+  ) throws(WALError) -> Value {
+    let mapped = max(1, count)
+    let pages = mmap(nil, mapped, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
+    guard pages != MAP_FAILED else {
+      throw .io(operation: "allocate memory for", file: path, errno: errno)
+    }
+    defer { munmap(pages, mapped) }
+    return try body(UnsafeMutableRawBufferPointer(start: pages, count: count))
   }
 }

@@ -130,9 +130,13 @@ extension WriteAheadLog {
       if let file = segment.file { try storage.sync(file, segment.path) }
     }
     let tail = tail
-    try storage.rewrite(tail.file, tail.path, 0..<position)
     let reach = max(found.dirtyEnd, min(found.fileBytes, position + options.unsyncedBytesMax))
-    try storage.writeZeros(tail.file, tail.path, position..<reach)
+    for start in stride(from: 0, to: reach, by: options.proofSliceBytes) {
+      if start > 0 { try storage.sync(tail.file, tail.path) }
+      let slice = start..<start + options.proofSliceBytes
+      try storage.rewrite(tail.file, tail.path, slice.clamped(to: 0..<position))
+      try storage.writeZeros(tail.file, tail.path, slice.clamped(to: position..<reach))
+    }
     try syncTail()
     try writeDueMark()
     room = SegmentRoom(reserved: max(reach, found.fileBytes), zeroed: reach)
@@ -152,9 +156,8 @@ extension WriteAheadLog {
       try storage.attempt("truncate", copy) { () throws(SystemError) in
         try storage.files.truncate(target, to: 0)
       }
-      try storage.withContent(of: path) { (bytes) throws(WALError) in
-        let used = UnsafeRawBufferPointer(rebasing: bytes[..<tail.dirtyEnd])
-        try storage.writeAll(target, copy, used, at: 0)
+      try storage.withContent(of: path, upTo: tail.dirtyEnd) { (bytes) throws(WALError) in
+        try storage.writeAll(target, copy, bytes, at: 0)
       }
       try storage.sync(target, copy)
       try storage.syncDirectory(reader.directory)

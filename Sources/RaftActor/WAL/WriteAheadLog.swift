@@ -16,6 +16,8 @@ public final class WriteAheadLog {
     public var zeroedAheadBytes = 4 << 20
     /// At most this much is written without a sync. Damage wider than this cannot be a torn tail.
     public var unsyncedBytesMax = 16 << 20
+    /// Of the tail that a start writes again, between two syncs: whoever else uses the disk waits for no more.
+    public var proofSliceBytes = 4 << 20
 
     public init() {}
 

@@ -71,6 +71,9 @@ final class MemoryFileSystem: WALFileSystem {
   var faults: [Operation: (call: Int, code: Int32)] = [:]
   /// Longest write and read; larger ones are cut short.
   var transferBytesMax = Int.max
+  /// What it says of every file, be it true or not.
+  var toldEndOfData: Int?
+  private(set) var readBytes = 0
   /// Every second write and sync is interrupted.
   var interrupts = false
   private var interruptedLast = false
@@ -168,8 +171,11 @@ final class MemoryFileSystem: WALFileSystem {
     let bytes = try target(file).live
     let count = max(0, min(buffer.count, bytes.count - offset, transferBytesMax))
     buffer.copyBytes(from: bytes[min(offset, bytes.count)...].prefix(count))
+    readBytes += count
     return count
   }
+
+  func endOfData(_ file: Int32) -> Int? { toldEndOfData }
 
   func write(
     _ file: Int32, _ bytes: UnsafeRawBufferPointer, at offset: Int
