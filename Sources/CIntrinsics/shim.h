@@ -67,15 +67,6 @@ static inline uint32_t apus_crc32c(uint32_t state, const uint8_t *bytes, size_t 
 }
 #endif
 
-extern int sync_file_range(int file, int64_t offset, int64_t bytes, unsigned int flags);
-
-// Waits for the pages of the last call, and hands the disk those changed since: no journal commit, no cache flush.
-// Returns an errno value or 0. Linux tells an error of writing back once per open file (errseq_t in
-// mm/filemap.c): one that is passed over here is gone, and the next fdatasync answers 0.
-static inline int apus_write_back(int file) {
-  return sync_file_range(file, 0, 0, 1 | 2) == 0 ? 0 : errno; // wait before, write
-}
-
 extern int fallocate(int file, int mode, int64_t offset, int64_t bytes);
 
 // Gives a part of a file blocks that read as zeros and were not written, whatever was there (fallocate(2),

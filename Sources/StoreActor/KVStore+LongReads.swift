@@ -35,6 +35,8 @@ final class LongRange: LongRead {
 final class LongTxn: LongRead {
   var cursor: ReadOnlyTxnCursor
 
+  override var byteCount: Int { cursor.byteCount }
+
   init(id: UInt64, cursor: ReadOnlyTxnCursor) {
     self.cursor = cursor
     super.init(id: id)
@@ -44,6 +46,8 @@ final class LongTxn: LongRead {
 /// The ranges of a transaction that has been applied.
 final class LongWrite: LongRead {
   var reply: DeferredReply
+
+  override var byteCount: Int { reply.txn.reads.byteCount }
 
   init(_ reply: DeferredReply) {
     self.reply = reply
@@ -200,7 +204,9 @@ extension KVStore {
     guard isLast || rows.count >= read.rows || rows.byteCount >= Self.streamPartBytes else {
       return false
     }
-    host.stream(read.id, machine.responseEncoder.streamPart(&read.cursor, isLast: isLast))
+    let part = machine.responseEncoder.streamPart(read.cursor.result, isLast: isLast)
+    _ = read.cursor.takeRows()
+    host.stream(read.id, part)
     read.rows = min(read.rows * 2, Self.streamRowsMax)
     read.isReady = false
     return isLast
@@ -225,24 +231,5 @@ extension KVStore {
       $0.compactRevision = hash.compactRevision
       $0.hashRevision = hash.revision
     }.serializedBytes()
-  }
-}
-
-extension ResponseEncoder {
-  /// A RangeStreamResponse with the rows read since the last part. Header, `more` and `count` stand
-  /// in the last one only.
-  fileprivate func streamPart(_ cursor: inout RangeCursor, isLast: Bool) -> Bytes {
-    var inner = ProtobufWriter()
-    if isLast { inner.field(1, always: header(cursor.headerRevision)) }
-    let rows = cursor.takeRows()
-    for piece in rows.closed { inner.raw(piece) }
-    inner.raw(rows.open)
-    if isLast {
-      inner.field(3, cursor.more)
-      inner.field(4, signed: cursor.count)
-    }
-    var outer = ProtobufWriter(reserving: inner.bytes.count + 8)
-    outer.field(1, always: inner.bytes)
-    return outer.bytes
   }
 }

@@ -97,14 +97,19 @@ extension KVStore {
   }
 
   private func range(_ request: RangeOperation, _ read: StoreRead) throws -> Bytes? {
-    if request.rangeEnd.isEmpty {
-      return machine.responseEncoder.encode(try machine.kv.range(request))
-    }
+    if request.rangeEnd.isEmpty { return try Self.readKey(request, &machine) }
     var cursor = try machine.kv.openRange(request)
     if try machine.kv.advance(&cursor, visits: Self.sliceVisits, bytes: Self.sliceBytes) {
       return machine.responseEncoder.encode(cursor.result)
     }
     begin(LongRange(id: read.id, request: request, cursor: cursor), for: read)
     return nil
+  }
+
+  /// Through `inout`, for it would be handed a copy of the whole state.
+  private static func readKey(
+    _ request: RangeOperation, _ machine: inout StateMachine<DiskRecords>
+  ) throws(KVError) -> Bytes {
+    machine.responseEncoder.encode(try machine.kv.range(request))
   }
 }

@@ -40,10 +40,11 @@ struct LongReadTurns {
   /// Takes out the next one for a slice: of the reader whose last one is longest ago, the read that has waited longest.
   mutating func takeNext() -> LongRead? {
     var next: (position: Int, lastSlice: UInt64)?
-    let share = Self.sideBySideBytes
     if !reads.contains(where: { $0.id == ahead }) { ahead = nil }
     for (position, read) in reads.enumerated() where read.isReady {
-      guard read.byteCount <= share || ahead == nil || ahead == read.id else { continue }
+      guard read.byteCount <= Self.sideBySideBytes || ahead == nil || ahead == read.id else {
+        continue
+      }
       guard read.turns.lastSlice < next?.lastSlice ?? .max else { continue }
       next = (position, read.turns.lastSlice)
     }
@@ -51,7 +52,7 @@ struct LongReadTurns {
     slices += 1
     let read = reads.remove(at: next.position)
     read.turns.lastSlice = slices
-    if read.byteCount > share { ahead = read.id }
+    if read.byteCount > Self.sideBySideBytes { ahead = read.id }
     return read
   }
 

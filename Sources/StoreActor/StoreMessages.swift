@@ -8,7 +8,7 @@ public struct StoreRead: Sendable {
     /// Indirect, as a read is copied several times on its way.
     indirect case range(RangeOperation)
     /// Only ranges in both branches.
-    case txn(Txn)
+    indirect case txn(Txn)
     /// A range answered in parts; see ``StoreHost/stream(_:_:)``.
     indirect case rangeStream(RangeOperation)
     /// At a compacted revision it is the one that the compaction took, unless `isComputed` asks for what the

@@ -1,7 +1,7 @@
 /* Preloaded into a member. Three things, each asked for by an environment variable:
 
    FAULT_RULES    File calls fail, come up short, take long or are the process's last, as a file of rules says.
-     A rule is a line "call path-part action number times": call is write, sync, range (sync_file_range), dirsync,
+     A rule is a line "call path-part action number times": call is write, sync, dirsync,
      create, truncate, rename, link, unlink or any; action is errno, short, delay (milliseconds), torn (that many new bytes, then SIGKILL),
      kill (SIGKILL before the call, after letting `number` such calls pass) or killed (the same, after the
      call); times < 0 means always. The path of a rename or link is "from>to". Rules are read again whenever the file
@@ -275,15 +275,6 @@ static int sync_file(int file, int call) {
   } else {
     result = (int)syscall(call, file);
   }
-  after(&rule);
-  return result;
-}
-
-/* Writes back without a promise: "range". */
-int sync_file_range(int file, off64_t at, off64_t size, unsigned flags) {
-  struct rule rule;
-  if (hit("range", file, &rule)) { errno = (int)rule.number; return -1; }
-  int result = (int)syscall(SYS_sync_file_range, file, at, size, flags);
   after(&rule);
   return result;
 }

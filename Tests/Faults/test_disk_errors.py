@@ -100,7 +100,7 @@ def test_a_broken_disk_ends_the_member_with_a_reason(call, path, code):
 
 
 @pytest.mark.parametrize("call, code", [
-    ("range", errno.ENOSPC), ("range", errno.EIO), ("sync", errno.ENOSPC), ("sync", errno.EIO), ("write", errno.ENOSPC),
+    ("sync", errno.ENOSPC), ("sync", errno.EIO), ("write", errno.ENOSPC),
     ("write", errno.EIO), ("create", errno.ENOSPC)], ids=name)
 def test_a_copy_that_fails_does_not_replace_the_store(call, code):
     """An error that was told once is not told again: whoever hears of it must not go on."""

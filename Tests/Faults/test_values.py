@@ -129,3 +129,24 @@ def test_a_broken_disk_ends_the_member(cluster, call):
     assert until(lambda: not member.running)
     assert ".packed" in member.log_text().splitlines()[-1]
     writer.check_after_power_cut()
+
+
+@pytest.mark.parametrize("rule", [
+    ("link", ".snap.db>", "killed", 0, 1), ("sync", "store.lmdb.tmp", "killed", 0, 1), ("rename", "store.lmdb.tmp>", "killed", 0, 1),
+    ("unlink", ".snap.db", "killed", 0, 1), ("link", ".snap.db>", "errno", errno.EXDEV, -1), ("link", ".snap.db>", "errno", errno.ENOSPC, -1),
+], ids=lambda rule: f"{rule[0]}-{rule[2]}-{rule[3]}")
+def test_values_of_a_received_snapshot_outlast_its_name(rule):
+    with FaultCluster(3, powered=True, flags=(*FLAGS, "--snapshot-catchup-entries=2")) as cluster:
+        writer = Writer(cluster.leader_now())
+        absent = next(each for each in cluster.members if each is not writer.member)
+        absent.stopped_on_purpose = True
+        absent.kill()
+        for _ in range(6):
+            writer.write()
+        absent.disk(rule)
+        absent.start()
+        assert until(absent.disk_hits)
+        if rule[3] == errno.EXDEV:
+            absent.wait_log("applied snapshot")
+        writer.member = absent
+        writer.check_after_power_cut("none")

@@ -23,7 +23,7 @@ final class SnapshotFile: @unchecked Sendable {
   private let syncs: Histogram
   private var descriptor: Int32 = -1
   private var temporaryPath = ""
-  private var unsyncedBytes = 0
+  private var slices = SlicedSync()
   private var isOver = false
   private var checksum: UInt32 = 0
 
@@ -61,12 +61,8 @@ final class SnapshotFile: @unchecked Sendable {
     let written = bytes.withUnsafeBytes { writeAll($0) }
     guard written else { return fail("write \(temporaryPath)") }
     checksum = CRC32C.extend(checksum, bytes)
-    unsyncedBytes += bytes.count
-    if unsyncedBytes >= WriteBack.sliceBytes {
-      unsyncedBytes = 0
-      if let code = WriteBack.start(descriptor) { return fail("write back \(temporaryPath)", code) }
-    }
-    report(.wrote(bytes.count))
+    slices.wrote(bytes.count) { if fdatasync(descriptor) != 0 { fail("sync \(temporaryPath)") } }
+    if !isOver { report(.wrote(bytes.count)) }
   }
 
   private func openIfNeeded() -> Bool {

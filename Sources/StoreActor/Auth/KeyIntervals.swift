@@ -56,14 +56,9 @@ public struct KeyIntervals: Equatable, Sendable {
 
   /// The interval that holds `key`.
   private func interval(at key: Bytes) -> Interval? {
-    var low = 0
-    var high = intervals.count
-    while low < high {
-      let middle = (low + high) / 2
-      if key.precedes(intervals[middle].start) { high = middle } else { low = middle + 1 }
-    }
-    guard low > 0 else { return nil }
-    let candidate = intervals[low - 1]
+    let begun = intervals.indices.partitionPoint { !key.precedes(intervals[$0].start) }
+    guard begun > 0 else { return nil }
+    let candidate = intervals[begun - 1]
     guard let end = candidate.end else { return candidate }
     return key.precedes(end) ? candidate : nil
   }

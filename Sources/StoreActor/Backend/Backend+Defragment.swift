@@ -11,6 +11,7 @@ final class DefragmentCopy {
   var lastKey: Bytes = []
   var journal: [(batch: WriteBatch, progress: Backend.Progress?)] = []
   var journalBytes = 0
+  var slices = SlicedSync()
 
   init(target: Environment) { self.target = target }
 
@@ -64,7 +65,7 @@ extension Backend {
   /// Bytes per transaction of bulk copies: bounds the memory that LMDB's dirty pages take.
   public static let copySliceBytes = 32 << 20
   /// The same for copies beside a running load: what a sync of the log may have to wait for.
-  static let gentleSliceBytes = 1 << 20
+  static let gentleSliceBytes = SlicedSync.sliceBytesMin
 
   /// Empties value files with removed values, rewrites the tree without free pages and puts it in place.
   /// BACKEND thread; blocks it for the
@@ -101,7 +102,7 @@ extension Backend {
           return false
         }
         try copy.copy(from: environment, maxBytes: maxBytes)
-        try copy.target.writeBack()
+        try copy.slices.wrote(maxBytes, sync: copy.target.sync)
       } catch {
         state.copy = nil
         try? Self.removeTemporaries(directory)

@@ -1,6 +1,4 @@
 import Base
-import CLMDB
-import RaftActor
 import Synchronization
 
 // Making a store of a snapshot file.
@@ -10,6 +8,7 @@ extension Backend {
   /// thread; blocks it. Read views keep the old content until renewed. On an error the old content
   /// stays. Cancels a defragmentation.
   ///
+  /// - Parameter path: may be deleted afterwards, but never written to: long values stay in it.
   /// - Throws: `snapshotTooOld` if its index is below that of the last commit.
   public func installSnapshot(
     path: String, overrides: SnapshotOverrides = SnapshotOverrides()
@@ -20,13 +19,9 @@ extension Backend {
       state.refused = nil
       let target = try Self.makeTemporary(directory, options, owner)
       let contents: SnapshotContents
-      let usage: ValueUsage
-      // In files of their own, which go whole if this fails.
-      let loaded = ValueLog(values, places: entryPlaces, options: options)
+      let loader = BulkLoader(path, into: target, values, options: options, isReceived: true)
       do throws(BackendError) {
-        contents = try target.load(
-          snapshot: path, overrides: overrides, values: loaded, isBesideLog: true)
-        usage = try ValueUsage(counting: target)
+        contents = try loader.load(overrides: overrides)
         guard contents.consistentIndex >= state.consistentIndex else {
           throw .snapshotTooOld(
             file: path, index: contents.consistentIndex, current: state.consistentIndex)
@@ -40,7 +35,7 @@ extension Backend {
       try swapIn(target, &state)
       state.consistentIndex = contents.consistentIndex
       state.term = contents.term ?? 0
-      state.values.adopt(usage)
+      state.values.adopt(loader.usage)
       try publish(state)
       return contents
     }
@@ -62,10 +57,8 @@ extension Backend {
     let old = values.files.all
     let contents: SnapshotContents
     do throws(BackendError) {
-      contents = try target.load(
-        snapshot: path, overrides: overrides,
-        values: ValueLog(values, places: EntryPlaces(), options: options), checksHash: checksHash,
-        progress: progress)
+      contents = try BulkLoader(path, into: target, values, options: options, isReceived: false)
+        .load(overrides: overrides, checksHash: checksHash, progress: progress)
       try target.sealAfterBulkLoad(syncEachCommit: true)
     } catch {
       try? removeTemporaries(directory)
@@ -77,77 +70,5 @@ extension Backend {
     try putInPlace(directory)
     for file in old.values { try FileSystem.remove(file.path) }
     return contents
-  }
-}
-
-extension Environment {
-  /// Fills an empty environment.
-  ///
-  /// - Parameter isBesideLog: the member runs, and syncs of its log would wait for what piles up unwritten.
-  fileprivate func load(
-    snapshot path: String, overrides: SnapshotOverrides, values: ValueLog, checksHash: Bool = true,
-    isBesideLog: Bool = false, progress: ReadProgress? = nil
-  ) throws(BackendError) -> SnapshotContents {
-    var loader = try BulkLoader(self, values, isGentle: isBesideLog)
-    let contents = try SnapshotFile.read(
-      path, overrides: overrides, checksHash: checksHash, progress: progress
-    ) { (bucket, key, value) throws(BackendError) in
-      try loader.put(bucket, key, value)
-    }
-    try loader.finish()
-    try values.flush()
-    return contents
-  }
-}
-
-/// Writes ascending entries in transactions of bounded size.
-private struct BulkLoader: ~Copyable {
-  private let environment: Environment
-  private let values: ValueLog
-  private let isGentle: Bool
-  private var txn: OpaquePointer?
-  private var pendingBytes = 0
-
-  init(_ environment: Environment, _ values: ValueLog, isGentle: Bool) throws(BackendError) {
-    self.values = values
-    self.isGentle = isGentle
-    self.environment = environment
-    txn = try environment.beginWrite()
-  }
-
-  deinit { if let txn { mdb_txn_abort(txn) } }
-
-  mutating func put(
-    _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer
-  ) throws(BackendError) {
-    guard let txn else { preconditionFailure("the loader is finished") }
-    if bucket == .key, key.count == RevisionKey.byteCount, let stored = try values.separate(value) {
-      try stored.withBuffer { [environment] (stored) throws(BackendError) in
-        try environment.putStored(txn, bucket, key, stored, append: true)
-      }
-    } else if bucket == .key {
-      try environment.putStored(txn, bucket, key, value, append: true)
-    } else {
-      try environment.put(txn, bucket, key, value)
-    }
-    pendingBytes += key.count + value.count + 16
-    guard pendingBytes >= (isGentle ? WriteBack.sliceBytes : Backend.copySliceBytes) else {
-      return
-    }
-    try finish()
-    if isGentle {
-      try values.writeBack()
-      try environment.writeBack()
-    }
-    self.txn = try environment.beginWrite()
-    pendingBytes = 0
-  }
-
-  /// Commits what is pending.
-  mutating func finish() throws(BackendError) {
-    guard let txn else { return }
-    // A failed commit frees the transaction as well.
-    self.txn = nil
-    try environment.commit(txn)
   }
 }

@@ -19,6 +19,8 @@ public final class BoltReader {
   public private(set) var root = Bucket(root: 0, inline: [])
   private var highWater: UInt64 = 0
   private let progress: ReadProgress?
+  /// The leaf whose entries are being visited.
+  private var leaf: (bytes: UnsafeRawBufferPointer, offset: Int)?
 
   private static let depthMax = 64
   private static let nodeBytesMax = 1 << 31
@@ -144,6 +146,14 @@ public final class BoltReader {
     }
   }
 
+  /// Where in the file a value lies that a scan is visiting. Nil for other bytes, and in a bucket that is inline.
+  func offset(of value: UnsafeRawBufferPointer) -> Int? {
+    guard let leaf, case let range = leaf.bytes.range(of: value), !range.isEmpty,
+      leaf.bytes.indices.contains(range.lowerBound)
+    else { return nil }
+    return leaf.offset + range.lowerBound
+  }
+
   private typealias Visit = (
     _ flags: UInt32, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer
   ) -> Bool
@@ -189,7 +199,11 @@ public final class BoltReader {
     try load(id, into: &page, &walk)
     let goesOn = try page.withBuffer { (raw) throws(BoltProblem) in
       let node = try BoltNode(raw, id: id)
-      guard node.isBranch else { return try walkLeaf(node, &walk, visit) }
+      guard node.isBranch else {
+        leaf = (raw, Int(id) * pageBytes)
+        defer { leaf = nil }
+        return try walkLeaf(node, &walk, visit)
+      }
       for index in 0..<node.count {
         let child = try node.child(index)
         guard try walkPage(child, depth: depth + 1, &walk, visit) else { return false }

@@ -107,22 +107,28 @@ public final class BufferedRecordStore {
   public func withRecord<Result>(
     at revision: Revision, _ body: (UnsafeRawBufferPointer) -> Result
   ) throws(BackendError) -> Result? {
+    try withParts(at: revision) { body(view.join($0)) }
+  }
+
+  func withParts<Result>(
+    at revision: Revision, _ body: (RecordParts) -> Result
+  ) throws(BackendError) -> Result? {
     if hasRemovals, isRemoved(revision) { return nil }
     guard let firstBuffered, revision >= firstBuffered else {
-      return try view.record(at: revision).map(body)
+      return try view.parts(at: revision).map(body)
     }
     if let first = active.firstRevision, revision >= first {
-      return active.withRecord(at: revision, body)
+      return active.withRecord(at: revision) { body(RecordParts(head: $0)) }
     }
     for pending in sealed.reversed() {
       if let first = pending.buffer.firstRevision, revision >= first {
-        return pending.buffer.withRecord(at: revision, body)
+        return pending.buffer.withRecord(at: revision) { body(RecordParts(head: $0)) }
       }
     }
-    return try view.record(at: revision).map(body)
+    return try view.parts(at: revision).map(body)
   }
 
-  func prefetch(_ revision: Revision) { view.prefetch(revision) }
+  func prefetch(_ revisions: [Revision]) { view.prefetch(revisions) }
 
   /// Visits records from `first` on, in order of revision, until `body` returns false.
   public func scan(

@@ -28,7 +28,7 @@ extension Environment {
     return mdb_env_get_flags(handle, &flags) == 0 && flags & UInt32(MDB_NOSYNC) == 0
   }
 
-  private func sync() throws(BackendError) {
+  func sync() throws(BackendError) {
     var code = mdb_env_sync(handle, 1)
     while code == EINTR { code = mdb_env_sync(handle, 1) }
     try check(code, "sync")
@@ -56,10 +56,5 @@ extension Environment {
   func forgetDeadReaders() {
     var count: Int32 = 0
     mdb_reader_check(handle, &count)
-  }
-
-  /// See ``OwnedFile/writeBack(_:_:)``.
-  func writeBack() throws(BackendError) {
-    if let descriptor { try OwnedFile.writeBack(descriptor, path) }
   }
 }

@@ -1,5 +1,4 @@
 public import Base
-import CIntrinsics
 import CLMDB
 import Glibc
 import Synchronization
@@ -108,9 +107,15 @@ public final class ReadView {
 
   /// The record of the `key` table at `revision`, be it a tombstone or not.
   public func record(at revision: Revision) throws(BackendError) -> UnsafeRawBufferPointer? {
+    try parts(at: revision).map(join)
+  }
+
+  func join(_ parts: RecordParts) -> UnsafeRawBufferPointer { joined.join(parts) }
+
+  func parts(at revision: Revision) throws(BackendError) -> RecordParts? {
     guard let (stored, value) = try find(revision) else { return nil }
-    guard let value, let record = SeparatedRecord(stored) else { return stored }
-    return joined.join(record, UnsafeRawBufferPointer(start: value, count: record.place.byteCount))
+    guard let value, let record = SeparatedRecord(stored) else { return RecordParts(head: stored) }
+    return record.parts(value: UnsafeRawBufferPointer(start: value, count: record.place.byteCount))
   }
 
   private func find(_ revision: Revision) throws(BackendError) -> RecordCache.Found? {
@@ -127,25 +132,20 @@ public final class ReadView {
     return found
   }
 
-  /// Has the processor fetch the beginning of a record whose place is known; it finds the rest by itself.
-  func prefetch(_ revision: Revision) {
-    guard let (stored, value) = cache.record(at: revision), let start = stored.baseAddress else {
-      return
-    }
-    for line in 0..<min(6, stored.count / 64 + 2) { apus_prefetch(start + line * 64) }
-    if let value { for line in 0..<17 { apus_prefetch(value + line * 64) } }
-  }
+  func prefetch(_ revisions: [Revision]) { cache.prefetch(revisions) }
 
   private func read(
     _ part: RecordPart, of stored: UnsafeRawBufferPointer, _ joined: inout JoinedRecord
   ) throws(BackendError) -> UnsafeRawBufferPointer {
     guard let record = SeparatedRecord(stored) else { return stored }
     switch part {
-    case .whole: return joined.join(record, try files.value(at: record.place))
+    case .whole: return joined.join(record.parts(value: try files.value(at: record.place)))
     case .edges:
       _ = try files.file(of: record.place)
       return record.fields
-    case .length: return joined.join(record, nil)
+    case .length:
+      let unread = try files.file(of: record.place).uncheckedValue(at: record.place)
+      return UnsafeRawBufferPointer(joined.room(for: record.parts(value: unread)))
     }
   }
 

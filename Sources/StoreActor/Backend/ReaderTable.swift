@@ -1,3 +1,4 @@
+import Base
 import CIntrinsics
 import Glibc
 
@@ -15,7 +16,7 @@ struct ReaderTable {
 
   /// Makes the file at `path`, or keeps the one that is there.
   init(path: String, byteCount: Int) throws(BackendError) {
-    let directory = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
+    let directory = Path.directory(of: path)
     target = apus_is_on_btrfs(directory) != 0 ? Self.link(path, byteCount) : nil
     if target != nil { return }
     let file = try OwnedFile(path: path, flags: O_RDWR | O_CREAT)

@@ -1,4 +1,5 @@
 import Base
+import CIntrinsics
 import Glibc
 
 /// Where in the mapped files records were found, so that the next read of one needs no search.
@@ -31,6 +32,19 @@ struct RecordCache: ~Copyable {
       slot.main == revision.main, Int64(slot.sub) == revision.sub
     else { return nil }
     return (UnsafeRawBufferPointer(start: start, count: Int(slot.byteCount)), slot.value)
+  }
+
+  /// Has the processor fetch the beginnings of those records whose places are known; it finds the rest by itself.
+  func prefetch(_ revisions: [Revision]) {
+    guard let slots else { return }
+    for revision in revisions { apus_prefetch(slots + Self.index(of: revision)) }
+    for revision in revisions {
+      guard let (stored, value) = record(at: revision), let start = stored.baseAddress else {
+        continue
+      }
+      for line in 0..<min(6, stored.count / 64 + 2) { apus_prefetch(start + line * 64) }
+      if let value { for line in 0..<17 { apus_prefetch(value + line * 64) } }
+    }
   }
 
   mutating func insert(_ found: Found, at revision: Revision) {

@@ -83,15 +83,16 @@ public enum SnapshotFile {
     do throws(BackendError) {
       let file = try OwnedFile(path: path, flags: O_RDWR | O_CREAT | O_TRUNC)
       var pass = SnapshotPass(view, overrides, keepsPages: true)
+      var slices = SlicedSync()
       var offset = 2 * BoltFormat.pageBytes
       func write(_ bytes: Bytes, at offset: Int) throws(BackendError) {
         try bytes.withBuffer { (raw) throws(BackendError) in try file.write(raw, at: offset) }
       }
       while true {
-        try pass.advance(maxBytes: WriteBack.sliceBytes)
+        try pass.advance(maxBytes: SlicedSync.sliceBytesMin)
         let pages = pass.takePages()
         try write(pages, at: offset)
-        try OwnedFile.writeBack(file.descriptor, path)
+        try slices.wrote(pages.count) { () throws(BackendError) in try file.syncData() }
         offset += pages.count
         guard let layout = pass.layout else { continue }
         try write(layout.metas, at: 0)
@@ -169,17 +170,18 @@ public enum SnapshotFile {
     _ path: String, checksHash: Bool = true, progress: ReadProgress? = nil
   ) throws(BackendError) -> SnapshotContents {
     try read(path, overrides: SnapshotOverrides(), checksHash: checksHash, progress: progress) {
-      (_, _, _) throws(BackendError) in
+      (_, _, _, _) throws(BackendError) in
     }
   }
 
-  /// Feeds every entry, with `overrides`, to `emit` in order of buckets and keys.
+  /// Feeds every entry, with `overrides`, to `emit` in order of buckets and keys, and where its value is in the file.
   ///
   /// - Parameter checksHash: false if the caller has compared the SHA-256, or wants none compared.
   static func read(
     _ path: String, overrides: SnapshotOverrides, checksHash: Bool = true,
     progress: ReadProgress? = nil,
-    emit: (BackendBucket, UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws(BackendError) ->
+    emit: (BackendBucket, UnsafeRawBufferPointer, UnsafeRawBufferPointer, _ offset: Int?)
+      throws(BackendError) ->
       Void
   ) throws(BackendError) -> SnapshotContents {
     var contents = SnapshotContents()
@@ -197,7 +199,7 @@ public enum SnapshotFile {
         if let problem = contents.note(bucket, key, value) {
           throw .badSnapshot(file: path, problem: problem)
         }
-        try emit(bucket, key, value)
+        try emit(bucket, key, value, reader.offset(of: value))
       }
       var merger = overrides.merger(bucket)
       if merger.keepsSource, let found {

@@ -75,11 +75,6 @@ struct OwnedFile: ~Copyable {
     }
   }
 
-  /// See ``WriteBack``.
-  static func writeBack(_ descriptor: Int32, _ path: String) throws(BackendError) {
-    if let code = WriteBack.start(descriptor) { throw .system(path, "write back", code) }
-  }
-
   func syncData() throws(BackendError) {
     guard fdatasync(descriptor) == 0 else { throw .system(path, "fdatasync", errno) }
   }

@@ -102,13 +102,7 @@ public struct WriteBuffer: Sendable {
 
   /// Position of the first record at or after `revision`.
   private func lowerBound(_ revision: Revision) -> Int {
-    var low = 0
-    var high = revisions.count
-    while low < high {
-      let middle = (low + high) / 2
-      if revisions[middle] < revision { low = middle + 1 } else { high = middle }
-    }
-    return low
+    revisions.indices.partitionPoint { revisions[$0] < revision }
   }
 
   /// Visits records from `first` on; false if `body` ended the scan.

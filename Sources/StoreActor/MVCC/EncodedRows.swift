@@ -7,7 +7,6 @@ public import Base
 public struct EncodedRows: Equatable, Sendable {
   /// A piece is closed before it grows beyond this, unless a single row is larger.
   static let pieceBytes = 256 << 10
-  private static let fieldTag: UInt8 = 2 << 3 | 2
 
   /// Pieces that are full.
   private(set) var closed: [Bytes] = []
@@ -23,22 +22,22 @@ public struct EncodedRows: Equatable, Sendable {
   /// Adds an encoded mvccpb.KeyValue.
   ///
   /// - Parameter following: rows that are expected behind it, of about the same size.
-  mutating func append(_ row: UnsafeRawBufferPointer, following: Int = 0) {
-    var size = UInt64(row.count)
-    let bytes = 1 + ProtobufWriter.varintCount(size) + row.count
+  mutating func append(_ row: RecordParts, following: Int = 0) {
+    let size = row.byteCount
+    let bytes = FieldSize.content(size)
     makeRoom(for: bytes, following)
-    open.append(Self.fieldTag)
-    while size >= 0x80 {
-      open.append(UInt8(truncatingIfNeeded: size) | 0x80)
-      size >>= 7
+    beginField(2, size)
+    open.append(contentsOf: row.head)
+    if !row.value.isEmpty {
+      beginField(5, row.value.count)
+      open.append(contentsOf: row.value)
+      if !row.tail.isEmpty { open.append(contentsOf: row.tail) }
     }
-    open.append(UInt8(truncatingIfNeeded: size))
-    open.append(contentsOf: row)
     count += 1
     byteCount += bytes
   }
 
-  mutating func append(_ row: Bytes) { row.withUnsafeBytes { append($0) } }
+  mutating func append(_ row: Bytes) { row.withUnsafeBytes { append(RecordParts(head: $0)) } }
 
   /// The rows one by one: for tests and simulation.
   public var records: [Bytes] {
@@ -52,6 +51,17 @@ public struct EncodedRows: Equatable, Sendable {
       }
       return records
     }
+  }
+
+  @inline(__always)
+  private mutating func beginField(_ number: UInt8, _ byteCount: Int) {
+    open.append(number << 3 | 2)
+    var rest = byteCount
+    while rest >= 0x80 {
+      open.append(UInt8(truncatingIfNeeded: rest) | 0x80)
+      rest >>= 7
+    }
+    open.append(UInt8(truncatingIfNeeded: rest))
   }
 
   private mutating func makeRoom(for bytes: Int, _ following: Int) {

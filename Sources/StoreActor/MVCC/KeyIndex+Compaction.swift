@@ -86,20 +86,13 @@ extension KeyIndex {
 
   /// How many of an entry's oldest changes no read at `main` or later needs.
   private func unneededCount(of entry: KeyEntry, at main: Int64) -> Int {
-    var low = 0
-    var high = markCount(of: entry)
-    if entry.latest.main <= main {
-      low = high
-    } else {
-      high -= 1
-      while low < high {
-        let middle = (low + high) / 2
-        if mark(middle, of: entry).main <= main { low = middle + 1 } else { high = middle }
-      }
-    }
-    guard low > 0 else { return 0 }
-    let newest = mark(low - 1, of: entry)
-    return newest.isTombstone && newest.main < main ? low : low - 1
+    let count = markCount(of: entry)
+    let reached =
+      entry.latest.main <= main
+      ? count : (0..<count - 1).partitionPoint { mark($0, of: entry).main <= main }
+    guard reached > 0 else { return 0 }
+    let newest = mark(reached - 1, of: entry)
+    return newest.isTombstone && newest.main < main ? reached : reached - 1
   }
 
   private func markCount(of entry: KeyEntry) -> Int {

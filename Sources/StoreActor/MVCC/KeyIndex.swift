@@ -107,7 +107,9 @@ public struct KeyIndex: Sendable {
     if entry.latest.main <= main { return entry.latest }
     if entry.previous.main <= main { return entry.previous }
     guard entry.history >= 0 else { return .none }
-    return histories[Int(entry.history)].last { $0.main <= main } ?? .none
+    let history = histories[Int(entry.history)]
+    let count = history.indices.partitionPoint { history[$0].main <= main }
+    return count > 0 ? history[count - 1] : .none
   }
 
   // MARK: - Changes

@@ -54,30 +54,30 @@ extension KeyValueMachine {
 
   /// One row. A key-only row comes from the index, which has no lease; etcd 3.7 leaves it out, too.
   private func withRow(
-    _ visible: VisibleKey, keysOnly: Bool, _ body: (UnsafeRawBufferPointer) -> Void
+    _ visible: VisibleKey, keysOnly: Bool, _ body: (RecordParts) -> Void
   ) {
-    guard keysOnly else { return store.withRecord(at: visible.mark.revision, body) }
+    guard keysOnly else { return store.withParts(at: visible.mark.revision, body) }
     guard visible.isLatest else {
       return withRow(at: visible.mark.revision, keysOnly: true, keepsLease: false, body)
     }
     StoredKeyValue.encode(
       key: visible.key, createRevision: visible.entry.created, modRevision: visible.mark.main,
       version: visible.entry.version
-    ).withUnsafeBytes(body)
+    ).withUnsafeBytes { body(RecordParts(head: $0)) }
   }
 
   private func withRow(
     at revision: Revision, keysOnly: Bool, keepsLease: Bool,
-    _ body: (UnsafeRawBufferPointer) -> Void
+    _ body: (RecordParts) -> Void
   ) {
+    guard keysOnly else { return store.withParts(at: revision, body) }
     store.withRecord(at: revision) { record in
-      guard keysOnly else { return body(record) }
       let fields = StoredKeyValue(trusted: record)
       StoredKeyValue.encode(
         key: UnsafeRawBufferPointer(rebasing: record[fields.key]),
         createRevision: fields.createRevision, modRevision: fields.modRevision,
         version: fields.version, lease: keepsLease ? fields.lease : 0
-      ).withUnsafeBytes(body)
+      ).withUnsafeBytes { body(RecordParts(head: $0)) }
     }
   }
 
@@ -128,11 +128,7 @@ extension KeyValueMachine {
 
   private func scan(_ cursor: inout RangeCursor, visits: Int, bytes: Int) {
     guard let bounds = cursor.rest else { return }
-    // Asked for together, records come from memory side by side instead of one after the other.
-    _ = index.scan(bounds, at: cursor.revision, visitsMax: min(visits, cursor.recordsWanted, 256)) {
-      store.prefetch($0.mark.revision)
-      return true
-    }
+    prefetch(bounds, at: cursor.revision, rows: min(visits, cursor.recordsWanted, 256))
     let before = cursor.rows.byteCount
     let end = index.scan(bounds, at: cursor.revision, visitsMax: visits) { visible in
       if cursor.wantsRow {
@@ -142,6 +138,17 @@ extension KeyValueMachine {
       return !cursor.hasAll && cursor.rows.byteCount - before < bytes
     }
     scanned(&cursor, end)
+  }
+
+  /// Asked for together, records come from memory side by side instead of one after the other.
+  private func prefetch(_ bounds: KeyBounds, at revision: Int64, rows: Int) {
+    var revisions: [Revision] = []
+    revisions.reserveCapacity(rows)
+    _ = index.scan(bounds, at: revision, visitsMax: rows) {
+      revisions.append($0.mark.revision)
+      return true
+    }
+    store.prefetch(revisions)
   }
 
   private func scanned(_ cursor: inout RangeCursor, _ end: KeyIndex.ScanEnd) {

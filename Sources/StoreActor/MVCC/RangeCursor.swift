@@ -68,7 +68,7 @@ public struct RangeCursor: Sendable {
     if hasAll { endScan() }
   }
 
-  mutating func add(_ row: UnsafeRawBufferPointer) {
+  mutating func add(_ row: RecordParts) {
     rows.append(row, following: countIsKnown ? min(Int(count), limit) - rowsTotal - 1 : 0)
     rowsTotal += 1
   }

@@ -8,6 +8,9 @@ public struct ReadOnlyTxnCursor: Sendable {
   var rest: [RangeCursor]
   var responses: [OperationResult] = []
 
+  /// Of the rows that are read.
+  fileprivate(set) var byteCount = 0
+
   public var isDone: Bool { rest.isEmpty }
 
   /// The answer. Complete once ``isDone``.
@@ -42,7 +45,9 @@ extension KeyValueMachine {
     var (visits, bytes) = (visits, bytes)
     while var range = cursor.rest.popLast() {
       let (countBefore, bytesBefore) = (range.rows.count, range.rows.byteCount)
-      guard try advance(&range, visits: visits, bytes: bytes) else {
+      let isRead = try advance(&range, visits: visits, bytes: bytes)
+      cursor.byteCount += range.rows.byteCount - bytesBefore
+      guard isRead else {
         cursor.rest.append(range)
         return false
       }

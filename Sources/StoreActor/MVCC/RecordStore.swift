@@ -20,8 +20,11 @@ public protocol RecordStore {
     at revision: Revision, _ body: (UnsafeRawBufferPointer) -> Result
   ) -> Result
 
-  /// A hint: this record will be read in a moment.
-  func prefetch(_ revision: Revision)
+  /// The same, for who copies it anyway.
+  func withParts(at revision: Revision, _ body: (RecordParts) -> Void)
+
+  /// A hint: these records will be read in a moment.
+  func prefetch(_ revisions: [Revision])
 
   /// Visits records with `first <= revision <= last` in order until `body` returns false.
   ///
@@ -38,7 +41,11 @@ public protocol RecordStore {
 }
 
 extension RecordStore {
-  public func prefetch(_ revision: Revision) {}
+  public func withParts(at revision: Revision, _ body: (RecordParts) -> Void) {
+    withRecord(at: revision) { body(RecordParts(head: $0)) }
+  }
+
+  public func prefetch(_ revisions: [Revision]) {}
 
   func forEachRecord(
     from first: Revision, through last: Revision,
@@ -118,11 +125,6 @@ public struct MemoryRecordStore: RecordStore, Sendable {
   }
 
   private func firstSlot(notBelow revision: Revision) -> Int {
-    var (low, high) = (0, records.count)
-    while low < high {
-      let middle = (low + high) / 2
-      if records[middle].revision < revision { low = middle + 1 } else { high = middle }
-    }
-    return low
+    records.indices.partitionPoint { records[$0].revision < revision }
   }
 }

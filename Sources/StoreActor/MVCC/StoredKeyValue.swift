@@ -1,5 +1,4 @@
 public import Base
-import Glibc
 
 /// The fields of a stored mvccpb.KeyValue, located inside its encoded bytes.
 public struct StoredKeyValue: Equatable, Sendable {
@@ -49,15 +48,13 @@ public struct StoredKeyValue: Equatable, Sendable {
     lease: LeaseID = 0
   ) -> Bytes {
     let most = key.count + value.count + 2 * 11 + 4 * 11
-    return Bytes(unsafeUninitializedCapacity: most) { buffer, count in
-      var output = FieldOutput(UnsafeMutableRawBufferPointer(buffer))
+    return FieldOutput.make(atMost: most) { output in
       output.bytes(1, key)
       output.integer(2, createRevision)
       output.integer(3, modRevision)
       output.integer(4, version)
       output.bytes(5, value)
       output.integer(6, lease)
-      count = output.count
     }
   }
 
@@ -80,47 +77,5 @@ public struct StoredKeyValue: Equatable, Sendable {
   /// What a watcher is told about a deletion: the key and the revision of the deletion.
   public static func encodeDeletion(key: Bytes, at main: Int64) -> Bytes {
     encode(key: key, modRevision: main)
-  }
-}
-
-/// Writes protobuf fields into memory that is known to be large enough.
-struct FieldOutput {
-  private let buffer: UnsafeMutableRawBufferPointer
-  private(set) var count = 0
-
-  init(_ buffer: UnsafeMutableRawBufferPointer) { self.buffer = buffer }
-
-  mutating func integer(_ number: UInt8, _ value: Int64) {
-    guard value != 0 else { return }
-    byte(number << 3)
-    varint(UInt64(bitPattern: value))
-  }
-
-  mutating func bytes(_ number: UInt8, _ value: UnsafeRawBufferPointer) {
-    guard !value.isEmpty else { return }
-    byte(number << 3 | 2)
-    varint(UInt64(value.count))
-    raw(value)
-  }
-
-  mutating func raw(_ value: UnsafeRawBufferPointer) {
-    guard let source = value.baseAddress, let base = buffer.baseAddress else { return }
-    precondition(count + value.count <= buffer.count)
-    memcpy(base + count, source, value.count)
-    count += value.count
-  }
-
-  private mutating func varint(_ value: UInt64) {
-    var rest = value
-    while rest >= 0x80 {
-      byte(UInt8(truncatingIfNeeded: rest) | 0x80)
-      rest >>= 7
-    }
-    byte(UInt8(truncatingIfNeeded: rest))
-  }
-
-  private mutating func byte(_ value: UInt8) {
-    buffer[count] = value
-    count += 1
   }
 }

@@ -21,15 +21,25 @@ public struct DiskRecords: RecordStore {
   public func withRecord<Result>(
     at revision: Revision, _ body: (UnsafeRawBufferPointer) -> Result
   ) -> Result {
+    known(revision) { () throws(BackendError) in try buffers.withRecord(at: revision, body) }
+  }
+
+  public func withParts(at revision: Revision, _ body: (RecordParts) -> Void) {
+    known(revision) { () throws(BackendError) in try buffers.withParts(at: revision, body) }
+  }
+
+  private func known<Result>(
+    _ revision: Revision, _ read: () throws(BackendError) -> Result?
+  ) -> Result {
     do throws(BackendError) {
-      if let result = try buffers.withRecord(at: revision, body) { return result }
+      if let result = try read() { return result }
     } catch {
       failed(error)
     }
     preconditionFailure("the index knows \(revision), the store does not")
   }
 
-  public func prefetch(_ revision: Revision) { buffers.prefetch(revision) }
+  public func prefetch(_ revisions: [Revision]) { buffers.prefetch(revisions) }
 
   public func forEachRecord(
     from first: Revision, through last: Revision, reading part: RecordPart,

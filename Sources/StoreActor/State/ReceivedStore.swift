@@ -22,7 +22,7 @@ public enum ReceivedStore {
     let file = try OwnedFile(path: path + membersSuffix, flags: O_RDWR | O_CREAT | O_TRUNC)
     try snapshot.data.withUnsafeBytes { try file.write($0, at: 0) }
     try file.sync()
-    let parent = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
+    let parent = Path.directory(of: path)
     try FileSystem.syncDirectory(parent)
   }
 

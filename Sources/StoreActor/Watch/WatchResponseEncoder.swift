@@ -8,26 +8,22 @@ public struct WatchResponseEncoder: Sendable {
   /// etcd's limit for requests of the default size: 1.5 MiB + 512 KiB.
   public static let fragmentBytesDefault = 2 << 20
 
-  /// Fields 1 and 2 of every header.
-  private let identity: Bytes
+  private var encoder: ResponseEncoder
   private let fragmentBytes: Int
   /// The last header, as field 1 of a response, and what it says.
   private var header: Bytes = []
   private var headerRevision: Int64 = 0
-  private var headerTerm: Term = 0
   /// Header, watch id and fragment mark, at their longest.
-  private var headBytesMax: Int { identity.count + 48 }
+  private let headBytesMax: Int
 
   /// - Parameter fragmentBytes: size from which a response is cut, if its watcher allows it.
   public init(
     cluster: ClusterID, member: MemberID, fragmentBytes: Int = Self.fragmentBytesDefault
   ) {
-    var writer = ProtobufWriter(reserving: 22)
-    writer.field(1, cluster)
-    writer.field(2, member)
-    identity = writer.bytes
+    encoder = ResponseEncoder(clusterID: cluster, memberID: member, raftTerm: 0)
+    headBytesMax = FieldSize.integer(cluster) + FieldSize.integer(member) + 48
     self.fragmentBytes = fragmentBytes
-    header = encodedHeader()
+    header = encoder.headerField(revision: 0)
   }
 
   /// All messages of a stream's outputs.
@@ -43,10 +39,10 @@ public struct WatchResponseEncoder: Sendable {
   public mutating func frame(
     _ output: WatchOutput, term: Term, into messages: inout FramedMessages
   ) {
-    if output.headerRevision != headerRevision || term != headerTerm {
+    if output.headerRevision != headerRevision || term != encoder.raftTerm {
       headerRevision = output.headerRevision
-      headerTerm = term
-      header = encodedHeader()
+      encoder.raftTerm = term
+      header = encoder.headerField(revision: headerRevision)
     }
     guard case .events(let batch) = output else {
       return messages.append { appendControl(output, to: &$0) }
@@ -114,16 +110,6 @@ public struct WatchResponseEncoder: Sendable {
   /// Whether the watcher allows fragments and the response reaches the limit.
   private func mayBeCut(_ batch: WatchBatch) -> Bool {
     batch.fragment && batch.events.count > 1 && batch.bytes + headBytesMax >= fragmentBytes
-  }
-
-  private func encodedHeader() -> Bytes {
-    var content = ProtobufWriter(reserving: identity.count + 22)
-    content.raw(identity)
-    content.field(3, signed: headerRevision)
-    content.field(4, headerTerm)
-    var field = ProtobufWriter(reserving: content.bytes.count + 2)
-    field.field(1, always: content.bytes)
-    return field.bytes
   }
 }
 

@@ -1,5 +1,6 @@
 // Whose store a path names.
 
+import Base
 import CommandKit
 import Configuration
 import Glibc
@@ -19,7 +20,7 @@ enum StoreLocation: Equatable {
     try requireFile(path)
     let isDirectory = (try? PosixFileSystem().list(path)) != nil
     if !isDirectory {
-      let parent = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
+      let parent = Path.directory(of: path)
       let isLive = path.hasSuffix(".lmdb") && Backend.exists(directory: parent)
       self = isLive ? .apus(parent) : .etcd(path)
     } else if Backend.exists(directory: path) {

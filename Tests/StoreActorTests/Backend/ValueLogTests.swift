@@ -63,6 +63,14 @@ private final class Fixture {
 
   func reclaim() throws { while try backend.reclaim(maxBytes: .max) == .goesOn {} }
 
+  /// Replaces the store by a snapshot of itself.
+  func receiveSnapshot() throws {
+    let path = scratch.file("snapshot")
+    _ = try SnapshotFile.export(from: backend.makeReadView(), to: path)
+    _ = try ReceivedStore.install(path, into: backend)
+    ReceivedStore.remove(path)
+  }
+
   func dropLog() throws {
     log.release(through: index + 2)
     _ = try log.purge(keep: 1)
@@ -93,6 +101,34 @@ private final class Fixture {
     #expect(try store.files(.segment).count == 4)
     #expect((840_000..<900_000).contains(store.backend.sizeInUseBytes))
     try store.reopen()
+    #expect(try store.isWhole())
+  }
+
+  @Test(arguments: [1_200, 30_000]) func valuesStayInAReceivedSnapshot(bytes: Int) throws {
+    let store = try Fixture()
+    for _ in 0..<60 { try store.put(1, bytes: bytes) }
+    try store.receiveSnapshot()
+    let size = store.backend.sizeInUseBytes
+    try store.reclaim()
+    #expect(try store.files(.packed).isEmpty)
+    #expect(try store.files(.segment).count == 1)
+    try store.reopen()
+    #expect(try store.isWhole())
+    #expect(store.backend.sizeInUseBytes == size)
+    try store.compact { $0 % 10 == 0 }
+    try store.reclaim()
+    #expect(try store.files(.segment).isEmpty)
+    #expect(try store.isWhole())
+  }
+
+  @Test func aSnapshotIsNotKeptForAFewValues() throws {
+    let store = try Fixture()
+    try store.put(1, bytes: 2_000)
+    try store.put(600, bytes: 400)
+    try store.receiveSnapshot()
+    try store.reclaim()
+    #expect(try store.files(.segment).isEmpty)
+    #expect(try store.files(.packed).map(TestFile.byteCount) == [2_000])
     #expect(try store.isWhole())
   }
 
@@ -234,9 +270,7 @@ private final class Fixture {
       case 7...9: _ = try store.backend.reclaim(maxBytes: .max)
       case 10: try store.dropLog()
       case 11:
-        let path = store.scratch.file("snapshot")
-        _ = try SnapshotFile.export(from: store.backend.makeReadView(), to: path)
-        _ = try store.backend.installSnapshot(path: path)
+        try store.receiveSnapshot()
         isDefragmenting = false
       case 12:
         view = nil

@@ -58,13 +58,6 @@ struct ResponseEncoderTests {
     }
   }
 
-  @Test func appendsBehindWhatIsThere() {
-    var output: Bytes = [1, 2, 3]
-    let result = PutResult(revision: 5, previous: nil)
-    encoder.append(result, to: &output)
-    #expect(output == [1, 2, 3] + encoder.encode(result))
-  }
-
   @Test func nestedHeadersArePresent() throws {
     let nested = TxnResult(revision: 0, succeeded: false, responses: [.empty])
     let put = PutResult(revision: 7, previous: nil)

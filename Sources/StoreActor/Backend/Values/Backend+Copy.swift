@@ -21,6 +21,7 @@ extension Backend {
     let short = writer.withLock {
       Set($0.values.usage.files.filter { (try? files.value(at: $0.value.last)) == nil }.keys)
     }
+    guard !short.isEmpty else { return nil }
     let last = try makeReadView().lastRevision()?.main ?? 0
     let kept = max(compacted?.revision.main ?? 0, last - Self.uncopiedRevisionsMax)
     var first: Int64?

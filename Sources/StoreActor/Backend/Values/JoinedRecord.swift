@@ -5,17 +5,23 @@ struct JoinedRecord: ~Copyable {
   deinit { memory.deallocate() }
 
   /// Valid until the next call.
-  /// - Parameter value: nil for who needs the length alone.
-  mutating func join(
-    _ record: SeparatedRecord, _ value: UnsafeRawBufferPointer?
-  ) -> UnsafeRawBufferPointer {
-    let count = record.byteCount
+  mutating func join(_ parts: RecordParts) -> UnsafeRawBufferPointer {
+    guard !parts.value.isEmpty else { return parts.head }
+    let whole = room(for: parts)
+    var output = FieldOutput(whole)
+    output.raw(parts.head)
+    output.bytes(5, parts.value)
+    output.raw(parts.tail)
+    return UnsafeRawBufferPointer(whole)
+  }
+
+  /// As long as the record, with any content.
+  mutating func room(for parts: RecordParts) -> UnsafeMutableRawBufferPointer {
+    let count = parts.byteCount
     if memory.count < count {
       memory.deallocate()
       memory = .allocate(byteCount: count + count / 4, alignment: 16)
     }
-    let whole = UnsafeMutableRawBufferPointer(rebasing: memory[..<count])
-    if let value { record.join(value, into: whole) }
-    return UnsafeRawBufferPointer(whole)
+    return UnsafeMutableRawBufferPointer(rebasing: memory[..<count])
   }
 }

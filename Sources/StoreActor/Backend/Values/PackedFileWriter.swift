@@ -44,12 +44,6 @@ final class PackedFileWriter {
     syncedCount = writtenCount
   }
 
-  /// See ``OwnedFile/writeBack(_:_:)``.
-  func writeBack() throws(BackendError) {
-    try writePending()
-    try OwnedFile.writeBack(file.descriptor, file.path)
-  }
-
   /// A commit refers to what was flushed.
   func keep() { keptCount = writtenCount }
 

@@ -1,5 +1,4 @@
 import Base
-import Glibc
 import RaftActor
 
 /// Makes value files of the log's segments, by hard links: a segment then stays until both log and store have let go.
@@ -43,21 +42,8 @@ struct SegmentLinks {
   private mutating func link(
     _ entry: EntryPlaces.Place, with value: ValuePlace
   ) throws(BackendError) -> ValueFile.Number? {
-    let file: ValueFile
-    do throws(BackendError) {
-      file = try directory.add(.segment, capacity: Self.capacity) { (path) throws(BackendError) in
-        guard Glibc.link(entry.segment, path) == 0 else { throw .system(path, "link", errno) }
-        let file = try OwnedFile(path: path, flags: O_RDONLY)
-        // Its count of names is part of the file, not of the directory.
-        try file.sync()
-        return file
-      }
-    } catch {
-      // The log has a disk of its own, or the file system knows no links (link(2): EXDEV, EPERM).
-      if case .ioFailure(_, "link", _) = error { return nil }
-      throw error
-    }
-    guard places.contains(entry), value.offset + value.byteCount <= file.byteCount,
+    guard let file = try directory.link(entry.segment, capacity: Self.capacity),
+      places.contains(entry), value.offset + value.byteCount <= file.byteCount,
       (try? file.value(at: value)) != nil
     else { return nil }
     segments[file.name.number] = entry.segment

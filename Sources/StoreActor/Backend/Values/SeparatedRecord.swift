@@ -2,6 +2,8 @@ import Base
 
 /// Where a value lies.
 struct ValuePlace: Equatable, Sendable {
+  static let offsetMax = Int(UInt32.max)
+
   var file: ValueFile.Number
   var offset: Int
   var byteCount: Int
@@ -40,16 +42,12 @@ struct SeparatedRecord {
     guard headCount <= fields.count else { return nil }
   }
 
-  /// Of the whole record.
-  var byteCount: Int { fields.count + Self.prefixCount(place.byteCount) + place.byteCount }
-
-  /// Puts the record together, byte for byte as it was.
-  /// - Parameter record: of ``byteCount`` bytes.
-  func join(_ value: UnsafeRawBufferPointer, into record: UnsafeMutableRawBufferPointer) {
-    var output = FieldOutput(record)
-    output.raw(UnsafeRawBufferPointer(rebasing: fields[..<headCount]))
-    output.bytes(5, value)
-    output.raw(UnsafeRawBufferPointer(rebasing: fields[headCount...]))
+  /// The record, byte for byte as it was.
+  func parts(value: UnsafeRawBufferPointer) -> RecordParts {
+    RecordParts(
+      head: UnsafeRawBufferPointer(rebasing: fields[..<headCount]),
+      value: value,
+      tail: UnsafeRawBufferPointer(rebasing: fields[headCount...]))
   }
 
   func encoded() -> Bytes {

@@ -65,6 +65,23 @@ final class ValueDirectory: Sendable {
     }
   }
 
+  /// Gives a file that somebody else has written a name here. Nil if it is on another disk, or the file system knows no
+  /// hard links (link(2): EXDEV, EPERM).
+  func link(_ source: String, capacity: Int = 0) throws(BackendError) -> ValueFile? {
+    do throws(BackendError) {
+      return try add(.segment, capacity: capacity) { (path) throws(BackendError) in
+        guard Glibc.link(source, path) == 0 else { throw .system(path, "link", errno) }
+        let file = try OwnedFile(path: path, flags: O_RDONLY)
+        // Its count of names is part of the file, not of the directory.
+        try file.sync()
+        return file
+      }
+    } catch {
+      if case .ioFailure(_, "link", _) = error { return nil }
+      throw error
+    }
+  }
+
   func takeOut(_ number: ValueFile.Number) -> ValueFile? {
     current.withLock { $0.all.removeValue(forKey: number) }
   }

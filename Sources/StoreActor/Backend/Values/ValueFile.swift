@@ -8,7 +8,7 @@ final class ValueFile: Sendable {
   enum Kind: String, CaseIterable {
     /// Written by the store: one value after the other.
     case packed
-    /// A segment of the log under a second name.
+    /// A segment of the log, or a received snapshot, under a second name.
     case segment
   }
 
@@ -50,8 +50,6 @@ final class ValueFile: Sendable {
   }
 
   deinit { munmap(UnsafeMutableRawPointer(mutating: map.baseAddress), map.count) }
-
-  var capacity: Int { map.count }
 
   func uncheckedValue(at place: ValuePlace) throws(BackendError) -> UnsafeRawBufferPointer {
     let end = place.offset + place.byteCount

@@ -51,7 +51,10 @@ final class ValueLog {
       entries = entries.drop { $0.index < origin.index }
       guard let entry = entries.first, (entry.index, entry.term) == (origin.index, origin.term)
       else { return try separate(record) }
-      return try separate(record, logged: (entry, origin.offset))
+      return try separate(record) { (value, checksum) throws(BackendError) in
+        try links.place(
+          in: entry, offset: origin.offset, byteCount: value.count, checksum: checksum)
+      }
     }
     try flush()
     return separated
@@ -59,22 +62,21 @@ final class ValueLog {
 
   /// What the tree is to hold in the place of a record; nil: the record itself. To be followed by ``flush()``.
   ///
-  /// - Parameter logged: where the log has its value.
+  /// - Parameter written: where the disk has that part of the record already, if anywhere.
   func separate(
-    _ record: UnsafeRawBufferPointer, logged: (entry: EntryPlaces.Place, offset: Int)? = nil
+    _ record: UnsafeRawBufferPointer,
+    written: (_ value: Range<Int>, _ checksum: UInt32) throws(BackendError) -> ValuePlace? = {
+      _, _ in nil
+    }
   ) throws(BackendError) -> Bytes? {
     guard let range = SeparatedRecord.value(of: record, atLeast: options.longValueBytes) else {
       return nil
     }
     let value = UnsafeRawBufferPointer(rebasing: record[range])
     let checksum = CRC32C.extend(0, value)
-    if let (entry, offset) = logged,
-      let place = try links.place(
-        in: entry, offset: offset, byteCount: value.count, checksum: checksum)
-    {
-      return SeparatedRecord.encode(record, without: range, at: place)
-    }
-    return SeparatedRecord.encode(record, without: range, at: try append(value, checksum: checksum))
+    var place = try written(range, checksum)
+    if place == nil { place = try append(value, checksum: checksum) }
+    return place.map { SeparatedRecord.encode(record, without: range, at: $0) }
   }
 
   func append(_ value: UnsafeRawBufferPointer, checksum: UInt32) throws(BackendError) -> ValuePlace
@@ -95,8 +97,6 @@ final class ValueLog {
   }
 
   func flush() throws(BackendError) { try packed?.flush(sync: !options.noSync) }
-
-  func writeBack() throws(BackendError) { try packed?.writeBack() }
 
   /// The tree refers to what was written.
   func keep() { packed?.keep() }
