@@ -75,8 +75,13 @@ def fill(endpoint, keys, size=256, access=()):
 
 
 def age(endpoint, keys, changes, size=1000, access=()):
-    """Puts so many values at random keys, as months of use leave a store: live records lie scattered among old ones."""
+    """Makes a store as months of use leave it: live records lie scattered among old ones."""
     fill(endpoint, keys, size=size, access=access)
+    change(endpoint, keys, changes, size, access)
+
+
+def change(endpoint, keys, changes, size=1000, access=()):
+    """Puts so many values at random keys."""
     bench(endpoint, "put", "--key-space", str(keys), "--total", str(changes), "--connections=4", "--streams=64", "--value-size", str(size),
           *access)
 

@@ -10,7 +10,7 @@ import tempfile
 import time
 
 from harness import Cluster
-from load import BENCH, LARGE_QUOTA, age, at_own_addresses, bench, fill, memory_mib, settle, written_mib
+from load import BENCH, LARGE_QUOTA, age, at_own_addresses, bench, change, fill, memory_mib, settle, written_mib
 
 
 class TimedPuts:
@@ -62,8 +62,12 @@ def maintenance(kind, keys=20_000, changes=300_000):
         return f"{status['dbSize'] >> 20}, {status['dbSizeInUse'] >> 20}, {memory_mib(cluster, 'RssAnon'):.0f} MiB"
 
     with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
-        member, written = cluster.members[0], written_mib(cluster.folder)
-        age(member.endpoint, keys, changes)
+        member = cluster.members[0]
+        fill(member.endpoint, keys, size=1000)
+        settle(cluster, member.endpoint)
+        written = written_mib(cluster.folder)
+        change(member.endpoint, keys, changes)
+        settle(cluster, member.endpoint)
         rows = {"written to the disk by the changes": f"{written_mib(cluster.folder) - written:.0f} MiB"}
         # Into memory: the client's disk is not the member's.
         with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
@@ -102,7 +106,7 @@ NEIGHBOURS = {
 }
 
 
-def neighbours(kind, seconds=2):
+def neighbours(kind, seconds=4):
     """Median and p99 of 200 calls/s at three members, beside other clients: puts; linearizable reads; renewals of a lease."""
     def times(*words):
         (row,) = bench(endpoint, *words, "--rate=200", "--streams=256", f"--duration={seconds}")["results"].values()
