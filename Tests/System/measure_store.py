@@ -12,10 +12,11 @@ import re
 import subprocess
 import threading
 import time
+import urllib.request
 from concurrent.futures import ProcessPoolExecutor
 
 import grpc
-from harness import Cluster
+from harness import ETCDCTL, Cluster
 from load import (
     BENCH,
     LARGE_QUOTA,
@@ -404,17 +405,33 @@ def large_store(kind, gib=20):
     return result
 
 
+SMALL_QUOTA = [f"--quota-backend-bytes={16 << 20}", "--space-policy=auto"]
+
+
 def full_quota(kind, seconds=600):
-    """The user's loop, 1 MiB after the other on one key, against a quota of 16 MiB that three members keep by themselves."""
-    with Cluster((kind,) * 3, flags=[f"--quota-backend-bytes={16 << 20}", "--space-policy=auto"]) as cluster:
+    """1 MiB after the other on one key, against a quota of 16 MiB that three members keep by themselves."""
+    with Cluster((kind,) * 3, flags=SMALL_QUOTA) as cluster:
         report = bench(cluster.endpoints[0], "put", "--key-space=1", f"--value-size={1 << 20}", "--rate=15", f"--duration={seconds}")
         puts = report["results"]["put"]
         return {"puts": puts["count"], "errors": report["errors"], "file-mib": cluster.members[0].status()["dbSize"] >> 20} | {
             what: ms(puts[what] / 1e6) for what in ("p50", "p99", "max")}
 
 
+def full_quota_typed(kind, seconds=600):
+    """The same by `dd | etcdctl put`. Times are the member's own: how many puts took up to so many seconds."""
+    with Cluster((kind,) * 3, flags=SMALL_QUOTA) as cluster:
+        line = f"dd if=/dev/urandom bs=1024 count=1024 status=none | {ETCDCTL['3.5']} --endpoints {cluster.endpoints[0]} put key"
+        end, failed = time.monotonic() + seconds, 0
+        while time.monotonic() < end:
+            failed += subprocess.run(line, shell=True, capture_output=True, check=False).returncode != 0
+        metrics = urllib.request.urlopen(cluster.members[0].client_url + "/metrics", timeout=10).read().decode()
+        buckets = re.findall(r'^etcd_server_request_duration_seconds_bucket\{.*"Put".*le="(.*)"\} (\d+)$', metrics, re.MULTILINE)
+        return {"failed": failed, "puts": dict(buckets), "file-mib": cluster.members[0].status()["dbSize"] >> 20}
+
+
 MEASURES = {"restart": restart, "ranges": ranges, "cost": cost, "crowd": crowd, "defrag": defrag, "leases": leases,
-            "watchers": watchers, "watchers-on-many": watchers_on_many, "small-keys": small_keys, "large-store": large_store, "full-quota": full_quota}
+            "watchers": watchers, "watchers-on-many": watchers_on_many, "small-keys": small_keys, "large-store": large_store, "full-quota": full_quota,
+            "full-quota-typed": full_quota_typed}
 
 
 def main():
