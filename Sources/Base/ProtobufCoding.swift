@@ -86,7 +86,7 @@ public struct ProtobufWriter: Sendable {
 
   /// Bytes that `varint(value)` takes.
   public static func varintCount(_ value: UInt64) -> Int {
-    value == 0 ? 1 : (70 - value.leadingZeroBitCount) / 7
+    value < 0x80 ? 1 : (70 - value.leadingZeroBitCount) / 7
   }
 }
 
@@ -192,16 +192,16 @@ public struct ProtobufReader {
 
   private mutating func longVarint() throws(ProtobufError) -> UInt64 {
     var value: UInt64 = 0
-    var shift: UInt64 = 0
-    while true {
-      guard offset < buffer.count else { throw .truncated }
-      guard shift < 64 else { throw .varintTooLong }
-      let byte = buffer[offset]
-      offset += 1
-      value |= UInt64(byte & 0x7f) << shift
-      if byte < 0x80 { return value }
-      shift += 7
+    for position in 0..<10 {
+      guard position < buffer.count &- offset else { throw .truncated }
+      let byte = buffer[offset &+ position]
+      value |= UInt64(byte & 0x7f) &<< UInt64(7 &* position)
+      if byte < 0x80 {
+        offset += position + 1
+        return value
+      }
     }
+    throw offset + 10 < buffer.count ? .varintTooLong : .truncated
   }
 
   private mutating func fixed(_ count: Int) throws(ProtobufError) -> UInt64 {

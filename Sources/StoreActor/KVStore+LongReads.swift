@@ -205,7 +205,7 @@ extension KVStore {
       return false
     }
     let part = machine.responseEncoder.streamPart(read.cursor.result, isLast: isLast)
-    _ = read.cursor.takeRows()
+    read.cursor.dropRows()
     host.stream(read.id, part)
     read.rows = min(read.rows * 2, Self.streamRowsMax)
     read.isReady = false

@@ -69,11 +69,7 @@ struct WALFrameBuffer: ~Copyable {
   /// - Returns: where its data begins in ``bytes``.
   @discardableResult
   mutating func append(_ entry: Entry) -> Int {
-    withUnsafeTemporaryAllocation(byteCount: Entry.headerBytesMax, alignment: 8) { scratch in
-      guard let start = scratch.baseAddress else { preconditionFailure("a header has bytes") }
-      let header = UnsafeRawBufferPointer(start: start, count: entry.encodeHeader(to: start))
-      return entry.data.withUnsafeBytes { append(.entry, header, $0) }
-    }
+    entry.withHeader { header in entry.data.withUnsafeBytes { append(.entry, header, $0) } }
   }
 
   mutating func append(_ kind: WALRecord.Kind, _ data: Bytes) {
@@ -92,27 +88,19 @@ struct WALFrameBuffer: ~Copyable {
     let dataCount = head.count + body.count
     reserve(Self.envelopeBytesMax + dataCount + 8)
     let start = base + carried + count
-    var cursor = VarintCursor(start + 8)
-    cursor.field(tag: 0x08, kind.rawValue)
-    cursor.field(tag: 0x10, UInt64(crc))
-    if dataCount > 0 { cursor.field(tag: 0x1a, UInt64(dataCount)) }
-    var end = start + 8 + cursor.count
-    end = Self.copy(head, to: end)
-    end = Self.copy(body, to: end)
-    let length = end - (start + 8)
+    var output = FieldOutput(.init(start: start + 8, count: Self.envelopeBytesMax + dataCount))
+    output.integer(1, always: kind.rawValue)
+    output.integer(2, always: UInt64(crc))
+    if dataCount > 0 { output.lengthPrefix(3, dataCount) }
+    output.raw(head)
+    output.raw(body)
+    let length = output.count
     let padding = -length & 7
-    end.initializeMemory(as: UInt8.self, repeating: 0, count: padding)
+    (start + 8 + length).initializeMemory(as: UInt8.self, repeating: 0, count: padding)
     let top: UInt64 = padding == 0 ? 0 : 0x80 | UInt64(padding)
     start.storeBytes(of: (UInt64(length) | top << 56).littleEndian, as: UInt64.self)
     count += 8 + length + padding
     return count - padding - body.count
-  }
-
-  private static func copy(
-    _ part: UnsafeRawBufferPointer, to target: UnsafeMutableRawPointer
-  ) -> UnsafeMutableRawPointer {
-    if let source = part.baseAddress { target.copyMemory(from: source, byteCount: part.count) }
-    return target + part.count
   }
 
   private mutating func reserve(_ more: Int) {

@@ -67,7 +67,7 @@ struct WALSnapshotRecord: WireMessage {
 
   var encodedCount: Int {
     2 + ProtobufWriter.varintCount(metadata.index) + ProtobufWriter.varintCount(metadata.term)
-      + (hasConfState ? ProtobufWriter.fieldCount(content: metadata.confState.encodedCount) : 0)
+      + (hasConfState ? FieldSize.content(metadata.confState.encodedCount) : 0)
   }
 
   func encode(into writer: inout ProtobufWriter) {

@@ -48,20 +48,20 @@ public struct InternalRequestEnvelope: Equatable, Sendable {
     field: Int, payload: UnsafeRawBufferPointer, requestID: UInt64, username: Bytes = [],
     authRevision: UInt64 = 0
   ) -> Bytes {
-    var headerCount = ProtobufWriter.fieldCount(requestID) + ProtobufWriter.fieldCount(authRevision)
-    if !username.isEmpty { headerCount += ProtobufWriter.fieldCount(content: username.count) }
-    var writer = ProtobufWriter(reserving: payload.count + headerCount + 24)
-    func request() {
-      writer.lengthPrefix(field, payload.count)
-      writer.raw(payload)
+    var headerCount = FieldSize.integer(requestID) + FieldSize.integer(authRevision)
+    if !username.isEmpty { headerCount += FieldSize.content(username.count) }
+    return FieldOutput.make(atMost: payload.count + headerCount + 24) { output in
+      func request() {
+        output.lengthPrefix(field, payload.count)
+        output.raw(payload)
+      }
+      if field < headerField { request() }
+      output.lengthPrefix(headerField, headerCount)
+      output.integer(1, requestID)
+      if !username.isEmpty { output.message(2, username) }
+      output.integer(3, authRevision)
+      if field > headerField { request() }
     }
-    if field < headerField { request() }
-    writer.lengthPrefix(headerField, headerCount)
-    writer.field(1, requestID)
-    writer.field(2, username)
-    writer.field(3, authRevision)
-    if field > headerField { request() }
-    return writer.bytes
   }
 
   public static func wrap(

@@ -47,9 +47,9 @@ public struct LegacyRequest: Equatable, Sendable {
 // Request: ID 1, Method 2, Path 3, Val 4; the other fields do not matter to these two uses.
 extension LegacyRequest: WireMessage {
   public var encodedCount: Int {
-    ProtobufWriter.fieldCount(id)
+    FieldSize.integer(id)
       + [method, path, value].reduce(0) {
-        $0 + ($1.isEmpty ? 0 : ProtobufWriter.fieldCount(content: $1.utf8.count))
+        $0 + ($1.isEmpty ? 0 : FieldSize.content($1.utf8.count))
       }
   }
 

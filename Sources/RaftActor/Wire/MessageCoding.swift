@@ -10,13 +10,13 @@ extension Message: WireMessage {
 
   public var encodedCount: Int {
     var count = 1 + ProtobufWriter.varintCount(kind.rawValue)
-    count += ProtobufWriter.fieldCount(to) + ProtobufWriter.fieldCount(from)
-    count += ProtobufWriter.fieldCount(term) + ProtobufWriter.fieldCount(logTerm)
-    count += ProtobufWriter.fieldCount(index) + ProtobufWriter.fieldCount(commit)
-    for entry in entries { count += ProtobufWriter.fieldCount(content: entry.encodedCount) }
-    if let snapshot { count += ProtobufWriter.fieldCount(content: snapshot.encodedCount) }
-    count += (reject ? 2 : 0) + ProtobufWriter.fieldCount(rejectHint)
-    if !context.isEmpty { count += ProtobufWriter.fieldCount(content: context.count) }
+    count += FieldSize.integer(to) + FieldSize.integer(from)
+    count += FieldSize.integer(term) + FieldSize.integer(logTerm)
+    count += FieldSize.integer(index) + FieldSize.integer(commit)
+    for entry in entries { count += FieldSize.content(entry.encodedCount) }
+    if let snapshot { count += FieldSize.content(snapshot.encodedCount) }
+    count += (reject ? 2 : 0) + FieldSize.integer(rejectHint)
+    if !context.isEmpty { count += FieldSize.content(context.count) }
     return count
   }
 
@@ -73,9 +73,9 @@ extension Message: WireMessage {
 // ConfChange: id 1, type 2, node_id 3, context 4.
 extension ConfChange: WireMessage {
   public var encodedCount: Int {
-    ProtobufWriter.fieldCount(id) + ProtobufWriter.fieldCount(kind.rawValue)
-      + ProtobufWriter.fieldCount(nodeID)
-      + (context.isEmpty ? 0 : ProtobufWriter.fieldCount(content: context.count))
+    FieldSize.integer(id) + FieldSize.integer(kind.rawValue)
+      + FieldSize.integer(nodeID)
+      + (context.isEmpty ? 0 : FieldSize.content(context.count))
   }
 
   public func encode(into writer: inout ProtobufWriter) {

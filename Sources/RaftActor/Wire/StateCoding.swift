@@ -67,7 +67,7 @@ extension ConfState: WireMessage {
 // SnapshotMetadata: conf_state 1, index 2, term 3. All written: a 3.7 receiver dereferences them.
 extension SnapshotMetadata: WireMessage {
   public var encodedCount: Int {
-    ProtobufWriter.fieldCount(content: confState.encodedCount)
+    FieldSize.content(confState.encodedCount)
       + 2 + ProtobufWriter.varintCount(index) + ProtobufWriter.varintCount(term)
   }
 
@@ -95,8 +95,8 @@ extension SnapshotMetadata: WireMessage {
 // Snapshot: data 1, metadata 2.
 extension Snapshot: WireMessage {
   public var encodedCount: Int {
-    (data.isEmpty ? 0 : ProtobufWriter.fieldCount(content: data.count))
-      + ProtobufWriter.fieldCount(content: metadata.encodedCount)
+    (data.isEmpty ? 0 : FieldSize.content(data.count))
+      + FieldSize.content(metadata.encodedCount)
   }
 
   public func encode(into writer: inout ProtobufWriter) {

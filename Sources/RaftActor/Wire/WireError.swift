@@ -133,12 +133,6 @@ struct WireReader {
 }
 
 extension ProtobufWriter {
-  /// Bytes of a varint field with a number below 16, left out when zero.
-  static func fieldCount(_ value: UInt64) -> Int { value == 0 ? 0 : 1 + varintCount(value) }
-
-  /// Bytes of a bytes or message field with a number below 16 and `count` bytes of content.
-  static func fieldCount(content count: Int) -> Int { 1 + varintCount(UInt64(count)) + count }
-
   /// A bytes field, left out when empty: one call and one copy.
   mutating func field(_ number: Int, content: Bytes) {
     if content.isEmpty { return }

@@ -7,7 +7,7 @@ public struct RangeCursor: Sendable {
   public let revision: Int64
   /// The store's revision when the read began: the header's.
   public let headerRevision: Int64
-  /// Rows read and not taken yet.
+  /// Rows read and not dropped yet.
   public private(set) var rows = EncodedRows()
   /// Visible keys in the range. Final once ``isDone``; known earlier for a read of the current state.
   public private(set) var count: Int64 = 0
@@ -39,7 +39,7 @@ public struct RangeCursor: Sendable {
   /// Further rows were cut off by the limit. Final once ``isDone``.
   public private(set) var more = false
 
-  /// The whole answer, if rows were never taken.
+  /// The whole answer, if rows were never dropped.
   public var result: RangeResult {
     var result = RangeResult(revision: headerRevision)
     result.rows = rows
@@ -48,11 +48,8 @@ public struct RangeCursor: Sendable {
     return result
   }
 
-  /// Hands over the rows read so far: a part of a streamed answer.
-  public mutating func takeRows() -> EncodedRows {
-    defer { rows = EncodedRows() }
-    return rows
-  }
+  /// The rows read so far have left as a part of a streamed answer.
+  public mutating func dropRows() { rows = EncodedRows() }
 
   // MARK: - Reading
 

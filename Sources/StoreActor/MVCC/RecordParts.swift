@@ -1,3 +1,5 @@
+import Base
+
 /// A record where it lies, which may be in three places. To be copied once, to where it is wanted.
 public struct RecordParts {
   /// The fields before `value`, or all.
@@ -8,5 +10,13 @@ public struct RecordParts {
 
   @inline(__always) var byteCount: Int {
     value.isEmpty ? head.count : head.count + FieldSize.content(value.count) + tail.count
+  }
+
+  /// The record as it was.
+  @inline(__always)
+  func write(to output: inout FieldOutput) {
+    output.raw(head)
+    output.bytes(5, value)
+    output.raw(tail)
   }
 }

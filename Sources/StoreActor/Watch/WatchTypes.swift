@@ -55,19 +55,15 @@ public final class WatchEvent: Sendable {
     self.change = change
     self.previous = previous
     let isDelete = change.kind == .delete
-    var count = isDelete ? 2 : 0
-    count += Self.fieldCount(change.keyValue)
-    if let previous { count += Self.fieldCount(previous) }
-    var writer = ProtobufWriter(reserving: count + 6)
-    writer.lengthPrefix(11, count)
-    writer.field(1, isDelete)
-    writer.field(2, always: change.keyValue)
-    if let previous { writer.field(3, always: previous) }
-    encoded = writer.bytes
-  }
-
-  private static func fieldCount(_ message: Bytes) -> Int {
-    1 + ProtobufWriter.varintCount(UInt64(message.count)) + message.count
+    let count =
+      (isDelete ? 2 : 0) + FieldSize.content(change.keyValue.count)
+      + (previous.map { FieldSize.content($0.count) } ?? 0)
+    encoded = FieldOutput.make(atMost: FieldSize.content(count)) { output in
+      output.lengthPrefix(11, count)
+      if isDelete { output.integer(1, 1) }
+      output.message(2, change.keyValue)
+      if let previous { output.message(3, previous) }
+    }
   }
 }
 

@@ -47,9 +47,6 @@ extension ProtobufWriter {
 
   /// Bytes of ``put(_:_:value:stamp:)``.
   static func putCount(_ shape: KeyShape, _ value: [UInt8]) -> Int {
-    fieldCount(shape.count) + fieldCount(value.count)
+    FieldSize.content(shape.count) + FieldSize.content(value.count)
   }
-
-  /// Bytes that a length-delimited field of a number below 16 takes.
-  static func fieldCount(_ count: Int) -> Int { 1 + varintCount(UInt64(count)) + count }
 }

@@ -124,13 +124,13 @@ struct RequestMaker {
   private mutating func txn(_ puts: Int, into writer: inout ProtobufWriter) -> Method {
     let first = number() * puts % load.keySpace
     // Compare: result GREATER, target VERSION, key, version -1 (ten bytes as a varint).
-    writer.lengthPrefix(1, 2 + ProtobufWriter.fieldCount(load.keys.count) + 11)
+    writer.lengthPrefix(1, 2 + FieldSize.content(load.keys.count) + 11)
     writer.field(1, 1)
     writer.key(3, load.keys, first)
     writer.field(4, signed: -1)
     let body = ProtobufWriter.putCount(load.keys, load.value)
     for place in 0..<puts {
-      writer.lengthPrefix(2, ProtobufWriter.fieldCount(body))
+      writer.lengthPrefix(2, FieldSize.content(body))
       writer.lengthPrefix(2, body)
       writer.put(load.keys, (first + place) % load.keySpace, value: load.value)
     }

@@ -145,13 +145,14 @@ struct RangeTests {
     var rows: [Bytes] = []
     var round = 0
     while try !machine.advance(&cursor, visits: 10) {
-      rows += cursor.takeRows().records
+      rows += cursor.rows.records
+      cursor.dropRows()
       try machine.put("k\(150 + round)", "new")
       machine.delete("k\(190 - round)")
       try machine.put("k1\(round)", "between")
       round += 1
     }
-    rows += cursor.takeRows().records
+    rows += cursor.rows.records
     #expect(rows == expected.rows.records && !cursor.more && cursor.count == 100)
     #expect(cursor.headerRevision == 101)
     #expect(round > 5)

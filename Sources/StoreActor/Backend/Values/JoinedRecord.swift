@@ -1,3 +1,5 @@
+import Base
+
 /// Memory in which a reader puts separated records together, one at a time.
 struct JoinedRecord: ~Copyable {
   private var memory = UnsafeMutableRawBufferPointer(start: nil, count: 0)
@@ -9,9 +11,7 @@ struct JoinedRecord: ~Copyable {
     guard !parts.value.isEmpty else { return parts.head }
     let whole = room(for: parts)
     var output = FieldOutput(whole)
-    output.raw(parts.head)
-    output.bytes(5, parts.value)
-    output.raw(parts.tail)
+    parts.write(to: &output)
     return UnsafeRawBufferPointer(whole)
   }
 

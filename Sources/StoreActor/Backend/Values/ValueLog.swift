@@ -74,9 +74,11 @@ final class ValueLog {
     }
     let value = UnsafeRawBufferPointer(rebasing: record[range])
     let checksum = CRC32C.extend(0, value)
-    var place = try written(range, checksum)
-    if place == nil { place = try append(value, checksum: checksum) }
-    return place.map { SeparatedRecord.encode(record, without: range, at: $0) }
+    let place =
+      if let found = try written(range, checksum) { found } else {
+        try append(value, checksum: checksum)
+      }
+    return SeparatedRecord.encode(record, without: range, at: place)
   }
 
   func append(_ value: UnsafeRawBufferPointer, checksum: UInt32) throws(BackendError) -> ValuePlace

@@ -1,0 +1,101 @@
+/// Writes protobuf fields into memory that is known to be large enough. An array would ask for each byte whether it has
+/// room, and whether it is shared.
+public struct FieldOutput {
+  /// What `withUnsafeTemporaryAllocation` puts on the stack.
+  @usableFromInline static var stackBytes: Int { 1024 }
+
+  private let buffer: UnsafeMutableRawBufferPointer
+  public private(set) var count = 0
+
+  public init(_ buffer: UnsafeMutableRawBufferPointer) { self.buffer = buffer }
+
+  /// What `write` writes, in an array.
+  @inlinable @inline(__always)
+  public static func make(atMost byteCount: Int, _ write: (inout FieldOutput) -> Void) -> Bytes {
+    func fill(_ buffer: UnsafeMutableRawBufferPointer) -> Int {
+      var output = FieldOutput(buffer)
+      write(&output)
+      return output.count
+    }
+    guard byteCount <= stackBytes else {
+      return Bytes(unsafeUninitializedCapacity: byteCount) { $1 = fill(.init($0)) }
+    }
+    // That initialiser looks its type up at run time, which costs more than a short copy.
+    return withUnsafeTemporaryAllocation(byteCount: stackBytes, alignment: 8) {
+      Bytes(UnsafeRawBufferPointer(start: $0.baseAddress, count: fill($0)))
+    }
+  }
+
+  /// Left out when zero.
+  @inlinable @inline(__always)
+  public mutating func integer(_ number: Int, _ value: some FixedWidthInteger) {
+    if value != 0 { integer(number, always: UInt64(truncatingIfNeeded: value)) }
+  }
+
+  @inline(__always)
+  public mutating func integer(_ number: Int, always value: UInt64) {
+    varint(UInt64(number) << 3)
+    varint(value)
+  }
+
+  /// Left out when empty.
+  @inline(__always)
+  public mutating func bytes(_ number: Int, _ value: UnsafeRawBufferPointer) {
+    guard !value.isEmpty else { return }
+    lengthPrefix(number, value.count)
+    raw(value)
+  }
+
+  public mutating func message(_ number: Int, _ content: Bytes) {
+    lengthPrefix(number, content.count)
+    raw(content)
+  }
+
+  /// Tag and length of a field whose content comes next.
+  @inline(__always)
+  public mutating func lengthPrefix(_ number: Int, _ byteCount: Int) {
+    varint(UInt64(number) << 3 | 2)
+    varint(UInt64(byteCount))
+  }
+
+  public mutating func raw(_ value: Bytes) { value.withUnsafeBytes { raw($0) } }
+
+  public mutating func raw(_ value: UnsafeRawBufferPointer) {
+    guard let source = value.baseAddress, !value.isEmpty else { return }
+    take(value.count).copyMemory(from: source, byteCount: value.count)
+  }
+
+  @inline(__always)
+  private mutating func varint(_ value: UInt64) {
+    var (next, rest) = (take(ProtobufWriter.varintCount(value)), value)
+    while rest >= 0x80 {
+      next.storeBytes(of: UInt8(truncatingIfNeeded: rest) | 0x80, as: UInt8.self)
+      next += 1
+      rest >>= 7
+    }
+    next.storeBytes(of: UInt8(truncatingIfNeeded: rest), as: UInt8.self)
+  }
+
+  @inline(__always)
+  private mutating func take(_ byteCount: Int) -> UnsafeMutableRawPointer {
+    guard let base = buffer.baseAddress, byteCount <= buffer.count - count else {
+      preconditionFailure("more is written than was announced")
+    }
+    defer { count += byteCount }
+    return base + count
+  }
+}
+
+/// Bytes that a field with a number below 16 takes: every nested message starts with its length.
+public enum FieldSize {
+  /// Of a bytes, string or message field.
+  public static func content(_ byteCount: Int) -> Int {
+    1 + ProtobufWriter.varintCount(UInt64(byteCount)) + byteCount
+  }
+
+  /// None when zero.
+  @inlinable
+  public static func integer(_ value: some FixedWidthInteger) -> Int {
+    value == 0 ? 0 : 1 + ProtobufWriter.varintCount(UInt64(truncatingIfNeeded: value))
+  }
+}
