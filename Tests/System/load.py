@@ -10,7 +10,6 @@ import time
 
 from harness import BUILD, Cluster
 
-CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 BENCH = BUILD / "apus-bench"
 LARGE_QUOTA = ["--quota-backend-bytes", str(64 << 30)]
 # Leases of settle() have numbers from here on.
@@ -40,8 +39,8 @@ def cpu_seconds(cluster):
 
 
 def process_seconds(pid):
-    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / CLOCK_TICKS
+    """By the clock that clock_getcpuclockid(3) names: /proc counts in hundredths, too coarse for idle members."""
+    return time.clock_gettime(~pid << 3 | 2)
 
 
 def memory_mib(cluster, what="VmRSS"):

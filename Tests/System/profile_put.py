@@ -14,7 +14,7 @@ import time
 
 import harness
 from harness import Cluster
-from load import CLOCK_TICKS, bench, fill, settle
+from load import bench, fill, process_seconds, settle
 
 # Stages by thread, and on the loop by mangled names anywhere on the stack; the first rule that fits counts.
 THREADS = {"apus-log": "log: write and sync", "apus-store": "apply", "apus-backend": "store commits"}
@@ -39,11 +39,6 @@ def stage(sample):
     return next((name for name, rule in LOOP if re.search(rule, text)), "not told apart")
 
 
-def processor_seconds(process):
-    fields = pathlib.Path(f"/proc/{process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / CLOCK_TICKS
-
-
 def profile(seconds):
     """Microseconds of the leader's time per put by stage, at 16 x 64."""
     load = ["put", "--connections=16", "--streams=64", "-d", str(seconds)]
@@ -52,9 +47,9 @@ def profile(seconds):
         settle(cluster, cluster.leader().endpoint)
         leader = cluster.leader()
         # Samples cost time too: what a put takes is measured without them.
-        before = processor_seconds(leader.process)
+        before = process_seconds(leader.process.pid)
         puts = bench(leader.endpoint, *load)["results"]["put"]["count"]
-        taken = (processor_seconds(leader.process) - before) / puts * 1e6
+        taken = (process_seconds(leader.process.pid) - before) / puts * 1e6
         settle(cluster, leader.endpoint)
         perf = subprocess.Popen(["perf", "record", "-q", "-F", "999", "-e", "cpu-clock", "--call-graph", "dwarf,16384",
                                  "-o", output.name, "-p", str(leader.process.pid)], stderr=subprocess.DEVNULL)
