@@ -1,13 +1,15 @@
 // The order of keys.
 
-public import Glibc
+import Glibc
 
 extension UnsafeRawBufferPointer {
   /// Negative, zero or positive: unsigned byte order, the shorter first on a tie.
-  @inlinable
+  ///
+  /// `releasenone` spares callers the counting of references around each call.
+  @_effects(releasenone) @inline(never)
   public func compare(_ other: UnsafeRawBufferPointer) -> Int {
     let common = Swift.min(count, other.count)
-    if common > 0, let left = baseAddress, let right = other.baseAddress {
+    if common > 0, let left = baseAddress, let right = other.baseAddress, left != right {
       let order = Int(memcmp(left, right, common))
       if order != 0 { return order }
     }

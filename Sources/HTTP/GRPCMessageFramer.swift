@@ -8,9 +8,7 @@ public enum GRPCMessageFramer {
   public static func appendPrefix(
     count: Int, isCompressed: Bool = false, to output: inout [UInt8]
   ) {
-    for index in 0..<prefixBytes {
-      output.append(prefixByte(index, count: count, isCompressed: isCompressed))
-    }
+    withPrefix(count: count, isCompressed: isCompressed) { output.append(contentsOf: $0) }
   }
 
   /// A whole frame: prefix and message.
@@ -32,10 +30,10 @@ public enum GRPCMessageFramer {
     return (bytes[0], count)
   }
 
-  static func prefixByte(_ index: Int, count: Int, isCompressed: Bool) -> UInt8 {
-    index == 0
-      ? (isCompressed ? 1 : 0)
-      : UInt8(truncatingIfNeeded: count >> (8 * (prefixBytes - 1 - index)))
+  @inline(__always)
+  static func withPrefix(count: Int, isCompressed: Bool, _ body: (UnsafeRawBufferPointer) -> Void) {
+    let word = UInt64(isCompressed ? 1 : 0) << 32 | UInt64(UInt32(truncatingIfNeeded: count))
+    withUnsafeBytes(of: word.bigEndian) { body(.init(rebasing: $0.suffix(prefixBytes))) }
   }
 }
 
@@ -181,13 +179,15 @@ struct MessageQueue {
     bytes -= count
     var left = count
     while left > 0 {
-      while headAt < 0, left > 0 {
-        output.append(
-          GRPCMessageFramer.prefixByte(
-            GRPCMessageFramer.prefixBytes + headAt, count: headAnnounces,
-            isCompressed: isCompressed && headAnnounces > 0))
-        headAt += 1
-        left -= 1
+      if headAt < 0 {
+        let (start, taken) = (prefix + headAt, min(left, -headAt))
+        GRPCMessageFramer.withPrefix(
+          count: headAnnounces, isCompressed: isCompressed && headAnnounces > 0
+        ) {
+          output.append(contentsOf: UnsafeRawBufferPointer(rebasing: $0[start..<start + taken]))
+        }
+        headAt += taken
+        left -= taken
       }
       if headAt >= 0 {
         let taken = min(left, head.count - headAt)

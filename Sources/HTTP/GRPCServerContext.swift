@@ -9,8 +9,6 @@ public final class GRPCServerContext {
   public let configuration: GRPCServerConfiguration
   /// The header block of the session that is receiving.
   @exclusivity(unchecked) var incoming = IncomingHeaders()
-  /// The fields of a recent request: most clients send the same.
-  @exclusivity(unchecked) private var recentFields = HeaderFields()
   private let routes: [[UInt8]]
 
   public init(_ configuration: GRPCServerConfiguration) {
@@ -29,12 +27,6 @@ public final class GRPCServerContext {
   func resume(_ block: inout IncomingHeaders?) {
     guard let rest = block.take() else { return }
     incoming = rest
-  }
-
-  /// The fields of the block, in memory that is shared with other requests if they sent the same.
-  func sharedFields() -> HeaderFields {
-    if incoming.fields != recentFields { recentFields = incoming.fields }
-    return recentFields
   }
 
   /// Whether the path of the block is that of the configuration's route `index`.

@@ -23,9 +23,8 @@ public final class GRPCServerSession: HTTP2Session {
   private var heldHeaderBytes = 0
   @exclusivity(unchecked) var emptyFrames = 0
   @exclusivity(unchecked) private var lastRoute = 0
-  @exclusivity(unchecked) private var lastFields = HeaderFields()
   @exclusivity(unchecked) private var pingPolicy: PingPolicy
-  private var resets: TokenBucket
+  @exclusivity(unchecked) private var resets: TokenBucket
   private var refusals: TokenBucket
   @exclusivity(unchecked) private var keepalive: Keepalive?
   private var writable: [ServerCall] = []
@@ -318,14 +317,14 @@ extension GRPCServerSession {
   private func open(
     stream: Int32, kind: ServerCall.Kind, deadline: Instant?, encoding: MessageEncoding
   ) {
-    if context.incoming.fields != lastFields { lastFields = context.sharedFields() }
     let route = findRoute()
     let call = ServerCall(
       id: stream, kind: kind,
       path: route >= 0
         ? context.configuration.routes[route]
         : String(decoding: context.incoming.path, as: UTF8.self),
-      route: route, deadline: deadline, fields: lastFields, encoding: encoding, session: self)
+      route: route, deadline: deadline, fields: context.incoming.fields, encoding: encoding,
+      session: self)
     call.slot = calls.count
     calls.append(call)
     nghttp2_session_set_stream_user_data(

@@ -13,8 +13,8 @@ public struct HTTPField: Equatable, Sendable {
 
 /// Header fields packed into one buffer, in arrival order.
 ///
-/// Clients repeat the same metadata on every call of a connection, so a session compares a new
-/// block with the one before and shares its storage: most calls keep no header memory at all.
+/// Clients repeat the same metadata on every call, so a new block is written over the one before, where it
+/// differs: most calls share the storage, and keep no header memory at all.
 public struct HeaderFields: Sendable, Equatable {
   // Each entry: name length (2 bytes), value length (4 bytes), name, value.
   private(set) var bytes: [UInt8] = []
@@ -50,8 +50,28 @@ public struct HeaderFields: Sendable, Equatable {
     bytes.append(contentsOf: value)
   }
 
-  mutating func removeAll() {
-    bytes.removeAll(keepingCapacity: true)
+  /// Makes this the entry at `offset`, which moves behind it. What follows stays only if the entry was there already.
+  mutating func write(
+    name: UnsafeBufferPointer<UInt8>, value: UnsafeBufferPointer<UInt8>, at offset: inout Int
+  ) {
+    let (start, middle) = (offset, offset + 6 + name.count)
+    offset = middle + value.count
+    let isThere = bytes.withUnsafeBytes { [end = offset] bytes in
+      end <= bytes.count
+        && bytes.loadUnaligned(fromByteOffset: start, as: UInt16.self).littleEndian == name.count
+        && bytes.loadUnaligned(fromByteOffset: start + 2, as: UInt32.self).littleEndian
+          == value.count
+        && UnsafeRawBufferPointer(rebasing: bytes[start + 6..<middle]).compare(.init(name)) == 0
+        && UnsafeRawBufferPointer(rebasing: bytes[middle..<end]).compare(.init(value)) == 0
+    }
+    guard !isThere else { return }
+    truncate(at: start)
+    append(name: name, value: value)
+  }
+
+  /// Removes the entries from `offset` on.
+  mutating func truncate(at offset: Int) {
+    if offset < bytes.count { bytes.removeSubrange(offset...) }
   }
 
   /// Calls `body` with the byte ranges of every entry until it returns false.

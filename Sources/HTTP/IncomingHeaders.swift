@@ -1,3 +1,4 @@
+import Base
 import CNGHTTP2
 
 /// The header block being received. HTTP/2 sends one block at a time, and nearly always in one
@@ -21,6 +22,8 @@ struct IncomingHeaders {
   private(set) var timeout = Timeout.none
   private(set) var encoding = Encoding.known(.identity)
   private(set) var fields = HeaderFields()
+  /// How much of ``fields`` is of this block.
+  private var fieldBytes = 0
   private var listBytes = 0
   private var pseudoFields: PseudoFields = []
   private var hasRegularFields = false
@@ -35,9 +38,7 @@ struct IncomingHeaders {
   }
 
   mutating func begin() {
-    path.removeAll(keepingCapacity: true)
-    method.removeAll(keepingCapacity: true)
-    contentType.removeAll(keepingCapacity: true)
+    if !contentType.isEmpty { contentType = [] }
     isPOST = false
     isGRPC = false
     isTooLarge = false
@@ -45,7 +46,7 @@ struct IncomingHeaders {
     isIncomplete = true
     timeout = .none
     encoding = .known(.identity)
-    fields.removeAll()
+    fieldBytes = 0
     listBytes = 0
     pseudoFields = []
     hasRegularFields = false
@@ -54,6 +55,7 @@ struct IncomingHeaders {
   /// The block is complete.
   mutating func end() {
     isIncomplete = false
+    fields.truncate(at: fieldBytes)
     if !pseudoFields.isSuperset(of: .required) { isMalformed = true }
   }
 
@@ -82,15 +84,15 @@ struct IncomingHeaders {
     switch name.count {
     case 5 where name.equals(":path"):
       field = .path
-      path.append(contentsOf: value)
+      path.assign(value)
     case 7 where name.equals(":method"):
       field = .method
-      method.append(contentsOf: value)
+      method.assign(value)
       isPOST = value.equals("POST")
     case 7 where name.equals(":scheme"): field = .scheme
     case 10 where name.equals(":authority"):
       field = .authority
-      fields.append(name: name, value: value)
+      fields.write(name: name, value: value, at: &fieldBytes)
     default: return isMalformed = true
     }
     if hasRegularFields || !pseudoFields.insert(field).inserted { isMalformed = true }
@@ -109,7 +111,7 @@ struct IncomingHeaders {
       if nghttp2_check_header_name(name.baseAddress, name.count) == 0 || name.isConnectionField {
         isMalformed = true
       }
-      fields.append(name: name, value: value)
+      fields.write(name: name, value: value, at: &fieldBytes)
     }
   }
 
@@ -119,7 +121,7 @@ struct IncomingHeaders {
     isGRPC = value.isGRPCContentType
     if !isGRPC {
       contentType.append(contentsOf: value)
-      fields.append(name: name, value: value)
+      fields.write(name: name, value: value, at: &fieldBytes)
     }
   }
 
@@ -141,7 +143,7 @@ struct IncomingHeaders {
     case .malformed(let text): value = Array(text.utf8)
     }
     Array("grpc-timeout".utf8).withUnsafeBufferPointer { name in
-      value.withUnsafeBufferPointer { fields.append(name: name, value: $0) }
+      value.withUnsafeBufferPointer { fields.write(name: name, value: $0, at: &fieldBytes) }
     }
   }
 
@@ -153,6 +155,15 @@ struct IncomingHeaders {
     } else {
       encoding = .unknown(String(decoding: value, as: UTF8.self))
     }
+  }
+}
+
+extension [UInt8] {
+  /// Most requests say what the one before has said.
+  fileprivate mutating func assign(_ value: UnsafeBufferPointer<UInt8>) {
+    guard withUnsafeBytes({ $0.compare(.init(value)) }) != 0 else { return }
+    removeAll(keepingCapacity: true)
+    append(contentsOf: value)
   }
 }
 

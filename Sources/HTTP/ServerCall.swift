@@ -37,7 +37,7 @@ public final class ServerCall: ReceivingCall {
   /// The client has sent its last message.
   @exclusivity(unchecked) public internal(set) var isHalfClosed = false
   /// Free for the owner.
-  public var userData: AnyObject?
+  @exclusivity(unchecked) public var userData: AnyObject?
   /// Free for the owner.
   public var tag = 0
 

@@ -6,6 +6,7 @@ extension KVStore {
   func authorize(_ read: StoreRead.Kind, _ caller: AuthCaller) throws(EtcdError) {
     let auth = machine.auth
     switch read {
+    case .key(let key): try auth.check(caller, .read, .single(key.withBytes { Bytes($0) }))
     case .range(let request), .rangeStream(let request): try auth.checkRange(caller, request)
     case .txn(let request): try auth.checkTxn(caller, request, machine.lessor)
     case .leaseTimeToLive(let lease, let withKeys):

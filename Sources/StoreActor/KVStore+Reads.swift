@@ -25,11 +25,14 @@ extension KVStore {
   func serve(_ reads: [StoreRead]) {
     var before = Instant.now
     var repliedAt = before
-    for read in reads {
+    for (position, read) in reads.enumerated() {
+      if position % Self.prefetchGroup == 0 {
+        prefetch(reads[position...].prefix(Self.prefetchGroup))
+      }
       var succeeded = true
       do {
         if let message = try serve(read) {
-          replies.append(StoreReply(id: read.id, outcome: .message(message)))
+          replies.append(message, to: read.id)
           hasServed = true
         }
       } catch let error as EtcdError {
@@ -44,7 +47,10 @@ extension KVStore {
       }
       // One look at the clock per read: the end of one is the beginning of the next.
       let after = Instant.now
-      if case .range = read.kind { host.rangeTook(succeeded, after - before) }
+      switch read.kind {
+      case .key, .range: host.rangeTook(succeeded, after - before)
+      default: break
+      }
       before = after
       deliverOutput(since: &repliedAt, now: after)
     }
@@ -59,6 +65,9 @@ extension KVStore {
   private func serve(_ read: StoreRead) throws -> Bytes? {
     if machine.auth.isEnabled, let caller = read.caller { try authorize(read.kind, caller) }
     switch read.kind {
+    case .key(let key):
+      machine.counts.ranges += 1
+      return Self.read(key, &machine)
     case .range(let request):
       machine.counts.ranges += 1
       return try range(request, read)
@@ -97,7 +106,7 @@ extension KVStore {
   }
 
   private func range(_ request: RangeOperation, _ read: StoreRead) throws -> Bytes? {
-    if request.rangeEnd.isEmpty { return try Self.readKey(request, &machine) }
+    if request.rangeEnd.isEmpty { return try Self.read(request, &machine) }
     var cursor = try machine.kv.openRange(request)
     if try machine.kv.advance(&cursor, visits: Self.sliceVisits, bytes: Self.sliceBytes) {
       return machine.responseEncoder.encode(cursor.result)
@@ -106,8 +115,20 @@ extension KVStore {
     return nil
   }
 
-  /// Through `inout`, for it would be handed a copy of the whole state.
-  private static func readKey(
+  // Through `inout`, for they would be handed a copy of the whole state.
+
+  private static func read(_ key: ShortKey, _ machine: inout StateMachine<DiskRecords>) -> Bytes {
+    let (encoder, revision) = (machine.responseEncoder, machine.kv.currentRevision)
+    guard let state = key.withBytes({ machine.kv.index.state(at: machine.kv.index.find($0)) })
+    else { return encoder.encode(RangeResult(revision: revision)) }
+    var response: Bytes = []
+    machine.kv.store.withParts(at: state.revision) {
+      response = encoder.range(of: $0, revision: revision)
+    }
+    return response
+  }
+
+  private static func read(
     _ request: RangeOperation, _ machine: inout StateMachine<DiskRecords>
   ) throws(KVError) -> Bytes {
     machine.responseEncoder.encode(try machine.kv.range(request))

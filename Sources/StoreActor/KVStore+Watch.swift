@@ -22,10 +22,10 @@ extension KVStore {
   }
 
   /// Encodes on this thread what the client server only has to send.
-  func deliverWatchOutput() {
+  func deliver(_ outputs: [WatchDelivery]) {
     let term = machine.appliedTerm
     host.deliver(
-      hub.takeOutput().map { output in
+      outputs.map { output in
         var delivery = StreamDelivery(
           stream: output.stream, messages: watchEncoder.framed(output, term: term))
         for response in output.outputs { delivery.count(response) }

@@ -80,7 +80,7 @@ public actor KVStore {
   var watchEncoder: WatchResponseEncoder
   @exclusivity(unchecked) var output = ApplyOutput()
   /// Replies of the batch under way.
-  @exclusivity(unchecked) var replies: [StoreReply] = []
+  @exclusivity(unchecked) var replies = StoreReplies()
   var role: RaftCore.SoftState
 
   /// Reads that wait for an entry, by arrival.
@@ -254,16 +254,18 @@ public actor KVStore {
     deliverOutput()
   }
 
-  /// Sends the events and answers that there are so far.
+  /// Sends the answers and events that there are so far.
   private func deliverOutput() {
-    if hub.hasOutput { deliverWatchOutput() }
+    let events = hub.hasOutput ? hub.takeOutput() : []
     // Whoever gets a reply and asks for the status finds there what the reply says.
     let status = Self.status(&machine, backend, &hub, compactionHashes.taken, quota)
     sharedStatus.withLock { $0 = status }
     if !replies.isEmpty {
       host.reply(replies)
-      replies.removeAll(keepingCapacity: true)
+      replies = StoreReplies(sizedLike: replies)
     }
+    // Last, so that a writer does not wait for the watchers of its key.
+    if !events.isEmpty { deliver(events) }
   }
 
   /// Through `inout`, for it would be handed copies of the whole state.
@@ -292,7 +294,10 @@ public actor KVStore {
     hasServed = true
     var before = now
     var repliedAt = now
-    for entry in entries {
+    for (position, entry) in entries.enumerated() {
+      if position % Self.prefetchGroup == 0 {
+        prefetch(entries[position...].prefix(Self.prefetchGroup))
+      }
       if hasDeferredTxns, Self.isCompaction(entry) { completeDeferredTxns() }
       let left = quota.left(used: usedBytes)
       do {
@@ -344,7 +349,7 @@ public actor KVStore {
     if let revoked = output.revokedLease { answerExpired(revoked) }
     if !output.clearedCheckpoints.isEmpty { renewCheckpointed(output.clearedCheckpoints) }
     if let deferred = output.deferred { answerLater(deferred) }
-    replies.append(contentsOf: output.replies)
+    replies += output.replies
     if promotesAtTerm == entry.term { promoteLessor() }
     output.removeAll()
   }

@@ -8,7 +8,7 @@ public import RaftActor
 /// batch if not said otherwise.
 public protocol StoreHost: AnyObject, Sendable {
   /// Answers, by the ids of their requests.
-  func reply(_ replies: [StoreReply])
+  func reply(_ replies: StoreReplies)
   /// Encoded watch responses of one stream, in order.
   func deliver(_ deliveries: [StreamDelivery])
   /// One part of a streamed range; the last one is followed by a reply without message.

@@ -5,6 +5,8 @@ public import RaftActor
 /// A read, or a question about leases, that waits under `id`.
 public struct StoreRead: Sendable {
   public enum Kind: Sendable {
+    /// See ``KeyRead``.
+    case key(ShortKey)
     /// Indirect, as a read is copied several times on its way.
     indirect case range(RangeOperation)
     /// Only ranges in both branches.
@@ -37,7 +39,11 @@ public struct StoreRead: Sendable {
 
   /// Whether it is answered in microseconds whatever the store holds.
   public var isBrief: Bool {
-    if case .range(let request) = kind { request.rangeEnd.isEmpty } else { false }
+    switch kind {
+    case .key: true
+    case .range(let request): request.rangeEnd.isEmpty
+    default: false
+    }
   }
 
   public init(id: UInt64, kind: Kind, caller: AuthCaller? = nil) {

@@ -136,6 +136,15 @@ struct RequestTarget: FuzzTarget {
         (try? RangeOperation(decoding: input[...])) == RangeOperation(range),
         "two readers of a range differ")
     }
+    if let read = input.withUnsafeBytes({ KeyRead(decoding: $0) }) {
+      let same = Etcdserverpb_RangeRequest.with {
+        $0.key = .init(read.key.withBytes { Bytes($0) })
+        $0.serializable = read.isSerializable
+      }
+      precondition(
+        (try? Etcdserverpb_RangeRequest(serializedBytes: input)) == same,
+        "a read of one key is read in two ways")
+    }
     if index > 5_000 {
       machine = Self.makeMachine()
       index = 0

@@ -32,6 +32,21 @@ import Testing
     }
   }
 
+  /// A block is written over the one before: nothing of that may show, and earlier calls keep what they have.
+  @Test func callsHaveTheirOwnFieldsAlone() {
+    let wire = Wire(GRPCServerContext(GRPCServerConfiguration()))
+    let sent = [
+      [("a", "1"), ("token", "secret")], [("a", "1")], [], [("a", "1"), ("token", "secreT")],
+      [("a", "2"), ("token", "secreT")], [("a", "2"), ("toke", "nsecreT")],
+      [("a", "2"), ("toke", "n")],
+      [("a", "2"), ("toke", "n"), ("b", "")],
+    ].map { $0.map { HTTPField($0, $1) } }
+    for fields in sent { wire.start(metadata: fields).0.halfClose() }
+    wire.run()
+    let names = Set(sent.joined().map(\.name))
+    #expect(wire.recorder.calls.map { $0.fields.all.filter { names.contains($0.name) } } == sent)
+  }
+
   @Test func equalFieldsOfDifferentSessionsShareTheirMemory() {
     let context = GRPCServerContext(GRPCServerConfiguration())
     let wires = (0..<2).map { _ in Wire(context) }

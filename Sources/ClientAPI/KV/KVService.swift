@@ -20,9 +20,13 @@ struct KVService {
   }
 
   func range(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
-    let message = Bytes(message)
-    let request = try RangeOperation(decoding: message[...])
-    call.remember(message)
+    let bytes = Bytes(message)
+    call.remember(bytes)
+    if let read = KeyRead(decoding: message), !turn.isLearner {
+      try turn.read(.key(read.key), read.isSerializable ? .local : .linearizable, for: call)
+      return
+    }
+    let request = try RangeOperation(decoding: bytes[...])
     try RequestValidation.validate(request)
     if !request.serializable, turn.isLearner { throw EtcdError.learnerUnsupported }
     let id = try turn.read(.range(request), request.freshness, for: call)

@@ -9,7 +9,7 @@ import SwiftProtobuf
 /// etcd's Lease service. Leases live and expire at the leader: others ask it.
 final class LeaseService {
   private let turn: Turn
-  private var keepAlives: [UInt64: KeepAliveStream] = [:]
+  private var keepAlives = RequestTable<KeepAliveStream>()
   let encoder: ResponseEncoder
 
   init(_ turn: Turn) {
@@ -99,10 +99,10 @@ final class LeaseService {
   func openKeepAlive(_ call: Call) {
     let stream = KeepAliveStream(id: turn.ids.next(), call, self)
     call.observer = stream
-    keepAlives[stream.id] = stream
+    keepAlives.insert(stream, at: stream.id)
   }
 
-  func ended(_ stream: KeepAliveStream) { keepAlives[stream.id] = nil }
+  func ended(_ stream: KeepAliveStream) { _ = keepAlives.remove(stream.id) }
 
   func keepAlive(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     // What is unusual or damaged is for swift-protobuf.
@@ -129,7 +129,7 @@ final class LeaseService {
   }
 
   private func streams(where condition: (KeepAliveStream) -> Bool) -> [KeepAliveStream] {
-    keepAlives.values.filter(condition).sorted { $0.id < $1.id }
+    keepAlives.filter(condition).map(\.value)
   }
 }
 

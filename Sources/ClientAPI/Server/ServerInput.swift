@@ -5,7 +5,7 @@ public import StoreActor
 
 /// What reaches the client server from the rest of the member.
 public enum ServerInput: Sendable {
-  case replies([StoreReply])
+  case replies(StoreReplies)
   case watch([StreamDelivery])
   case part(id: UInt64, message: Bytes)
   case reads([RaftCore.ReadState])

@@ -37,7 +37,7 @@ struct WaitingCalls {
     var share: WriteShares.Share?
   }
 
-  private var entries: [UInt64: Entry] = [:]
+  private var entries = RequestTable<Entry>()
   /// Ids in order of their deadline, which is the same distance for all.
   private var order: [(id: UInt64, deadline: Instant)] = []
   private var head = 0
@@ -51,8 +51,8 @@ struct WaitingCalls {
     _ id: UInt64, _ waiter: Waiter, bytes: Int = 0, isWrite: Bool = false,
     share: WriteShares.Share? = nil, now: Instant, deadline: Instant?
   ) {
-    entries[id] = Entry(
-      waiter: waiter, bytes: bytes, isWrite: isWrite, startedAt: now, share: share)
+    entries.insert(
+      Entry(waiter: waiter, bytes: bytes, isWrite: isWrite, startedAt: now, share: share), at: id)
     share?.add(bytes: bytes)
     if isWrite {
       writes += 1
@@ -62,7 +62,7 @@ struct WaitingCalls {
   }
 
   mutating func take(_ id: UInt64) -> Entry? {
-    guard let entry = entries.removeValue(forKey: id) else { return nil }
+    guard let entry = entries.remove(id) else { return nil }
     if entry.isWrite {
       writes -= 1
       writeBytes -= entry.bytes
@@ -73,9 +73,10 @@ struct WaitingCalls {
 
   /// A write that was held goes into the log.
   mutating func charge(_ id: UInt64, to share: WriteShares.Share) {
-    guard let index = entries.index(forKey: id) else { return }
-    entries.values[index].share = share
-    share.add(bytes: entries.values[index].bytes)
+    guard var entry = entries[id] else { return }
+    entry.share = share
+    share.add(bytes: entry.bytes)
+    entries.insert(entry, at: id)
   }
 
   /// What waits under `id` is under way for as long as it takes.
@@ -88,12 +89,9 @@ struct WaitingCalls {
 
   /// Calls whose own deadline has passed, in the order of their ids. Looks at all that are open.
   func overdue(now: Instant) -> [(id: UInt64, call: Call, isWrite: Bool)] {
-    entries.compactMap { id, entry in
-      guard let call = entry.waiter.call, let deadline = call.deadline, deadline <= now else {
-        return nil
-      }
-      return (id, call, entry.isWrite)
-    }.sorted { $0.id < $1.id }
+    entries.filter { $0.waiter.call?.deadline ?? .never <= now }.compactMap { id, entry in
+      entry.waiter.call.map { (id, $0, entry.isWrite) }
+    }
   }
 
   /// Removes and returns what has waited too long.

@@ -56,7 +56,7 @@ final class MemberStoreHost: StoreHost {
 
   // MARK: - Clients
 
-  func reply(_ replies: [StoreReply]) { servers.send(.replies(replies)) }
+  func reply(_ replies: StoreReplies) { servers.send(.replies(replies)) }
 
   func deliver(_ deliveries: [StreamDelivery]) { servers.send(.watch(deliveries)) }
 

@@ -171,7 +171,11 @@ public struct RaftLog: Sendable {
     guard let term = term(at: index) else { preconditionFailure("compaction beyond the log") }
     let end = slot(index) + 1
     droppedBytes = byteEnds[end - 1]
-    for slot in head..<end { storage[slot].data = [] }
+    for slot in head..<end {
+      // They have long left the processor's caches.
+      storage[min(slot + 8, end - 1)].data.prefetch(0..<1)
+      storage[slot].data = []
+    }
     head = end
     baseIndex = index
     baseTerm = term

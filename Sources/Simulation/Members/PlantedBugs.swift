@@ -30,11 +30,12 @@ final class PlantedBugs: @unchecked Sendable {
 
   func toServer(_ input: ServerInput) -> ServerInput {
     switch (plant, input) {
-    case (.answersMixedUp, .replies(var replies)) where replies.count > 1:
+    case (.answersMixedUp, .replies(let sent)) where sent.count > 1:
+      var replies = Array(sent)
       (replies[0].id, replies[1].id) = (replies[1].id, replies[0].id)
-      return .replies(replies)
+      return .replies(StoreReplies(replies))
     case (.droppedWriteAcknowledged, .proposalsDropped(let ids, _)):
-      return .replies(ids.map { StoreReply(id: $0, outcome: .message([])) })
+      return .replies(StoreReplies(ids.map { StoreReply(id: $0, outcome: .message([])) }))
     case (.watchForgetsWhatWaited, .watch(let deliveries)):
       return .watch(
         deliveries.filter { $0.events == 0 || forgetful.remove($0.stream) == nil })

@@ -1,5 +1,4 @@
 import Base
-import CIntrinsics
 import Glibc
 
 /// Where in the mapped files records were found, so that the next read of one needs no search.
@@ -37,13 +36,11 @@ struct RecordCache: ~Copyable {
   /// Has the processor fetch the beginnings of those records whose places are known; it finds the rest by itself.
   func prefetch(_ revisions: [Revision]) {
     guard let slots else { return }
-    for revision in revisions { apus_prefetch(slots + Self.index(of: revision)) }
+    for revision in revisions { prefetchMemory(at: slots + Self.index(of: revision), byteCount: 1) }
     for revision in revisions {
-      guard let (stored, value) = record(at: revision), let start = stored.baseAddress else {
-        continue
-      }
-      for line in 0..<min(6, stored.count / 64 + 2) { apus_prefetch(start + line * 64) }
-      if let value { for line in 0..<17 { apus_prefetch(value + line * 64) } }
+      guard let (stored, value) = record(at: revision) else { continue }
+      prefetchMemory(at: stored.baseAddress, byteCount: min(stored.count, 320))
+      prefetchMemory(at: value, byteCount: 1024)
     }
   }
 

@@ -1,5 +1,4 @@
 import Base
-import CIntrinsics
 
 /// Sorted keys in one contiguous buffer: the keys of one node of the index.
 ///
@@ -42,7 +41,7 @@ struct PackedKeys: Sendable {
     @inline(__always)
     fileprivate func search(_ key: UnsafeRawBufferPointer) -> (slot: Int, found: Bool) {
       guard let first = slots.baseAddress, !slots.isEmpty else { return (0, false) }
-      for line in 1...8 { apus_prefetch(UnsafeRawPointer(first) + line * 64) }
+      prefetchMemory(at: first, byteCount: 512)
       let side = compareWithPrefix(key)
       guard side == 0 else { return (side < 0 ? 0 : slots.count, false) }
       let head = PackedKeys.head(of: key, from: sharedBytes)
@@ -79,6 +78,22 @@ struct PackedKeys: Sendable {
   @inline(__always)
   func search(_ key: UnsafeRawBufferPointer) -> (slot: Int, found: Bool) {
     withKeys { $0.search(key) }
+  }
+
+  /// Asks for the memory with which a search begins.
+  @inline(__always)
+  func prefetch() {
+    slots.prefetch(0..<KeyIndex.leafKeysMax)
+    bytes.prefetch(0..<sharedBytes + 1)
+  }
+
+  /// About where `key` stands, by heads alone. Asks for the memory of the key that stands there.
+  @inline(__always)
+  func approach(_ key: UnsafeRawBufferPointer) -> Int {
+    let head = Self.head(of: key, from: sharedBytes)
+    let slot = slots.indices.partitionPoint { slots[$0].head < head }
+    if slot < count { bytes.prefetch(start(of: slot)..<start(of: slot) + key.count) }
+    return slot
   }
 
   @inline(__always)

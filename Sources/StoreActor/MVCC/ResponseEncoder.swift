@@ -22,6 +22,18 @@ public struct ResponseEncoder: Sendable {
     return write(Size.range(result, header)) { $0.range(result, header) }
   }
 
+  /// The same with one row.
+  func range(of row: RecordParts, revision: Int64) -> Bytes {
+    let header = header(revision)
+    return write(header.fieldSize + FieldSize.content(row.byteCount) + FieldSize.integer(1)) {
+      writer in
+      writer.header(header)
+      writer.output.lengthPrefix(2, row.byteCount)
+      row.write(to: &writer.output)
+      writer.output.integer(4, 1)
+    }
+  }
+
   public func encode(_ result: PutResult) -> Bytes {
     let header = header(result.revision)
     return write(Size.put(result, header)) { $0.put(result, header) }

@@ -3,31 +3,6 @@ public import EtcdAPI
 public import RaftActor
 import SwiftProtobuf
 
-/// What the store answers to a request that waits under `id`.
-public struct StoreReply: Sendable {
-  public enum Outcome: Sendable {
-    /// An encoded response message.
-    case message(Bytes)
-    case failure(EtcdError)
-  }
-
-  public var id: UInt64
-  public var outcome: Outcome
-  /// What follows the bytes of `outcome`'s message: a long one comes in the pieces that it was made
-  /// from, uncopied.
-  public var rest: ArraySlice<Bytes> = []
-
-  public init(id: UInt64, outcome: Outcome) {
-    self.id = id
-    self.outcome = outcome
-  }
-
-  public init(id: UInt64, pieces: [Bytes]) {
-    self.init(id: id, outcome: .message(pieces.first ?? []))
-    rest = pieces.dropFirst()
-  }
-}
-
 /// A change of a table other than `key`, to be committed with the entry that made it.
 public struct TableWrite: Sendable {
   public var bucket: BackendBucket
@@ -82,7 +57,7 @@ public struct ApplyOutput: Sendable {
 
   /// What most entries leave empty is only looked at: this runs once per entry.
   public mutating func removeAll() {
-    if !replies.isEmpty { replies.removeAll(keepingCapacity: true) }
+    while !replies.isEmpty { replies.removeLast() }
     effects.removeAll()
     if !writes.isEmpty { writes.removeAll(keepingCapacity: true) }
     if configurationChange != nil { configurationChange = nil }

@@ -60,7 +60,7 @@ import Testing
     let (own, first, second) = (ids(0, 1), ids(1, 2), ids(2, 1))
     let mixed = [first[0], second[0], own[0], first[1]]
     let words = try heard { inboxes in
-      inboxes.send(.replies(mixed.map { StoreReply(id: $0, outcome: .message([])) }))
+      inboxes.send(.replies(StoreReplies(mixed.map { StoreReply(id: $0, outcome: .message([])) })))
       inboxes.send(
         .reads(
           mixed.map { id in

@@ -89,7 +89,7 @@ struct IncomingResponse {
 
   /// A header block begins: the first, an informational one before it, or the trailers.
   mutating func beginBlock() {
-    fields.removeAll()
+    fields.truncate(at: 0)
   }
 
   /// Returns false if the blocks together are larger than allowed.

@@ -228,7 +228,7 @@ private final class RecordingHost: StoreHost {
 
   init(_ told: SharedRecord) { self.told = told }
 
-  func reply(_ replies: [StoreReply]) {
+  func reply(_ replies: StoreReplies) {
     told.value.withLock {
       $0.replies += replies
       $0.deliveries += 1

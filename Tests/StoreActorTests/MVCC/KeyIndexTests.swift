@@ -50,6 +50,20 @@ extension KeyIndex {
 struct KeyIndexTests {
   private func key(_ number: Int) -> Bytes { Bytes("key/\(number)".utf8) }
 
+  /// Else the wrong memory is asked for, which only a benchmark would show.
+  @Test(arguments: [0, 30, 9000]) func prefetchComesToTheEntriesOfItsKeys(count: Int) {
+    var index = KeyIndex()
+    let keys = (0..<count).map { Bytes("key/\(10_000 + $0)".utf8) }
+    for (number, key) in keys.enumerated() {
+      index.put(
+        key, at: index.find(key), revision: Revision(main: Int64(number + 2)), isLeased: false)
+    }
+    let numbers = Array(stride(from: 0, to: count, by: 7))
+    let asked = numbers.map { keys[$0] } + [[0xff, 0xff, 0xff, 0xff], []]
+    let entries = index.prefetch(asked.map { $0.withUnsafeBytes { ShortKey(beginningOf: $0) } })
+    #expect(entries.prefix(numbers.count).map { Int($0.latest.main) - 2 } == numbers)
+  }
+
   @Test(arguments: [UInt64(1), 2])
   func growsAndShrinksLikeAnyMap(seed: UInt64) {
     var random = SeededGenerator(seed: seed)

@@ -37,8 +37,9 @@ final class ClientConnection: GRPCServerDelegate {
   private let acceptedAt: Instant
   private var sniffedBytes = 0
   /// Of the last call.
-  private var client: ClientProfile?
-  var isTouched = false
+  @exclusivity(unchecked) private var client: ClientProfile?
+  /// How often it was told of output since it was flushed; above 0 it waits for that.
+  private(set) var touchCount = 0
   /// About what is left to send of answers that came in pieces.
   var longAnswerBytes = 0
   private var isClosed = false
@@ -106,14 +107,13 @@ final class ClientConnection: GRPCServerDelegate {
   }
 
   func touch() {
-    guard !isTouched else { return }
-    isTouched = true
-    endpoint.connections.touched(self)
+    touchCount += 1
+    if touchCount == 1 { endpoint.connections.touched(self) }
   }
 
   /// Sends everything that has collected in this turn with one system call.
   func flush() {
-    isTouched = false
+    touchCount = 0
     guard !isClosed else { return }
     if let session {
       var left = Self.outputBytesPerTurn
@@ -132,8 +132,8 @@ final class ClientConnection: GRPCServerDelegate {
 
   /// Events do not wait in line with long answers: watchers that fall behind are read from history, which costs more.
   private func goOnLater() {
-    guard longAnswerBytes > 0, !isTouched else { return touch() }
-    isTouched = true
+    guard longAnswerBytes > 0, touchCount == 0 else { return touch() }
+    touchCount = 1
     endpoint.connections.backlogged(self)
   }
 

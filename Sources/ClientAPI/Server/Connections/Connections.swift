@@ -17,6 +17,8 @@ final class Connections {
   /// So many connections are answered before what they are sent is written: while their memory is still
   /// in the processor's caches.
   private static let touchedMax = 64
+  /// For the same reason so many answers of one connection are written when those of the next begin.
+  private static let answersPerWriteMin = 16
 
   private let turn: Turn
   private let threads: ClientThreads
@@ -170,7 +172,11 @@ final class Connections {
   func backlogged(_ connection: ClientConnection) { backlog.append(connection) }
 
   func flushIfMany() {
-    if touched.count >= Self.touchedMax { flush() }
+    if touched.count >= Self.touchedMax {
+      flush()
+    } else if touched.count > 1, touched[touched.count - 2].touchCount >= Self.answersPerWriteMin {
+      touched.remove(at: touched.count - 2).flush()
+    }
   }
 
   /// - Returns: whether some have more to send than a turn allows.

@@ -1,0 +1,47 @@
+/// Values by ids that count up, most of which are removed soon.
+///
+/// An id's low bits are its place, so that a batch of requests lies side by side and nothing is hashed. What stays
+/// until its place is needed again moves to a dictionary.
+struct RequestTable<Value> {
+  private static var placeCount: Int { 2048 }
+
+  /// Empty until it is needed.
+  private var recent: [(id: UInt64, value: Value)?] = []
+  private var older: [UInt64: Value] = [:]
+  private(set) var count = 0
+
+  private static func place(of id: UInt64) -> Int { Int(id % UInt64(placeCount)) }
+
+  private func isRecent(_ id: UInt64) -> Bool { count > 0 && recent[Self.place(of: id)]?.id == id }
+
+  subscript(id: UInt64) -> Value? { isRecent(id) ? recent[Self.place(of: id)]?.value : older[id] }
+
+  /// Replaces what the id has.
+  mutating func insert(_ value: consuming Value, at id: UInt64) {
+    if recent.isEmpty { recent = Array(repeating: nil, count: Self.placeCount) }
+    _ = remove(id)
+    if let displaced = recent[Self.place(of: id)].take() { older[displaced.id] = displaced.value }
+    recent[Self.place(of: id)] = (id, value)
+    count += 1
+  }
+
+  mutating func remove(_ id: UInt64) -> Value? {
+    let value: Value?
+    if isRecent(id) {
+      value = recent[Self.place(of: id)].take()?.value
+    } else {
+      value = older.isEmpty ? nil : older.removeValue(forKey: id)
+    }
+    if value != nil { count -= 1 }
+    return value
+  }
+
+  /// In the order of their ids. Looks at all.
+  func filter(_ isIncluded: (Value) -> Bool) -> [(id: UInt64, value: Value)] {
+    var found = older.filter { isIncluded($0.value) }.map { (id: $0.key, value: $0.value) }
+    if count > older.count {
+      for case let entry? in recent where isIncluded(entry.value) { found.append(entry) }
+    }
+    return found.sorted { $0.id < $1.id }
+  }
+}

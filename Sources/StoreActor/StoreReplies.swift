@@ -1,0 +1,95 @@
+public import Base
+public import EtcdAPI
+
+/// What the store answers to a request that waits under `id`.
+public struct StoreReply: Sendable {
+  public enum Outcome: Sendable {
+    /// An encoded response message.
+    case message(Bytes)
+    case failure(EtcdError)
+  }
+
+  public var id: UInt64
+  public var outcome: Outcome
+  /// What follows the bytes of `outcome`'s message: a long one comes in the pieces that it was made
+  /// from, uncopied.
+  public var rest: ArraySlice<Bytes> = []
+
+  public init(id: UInt64, outcome: Outcome) {
+    self.id = id
+    self.outcome = outcome
+  }
+
+  public init(id: UInt64, pieces: [Bytes]) {
+    self.init(id: id, outcome: .message(pieces.first ?? []))
+    rest = pieces.dropFirst()
+  }
+}
+
+/// Replies on their way to another thread, in order.
+///
+/// Short messages lie one behind the other. Memory that one thread allocates and another reads and frees makes both
+/// wait for the other's cache, which takes longer than two copies.
+public struct StoreReplies: Sendable {
+  private struct Slot {
+    let id: UInt64
+    /// In `messages`; or, without an end, in `others`.
+    let start: Int
+    let end: Int?
+  }
+
+  private static let shortBytesMax = 2 << 10
+
+  private var slots: [Slot] = []
+  private var messages: Bytes = []
+  private var others: [StoreReply] = []
+
+  public init(_ replies: [StoreReply] = []) { self += replies }
+
+  /// With room for as much as `other` holds.
+  init(sizedLike other: StoreReplies) {
+    slots.reserveCapacity(other.slots.count)
+    messages.reserveCapacity(other.messages.count)
+  }
+
+  public mutating func append(_ reply: StoreReply) {
+    if case .message(let message) = reply.outcome, reply.rest.isEmpty {
+      append(message, to: reply.id)
+    } else {
+      keep(reply)
+    }
+  }
+
+  mutating func append(_ message: Bytes, to id: UInt64) {
+    guard message.count <= Self.shortBytesMax else {
+      return keep(StoreReply(id: id, outcome: .message(message)))
+    }
+    slots.append(Slot(id: id, start: messages.count, end: messages.count + message.count))
+    messages += message
+  }
+
+  private mutating func keep(_ reply: StoreReply) {
+    slots.append(Slot(id: reply.id, start: others.count, end: nil))
+    others.append(reply)
+  }
+
+  public static func += (replies: inout Self, more: [StoreReply]) {
+    for reply in more { replies.append(reply) }
+  }
+}
+
+extension StoreReplies: RandomAccessCollection, ExpressibleByArrayLiteral {
+  public init(arrayLiteral replies: StoreReply...) { self.init(replies) }
+
+  public var startIndex: Int { 0 }
+  public var endIndex: Int { slots.count }
+
+  public subscript(position: Int) -> StoreReply {
+    let slot = slots[position]
+    guard let end = slot.end else { return others[slot.start] }
+    let message = messages.withUnsafeBytes {
+      Bytes(UnsafeRawBufferPointer(rebasing: $0[slot.start..<end]))
+    }
+    return StoreReply(id: slot.id, outcome: .message(message))
+  }
+}
