@@ -37,6 +37,9 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   /// After ``closeWhenFlushed()``, a peer that takes nothing for so long is not waited for any more.
   public var lingerTime: Duration = .seconds(30)
 
+  /// With a number, the socket is read once in a turn of the loop, and for no more than that.
+  public var readBytesPerTurn: Int?
+
   /// What stands between the socket and the owner; nil for a plain connection.
   public private(set) var filter: (any StreamFilter)?
 
@@ -48,6 +51,7 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   private var reading = false
   private var isPaused = false
   private var readEnded = false
+  private var hasHadTurn = false
   private var closesWhenFlushed = false
   private var linger: LoopTimer?
   private var finSent = false
@@ -197,10 +201,18 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   /// Gives the owner bytes, valid during the call. For filters; only while ``ownerTakesBytes``.
   public func deliver(_ bytes: UnsafeRawBufferPointer) { onBytes?(bytes) }
 
+  /// libuv reads on, up to 32 times, while it fills what it is given. Given nothing, it says `UV_ENOBUFS` and goes on
+  /// with other sockets (`uv__read` in its stream.c).
+  fileprivate func bytesToRead() -> Int {
+    defer { hasHadTurn = false }
+    return hasHadTurn ? 0 : min(readBytesPerTurn ?? .max, EventLoop.readBufferBytes)
+  }
+
   fileprivate func didRead(_ count: Int, _ buffer: UnsafePointer<uv_buf_t>?) {
-    guard isUsable, count != 0 else { return }
+    guard isUsable, count != 0, count != Int(UV_ENOBUFS.rawValue) else { return }
     if count > 0 {
       guard let base = buffer?.pointee.base else { return }
+      hasHadTurn = readBytesPerTurn != nil && count == buffer?.pointee.len
       let bytes = UnsafeRawBufferPointer(start: base, count: count)
       if let filter { filter.socketDidRead(bytes) } else { onBytes?(bytes) }
     } else if count == Int(UV_EOF.rawValue) {
@@ -414,9 +426,9 @@ private func streamAllocates(
   _ handle: UnsafeMutablePointer<uv_handle_t>?, _ suggested: Int,
   _ buffer: UnsafeMutablePointer<uv_buf_t>?
 ) {
-  guard let loop = connection(handle?.pointee.data)?.loop else { return }
-  buffer?.pointee.base = loop.readBuffer.assumingMemoryBound(to: CChar.self)
-  buffer?.pointee.len = EventLoop.readBufferBytes
+  guard let connection = connection(handle?.pointee.data) else { return }
+  buffer?.pointee.base = connection.loop.readBuffer.assumingMemoryBound(to: CChar.self)
+  buffer?.pointee.len = connection.bytesToRead()
 }
 
 private func streamReads(

@@ -217,9 +217,6 @@ extension KVStore {
     longReads.reads.first { $0.id == id }?.isReady = true
   }
 
-  /// The client has gone.
-  func endRead(id: UInt64) { longReads.removeAll { $0.id == id } }
-
   private func answer(_ id: UInt64, _ pieces: [Bytes]) {
     replies.append(StoreReply(id: id, pieces: pieces))
   }

@@ -12,6 +12,27 @@ struct WaitingReads {
   let tick: Int
 }
 
+/// What is left of a slice for reads, in the time that it takes to look at a key. Counted, not timed, so that a simulation
+/// repeats.
+private struct ReadSlice {
+  // What a read is taken to cost beside its answer's bytes. A range may look at keys that it does not return.
+  static let visitsPerKey = 2
+  static let visitsPerRange = 16
+  static let bytesPerVisit = KVStore.sliceBytes / KVStore.sliceVisits
+
+  var visitsLeft = KVStore.sliceVisits
+}
+
+extension StoreRead {
+  /// In whose line it waits if it has to; nil for what concerns leases, and the member's own.
+  fileprivate var line: ClientIdentity? {
+    switch kind {
+    case .key, .range, .txn: reader
+    default: nil
+    }
+  }
+}
+
 extension KVStore {
   func serveWaitingReads() {
     guard !waitingReads.isEmpty else { return }
@@ -22,29 +43,55 @@ extension KVStore {
     waitingReads = rest
   }
 
+  /// Answers reads for one slice. What clients ask of keys beyond that waits for their turns, as does what comes behind it.
   func serve(_ reads: [StoreRead]) {
+    var slice = ReadSlice()
+    if readLines.isEmpty {
+      line(up: serve(reads[...], in: &slice), in: &slice)
+    } else {
+      line(up: reads[...], in: &slice)
+    }
+  }
+
+  /// Serves those that need not wait.
+  private func line(up reads: ArraySlice<StoreRead>, in slice: inout ReadSlice) {
+    var next = reads.startIndex
+    while next < reads.endIndex {
+      let reader = reads[next].line
+      var run = reads[next...].prefix { $0.line == reader }
+      next = run.endIndex
+      guard let reader else {
+        var unlimited = ReadSlice(visitsLeft: .max)
+        _ = serve(run, in: &unlimited)
+        continue
+      }
+      if !readLines.hasLine(reader) { run = serve(run, in: &slice) }
+      if !run.isEmpty { readLines.append(run, of: reader) }
+    }
+  }
+
+  /// One slice for those that wait for their turns.
+  func serveReadLines() {
+    var slice = ReadSlice()
+    while slice.visitsLeft > 0, let (reader, reads) = readLines.beginTurn() {
+      readLines.endTurn(of: reader, rest: serve(reads, in: &slice))
+    }
+  }
+
+  /// - Returns: those for which the slice had nothing left.
+  private func serve(_ reads: ArraySlice<StoreRead>, in slice: inout ReadSlice) -> ArraySlice<
+    StoreRead
+  > {
+    guard slice.visitsLeft > 0 else { return reads }
     var before = Instant.now
-    var repliedAt = before
-    for (position, read) in reads.enumerated() {
-      if position % Self.prefetchGroup == 0 {
-        prefetch(reads[position...].prefix(Self.prefetchGroup))
+    var next = reads.startIndex
+    while next < reads.endIndex, slice.visitsLeft > 0 {
+      if (next - reads.startIndex) % Self.prefetchGroup == 0 {
+        prefetch(reads[next...].prefix(Self.prefetchGroup))
       }
-      var succeeded = true
-      do {
-        if let message = try serve(read) {
-          replies.append(message, to: read.id)
-          hasServed = true
-        }
-      } catch let error as EtcdError {
-        fail(read.id, error)
-      } catch let error as KVError {
-        fail(read.id, EtcdError(error))
-        succeeded = false
-      } catch let error as LeaseError {
-        fail(read.id, EtcdError(error))
-      } catch {
-        fail(read.id, EtcdError(.internal, "\(error)"))
-      }
+      let read = reads[next]
+      next += 1
+      let succeeded = answer(read, in: &slice)
       // One look at the clock per read: the end of one is the beginning of the next.
       let after = Instant.now
       switch read.kind {
@@ -52,9 +99,33 @@ extension KVStore {
       default: break
       }
       before = after
-      deliverOutput(since: &repliedAt, now: after)
     }
     host.measured(.applied(machine.takeCounts()))
+    return reads[next...]
+  }
+
+  /// - Returns: false if the key-value store has refused it.
+  private func answer(_ read: StoreRead, in slice: inout ReadSlice) -> Bool {
+    slice.visitsLeft -= read.isBrief ? ReadSlice.visitsPerKey : ReadSlice.visitsPerRange
+    do {
+      if let message = try serve(read) {
+        replies.append(message, to: read.id)
+        hasServed = true
+        slice.visitsLeft -= message.count / ReadSlice.bytesPerVisit
+      } else {
+        slice.visitsLeft -= Self.sliceVisits
+      }
+    } catch let error as EtcdError {
+      fail(read.id, error)
+    } catch let error as KVError {
+      fail(read.id, EtcdError(error))
+      return false
+    } catch let error as LeaseError {
+      fail(read.id, EtcdError(error))
+    } catch {
+      fail(read.id, EtcdError(.internal, "\(error)"))
+    }
+    return true
   }
 
   func fail(_ id: UInt64, _ error: EtcdError) {

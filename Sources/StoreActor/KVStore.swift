@@ -10,7 +10,7 @@ import Synchronization
 /// BACKEND thread commits, and the log covers what is not committed yet. Long work (ranges, hashes,
 /// compaction, catching up watchers) is done in slices between batches.
 ///
-/// What can be understood alone is a type of its own: ``StateMachine``, ``WatchHub``, ``LongReadTurns``, ``SpaceQuota``. This one is
+/// What can be understood alone is a type of its own: ``StateMachine``, ``WatchHub``, ``ReadLines``, ``LongReadTurns``, ``SpaceQuota``. This one is
 /// large as it joins them in the one order that all of them have to agree on; files go by subject.
 public actor KVStore {
   public struct Settings: Sendable {
@@ -85,6 +85,9 @@ public actor KVStore {
 
   /// Reads that wait for an entry, by arrival.
   var waitingReads: [WaitingReads] = []
+  var readLines = ReadLines()
+  /// Reads that were given up in the batch under way.
+  private var endedReads: Set<UInt64> = []
   var longReads = LongReadTurns()
   /// Between two slices; ended by an input.
   var longReadsPause = false
@@ -194,6 +197,7 @@ public actor KVStore {
     var appliedBefore = machine.applied
     for input in batch { handle(input) }
     serveWaitingReads()
+    if !endedReads.isEmpty { dropEndedReads() }
     if hasServed && !longReads.isEmpty { servedAt = clock() }
     hasServed = false
     finishBatch(appliedBefore: &appliedBefore)
@@ -226,8 +230,15 @@ public actor KVStore {
       isEnding = true
       seal()
     case .continueRangeStream(let id): continueStream(id: id)
-    case .endRead(let id): endRead(id: id)
+    case .endRead(let id): endedReads.insert(id)
     }
+  }
+
+  /// Together, as a client that goes may leave thousands.
+  private func dropEndedReads() {
+    readLines.remove(endedReads)
+    longReads.removeAll { endedReads.contains($0.id) }
+    endedReads = []
   }
 
   private func finishBatch(appliedBefore: inout LogIndex) {
@@ -248,7 +259,7 @@ public actor KVStore {
   }
 
   /// Sends what there is so far if it has been kept for long enough.
-  func deliverOutput(since last: inout Instant, now: Instant) {
+  private func deliverOutput(since last: inout Instant, now: Instant) {
     guard now - last >= Self.repliesHeldMax, !replies.isEmpty else { return }
     last = now
     deliverOutput()
@@ -366,13 +377,15 @@ public actor KVStore {
   private func work() {
     workIsDue = false
     guard !isEnding else { return }
+    serveReadLines()
     compactSlice()
     advanceLongReads()
     catchUpWatchers()
   }
 
   private func scheduleWork() {
-    let hasWork = hasCompactionWork || hasLongReads || hub.hasUnsynced && hubHasWork
+    let hasWork =
+      !readLines.isEmpty || hasCompactionWork || hasLongReads || hub.hasUnsynced && hubHasWork
     guard hasWork, !workIsDue, !isEnding else { return }
     workIsDue = true
     inbox.send(.work)

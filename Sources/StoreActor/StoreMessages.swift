@@ -32,7 +32,7 @@ public struct StoreRead: Sendable {
   /// See ``ClientIdentity/connection(_:)``; 0 = none.
   public var connection: UInt64 = 0
 
-  /// With whose long reads it takes turns.
+  /// With whose reads it takes turns.
   var reader: ClientIdentity? {
     connection == 0 && caller?.isAnonymous ?? true ? nil : ClientIdentity(caller, connection)
   }

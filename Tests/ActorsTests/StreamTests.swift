@@ -4,6 +4,32 @@ import Testing
 
 extension ActorsSuite {
   @Suite struct StreamTests {
+    /// The sender has gone by then: its end must not overtake what is left.
+    @Test(arguments: [20_000, 20_500]) func limitedConnectionIsReadOnceInATurn(total: Int) throws {
+      let loop = try EventLoop()
+      let place = ListenAddress.unix(path: temporarySocketPath("limited"))
+      var turn = 0
+      var reads: [(turn: Int, count: Int)] = []
+      loop.onTurnEnd { turn += 1 }
+      let listener = try Listener.listen(on: place, loop: loop) { server in
+        server.readBytesPerTurn = 1000
+        server.startReading(
+          onBytes: { reads.append((turn, $0.count)) },
+          onEnd: { error in
+            #expect(error == nil)
+            loop.stop()
+          })
+      }
+      Connector.connect(to: place, timeout: .seconds(2), loop: loop) { result in
+        guard case .success(let client) = result else { return loop.stop() }
+        client.write([UInt8](repeating: 7, count: total))
+        client.close()
+      }
+      withExtendedLifetime(listener) { run(loop) }
+      #expect(reads.reduce(0) { $0 + $1.count } == total && reads.allSatisfy { $0.count <= 1000 })
+      #expect(Set(reads.map(\.turn)).count == reads.count)
+    }
+
     @Test(arguments: ["tcp", "unix"])
     func echoesLargeDataWithBackPressureBothWays(network: String) throws {
       let loop = try EventLoop()

@@ -5,6 +5,7 @@ Each function returns rows of a table: a title, and the text of a cell.
 
 import contextlib
 import json
+import statistics
 import subprocess
 import tempfile
 import time
@@ -100,17 +101,20 @@ NEIGHBOURS = {
     "2 that list 100,000 keys, 4 that put": ["range -c 2 --span 100000", "put -c 4"],
     "12 that list, 40 that put": ["range -c 12 --span 100000", "put -c 40"],
     "one with 10,000 watches, 1,000 events/s": ["watch --watchers 10000 --one-key-each --key-space 10000 --rate 1000"],
+    "one with 20,000 reads in flight": ["range -s 20000"],
+    "one with 1,024 ranges of 100 keys": ["range -s 1024 --span 100"],
     "one with 1,024 puts of 256 B in flight": ["put -s 1024"],
     "one with 32 puts of 100 KiB": ["put -s 32 --value-size 102400 --key-space 100 --prefix large/"],
     "one with 32 puts of 1 MB": ["put -s 32 --value-size 1000000 --key-space 20 --prefix large/"],
 }
 
 
-def neighbours(kind, seconds=4):
+def neighbours(kind, rounds=3, seconds=2):
     """Median and p99 of 200 calls/s at three members, beside other clients: puts; linearizable reads; renewals of a lease."""
     def times(*words):
-        (row,) = bench(endpoint, *words, "--rate=200", "--streams=256", f"--duration={seconds}")["results"].values()
-        return f"{row['p50'] / 1000:,.1f}, {row['p99'] / 1000:,.1f}"
+        reports = [bench(endpoint, *words, "--rate=200", "--streams=256", f"--duration={seconds}") for _ in range(rounds)]
+        taken = [row for report in reports for row in report["results"].values()]
+        return ", ".join(f"{statistics.median(row[part] for row in taken) / 1000:,.1f}" for part in ("p50", "p99"))
 
     rows = {}
     with at_own_addresses(kind) as cluster:

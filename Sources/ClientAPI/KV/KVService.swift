@@ -64,7 +64,7 @@ struct KVService {
     }
     call.remember(Bytes(message))
     let freshness = TxnRules.isSerializable(request) ? Freshness.local : .linearizable
-    try turn.read(.txn(request), freshness, for: call)
+    call.longRead = try turn.read(.txn(request), freshness, for: call)
   }
 
   /// Members of older releases do not check everything when they apply a transaction.

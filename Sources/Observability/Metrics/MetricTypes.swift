@@ -54,7 +54,6 @@ public final class Histogram: Sendable {
   public func observe(_ value: Double) { observe(value, times: 1) }
 
   /// The same value several times: the mean of what was measured in one go.
-  @_effects(releasenone) @inline(never)
   public func observe(_ value: Double, times: Int) {
     guard times > 0 else { return }
     var index = 0

@@ -156,9 +156,13 @@ import Testing
     #expect(client.status?.isOK == true)
   }
 
-  @Test func storeGivesUpALongRangeWhenItsClientGoes() throws {
+  @Test(arguments: [false, true]) func storeGivesUpALongRangeWhenItsClientGoes(isInTxn: Bool) throws
+  {
     let server = try TestServer()
-    let rpc = try server.call(.range, range("a", to: "z", serializable: true)).rpc
+    let request = range("a", to: "z", serializable: true)
+    let (_, rpc) =
+      try isInTxn
+      ? server.call(.txn, txn(.with { $0.requestRange = request })) : server.call(.range, request)
     let id = try #require(server.takeReads().first).read.id
     server.cancel(rpc)
     let given = server.member.takeStoreInputs().compactMap { input in

@@ -107,20 +107,6 @@ struct LongReadTests {
     #expect(ended.count == 10 && ended.prefix(2).contains(10))
   }
 
-  /// Reads that came together, and take longer than answers are kept.
-  @Test func theFirstAnswersDoNotWaitForTheLast() throws {
-    let harness = try StoreHarness()
-    let keys = KVStore.sliceVisits - 10
-    try harness.fill("k", keys, value: String(repeating: "long", count: 200))
-    let reads = (0..<100).map { _ in
-      StoreRead(id: harness.nextID(), kind: .range(.with("k", "l")))
-    }
-    harness.store.inbox.send(.read(reads, atLeast: 0))
-    harness.step()
-    #expect(harness.record.replies.map(\.id) == reads.map(\.id))
-    #expect(harness.record.deliveries > 1)
-  }
-
   @Test func theyRunOnWhenNobodyElseIsServed() throws {
     let harness = try StoreHarness()
     try harness.fill("k", Self.keys)

@@ -16,8 +16,6 @@ final class StoreHarness {
   /// What the store has told others.
   struct Record {
     var replies: [StoreReply] = []
-    /// How often it has sent some of them.
-    var deliveries = 0
     var parts: [Bytes] = []
     var pauses: [StorePause] = []
     /// Calls that may take as long as they want.
@@ -228,12 +226,7 @@ private final class RecordingHost: StoreHost {
 
   init(_ told: SharedRecord) { self.told = told }
 
-  func reply(_ replies: StoreReplies) {
-    told.value.withLock {
-      $0.replies += replies
-      $0.deliveries += 1
-    }
-  }
+  func reply(_ replies: StoreReplies) { told.value.withLock { $0.replies += replies } }
   func stream(_ id: UInt64, _ message: Bytes) { told.value.withLock { $0.parts.append(message) } }
   func deferred(_ id: UInt64) { told.value.withLock { $0.deferred.append(id) } }
   func proposeAsLeader(

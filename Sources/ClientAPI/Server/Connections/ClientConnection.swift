@@ -36,6 +36,8 @@ final class ClientConnection: GRPCServerDelegate {
   /// When it was accepted, and since when it has been without a request.
   private let acceptedAt: Instant
   private var sniffedBytes = 0
+  // Unchecked exclusivity: these two are only ever read or changed in one step.
+  @exclusivity(unchecked) private var pace = ReadPace()
   /// Of the last call.
   @exclusivity(unchecked) private var client: ClientProfile?
   /// How often it was told of output since it was flushed; above 0 it waits for that.
@@ -53,6 +55,7 @@ final class ClientConnection: GRPCServerDelegate {
     clientNumber = id
     self.stream = stream
     self.endpoint = endpoint
+    stream.readBytesPerTurn = pace.bytesPerTurn
   }
 
   /// What a call says of its client. Calls of one connection nearly always say the same, and share the
@@ -66,9 +69,12 @@ final class ClientConnection: GRPCServerDelegate {
 
   func receive(_ bytes: UnsafeRawBufferPointer, now: Instant) {
     guard !isClosed, !isLingering else { return }
-    if sniffer != nil {
-      sniff(bytes, now: now)
-    } else if let session {
+    guard sniffer == nil else { return sniff(bytes, now: now) }
+    defer {
+      pace.received(byteCount: bytes.count)
+      stream.readBytesPerTurn = pace.bytesPerTurn
+    }
+    if let session {
       if !session.receive(bytes, now: now) { return sessionEnded(session) }
       // Most requests are answered later, and then tell of themselves.
       if session.wantsWrite { touch() }
@@ -216,6 +222,7 @@ final class ClientConnection: GRPCServerDelegate {
   }
 
   func call(_ call: ServerCall, received message: UnsafeRawBufferPointer) {
+    pace.countMessage()
     endpoint.services.received(call, message)
   }
 
