@@ -34,13 +34,15 @@ extension KVStore {
 
   // Through `inout`, for they would be handed a copy of the whole state.
 
-  private static func prefetch(values keys: [ShortKey], _ machine: inout StateMachine<DiskRecords>)
-  {
+  private static func prefetch(
+    values keys: [ShortKey], _ machine: inout StateMachine<DiskRecords>
+  ) {
     machine.kv.prefetchValues(of: keys)
   }
 
-  private static func prefetch(changes keys: [ShortKey], _ machine: inout StateMachine<DiskRecords>)
-  {
+  private static func prefetch(
+    changes keys: [ShortKey], _ machine: inout StateMachine<DiskRecords>
+  ) {
     machine.kv.prefetchChanges(of: keys)
   }
 

@@ -79,9 +79,9 @@ extension KVStore {
   }
 
   /// - Returns: those for which the slice had nothing left.
-  private func serve(_ reads: ArraySlice<StoreRead>, in slice: inout ReadSlice) -> ArraySlice<
-    StoreRead
-  > {
+  private func serve(
+    _ reads: ArraySlice<StoreRead>, in slice: inout ReadSlice
+  ) -> ArraySlice<StoreRead> {
     guard slice.visitsLeft > 0 else { return reads }
     var before = Instant.now
     var next = reads.startIndex

@@ -10,8 +10,7 @@ extension Entry: WireMessage {
   }
 
   private var headerCount: Int {
-    FieldSize.integer(kind.rawValue) + FieldSize.integer(term)
-      + FieldSize.integer(index)
+    FieldSize.integer(kind.rawValue) + FieldSize.integer(term) + FieldSize.integer(index)
       + (data.isEmpty ? 0 : 1 + ProtobufWriter.varintCount(UInt64(data.count)))
   }
 

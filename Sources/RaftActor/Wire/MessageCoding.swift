@@ -73,8 +73,7 @@ extension Message: WireMessage {
 // ConfChange: id 1, type 2, node_id 3, context 4.
 extension ConfChange: WireMessage {
   public var encodedCount: Int {
-    FieldSize.integer(id) + FieldSize.integer(kind.rawValue)
-      + FieldSize.integer(nodeID)
+    FieldSize.integer(id) + FieldSize.integer(kind.rawValue) + FieldSize.integer(nodeID)
       + (context.isEmpty ? 0 : FieldSize.content(context.count))
   }
 
