@@ -10,7 +10,7 @@ extension KVStore {
   private static let prefetchMin = 4
 
   func prefetch(_ reads: ArraySlice<StoreRead>) {
-    guard reads.count >= Self.prefetchMin else { return }
+    guard reads.count >= Self.prefetchMin, reads.contains(where: \.isBrief) else { return }
     var keys: [ShortKey] = []
     keys.reserveCapacity(reads.count)
     for read in reads {

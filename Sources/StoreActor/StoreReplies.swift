@@ -64,8 +64,27 @@ public struct StoreReplies: Sendable {
     guard message.count <= Self.shortBytesMax else {
       return keep(StoreReply(id: id, outcome: .message(message)))
     }
+    message.withUnsafeBytes { pack($0, id) }
+  }
+
+  /// Deals them out by their ids, without making an array of each message.
+  public func split(in count: Int, by part: (UInt64) -> Int) -> [StoreReplies] {
+    var parts = [StoreReplies](repeating: StoreReplies(), count: count)
+    messages.withUnsafeBytes { messages in
+      for slot in slots {
+        if let end = slot.end {
+          parts[part(slot.id)].pack(.init(rebasing: messages[slot.start..<end]), slot.id)
+        } else {
+          parts[part(slot.id)].keep(others[slot.start])
+        }
+      }
+    }
+    return parts
+  }
+
+  private mutating func pack(_ message: UnsafeRawBufferPointer, _ id: UInt64) {
     slots.append(Slot(id: id, start: messages.count, end: messages.count + message.count))
-    messages += message
+    messages.append(contentsOf: message)
   }
 
   private mutating func keep(_ reply: StoreReply) {

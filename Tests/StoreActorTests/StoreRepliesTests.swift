@@ -15,5 +15,8 @@ struct StoreRepliesTests {
       StoreReply(id: 6, outcome: .message([8])),
     ]
     #expect(StoreReplies(sent).map { "\($0)" } == sent.map { "\($0)" })
+    let parts = StoreReplies(sent).split(in: 3) { Int($0 % 2) }
+    #expect(parts.map { $0.map(\.id) } == [[2, 4, 6], [1, 3, 5], []])
+    #expect(parts.joined().sorted { $0.id < $1.id }.map { "\($0)" } == sent.map { "\($0)" })
   }
 }

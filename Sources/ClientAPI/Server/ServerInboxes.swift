@@ -21,11 +21,11 @@ public struct ServerInboxes: Sendable {
 
   public func send(_ input: ServerInput) {
     switch input {
-    case .replies(let replies): share(input, replies, by: \.id) { .replies(StoreReplies($0)) }
-    case .watch(let deliveries): share(input, deliveries, by: \.stream) { .watch($0) }
-    case .reads(let states): share(input, states, by: \.requestID) { .reads($0) }
+    case .replies(let replies): share(replies)
+    case .watch(let deliveries): share(deliveries, by: \.stream) { .watch($0) }
+    case .reads(let states): share(states, by: \.requestID) { .reads($0) }
     case .proposalsDropped(let ids, let reason):
-      share(input, ids, by: \.self) { .proposalsDropped($0, reason) }
+      share(ids, by: \.self) { .proposalsDropped($0, reason) }
     case .part(let id, _), .deferred(let id), .exported(let id, _), .chunks(let id, _, _),
       .encodedJSON(let id, _), .peerResponse(let id, _, _), .worked(let id, _, _):
       inboxes[owner(of: id)].send(input)
@@ -42,12 +42,16 @@ public struct ServerInboxes: Sendable {
     return origin < inboxes.count ? origin : 0
   }
 
+  private func share(_ replies: StoreReplies) {
+    let shares = threads.usedCount > 1 ? replies.split(in: inboxes.count, by: owner) : [replies]
+    for (inbox, share) in zip(inboxes, shares) where !share.isEmpty { inbox.send(.replies(share)) }
+  }
+
   private func share<Element>(
-    _ whole: ServerInput, _ elements: some Sequence<Element>, by id: (Element) -> UInt64,
-    _ input: ([Element]) -> ServerInput
+    _ elements: [Element], by id: (Element) -> UInt64, _ input: ([Element]) -> ServerInput
   ) {
     guard threads.usedCount > 1 else {
-      inboxes[0].send(whole)
+      inboxes[0].send(input(elements))
       return
     }
     var shares = Array(repeating: [Element](), count: inboxes.count)

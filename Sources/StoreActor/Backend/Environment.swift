@@ -1,5 +1,4 @@
 import Base
-import CIntrinsics
 import CLMDB
 import Glibc
 import Synchronization
@@ -250,7 +249,7 @@ struct TableCursor: ~Copyable {
   func nextOfMany() throws(BackendError) -> Entry? {
     let entry = try next()
     if let start = entry?.key.baseAddress {
-      for line in -1...1 { apus_prefetch(start + environment.pageBytes + line * 64) }
+      prefetchMemory(at: start + environment.pageBytes - 64, byteCount: 129)
     }
     return entry
   }
