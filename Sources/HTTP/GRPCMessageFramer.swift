@@ -145,7 +145,10 @@ struct MessageQueue {
     for piece in rest { append(piece, announces: nil) }
   }
 
-  /// Appends whole messages that have their prefixes.
+  /// Begins a message whose bytes are yet to be appended.
+  mutating func announce(_ byteCount: Int) { append([], announces: byteCount) }
+
+  /// Appends bytes of a message that was announced, or whole messages that have their prefixes.
   mutating func append(framed piece: [UInt8]) { append(piece, announces: nil) }
 
   private mutating func append(_ piece: [UInt8], announces: Int?) {

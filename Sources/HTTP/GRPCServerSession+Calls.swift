@@ -108,6 +108,13 @@ extension GRPCServerSession {
     noteQueued(call)
   }
 
+  func send(_ call: ServerCall, pieces: [[UInt8]], announcing byteCount: Int?) {
+    guard call.phase == .open else { return }
+    if let byteCount { call.queue.announce(byteCount) }
+    for piece in pieces { call.queue.append(framed: piece) }
+    noteQueued(call)
+  }
+
   private func noteQueued(_ call: ServerCall) {
     if call.queue.bytes > context.configuration.writableLowBytes { call.wantsWritable = true }
     pump(call)

@@ -134,6 +134,16 @@ public final class ServerCall: ReceivingCall {
     for message in messages { owner?.call(self, sent: message) }
   }
 
+  /// Whether a message may be sent before all of it is known.
+  public var takesPieces: Bool { session != nil && encoding == .identity }
+
+  /// Queues the next bytes of a message, if the call ``takesPieces``.
+  ///
+  /// - Parameter byteCount: of the whole message, with its first bytes.
+  public func send(pieces: [[UInt8]], announcing byteCount: Int?) {
+    session?.send(self, pieces: pieces, announcing: byteCount)
+  }
+
   /// Ends the call. Queued messages go out first.
   public func finish(_ status: GRPCStatus) {
     if let session { return session.finish(self, status) }

@@ -7,7 +7,7 @@ extension KVStore {
     let auth = machine.auth
     switch read {
     case .key(let key): try auth.check(caller, .read, .single(key.withBytes { Bytes($0) }))
-    case .range(let request), .rangeStream(let request): try auth.checkRange(caller, request)
+    case .range(let request, _), .rangeStream(let request): try auth.checkRange(caller, request)
     case .txn(let request): try auth.checkTxn(caller, request, machine.lessor)
     case .leaseTimeToLive(let lease, let withKeys):
       if withKeys { try auth.checkLease(caller, .read, lease, machine.lessor) }

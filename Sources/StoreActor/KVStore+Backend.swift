@@ -38,7 +38,10 @@ extension KVStore {
       host.stored(index)
     case .failed(let error): commitFailed(error)
     case .defragmented(let id, let error):
-      reading { () throws(BackendError) in try machine.kv.store.buffers.renew() }
+      // The newest file may be a snapshot's by now, which the index does not describe.
+      if installing == nil {
+        reading { () throws(BackendError) in try machine.kv.store.buffers.renew() }
+      }
       backendInbox.send(.reclaim)
       if id == Self.ownDefragment {
         gaveBackSpace(error)
@@ -173,6 +176,7 @@ extension KVStore {
       return
     }
     completeDeferredTxns()
+    completePacedRanges()
     installing = (snapshot, path)
     backendInbox.send(.install(path: path))
   }

@@ -13,6 +13,7 @@ extension KVStore {
   /// Sees to what an accepted compaction leaves to do.
   func compactionAccepted(_ compaction: AcceptedCompaction) {
     hub.compacted(to: compaction.revision)
+    hurryPacedRanges(before: compaction.revision)
     if !compactionUnderWay {
       compactionBegan = (Instant.now, machine.kv.removedRecords)
     }
@@ -32,7 +33,8 @@ extension KVStore {
   }
 
   var hasCompactionWork: Bool {
-    compactionUnderWay && !compactionPauses && (compactionCommit == nil || !fillsTransaction)
+    compactionUnderWay && !compactionPauses && overtakenRanges.isEmpty
+      && (compactionCommit == nil || !fillsTransaction)
   }
 
   /// The records removed since the last commit of a compaction are enough for one: their number bounds how

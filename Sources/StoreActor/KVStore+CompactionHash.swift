@@ -48,7 +48,9 @@ extension KVStore {
   func hashCompaction(after previous: Int64) {
     compactionHashes.underWay = machine.kv.beginCompactionHash(after: previous)
     store(CompactionHashRecord(revision: machine.kv.compactRevision, previous: previous))
-    for case let read as LongHash in longReads.reads { read.isReady = !awaitsHash(read) }
+    for read in longReads.reads(LongHash.self) {
+      if awaitsHash(read) { read.isReady = false } else { longReads.resume(read) }
+    }
   }
 
   /// One slice of it.
@@ -86,11 +88,11 @@ extension KVStore {
   }
 
   var hasWaitingHashReads: Bool {
-    compactionHashes.underWay != nil && longReads.reads.contains { $0 is LongHash && !$0.isReady }
+    compactionHashes.underWay != nil && longReads.reads(LongHash.self).contains { !$0.isReady }
   }
 
   /// Has those go on that waited for a compaction's hash, whether there is one now or not.
   func releaseHashReads() {
-    for case let read as LongHash in longReads.reads { read.isReady = true }
+    for read in longReads.reads(LongHash.self) { longReads.resume(read) }
   }
 }

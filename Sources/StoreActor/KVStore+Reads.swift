@@ -73,8 +73,9 @@ extension KVStore {
   /// One slice for those that wait for their turns.
   func serveReadLines() {
     var slice = ReadSlice()
-    while slice.visitsLeft > 0, let (reader, reads) = readLines.beginTurn() {
-      readLines.endTurn(of: reader, rest: serve(reads, in: &slice))
+    while slice.visitsLeft > 0, let (reads, reader) = readLines.popFirst() {
+      let rest = serve(reads, in: &slice)
+      if !rest.isEmpty { readLines.prepend(rest, of: reader) }
     }
   }
 
@@ -139,9 +140,9 @@ extension KVStore {
     case .key(let key):
       machine.counts.ranges += 1
       return Self.read(key, &machine)
-    case .range(let request):
+    case .range(let request, let takesPieces):
       machine.counts.ranges += 1
-      return try range(request, read)
+      return try range(request, read, takesPieces: takesPieces)
     case .rangeStream(let request):
       machine.counts.ranges += 1
       begin(StreamedRange(id: read.id, cursor: try machine.kv.openRange(request)), for: read)
@@ -173,16 +174,20 @@ extension KVStore {
 
   private func begin(_ long: LongRead, for read: StoreRead) {
     long.caller = read.caller
-    longReads.add(long, of: read.reader)
+    if let reader = read.reader { long.reader = reader }
+    longReads.add(long)
   }
 
-  private func range(_ request: RangeOperation, _ read: StoreRead) throws -> Bytes? {
+  private func range(
+    _ request: RangeOperation, _ read: StoreRead, takesPieces: Bool
+  ) throws -> Bytes? {
     if request.rangeEnd.isEmpty { return try Self.read(request, &machine) }
     var cursor = try machine.kv.openRange(request)
     if try machine.kv.advance(&cursor, visits: Self.sliceVisits, bytes: Self.sliceBytes) {
       return machine.responseEncoder.encode(cursor.result)
     }
-    begin(LongRange(id: read.id, request: request, cursor: cursor), for: read)
+    let long = LongRange(id: read.id, request: request, takesPieces: takesPieces, cursor: cursor)
+    begin(long, for: read)
     return nil
   }
 

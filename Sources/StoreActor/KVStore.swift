@@ -89,6 +89,8 @@ public actor KVStore {
   /// Reads that were given up in the batch under way.
   private var endedReads: Set<UInt64> = []
   var longReads = LongReadTurns()
+  /// Paced ranges that a compaction waits for.
+  var overtakenRanges: Set<UInt64> = []
   /// Between two slices; ended by an input.
   var longReadsPause = false
   /// When entries were applied or short reads answered.
@@ -229,7 +231,7 @@ public actor KVStore {
     case .flush:
       isEnding = true
       seal()
-    case .continueRangeStream(let id): continueStream(id: id)
+    case .continueRead(let id): continueRead(id: id)
     case .endRead(let id): endedReads.insert(id)
     }
   }
@@ -237,7 +239,7 @@ public actor KVStore {
   /// Together, as a client that goes may leave thousands.
   private func dropEndedReads() {
     readLines.remove(endedReads)
-    longReads.removeAll { endedReads.contains($0.id) }
+    for id in endedReads.sorted() { endLongRead(id) }
     endedReads = []
   }
 
@@ -309,7 +311,7 @@ public actor KVStore {
       if position % Self.prefetchGroup == 0 {
         prefetch(entries[position...].prefix(Self.prefetchGroup))
       }
-      if hasDeferredTxns, Self.isCompaction(entry) { completeDeferredTxns() }
+      if !longReads.isEmpty, Self.isCompaction(entry) { completeDeferredTxns() }
       let left = quota.left(used: usedBytes)
       do {
         try machine.apply(

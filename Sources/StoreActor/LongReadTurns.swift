@@ -1,18 +1,6 @@
 import Base
 
-/// The long reads of one client, of which many hold up others no more than one does.
-final class ReaderTurns {
-  let reader: ClientIdentity?
-  /// The number of the last slice that one of them had, or that was had by anybody before the first one came.
-  var lastSlice: UInt64
-
-  init(_ reader: ClientIdentity?, lastSlice: UInt64) {
-    self.reader = reader
-    self.lastSlice = lastSlice
-  }
-}
-
-/// Long reads under way, and whose turn it is.
+/// Long reads under way, and whose turn it is. Many of one client hold up others no more than one does.
 struct LongReadTurns {
   /// Of the answers that have grown beyond this, one goes on at a time: long lists then end one after the other,
   /// and not all together with all their rows in memory.
@@ -20,44 +8,60 @@ struct LongReadTurns {
 
   /// The id of that one.
   private var ahead: UInt64?
-  private(set) var reads: [LongRead] = []
-  private var slices: UInt64 = 0
+  private var byID: [UInt64: LongRead] = [:]
+  // By id, so that a read that is given up need not be looked for: it is passed over when its turn comes.
+  private var ready = ClientLines<UInt64>()
+  private var outgrown = ClientLines<UInt64>()
 
-  var isEmpty: Bool { reads.isEmpty }
-  var hasReady: Bool { reads.contains(where: \.isReady) }
+  var isEmpty: Bool { byID.isEmpty }
+  var hasReady: Bool { !ready.isEmpty }
 
-  /// - Parameter reader: nil = nobody to share turns with.
-  mutating func add(_ read: LongRead, of reader: ClientIdentity? = nil) {
-    if let reader, let other = reads.first(where: { $0.turns.reader == reader }) {
-      read.turns = other.turns
-    } else {
-      // Behind all that wait: else those who come anew all the time would always be first.
-      read.turns = ReaderTurns(reader, lastSlice: slices)
-    }
-    reads.append(read)
+  subscript(id: UInt64) -> LongRead? { byID[id] }
+
+  /// In the order of their ids, so that a simulation repeats. Looks at all.
+  func reads<Kind: LongRead>(_ kind: Kind.Type) -> [Kind] {
+    byID.values.compactMap { $0 as? Kind }.sorted { $0.id < $1.id }
   }
 
-  /// Takes out the next one for a slice: of the reader whose last one is longest ago, the read that has waited longest.
+  /// Takes a new read, one that needs another slice, or one in the place of another with its id.
+  mutating func add(_ read: LongRead) {
+    byID[read.id] = read
+    guard read.isReady, !read.isInLine else { return }
+    read.isInLine = true
+    ready.append(read.id, of: read.reader)
+  }
+
+  /// What a read has waited for is there.
+  mutating func resume(_ read: LongRead) {
+    read.isReady = true
+    add(read)
+  }
+
+  /// The read whose turn it is. After its slice it is added again, or removed.
   mutating func takeNext() -> LongRead? {
-    var next: (position: Int, lastSlice: UInt64)?
-    if !reads.contains(where: { $0.id == ahead }) { ahead = nil }
-    for (position, read) in reads.enumerated() where read.isReady {
-      guard read.byteCount <= Self.sideBySideBytes || ahead == nil || ahead == read.id else {
-        continue
+    while let (id, reader) = ready.popFirst() {
+      guard let read = byID[id] else { continue }
+      if read.byteCount > Self.sideBySideBytes, ahead != id {
+        guard ahead == nil else {
+          outgrown.append(id, of: reader)
+          continue
+        }
+        ahead = id
       }
-      guard read.turns.lastSlice < next?.lastSlice ?? .max else { continue }
-      next = (position, read.turns.lastSlice)
+      read.isInLine = false
+      if read.isReady { return read }
     }
-    guard let next else { return nil }
-    slices += 1
-    let read = reads.remove(at: next.position)
-    read.turns.lastSlice = slices
-    if read.byteCount > Self.sideBySideBytes { ahead = read.id }
-    return read
+    return nil
   }
 
-  /// It has had its slice, and needs more.
-  mutating func putBack(_ read: LongRead) { reads.append(read) }
-
-  mutating func removeAll(where isGone: (LongRead) -> Bool) { reads.removeAll(where: isGone) }
+  mutating func remove(_ id: UInt64) {
+    byID[id] = nil
+    guard ahead == id else { return }
+    ahead = nil
+    while ahead == nil, let (next, reader) = outgrown.popFirst() {
+      guard byID[next] != nil else { continue }
+      ahead = next
+      ready.append(next, of: reader)
+    }
+  }
 }

@@ -13,6 +13,8 @@ public protocol StoreHost: AnyObject, Sendable {
   func deliver(_ deliveries: [StreamDelivery])
   /// One part of a streamed range; the last one is followed by a reply without message.
   func stream(_ id: UInt64, _ message: Bytes)
+  /// The store goes on after ``StoreInput/continueRead(id:)``.
+  func send(_ answer: AnswerPieces)
   /// What this request writes is applied, its answer takes as long as it takes.
   func deferred(_ id: UInt64)
 

@@ -7,8 +7,8 @@ public struct StoreRead: Sendable {
   public enum Kind: Sendable {
     /// See ``KeyRead``.
     case key(ShortKey)
-    /// Indirect, as a read is copied several times on its way.
-    indirect case range(RangeOperation)
+    /// With `takesPieces` a long answer comes as ``AnswerPieces``. Indirect, as a read is copied several times on its way.
+    indirect case range(RangeOperation, takesPieces: Bool = false)
     /// Only ranges in both branches.
     indirect case txn(Txn)
     /// A range answered in parts; see ``StoreHost/stream(_:_:)``.
@@ -41,7 +41,7 @@ public struct StoreRead: Sendable {
   public var isBrief: Bool {
     switch kind {
     case .key: true
-    case .range(let request): request.rangeEnd.isEmpty
+    case .range(let request, _): request.rangeEnd.isEmpty
     default: false
     }
   }
@@ -50,6 +50,22 @@ public struct StoreRead: Sendable {
     self.id = id
     self.kind = kind
     self.caller = caller
+  }
+}
+
+/// The next bytes of an answer that is sent while it is made. They stand in the place of its reply.
+public struct AnswerPieces: Sendable {
+  public let id: UInt64
+  /// With the first ones: the length of the whole answer.
+  public let announces: Int?
+  public let pieces: [Bytes]
+  public let isLast: Bool
+
+  public init(id: UInt64, announces: Int? = nil, pieces: [Bytes], isLast: Bool = false) {
+    self.id = id
+    self.announces = announces
+    self.pieces = pieces
+    self.isLast = isLast
   }
 }
 
@@ -103,8 +119,8 @@ public enum StoreInput: Sendable {
   case work
   /// The time asked for by ``StoreHost/pause(_:)`` is over.
   case pauseEnded(StorePause)
-  /// The reader of a streamed range has taken most of what was sent, or has gone.
-  case continueRangeStream(id: UInt64)
+  /// The client of a streamed or paced range has taken most of what was sent.
+  case continueRead(id: UInt64)
   /// Nobody waits for this read any more.
   case endRead(id: UInt64)
   /// Writes everything applied to the file; for an orderly end.

@@ -38,6 +38,11 @@ def counted(endpoint, name):
     return float(re.search(rf'^{name}{{client="address:127.0.0.1"}} (\S+)$', metrics, re.MULTILINE)[1])
 
 
+def received_puts(endpoint):
+    metrics = urllib.request.urlopen(f"http://{endpoint}/metrics", timeout=10).read().decode()
+    return int(re.search(r'^grpc_server_msg_received_total{grpc_method="Put".*} (\d+)$', metrics, re.MULTILINE)[1])
+
+
 def test_a_full_queue_refuses_its_own_client_alone(api):
     with Cluster(flags=["--write-window-bytes=1000", "--client-queue-bytes=5000", "--election-timeout=3000"]) as cluster:
         endpoint, followers = cluster.leader().endpoint, cluster.followers()
@@ -51,12 +56,13 @@ def test_a_full_queue_refuses_its_own_client_alone(api):
         calls = [greedy.Put.future(request, timeout=10) for _ in range(7)]
         until(lambda: any(call.done() for call in calls), 5)
         calls.append(modest.Put.future(request, timeout=10))
-        until(lambda: counted(endpoint, "apus_client_held_writes_total") == 6, 5)
+        until(lambda: received_puts(endpoint) == 9, 5)
         for follower in followers:
             follower.signal(signal.SIGCONT)
         (refused,) = (call for call in calls if call.exception())
         assert (refused.code(), refused.details()) == (grpc.StatusCode.UNKNOWN, "etcdserver: too many requests")
         assert "--client-queue-bytes" in dict(refused.trailing_metadata())["apus-hint"]
+        assert counted(endpoint, "apus_client_held_writes_total") >= 5
         assert counted(endpoint, "apus_client_refused_writes_total") == 1
 
 

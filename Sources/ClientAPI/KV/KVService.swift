@@ -29,7 +29,8 @@ struct KVService {
     let request = try RangeOperation(decoding: bytes[...])
     try RequestValidation.validate(request)
     if !request.serializable, turn.isLearner { throw EtcdError.learnerUnsupported }
-    let id = try turn.read(.range(request), request.freshness, for: call)
+    let kind = StoreRead.Kind.range(request, takesPieces: call.rpc.takesPieces)
+    let id = try turn.read(kind, request.freshness, for: call)
     if !request.rangeEnd.isEmpty { call.longRead = id }
   }
 

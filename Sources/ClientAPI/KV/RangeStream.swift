@@ -5,19 +5,6 @@ import HTTP
 import StoreActor
 import SwiftProtobuf
 
-/// A range that is answered in parts: the store reads the next when the client has nearly taken the last.
-final class RangeStream: CallObserver {
-  private let id: UInt64
-  private let turn: Turn
-
-  init(id: UInt64, _ turn: Turn) {
-    self.id = id
-    self.turn = turn
-  }
-
-  func becameWritable() { turn.store.send(.continueRangeStream(id: id)) }
-}
-
 extension KVService {
   func rangeStream(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let request = try RangeOperation(decoding: Bytes(message)[...])
@@ -36,13 +23,13 @@ extension KVService {
       if case .failure(let error) = outcome { call.fail(error) } else { call.finish(.ok) }
     }
     call.longRead = id
-    call.observer = RangeStream(id: id, turn)
+    call.observer = PacedRead(id: id, turn)
   }
 
   /// The store has read one part of a range.
   func received(part message: Bytes, of id: UInt64) {
     guard let call = turn.waiting[id]?.call else { return }
     call.send(message)
-    if call.takesMore { turn.store.send(.continueRangeStream(id: id)) }
+    if call.takesMore { turn.store.send(.continueRead(id: id)) }
   }
 }

@@ -26,6 +26,9 @@ extension CallObserver {
 ///
 /// Services answer with ``reply(_:rest:)`` or ``fail(_:)``, whenever they can: both do nothing if the client has gone.
 final class Call {
+  /// etcd's `maxSendBytes` (v3rpc/grpc.go), and the most that protobuf libraries read.
+  static let answerBytesMax = Int(Int32.max)
+
   let rpc: ServerCall
   let method: APIMethod
   /// nil for calls that come over no connection: in tests, and in the simulator.
@@ -44,6 +47,7 @@ final class Call {
   /// A short request, for the log if it turns out to be slow.
   var request: RememberedRequest?
   var showsToken = false
+  private var isTimeNoted = false
   /// Its request waits until this member has caught up; what arrives behind it waits as well.
   var isParked = false
   var hasCaughtUp = false
@@ -92,10 +96,33 @@ final class Call {
   func reply(_ message: Bytes, rest: ArraySlice<Bytes> = []) {
     guard !isOver else { return }
     let bytes = rest.reduce(message.count) { $0 + $1.count }
+    guard bytes <= Self.answerBytesMax else { return refuseAnswer(bytes: bytes) }
     countSent(bytes: bytes)
     if !rest.isEmpty { connection?.longAnswerBytes += bytes }
     rpc.reply(message: message, rest: rest)
     end(code: 0, responseBytes: bytes)
+  }
+
+  /// The same in several steps. What the client takes for it does not count as the call's time.
+  func reply(_ answer: AnswerPieces) {
+    guard !isOver else { return }
+    if let bytes = answer.announces {
+      guard bytes <= Self.answerBytesMax else { return refuseAnswer(bytes: bytes) }
+      countSent(bytes: bytes)
+      noteTime(code: 0, responseBytes: bytes, failure: nil)
+      isTimeNoted = true
+    }
+    connection?.longAnswerBytes += answer.pieces.reduce(0) { $0 + $1.count }
+    rpc.send(pieces: answer.pieces, announcing: answer.announces)
+    if answer.isLast { finish(.ok) } else { connection?.touch() }
+  }
+
+  private func refuseAnswer(bytes: Int) {
+    var status = GRPCStatus(
+      .resourceExhausted,
+      "grpc: trying to send message larger than max (\(bytes) vs. \(Self.answerBytesMax))")
+    status.hint = "ask for the range in pages, with a limit"
+    finish(status)
   }
 
   func reply(_ message: some SwiftProtobuf.Message) {
@@ -163,7 +190,7 @@ final class Call {
     countEnd(code: code)
     release()
     connection?.touch()
-    noteTime(code: code, responseBytes: responseBytes, failure: failure)
+    if !isTimeNoted { noteTime(code: code, responseBytes: responseBytes, failure: failure) }
   }
 
   private func release() {

@@ -29,6 +29,7 @@ public struct ServerInboxes: Sendable {
     case .part(let id, _), .deferred(let id), .exported(let id, _), .chunks(let id, _, _),
       .encodedJSON(let id, _), .peerResponse(let id, _, _), .worked(let id, _, _):
       inboxes[owner(of: id)].send(input)
+    case .pieces(let answer): inboxes[owner(of: answer.id)].send(input)
     case .forwarded, .relayed, .promote, .propose, .proposeLegacy, .read: inboxes[0].send(input)
     case .tick: for inbox in inboxes.prefix(threads.usedCount) { inbox.send(input) }
     case .softState, .linkChanged, .spaceAlarmSettled, .tokensCountFromEntry, .serve, .shutdown:

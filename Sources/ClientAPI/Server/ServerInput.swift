@@ -8,6 +8,7 @@ public enum ServerInput: Sendable {
   case replies(StoreReplies)
   case watch([StreamDelivery])
   case part(id: UInt64, message: Bytes)
+  case pieces(AnswerPieces)
   case reads([RaftCore.ReadState])
   case softState(RaftCore.SoftState)
   case proposalsDropped([UInt64], RaftCore.DropReason)

@@ -171,6 +171,7 @@ final class Services {
     case .replies(let replies): for reply in replies { turn.answer(reply) }
     case .watch(let deliveries): deliver(deliveries)
     case .part(let id, let message): kv.received(part: message, of: id)
+    case .pieces(let answer): kv.received(answer)
     case .reads(let states): for state in states { turn.confirmed(state) }
     case .softState(let state): leaderChanged(to: state.leader)
     case .proposalsDropped(let ids, let reason): dropped(ids, reason)

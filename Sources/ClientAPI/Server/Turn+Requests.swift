@@ -253,15 +253,18 @@ extension Turn {
     switch (waiter, reply.outcome) {
     case (.call(let call), .message(let first)):
       if !reply.rest.isEmpty {
-        metrics.clients.countLongRead(
-          bytes: reply.rest.reduce(first.count) { $0 + $1.count },
-          of: call.clientName((try? caller(of: call)) ?? .anonymous))
+        countLongRead(bytes: reply.rest.reduce(first.count) { $0 + $1.count }, of: call)
       }
       call.reply(first, rest: reply.rest)
     case (_, .message(let first)) where !reply.rest.isEmpty:
       waiter.answer(.message(first + reply.rest.joined()))
     default: waiter.answer(reply.outcome)
     }
+  }
+
+  func countLongRead(bytes: Int, of call: Call) {
+    metrics.clients.countLongRead(
+      bytes: bytes, of: call.clientName((try? caller(of: call)) ?? .anonymous))
   }
 
   func fail(_ id: UInt64, _ error: EtcdError) {

@@ -110,6 +110,7 @@ public final class BufferedRecordStore {
     try withParts(at: revision) { body(view.join($0)) }
   }
 
+  @inline(__always)
   func withParts<Result>(
     at revision: Revision, _ body: (RecordParts) -> Result
   ) throws(BackendError) -> Result? {
@@ -129,6 +130,12 @@ public final class BufferedRecordStore {
   }
 
   func prefetch(_ revisions: [Revision]) { view.prefetch(revisions) }
+
+  func prefetch(
+    behind position: Int, of revisions: UnsafeBufferPointer<Revision>, reading part: RecordPart
+  ) {
+    view.prefetch(behind: position, of: revisions, reading: part)
+  }
 
   /// Visits records from `first` on, in order of revision, until `body` returns false.
   public func scan(

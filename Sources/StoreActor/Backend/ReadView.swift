@@ -112,14 +112,16 @@ public final class ReadView {
 
   func join(_ parts: RecordParts) -> UnsafeRawBufferPointer { joined.join(parts) }
 
+  @inline(__always)
   func parts(at revision: Revision) throws(BackendError) -> RecordParts? {
-    guard let (stored, value) = try find(revision) else { return nil }
+    var found = cache.record(at: revision)
+    if found == nil { found = try find(revision) }
+    guard let (stored, value) = found else { return nil }
     guard let value, let record = SeparatedRecord(stored) else { return RecordParts(head: stored) }
     return record.parts(value: UnsafeRawBufferPointer(start: value, count: record.place.byteCount))
   }
 
   private func find(_ revision: Revision) throws(BackendError) -> RecordCache.Found? {
-    if let found = cache.record(at: revision) { return found }
     if lastKey == nil { lastKey = try records.last()?.key.baseAddress }
     guard let (key, stored) = try search(revision) else { return nil }
     var found: RecordCache.Found = (stored, nil)
@@ -133,6 +135,12 @@ public final class ReadView {
   }
 
   func prefetch(_ revisions: [Revision]) { cache.prefetch(revisions) }
+
+  func prefetch(
+    behind position: Int, of revisions: UnsafeBufferPointer<Revision>, reading part: RecordPart
+  ) {
+    cache.prefetch(behind: position, of: revisions, reading: part)
+  }
 
   private func read(
     _ part: RecordPart, of stored: UnsafeRawBufferPointer, _ joined: inout JoinedRecord

@@ -21,6 +21,9 @@ struct RecordCache: ~Copyable {
   private static let slotCount = 1 << 19
   private static let byteCount = slotCount * MemoryLayout<Slot>.stride
 
+  private static let slotsAhead = 32
+  private static let recordsAhead = 12
+
   /// Nil while the cache is empty.
   private var slots: UnsafeMutablePointer<Slot>?
 
@@ -33,15 +36,35 @@ struct RecordCache: ~Copyable {
     return (UnsafeRawBufferPointer(start: start, count: Int(slot.byteCount)), slot.value)
   }
 
-  /// Has the processor fetch the beginnings of those records whose places are known; it finds the rest by itself.
+  /// Has the processor fetch a few records at once.
   func prefetch(_ revisions: [Revision]) {
-    guard let slots else { return }
-    for revision in revisions { prefetchMemory(at: slots + Self.index(of: revision), byteCount: 1) }
-    for revision in revisions {
-      guard let (stored, value) = record(at: revision) else { continue }
-      prefetchMemory(at: stored.baseAddress, byteCount: min(stored.count, 320))
-      prefetchMemory(at: value, byteCount: 1024)
+    for revision in revisions { prefetchSlot(of: revision) }
+    for revision in revisions { prefetchRecord(at: revision, reading: .whole) }
+  }
+
+  /// For who reads many, before each: the next ones arrive while this one is copied.
+  func prefetch(
+    behind position: Int, of revisions: UnsafeBufferPointer<Revision>, reading part: RecordPart
+  ) {
+    func due(_ distance: Int) -> Range<Int> {
+      let next = position + distance
+      return ((position == 0 ? 0 : next - 1)..<next).clamped(to: revisions.indices)
     }
+    for ahead in due(Self.slotsAhead) { prefetchSlot(of: revisions[ahead]) }
+    for ahead in due(Self.recordsAhead) { prefetchRecord(at: revisions[ahead], reading: part) }
+  }
+
+  private func prefetchSlot(of revision: Revision) {
+    if let slots { prefetchMemory(at: slots + Self.index(of: revision), byteCount: 1) }
+  }
+
+  /// Its beginning, if its place is known; the processor finds the rest by itself.
+  private func prefetchRecord(at revision: Revision, reading part: RecordPart) {
+    guard let (stored, value) = record(at: revision) else { return }
+    // The length of a value that lies apart stands in the tree.
+    guard part == .whole || value != nil else { return }
+    prefetchMemory(at: stored.baseAddress, byteCount: min(stored.count, 320))
+    if part == .whole { prefetchMemory(at: value, byteCount: 1024) }
   }
 
   mutating func insert(_ found: Found, at revision: Revision) {

@@ -19,6 +19,8 @@ public struct EncodedRows: Equatable, Sendable {
 
   public var isEmpty: Bool { count == 0 }
 
+  var pieces: [Bytes] { isEmpty ? [] : closed + [open] }
+
   /// Adds an encoded mvccpb.KeyValue.
   ///
   /// - Parameter following: rows that are expected behind it, of about the same size.
@@ -42,7 +44,7 @@ public struct EncodedRows: Equatable, Sendable {
   /// The rows one by one: for tests and simulation.
   public var records: [Bytes] {
     var writer = ProtobufWriter()
-    for piece in closed + [open] { writer.raw(piece) }
+    for piece in pieces { writer.raw(piece) }
     return writer.bytes.withUnsafeBytes { bytes in
       var reader = ProtobufReader(bytes)
       var records: [Bytes] = []

@@ -112,43 +112,49 @@ extension KeyValueMachine {
     return cursor.isDone
   }
 
-  /// At least one key or row is looked at.
-  private func run(_ cursor: inout RangeCursor, visits: Int, bytes: Int) {
+  /// The same for who knows that nothing of the cursor's revision is removed. At least one key or row is looked at.
+  func run(_ cursor: inout RangeCursor, visits: Int, bytes: Int) {
+    guard cursor.sorter != nil else { return scan(&cursor, visits: visits, bytes: bytes) }
     if cursor.rest != nil {
-      if cursor.sorter == nil {
-        scan(&cursor, visits: visits, bytes: bytes)
-      } else {
-        scanToSort(&cursor, visits: visits, bytes: bytes)
-      }
+      scanToSort(&cursor, visits: visits, bytes: bytes)
       // What sorting takes is work for another slice, if slices are wanted at all.
       if cursor.rest != nil || visits != .max { return }
     }
     collect(&cursor, visits: visits, bytes: bytes)
   }
 
+  /// Keys first and then their records, which are read quicker when the next ones are known.
   private func scan(_ cursor: inout RangeCursor, visits: Int, bytes: Int) {
-    guard let bounds = cursor.rest else { return }
-    prefetch(bounds, at: cursor.revision, rows: min(visits, cursor.recordsWanted, 256))
-    let before = cursor.rows.byteCount
-    let end = index.scan(bounds, at: cursor.revision, visitsMax: visits) { visible in
-      if cursor.wantsRow {
-        withRow(visible, keysOnly: cursor.keysOnly) { cursor.add($0) }
-      }
-      cursor.addToCount()
-      return !cursor.hasAll && cursor.rows.byteCount - before < bytes
+    if cursor.keysOnly { return scanKeys(&cursor, visits: visits, bytes: bytes) }
+    if cursor.unread.count < visits { findRecords(&cursor, visits: visits - cursor.unread.count) }
+    let (revisions, before) = (cursor.unread.prefix(visits), cursor.rowBytes)
+    let count = store.withParts(at: revisions, reading: cursor.onlyMeasures ? .length : .whole) {
+      cursor.add($0)
+      return cursor.rowBytes - before < bytes
     }
+    cursor.unread.removeFirst(count)
+  }
+
+  private func findRecords(_ cursor: inout RangeCursor, visits: Int) {
+    guard let bounds = cursor.rest else { return }
+    var found = Array(cursor.unread)
+    found.reserveCapacity(min(visits, cursor.rowsWanted, 1_000) + found.count)
+    let end = index.scan(bounds, at: cursor.revision, visitsMax: visits) { visible in
+      if cursor.countKey() { found.append(visible.mark.revision) }
+      return !cursor.hasAll
+    }
+    cursor.unread = found[...]
     scanned(&cursor, end)
   }
 
-  /// Asked for together, records come from memory side by side instead of one after the other.
-  private func prefetch(_ bounds: KeyBounds, at revision: Int64, rows: Int) {
-    var revisions: [Revision] = []
-    revisions.reserveCapacity(rows)
-    _ = index.scan(bounds, at: revision, visitsMax: rows) {
-      revisions.append($0.mark.revision)
-      return true
+  private func scanKeys(_ cursor: inout RangeCursor, visits: Int, bytes: Int) {
+    guard let bounds = cursor.rest else { return }
+    let before = cursor.rowBytes
+    let end = index.scan(bounds, at: cursor.revision, visitsMax: visits) { visible in
+      if cursor.countKey() { withRow(visible, keysOnly: true) { cursor.add($0) } }
+      return !cursor.hasAll && cursor.rowBytes - before < bytes
     }
-    store.prefetch(revisions)
+    scanned(&cursor, end)
   }
 
   private func scanned(_ cursor: inout RangeCursor, _ end: KeyIndex.ScanEnd) {

@@ -7,8 +7,10 @@ public struct RangeCursor: Sendable {
   public let revision: Int64
   /// The store's revision when the read began: the header's.
   public let headerRevision: Int64
-  /// Rows read and not dropped yet.
+  /// Rows read and not taken yet.
   public private(set) var rows = EncodedRows()
+  /// Of all rows so far, kept or not.
+  private(set) var rowBytes = 0
   /// Visible keys in the range. Final once ``isDone``; known earlier for a read of the current state.
   public private(set) var count: Int64 = 0
 
@@ -16,10 +18,15 @@ public struct RangeCursor: Sendable {
   let keysOnly: Bool
   private let limit: Int
   private let countsOnly: Bool
-  private var rowsTotal = 0
+  /// Keys that were found to be rows, in key order.
+  private var rowsFound = 0
+  private var rowsRead = 0
+  private(set) var onlyMeasures = false
   private(set) var countIsKnown = false
   /// What is left to scan; nil when that is done.
   var rest: KeyBounds?
+  /// Of rows that the scan has found, and whose records are yet to be read.
+  var unread: ArraySlice<Revision> = []
   /// Rows wait here if key order is not the answer's.
   var sorter: RowSorter?
 
@@ -34,12 +41,12 @@ public struct RangeCursor: Sendable {
     if !Self.isPlain(request) { sorter = RowSorter(request) }
   }
 
-  public var isDone: Bool { rest == nil && sorter == nil }
+  public var isDone: Bool { rest == nil && unread.isEmpty && sorter == nil }
 
   /// Further rows were cut off by the limit. Final once ``isDone``.
   public private(set) var more = false
 
-  /// The whole answer, if rows were never dropped.
+  /// The whole answer, if no rows were taken.
   public var result: RangeResult {
     var result = RangeResult(revision: headerRevision)
     result.rows = rows
@@ -48,15 +55,26 @@ public struct RangeCursor: Sendable {
     return result
   }
 
-  /// The rows read so far have left as a part of a streamed answer.
-  public mutating func dropRows() { rows = EncodedRows() }
+  /// For an answer that leaves in parts.
+  public mutating func takeRows() -> EncodedRows {
+    defer { rows = EncodedRows() }
+    return rows
+  }
+
+  /// A cursor that goes the rest of this one's way, and keeps nothing of the rows but ``rowBytes``.
+  func measuring() -> RangeCursor {
+    assert(sorter == nil, "only key order is measured")
+    var copy = self
+    copy.rows = EncodedRows()
+    copy.onlyMeasures = true
+    return copy
+  }
 
   // MARK: - Reading
 
-  var wantsRow: Bool { sorter.map { !$0.hasAll } ?? (rowsTotal < limit) }
-  /// Records that a read in key order has yet to copy, at most.
-  var recordsWanted: Int { keysOnly ? 0 : limit - rowsTotal }
-  var hasAll: Bool { countIsKnown && !wantsRow }
+  /// By a read in key order, at most.
+  var rowsWanted: Int { limit - rowsFound }
+  var hasAll: Bool { countIsKnown && (sorter?.hasAll ?? (rowsFound >= limit)) }
 
   /// The count is final from the start, so that reading may stop at the limit.
   mutating func knowCount(_ count: Int) {
@@ -65,9 +83,22 @@ public struct RangeCursor: Sendable {
     if hasAll { endScan() }
   }
 
+  /// A read in key order meets a visible key.
+  ///
+  /// - Returns: whether it is one of the rows.
+  mutating func countKey() -> Bool {
+    addToCount()
+    guard rowsFound < limit else { return false }
+    rowsFound += 1
+    return true
+  }
+
+  @inline(__always)
   mutating func add(_ row: RecordParts) {
-    rows.append(row, following: countIsKnown ? min(Int(count), limit) - rowsTotal - 1 : 0)
-    rowsTotal += 1
+    rowsRead += 1
+    rowBytes += FieldSize.content(row.byteCount)
+    guard !onlyMeasures else { return }
+    rows.append(row, following: countIsKnown ? min(Int(count), limit) - rowsRead : 0)
   }
 
   mutating func addToCount() {
@@ -76,7 +107,7 @@ public struct RangeCursor: Sendable {
 
   mutating func endScan() {
     rest = nil
-    if sorter == nil { more = !countsOnly && count > Int64(rowsTotal) }
+    if sorter == nil { more = !countsOnly && count > Int64(rowsFound) }
   }
 
   mutating func endSorting() {

@@ -23,6 +23,14 @@ public protocol RecordStore {
   /// The same, for who copies it anyway.
   func withParts(at revision: Revision, _ body: (RecordParts) -> Void)
 
+  /// The same with one record after the other, until `body` returns false.
+  ///
+  /// - Parameter part: what `body` will read of them.
+  /// - Returns: how many it was called with.
+  func withParts(
+    at revisions: ArraySlice<Revision>, reading part: RecordPart, _ body: (RecordParts) -> Bool
+  ) -> Int
+
   /// A hint: these records will be read in a moment.
   func prefetch(_ revisions: [Revision])
 
@@ -43,6 +51,15 @@ public protocol RecordStore {
 extension RecordStore {
   public func withParts(at revision: Revision, _ body: (RecordParts) -> Void) {
     withRecord(at: revision) { body(RecordParts(head: $0)) }
+  }
+
+  public func withParts(
+    at revisions: ArraySlice<Revision>, reading part: RecordPart, _ body: (RecordParts) -> Bool
+  ) -> Int {
+    let last = revisions.firstIndex { revision in
+      withRecord(at: revision) { !body(RecordParts(head: $0)) }
+    }
+    return last.map { $0 + 1 - revisions.startIndex } ?? revisions.count
   }
 
   public func prefetch(_ revisions: [Revision]) {}

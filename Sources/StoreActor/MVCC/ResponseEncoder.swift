@@ -63,6 +63,12 @@ public struct ResponseEncoder: Sendable {
     return splice(Size.txn(result, header) - Size.spliced(.txn(result))) { $0.txn(result, header) }
   }
 
+  /// What stands before the rows of a range, and behind them.
+  func frame(of result: RangeResult) -> (beginning: Bytes, ending: Bytes) {
+    let ending = write(Size.ending(result)) { $0.ending(result) }
+    return (headerField(revision: result.revision), ending)
+  }
+
   /// A RangeStreamResponse with the rows read since the last part. Header, `more` and `count` stand in the last one only.
   func streamPart(_ result: RangeResult, isLast: Bool) -> Bytes {
     let header = header(result.revision)
@@ -114,7 +120,7 @@ public struct ResponseEncoder: Sendable {
     guard !gaps.isEmpty else { return [frame] }
     var (pieces, start) = ([Bytes](), 0)
     for (offset, rows) in gaps {
-      pieces += [Bytes(frame[start..<offset])] + rows.closed + [rows.open]
+      pieces += [Bytes(frame[start..<offset])] + rows.pieces
       start = offset
     }
     return (pieces + [Bytes(frame[start...])]).filter { !$0.isEmpty }
@@ -139,8 +145,11 @@ private struct Header {
 /// Encoded sizes, needed before the content because every nested message starts with its length.
 private enum Size {
   static func range(_ result: RangeResult, _ header: Header) -> Int {
-    header.fieldSize + result.rows.byteCount + (result.more ? 2 : 0)
-      + FieldSize.integer(result.count)
+    header.fieldSize + result.rows.byteCount + ending(result)
+  }
+
+  static func ending(_ result: RangeResult) -> Int {
+    (result.more ? 2 : 0) + FieldSize.integer(result.count)
   }
 
   static func put(_ result: PutResult, _ header: Header) -> Int {
@@ -211,6 +220,10 @@ private struct ResponseWriter {
   mutating func range(_ result: RangeResult, _ header: Header) {
     self.header(header)
     rows(result.rows)
+    ending(result)
+  }
+
+  mutating func ending(_ result: RangeResult) {
     if result.more { output.integer(3, 1) }
     output.integer(4, result.count)
   }

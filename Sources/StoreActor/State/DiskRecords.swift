@@ -28,6 +28,22 @@ public struct DiskRecords: RecordStore {
     known(revision) { () throws(BackendError) in try buffers.withParts(at: revision, body) }
   }
 
+  public func withParts(
+    at revisions: ArraySlice<Revision>, reading part: RecordPart, _ body: (RecordParts) -> Bool
+  ) -> Int {
+    revisions.withUnsafeBufferPointer { revisions in
+      for (position, revision) in revisions.enumerated() {
+        buffers.prefetch(behind: position, of: revisions, reading: part)
+        let goesOn = known(revision) { () throws(BackendError) in
+          try buffers.withParts(at: revision, body)
+        }
+        guard goesOn else { return position + 1 }
+      }
+      return revisions.count
+    }
+  }
+
+  @inline(__always)
   private func known<Result>(
     _ revision: Revision, _ read: () throws(BackendError) -> Result?
   ) -> Result {

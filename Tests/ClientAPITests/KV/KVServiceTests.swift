@@ -177,7 +177,7 @@ import Testing
     let id = try #require(server.takeReads().first).read.id
     func continued() -> Int {
       server.member.takeStoreInputs().count { input in
-        if case .continueRangeStream(id) = input { true } else { false }
+        if case .continueRead(id) = input { true } else { false }
       }
     }
     server.receive(.part(id: id, message: [1]))
@@ -191,6 +191,16 @@ import Testing
     server.receive(.replies([StoreReply(id: id, outcome: .message([]))]))
     #expect(client.messages == [[1], [2]])
     #expect(client.status?.isOK == true)
+  }
+
+  @Test func anAnswerBeyondTheLimitIsRefusedAndReadNoFurther() throws {
+    let server = try TestServer()
+    let (client, _) = try server.call(.range, range("a", to: "z", serializable: true))
+    let id = try #require(server.takeReads().first).read.id
+    server.receive(.pieces(AnswerPieces(id: id, announces: 1 << 31, pieces: [[1]])))
+    #expect(client.status?.code == .resourceExhausted && client.messages.isEmpty)
+    let inputs = server.member.takeStoreInputs()
+    #expect(inputs.map { if case .endRead(id) = $0 { true } else { false } } == [true])
   }
 
   // MARK: - Transactions

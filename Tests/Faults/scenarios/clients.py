@@ -8,9 +8,9 @@ import threading
 import time
 
 import grpc
+import http2
 from load import varint
 
-from .. import http2
 from ..recorder import Stubs
 from .base import scenario
 from .processes import kill_leader, move_leader, pause_leader

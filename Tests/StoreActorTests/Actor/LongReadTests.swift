@@ -80,13 +80,13 @@ struct LongReadTests {
   /// With each slice somebody new comes, who stays as well.
   @Test func newReadersDoNotStarveThoseWhoWait() {
     var turns = LongReadTurns()
-    turns.add(LongRead(id: 1), of: .connection(1))
+    turns.add(LongRead(id: 1))
     var slices = 0
     for id in 2...100 as ClosedRange<UInt64> {
-      turns.add(LongRead(id: id), of: .connection(id))
+      turns.add(LongRead(id: id))
       guard let next = turns.takeNext() else { continue }
       if next.id == 1 { slices += 1 }
-      turns.putBack(next)
+      turns.add(next)
     }
     #expect(slices >= 3)
   }
@@ -97,14 +97,24 @@ struct LongReadTests {
       override var byteCount: Int { slices * LongReadTurns.sideBySideBytes }
     }
     var turns = LongReadTurns()
-    for id in 1...10 as ClosedRange<UInt64> { turns.add(Growing(id: id), of: .connection(id / 10)) }
+    for id in 1...10 as ClosedRange<UInt64> {
+      let read = Growing(id: id)
+      read.reader = .connection(id / 10)
+      turns.add(read)
+    }
     var ended: [UInt64] = []
     while let read = turns.takeNext() as? Growing {
       read.slices += 1
-      if read.slices == 30 { ended.append(read.id) } else { turns.putBack(read) }
-      #expect(turns.reads.count { $0.byteCount > 2 * LongReadTurns.sideBySideBytes } <= 1)
+      turns.add(read)
+      if read.slices == 30 {
+        ended.append(read.id)
+        turns.remove(read.id)
+      }
+      // One is given up while it waits for the one that is ahead.
+      if ended.isEmpty, read.slices == 29 { turns.remove(2) }
+      #expect(turns.reads(Growing.self).count { $0.slices > 2 } <= 1)
     }
-    #expect(ended.count == 10 && ended.prefix(2).contains(10))
+    #expect(ended.count == 9 && ended.prefix(2).contains(10) && turns.isEmpty)
   }
 
   @Test func theyRunOnWhenNobodyElseIsServed() throws {
@@ -215,7 +225,7 @@ struct LongReadTests {
         let response = try Etcdserverpb_RangeStreamResponse(serializedBytes: part)
         sizes.append(response.rangeResponse.kvs.count)
         try merged.merge(serializedBytes: response.rangeResponse.serializedBytes() as Bytes)
-        harness.store.inbox.send(.continueRangeStream(id: read))
+        harness.store.inbox.send(.continueRead(id: read))
       }
       if !harness.record.parts.isEmpty && harness.reply(to: read) == nil { harness.forget() }
     }

@@ -17,6 +17,7 @@ final class StoreHarness {
   struct Record {
     var replies: [StoreReply] = []
     var parts: [Bytes] = []
+    var pieces: [AnswerPieces] = []
     var pauses: [StorePause] = []
     /// Calls that may take as long as they want.
     var deferred: [UInt64] = []
@@ -228,6 +229,7 @@ private final class RecordingHost: StoreHost {
 
   func reply(_ replies: StoreReplies) { told.value.withLock { $0.replies += replies } }
   func stream(_ id: UInt64, _ message: Bytes) { told.value.withLock { $0.parts.append(message) } }
+  func send(_ answer: AnswerPieces) { told.value.withLock { $0.pieces.append(answer) } }
   func deferred(_ id: UInt64) { told.value.withLock { $0.deferred.append(id) } }
   func proposeAsLeader(
     _ term: Term, _ caller: AuthCaller, _ requests: [(InternalRequestEnvelope.Kind, Bytes)]

@@ -146,7 +146,7 @@ struct RangeTests {
     var round = 0
     while try !machine.advance(&cursor, visits: 10) {
       rows += cursor.rows.records
-      cursor.dropRows()
+      _ = cursor.takeRows()
       try machine.put("k\(150 + round)", "new")
       machine.delete("k\(190 - round)")
       try machine.put("k1\(round)", "between")

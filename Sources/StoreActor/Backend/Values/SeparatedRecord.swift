@@ -28,6 +28,7 @@ struct SeparatedRecord {
   private let headCount: Int
 
   /// Nil for a record that is stored whole.
+  @inline(__always)
   init?(_ stored: UnsafeRawBufferPointer) {
     guard stored.count >= Self.headerBytes, stored.count <= Self.bytesMax,
       stored.littleEndian(UInt32.self, at: 0) == Self.mark
@@ -43,6 +44,7 @@ struct SeparatedRecord {
   }
 
   /// The record, byte for byte as it was.
+  @inline(__always)
   func parts(value: UnsafeRawBufferPointer) -> RecordParts {
     RecordParts(
       head: UnsafeRawBufferPointer(rebasing: fields[..<headCount]),

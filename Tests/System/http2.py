@@ -1,4 +1,4 @@
-"""A bare HTTP/2 client: many calls on one connection, as fast as Python can, and broken frames."""
+"""A bare HTTP/2 client: many calls on one connection, as fast as Python can; broken frames; a client that does not read."""
 
 import socket
 import struct
@@ -75,4 +75,36 @@ class Connection:
                 return
 
     def close(self):
+        self.socket.close()
+
+
+class SlowCall:
+    """Sends a request, and waits for the length of its answer. No more than the first window, 64 KiB, can follow."""
+
+    def __init__(self, endpoint, path, message):
+        host, port = endpoint.rsplit(":", 1)
+        self.socket = socket.create_connection((host, int(port)), timeout=20)
+        self.input = self.socket.makefile("rb")
+        self.socket.sendall(PREFACE + frame(SETTINGS, 0, 0) + request(1, path, message))
+        self.data = bytearray()
+        while len(self.data) < 5:
+            assert self.read_frame(), "the call has ended without an answer"
+        self.announced = int.from_bytes(self.data[1:5], "big")
+
+    def read_frame(self):
+        """False after the last one."""
+        size, kind, flags, _ = struct.unpack(">3sBBI", self.input.read(9))
+        payload = self.input.read(int.from_bytes(size, "big"))
+        if kind == DATA:
+            self.data += payload
+        return not (kind == RESET or (kind == HEADERS and flags & END_STREAM))
+
+    def answer(self):
+        self.socket.sendall(b"".join(frame(WINDOW, 0, stream, struct.pack(">I", 1 << 30)) for stream in (0, 1)))
+        while self.read_frame():
+            pass
+        return bytes(self.data[5:])
+
+    def close(self):
+        self.input.close()
         self.socket.close()

@@ -1,0 +1,33 @@
+import Actors
+import HTTP
+import StoreActor
+
+/// A read that the store goes on with when the client has nearly taken what it was sent.
+final class PacedRead: CallObserver {
+  /// With less waiting the store reads on at once, while that is sent.
+  fileprivate static let queuedBytesMax = 512 << 10
+
+  private let id: UInt64
+  private let turn: Turn
+
+  init(id: UInt64, _ turn: Turn) {
+    self.id = id
+    self.turn = turn
+  }
+
+  func becameWritable() { turn.store.send(.continueRead(id: id)) }
+}
+
+extension KVService {
+  /// The store has read more of a long range.
+  func received(_ answer: AnswerPieces) {
+    guard let call = turn.waiting[answer.id]?.call else { return }
+    if let bytes = answer.announces {
+      turn.countLongRead(bytes: bytes, of: call)
+      call.observer = PacedRead(id: answer.id, turn)
+    }
+    if answer.isLast { _ = turn.waiting.take(answer.id) }
+    call.reply(answer)
+    if call.queuedBytes < PacedRead.queuedBytesMax { call.observer?.becameWritable() }
+  }
+}

@@ -1,0 +1,84 @@
+import Base
+import EtcdAPI
+
+/// The rest of a long range, read as fast as its client takes it: the answer is never in memory as a whole.
+///
+/// gRPC tells a message's length before its first byte. So the rows are measured first, and once that length has left,
+/// nothing may keep them from following: not a compaction, not a snapshot, not a change of rights.
+final class PacedRange: LongRead {
+  /// A range that has not ended with so much of an answer is paced.
+  static let bytesMin = 512 << 10
+
+  var cursor: RangeCursor
+  /// What follows the last row.
+  let ending: Bytes
+
+  init(_ range: LongRange, ending: Bytes) {
+    cursor = range.cursor
+    self.ending = ending
+    super.init(id: range.id)
+    reader = range.reader
+  }
+}
+
+extension KVStore {
+  // Measuring copies nothing, and leaves the records' places known: both do more in a slice than other reads.
+  private static let measuredVisits = 4 * sliceVisits
+  private static let measuredBytes = 4 * sliceBytes
+  private static let pacedVisits = 2 * sliceVisits
+  /// The row that goes beyond this still fits the piece, if it is an ordinary one.
+  private static let pacedBytes = EncodedRows.pieceBytes - (16 << 10)
+
+  /// One slice of finding out how long the answer will be. After the last the answer begins.
+  ///
+  /// - Returns: what goes on.
+  func measure(_ read: LongRange) throws(KVError) -> LongRead {
+    guard installing == nil else {
+      // The snapshot may take the rows away: nothing is announced.
+      (read.takesPieces, read.measuring) = (false, nil)
+      return read
+    }
+    var rest = read.measuring.take() ?? read.cursor.measuring()
+    guard try machine.kv.advance(&rest, visits: Self.measuredVisits, bytes: Self.measuredBytes)
+    else {
+      read.measuring = rest
+      return read
+    }
+    let (beginning, ending) = machine.responseEncoder.frame(of: rest.result)
+    let paced = PacedRange(read, ending: ending)
+    host.send(
+      AnswerPieces(
+        id: read.id, announces: beginning.count + rest.rowBytes + ending.count,
+        pieces: [beginning] + paced.cursor.takeRows().pieces))
+    return paced
+  }
+
+  /// Reads and sends a slice.
+  ///
+  /// - Returns: whether that was the last.
+  func sendSlice(of read: PacedRange) -> Bool {
+    machine.kv.run(&read.cursor, visits: Self.pacedVisits, bytes: Self.pacedBytes)
+    let isLast = read.cursor.isDone
+    let pieces = read.cursor.takeRows().pieces + (isLast ? [read.ending] : [])
+    guard !pieces.isEmpty else { return false }
+    host.send(AnswerPieces(id: read.id, pieces: pieces, isLast: isLast))
+    read.isReady = overtakenRanges.contains(read.id)
+    return isLast
+  }
+
+  /// A compaction waits for the ranges whose rows it would remove, so these no longer wait for their clients.
+  func hurryPacedRanges(before revision: Int64) {
+    for read in longReads.reads(PacedRange.self) where read.cursor.revision < revision {
+      overtakenRanges.insert(read.id)
+      longReads.resume(read)
+    }
+  }
+
+  /// Reads all that was announced, before the store is replaced.
+  func completePacedRanges() {
+    for read in longReads.reads(PacedRange.self) {
+      while !sendSlice(of: read) {}
+      endLongRead(read.id)
+    }
+  }
+}

@@ -1,0 +1,80 @@
+"""A long list is made as fast as its client takes it."""
+
+import contextlib
+import hashlib
+
+import grpc
+import pytest
+from harness import Cluster
+from http2 import SlowCall
+from load import fill, memory_mib, settle
+
+KEYS = 20_000
+
+
+@pytest.fixture
+def cluster():
+    with Cluster(("apus",)) as cluster:
+        fill(cluster.endpoints[0], KEYS, size=1000)
+        yield cluster
+
+
+def everything(api, **more):
+    return api.rpc.RangeRequest(key=b"bench/", range_end=b"bench0", **more)
+
+
+def stub(api, cluster):
+    return api.grpc.KVStub(grpc.insecure_channel(cluster.endpoints[0], options=[("grpc.max_receive_message_length", -1)]))
+
+
+def slow_list(api, cluster):
+    return contextlib.closing(SlowCall(cluster.endpoints[0], b"/etcdserverpb.KV/Range", everything(api).SerializeToString()))
+
+
+def digest(message):
+    return hashlib.sha256(message if isinstance(message, bytes) else message.SerializeToString()).hexdigest()
+
+
+def test_clients_that_do_not_read_cost_little_memory(api, cluster):
+    settle(cluster, cluster.endpoints[0])
+    expected = stub(api, cluster).Range(everything(api), timeout=20)
+    before = memory_mib(cluster, "RssAnon")
+    with contextlib.ExitStack() as stack:
+        calls = [stack.enter_context(slow_list(api, cluster)) for _ in range(30)]
+        assert {call.announced for call in calls} == {expected.ByteSize()}
+        # Others are served meanwhile, also with as much.
+        assert len(stub(api, cluster).Range(everything(api), timeout=20).kvs) == KEYS
+        assert memory_mib(cluster, "RssAnon") - before < 80, "the answers have 600 MB"
+        assert digest(calls[0].answer()) == digest(expected)
+
+
+def test_an_answer_that_has_begun_outlasts_compaction_and_defragmentation(api, cluster):
+    kv = stub(api, cluster)
+    expected = kv.Range(everything(api), timeout=20)
+    with slow_list(api, cluster) as call:
+        cluster.ctl("defrag", check=True)
+        revision = kv.DeleteRange(api.rpc.DeleteRangeRequest(key=b"bench/", range_end=b"bench0"), timeout=20).header.revision
+        kv.Compact(api.rpc.CompactionRequest(revision=revision, physical=True), timeout=20)
+        cluster.ctl("defrag", check=True)
+        assert cluster.members[0].status()["dbSize"] < 2 << 20, "tombstones at most"
+        assert digest(call.answer()) == digest(expected)
+
+
+def test_the_same_as_an_answer_that_is_made_at_once(api, cluster):
+    """Which is what a client gets that wants it compressed."""
+    kv = stub(api, cluster)
+    earlier = cluster.members[0].status()["header"]["revision"] * 3 // 4
+    for more in ({}, {"limit": 5000}, {"keys_only": True}, {"revision": earlier}, {"revision": earlier, "limit": 2000}):
+        request = everything(api, **more)
+        paced = kv.Range(request, timeout=20)
+        assert paced.ByteSize() > 512 << 10, more
+        assert digest(paced) == digest(kv.Range(request, timeout=20, compression=grpc.Compression.Gzip)), more
+
+
+def test_a_client_with_a_limit_hears_of_the_length_and_goes_on(api, cluster):
+    kv = api.grpc.KVStub(grpc.insecure_channel(cluster.endpoints[0]))
+    with pytest.raises(grpc.RpcError) as refused:
+        kv.Range(everything(api), timeout=20)
+    assert refused.value.code() == grpc.StatusCode.RESOURCE_EXHAUSTED
+    assert len(kv.Range(everything(api, limit=3000), timeout=20).kvs) == 3000
+    assert len(cluster.ctl("get", "--prefix", "bench/", "-w", "fields", check=True).stdout.split('"Key"')) == KEYS + 1
