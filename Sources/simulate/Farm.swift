@@ -26,6 +26,7 @@ struct Farm {
         + "\(counts.events) events, \(counts.snapshots) snapshots, \(counts.crashes) crashes, "
         + "\(counts.membershipChanges) membership changes, \(counts.keepAlives) lease promises, "
         + "\(counts.expiries) expiries, \(counts.compactions) compactions, "
+        + "\(counts.tornCommits) torn and \(counts.refusedCommits) refused commits of stores, "
         + "\(failures.count) failures"
     }
   }

@@ -12,7 +12,6 @@ import re
 import subprocess
 import threading
 import time
-import urllib.request
 from concurrent.futures import ProcessPoolExecutor
 
 import grpc
@@ -418,15 +417,15 @@ def full_quota(kind, seconds=600):
 
 
 def full_quota_typed(kind, seconds=600):
-    """The same by `dd | etcdctl put`. Times are the member's own: how many puts took up to so many seconds."""
-    with Cluster((kind,) * 3, flags=SMALL_QUOTA) as cluster:
+    """The same by `dd | etcdctl put`. Times are the member's own, from its log: of those puts that took more than 30 ms."""
+    with Cluster((kind,) * 3, flags=[*SMALL_QUOTA, "--warning-unary-request-duration=30ms"]) as cluster:
         line = f"dd if=/dev/urandom bs=1024 count=1024 status=none | {ETCDCTL['3.5']} --endpoints {cluster.endpoints[0]} put key"
-        end, failed = time.monotonic() + seconds, 0
+        end, puts, failed = time.monotonic() + seconds, 0, 0
         while time.monotonic() < end:
             failed += subprocess.run(line, shell=True, capture_output=True, check=False).returncode != 0
-        metrics = urllib.request.urlopen(cluster.members[0].client_url + "/metrics", timeout=10).read().decode()
-        buckets = re.findall(r'^etcd_server_request_duration_seconds_bucket\{.*"Put".*le="(.*)"\} (\d+)$', metrics, re.MULTILINE)
-        return {"failed": failed, "puts": dict(buckets), "file-mib": cluster.members[0].status()["dbSize"] >> 20}
+            puts += 1
+        slow = re.findall(r'"time spent":"([^"]*)".*KV/Put', cluster.members[0].log_text())
+        return {"puts": puts, "failed": failed, "slow": slow, "file-mib": cluster.members[0].status()["dbSize"] >> 20}
 
 
 MEASURES = {"restart": restart, "ranges": ranges, "cost": cost, "crowd": crowd, "defrag": defrag, "leases": leases,

@@ -16,6 +16,9 @@ enum MemberOutput: Sendable {
   case proposed(UInt64, Bytes)
   case persisted(UInt64)
   case logFailed(String)
+  /// The store has found no room.
+  case commitRefused
+  case compacted
   /// A client hears from the member's server.
   case received(SimulatedCall, Bytes)
   case ended(SimulatedCall, GRPCStatus)
@@ -85,6 +88,8 @@ final class MemberNode {
   var unproposed: [SimulatedCall] = []
   /// A power cut is under way inside a write.
   var losesPower = false
+  /// The same inside the next commit of its store.
+  var losesPowerInCommit = false
 
   // The oracle's.
   var promisedTerm: Term = 0

@@ -31,7 +31,7 @@ extension MemberWorld {
       log: log, segmentsKept: 5, executor: logThread, host: SimulatedLogHost(outbox))
     let writer = BackendWriter(
       backend: backend, inbox: backendInbox, executor: backendThread,
-      host: SimulatedBackendHost(writer: backendInbox, store: storeInbox))
+      host: SimulatedBackendHost(writer: backendInbox, store: storeInbox, outbox: outbox))
     let store = KVStore(
       machine: machine, backend: backend, inbox: storeInbox, backendInbox: backendInbox,
       settings: KVStore.Settings(

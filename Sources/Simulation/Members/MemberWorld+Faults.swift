@@ -51,9 +51,11 @@ extension MemberWorld {
     for node in chosen where node.actors != nil { crash(node, power: false, "is killed") }
   }
 
-  /// At once, or at one of the next system calls of the log.
+  /// At once, at one of the next system calls of the log, or in the store's next commit.
   private func cutPower(_ node: MemberNode) {
-    if chance(1, of: 2) {
+    if chance(1, of: 3) {
+      node.losesPowerInCommit = true
+    } else if chance(1, of: 2) {
       crash(node, power: true, "loses power")
     } else {
       node.losesPower = true
@@ -117,6 +119,7 @@ extension MemberWorld {
     for node in nodes {
       node.pausedUntil = min(node.pausedUntil, now)
       node.files.setFull(false)
+      node.losesPowerInCommit = false
       if node.losesPower, node.actors != nil { crash(node, power: true, "loses power") }
       if node.actors == nil, !node.isRemoved { try start(node) }
     }

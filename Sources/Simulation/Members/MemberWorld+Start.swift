@@ -10,6 +10,7 @@ import StoreActor
 
 extension MemberWorld {
   static let logDirectory = "/wal"
+  static let valueFileBytes = 1 << 10
 
   static var logOptions: WriteAheadLog.Options {
     var options = WriteAheadLog.Options()
@@ -125,7 +126,9 @@ extension MemberWorld {
     do {
       var options = BackendOptions(mapBytes: 1 << 28, noSync: true)
       // Every other member keeps the workload's short values in files.
-      if node.slot % 2 == 0 { (options.longValueBytes, options.valueFileBytes) = (1, 1 << 10) }
+      if node.slot % 2 == 0 {
+        (options.longValueBytes, options.valueFileBytes) = (1, Self.valueFileBytes)
+      }
       let backend = try Backend.open(directory: node.folder, options: options)
       guard backend.progress.consistentIndex < position.index else { return backend }
       let path = MemberNode.receivedPath(position.index, in: node.folder)
@@ -162,25 +165,12 @@ extension MemberWorld {
     node.stop()
     forgetClients(of: node)
     node.pausedUntil = 0
-    node.losesPower = false
+    (node.losesPower, node.losesPowerInCommit) = (false, false)
     // Whoever restarts the process has made room.
     node.files.setFull(false)
     node.files.restart(power: power)
     moveStore(node)
     queue.add(.restart(node.slot), at: now + UInt64(draw(1...4000)) * World.millisecond)
-  }
-
-  /// The next process gets copies of the files: nothing of the old one can write to them any more.
-  /// Commits of the store are durable when they are reported, as its file's own code promises.
-  private func moveStore(_ node: MemberNode) {
-    let next = "\(root)/\(node.id)-\(node.incarnation)"
-    mkdir(next, 0o700)
-    for name in (try? Directory.names(node.folder)) ?? []
-    where name == "store.lmdb" || name.hasPrefix("values-") || name.hasPrefix("received-") {
-      Self.copy("\(node.folder)/\(name)", to: "\(next)/\(name)")
-    }
-    try? Directory.removeAll(node.folder)
-    node.folder = next
   }
 
   static func copy(_ from: String, to: String) {

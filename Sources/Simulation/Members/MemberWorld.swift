@@ -100,7 +100,12 @@ public final class MemberWorld: SimulatedWorld {
       guard let node = live(slot, incarnation, event), let actors = node.actors else { return }
       node.isScheduled[executor] = false
       node.clock.set(now)
-      actors.executors[executor].runTurn()
+      let thread = actors.executors[executor]
+      if thread === actors.backendThread {
+        runBackendTurn(thread, of: node)
+      } else {
+        thread.runTurn()
+      }
       try finishTurn(node)
     case .tick(let slot, let incarnation):
       guard let node = live(slot, incarnation, event) else { return }
@@ -216,6 +221,8 @@ public final class MemberWorld: SimulatedWorld {
         .persisted(node.slot, incarnation: node.incarnation, sequence: sequence),
         at: now + delay(options.syncDelay))
     case .logFailed: break
+    case .compacted: oracle.counts.compactions += 1
+    case .commitRefused: oracle.counts.refusedCommits += 1
     case .received(let call, let message): try received(message, by: call, from: node)
     case .ended(let call, let status): try ended(call, status, by: node)
     case .ask(let question): ask(question, from: node)

@@ -46,6 +46,7 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
   /// Files can grow no more.
   func setFull(_ isFull: Bool) { state.withLock { $0.isFull = isFull } }
 
+  var isFull: Bool { state.withLock { $0.isFull } }
   var syncs: Int { state.withLock { $0.syncs } }
 
   /// What the next process finds.

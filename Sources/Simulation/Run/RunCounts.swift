@@ -12,11 +12,14 @@ public struct RunCounts: Equatable, Sendable {
   public var expiries = 0
   public var compactions = 0
   public var keepAlives = 0
+  /// Of real stores: cut off by the power, and without room.
+  public var tornCommits = 0
+  public var refusedCommits = 0
 
   private var values: [Int] {
     [
       steps, commits, writes, reads, events, snapshots, crashes, elections, membershipChanges,
-      expiries, compactions, keepAlives,
+      expiries, compactions, keepAlives, tornCommits, refusedCommits,
     ]
   }
 
@@ -41,5 +44,7 @@ public struct RunCounts: Equatable, Sendable {
     expiries += added[9]
     compactions += added[10]
     keepAlives += added[11]
+    tornCommits += added[12]
+    refusedCommits += added[13]
   }
 }

@@ -5,7 +5,12 @@ import StoreActor
 struct SimulatedBackendHost: BackendHost {
   let writer: Inbox<BackendInput>
   let store: Inbox<StoreInput>
+  let outbox: MemberOutbox
 
-  func report(_ report: BackendReport) { store.send(.backend(report)) }
+  func report(_ report: BackendReport) {
+    if case .failed = report { outbox.add(.commitRefused) }
+    store.send(.backend(report))
+  }
+
   func send(_ input: BackendInput, after pause: Duration) { writer.send(input) }
 }

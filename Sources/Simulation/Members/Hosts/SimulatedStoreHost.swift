@@ -51,17 +51,17 @@ final class SimulatedStoreHost: StoreHost {
   // MARK: - The member
 
   func membershipChanged(_ membership: Membership) { outbox.add(.membership(membership)) }
+  func compactionFinished(_ compaction: FinishedCompaction) { outbox.add(.compacted) }
   func pause(_ kind: StorePause) { outbox.add(.pause(kind)) }
   func failed(_ reason: String) -> Never {
     preconditionFailure("a store ends its member: \(reason)")
   }
 
-  // No member has a quota, and the store's own disk is a real one.
+  // No member has a quota, and a store without room tries again by itself.
   func raiseNoSpace(_ alarmIsRaised: Bool) {}
   func diskFull(_ alarmIsRaised: Bool, _ reason: String) {}
 
   // Nobody reads metrics.
-  func compactionFinished(_ compaction: FinishedCompaction) {}
   func measured(_ measure: StoreMeasure) {}
   func applyTook(_ kind: InternalRequestEnvelope.Kind, _ succeeded: Bool, _ took: Duration) {}
   func rangeTook(_ succeeded: Bool, _ took: Duration) {}
