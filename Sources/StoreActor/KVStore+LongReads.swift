@@ -32,7 +32,7 @@ extension KVStore {
       fail(read.id, known ?? EtcdError(.internal, "\(error)"))
       endLongRead(read.id)
     }
-    if hasLongReads, clock() < servedAt + Self.busyTime {
+    if !longReads.isEmpty, clock() < servedAt + Self.busyTime {
       longReadsPause = true
       host.pause(.longReads)
     }

@@ -46,6 +46,8 @@ extension KVStore {
     }
     let (beginning, ending) = machine.responseEncoder.frame(of: rest.result)
     let paced = PacedRange(read, ending: ending)
+    // A page of an older revision would count all keys behind it once more.
+    paced.cursor.knowCount(Int(rest.count))
     host.send(
       AnswerPieces(
         id: read.id, announces: beginning.count + rest.rowBytes + ending.count,

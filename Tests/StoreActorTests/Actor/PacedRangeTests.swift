@@ -90,6 +90,22 @@ struct PacedRangeTests {
     #expect(harness.reply(to: id) == nil)
   }
 
+  @Test func aPageOfAnOlderRevisionEndsWithItsLastRow() throws {
+    takeRest(of: begin(Self.range { ($0.limit, $0.revision) = (1000, 40) }))
+    #expect(hasEnded && harness.record.pieces.last?.pieces.count == 2, "rows, and the count")
+  }
+
+  @Test func besideOthersAPauseFollowsEachSlice() throws {
+    let id = begin()
+    let sent = harness.record.pieces.count
+    try harness.put("other")
+    for _ in 0..<3 {
+      harness.store.inbox.send(.continueRead(id: id))
+      harness.settle()
+    }
+    #expect(harness.record.pieces.count == sent + 1 && harness.record.pauses == [.longReads])
+  }
+
   @Test func sortedAndShortRangesComeAsAWhole() throws {
     let sorted = Self.range { $0.sortOrder = .descend }
     for request in [sorted, Self.range { $0.limit = 400 }] {
