@@ -172,8 +172,4 @@ extension MemberWorld {
     moveStore(node)
     queue.add(.restart(node.slot), at: now + UInt64(draw(1...4000)) * World.millisecond)
   }
-
-  static func copy(_ from: String, to: String) {
-    if let bytes = try? WholeFile.read(from) { try? WholeFile.write(bytes, to: to) }
-  }
 }
