@@ -1,5 +1,6 @@
 """Clients take turns."""
 
+import os
 import re
 import signal
 import urllib.request
@@ -62,7 +63,8 @@ def test_a_full_queue_refuses_its_own_client_alone(api):
         (refused,) = (call for call in calls if call.exception())
         assert (refused.code(), refused.details()) == (grpc.StatusCode.UNKNOWN, "etcdserver: too many requests")
         assert "--client-queue-bytes" in dict(refused.trailing_metadata())["apus-hint"]
-        assert counted(endpoint, "apus_client_held_writes_total") >= 5
+        # Each thread has a window of its own, in which the modest client's put need not wait.
+        assert counted(endpoint, "apus_client_held_writes_total") in ({5, 6} if "ETCD_IO_THREADS" in os.environ else {6})
         assert counted(endpoint, "apus_client_refused_writes_total") == 1
 
 
