@@ -109,7 +109,7 @@ def test_a_copy_that_fails_does_not_replace_the_store(call, code):
         for number in range(5):
             cluster.ctl("put", f"key{number}", VALUE, check=True)
         time.sleep(1)
-        file = member.data / "member" / "store" / "store.lmdb"
+        file = member.store_tree
         before = file.stat().st_ino
         member.disk((call, "store.lmdb.tmp", "errno", code, 1))
         done = cluster.ctl("defrag")

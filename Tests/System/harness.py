@@ -31,6 +31,15 @@ APUSCTL = BUILD / "apusctl"
 APUSUTL = BUILD / "apusutl"
 
 
+def until(condition, timeout=15, what="condition"):
+    """The first true answer of `condition`."""
+    deadline = time.monotonic() + timeout
+    while not (found := condition()):
+        assert time.monotonic() < deadline, f"no {what} within {timeout} s"
+        time.sleep(0.05)
+    return found
+
+
 class Member:
     """One server process with its data folder and ports. Survives kill and restart."""
 
@@ -50,6 +59,10 @@ class Member:
         if kind == "apus":
             self.environment["GLIBC_TUNABLES"] = "glibc.malloc.tcache_count=1000"  # as unit, image and launcher do
         self.flags = []
+
+    @property
+    def store_tree(self):
+        return self.data / "member" / "store" / "store.lmdb"
 
     @property
     def endpoint(self):

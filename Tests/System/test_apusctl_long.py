@@ -7,7 +7,7 @@ import subprocess
 import time
 
 import pytest
-from harness import APUSCTL, ETCDCTL, Cluster
+from harness import APUSCTL, ETCDCTL, Cluster, until
 
 STOCK = ETCDCTL["3.5"]
 KIND = os.environ.get("OURS", "apus")
@@ -147,18 +147,11 @@ def test_a_mirror(cluster, tmp_path):
         words = ("make-mirror", copy.endpoints[0], "--prefix", "m/", "--dest-prefix", "n/")
         with Running(APUSCTL, cluster, *words, folder=tmp_path) as mirror:
             expected = "".join(f"n/{number}\nv{number}\n" for number in range(5))
-            wait_until(lambda: content(copy, "n/") == expected)
+            until(lambda: content(copy, "n/") == expected)
             cluster.ctl("txn", stdin="\nput m/0 new\nput m/9 w\ndel m/1\n\n\n", check=True)
             expected = expected.replace("n/0\nv0", "n/0\nnew").replace("n/1\nv1\n", "") + "n/9\nw\n"
-            wait_until(lambda: content(copy, "n/") == expected)
+            until(lambda: content(copy, "n/") == expected)
             assert content(copy, "m/") == "" and mirror.process.poll() is None
-
-
-def wait_until(condition, timeout=15):
-    deadline = time.monotonic() + timeout
-    while not condition():
-        assert time.monotonic() < deadline, "not in time"
-        time.sleep(0.05)
 
 
 @pytest.mark.skipif(KIND != "apus", reason="RangeStream came with etcd 3.7")

@@ -4,7 +4,7 @@ import json
 import time
 
 import pytest
-from harness import Cluster
+from harness import Cluster, until
 from load import bench
 
 
@@ -135,19 +135,20 @@ def test_a_kill_in_the_middle_of_a_compaction(api, wait):
         assert member.status()["dbSize"] < 300_000
 
 
-def test_twenty_rounds_under_a_small_quota():
-    """What a compaction has freed when it is answered is used before the file grows: the file has room for one round
-    and for the 500 live records, and no alarm is raised."""
+@pytest.mark.parametrize("size, puts", [(400, 20_000), (3000, 9000)], ids=["in the tree", "in value files"])
+def test_twenty_rounds_under_a_small_quota(size, puts):
+    """No alarm is raised, and no round leaves anything behind."""
     quota = 64 << 20
     # A physical compaction is answered when the member that was asked is done: so there is one.
     with Cluster(("apus",), flags=["--quota-backend-bytes", str(quota)]) as cluster:
-        member, sizes = cluster.members[0], []
+        member, trees = cluster.members[0], []
         for _ in range(20):
-            bench(member.endpoint, "put", "--key-space", "500", "--total", "9000", "--connections=4", "--streams=16", "--value-size", "3000")
+            bench(member.endpoint, "put", "--key-space=500", f"--total={puts}", "--connections=4", "--streams=16", f"--value-size={size}")
             cluster.ctl("compact", "--physical", str(revision(member)), check=True)
-            status = member.status()
-            assert status["dbSizeInUse"] < 4 << 20
-            sizes.append(status["dbSize"])
+            assert member.status()["dbSizeInUse"] < 4 << 20
+            trees.append(member.store_tree.stat().st_size)
         assert cluster.ctl("alarm", "list", check=True).stdout == ""
-        # The first round found no records that live.
-        assert max(sizes) <= sizes[1] + (2 << 20), sizes
+        # Pages are free when a compaction is answered. The first round found no records that live.
+        assert max(trees) <= trees[1] + (2 << 20), trees
+        # Value files are collected after the answer, down to twice what lives in them.
+        until(lambda: member.status()["dbSize"] <= trees[-1] + 2 * 500 * size, what="collection of removed values")

@@ -13,7 +13,7 @@ CORRUPT = "etcdserver: corrupt cluster"
 
 def damage(member, what=b"precious", becomes=b"pretious"):
     """Changes bytes of a stored value, as a bad disk would, in a stopped member's store."""
-    file = member.data / "member" / "store" / "store.lmdb"
+    file = member.store_tree
     with (lmdb.open(str(file), subdir=False, max_dbs=16, lock=False) as environment,
           environment.begin(write=True) as transaction):
         table = environment.open_db(b"key", transaction, create=False)

@@ -13,15 +13,16 @@ KEYS = 400
 VALUE = 64 << 10
 
 
+def put(stub, api, keys):
+    calls = [stub.Put.future(api.rpc.PutRequest(key=b"key/%04d" % key, value=os.urandom(VALUE))) for key in keys]
+    for call in calls:
+        call.result()
+
+
 def fill(stub, api, rounds=4):
     """Each round writes all keys anew: what the earlier ones wrote is history."""
     for _ in range(rounds):
-        calls = [
-            stub.Put.future(api.rpc.PutRequest(key=b"key/%04d" % key, value=os.urandom(VALUE)))
-            for key in range(KEYS)
-        ]
-        for call in calls:
-            call.result()
+        put(stub, api, range(KEYS))
 
 
 class Load(threading.Thread):
@@ -41,16 +42,12 @@ class Load(threading.Thread):
             self.times.append(time.monotonic() - before)
 
 
-def store_file(member):
-    return member.data / "member" / "store" / "store.lmdb"
-
-
 def wait_until_store_is_below(member, size):
     """What its files take on the disk."""
     deadline = time.monotonic() + 20
     while True:
         with contextlib.suppress(FileNotFoundError):
-            sizes = {each.name: each.stat().st_blocks * 512 for each in store_file(member).parent.iterdir()}
+            sizes = {each.name: each.stat().st_blocks * 512 for each in member.store_tree.parent.iterdir()}
             if sum(sizes.values()) < size:
                 return
             assert time.monotonic() < deadline, sizes
@@ -76,28 +73,30 @@ def test_gives_space_back_while_it_serves(api):
         member = cluster.leader()
         with grpc.insecure_channel(member.endpoint) as channel:
             stub = api.grpc.KVStub(channel)
-            fill(stub, api)
+            # A third of each file is removed: too little for the member to empty it by itself.
+            put(stub, api, range(1200))
+            for key in range(0, 1200, 3):
+                stub.DeleteRange(api.rpc.DeleteRangeRequest(key=b"key/%04d" % key))
             load = Load(stub, api)
             load.start()
             at = member.status()["header"]["revision"]
             cluster.ctl("compact", "--physical", str(at), check=True)
             before = member.status()
-            assert before["dbSize"] > 90 << 20
             cluster.ctl("defrag", endpoints=[member.endpoint], check=True)
             after = member.status()
             load.ended.set()
             load.join(10)
-        assert after["dbSize"] < 40 << 20
-        assert sorted(name for name in os.listdir(store_file(member).parent) if not name.startswith("values-")) == [
+        assert before["dbSize"] > 70 << 20
+        assert after["dbSize"] < 52 << 20, "50 MiB are alive"
+        assert sorted(name for name in os.listdir(member.store_tree.parent) if not name.startswith("values-")) == [
             "store.lmdb", "store.lmdb-lock", "store.lock"]
-        wait_until_store_is_below(member, 40 << 20)
+        wait_until_store_is_below(member, 52 << 20)
         assert len(load.times) > 5
         assert max(load.times) < 3, sorted(load.times)[-5:]
         # Everything is still there, what was written meanwhile included.
         last = cluster.ctl("get", "load", "--print-value-only", check=True).stdout
         assert int(last) >= len(load.times) - 1
-        assert cluster.ctl("get", "key/", "--prefix", "--count-only", "-w", "fields").stdout.count(
-            f'"Count" : {KEYS}') == 1
+        assert cluster.ctl("get", "key/", "--prefix", "--count-only", "-w", "fields").stdout.count('"Count" : 800') == 1
 
 
 @pytest.mark.parametrize("wait", [0.0, 0.02, 0.05, 0.1, 0.2])
@@ -123,6 +122,6 @@ def test_a_kill_leaves_a_good_store(api, wait):
             assert maintenance.HashKV(api.rpc.HashKVRequest(revision=at)).hash == hashed
             got = api.grpc.KVStub(channel).Range(api.rpc.RangeRequest(key=b"during"))
             assert [each.value for each in got.kvs] == [b"it"]
-        assert "store.lmdb.tmp" not in os.listdir(store_file(member).parent)
+        assert "store.lmdb.tmp" not in os.listdir(member.store_tree.parent)
         cluster.ctl("defrag", check=True)
         assert member.status()["dbSize"] < 40 << 20

@@ -10,6 +10,7 @@ import time
 
 import pytest
 from harness import Cluster
+from load import bench
 
 MEBIBYTE = "v" * (1 << 20)
 
@@ -99,18 +100,15 @@ def test_a_killed_reader_of_the_store_keeps_nothing():
         member, = cluster.members
 
         def rewrite(rounds):
-            """The same keys again and again, as much as the store holds each time."""
+            """The same keys again and again, with values short enough to lie in the tree."""
             for _ in range(rounds):
-                for number in range(4):
-                    cluster.ctl("put", f"k{number}", stdin=MEBIBYTE, check=True)
+                bench(member.endpoint, "put", "--key-space=100", "--total=8000", "--streams=64", "--value-size=400")
                 revision = member.status()["header"]["revision"]
                 cluster.ctl("compact", "--physical", str(revision), check=True)
-                time.sleep(0.7)
             return member.status()["dbSize"]
 
         before = rewrite(4)
-        store = member.data / "member" / "store" / "store.lmdb"
-        reader = subprocess.Popen([sys.executable, "-c", READER, store], stdout=subprocess.PIPE, text=True)
+        reader = subprocess.Popen([sys.executable, "-c", READER, member.store_tree], stdout=subprocess.PIPE, text=True)
         assert reader.stdout.readline() == "0\n"
         reader.kill()
         reader.wait()

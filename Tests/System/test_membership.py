@@ -10,7 +10,7 @@ import urllib.request
 
 import grpc
 import pytest
-from harness import Cluster
+from harness import Cluster, until
 from test_failover import Client, expect_equal_hashes
 
 REMOVED = "the member has been permanently removed from the cluster"
@@ -76,13 +76,6 @@ def expect_removed(member, timeout=6):
     log = member.log_since_start()
     assert REMOVED in log and MUST_GO in log
     assert log.index(REMOVED) < log.index(MUST_GO)
-
-
-def until(condition, timeout=15, what="condition"):
-    deadline = time.monotonic() + timeout
-    while not condition():
-        assert time.monotonic() < deadline, f"no {what} within {timeout} s"
-        time.sleep(0.1)
 
 
 def expect_equal_lists(cluster, timeout=10):

@@ -133,7 +133,7 @@ def test_what_cannot_be_taken_over_is_left_alone(tmp_path):
         def refusal():
             member.start()
             assert member.process.wait(15) == 1
-            assert not (member.data / "member" / "store" / "store.lmdb").exists()
+            assert not member.store_tree.exists()
             return json.loads(member.log_since_start().splitlines()[-1])["error"]
 
         wal.rename(tmp_path / "wal")

@@ -266,7 +266,7 @@ def flipped_store(ctx):
     rows = calls.kv.Range(ctx.api.rpc.RangeRequest(key=b"k/", range_end=b"k0"), timeout=8, wait_for_ready=True).kvs
     ctx.wait(0.3)  # committed to the file by then
     member.kill()
-    store = member.data / "member" / "store" / "store.lmdb"
+    store = member.store_tree
     data = bytearray(store.read_bytes())
     kv = ctx.random.choice(list(rows)) if rows else None
     pattern = b"*" + bytes([len(kv.value)]) + kv.value if kv else b""  # its value's field, in a stored record
