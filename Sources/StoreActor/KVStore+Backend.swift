@@ -175,8 +175,7 @@ extension KVStore {
       installNext = (snapshot, path)
       return
     }
-    completeDeferredTxns()
-    completePacedRanges()
+    completePinnedReads()
     installing = (snapshot, path)
     backendInbox.send(.install(path: path))
   }

@@ -13,7 +13,7 @@ extension KVStore {
   /// Sees to what an accepted compaction leaves to do.
   func compactionAccepted(_ compaction: AcceptedCompaction) {
     hub.compacted(to: compaction.revision)
-    hurryPacedRanges(before: compaction.revision)
+    hurryPinnedReads(before: compaction.revision)
     if !compactionUnderWay {
       compactionBegan = (Instant.now, machine.kv.removedRecords)
     }
@@ -33,7 +33,7 @@ extension KVStore {
   }
 
   var hasCompactionWork: Bool {
-    compactionUnderWay && !compactionPauses && overtakenRanges.isEmpty
+    compactionUnderWay && !compactionPauses && overtakenReads.isEmpty
       && (compactionCommit == nil || !fillsTransaction)
   }
 

@@ -1,7 +1,6 @@
 import Actors
 import Base
 import EtcdAPI
-import RaftActor
 import SwiftProtobuf
 
 extension KVStore {
@@ -28,8 +27,7 @@ extension KVStore {
     } catch KVError.compacted where restart(read) {
       longReads.add(read)
     } catch {
-      let known = error as? EtcdError ?? (error as? KVError).map(EtcdError.init)
-      fail(read.id, known ?? EtcdError(.internal, "\(error)"))
+      fail(read.id, EtcdError(catching: error))
       endLongRead(read.id)
     }
     if !longReads.isEmpty, clock() < servedAt + Self.busyTime {
@@ -40,7 +38,7 @@ extension KVStore {
 
   func endLongRead(_ id: UInt64) {
     longReads.remove(id)
-    overtakenRanges.remove(id)
+    overtakenReads.remove(id)
   }
 
   /// A read of the current state that compaction has overtaken begins again: its caller asked for no
@@ -56,7 +54,7 @@ extension KVStore {
   /// - Returns: what goes on; nil if the read is answered.
   private func advance(_ read: LongRead) throws -> LongRead? {
     switch read {
-    case let read as PacedRange: guard sendSlice(of: read) else { return read }
+    case let read as PinnedRead: guard advancePinned(read) else { return read }
     case let read as LongRange
     where read.takesPieces && read.cursor.rows.byteCount >= PacedRange.bytesMin:
       return try measure(read)
@@ -72,12 +70,6 @@ extension KVStore {
           &read.cursor, visits: Self.sliceVisits, bytes: Self.sliceBytes)
       else { return read }
       answer(read.id, machine.responseEncoder.pieces(read.cursor.result))
-    case let read as LongWrite:
-      guard
-        try machine.kv.advance(
-          &read.reply.txn.reads, visits: Self.sliceVisits, bytes: Self.sliceBytes)
-      else { return read }
-      answer(read.id, read.reply.encoder.pieces(read.reply.txn.answer))
     case let read as StreamedRange:
       guard try advanceStreamed(read) else { return read }
       answer(read.id, [])
@@ -93,34 +85,6 @@ extension KVStore {
     default: preconditionFailure("a long read of unknown kind")
     }
     return nil
-  }
-
-  // MARK: - Transactions that write
-
-  func answerLater(_ reply: DeferredReply) {
-    longReads.add(LongWrite(reply))
-    host.deferred(reply.id)
-  }
-
-  static func isCompaction(_ entry: Entry) -> Bool {
-    guard entry.kind == .normal, case .request(let envelope)? = try? EntryPayload(entry.data) else {
-      return false
-    }
-    return envelope.kind == .compaction
-  }
-
-  /// Reads all that applied transactions wait for, before the state that they see goes. Their callers
-  /// could be told of no error then: what they wrote is there.
-  func completeDeferredTxns() {
-    for read in longReads.reads(LongWrite.self) {
-      do throws(KVError) {
-        while try !machine.kv.advance(&read.reply.txn.reads, visits: .max) {}
-      } catch {
-        preconditionFailure("a transaction still reads what is gone: \(error)")
-      }
-      answer(read.id, read.reply.encoder.pieces(read.reply.txn.answer))
-      endLongRead(read.id)
-    }
   }
 
   /// A part may take several slices.
@@ -145,7 +109,7 @@ extension KVStore {
     if let read = longReads[id] { longReads.resume(read) }
   }
 
-  private func answer(_ id: UInt64, _ pieces: [Bytes]) {
+  func answer(_ id: UInt64, _ pieces: [Bytes]) {
     replies.append(StoreReply(id: id, pieces: pieces))
   }
 

@@ -4,8 +4,8 @@ import EtcdAPI
 /// The rest of a long range, read as fast as its client takes it: the answer is never in memory as a whole.
 ///
 /// gRPC tells a message's length before its first byte. So the rows are measured first, and once that length has left,
-/// nothing may keep them from following: not a compaction, not a snapshot, not a change of rights.
-final class PacedRange: LongRead {
+/// nothing may keep them from following.
+final class PacedRange: PinnedRead {
   /// A range that has not ended with so much of an answer is paced.
   static let bytesMin = 512 << 10
 
@@ -16,7 +16,7 @@ final class PacedRange: LongRead {
   init(_ range: LongRange, ending: Bytes) {
     cursor = range.cursor
     self.ending = ending
-    super.init(id: range.id)
+    super.init(id: range.id, revision: range.cursor.revision)
     reader = range.reader
   }
 }
@@ -64,23 +64,7 @@ extension KVStore {
     let pieces = read.cursor.takeRows().pieces + (isLast ? [read.ending] : [])
     guard !pieces.isEmpty else { return false }
     host.send(AnswerPieces(id: read.id, pieces: pieces, isLast: isLast))
-    read.isReady = overtakenRanges.contains(read.id)
+    read.isReady = overtakenReads.contains(read.id)
     return isLast
-  }
-
-  /// A compaction waits for the ranges whose rows it would remove, so these no longer wait for their clients.
-  func hurryPacedRanges(before revision: Int64) {
-    for read in longReads.reads(PacedRange.self) where read.cursor.revision < revision {
-      overtakenRanges.insert(read.id)
-      longReads.resume(read)
-    }
-  }
-
-  /// Reads all that was announced, before the store is replaced.
-  func completePacedRanges() {
-    for read in longReads.reads(PacedRange.self) {
-      while !sendSlice(of: read) {}
-      endLongRead(read.id)
-    }
   }
 }

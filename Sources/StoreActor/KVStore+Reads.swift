@@ -116,15 +116,9 @@ extension KVStore {
       } else {
         slice.visitsLeft -= Self.sliceVisits
       }
-    } catch let error as EtcdError {
-      fail(read.id, error)
-    } catch let error as KVError {
-      fail(read.id, EtcdError(error))
-      return false
-    } catch let error as LeaseError {
-      fail(read.id, EtcdError(error))
     } catch {
-      fail(read.id, EtcdError(.internal, "\(error)"))
+      fail(read.id, EtcdError(catching: error))
+      return !(error is KVError)
     }
     return true
   }

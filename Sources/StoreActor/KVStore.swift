@@ -89,8 +89,8 @@ public actor KVStore {
   /// Reads that were given up in the batch under way.
   private var endedReads: Set<UInt64> = []
   var longReads = LongReadTurns()
-  /// Paced ranges that a compaction waits for.
-  var overtakenRanges: Set<UInt64> = []
+  /// Pinned reads that a compaction waits for.
+  var overtakenReads: Set<UInt64> = []
   /// Between two slices; ended by an input.
   var longReadsPause = false
   /// When entries were applied or short reads answered.
@@ -311,7 +311,6 @@ public actor KVStore {
       if position % Self.prefetchGroup == 0 {
         prefetch(entries[position...].prefix(Self.prefetchGroup))
       }
-      if !longReads.isEmpty, Self.isCompaction(entry) { completeDeferredTxns() }
       let left = quota.left(used: usedBytes)
       do {
         try machine.apply(

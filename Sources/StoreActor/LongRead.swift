@@ -50,18 +50,6 @@ final class LongTxn: LongRead {
   }
 }
 
-/// The ranges of a transaction that has been applied.
-final class LongWrite: LongRead {
-  var reply: DeferredReply
-
-  override var byteCount: Int { reply.txn.reads.byteCount }
-
-  init(_ reply: DeferredReply) {
-    self.reply = reply
-    super.init(id: reply.id)
-  }
-}
-
 /// A range that is answered in parts.
 final class StreamedRange: LongRead {
   var cursor: RangeCursor

@@ -13,6 +13,9 @@ public struct ReadOnlyTxnCursor: Sendable {
 
   public var isDone: Bool { rest.isEmpty }
 
+  /// Of the ranges that are not read yet.
+  var oldestRevision: Int64 { rest.lazy.filter { !$0.isDone }.map(\.revision).min() ?? .max }
+
   /// The answer. Complete once ``isDone``.
   public var result: TxnResult {
     TxnResult(revision: revision, succeeded: succeeded, responses: responses)
@@ -42,15 +45,19 @@ extension KeyValueMachine {
   public func advance(
     _ cursor: inout ReadOnlyTxnCursor, visits: Int, bytes: Int = .max
   ) throws(KVError) -> Bool {
+    if cursor.oldestRevision < compactRevision { throw .compacted }
+    run(&cursor, visits: visits, bytes: bytes)
+    return cursor.isDone
+  }
+
+  /// The same for who knows that nothing of the cursor's revisions is removed.
+  func run(_ cursor: inout ReadOnlyTxnCursor, visits: Int, bytes: Int) {
     var (visits, bytes) = (visits, bytes)
     while var range = cursor.rest.popLast() {
       let (countBefore, bytesBefore) = (range.rows.count, range.rows.byteCount)
-      let isRead = try advance(&range, visits: visits, bytes: bytes)
+      if !range.isDone { run(&range, visits: visits, bytes: bytes) }
       cursor.byteCount += range.rows.byteCount - bytesBefore
-      guard isRead else {
-        cursor.rest.append(range)
-        return false
-      }
+      guard range.isDone else { return cursor.rest.append(range) }
       cursor.responses.append(.range(range.result))
       // A count of history leaves no trace of how many keys it looked at.
       let looked = range.countIsKnown ? range.rows.count - countBefore + 1 : visits
@@ -58,7 +65,6 @@ extension KeyValueMachine {
       bytes -= min(bytes, range.rows.byteCount - bytesBefore)
       if visits == 0 || bytes == 0 { break }
     }
-    return cursor.isDone
   }
 
   /// Answers a transaction that only reads, in one step.

@@ -4,6 +4,17 @@ public import EtcdAPI
 // Which answer clients get for each refusal of the store: the one place where they are matched.
 
 extension EtcdError {
+  /// What is no refusal is a fault of the member.
+  public init(catching error: any Error) {
+    self =
+      switch error {
+      case let error as EtcdError: error
+      case let error as KVError: EtcdError(error)
+      case let error as LeaseError: EtcdError(error)
+      default: EtcdError(.internal, "\(error)")
+      }
+  }
+
   public init(_ error: KVError) {
     self =
       switch error {

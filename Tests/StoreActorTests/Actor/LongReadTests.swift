@@ -167,6 +167,12 @@ struct LongReadTests {
     try harness.apply(
       .compaction, Etcdserverpb_CompactionRequest.with { $0.revision = seen.header.revision + 1 })
     harness.step()
+    #expect(harness.reply(to: id) == nil, "the compaction waits, and the store goes on in slices")
+    // Were the compaction free to go on, it would be done before the next slice.
+    for _ in 0..<1000 where harness.record.pauses.contains(.longReads) || harness.step() {
+      harness.endPauses()
+      harness.settle()
+    }
     let answer = try #require(try harness.message(Etcdserverpb_TxnResponse.self, id))
     #expect(answer.succeeded && answer.header.revision == seen.header.revision)
     let ranges = answer.responses.map(\.responseRange)
