@@ -72,7 +72,8 @@ extension FlagTable {
     ),
     FlagSpec(
       "client-queue-bytes", .unsigned, default: "268435456",
-      "Writes of one client that may wait for their turn; more are refused."),
+      "Writes of one client, and reads of one connection, that may wait for their turn; more are refused."
+    ),
     FlagSpec(
       "socket-reuse-port", .bool, "Set SO_REUSEPORT on listeners.",
       key: .at("socket-options.reuse-port")),

@@ -13,6 +13,8 @@ public final class GRPCServerSession: HTTP2Session {
   @exclusivity(unchecked) private(set) var delegate: (any GRPCServerDelegate)?
   /// Calls whose stream is open. Removal reorders them.
   @exclusivity(unchecked) private var calls: [ServerCall] = []
+  /// What the owner counts for them: see ``ServerCall/add(weight:)``.
+  @exclusivity(unchecked) public internal(set) var weightOfCalls = 0
   @exclusivity(unchecked) private(set) var now = Instant.zero
   /// The header block of which a part has arrived, from one ``receive(_:now:)`` to the next.
   private var incompleteHeaders: IncomingHeaders?
@@ -358,6 +360,7 @@ extension GRPCServerSession {
 
   private func detach(_ call: ServerCall) {
     call.session = nil
+    weightOfCalls -= call.weight
     call.queue.removeAll()
     call.inbox.partial = []
     if call.heldBytes != 0 { noteHeld(call) }

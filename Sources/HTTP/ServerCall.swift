@@ -63,6 +63,7 @@ public final class ServerCall: ReceivingCall {
   @exclusivity(unchecked) var isDeferred = false
   @exclusivity(unchecked) var wantsWritable = false
   @exclusivity(unchecked) var wasAnnounced = false
+  @exclusivity(unchecked) var weight = 0
 
   init(
     id: Int32, kind: Kind, path: String, route: Int, deadline: Instant?, fields: HeaderFields,
@@ -112,6 +113,12 @@ public final class ServerCall: ReceivingCall {
 
   /// Bytes given to `send` that the peer's window has not let out yet.
   public var queuedBytes: Int { owner?.queuedBytes ?? queue.bytes }
+
+  /// Adds to the session's ``GRPCServerSession/weightOfCalls`` until this call's last byte has left.
+  public func add(weight more: Int) {
+    weight += more
+    session?.weightOfCalls += more
+  }
 
   /// Answers a unary call: the message and status OK.
   ///

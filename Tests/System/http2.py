@@ -63,12 +63,17 @@ class Connection:
 
     def call_all(self, path, messages):
         """Sends all requests, at most a few hundred; returns once all are answered."""
+        self.send_all(path, messages)
+        self.await_answers(len(messages))
+
+    def send_all(self, path, messages):
         out = b""
         for message in messages:
             self.stream += 2
             out += request(self.stream, path, message)
         self.socket.sendall(out)
-        left = len(messages)
+
+    def await_answers(self, left):
         for kind, flags in self.frames():
             left -= kind == RESET or (kind in (HEADERS, DATA) and flags & END_STREAM)
             if left == 0:

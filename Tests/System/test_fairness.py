@@ -1,14 +1,16 @@
 """Clients take turns."""
 
+import contextlib
 import os
 import re
 import signal
 import urllib.request
 
 import grpc
-from harness import Cluster
-from load import bench, fill
-from test_mixed_edges import until
+import pytest
+from harness import Cluster, until
+from http2 import Connection
+from load import bench, fill, memory_mib, settle
 
 
 def test_metrics_name_who_writes_more_than_the_log_takes():
@@ -34,14 +36,21 @@ def test_many_small_writes_are_held_only_beside_another_client():
             assert ("apus_client_held_writes_total{" in metrics) == is_held
 
 
+def metric(endpoint, series):
+    metrics = urllib.request.urlopen(f"http://{endpoint}/metrics", timeout=10).read().decode()
+    return float(re.search(rf"^{series}.* (\S+)$", metrics, re.MULTILINE)[1])
+
+
 def counted(endpoint, name):
-    metrics = urllib.request.urlopen(f"http://{endpoint}/metrics", timeout=10).read().decode()
-    return float(re.search(rf'^{name}{{client="address:127.0.0.1"}} (\S+)$', metrics, re.MULTILINE)[1])
+    return metric(endpoint, f'{name}{{client="address:127.0.0.1"}}')
 
 
-def received_puts(endpoint):
-    metrics = urllib.request.urlopen(f"http://{endpoint}/metrics", timeout=10).read().decode()
-    return int(re.search(r'^grpc_server_msg_received_total{grpc_method="Put".*} (\d+)$', metrics, re.MULTILINE)[1])
+def received(endpoint, method):
+    return metric(endpoint, f'grpc_server_msg_received_total{{grpc_method="{method}"')
+
+
+def served(endpoint, method, code="OK"):
+    return metric(endpoint, f'grpc_server_handled_total{{grpc_code="{code}",grpc_method="{method}"')
 
 
 def test_a_full_queue_refuses_its_own_client_alone(api):
@@ -57,7 +66,7 @@ def test_a_full_queue_refuses_its_own_client_alone(api):
         calls = [greedy.Put.future(request, timeout=10) for _ in range(7)]
         until(lambda: any(call.done() for call in calls), 5)
         calls.append(modest.Put.future(request, timeout=10))
-        until(lambda: received_puts(endpoint) == 9, 5)
+        until(lambda: received(endpoint, "Put") == 9, 5)
         for follower in followers:
             follower.signal(signal.SIGCONT)
         (refused,) = (call for call in calls if call.exception())
@@ -66,6 +75,42 @@ def test_a_full_queue_refuses_its_own_client_alone(api):
         # Each thread has a window of its own, in which the modest client's put need not wait.
         assert counted(endpoint, "apus_client_held_writes_total") in ({5, 6} if "ETCD_IO_THREADS" in os.environ else {6})
         assert counted(endpoint, "apus_client_refused_writes_total") == 1
+
+
+RANGE = b"/etcdserverpb.KV/Range"
+
+
+@pytest.mark.parametrize("wanted", [
+    {"key": b"large"}, {"key": b"large", "serializable": True}, {"key": b"bench/", "range_end": b"bench0"},
+], ids=["gets", "serializable gets", "lists"])
+def test_reads_wait_while_their_connection_takes_no_answers(api, wanted):
+    with Cluster(("apus",)) as cluster:
+        endpoint = cluster.endpoints[0]
+        fill(endpoint, 100, size=1000)
+        cluster.ctl("put", "large", stdin="v" * 100_000, check=True)
+        before = memory_mib(cluster, "RssAnon")
+        with contextlib.closing(Connection(endpoint)) as greedy:
+            greedy.send_all(RANGE, [api.rpc.RangeRequest(**wanted).SerializeToString()] * 6000)
+            until(lambda: received(endpoint, "Range") == 6000)
+            settle(cluster, endpoint)  # others are answered
+            assert memory_mib(cluster, "RssAnon") - before < 250, "the answers have 600 MB"
+            greedy.await_answers(6000)
+        assert counted(endpoint, "apus_client_held_reads_total") > 4000
+        assert served(endpoint, "Range") == received(endpoint, "Range")
+
+
+def test_reads_beyond_a_full_queue_are_refused(api):
+    with Cluster(("apus",), flags=["--client-queue-bytes=100000"]) as cluster:
+        endpoint = cluster.endpoints[0]
+        cluster.ctl("put", "large", stdin="v" * 1_000_000, check=True)
+        with contextlib.closing(Connection(endpoint)) as greedy:
+            greedy.send_all(RANGE, [api.rpc.RangeRequest(key=b"large", range_end=b"m").SerializeToString()] * 1000)
+            until(lambda: received(endpoint, "Range") == 1000)
+            greedy.await_answers(1000)
+        # 256 are under way, 97 wait, and the answers of some fit into the sockets.
+        refused = counted(endpoint, "apus_client_refused_reads_total")
+        assert 500 < refused <= 1000 - 256 - 97
+        assert (served(endpoint, "Range", "Unknown"), served(endpoint, "Range")) == (refused, 1000 - refused)
 
 
 def test_metrics_name_who_lists_much():

@@ -125,6 +125,14 @@ final class Call {
     finish(status)
   }
 
+  func refuseFullQueue(of requests: String) {
+    var status = GRPCStatus(.tooManyRequests)
+    status.hint =
+      "too many \(requests) of this client wait for their turn: "
+      + "send fewer at a time, or raise --client-queue-bytes"
+    finish(status)
+  }
+
   func reply(_ message: some SwiftProtobuf.Message) {
     do {
       reply(try message.serializedBytes())
@@ -167,14 +175,10 @@ final class Call {
   func attempt(_ step: () throws -> Void) {
     do {
       try step()
-    } catch let error as EtcdError {
-      fail(error)
-    } catch let error as KVError {
-      fail(EtcdError(error))
     } catch is TokenPending {
       fail(.invalidAuthToken)
     } catch {
-      fail(EtcdError(.internal, "\(error)"))
+      fail(EtcdError(catching: error))
     }
   }
 

@@ -134,7 +134,7 @@ public actor ClientServer {
     turn.end()
     // Those with more to send than a turn allows go on in the next one.
     if connections.flush() { executor.execute {} }
-    // Flushing lets watch streams take events again, which the store should hear at once.
-    turn.sendWatchCommands()
+    // Flushing makes room for held reads and for events, which the store should hear at once.
+    turn.sendReadsAndWatchCommands()
   }
 }

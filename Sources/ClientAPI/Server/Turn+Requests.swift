@@ -113,11 +113,7 @@ extension Turn {
 
   private func refuseFullQueue(_ call: Call, of caller: AuthCaller) {
     metrics.clients.countRefusedWrite(of: call.clientName(caller))
-    var status = GRPCStatus(.tooManyRequests)
-    status.hint =
-      "too many writes of this client wait for their turn: "
-      + "send fewer at a time, or raise --client-queue-bytes"
-    call.finish(status)
+    call.refuseFullQueue(of: "writes")
   }
 
   /// Whether more of clients' writes may be on their way through the log.
@@ -148,7 +144,9 @@ extension Turn {
   /// counts.
   @discardableResult
   func read(_ kind: StoreRead.Kind, _ freshness: Freshness, for call: Call) throws -> UInt64 {
-    read(kind, freshness, caller: try caller(of: call), .call(call), isLimited: false)
+    let read = begin(kind, freshness, caller: try caller(of: call), .call(call), isLimited: false)
+    admit(read, freshness, of: call)
+    return read.id
   }
 
   /// - Parameters:
@@ -161,30 +159,30 @@ extension Turn {
     caller: AuthCaller? = nil, isLimited: Bool = true,
     then step: @escaping (StoreReply.Outcome) -> Void
   ) -> UInt64 {
-    read(kind, freshness, caller: caller, .step(call, step), isLimited: isLimited)
+    let read = begin(kind, freshness, caller: caller, .step(call, step), isLimited: isLimited)
+    send(read, freshness)
+    return read.id
   }
 
-  private func read(
+  private func begin(
     _ kind: StoreRead.Kind, _ freshness: Freshness, caller: AuthCaller?, _ waiter: Waiter,
     isLimited: Bool
-  ) -> UInt64 {
-    let id = ids.next()
-    var read = StoreRead(id: id, kind: kind, caller: caller)
+  ) -> StoreRead {
+    var read = StoreRead(id: ids.next(), kind: kind, caller: caller)
     read.connection = waiter.call?.connectionNumber ?? 0
     if caller != nil { shares.asked(by: ClientIdentity(caller, read.connection), now: now) }
+    // A round has a time limit of its own; a long range may take longer than that.
+    let hasDeadline = freshness == .leases || freshness == .local && isLimited
+    waiting.add(read.id, waiter, now: now, deadline: hasDeadline ? deadline : nil)
+    return read
+  }
+
+  func send(_ read: StoreRead, _ freshness: Freshness) {
     switch freshness {
-    case .local:
-      waiting.add(id, waiter, now: now, deadline: isLimited ? deadline : nil)
-      reads.local.append(read)
-    case .linearizable:
-      // The round has a time limit of its own; a long range may take longer than that.
-      waiting.add(id, waiter, now: now, deadline: nil)
-      readRounds.add(read, now: now)
-    case .leases:
-      waiting.add(id, waiter, now: now, deadline: deadline)
-      reads.ofLeases.append(read)
+    case .local: reads.local.append(read)
+    case .linearizable: readRounds.add(read, now: now)
+    case .leases: reads.ofLeases.append(read)
     }
-    return id
   }
 
   /// Takes the next step of a call once this member has everything that the cluster had decided when it arrived.

@@ -138,6 +138,10 @@ final class Turn {
       raft.send(.propose(ids: proposals.ids, payloads: proposals.payloads))
       proposals = ([], [])
     }
+    sendReadsAndWatchCommands()
+  }
+
+  func sendReadsAndWatchCommands() {
     if readRounds.wantsRound {
       let id = ids.next()
       readRounds.begin(id: id, now: now)
@@ -153,10 +157,6 @@ final class Turn {
       store.send(.read(reads.ofLeases, atLeast: raftStatus.commit))
       reads.ofLeases = []
     }
-    sendWatchCommands()
-  }
-
-  func sendWatchCommands() {
     guard !watchCommands.isEmpty else { return }
     store.send(.watch(watchCommands))
     watchCommands = []

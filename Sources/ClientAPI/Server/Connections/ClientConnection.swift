@@ -44,6 +44,7 @@ final class ClientConnection: GRPCServerDelegate {
   private(set) var touchCount = 0
   /// About what is left to send of answers that came in pieces.
   var longAnswerBytes = 0
+  @exclusivity(unchecked) var heldReads = HeldReads()
   private var isClosed = false
   /// Everything is answered, and the client has been asked to go: it may still be sending, and would lose what it has
   /// not read yet if the socket were closed on that (RFC 9293, 3.6.1).
@@ -78,6 +79,7 @@ final class ClientConnection: GRPCServerDelegate {
       if !session.receive(bytes, now: now) { return sessionEnded(session) }
       // Most requests are answered later, and then tell of themselves.
       if session.wantsWrite { touch() }
+      admitHeldReads()
     } else {
       http1?.receive(bytes, now: now)
       touch()
@@ -121,6 +123,7 @@ final class ClientConnection: GRPCServerDelegate {
   func flush() {
     touchCount = 0
     guard !isClosed else { return }
+    defer { admitHeldReads() }
     if let session {
       var left = Self.outputBytesPerTurn
       while session.wantsWrite, stream.queuedBytes < Self.outputBytesMax {
@@ -134,6 +137,11 @@ final class ClientConnection: GRPCServerDelegate {
     } else {
       http1?.flush()
     }
+  }
+
+  /// Streams may have ended.
+  private func admitHeldReads() {
+    if !heldReads.isEmpty { endpoint.services.turn.admitHeldReads(of: self) }
   }
 
   /// Events do not wait in line with long answers: watchers that fall behind are read from history, which costs more.
@@ -209,6 +217,7 @@ final class ClientConnection: GRPCServerDelegate {
     isClosed = true
     session?.close()
     http1?.close()
+    admitHeldReads()
     endpoint.connections.closed(self)
   }
 
