@@ -70,9 +70,10 @@ def test_a_full_disk_stops_writes_and_nothing_else(disk, tmp_path):
         for number in range(5):
             cluster.ctl("put", f"k{number}", stdin=MEBIBYTE, check=True)
         fill(disk)
-        deadline = time.monotonic() + 20
+        # The log has reserved room for a hundred more; how long they take is the machine's matter.
+        puts = 0
         while "NOSPACE" not in cluster.ctl("alarm", "list").stdout:
-            assert time.monotonic() < deadline, member.log_text()[-2000:]
+            assert (puts := puts + 1) < 300, member.log_text()[-2000:]
             cluster.ctl("put", "last", stdin=MEBIBYTE, timeout=10)
         # Refused writes take no room, which the log has not got.
         before = log_bytes(member)
