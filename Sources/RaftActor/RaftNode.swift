@@ -107,6 +107,7 @@ public actor RaftNode {
   /// The last batch that the log was asked to write, and the last that it has written.
   @exclusivity(unchecked) private var asked: UInt64 = 0
   @exclusivity(unchecked) private var persisted: UInt64 = 0
+  @exclusivity(unchecked) private var keyWritesAhead = KeyWritesAhead()
   private var trimmedThrough: LogIndex
   private var bytesAtTrim: UInt64 = 0
   private var configurationChangedAt: LogIndex = 0
@@ -145,7 +146,9 @@ public actor RaftNode {
     for input in batch { step(input) }
     deliverEffects()
     if core.commit != committed { announceLater() }
-    let status = Self.status(of: &core)
+    var status = Self.status(of: &core)
+    status.keyWritesAhead = keyWritesAhead.count(
+      in: core.log, commit: status.commit, durable: status.durable)
     latestStatus.withLock { $0 = status }
   }
 

@@ -181,7 +181,13 @@ extension Turn {
     switch freshness {
     case .local: reads.local.append(read)
     case .linearizable: readRounds.add(read, now: now)
-    case .leases: reads.ofLeases.append(read)
+    case .leases:
+      // With users, the right to renew depends on the lease's keys.
+      if case .leaseKeepAlive = read.kind, !storeStatus.auth.isEnabled {
+        reads.renewals.append(read)
+      } else {
+        reads.ofLeases.append(read)
+      }
     }
   }
 

@@ -152,14 +152,21 @@ final class Turn {
       reads.local = []
       hasReadLocally = true
     }
-    if !reads.ofLeases.isEmpty {
-      // A lease that was granted through another member is known here once all that is committed is applied.
-      store.send(.read(reads.ofLeases, atLeast: raftStatus.commit))
-      reads.ofLeases = []
-    }
+    if !reads.ofLeases.isEmpty || !reads.renewals.isEmpty { sendReadsOfLeases() }
     guard !watchCommands.isEmpty else { return }
     store.send(.watch(watchCommands))
     watchCommands = []
+  }
+
+  /// What another member has told a client of a lease is known here once all that is committed is applied.
+  private func sendReadsOfLeases() {
+    // Not the turn's status: while this member's disk is behind, nothing tells this server of commits.
+    let raft = host.raftStatus
+    if !reads.ofLeases.isEmpty { store.send(.read(reads.ofLeases, atLeast: raft.commit)) }
+    if !reads.renewals.isEmpty {
+      store.send(.read(reads.renewals, atLeast: raft.commit - raft.keyWritesAhead))
+    }
+    (reads.ofLeases, reads.renewals) = ([], [])
   }
 }
 
@@ -167,4 +174,6 @@ final class Turn {
 struct ReadBatches {
   var local: [StoreRead] = []
   var ofLeases: [StoreRead] = []
+  /// Those of them to which it does not matter which keys a lease has.
+  var renewals: [StoreRead] = []
 }

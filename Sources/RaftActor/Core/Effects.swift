@@ -107,6 +107,8 @@ extension RaftCore {
     public var transferee: MemberID
     /// All members ascending by id, this one included; the numbers mean something on a leader only.
     public var peers: [PeerStatus]
+    /// See ``KeyWritesAhead``; filled in by ``RaftNode``, as the core does not look into entries.
+    public var keyWritesAhead: UInt64 = 0
   }
 }
 

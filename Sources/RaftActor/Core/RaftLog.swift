@@ -124,6 +124,11 @@ public struct RaftLog: Sendable {
     return (low, low == baseIndex ? baseTerm : storage[slot(low)].term)
   }
 
+  /// Of the entries in `(after, through]`, which are held.
+  func lastIndex(after: LogIndex, through: LogIndex, where isWanted: (Entry) -> Bool) -> LogIndex? {
+    stride(from: through, to: after, by: -1).first { isWanted(storage[slot($0)]) }
+  }
+
   /// Whether a configuration entry lies in `(after, through]`.
   func hasConfiguration(after: LogIndex, through: LogIndex) -> Bool {
     for index in configurationIndices.reversed() where index <= through { return index > after }

@@ -1,0 +1,78 @@
+"""Followers commit without their leader's disk: what it then says of the leases that it keeps."""
+
+import contextlib
+
+import grpc
+import pytest
+from harness import until
+
+import protos
+
+from .injectors import FaultCluster
+
+
+class Calls:
+    def __init__(self, member, stack):
+        api = protos.load()
+        channel = stack.enter_context(grpc.insecure_channel(member.endpoint))
+        self.member, self.rpc, self.leases, self.kv = member, api.rpc, api.grpc.LeaseStub(channel), api.grpc.KVStub(channel)
+        self.grant(member.client_port)  # so that the connection stands
+
+    def grant(self, lease):
+        self.leases.LeaseGrant(self.rpc.LeaseGrantRequest(ID=lease, TTL=600), timeout=10)
+
+    def revoke(self, lease):
+        self.leases.LeaseRevoke(self.rpc.LeaseRevokeRequest(ID=lease), timeout=10)
+
+    def renew(self, lease):
+        (answer,) = self.leases.LeaseKeepAlive(iter([self.rpc.LeaseKeepAliveRequest(ID=lease)]), timeout=20)
+        return answer.TTL
+
+    def keys(self, lease):
+        return self.leases.LeaseTimeToLive(self.rpc.LeaseTimeToLiveRequest(ID=lease, keys=True), timeout=20).keys
+
+    def put(self, lease=0):
+        return self.kv.Put(self.rpc.PutRequest(key=b"k", lease=lease), timeout=10).header.revision
+
+    def revision(self):
+        return self.member.status(10).header.revision
+
+
+@pytest.fixture
+def members():
+    """Calls at a leader whose syncs take two seconds, and at a follower. Both know lease 1."""
+    # Without the gate nothing is renewed for having waited too long.
+    flags = ["--election-timeout=5000", "--feature-gates=FastLeaseKeepAlive=false"]
+    with FaultCluster(3, flags, shimmed=True) as cluster, contextlib.ExitStack() as stack:
+        leading = until(cluster.leader_now)
+        leader, follower = Calls(leading, stack), Calls(next(each for each in cluster.members if each is not leading), stack)
+        follower.grant(1)
+        # The loop syncs by itself until it has met a slow disk once.
+        leading.disk(("sync", "/wal/", "delay", 20, -1))
+        revision = follower.put()
+        until(lambda: leader.revision() == revision)
+        leading.disk(("sync", "/wal/", "delay", 2000, -1))
+        yield leader, follower
+
+
+def test_a_renewal_waits_for_a_revocation_but_not_for_puts(members):
+    leader, follower = members
+    revision = follower.put()
+    assert leader.revision() < revision
+    assert leader.renew(1) == 600
+    assert leader.revision() < revision, "the leader has yet to write the put"
+    follower.revoke(1)
+    follower.put()
+    assert leader.renew(1) == 0
+
+
+def test_a_lease_that_a_follower_has_granted_is_renewed(members):
+    leader, follower = members
+    follower.grant(2)
+    assert leader.renew(2) == 600
+
+
+def test_a_key_that_a_follower_has_attached_is_listed(members):
+    leader, follower = members
+    follower.put(lease=1)
+    assert leader.keys(1) == [b"k"]
