@@ -27,7 +27,7 @@ extension MemberWorld {
       read(on: node, number)
     } else if let lease = clients[number].leases.last, draw(1...200) <= options.leaseShare {
       let renewal = Etcdserverpb_LeaseKeepAliveRequest.with { $0.id = lease }
-      call(.keepAlive, "/etcdserverpb.Lease/LeaseKeepAlive", renewal, on: node, for: number)
+      call(.keepAlive(lease), "/etcdserverpb.Lease/LeaseKeepAlive", renewal, on: node, for: number)
     } else {
       let command = Workload(options: options).makeCommand(
         &random, oracle.model, leases: &clients[number].leases)
@@ -153,13 +153,7 @@ extension MemberWorld {
         throw Violation(.watch, "\(node.id) sends an unreadable watch response")
       }
       try take(response, watcher: number, node)
-    case .keepAlive:
-      guard let answer = try? Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: message),
-        answer.ttl > 0
-      else { return }
-      oracle.leaseUntil[answer.id] = max(
-        oracle.leaseUntil[answer.id] ?? 0, call.invokedAt + UInt64(answer.ttl) * World.second)
-      oracle.counts.keepAlives += 1
+    case .keepAlive(let lease): try checkRenewal(message, of: lease, call, node)
     case .inspection: break
     }
   }
@@ -201,6 +195,22 @@ extension MemberWorld {
       oracle.leaseUntil[lease] = max(oracle.leaseUntil[lease] ?? 0, until)
       clients[call.client].leases.append(lease)
     }
+  }
+
+  /// Of a lease whose grant this client has seen acknowledged.
+  private func checkRenewal(
+    _ message: Bytes, of lease: LeaseID, _ call: SimulatedCall, _ node: MemberNode
+  ) throws(Violation) {
+    guard let answer = try? Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: message) else {
+      throw Violation(.lease, "\(node.id) answers a renewal unreadably")
+    }
+    guard answer.ttl > 0 else {
+      return try require(
+        oracle.model.leases[lease] == nil, .lease, "\(node.id) says that lease \(lease) has ended")
+    }
+    oracle.leaseUntil[lease] = max(
+      oracle.leaseUntil[lease] ?? 0, call.invokedAt + UInt64(answer.ttl) * World.second)
+    oracle.counts.keepAlives += 1
   }
 
   /// Some errors say what became of a request; after the others it may have been applied or not.

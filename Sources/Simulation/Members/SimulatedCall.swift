@@ -10,7 +10,7 @@ final class SimulatedCall: LocalCallOwner, @unchecked Sendable {
   enum Purpose {
     case write(Command, InternalRequestEnvelope.Kind, Bytes)
     case range(from: Int, to: Int, asked: Int64, isLinearizable: Bool)
-    case keepAlive
+    case keepAlive(LeaseID)
     case watch(Int)
     /// A look at a member after the faults.
     case inspection
