@@ -78,9 +78,7 @@ final class KeepAliveStream: CallObserver {
       let caller = try turn.caller(of: call)
       if turn.storeStatus.auth.isEnabled, caller == .anonymous { throw EtcdError.userEmpty }
       guard !turn.isLeader else {
-        turn.read(
-          .leaseKeepAlive(current.lease), turn.leaseFreshness, caller: caller, then: answered)
-        return
+        return turn.readAsLeader(.leaseKeepAlive(current.lease), caller: caller, then: answered)
       }
       guard turn.storeStatus.auth.isEnabled else { return askLeader() }
       // Rights are checked here, where the caller is known; the leader knows only members.

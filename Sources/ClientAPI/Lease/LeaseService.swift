@@ -50,9 +50,13 @@ final class LeaseService {
     let request = try Etcdserverpb_LeaseTimeToLiveRequest(copying: message)
     let caller = try turn.caller(of: call)
     guard !turn.isLeader else {
-      try turn.read(
-        .leaseTimeToLive(request.id, keys: request.keys), turn.leaseFreshness, for: call)
-      return
+      let kind = StoreRead.Kind.leaseTimeToLive(request.id, keys: request.keys)
+      return turn.readAsLeader(kind, for: call, caller: caller) { outcome in
+        switch outcome {
+        case .message(let message): call.reply(message)
+        case .failure(let error): call.fail(error == .notPrimaryLessor ? .leaderChanged : error)
+        }
+      }
     }
     guard turn.leader != 0 else { throw EtcdError.noLeader }
     guard request.keys, turn.storeStatus.auth.isEnabled else {

@@ -33,18 +33,43 @@ extension Turn {
     }
     switch request.demand {
     case .leadership where !isLeader: answer(.failure(.notPrimaryLessor))
-    case .leadership: read(request.read, leaseFreshness, then: answer)
+    case .leadership: readAsLeader(request.read, then: answer)
     case .linearizability: read(request.read, .linearizable, then: answer)
     case .nothing: read(request.read, .local, isLimited: false, then: answer)
     }
   }
 
-  /// How a leader reads what it tells of leases.
+  /// Renews a lease, or looks up its remaining time.
   ///
-  /// It proves itself first where another member may lead by now, as this process stood still, and where it may not
+  /// A leader that is cut off does not know the leases that its successor grants. So it says that one is gone only
+  /// when a quorum has confirmed it: the holder would give up its locks.
+  func readAsLeader(
+    _ kind: StoreRead.Kind, for call: Call? = nil, caller: AuthCaller? = nil,
+    then step: @escaping (StoreReply.Outcome) -> Void
+  ) {
+    let freshness = leaseFreshness
+    read(kind, freshness, for: call, caller: caller) { outcome in
+      guard freshness != .linearizable, outcome.deniesLease(askedBy: kind) else {
+        return step(outcome)
+      }
+      self.read(kind, .linearizable, for: call, caller: caller, then: step)
+    }
+  }
+
+  /// A leader proves itself first where another member may lead by now, as this process stood still, and where it may not
   /// know all leases: what its predecessor granted is committed for certain once an entry of its own term is (Raft, 5.4.2).
-  var leaseFreshness: Freshness {
+  private var leaseFreshness: Freshness {
     stall.mustProve(now: host.now) || storeStatus.appliedTerm < raftStatus.term
       ? .linearizable : .leases
+  }
+}
+
+extension StoreReply.Outcome {
+  /// Both answers have the TTL as field 3. Of a lease that is gone it is 0 in a renewal, else -1.
+  fileprivate func deniesLease(askedBy kind: StoreRead.Kind) -> Bool {
+    guard case .message(let message) = self,
+      let ttl = message.withUnsafeBytes({ try? ProtobufReader.int64(3, in: $0) })
+    else { return false }
+    return if case .leaseKeepAlive = kind { ttl == 0 } else { ttl < 0 }
   }
 }

@@ -1,4 +1,4 @@
-"""Followers commit without their leader's disk: what it then says of the leases that it keeps."""
+"""What a leader says of leases when others know more than it does: its disk is behind, or it is cut off."""
 
 import contextlib
 
@@ -24,12 +24,12 @@ class Calls:
     def revoke(self, lease):
         self.leases.LeaseRevoke(self.rpc.LeaseRevokeRequest(ID=lease), timeout=10)
 
-    def renew(self, lease):
-        (answer,) = self.leases.LeaseKeepAlive(iter([self.rpc.LeaseKeepAliveRequest(ID=lease)]), timeout=20)
+    def renew(self, lease, timeout=20):
+        (answer,) = self.leases.LeaseKeepAlive(iter([self.rpc.LeaseKeepAliveRequest(ID=lease)]), timeout=timeout)
         return answer.TTL
 
-    def keys(self, lease):
-        return self.leases.LeaseTimeToLive(self.rpc.LeaseTimeToLiveRequest(ID=lease, keys=True), timeout=20).keys
+    def look_up(self, lease, timeout=20):
+        return self.leases.LeaseTimeToLive(self.rpc.LeaseTimeToLiveRequest(ID=lease, keys=True), timeout=timeout)
 
     def put(self, lease=0):
         return self.kv.Put(self.rpc.PutRequest(key=b"k", lease=lease), timeout=10).header.revision
@@ -75,4 +75,24 @@ def test_a_lease_that_a_follower_has_granted_is_renewed(members):
 def test_a_key_that_a_follower_has_attached_is_listed(members):
     leader, follower = members
     follower.put(lease=1)
-    assert leader.keys(1) == [b"k"]
+    assert leader.look_up(1).keys == [b"k"]
+
+
+def test_a_leader_that_is_cut_off_does_not_deny_the_leases_of_its_successor():
+    cluster = FaultCluster(3, proxied=True)
+    old, *others = cluster.members
+    old.flags = ["--election-timeout=30000"]  # so that it goes on to think that it leads
+    with cluster, contextlib.ExitStack() as stack:
+        cluster.ctl("move-leader", f"{old.status(5).header.member_id:x}", check=True)
+        cut_off, other = Calls(old, stack), Calls(others[0], stack)
+        cluster.links({pair: {"hold": True} for each in others for pair in ((old.name, each.name), (each.name, old.name))})
+        until(lambda: others[0].status(5).leader in {each.status(5).header.member_id for each in others})
+        other.grant(1)
+        for ask in (cut_off.renew, cut_off.look_up):
+            with pytest.raises(grpc.RpcError):
+                ask(1, timeout=0.5)
+        status = old.status(5)
+        assert status.leader == status.header.member_id
+        cluster.links(None)
+        assert cut_off.renew(1) == 600
+        assert (cut_off.renew(2), other.renew(2), other.look_up(2).TTL) == (0, 0, -1)
