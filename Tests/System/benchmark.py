@@ -65,6 +65,7 @@ WORKLOADS = {
     "put of 64 KiB, 16 x 4": ["put", "--connections=16", "--streams=4", "--value-size=65536"],
     "put of 1 MB, 4 x 1": ["put", "--connections=4", "--value-size=1000000"],
 }
+IN_SETUPS = ("linearizable read, 16 x 64", PEAK)
 # How often each key is changed before anything is measured: a store that has just been loaded is too orderly.
 CHANGES = 3
 KEYS = 100_000
@@ -99,6 +100,18 @@ def take_turns(clusters, workloads, rounds, seconds, access=()):
         rates = (f"{name} {statistics.median(each['rate'] for each in of):,.0f}/s" for name, of in figures[workload].items())
         print(f"  {workload}: {', '.join(rates)}", flush=True)
     return figures
+
+
+@contextlib.contextmanager
+def tls(asks_clients):
+    """Settings of a cluster whose members show each other certificates."""
+    with tempfile.TemporaryDirectory() as folder:
+        authority = Authority(folder)
+        authority.sign("any", names="IP:127.0.0.1,IP:127.0.0.2,IP:127.0.0.3")
+        flags = [flag for side in ("", "peer-") for flag in authority.server_flags("any", prefix=side)]
+        for side in ("", "peer-") if asks_clients else ("peer-",):
+            flags += [f"--{side}trusted-ca-file={authority.root}", f"--{side}client-cert-auth"]
+        yield {"access": authority.ctl_flags("any"), "flags": flags, "client_scheme": "https", "peer_scheme": "https"}
 
 
 def idle(kinds, seconds=20):
@@ -199,8 +212,7 @@ class Run:
 
     def workloads(self, names):
         chosen = {name: words for name, words in WORKLOADS.items() if names is None or name in names}
-        with contextlib.ExitStack() as stack:
-            clusters = {kind: stack.enter_context(at_own_addresses(kind)) for kind in self.kinds}
+        with self.clusters() as clusters:
             measured = take_turns(clusters, chosen, self.options.rounds, self.options.seconds)
             # After a few of the workloads memory means something else.
             if names is None:
@@ -240,33 +252,40 @@ class Run:
                 self.figures["floor"][name] = floor.measure(words, kinds["apus"][0]["answer_bytes"], words[0] in ("put", "txn", "mixed"),
                                                             self.options.seconds, members=3 if name in WORKLOADS else 5)
 
-    def h2load(self):
+    @contextlib.contextmanager
+    def clusters(self, access=(), **settings):
         with contextlib.ExitStack() as stack:
-            clusters = {kind: stack.enter_context(at_own_addresses(kind)) for kind in self.kinds}
-            for cluster in clusters.values():
-                age(cluster.leader().endpoint, KEYS, CHANGES * KEYS, size=256)
-                h2load.prepare(cluster)
-            self.figures["h2load"] = {
-                name: self.alternate(name, self.kinds, lambda kind, load=load: h2load.rate(clusters[kind], *load, self.options.seconds))
-                for name, load in h2load.LOADS.items()}
+            yield {kind: stack.enter_context(at_own_addresses(kind, ctl_flags=access, **settings)) for kind in self.kinds}
+
+    def h2load(self):
+        def measure(names, setup="", access=(), **settings):
+            with self.clusters(access, **settings) as clusters:
+                for cluster in clusters.values():
+                    age(cluster.leader().endpoint, KEYS, CHANGES * KEYS, size=256, access=access)
+                    h2load.prepare(cluster, access)
+                for name in names:
+                    self.figures["h2load"][name + setup] = self.alternate(
+                        name + setup, self.kinds, lambda kind, name=name: h2load.rate(clusters[kind], name, self.options.seconds, access))
+
+        self.figures["h2load"] = {}
+        measure(h2load.LOADS)
+        measure(IN_SETUPS, ", five members", count=5)
+        # It has no way to show a certificate.
+        with tls(asks_clients=False) as settings:
+            measure(IN_SETUPS, ", TLS", **settings)
 
     def setups(self):
         """Two workloads on other clusters than three plain members."""
         def measure(setup, access=(), **settings):
-            chosen = {f"{name}, {setup}": WORKLOADS[name] for name in ("linearizable read, 16 x 64", PEAK)}
-            with contextlib.ExitStack() as stack:
-                clusters = {kind: stack.enter_context(at_own_addresses(kind, ctl_flags=access, **settings)) for kind in self.kinds}
+            chosen = {f"{name}, {setup}": WORKLOADS[name] for name in IN_SETUPS}
+            with self.clusters(access, **settings) as clusters:
                 self.figures.setdefault("workloads", {}).update(
                     take_turns(clusters, chosen, self.options.rounds, self.options.seconds, access))
 
         self.figures = {"rounds": self.options.rounds, "seconds": self.options.seconds} | self.figures
         measure("five members", count=5)
-        with tempfile.TemporaryDirectory() as folder:
-            authority = Authority(folder)
-            authority.sign("any", names="IP:127.0.0.1,IP:127.0.0.2,IP:127.0.0.3")
-            flags = [flag for side in ("", "peer-") for flag in (
-                *authority.server_flags("any", prefix=side), f"--{side}trusted-ca-file={authority.root}", f"--{side}client-cert-auth")]
-            measure("mutual TLS", authority.ctl_flags("any"), flags=flags, client_scheme="https", peer_scheme="https")
+        with tls(asks_clients=True) as settings:
+            measure("mutual TLS", **settings)
 
     def beside(self):
         """Taken one after the other: what the disk is sent belongs to nobody."""

@@ -94,7 +94,8 @@ cluster is left alone until puts and reads are answered fast again and the membe
         for name, rounds in self.figures["h2load"].items():
             ours, *theirs = (statistics.median(rounds[kind]) for kind in self.kinds)
             rows.append([name, f"{ours:,.0f}/s", *(cell for rate in theirs for cell in (f"{rate:,.0f}/s", ratio(ours, rate)))])
-        return "nghttp2's `h2load` sends one request again and again, so these are of one key, in the same aged store.\n\n" + table(*rows)
+        return ("nghttp2's `h2load` sends one request again and again, so these are of one key, in the same aged store. The reads among puts\n"
+                "are ranges that hold that key; events are counted by their bytes; over TLS it shows no certificate.\n\n" + table(*rows))
 
     def doubts(self, names):
         """What a reader should know about single rounds."""

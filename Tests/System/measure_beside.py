@@ -109,24 +109,27 @@ NEIGHBOURS = {
 }
 
 
-def neighbours(kind, rounds=3, seconds=2):
+def neighbours(kind, rounds=5, seconds=2):
     """Median and p99 of 200 calls/s at three members, beside other clients: puts; linearizable reads; renewals of a lease."""
-    def times(*words):
-        reports = [bench(endpoint, *words, "--rate=200", "--streams=256", f"--duration={seconds}") for _ in range(rounds)]
-        taken = [row for report in reports for row in report["results"].values()]
-        return ", ".join(f"{statistics.median(row[part] for row in taken) / 1000:,.1f}" for part in ("p50", "p99"))
-
-    rows = {}
+    calls = ("put", "range", "lease-keepalive --leases=1")
+    taken = {name: {call: [] for call in calls} for name in NEIGHBOURS}
     with at_own_addresses(kind) as cluster:
         endpoint = cluster.leader().endpoint
         age(endpoint, 100_000, 100_000, size=256)
-        bench(endpoint, "lease-grant", "--total=1")
-        for name, commands in NEIGHBOURS.items():
+        bench(endpoint, "lease-grant", "--total=1", "--ttl=3600")
+        # In turns, so that a slow minute of the machine is that of all rows.
+        for name, commands in [*NEIGHBOURS.items()] * rounds:
             settle(cluster, endpoint)
             with loads(endpoint, *commands):
                 time.sleep(0.1)
-                rows[name] = f"{times('put')}; {times('range')}; {times('lease-keepalive', '--leases=1')} ms"
-    return rows
+                for call in calls:
+                    report = bench(endpoint, *call.split(), "--rate=200", "--streams=256", f"--duration={seconds}")
+                    taken[name][call] += report["results"].values()
+
+    def times(rows):
+        return ", ".join(f"{statistics.median(row[part] for row in rows) / 1000:,.1f}" for part in ("p50", "p99"))
+
+    return {name: "; ".join(map(times, by_call.values())) + " ms" for name, by_call in taken.items()}
 
 
 def peak(kind):
