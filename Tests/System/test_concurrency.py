@@ -93,7 +93,7 @@ class Client:
         """A Lock call that stands in line."""
         before = len(self.keys(name))
         call = self.locks.Lock.future(self.lock_request(name, lease), timeout=timeout)
-        until(lambda: len(self.keys(name)) == before + 1)
+        eventually(lambda: len(self.keys(name)) == before + 1)
         time.sleep(self.settling)
         return call
 
@@ -106,7 +106,7 @@ class Client:
     def waiting_campaign(self, name, value=b"", lease=0):
         before = len(self.keys(name))
         call = self.election.Campaign.future(self.campaign_request(name, value, lease), timeout=30)
-        until(lambda: len(self.keys(name)) == before + 1)
+        eventually(lambda: len(self.keys(name)) == before + 1)
         time.sleep(self.settling)
         return call
 
@@ -138,6 +138,10 @@ class Observer:
     def next(self, timeout=10):
         answer = self.answers.get(timeout=timeout)
         return answer.kv.key, answer.kv.value, answer.header.revision, answer.kv.mod_revision
+
+
+def eventually(condition, timeout=10):
+    until(condition, timeout)
 
 
 def failure(call, *arguments):
@@ -210,7 +214,7 @@ def test_waiters_get_the_lock_in_order(api, cluster, client, name):
         revisions = [entry.create_revision for entry in client.keys(name)]
         assert line[0] == first.key and revisions == sorted(revisions)
         calls[1].cancel()
-        until(lambda: len(client.keys(name)) == 4)
+        eventually(lambda: len(client.keys(name)) == 4)
         assert [entry.key for entry in client.keys(name)] == line[:2] + line[3:]
         holder = first
         for call, key in ((calls[0], line[1]), (calls[2], line[3]), (calls[3], line[4])):
@@ -240,7 +244,7 @@ def test_cancelled_waiter_leaves_nothing(client, name, leased):
     before = client.keys(name)
     call = client.waiting_lock(name, lease)
     call.cancel()
-    until(lambda: client.keys(name) == before)
+    eventually(lambda: client.keys(name) == before)
     if leased:
         assert client.ttl(lease).TTL > 0  # The client's own lease is left alone.
     client.unlock(first.key)
@@ -254,7 +258,7 @@ def test_disconnected_waiters_leave_nothing(api, cluster, client, name, member):
     assert len(client.keys(name)) == 3
     other.channel.close()
     assert all(call.done() for call in calls)
-    until(lambda: client.keys(name) == before)
+    eventually(lambda: client.keys(name) == before)
     client.unlock(first.key)
 
 
@@ -267,11 +271,11 @@ def test_second_message_ends_a_waiter(cluster, client, name):
     messages = queue.Queue()
     call = client.channel.stream_unary("/v3lockpb.Lock/Lock").future(iter(messages.get, None), timeout=10)
     messages.put(client.lock_request(name).SerializeToString())
-    until(lambda: len(client.keys(name)) == 2)
+    eventually(lambda: len(client.keys(name)) == 2)
     messages.put(client.lock_request(name).SerializeToString())
     assert call.exception().code() == grpc.StatusCode.INTERNAL
     messages.put(None)
-    until(lambda: client.keys(name) == before)
+    eventually(lambda: client.keys(name) == before)
     client.unlock(first.key)
 
 
@@ -283,7 +287,7 @@ def test_deadline_of_a_waiter(cluster, client, name):
     if cluster.kind != "apus":  # Its server may notice before the client does, and names no code.
         expected.add(grpc.StatusCode.UNKNOWN)
     assert code in expected
-    until(lambda: client.keys(name) == before)
+    eventually(lambda: client.keys(name) == before)
     client.unlock(first.key)
 
 
@@ -442,7 +446,7 @@ def test_candidates_lead_in_order(api, cluster, client, name):
         line = client.keys(name)
         assert [entry.value for entry in line] == [b"first", b"second", b"third", b"fourth"]
         calls[1].cancel()
-        until(lambda: len(client.keys(name)) == 3)
+        eventually(lambda: len(client.keys(name)) == 3)
         leader = first.leader
         for call, entry in ((calls[0], line[1]), (calls[2], line[3])):
             assert not call.done() and client.leader(name).kv.key == leader.key
@@ -511,7 +515,7 @@ def test_leader_is_killed(api, name):
             chief = client.campaign(b"watched", b"1").leader
             assert observer.next()[1] == b"1"
             leader.kill()
-            until(lambda: cluster.leader(), 20)
+            eventually(lambda: cluster.leader(), 20)
             client.proclaim(chief, b"2")
             assert observer.next()[1] == b"2"
             client.unlock(held.key)
@@ -584,7 +588,7 @@ def test_etcdctl_lock(api, cluster, version, name):
         assert holder.startswith(f"{text}/")
         with Command(cluster, version, "lock", text, "--ttl", "2", endpoint=1) as second, \
                 Client(api, cluster, 2) as client:
-            until(lambda: len(client.keys(name)) == 2)
+            eventually(lambda: len(client.keys(name)) == 2)
             third = client.waiting_lock(name)
             assert second.lines.empty()
             # The holder dies: its lease runs out, the next one gets the lock.
@@ -612,7 +616,7 @@ def test_etcdctl_elect(api, cluster, version, name):
                 Command(cluster, version, "elect", "--listen", text, endpoint=2) as listener, \
                 Client(api, cluster, 2) as client:
             assert (listener.line(), listener.line()) == (key, "one")
-            until(lambda: len(client.keys(name)) == 2)
+            eventually(lambda: len(client.keys(name)) == 2)
             call = client.waiting_campaign(name, b"three")
             assert second.lines.empty()
             first.process.kill()

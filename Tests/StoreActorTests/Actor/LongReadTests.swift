@@ -168,8 +168,7 @@ struct LongReadTests {
       .compaction, Etcdserverpb_CompactionRequest.with { $0.revision = seen.header.revision + 1 })
     harness.step()
     #expect(harness.reply(to: id) == nil, "the compaction waits, and the store goes on in slices")
-    // Were the compaction free to go on, it would be done before the next slice.
-    for _ in 0..<1000 where harness.record.pauses.contains(.longReads) || harness.step() {
+    for _ in 0..<1000 where harness.reply(to: id) == nil {
       harness.endPauses()
       harness.settle()
     }
