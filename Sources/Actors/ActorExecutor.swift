@@ -12,7 +12,7 @@ public protocol ActorExecutor: SerialExecutor {
   func schedule(_ drain: any InboxDrain)
 
   /// Calls `drain.drain()` on the calling thread, as the executor, if the executor has nothing to do
-  /// and allows it. Returns false otherwise; then nothing was done. See ``Inbox/sendInline(_:if:)``.
+  /// and allows it. Returns false otherwise; then nothing was done. See ``Errand``.
   func runInline(_ drain: any InboxDrain) -> Bool
 
   /// Enqueues one call of `body`.

@@ -13,16 +13,18 @@ public struct EventLoopError: Error, Sendable, Equatable, CustomStringConvertibl
 
 /// A libuv loop that runs Swift jobs, inbox drains and closures between its I/O callbacks.
 ///
-/// **One turn**, in order: (1) due timers; (2) the end of the turn: queued work in FIFO order up to
-/// a budget, then every ``onTurnEnd(_:)`` hook, and both again (at most four rounds) while hooks
-/// leave new work behind; (3) the wait for I/O, which does not block if work is left over;
-/// (4) I/O, wake-up, signal and child callbacks; (5) close callbacks. So the hooks run after all
-/// callbacks of (4), (5) and (1) and after the work these have queued, just before the loop blocks.
+/// **One turn**, in order: (1) the wait for I/O, which does not block if work is left over; (2) I/O, wake-up,
+/// signal, child, close and timer callbacks; (3) the end of the turn: queued work in FIFO order up to a budget,
+/// then every ``onTurnEnd(_:)`` hook, then the ``Errand``s, and all again (at most four rounds) while new work is
+/// left behind. So the hooks run after all callbacks and the work that these have queued, just before the loop blocks.
 /// Where thousands of sockets are ready at once, or much has come, work and hooks run in between, too:
 /// what the first have brought does not wait for the last.
 ///
 /// Work queued on the loop thread costs no system call: the loop drains before it blocks. Work from
 /// other threads wakes the loop only if it may be blocked, once.
+///
+/// The end of a turn lies outside of `uv_run`, which must not be entered twice: so a ``StandIn`` can take the turns
+/// while an errand lasts, and is the loop thread for that time.
 ///
 /// Work that arrives after ``run()`` has returned is dropped. Whoever opens something on a loop must
 /// run it, if only to close it.
@@ -49,6 +51,12 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     var finished = false
   }
 
+  /// What follows the end of a turn.
+  private struct Next {
+    var mayBlock = false
+    var mustStop = false
+  }
+
   private struct Budget {
     var items = EventLoop.itemsPerTurnMax
     let deadline: Instant
@@ -65,8 +73,6 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   /// for that (`uv__async_spin`, libuv 1.44): where it has displaced the sender, it loses a whole time slice.
   private let wakeSignal: Int32
   private let wake: UnsafeMutablePointer<uv_poll_t>
-  private let prepare: UnsafeMutablePointer<uv_prepare_t>
-  private let idle: UnsafeMutablePointer<uv_idle_t>
   /// Shared by all streams of the loop: valid during one read callback.
   let readBuffer: UnsafeMutableRawPointer
 
@@ -74,7 +80,10 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   // fiftieth of its put to check, and no access to one of these spans a call of work or hooks.
   @exclusivity(unchecked) private var batch: ContiguousArray<WorkItem> = []
   @exclusivity(unchecked) private var batchHead = 0
-  private var idleActive = false
+  @exclusivity(unchecked) private var errands = Errands()
+  private var standIn: StandIn?
+  /// Of the thread that runs the loop; its stand-in has another.
+  private var processorClock = CLOCK_THREAD_CPUTIME_ID
   @exclusivity(unchecked) private var hooks: ContiguousArray<() -> Void> = []
   /// Sockets read before what they brought is seen to. Fewer cost a sync of the log, and messages to
   /// followers, more often.
@@ -93,8 +102,6 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     owner = Atomic(currentThreadID())
     uv = .allocate(capacity: 1)
     wake = .allocate(capacity: 1)
-    prepare = .allocate(capacity: 1)
-    idle = .allocate(capacity: 1)
     readBuffer = .allocate(byteCount: Self.readBufferBytes, alignment: 16)
     wakeSignal = eventfd(0, Int32(EFD_CLOEXEC | EFD_NONBLOCK))
     var status = wakeSignal < 0 ? -errno : uv_loop_init(uv)
@@ -107,31 +114,20 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
       if wakeSignal >= 0 { close(wakeSignal) }
       uv.deallocate()
       wake.deallocate()
-      prepare.deallocate()
-      idle.deallocate()
       readBuffer.deallocate()
       throw EventLoopError(errno: -status)
     }
     uv_poll_start(wake, Int32(UV_READABLE.rawValue), eventLoopWoken)
-    uv_prepare_init(uv, prepare)
-    uv_idle_init(uv, idle)
-    prepare.pointee.data = Unmanaged.passUnretained(self).toOpaque()
-    uv_prepare_start(prepare, eventLoopPrepares)
   }
 
   deinit {
-    // Resources keep the loop alive, so only its own three handles are left.
+    // Resources keep the loop alive, so only its own handle is left.
     precondition(resources.isEmpty)
-    uv_prepare_stop(prepare)
     uv_close(asHandle(wake), nil)
-    uv_close(asHandle(prepare), nil)
-    uv_close(asHandle(idle), nil)
     uv_run(uv, UV_RUN_DEFAULT)
     let status = uv_loop_close(uv)
     precondition(status == 0, "event loop closed with handles open")
     close(wakeSignal)
-    idle.deallocate()
-    prepare.deallocate()
     wake.deallocate()
     uv.deallocate()
     readBuffer.deallocate()
@@ -142,13 +138,20 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   /// Runs on the calling thread until ``stop()``, then closes whatever is still open. Call once.
   public func run() {
     owner.store(currentThreadID(), ordering: .relaxed)
-    uv_run(uv, UV_RUN_DEFAULT)
+    pthread_getcpuclockid(pthread_self(), &processorClock)
+    var next = Next()
+    while !next.mustStop {
+      next = endTurn(runsErrands: true)
+      poll(blocking: next.mayBlock && !next.mustStop)
+    }
+    standIn.take()?.end()
     // The farewell work may open something again, though not for ever.
     for _ in 0..<Self.farewellRoundsMax {
       closeResources()
       var budget = Budget(
         items: .max, deadline: Instant.now + Self.farewellTimeMax)
       _ = drain(&budget)
+      errands.handOver()
       if resources.isEmpty { break }
     }
     hooks.removeAll()
@@ -164,13 +167,26 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
 
   private func closeResources() {
     for (_, resource) in resources.sorted(by: { $0.key < $1.key }) { resource.loopWillClose() }
-    // Close callbacks run here, and the work that they leave behind. A repeated request to stop
-    // must not turn the wait for a name lookup into polling.
+    // Close callbacks run here, and the work that they leave behind.
     while !resources.isEmpty {
-      shared.withLock { $0.stopRequested = false }
-      uv_run(uv, UV_RUN_ONCE)
+      let next = endTurn(runsErrands: false)
+      poll(blocking: next.mayBlock && !resources.isEmpty)
     }
   }
+
+  /// Runs the loop in the place of its own thread, which is away.
+  func takeTurns(while isAway: () -> Bool) {
+    owner.store(currentThreadID(), ordering: .relaxed)
+    defer { owner.store(0, ordering: .relaxed) }
+    while true {
+      let next = endTurn(runsErrands: false)
+      guard isAway(), !next.mustStop else { return }
+      poll(blocking: next.mayBlock)
+    }
+  }
+
+  /// After callbacks that were pending `UV_RUN_ONCE` does not block (libuv's docs/src/loop.rst), so their work is seen to.
+  private func poll(blocking: Bool) { uv_run(uv, blocking ? UV_RUN_ONCE : UV_RUN_NOWAIT) }
 
   /// Runs the loop on a new thread. Call instead of ``run()``.
   public func start(name: String) throws(ThreadError) {
@@ -222,6 +238,17 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     hooks.append(hook)
   }
 
+  public func add(_ errand: any Errand, _ kind: ErrandKind) {
+    preconditionOnLoop()
+    errands.add(errand, kind)
+  }
+
+  public var processorTime: Duration {
+    var time = timespec()
+    clock_gettime(processorClock, &time)
+    return .nanoseconds(time.tv_sec * 1_000_000_000 + time.tv_nsec)
+  }
+
   private func append(_ item: WorkItem) {
     let mustWake = shared.withLock { shared in
       if shared.finished { return false }
@@ -240,28 +267,35 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
 
   // MARK: End of a turn
 
-  fileprivate func endTurn() {
+  private func endTurn(runsErrands: Bool) -> Next {
     var budget = Budget(deadline: Instant.now + Self.workTimePerTurnMax)
-    var mayBlock = false
-    var mustStop = false
+    var next = Next()
     for _ in 0..<Self.roundsPerTurnMax {
       let emptied = drain(&budget)
       runHooks()
-      (mayBlock, mustStop) = shared.withLock { shared in
-        shared.asleep = emptied && shared.items.isEmpty
-        return (shared.asleep, shared.stopRequested)
+      if !errands.isEmpty {
+        if runsErrands, emptied, runErrands() { continue }
+        errands.handOver()
       }
-      if mayBlock || !emptied { break }
+      next = shared.withLock { shared in
+        shared.asleep = emptied && shared.items.isEmpty
+        return Next(mayBlock: shared.asleep, mustStop: shared.stopRequested)
+      }
+      if next.mayBlock || !emptied { break }
     }
-    if mustStop { uv_stop(uv) }
-    // An active idle handle makes libuv poll without blocking.
-    if mayBlock && idleActive {
-      uv_idle_stop(idle)
-      idleActive = false
-    } else if !mayBlock && !idleActive {
-      uv_idle_start(idle, eventLoopIdles)
-      idleActive = true
-    }
+    errands.handOver()
+    return next
+  }
+
+  /// False if nobody could stand in.
+  private func runErrands() -> Bool {
+    if standIn == nil { standIn = StandIn(for: self) }
+    guard let standIn else { return false }
+    let next = errands.takeNext()
+    owner.store(0, ordering: .relaxed)
+    standIn.cover(next)
+    owner.store(currentThreadID(), ordering: .relaxed)
+    return true
   }
 
   private func runHooks() {
@@ -285,6 +319,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     for _ in 0..<2 {
       _ = drain(&budget)
       runHooks()
+      errands.handOver()
     }
   }
 
@@ -345,13 +380,6 @@ private func eventLoopWoken(
   var descriptor: uv_os_fd_t = -1
   var count: eventfd_t = 0
   if let handle, uv_fileno(asHandle(handle), &descriptor) == 0 { eventfd_read(descriptor, &count) }
-}
-
-private func eventLoopIdles(_ handle: UnsafeMutablePointer<uv_idle_t>?) {}
-
-private func eventLoopPrepares(_ handle: UnsafeMutablePointer<uv_prepare_t>?) {
-  guard let data = handle?.pointee.data else { return }
-  Unmanaged<EventLoop>.fromOpaque(data).takeUnretainedValue().endTurn()
 }
 
 func asHandle<Handle>(_ pointer: UnsafeMutablePointer<Handle>) -> UnsafeMutablePointer<uv_handle_t>

@@ -12,7 +12,7 @@ import Synchronization
 ///     }
 ///
 /// Two buffers are swapped and reused, so a steady flow of messages allocates nothing here.
-public final class Inbox<Message: Sendable>: InboxDrain, Sendable {
+public final class Inbox<Message: Sendable>: InboxDrain, Errand, Sendable {
   /// Receives a batch on the executor. What it leaves in the batch is discarded.
   public typealias Handler = @Sendable (inout ContiguousArray<Message>) -> Void
 
@@ -80,40 +80,38 @@ public final class Inbox<Message: Sendable>: InboxDrain, Sendable {
     return accepted
   }
 
-  /// **Inline delivery**: like ``send(_:)``, but if the receiver's thread sleeps, the message is handled on
-  /// the calling thread before this returns (``ActorExecutor/runInline(_:)``). That saves two hand-overs
-  /// between threads, each worth more than the handling of a brief message. Not from code that a handler
-  /// of the receiver calls.
+  /// Like ``send(_:)``, but if the receiver's thread sleeps at the end of the sender's turn, the sender's thread handles
+  /// the message. That saves two hand-overs between threads, each worth more than the handling of a brief message.
+  /// What others send meanwhile takes it along to the receiver's thread.
   ///
-  /// - Parameter isBrief: whether the message is handled in a few microseconds; if not, this is `send`.
-  public func sendInline(_ message: consuming Message, if isBrief: Bool = true) {
+  /// - Parameters:
+  ///   - loop: on which this is called.
+  ///   - kind: nil if the message is too much for an errand; then this is `send`.
+  public func send(
+    _ message: consuming Message, asErrandOf loop: any TurnExecutor, _ kind: ErrandKind?
+  ) {
     let message = message
-    let due = state.withLock { state -> (any ActorExecutor)? in
-      guard state.pending.count < limit else { return nil }
+    guard let kind else {
+      send(message)
+      return
+    }
+    let isUnattended = state.withLock { state in
+      guard state.pending.count < limit else { return false }
       state.pending.append(message)
-      return state.claimDrain()
+      return !state.drainDue
     }
-    guard let due else { return }
-    if !isBrief || !due.runInline(self) { due.schedule(self) }
+    if isUnattended { loop.add(self, kind) }
   }
 
-  /// Like ``send(_:)``, but leaves the drain to ``deliverInline()``, which has to follow soon. One thread
-  /// only; others may send meanwhile.
-  public func hold(_ message: consuming Message) {
-    let message = message
-    state.withLock { state in
-      if state.pending.count < limit { state.pending.append(message) }
-    }
-  }
-
-  /// Inline delivery of everything that ``hold(_:)`` has kept back, if it has not gone with what others
-  /// have sent.
-  public func deliverInline() {
-    let due = state.withLock { state -> (any ActorExecutor)? in
-      state.pending.isEmpty ? nil : state.claimDrain()
-    }
-    guard let due else { return }
+  public func run() {
+    guard let due = claimDrainOfWaiting() else { return }
     if !due.runInline(self) { due.schedule(self) }
+  }
+
+  public func handOver() { claimDrainOfWaiting()?.schedule(self) }
+
+  private func claimDrainOfWaiting() -> (any ActorExecutor)? {
+    state.withLock { $0.pending.isEmpty ? nil : $0.claimDrain() }
   }
 
   /// Appends all messages, next to each other, or none. Any thread.

@@ -65,6 +65,8 @@ public final class LoopTimer: LoopResource, @unchecked Sendable {
 
   fileprivate func fire() {
     guard let timer = handle else { return }
+    // libuv 1.44 runs timers before it polls, too (`uv_run` in core.c): the end of the turn has to come first.
+    uv_stop(loop.uv)
     onFire()
     if let handle, handle == timer, uv_is_active(asHandle(timer)) == 0 { cancel() }
   }

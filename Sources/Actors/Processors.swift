@@ -20,11 +20,4 @@ public enum Processors {
     guard numbers.count == 2, numbers[1] > 0 else { return nil }
     return max(1, numbers[0] / numbers[1])
   }
-
-  /// What the calling thread has used.
-  public static var timeOfThread: Duration {
-    var time = timespec()
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-    return .nanoseconds(time.tv_sec * 1_000_000_000 + time.tv_nsec)
-  }
 }

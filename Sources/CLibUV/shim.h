@@ -1,4 +1,5 @@
 // libuv: the event loop.
 #pragma once
 #include <sys/eventfd.h>
+#include <sys/timerfd.h>
 #include <uv.h>

@@ -3,7 +3,7 @@ import Base
 /// Decides which thread writes a batch of the log: the LOG thread, or the loop in its place.
 ///
 /// A write that the loop does itself saves two hand-overs between threads, a sixth of the put of a single
-/// client. But the loop then serves neither clients nor heartbeats until the disk is done. So it only does
+/// client. But clients and heartbeats wait meanwhile, until the disk is done or the loop's stand-in comes. So it only does
 /// this for a few entries, when it has used less than half of its processor, on a disk whose syncs take less
 /// than a millisecond in the mean, and not for a minute after a sync that took 100 ms.
 struct LogSyncPolicy: Sendable {

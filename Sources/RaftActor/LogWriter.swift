@@ -62,21 +62,13 @@ public actor LogWriter {
     }
   }
 
-  /// Writes a batch: on the LOG thread at once, or on the loop at the end of its turn, when everything that
-  /// the turn has for others has been sent. Loop thread only, after ``joinTurns(of:)``.
-  public nonisolated func submit(_ batch: LogBatch) {
+  /// Writes a batch: on the LOG thread at once, or as an errand of the loop on which this is called, when
+  /// everything that the turn has for others has been sent.
+  public nonisolated func submit(_ batch: LogBatch, from loop: any TurnExecutor) {
     let isForLoop = syncPolicy.withLock {
-      $0.isForLoop(
-        batch, now: .now, processorTime: { Processors.timeOfThread })
+      $0.isForLoop(batch, now: .now, processorTime: { loop.processorTime })
     }
-    if isForLoop { inbox.hold(batch) } else { inbox.send(batch) }
-  }
-
-  /// Call once, after everybody else who acts at the end of a turn.
-  public nonisolated func joinTurns(of loop: EventLoop) {
-    loop.execute { [inbox] in
-      loop.onTurnEnd { inbox.deliverInline() }
-    }
+    inbox.send(batch, asErrandOf: loop, isForLoop ? .waiting : nil)
   }
 
   private func write(_ batches: inout ContiguousArray<LogBatch>) {

@@ -17,6 +17,8 @@ public protocol RaftHost: AnyObject, Sendable {
   func makeSnapshot(for member: MemberID)
   /// Answered by ``RaftInput/snapshotInstalled(_:)``.
   func installSnapshot(_ snapshot: Snapshot)
+  /// This leader's log stands still (``LogStall``).
+  func givesWay(to successor: MemberID)
   /// Send ``RaftInput/announcementDue`` in two milliseconds or so.
   func announceLater()
   /// The member must end, at once and without a further promise.

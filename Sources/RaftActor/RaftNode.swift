@@ -108,6 +108,7 @@ public actor RaftNode {
   @exclusivity(unchecked) private var asked: UInt64 = 0
   @exclusivity(unchecked) private var persisted: UInt64 = 0
   @exclusivity(unchecked) private var keyWritesAhead = KeyWritesAhead()
+  private var stall = LogStall()
   private var trimmedThrough: LogIndex
   private var bytesAtTrim: UInt64 = 0
   private var configurationChangedAt: LogIndex = 0
@@ -161,6 +162,7 @@ public actor RaftNode {
       ticks += 1
       writeState()
       core.tick()
+      giveWayIfStalled()
       proposeParked()
     case .advance(let ticks): for _ in 0..<ticks where core.role == .follower { core.tick() }
     case .announceCommit: core.announceCommit()
@@ -208,6 +210,15 @@ public actor RaftNode {
       bytesAtTrim = 0
       core.snapshotInstalled(index)
     }
+  }
+
+  private func giveWayIfStalled() {
+    let status = Self.status(of: &core)
+    guard let successor = stall.tick(status, ticksMax: core.configuration.electionTicks) else {
+      return
+    }
+    host?.givesWay(to: successor)
+    core.transferLeader(to: successor)
   }
 
   /// The next entries tell followers of a commit, which saves each of them a message, an answer and two

@@ -190,11 +190,6 @@ public actor KVStore {
     inbox.send(.work)
   }
 
-  /// Like `inbox.send`, but a brief input is handled before this returns if the STORE thread sleeps.
-  public nonisolated func submit(_ input: StoreInput) {
-    inbox.sendInline(input, if: isBrief(input))
-  }
-
   private func receive(_ batch: inout ContiguousArray<StoreInput>) {
     var appliedBefore = machine.applied
     for input in batch { handle(input) }

@@ -27,6 +27,15 @@ private actor Counter {
   func isOnExecutor() -> Bool { executor.isIsolatingCurrentContext() == true }
 }
 
+/// Any thread as a loop whose turns end with each errand.
+private final class ErrandsAtOnce: TurnExecutor {
+  func add(_ errand: any Errand, _ kind: ErrandKind) { errand.run() }
+  func onTurnEnd(_ hook: @escaping () -> Void) {}
+  func schedule(_ drain: any InboxDrain) {}
+  func execute(_ body: @escaping @Sendable () -> Void) {}
+  func enqueue(_ job: consuming ExecutorJob) {}
+}
+
 /// An actor whose stream callbacks call it without a hop.
 private actor EchoServer {
   nonisolated let loop: EventLoop
@@ -105,12 +114,13 @@ extension ActorsSuite {
         counter?.assumeIsolated { $0.receive(&batch) }
         inside.subtract(1, ordering: .relaxed)
       }
+      let atOnce = ErrandsAtOnce()
       let others = try (0..<2).map { try ThreadExecutor(name: "sender\($0)") }
       for (number, other) in others.enumerated() {
         other.execute {
           if number == 0 { caller.store(UInt(pthread_self()), ordering: .relaxed) }
           for value in 0..<2000 {
-            if value % 3 == 0 { inbox.send(value) } else { inbox.sendInline(value) }
+            inbox.send(value, asErrandOf: atOnce, value % 3 == 0 ? nil : .brief)
             if value % 50 == 0 { usleep(200) }
           }
         }
@@ -121,38 +131,8 @@ extension ActorsSuite {
       #expect(onCaller.load(ordering: .relaxed) > 0)
       thread.stop()
       // A thread that has stopped takes no guests.
-      inbox.sendInline(1)
+      inbox.send(1, asErrandOf: atOnce, .brief)
       #expect(inside.load(ordering: .relaxed) == 0)
-    }
-
-    /// Held messages wait for their delivery, or go with what is sent meanwhile, in order.
-    @Test func heldMessagesAreHandledOnceAndInOrder() async throws {
-      let thread = try ThreadExecutor(name: "thread")
-      let counter = Counter(on: thread)
-      let inbox = Inbox<Int>(name: "test", limit: 10)
-      inbox.connect(to: thread) { [weak counter] batch in
-        counter?.assumeIsolated { $0.receive(&batch) }
-      }
-      inbox.deliverInline()
-      inbox.hold(1)
-      inbox.hold(2)
-      usleep(2_000)
-      #expect(inbox.count == 2)
-      inbox.deliverInline()
-      await counter.wait(for: 2)
-      inbox.hold(3)
-      inbox.send(4)
-      await counter.wait(for: 4)
-      inbox.deliverInline()
-      // The thread sleeps after a while: then the caller handles what it has held.
-      for value in 5...300 {
-        usleep(50)
-        inbox.hold(value)
-        inbox.deliverInline()
-      }
-      await counter.wait(for: 300)
-      #expect(await counter.values == Array(1...300))
-      thread.stop()
     }
 
     @Test func streamCallbacksEnterActorOnLoop() async throws {

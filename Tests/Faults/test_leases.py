@@ -1,4 +1,4 @@
-"""What a leader says of leases when others know more than it does: its disk is behind, or it is cut off."""
+"""What a member says of leases when others know more than it does: its disk is behind, or it is cut off."""
 
 import contextlib
 
@@ -47,10 +47,6 @@ def members():
         leading = until(cluster.leader_now)
         leader, follower = Calls(leading, stack), Calls(next(each for each in cluster.members if each is not leading), stack)
         follower.grant(1)
-        # The loop syncs by itself until it has met a slow disk once.
-        leading.disk(("sync", "/wal/", "delay", 20, -1))
-        revision = follower.put()
-        until(lambda: leader.revision() == revision)
         leading.disk(("sync", "/wal/", "delay", 2000, -1))
         yield leader, follower
 
@@ -76,6 +72,41 @@ def test_a_key_that_a_follower_has_attached_is_listed(members):
     leader, follower = members
     follower.put(lease=1)
     assert leader.look_up(1).keys == [b"k"]
+
+
+@contextlib.contextmanager
+def stalling(is_leader):
+    """Calls at a member whose next sync takes six seconds, and at another one. Both know lease 1."""
+    with FaultCluster(3, shimmed=True) as cluster, contextlib.ExitStack() as stack:
+        leading = until(cluster.leader_now)
+        members = [leading, next(each for each in cluster.members if each is not leading)]
+        stalled, other = (Calls(each, stack) for each in (members if is_leader else reversed(members)))
+        other.grant(1)
+        # A disk that has proved to be quick is synced by the loop itself.
+        for _ in range(200):
+            stalled.put()
+        stalled.member.disk(("sync", "/wal/", "delay", 6000, 1))
+        yield stalled, other
+
+
+@pytest.mark.parametrize("is_leader", [True, False])
+def test_a_member_whose_disk_stalls_renews_leases(is_leader):
+    with stalling(is_leader) as (stalled, other):
+        revision = other.put()
+        assert stalled.renew(1) == 600
+        assert stalled.revision() < revision, "the member has yet to write the put"
+
+
+def test_a_leader_whose_disk_stalls_gives_way():
+    with stalling(is_leader=True) as (stalled, other):
+        old = stalled.member.status(5).header.member_id
+        revision = other.put()
+        other.grant(2)
+        until(lambda: other.member.status(5).leader not in (0, old))
+        assert other.renew(2) == 600
+        assert stalled.revision() < revision, "the member has yet to write the put"
+        assert "handing over the leadership" in stalled.member.log_text()
+        until(lambda: stalled.revision() == revision)
 
 
 def test_a_leader_that_is_cut_off_does_not_deny_the_leases_of_its_successor():

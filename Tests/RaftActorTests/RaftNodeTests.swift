@@ -25,6 +25,7 @@ private final class NodeHarness {
     func apply(_ entries: [Entry]) {}
     func confirmReads(_ reads: [RaftCore.ReadState]) {}
     func softStateChanged(_ state: RaftCore.SoftState) {}
+    func givesWay(to successor: MemberID) {}
     func makeSnapshot(for member: MemberID) {}
     func installSnapshot(_ snapshot: Snapshot) {}
   }
@@ -59,12 +60,12 @@ private final class NodeHarness {
 
   func persist() { send(.persisted(record.written.withLock { $0 })) }
 
-  /// Member 2 has everything up to here.
-  func acknowledge(_ index: LogIndex) {
+  /// A member has everything up to here.
+  func acknowledge(_ index: LogIndex, by member: MemberID = 2) {
     send(
       .messages([
         Message(
-          kind: .appendResponse, to: 1, from: 2, term: 1, index: index,
+          kind: .appendResponse, to: 1, from: member, term: 1, index: index,
           context: RaftCore.commitsCanWait)
       ]))
   }
@@ -77,8 +78,18 @@ private final class NodeHarness {
   }
 
   /// To whom requests were forwarded, in order.
-  var forwarded: [MemberID] {
-    record.sent.withLock { sent in sent.filter { $0.kind == .proposal }.map(\.to) }
+  var forwarded: [MemberID] { receivers(of: .proposal) }
+
+  func receivers(of kind: Message.Kind) -> [MemberID] {
+    record.sent.withLock { sent in sent.filter { $0.kind == kind }.map(\.to) }
+  }
+
+  /// Time passes for a leader whose followers answer.
+  func beat(_ count: Int) {
+    for _ in 0..<count {
+      send(.tick)
+      for member: MemberID in [2, 3] { hear(.heartbeatResponse, from: member, term: 1) }
+    }
   }
 
   func send(_ inputs: RaftInput...) {
@@ -143,6 +154,39 @@ private final class NodeHarness {
     #expect(harness.announcements == 1 && harness.toldCommits.last == 0)
     harness.send(.announcementDue)
     #expect(harness.toldCommits.last == 1)
+  }
+
+  @Test func aLeaderWhoseLogStandsStillGivesWayAfterAnElectionTimeout() {
+    let harness = NodeHarness()
+    harness.lead()
+    harness.beat(1)
+    harness.send(.propose(ids: [1], payloads: [[1]]))
+    for member: MemberID in [2, 3] { harness.acknowledge(2, by: member) }
+    harness.beat(10)
+    #expect(harness.receivers(of: .timeoutNow).isEmpty)
+    harness.beat(2)
+    #expect(harness.receivers(of: .timeoutNow) == [3])
+  }
+
+  @Test func aLeaderThatIsBehindButWritesGoesOn() {
+    let harness = NodeHarness()
+    harness.lead()
+    for index: LogIndex in 2...6 {
+      harness.persist()
+      harness.send(.propose(ids: [index], payloads: [[1]]))
+      for member: MemberID in [2, 3] { harness.acknowledge(index, by: member) }
+      harness.beat(9)
+    }
+    #expect(harness.receivers(of: .timeoutNow).isEmpty)
+  }
+
+  @Test func aLeaderWithoutWhichNothingIsCommittedGoesOn() {
+    let harness = NodeHarness()
+    harness.lead()
+    harness.send(.propose(ids: [1], payloads: [[1]]))
+    harness.acknowledge(2)
+    harness.beat(30)
+    #expect(harness.receivers(of: .timeoutNow).isEmpty)
   }
 
   @Test func entriesTellOfACommitInPlaceOfAnAnnouncement() {

@@ -2,7 +2,7 @@ public import Actors
 import Synchronization
 
 /// Runs work only when a test says so, on the test's own thread.
-public final class StepExecutor: ActorExecutor {
+public final class StepExecutor: TurnExecutor {
   private enum Item: Sendable {
     case drain(any InboxDrain)
     case closure(@Sendable () -> Void)
@@ -21,6 +21,8 @@ public final class StepExecutor: ActorExecutor {
     let job = UnownedJob(job)
     items.withLock { $0.append(.job(job)) }
   }
+  /// Tests end their turns themselves.
+  public func onTurnEnd(_ hook: @escaping () -> Void) {}
   public func checkIsolated() {}
   public func isIsolatingCurrentContext() -> Bool? { true }
 

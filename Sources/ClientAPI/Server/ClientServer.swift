@@ -35,8 +35,8 @@ public actor ClientServer {
     self.inbox = inbox
     self.executor = executor
     turn = Turn(
-      number: number, settings: settings, host: host, auth: auth, metrics: metrics, log: log,
-      startedAt: startedAt)
+      number: number, settings: settings, loop: executor, host: host, auth: auth, metrics: metrics,
+      log: log, startedAt: startedAt)
     services = Services(turn, number: number, inbox: inbox, auth: auth)
     connections = Connections(
       turn, number: number, usesCertificateNames: auth.usesCertificateNames)

@@ -210,11 +210,8 @@ extension Turn {
 
   /// A few reads of one key each are served on this thread if the store is idle.
   func serve(_ reads: [StoreRead], atLeast index: LogIndex) {
-    if reads.count <= Self.readsServedHereMax, reads.allSatisfy(\.isBrief) {
-      store.sendInline(.read(reads, atLeast: index))
-    } else {
-      store.send(.read(reads, atLeast: index))
-    }
+    let isBrief = reads.count <= Self.readsServedHereMax && reads.allSatisfy(\.isBrief)
+    store.send(.read(reads, atLeast: index), asErrandOf: loop, isBrief ? .brief : nil)
   }
 
   /// Nobody waits for the answer any more.

@@ -17,6 +17,7 @@ final class Turn {
 
   let settings: ServerSettings
   let session: GRPCServerConfiguration
+  let loop: any TurnExecutor
   let host: any ServerHost
   let raft: Inbox<RaftInput>
   let store: Inbox<StoreInput>
@@ -59,11 +60,12 @@ final class Turn {
   ///   - number: which of the member's servers this is, from 0 on (``ServerInboxes``).
   ///   - startedAt: ``WallClock``, for ids.
   init(
-    number: Int = 0, settings: ServerSettings, host: any ServerHost, auth: ServerAuth,
-    metrics: MemberMetrics, log: EtcdLogger, startedAt: Duration
+    number: Int = 0, settings: ServerSettings, loop: any TurnExecutor, host: any ServerHost,
+    auth: ServerAuth, metrics: MemberMetrics, log: EtcdLogger, startedAt: Duration
   ) {
     self.settings = settings
     session = GRPCServerConfiguration(settings)
+    self.loop = loop
     self.host = host
     raft = host.raft
     store = host.store

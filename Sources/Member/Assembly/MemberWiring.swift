@@ -75,7 +75,6 @@ struct MemberWiring {
     services.start()
     corruption.start()
     logSpace.start()
-    logWriter.joinTurns(of: loop)
     raft.start(MemberRaftHost(self, raft.inbox, logWriter, store, peers))
     let others: [any Actor] = [
       backendWriter, streamer, quota, controller, services, corruption, logSpace,

@@ -80,12 +80,12 @@ final class RunningMember: SupervisedMember {
 
   private func tickStore(_ count: Int) {
     let status = store.status
-    let isBrief = KVStore.ticksAreBrief(status)
-    store.submit(.tick)
-    compactor.inbox.sendInline(
+    let kind: ErrandKind? = KVStore.ticksAreBrief(status) ? .brief : nil
+    store.inbox.send(.tick, asErrandOf: loop, kind)
+    compactor.inbox.send(
       .tick(revision: status.revision, isLeader: raft.status.role == .leader, status.space),
-      if: isBrief)
-    if count % 10 == 0 { quota.sendInline(.space(status.space), if: isBrief) }
+      asErrandOf: loop, kind)
+    if count % 10 == 0 { quota.send(.space(status.space), asErrandOf: loop, kind) }
   }
 
   func heartbeatsLate(by excess: Duration) {

@@ -12,6 +12,7 @@ final class MemberRaftHost: RaftHost {
   /// After which followers hear of a commit that no entries have told them of.
   private static let announcementDelay: Duration = .milliseconds(2)
 
+  private let loop: EventLoop
   private let logWriter: LogWriter
   private let store: KVStore
   private let peers: PeerTransport
@@ -32,6 +33,7 @@ final class MemberRaftHost: RaftHost {
     self.logWriter = logWriter
     self.store = store
     self.peers = peers
+    loop = wiring.loop
     servers = wiring.servers
     controller = wiring.controllerInbox
     supervisor = wiring.supervisorInbox
@@ -45,12 +47,12 @@ final class MemberRaftHost: RaftHost {
 
   func persist(_ batch: LogBatch) {
     if let index = batch.releaseThrough { log.info("saved snapshot", ("snapshot-index", index)) }
-    logWriter.submit(batch)
+    logWriter.submit(batch, from: loop)
   }
 
   func send(_ messages: [Message]) { peers.submit(.send(messages)) }
 
-  func apply(_ entries: [Entry]) { store.submit(.apply(entries)) }
+  func apply(_ entries: [Entry]) { store.submit(entries, from: loop) }
 
   func confirmReads(_ reads: [RaftCore.ReadState]) { servers.send(.reads(reads)) }
 
@@ -59,7 +61,7 @@ final class MemberRaftHost: RaftHost {
       "raft state changed", ("role", "\(state.role)"), ("leader", state.leader.hex),
       ("term", state.term))
     for line in electionLines.withLock({ $0.lines(for: state) }) { log.info(line) }
-    store.submit(.role(state))
+    store.inbox.send(.role(state))
     servers.send(.softState(state))
     controller.send(.softState(state))
     supervisor.send(.softState(state))
@@ -69,12 +71,18 @@ final class MemberRaftHost: RaftHost {
     servers.send(.proposalsDropped(ids, reason))
   }
 
-  func makeSnapshot(for member: MemberID) { store.submit(.makeSnapshot(for: member)) }
+  func makeSnapshot(for member: MemberID) { store.inbox.send(.makeSnapshot(for: member)) }
 
   func installSnapshot(_ snapshot: Snapshot) {
     metrics.server.snapshotApplyInProgress.set(true)
     let path = StorageLoader.receivedSnapshot(snapshot.metadata.index, in: snapshotDirectory)
-    store.submit(.install(snapshot, path: path))
+    store.inbox.send(.install(snapshot, path: path))
+  }
+
+  func givesWay(to successor: MemberID) {
+    log.warn(
+      "the leader's disk has taken no entry for an election timeout; handing over the leadership",
+      ("to", successor.hex))
   }
 
   func announceLater() { announcement.schedule(after: Self.announcementDelay) }

@@ -32,8 +32,8 @@ final class TestServer: @unchecked Sendable {
       provider: .simple, tokens: SharedTokens(ttl: .seconds(300)),
       workers: PasswordWorkers(executors: [workers]), bcryptCost: 4, usesCertificateNames: false)
     turn = Turn(
-      settings: settings, host: member, auth: auth, metrics: MemberMetrics(), log: .silent(),
-      startedAt: .zero)
+      settings: settings, loop: answers, host: member, auth: auth, metrics: MemberMetrics(),
+      log: .silent(), startedAt: .zero)
     services = Services(turn, inbox: Inbox(name: "server", limit: 1000), auth: auth)
     services.handle(.softState(RaftCore.SoftState(role: .leader, leader: TestMember.id, term: 2)))
     services.inbox.connect(to: answers) { [unowned self] in for input in $0 { receive(input) } }

@@ -143,7 +143,7 @@ final class Connections {
   }
 
   private func reportLoad() {
-    let (now, used) = (turn.now, Processors.timeOfThread)
+    let (now, used) = (turn.now, turn.loop.processorTime)
     defer { reported = (now, used) }
     guard let reported, now > reported.at else { return }
     let share = (used - reported.used) / (now - reported.at)

@@ -55,6 +55,8 @@ final class SimulatedRaftHost: RaftHost {
     store.send(.install(snapshot, path: path))
   }
 
+  func givesWay(to successor: MemberID) {}
+
   func announceLater() { outbox.add(.announceLater) }
 
   func fail(_ reason: String) -> Never { fatalError(reason) }
