@@ -12,6 +12,8 @@ extension KVStore {
   /// Others count as being served for so long after the last of them.
   private static let busyTime: Duration = .milliseconds(20)
 
+  var othersAreServed: Bool { clock() < servedAt + Self.busyTime }
+
   var hasLongReads: Bool { !longReadsPause && longReads.hasReady }
 
   /// Moves one long read on by a slice.
@@ -30,7 +32,7 @@ extension KVStore {
       fail(read.id, EtcdError(catching: error))
       endLongRead(read.id)
     }
-    if !longReads.isEmpty, clock() < servedAt + Self.busyTime {
+    if !longReads.isEmpty, othersAreServed {
       longReadsPause = true
       host.pause(.longReads)
     }

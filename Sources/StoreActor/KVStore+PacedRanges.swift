@@ -12,6 +12,8 @@ final class PacedRange: PinnedRead {
   var cursor: RangeCursor
   /// What follows the last row.
   let ending: Bytes
+  /// The first slice follows the announcement whether or not the client reads.
+  var isPastFirstSlice = false
 
   init(_ range: LongRange, ending: Bytes) {
     cursor = range.cursor
@@ -22,12 +24,11 @@ final class PacedRange: PinnedRead {
 }
 
 extension KVStore {
-  // Measuring copies nothing, and leaves the records' places known: both do more in a slice than other reads.
-  private static let measuredVisits = 4 * sliceVisits
-  private static let measuredBytes = 4 * sliceBytes
+  /// A key that is measured costs a few nanoseconds.
+  private static let measuredVisits = 32 * sliceVisits
   private static let pacedVisits = 2 * sliceVisits
-  /// The row that goes beyond this still fits the piece, if it is an ordinary one.
-  private static let pacedBytes = EncodedRows.pieceBytes - (16 << 10)
+  /// Left of a slice's last piece, so that the row which goes beyond still fits, if it is an ordinary one.
+  private static let pacedSpareBytes = 16 << 10
 
   /// One slice of finding out how long the answer will be. After the last the answer begins.
   ///
@@ -39,7 +40,7 @@ extension KVStore {
       return read
     }
     var rest = read.measuring.take() ?? read.cursor.measuring()
-    guard try machine.kv.advance(&rest, visits: Self.measuredVisits, bytes: Self.measuredBytes)
+    guard try machine.kv.measure(&rest, visits: Self.measuredVisits, records: Self.sliceVisits)
     else {
       read.measuring = rest
       return read
@@ -59,11 +60,16 @@ extension KVStore {
   ///
   /// - Returns: whether that was the last.
   func sendSlice(of read: PacedRange) -> Bool {
-    machine.kv.run(&read.cursor, visits: Self.pacedVisits, bytes: Self.pacedBytes)
+    // Each slice is two hand-overs between threads; longer ones hold up nobody while nobody else asks.
+    let count = read.isPastFirstSlice && !othersAreServed ? 2 : 1
+    machine.kv.run(
+      &read.cursor, visits: count * Self.pacedVisits,
+      bytes: count * EncodedRows.pieceBytes - Self.pacedSpareBytes)
     let isLast = read.cursor.isDone
     let pieces = read.cursor.takeRows().pieces + (isLast ? [read.ending] : [])
     guard !pieces.isEmpty else { return false }
     host.send(AnswerPieces(id: read.id, pieces: pieces, isLast: isLast))
+    read.isPastFirstSlice = true
     read.isReady = overtakenReads.contains(read.id)
     return isLast
   }

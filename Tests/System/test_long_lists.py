@@ -60,6 +60,15 @@ def test_an_answer_that_has_begun_outlasts_compaction_and_defragmentation(api, c
         assert digest(call.answer()) == digest(expected)
 
 
+def test_lengths_are_known_after_a_restart(api, cluster):
+    """They come from the index, which is built of records whose values lie apart. A lease stands behind the value."""
+    cluster.ctl("put", "bench/zz", "v" * 5000, "--lease", cluster.ctl("lease", "grant", "600", check=True).stdout.split()[1], check=True)
+    expected = stub(api, cluster).Range(everything(api), timeout=20)
+    cluster.members[0].stop()
+    cluster.members[0].start().wait_ready()
+    assert stub(api, cluster).Range(everything(api), timeout=20).kvs == expected.kvs
+
+
 def test_the_same_as_an_answer_that_is_made_at_once(api, cluster):
     """Which is what a client gets that wants it compressed."""
     kv = stub(api, cluster)

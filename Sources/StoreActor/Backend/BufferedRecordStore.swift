@@ -131,10 +131,8 @@ public final class BufferedRecordStore {
 
   func prefetch(_ revisions: [Revision]) { view.prefetch(revisions) }
 
-  func prefetch(
-    behind position: Int, of revisions: UnsafeBufferPointer<Revision>, reading part: RecordPart
-  ) {
-    view.prefetch(behind: position, of: revisions, reading: part)
+  func prefetch(behind position: Int, of revisions: UnsafeBufferPointer<Revision>) {
+    view.prefetch(behind: position, of: revisions)
   }
 
   /// Visits records from `first` on, in order of revision, until `body` returns false.

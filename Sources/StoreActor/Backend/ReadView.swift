@@ -136,10 +136,8 @@ public final class ReadView {
 
   func prefetch(_ revisions: [Revision]) { cache.prefetch(revisions) }
 
-  func prefetch(
-    behind position: Int, of revisions: UnsafeBufferPointer<Revision>, reading part: RecordPart
-  ) {
-    cache.prefetch(behind: position, of: revisions, reading: part)
+  func prefetch(behind position: Int, of revisions: UnsafeBufferPointer<Revision>) {
+    cache.prefetch(behind: position, of: revisions)
   }
 
   private func read(
@@ -148,12 +146,9 @@ public final class ReadView {
     guard let record = SeparatedRecord(stored) else { return stored }
     switch part {
     case .whole: return joined.join(record.parts(value: try files.value(at: record.place)))
-    case .edges:
-      _ = try files.file(of: record.place)
-      return record.fields
-    case .length:
+    case .edges, .length:
       let unread = try files.file(of: record.place).uncheckedValue(at: record.place)
-      return UnsafeRawBufferPointer(joined.room(for: record.parts(value: unread)))
+      return joined.joinEdges(record.parts(value: unread))
     }
   }
 

@@ -39,19 +39,17 @@ struct RecordCache: ~Copyable {
   /// Has the processor fetch a few records at once.
   func prefetch(_ revisions: [Revision]) {
     for revision in revisions { prefetchSlot(of: revision) }
-    for revision in revisions { prefetchRecord(at: revision, reading: .whole) }
+    for revision in revisions { prefetchRecord(at: revision) }
   }
 
   /// For who reads many, before each: the next ones arrive while this one is copied.
-  func prefetch(
-    behind position: Int, of revisions: UnsafeBufferPointer<Revision>, reading part: RecordPart
-  ) {
+  func prefetch(behind position: Int, of revisions: UnsafeBufferPointer<Revision>) {
     func due(_ distance: Int) -> Range<Int> {
       let next = position + distance
       return ((position == 0 ? 0 : next - 1)..<next).clamped(to: revisions.indices)
     }
     for ahead in due(Self.slotsAhead) { prefetchSlot(of: revisions[ahead]) }
-    for ahead in due(Self.recordsAhead) { prefetchRecord(at: revisions[ahead], reading: part) }
+    for ahead in due(Self.recordsAhead) { prefetchRecord(at: revisions[ahead]) }
   }
 
   private func prefetchSlot(of revision: Revision) {
@@ -59,12 +57,10 @@ struct RecordCache: ~Copyable {
   }
 
   /// Its beginning, if its place is known; the processor finds the rest by itself.
-  private func prefetchRecord(at revision: Revision, reading part: RecordPart) {
+  private func prefetchRecord(at revision: Revision) {
     guard let (stored, value) = record(at: revision) else { return }
-    // The length of a value that lies apart stands in the tree.
-    guard part == .whole || value != nil else { return }
     prefetchMemory(at: stored.baseAddress, byteCount: min(stored.count, 320))
-    if part == .whole { prefetchMemory(at: value, byteCount: 1024) }
+    prefetchMemory(at: value, byteCount: 1024)
   }
 
   mutating func insert(_ found: Found, at revision: Revision) {

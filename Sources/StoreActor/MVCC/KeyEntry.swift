@@ -24,10 +24,12 @@ struct Mark: Equatable, Sendable {
 /// What the index holds for a key: its changes, newest first. 48 bytes.
 ///
 /// The two newest changes are stored in place. Only a key with three or more keeps the older ones in
-/// an array of the index's `histories`. A generation ends with a tombstone; `created` and `version`
-/// belong to the newest put, so they are known for the current state only.
+/// an array of the index's `histories`. A generation ends with a tombstone; `created`, `version` and
+/// `recordBytes` belong to the newest change, so they are known for the current state only.
 struct KeyEntry: Sendable {
   var latest: Mark
+  /// Of the record of `latest`, in what would be padding: a list is measured without a look at its records.
+  var recordBytes: UInt32
   var previous = Mark.none
   /// Slot in `KeyIndex.histories` of the changes before `previous`, oldest first, or -1.
   var history: Int32 = -1
@@ -43,6 +45,14 @@ public struct KeyState: Equatable, Sendable {
   public let created: Int64
   public let version: Int64
   public let isLeased: Bool
+
+  /// What a put makes of a key that has the state `old`, or does not exist.
+  public init(after old: KeyState?, revision: Revision, isLeased: Bool) {
+    self.revision = revision
+    created = old?.created ?? revision.main
+    version = (old?.version ?? 0) + 1
+    self.isLeased = isLeased
+  }
 
   init(_ entry: KeyEntry) {
     revision = entry.latest.revision

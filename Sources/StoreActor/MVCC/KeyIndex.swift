@@ -116,57 +116,49 @@ public struct KeyIndex: Sendable {
 
   /// Records a put of `key`, found at `location`.
   ///
-  /// - Parameter revision: newer than every change of the key so far (precondition).
-  /// - Returns: the new state; `version` 1 and `created == revision.main` for a new incarnation.
-  @discardableResult
+  /// - Parameter state: newer than every change of the key so far (precondition).
   public mutating func put(
-    _ key: Bytes, at location: Location, revision: Revision, isLeased: Bool
-  ) -> KeyState {
-    let mark = Mark(revision, isLeased: isLeased)
-    guard location.isKnown else {
-      let entry = KeyEntry(latest: mark, created: revision.main, version: 1)
-      key.withUnsafeBytes {
-        addLive(1, to: $0)  // first: a split divides counts that include the new key
-        insert(entry, key: $0, at: location)
-      }
-      return KeyState(entry)
+    _ key: Bytes, at location: Location, _ state: KeyState, recordBytes: Int
+  ) {
+    let entry = KeyEntry(
+      latest: Mark(state.revision, isLeased: state.isLeased), recordBytes: UInt32(recordBytes),
+      created: state.created, version: state.version)
+    key.withUnsafeBytes { key in
+      // First: a split divides counts that include the new key.
+      if self.state(at: location) == nil { addLive(1, to: key) }
+      add(entry, key: key, at: location)
     }
+  }
+
+  /// Takes in a change of a key.
+  ///
+  /// - Parameter new: what the key's entry would be if it had no other.
+  private mutating func add(_ new: KeyEntry, key: UnsafeRawBufferPointer, at location: Location) {
+    guard location.isKnown else { return insert(new, key: key, at: location) }
     let leaf = Int(location.leaf)
-    let wasLive = leaves[leaf].entries[location.slot].isLive
-    push(mark, leaf: leaf, slot: location.slot)
-    if wasLive {
-      leaves[leaf].entries[location.slot].version += 1
-    } else {
-      leaves[leaf].entries[location.slot].created = revision.main
-      leaves[leaf].entries[location.slot].version = 1
-      key.withUnsafeBytes { addLive(1, to: $0) }
+    var (entry, old) = (new, entry(at: location))
+    precondition(old.latest.revision < new.latest.revision, "changes of a key must come in order")
+    if !old.previous.isNone {
+      if old.history >= 0 {
+        histories[Int(old.history)].append(old.previous)
+      } else {
+        old.history = allocateHistory([old.previous])
+      }
     }
-    return KeyState(leaves[leaf].entries[location.slot])
+    (entry.previous, entry.history) = (old.latest, old.history)
+    leaves[leaf].entries[location.slot] = entry
   }
 
   /// Records the deletion of `key`, live at `location` (precondition).
   public mutating func delete(_ key: Bytes, at location: Location, revision: Revision) {
     precondition(
       location.isKnown && entry(at: location).isLive, "only a live key can be deleted")
-    push(Mark(revision, isTombstone: true), leaf: Int(location.leaf), slot: location.slot)
-    key.withUnsafeBytes { addLive(-1, to: $0) }
-  }
-
-  /// Makes `mark` the newest change of an entry.
-  mutating func push(_ mark: Mark, leaf: Int, slot: Int) {
-    let latest = leaves[leaf].entries[slot].latest
-    let previous = leaves[leaf].entries[slot].previous
-    precondition(latest.revision < mark.revision, "changes of a key must come in order")
-    if !previous.isNone {
-      let history = leaves[leaf].entries[slot].history
-      if history >= 0 {
-        histories[Int(history)].append(previous)
-      } else {
-        leaves[leaf].entries[slot].history = allocateHistory([previous])
-      }
+    let tombstone = KeyEntry(
+      latest: Mark(revision, isTombstone: true), recordBytes: 0, created: 0, version: 0)
+    key.withUnsafeBytes { key in
+      add(tombstone, key: key, at: location)
+      addLive(-1, to: key)
     }
-    leaves[leaf].entries[slot].previous = latest
-    leaves[leaf].entries[slot].latest = mark
   }
 
   mutating func allocateHistory(_ marks: [Mark]) -> Int32 {
@@ -190,21 +182,12 @@ public struct KeyIndex: Sendable {
   /// wrong until ``finishRestore()``. A tombstone has `created` and `version` 0.
   ///
   /// - Parameter near: the leaf of the key before, which often is this one's too.
-  mutating func restore(
-    _ key: UnsafeRawBufferPointer, mark: Mark, created: Int64, version: Int64, near: inout Int32
-  ) {
+  mutating func restore(_ key: UnsafeRawBufferPointer, _ change: KeyEntry, near: inout Int32) {
     let (slot, found) = leaves[Int(near)].keys.search(key)
     let isInside = slot > 0 && (slot < leaves[Int(near)].keys.count || leaves[Int(near)].next < 0)
     let location = found || isInside ? Location(leaf: near, slot: slot, isKnown: found) : find(key)
     near = location.leaf
-    guard location.isKnown else {
-      insert(KeyEntry(latest: mark, created: created, version: version), key: key, at: location)
-      return
-    }
-    let leaf = Int(location.leaf)
-    push(mark, leaf: leaf, slot: location.slot)
-    leaves[leaf].entries[location.slot].created = created
-    leaves[leaf].entries[location.slot].version = version
+    add(change, key: key, at: location)
   }
 
   /// Counts the live keys after the last restored record.

@@ -123,12 +123,39 @@ extension KeyValueMachine {
     collect(&cursor, visits: visits, bytes: bytes)
   }
 
+  /// Like ``advance(_:visits:bytes:)`` for a read in key order, but only adds up the lengths of its rows. The index
+  /// knows those of current values.
+  ///
+  /// - Parameter records: how many of the others are looked at.
+  func measure(_ cursor: inout RangeCursor, visits: Int, records: Int) throws(KVError) -> Bool {
+    if cursor.isDone { return true }
+    if cursor.revision < compactRevision { throw .compacted }
+    for revision in cursor.unread {
+      store.withParts(at: revision) { cursor.addLength($0.byteCount) }
+    }
+    cursor.unread = []
+    guard let bounds = cursor.rest else { return true }
+    var left = records
+    let end = index.scan(bounds, at: cursor.revision, visitsMax: visits) { visible in
+      guard cursor.countKey() else { return !cursor.hasAll }
+      if visible.isLatest, !cursor.keysOnly {
+        cursor.addLength(Int(visible.entry.recordBytes))
+      } else {
+        withRow(visible, keysOnly: cursor.keysOnly) { cursor.addLength($0.byteCount) }
+        left -= 1
+      }
+      return !cursor.hasAll && left > 0
+    }
+    scanned(&cursor, end)
+    return cursor.isDone
+  }
+
   /// Keys first and then their records, which are read quicker when the next ones are known.
   private func scan(_ cursor: inout RangeCursor, visits: Int, bytes: Int) {
     if cursor.keysOnly { return scanKeys(&cursor, visits: visits, bytes: bytes) }
     if cursor.unread.count < visits { findRecords(&cursor, visits: visits - cursor.unread.count) }
     let (revisions, before) = (cursor.unread.prefix(visits), cursor.rowBytes)
-    let count = store.withParts(at: revisions, reading: cursor.onlyMeasures ? .length : .whole) {
+    let count = store.withParts(at: revisions) {
       cursor.add($0)
       return cursor.rowBytes - before < bytes
     }

@@ -58,18 +58,18 @@ extension KeyValueMachine {
     let location = index.find(key)
     var old: Bytes?
     var oldLease: LeaseID = 0
-    if let state = index.state(at: location),
-      state.isLeased || put.prevKv || put.ignoreValue
-    {
+    let before = index.state(at: location)
+    if let state = before, state.isLeased || put.prevKv || put.ignoreValue {
       let record = store.record(at: state.revision)
       if state.isLeased { oldLease = StoredKeyValue(record).lease }
       old = record
     }
     let lease = put.ignoreLease ? oldLease : put.lease
     let revision = step.next()
-    let state = index.put(key, at: location, revision: revision, isLeased: lease != 0)
+    let state = KeyState(after: before, revision: revision, isLeased: lease != 0)
     let record = Self.record(
       state, put: put, keeping: put.ignoreValue ? old : nil, lease: lease)
+    index.put(key, at: location, state, recordBytes: record.count)
     store.append(revision, isTombstone: false, record: record)
     if oldLease != lease {
       if oldLease != 0 { effects.leases.append(.detach(oldLease, key: key)) }

@@ -58,9 +58,10 @@ public struct KeyValueMachine<Store: RecordStore> {
       }
       newest = revision.main
       let key = UnsafeRawBufferPointer(rebasing: record[fields.key])
-      batch.add(
-        key, mark: Mark(revision, isTombstone: isTombstone, isLeased: fields.lease != 0),
-        created: fields.createRevision, version: fields.version)
+      let change = KeyEntry(
+        latest: Mark(revision, isTombstone: isTombstone, isLeased: fields.lease != 0),
+        recordBytes: UInt32(record.count), created: fields.createRevision, version: fields.version)
+      batch.add(key, change)
       if batch.isFull { batch.flush(into: &index) }
       return true
     }

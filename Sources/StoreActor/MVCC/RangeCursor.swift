@@ -21,7 +21,6 @@ public struct RangeCursor: Sendable {
   /// Keys that were found to be rows, in key order.
   private var rowsFound = 0
   private var rowsRead = 0
-  private(set) var onlyMeasures = false
   private(set) var countIsKnown = false
   /// What is left to scan; nil when that is done.
   var rest: KeyBounds?
@@ -61,12 +60,11 @@ public struct RangeCursor: Sendable {
     return rows
   }
 
-  /// A cursor that goes the rest of this one's way, and keeps nothing of the rows but ``rowBytes``.
+  /// A cursor without rows, to go the rest of this one's way with ``KeyValueMachine/measure(_:visits:records:)``.
   func measuring() -> RangeCursor {
     assert(sorter == nil, "only key order is measured")
     var copy = self
     copy.rows = EncodedRows()
-    copy.onlyMeasures = true
     return copy
   }
 
@@ -95,10 +93,14 @@ public struct RangeCursor: Sendable {
 
   @inline(__always)
   mutating func add(_ row: RecordParts) {
-    rowsRead += 1
-    rowBytes += FieldSize.content(row.byteCount)
-    guard !onlyMeasures else { return }
+    addLength(row.byteCount)
     rows.append(row, following: countIsKnown ? min(Int(count), limit) - rowsRead : 0)
+  }
+
+  /// Counts a row without keeping it.
+  mutating func addLength(_ byteCount: Int) {
+    rowsRead += 1
+    rowBytes += FieldSize.content(byteCount)
   }
 
   mutating func addToCount() {

@@ -25,11 +25,8 @@ public protocol RecordStore {
 
   /// The same with one record after the other, until `body` returns false.
   ///
-  /// - Parameter part: what `body` will read of them.
   /// - Returns: how many it was called with.
-  func withParts(
-    at revisions: ArraySlice<Revision>, reading part: RecordPart, _ body: (RecordParts) -> Bool
-  ) -> Int
+  func withParts(at revisions: ArraySlice<Revision>, _ body: (RecordParts) -> Bool) -> Int
 
   /// A hint: these records will be read in a moment.
   func prefetch(_ revisions: [Revision])
@@ -53,9 +50,7 @@ extension RecordStore {
     withRecord(at: revision) { body(RecordParts(head: $0)) }
   }
 
-  public func withParts(
-    at revisions: ArraySlice<Revision>, reading part: RecordPart, _ body: (RecordParts) -> Bool
-  ) -> Int {
+  public func withParts(at revisions: ArraySlice<Revision>, _ body: (RecordParts) -> Bool) -> Int {
     let last = revisions.firstIndex { revision in
       withRecord(at: revision) { !body(RecordParts(head: $0)) }
     }
@@ -75,7 +70,7 @@ extension RecordStore {
 /// What a scan reads of each record; a hint to what has to come from the disk.
 public enum RecordPart: Sendable {
   case whole
-  /// Its fields but not its value, which may be long: the first bytes and the last. The value may be left out.
+  /// Its fields but not its value, which may be long: the first bytes and the last. Anything may stand in the value's place.
   case edges
   /// None of its bytes.
   case length

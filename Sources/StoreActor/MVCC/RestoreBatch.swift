@@ -10,6 +10,7 @@ struct RestoreBatch {
     let start: Int
     let count: Int
     let mark: Mark
+    let recordBytes: UInt32
     let created: Int64
     let version: Int64
   }
@@ -22,9 +23,11 @@ struct RestoreBatch {
 
   var isFull: Bool { items.count >= Self.itemsMax || keys.count >= Self.keyBytesMax }
 
-  mutating func add(_ key: UnsafeRawBufferPointer, mark: Mark, created: Int64, version: Int64) {
+  mutating func add(_ key: UnsafeRawBufferPointer, _ change: KeyEntry) {
     items.append(
-      Item(start: keys.count, count: key.count, mark: mark, created: created, version: version))
+      Item(
+        start: keys.count, count: key.count, mark: change.latest, recordBytes: change.recordBytes,
+        created: change.created, version: change.version))
     keys.append(contentsOf: key)
   }
 
@@ -40,8 +43,10 @@ struct RestoreBatch {
         return order != 0 ? order < 0 : left.mark.revision < right.mark.revision
       }
       for item in items {
-        index.restore(
-          key(item), mark: item.mark, created: item.created, version: item.version, near: &leaf)
+        let change = KeyEntry(
+          latest: item.mark, recordBytes: item.recordBytes, created: item.created,
+          version: item.version)
+        index.restore(key(item), change, near: &leaf)
       }
     }
     items.removeAll(keepingCapacity: true)

@@ -28,12 +28,10 @@ public struct DiskRecords: RecordStore {
     known(revision) { () throws(BackendError) in try buffers.withParts(at: revision, body) }
   }
 
-  public func withParts(
-    at revisions: ArraySlice<Revision>, reading part: RecordPart, _ body: (RecordParts) -> Bool
-  ) -> Int {
+  public func withParts(at revisions: ArraySlice<Revision>, _ body: (RecordParts) -> Bool) -> Int {
     revisions.withUnsafeBufferPointer { revisions in
       for (position, revision) in revisions.enumerated() {
-        buffers.prefetch(behind: position, of: revisions, reading: part)
+        buffers.prefetch(behind: position, of: revisions)
         let goesOn = known(revision) { () throws(BackendError) in
           try buffers.withParts(at: revision, body)
         }

@@ -90,6 +90,16 @@ struct PacedRangeTests {
     #expect(harness.reply(to: id) == nil)
   }
 
+  @Test(arguments: [false, true]) func keysAloneAreMeasuredAsSuch(isOlder: Bool) throws {
+    try harness.fill("k" + String(repeating: "x", count: 400), Self.keys)
+    let latest = harness.store.status.revision
+    try harness.fill("k" + String(repeating: "x", count: 400), Self.keys / 2)
+    let request = Self.range { ($0.keysOnly, $0.revision) = (true, isOlder ? latest : 0) }
+    let expected = try atOnce(request)
+    takeRest(of: begin(request))
+    expectSent(expected)
+  }
+
   @Test func aPageOfAnOlderRevisionEndsWithItsLastRow() throws {
     takeRest(of: begin(Self.range { ($0.limit, $0.revision) = (1000, 40) }))
     #expect(hasEnded && harness.record.pieces.last?.pieces.count == 2, "rows, and the count")
@@ -147,8 +157,12 @@ struct PacedRangeTests {
   }
 
   @Test func aCompactionBeforeTheAnnouncementMakesTheReadStartAgain() throws {
+    // So many that they are measured in several slices.
+    try harness.fill("kk", 20_000)
+    harness.now += 1_000_000_000
     let id = harness.read(.range(Self.all, takesPieces: true))
     for _ in 0..<4 { harness.step() }
+    #expect(harness.record.pieces.isEmpty)
     try harness.put("k12999", "late")
     _ = try compact(at: harness.store.status.revision + 1)
     takeRest(of: id)

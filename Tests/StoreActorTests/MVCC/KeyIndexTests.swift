@@ -47,16 +47,24 @@ extension KeyIndex {
   }
 }
 
+extension KeyIndex {
+  fileprivate mutating func put(_ key: Bytes, at revision: Revision) {
+    let state = KeyState(after: state(of: key), revision: revision, isLeased: false)
+    put(key, at: find(key), state, recordBytes: 0)
+  }
+}
+
 struct KeyIndexTests {
   private func key(_ number: Int) -> Bytes { Bytes("key/\(number)".utf8) }
+
+  @Test func anEntryTakes48Bytes() { #expect(MemoryLayout<KeyEntry>.stride == 48) }
 
   /// Else the wrong memory is asked for, which only a benchmark would show.
   @Test(arguments: [0, 30, 9000]) func prefetchComesToTheEntriesOfItsKeys(count: Int) {
     var index = KeyIndex()
     let keys = (0..<count).map { Bytes("key/\(10_000 + $0)".utf8) }
     for (number, key) in keys.enumerated() {
-      index.put(
-        key, at: index.find(key), revision: Revision(main: Int64(number + 2)), isLeased: false)
+      index.put(key, at: Revision(main: Int64(number + 2)))
     }
     let numbers = Array(stride(from: 0, to: count, by: 7))
     let asked = numbers.map { keys[$0] } + [[0xff, 0xff, 0xff, 0xff], []]
@@ -73,7 +81,7 @@ struct KeyIndexTests {
     for number in order {
       main += 1
       let key = key(number)
-      index.put(key, at: index.find(key), revision: Revision(main: main), isLeased: false)
+      index.put(key, at: Revision(main: main))
     }
     #expect(index.faults() == [])
     #expect(index.height == 2)
@@ -113,7 +121,7 @@ struct KeyIndexTests {
       let base = Int64(round) * 10_000 + 2
       for number in 0..<5000 {
         let revision = Revision(main: base, sub: Int64(number))
-        index.put(key(number), at: index.find(key(number)), revision: revision, isLeased: false)
+        index.put(key(number), at: revision)
       }
       for number in 0..<5000 {
         let revision = Revision(main: base + 1, sub: Int64(number))
@@ -130,8 +138,7 @@ struct KeyIndexTests {
     var index = KeyIndex()
     for number in 0..<10_000 {
       let key = Bytes("key/\(number + 100_000_000)".utf8)
-      index.put(
-        key, at: index.find(key), revision: Revision(main: Int64(number) + 2), isLeased: false)
+      index.put(key, at: Revision(main: Int64(number) + 2))
     }
     #expect(index.leaves.count <= 10_000 / KeyIndex.leafKeysMax + 2)
     #expect(index.faults() == [])
@@ -141,8 +148,7 @@ struct KeyIndexTests {
     var index = KeyIndex()
     for number in 0..<40 {
       let key = Bytes(repeating: UInt8(number), count: 20_000)
-      index.put(
-        key, at: index.find(key), revision: Revision(main: Int64(number) + 2), isLeased: false)
+      index.put(key, at: Revision(main: Int64(number) + 2))
     }
     #expect(index.leaves.count > 5)
     #expect(index.faults() == [])
@@ -156,7 +162,7 @@ struct KeyIndexTests {
       if main % 10 == 0 {
         index.delete(key, at: location, revision: Revision(main: main))
       } else {
-        index.put(key, at: location, revision: Revision(main: main), isLeased: false)
+        index.put(key, at: Revision(main: main))
       }
     }
     for main in Int64(1)...100 {

@@ -15,8 +15,19 @@ struct JoinedRecord: ~Copyable {
     return UnsafeRawBufferPointer(whole)
   }
 
-  /// As long as the record, with any content.
-  mutating func room(for parts: RecordParts) -> UnsafeMutableRawBufferPointer {
+  /// The same with any bytes in the value's place.
+  mutating func joinEdges(_ parts: RecordParts) -> UnsafeRawBufferPointer {
+    guard !parts.value.isEmpty else { return parts.head }
+    let whole = room(for: parts)
+    var output = FieldOutput(whole)
+    output.raw(parts.head)
+    output.lengthPrefix(5, parts.value.count)
+    UnsafeMutableRawBufferPointer(rebasing: whole.suffix(parts.tail.count))
+      .copyMemory(from: parts.tail)
+    return UnsafeRawBufferPointer(whole)
+  }
+
+  private mutating func room(for parts: RecordParts) -> UnsafeMutableRawBufferPointer {
     let count = parts.byteCount
     if memory.count < count {
       memory.deallocate()
