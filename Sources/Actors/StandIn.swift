@@ -10,7 +10,7 @@ import Synchronization
 /// is the only one to touch it, and `armedAt` and `leftAt` belong to the loop's own thread; hence the unchecked conformance.
 final class StandIn: @unchecked Sendable {
   /// The stand-in comes after half of this at the earliest, and all of it at the latest.
-  static let patience: Duration = .milliseconds(10)
+  static let patience: Duration = .milliseconds(2)
   private static let renewal = patience / 2
 
   /// Of the loop's own thread.
