@@ -48,6 +48,8 @@ public actor KVStore {
   public static let inboxLimit = 1 << 20
   /// A buffer of this size is committed without waiting for the next tick.
   static let commitBytes = 8 << 20
+  /// One of this size is committed with the next tick: the log's syncs wait for as long as a commit keeps the disk busy.
+  static let earlyCommitBytes = 256 << 10
   /// Unfinished commits beyond which new buffers are not sealed: the disk is the bottleneck.
   static let commitsInFlight = 2
   /// What a follower with a full disk keeps in memory.
@@ -395,7 +397,9 @@ public actor KVStore {
     reportIsDue = true
     retryCommits()
     if settings.renewsAheadOfLog { renewOverdue() }
-    if ticks >= lastSealTick + settings.commitTicks { sealIfIdle() }
+    let isWorthIt =
+      committing.isEmpty && machine.kv.store.buffers.pendingBytes > Self.earlyCommitBytes
+    if isWorthIt || ticks >= lastSealTick + settings.commitTicks { sealIfIdle() }
     hubHasWork = true
     if settings.progressTicks > 0, ticks % settings.progressTicks == 0 { hub.progressTick() }
     if ticks % 5 == 0 {

@@ -49,7 +49,7 @@ final class StoreHarness {
   init(
     after crashed: StoreHarness? = nil, leaseCheckpointInterval: Duration? = nil,
     electionTimeout: Duration = .seconds(1),
-    compactionBatch: Int = 1000, quotaBytes: Int64? = nil
+    compactionBatch: Int = 1000, quotaBytes: Int64? = nil, commitTicks: Int = 1
   ) throws {
     scratch = try ScratchDirectory()
     if let crashed {
@@ -73,6 +73,7 @@ final class StoreHarness {
       quotaBytes: quotaBytes, electionTimeout: electionTimeout, fragmentBytes: 2 << 20,
       progressTicks: 1000, slowApply: .seconds(Int64.max),
       compactionBatch: compactionBatch)
+    settings.commitTicks = commitTicks
     settings.spacePolicy = .auto
     settings.renewsAheadOfLog = true
     store = KVStore(
