@@ -9,6 +9,7 @@ import statistics
 import subprocess
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from harness import Cluster
 from load import BENCH, LARGE_QUOTA, age, at_own_addresses, bench, change, fill, memory_mib, settle, written_mib
@@ -109,11 +110,21 @@ NEIGHBOURS = {
 }
 
 
+def timer(seconds, rate=200):
+    """How late a thread wakes that does nothing else: no server can do better. The host of a virtual machine may stop all of it."""
+    started, late = time.monotonic(), []
+    for number in range(1, seconds * rate + 1):
+        due = started + number / rate
+        time.sleep(max(0, due - time.monotonic()))
+        late.append((time.monotonic() - due) * 1e6)
+    return {"p50": statistics.median(late), "p99": statistics.quantiles(late, n=100)[-1]}
+
+
 def neighbours(kind, rounds=5, seconds=2):
-    """Median and p99 of 200 calls/s at three members, beside other clients: puts; linearizable reads; renewals of a lease."""
+    """Median and p99 of 200 calls/s at three members, beside other clients: puts; linearizable reads; renewals of a lease; a bare timer."""
     calls = ("put", "range", "lease-keepalive --leases=1")
-    taken = {name: {call: [] for call in calls} for name in NEIGHBOURS}
-    with at_own_addresses(kind) as cluster:
+    taken = {name: {call: [] for call in (*calls, "timer")} for name in NEIGHBOURS}
+    with at_own_addresses(kind) as cluster, ThreadPoolExecutor() as aside:
         endpoint = cluster.leader().endpoint
         age(endpoint, 100_000, 100_000, size=256)
         bench(endpoint, "lease-grant", "--total=1", "--ttl=3600")
@@ -123,8 +134,10 @@ def neighbours(kind, rounds=5, seconds=2):
             with loads(endpoint, *commands):
                 time.sleep(0.1)
                 for call in calls:
+                    bare = aside.submit(timer, seconds)
                     report = bench(endpoint, *call.split(), "--rate=200", "--streams=256", f"--duration={seconds}")
                     taken[name][call] += report["results"].values()
+                    taken[name]["timer"].append(bare.result())
 
     def times(rows):
         return ", ".join(f"{statistics.median(row[part] for row in rows) / 1000:,.1f}" for part in ("p50", "p99"))
