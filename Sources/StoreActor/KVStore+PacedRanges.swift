@@ -24,8 +24,9 @@ final class PacedRange: PinnedRead {
 }
 
 extension KVStore {
-  /// A key that is measured costs a few nanoseconds.
+  // Measuring copies nothing, and of most keys it only looks at the index.
   private static let measuredVisits = 32 * sliceVisits
+  private static let measuredRecords = 4 * sliceVisits
   private static let pacedVisits = 2 * sliceVisits
   /// Left of a slice's last piece, so that the row which goes beyond still fits, if it is an ordinary one.
   private static let pacedSpareBytes = 16 << 10
@@ -40,7 +41,7 @@ extension KVStore {
       return read
     }
     var rest = read.measuring.take() ?? read.cursor.measuring()
-    guard try machine.kv.measure(&rest, visits: Self.measuredVisits, records: Self.sliceVisits)
+    guard try machine.kv.measure(&rest, visits: Self.measuredVisits, records: Self.measuredRecords)
     else {
       read.measuring = rest
       return read
