@@ -92,6 +92,17 @@ def slow_disk(ctx):
     ctx.wait(0.5, 1)
 
 
+@scenario("F23", shimmed=True)
+def stalled_disk(ctx):
+    """the syncs of one member, mostly the leader, stand still for three seconds"""
+    member = ctx.leader() if ctx.random.random() < 0.7 else ctx.follower()
+    ctx.fault(f"stalled disk of {member.name}")
+    member.disk(("sync", "/member/", "delay", 3000, -1))
+    ctx.wait(1)
+    member.disk()
+    ctx.wait(3.5, 4.5)
+
+
 @scenario("F17", exits=True, tmpfs="600m")
 def full_disk(ctx):
     """the file system of one member fills up; a follower's stops nobody; it is freed, and the member restarted"""

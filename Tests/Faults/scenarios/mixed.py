@@ -4,7 +4,7 @@ import threading
 
 from .base import SMALL_LOG, scenario
 from .clocks import clock_rate, starved, wall_clock
-from .disks import interrupted_write, short_write, slow_disk, store_error, sync_error, write_error
+from .disks import interrupted_write, short_write, slow_disk, stalled_disk, store_error, sync_error, write_error
 from .links import bridge, flapping, one_way, partition, resets, slow_links
 from .power import power_cut, power_cut_all
 from .processes import (
@@ -41,7 +41,7 @@ def mixed(ctx):
 
 
 EVERYTHING = [*MIXED, power_cut, power_cut, power_cut_all, sync_error, write_error, store_error, short_write,
-              interrupted_write, slow_disk, wall_clock, clock_rate, starved]
+              interrupted_write, slow_disk, stalled_disk, wall_clock, clock_rate, starved]
 
 
 @scenario("all of processes, links, disks, power, clocks", proxied=True, powered=True, clocked=True, clock_error=0.1,
