@@ -2,11 +2,13 @@ import Base
 
 /// Decides which thread writes a batch of the log: the LOG thread, or the loop in its place.
 ///
-/// A write that the loop does itself saves two hand-overs between threads, up to a sixth of the put of a single
-/// client. But everybody else waits meanwhile, until the disk is done or the loop's stand-in comes. So it only does
-/// this for a write that is alone, when it has used less than half of its processor, on a disk whose syncs take less
+/// A write that the loop does itself saves two hand-overs between threads, a sixth of the put of a single
+/// client. But clients and heartbeats wait meanwhile, until the disk is done or the loop's stand-in comes. So it only does
+/// this for a few entries, when it has used less than half of its processor, on a disk whose syncs take less
 /// than a millisecond in the mean, and not for a minute after a sync that took 100 ms.
 struct LogSyncPolicy: Sendable {
+  /// Entries of a batch beyond which there is enough work for two threads.
+  static let entriesMax = 4
   static let bytesMax = 64 << 10
   /// The mean time of a sync up to which the loop can wait for it.
   static let promptSync: Duration = .milliseconds(1)
@@ -44,7 +46,7 @@ struct LogSyncPolicy: Sendable {
 
   /// A write that needs no sync is waited for by nobody: the LOG thread may have it.
   private static func isSmall(_ batch: LogBatch) -> Bool {
-    guard batch.mustSync, batch.isAlone, batch.releaseThrough == nil else {
+    guard batch.mustSync, batch.entries.count <= entriesMax, batch.releaseThrough == nil else {
       return false
     }
     return batch.entries.reduce(0) { $0 + $1.data.count } <= bytesMax

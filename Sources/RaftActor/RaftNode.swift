@@ -52,8 +52,6 @@ public struct LogBatch: Sendable {
   public var mustSync = false
   /// Segments that hold nothing above this entry may go.
   public var releaseThrough: LogIndex?
-  /// No other entry is under way, and no read was confirmed lately.
-  var isAlone = false
 }
 
 /// The actor around ``RaftCore``: feeds it batches, sees to its effects, trims the log.
@@ -121,8 +119,6 @@ public actor RaftNode {
   /// to it now would be lost with it.
   private var silentLeader: MemberID = 0
   private var ticks = 0
-  /// The last tick in which this member had a part in confirming a read.
-  private var readTick = Int.min
   /// The commit that followers are told of soon, unless entries tell them before.
   private var announcement: LogIndex?
   /// A member that is alone need not wait for anybody's silence before it leads.
@@ -182,9 +178,7 @@ public actor RaftNode {
       if case .dropped(let reason) = core.proposeConfChange(payload) {
         host?.proposalsDropped([id], reason)
       }
-    case .readIndex(let id):
-      readTick = ticks
-      core.readIndex(context: id.bigEndianBytes)
+    case .readIndex(let id): core.readIndex(context: id.bigEndianBytes)
     case .messages(let messages): receive(messages)
     case .persisted(let sequence):
       persisted = max(persisted, sequence)
@@ -242,7 +236,6 @@ public actor RaftNode {
 
   private func receive(_ messages: [Message]) {
     for message in messages {
-      if message.isOfRead { readTick = ticks }
       core.step(message)
       guard message.from == silentLeader, message.isFromLeader else { continue }
       silentLeader = 0
@@ -320,12 +313,10 @@ public actor RaftNode {
     if let state = effects.hardState { unwrittenState = state }
     guard effects.mustSync else { return }
     asked = effects.sequence
-    let isAlone =
-      effects.entries.count <= 1 && core.log.lastIndex <= core.commit + 1 && readTick < ticks - 1
     host.persist(
       LogBatch(
         sequence: effects.sequence, snapshot: effects.snapshot?.metadata,
-        entries: effects.entries, hardState: unwrittenState, mustSync: true, isAlone: isAlone))
+        entries: effects.entries, hardState: unwrittenState, mustSync: true))
     unwrittenState = nil
   }
 

@@ -9,9 +9,13 @@ struct LogSyncPolicyTests {
   private static let millisecond: UInt64 = 1_000_000
   private static let quick: UInt64 = 150_000
 
-  private static func batch(bytes: Int = 100, isAlone: Bool = true) -> LogBatch {
-    let entry = Entry(term: 1, index: 1, kind: .normal, data: Bytes(repeating: 0, count: bytes))
-    return LogBatch(sequence: 1, entries: [entry], mustSync: true, isAlone: isAlone)
+  private static func batch(entries: Int = 1, bytes: Int = 100) -> LogBatch {
+    LogBatch(
+      sequence: 1,
+      entries: (0..<entries).map {
+        Entry(
+          term: 1, index: UInt64($0) + 1, kind: .normal, data: Bytes(repeating: 0, count: bytes))
+      }, mustSync: true)
   }
 
   /// After a second on a quick disk, of which the loop has used a fifth of its processor.
@@ -51,7 +55,7 @@ struct LogSyncPolicyTests {
 
   @Test func muchWorkIsForTwoThreads() {
     var policy = Self.proven()
-    #expect(!isForLoop(&policy, Self.batch(isAlone: false)))
+    #expect(!isForLoop(&policy, Self.batch(entries: LogSyncPolicy.entriesMax + 1)))
     #expect(!isForLoop(&policy, Self.batch(bytes: LogSyncPolicy.bytesMax + 1)))
     var unsynced = Self.batch()
     unsynced.mustSync = false

@@ -11,10 +11,10 @@ private final class NodeHarness {
   private final class Record: RaftHost {
     let sent = Mutex<[Message]>([])
     let refused = Mutex<[UInt64]>([])
-    let written = Mutex(LogBatch(sequence: 0))
+    let written = Mutex<UInt64>(0)
     let announcements = Mutex(0)
 
-    func persist(_ batch: LogBatch) { written.withLock { $0 = batch } }
+    func persist(_ batch: LogBatch) { written.withLock { $0 = batch.sequence } }
     func send(_ messages: [Message]) { sent.withLock { $0 += messages } }
     func proposalsDropped(_ ids: [UInt64], _ reason: RaftCore.DropReason) {
       refused.withLock { $0 += ids }
@@ -58,9 +58,7 @@ private final class NodeHarness {
     persist()
   }
 
-  var written: LogBatch { record.written.withLock { $0 } }
-
-  func persist() { send(.persisted(written.sequence)) }
+  func persist() { send(.persisted(record.written.withLock { $0 })) }
 
   /// A member has everything up to here.
   func acknowledge(_ index: LogIndex, by member: MemberID = 2) {
@@ -156,35 +154,6 @@ private final class NodeHarness {
     #expect(harness.announcements == 1 && harness.toldCommits.last == 0)
     harness.send(.announcementDue)
     #expect(harness.toldCommits.last == 1)
-  }
-
-  @Test func aWriteIsAloneWithoutOthersUnderWayAndWithoutReads() {
-    let harness = NodeHarness()
-    harness.lead()
-    func isAlone(_ count: Int = 1, after committed: LogIndex) -> Bool {
-      harness.persist()
-      harness.acknowledge(committed)
-      harness.send(.propose(ids: [], payloads: Array(repeating: [1], count: count)))
-      return harness.written.isAlone
-    }
-    #expect(isAlone(after: 1))
-    #expect(!isAlone(after: 1))
-    #expect(!isAlone(2, after: 3))
-    harness.send(.readIndex(id: 1))
-    #expect(!isAlone(after: 5))
-    harness.send(.tick, .tick)
-    #expect(isAlone(after: 6))
-  }
-
-  @Test(arguments: [[], [1]] as [Bytes]) func aFollowerKnowsOfReadsByHeartbeats(context: Bytes) {
-    let harness = NodeHarness()
-    let entry = Entry(term: 1, index: 1, kind: .normal, data: [1])
-    harness.send(
-      .messages([
-        Message(kind: .heartbeat, to: 1, from: 2, term: 1, context: context),
-        Message(kind: .append, to: 1, from: 2, term: 1, entries: [entry]),
-      ]))
-    #expect(harness.written.entries.count == 1 && harness.written.isAlone == context.isEmpty)
   }
 
   @Test func aLeaderWhoseLogStandsStillGivesWayAfterAnElectionTimeout() {

@@ -95,9 +95,6 @@ public struct Message: Equatable, Sendable {
   /// Only the leader of a term sends these.
   var isFromLeader: Bool { kind == .append || kind == .heartbeat || kind == .snapshot }
 
-  /// Asks to confirm a linearizable read: a follower asks its leader, and that asks all.
-  var isOfRead: Bool { kind == .readIndex || kind == .heartbeat && !context.isEmpty }
-
   public var kind: Kind
   public var to: MemberID
   public var from: MemberID
