@@ -124,17 +124,19 @@ class Member:
     def log_since_start(self):
         return self.log_text()[self.started_at:]
 
-    def wait_ready(self, timeout=40):
+    def wait_ready(self, timeout=40, needs=()):
         # etcd 3.4 has no such line of its own.
         self.wait_log("ready to serve client requests" if self.kind == "apus" else "serving client traffic",
-                      timeout)
+                      timeout, needs)
 
-    def wait_log(self, text, timeout=20):
+    def wait_log(self, text, timeout=20, needs=()):
+        """Fails at once when this member has ended, or one of those that it `needs`."""
         deadline = time.monotonic() + timeout
         while text not in self.log_since_start():
-            if self.process.poll() is not None:
-                raise AssertionError(f"{self.name} ended with {self.process.returncode}:\n"
-                                     + self.log_text()[-3000:])
+            for member in (self, *needs):
+                if member.process.poll() is not None:
+                    raise AssertionError(f"{member.name} ended with {member.process.returncode}:\n"
+                                         + member.log_text()[-3000:])
             if time.monotonic() > deadline:
                 raise AssertionError(f"{self.name}: no {text!r} within {timeout} s:\n"
                                      + self.log_text()[-3000:])
@@ -184,7 +186,7 @@ class Cluster:
         for member in self.members:
             member.start()
         for member in self.members:
-            member.wait_ready()
+            member.wait_ready(needs=self.members)
         return self
 
     @property
