@@ -204,6 +204,7 @@ extension KVStore {
       host.failed("the received store cannot be used: \(error)")
     }
     installing = nil
+    shareAllLeases()
     ReceivedStore.remove(path)
     backendInbox.send(.reclaim)
     sealedIndex = machine.applied

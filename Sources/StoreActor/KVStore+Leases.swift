@@ -13,7 +13,10 @@ extension KVStore {
       if machine.appliedTerm == state.term { promoteLessor() }
     } else {
       promotesAtTerm = nil
-      machine.lessor.demote()
+      if machine.lessor.isPrimary {
+        machine.lessor.demote()
+        shareAllLeases()
+      }
       // Nobody here learns of what these callers wait for as a leader would.
       for waiting in expiring + awaitingCheckpoint {
         replies.append(
@@ -27,13 +30,23 @@ extension KVStore {
   func promoteLessor() {
     promotesAtTerm = nil
     machine.lessor.promote(now: clock(), extend: settings.electionTimeout)
+    shareAllLeases()
+  }
+
+  func shareAllLeases() { leases.replaceAll(from: machine.lessor, term: role.term) }
+
+  /// Before anybody is told of the entry that has changed them.
+  func share(_ changed: [LeaseID]) {
+    leases.synchronize(&machine.lessor) { lessor, shared, _ in
+      for id in changed { shared.update(id, from: lessor) }
+    }
   }
 
   /// Puts the end of leases whose time is up into the log, under the term that saw them expire: a
   /// leader that was paused and deposed meanwhile cannot end a lease that its successor renewed.
   func proposeRevocations() {
     guard machine.lessor.isPrimary else { return }
-    let expired = machine.lessor.expired(now: clock())
+    let expired = leases.synchronize(&machine.lessor) { lessor, _, now in lessor.expired(now: now) }
     guard !expired.isEmpty else { return }
     let requests = expired.map { id in
       var writer = ProtobufWriter()
@@ -55,7 +68,11 @@ extension KVStore {
   /// may have been dropped.
   func proposeCheckpoints() {
     guard machine.lessor.isPrimary else { return }
-    let due = machine.lessor.dueCheckpoints(now: clock())
+    let due = leases.synchronize(&machine.lessor) { lessor, shared, now in
+      let due = lessor.dueCheckpoints(now: now)
+      for checkpoint in due { shared.update(checkpoint.id, from: lessor) }
+      return due
+    }
     let cleared = Set(awaitingCheckpoint.map(\.lease)).sorted().map {
       LeaseCheckpoint(id: $0, remainingTTL: 0)
     }
@@ -75,7 +92,11 @@ extension KVStore {
   }
 
   func keepAlive(_ lease: LeaseID, id: UInt64) throws -> Bytes? {
-    switch machine.lessor.renew(lease, now: clock()) {
+    let outcome = leases.synchronize(&machine.lessor) { lessor, shared, now in
+      defer { shared.update(lease, from: lessor) }
+      return lessor.renew(lease, now: now)
+    }
+    switch outcome {
     case .renewed(let ttl):
       machine.counts.renewals += 1
       return renewal(of: lease, ttl: ttl)
@@ -96,26 +117,6 @@ extension KVStore {
 
   private func renewal(of lease: LeaseID, ttl: Int64) -> Bytes {
     machine.responseEncoder.renewal(of: lease, ttl: ttl, revision: machine.kv.currentRevision)
-  }
-
-  /// A keepalive waits for what is committed, which may grant or revoke its lease. But a slow disk or a backlog of
-  /// writes must not let leases expire: after a whole tick one that is known here is renewed anyway. etcd 3.7 does
-  /// so at once (`LeaseRenew` in v3_server.go).
-  func renewOverdue() {
-    guard machine.lessor.isPrimary else { return }
-    func isOfKnownLease(_ read: StoreRead) -> Bool {
-      if case .leaseKeepAlive(let lease) = read.kind {
-        machine.lessor.contains(lease)
-      } else {
-        false
-      }
-    }
-    for (position, waiting) in waitingReads.enumerated() where waiting.tick < ticks - 1 {
-      let renewals = waiting.reads.filter(isOfKnownLease)
-      guard !renewals.isEmpty else { continue }
-      waitingReads[position].reads.removeAll(where: isOfKnownLease)
-      serve(renewals)
-    }
   }
 
   /// Renews the leases whose keepalives waited for this.
@@ -145,7 +146,9 @@ extension KVStore {
   }
 
   func timeToLive(_ lease: LeaseID, withKeys: Bool) throws -> Bytes {
-    let remaining = try machine.lessor.timeToLive(lease, now: clock())
+    let remaining = try leases.synchronize(&machine.lessor) { lessor, _, now in
+      try lessor.timeToLive(lease, now: now)
+    }
     return try Etcdserverpb_LeaseTimeToLiveResponse.with {
       $0.header = machine.header()
       $0.id = lease

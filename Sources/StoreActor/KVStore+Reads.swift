@@ -6,10 +6,8 @@ import SwiftProtobuf
 
 /// Reads that wait for an entry to be applied.
 struct WaitingReads {
-  var reads: [StoreRead]
+  let reads: [StoreRead]
   let atLeast: LogIndex
-  /// When they came.
-  let tick: Int
 }
 
 /// What is left of a slice for reads, in the time that it takes to look at a key. Counted, not timed, so that a simulation

@@ -29,8 +29,6 @@ public actor KVStore {
     /// The most that a commit is put off: ticks, and entries applied.
     public var commitTicks = 1
     public var commitEntries: UInt64 = 10_000
-    /// Feature gate `FastLeaseKeepAlive`: see `renewOverdue`.
-    public var renewsAheadOfLog = false
 
     public init(
       quotaBytes: Int64?, electionTimeout: Duration, fragmentBytes: Int,
@@ -67,6 +65,7 @@ public actor KVStore {
   private nonisolated let sharedStatus: Mutex<StoreStatus>
   /// The state as of the last batch. Any thread.
   public nonisolated var status: StoreStatus { sharedStatus.withLock { $0 } }
+  public nonisolated let leases: SharedLeases
 
   let settings: Settings
   /// What leases count down by.
@@ -160,6 +159,8 @@ public actor KVStore {
   ) {
     self.clock = clock
     self.inbox = inbox
+    leases = SharedLeases(clock: clock)
+    leases.replaceAll(from: machine.lessor, term: 0)
     self.machine = machine
     self.backend = backend
     self.backendInbox = backendInbox
@@ -209,7 +210,7 @@ public actor KVStore {
       if atLeast <= machine.applied {
         serve(reads)
       } else {
-        waitingReads.append(WaitingReads(reads: reads, atLeast: atLeast, tick: ticks))
+        waitingReads.append(WaitingReads(reads: reads, atLeast: atLeast))
       }
     case .watch(let commands): for command in commands { handle(command) }
     case .tick: tick()
@@ -300,10 +301,9 @@ public actor KVStore {
     guard installing == nil else {
       preconditionFailure("entries handed out while a snapshot is being installed")
     }
-    let now = clock()
     hasServed = true
-    var before = now
-    var repliedAt = now
+    var before = clock()
+    var repliedAt = before
     for (position, entry) in entries.enumerated() {
       if position % Self.prefetchGroup == 0 {
         prefetch(entries[position...].prefix(Self.prefetchGroup))
@@ -311,7 +311,7 @@ public actor KVStore {
       let left = quota.left(used: usedBytes)
       do {
         try machine.apply(
-          entry, now: now, hasSpace: { cost in left.map { cost < $0 } ?? true }, output: &output)
+          entry, now: before, hasSpace: { cost in left.map { cost < $0 } ?? true }, output: &output)
       } catch {
         host.failed("\(error)")
       }
@@ -355,6 +355,7 @@ public actor KVStore {
     if output.waitsForCompaction, let reply = output.replies.popLast() {
       replyAfterCompaction(reply)
     }
+    if !output.changedLeases.isEmpty { share(output.changedLeases) }
     if let revoked = output.revokedLease { answerExpired(revoked) }
     if !output.clearedCheckpoints.isEmpty { renewCheckpointed(output.clearedCheckpoints) }
     if let deferred = output.deferred { answerLater(deferred) }
@@ -396,7 +397,6 @@ public actor KVStore {
     ticks += 1
     reportIsDue = true
     retryCommits()
-    if settings.renewsAheadOfLog { renewOverdue() }
     let isWorthIt =
       committing.isEmpty && machine.kv.store.buffers.pendingBytes > Self.earlyCommitBytes
     if isWorthIt || ticks >= lastSealTick + settings.commitTicks { sealIfIdle() }

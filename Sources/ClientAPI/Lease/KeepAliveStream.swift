@@ -82,7 +82,7 @@ final class KeepAliveStream: CallObserver {
       }
       guard turn.storeStatus.auth.isEnabled else { return askLeader() }
       // Rights are checked here, where the caller is known; the leader knows only members.
-      turn.read(.leaseAccess(current.lease, .write), .leases, caller: caller) { outcome in
+      turn.askForRenewal(.leaseAccess(current.lease, .write), .leases, caller: caller) { outcome in
         if case .failure(let error) = outcome { self.call.fail(error) } else { self.askLeader() }
       }
     } catch let error as EtcdError {

@@ -132,9 +132,10 @@ public actor ClientServer {
 
   private func endTurn() {
     turn.end()
+    connections.flush()
+    // Flushing makes room for held calls and for events, which others should hear at once.
+    turn.end()
     // Those with more to send than a turn allows go on in the next one.
-    if connections.flush() { executor.execute {} }
-    // Flushing makes room for held reads and for events, which the store should hear at once.
-    turn.sendReadsAndWatchCommands()
+    if connections.haveOutput { executor.execute {} }
   }
 }

@@ -12,6 +12,7 @@ public protocol ServerHost: Sendable {
   var streamer: Inbox<StreamerInput> { get }
   var raftStatus: RaftCore.Status { get }
   var storeStatus: StoreStatus { get }
+  var leases: SharedLeases { get }
   var now: Instant { get }
 
   /// Posts to the peer port of another member, which answers with ``ServerInput/peerResponse(id:status:body:)``.

@@ -25,6 +25,8 @@ public struct ServerSettings: Sendable {
   public var writeWindowBytes = 2 << 20
   /// What one client may have waiting there.
   public var clientQueueBytes = 256 << 20
+  /// Feature gate `FastLeaseKeepAlive`: see ``OpenRenewals``.
+  public var renewsWithoutStore = true
   /// Client connections open at a time, at all servers together.
   public var connectionsMax: Int
   public var http: HTTPSettings

@@ -48,17 +48,22 @@ extension Turn {
     then step: @escaping (StoreReply.Outcome) -> Void
   ) {
     let freshness = leaseFreshness
-    read(kind, freshness, for: call, caller: caller) { outcome in
+    func answered(_ outcome: StoreReply.Outcome) {
       guard freshness != .linearizable, outcome.deniesLease(askedBy: kind) else {
         return step(outcome)
       }
-      self.read(kind, .linearizable, for: call, caller: caller, then: step)
+      read(kind, .linearizable, for: call, caller: caller, then: step)
+    }
+    if case .leaseKeepAlive = kind {
+      askForRenewal(kind, freshness, caller: caller, then: answered)
+    } else {
+      read(kind, freshness, for: call, caller: caller, then: answered)
     }
   }
 
   /// A leader proves itself first where another member may lead by now, as this process stood still, and where it may not
   /// know all leases: what its predecessor granted is committed for certain once an entry of its own term is (Raft, 5.4.2).
-  private var leaseFreshness: Freshness {
+  var leaseFreshness: Freshness {
     stall.mustProve(now: host.now) || storeStatus.appliedTerm < raftStatus.term
       ? .linearizable : .leases
   }

@@ -164,7 +164,7 @@ extension Turn {
     return read.id
   }
 
-  private func begin(
+  func begin(
     _ kind: StoreRead.Kind, _ freshness: Freshness, caller: AuthCaller?, _ waiter: Waiter,
     isLimited: Bool
   ) -> StoreRead {
@@ -293,6 +293,7 @@ extension Turn {
         "waiting for ReadIndex response took too long, retrying",
         ("sent-request-id", readRounds.lastID), ("retry-timeout", ReadCoordinator.retryInterval))
     }
+    answerOverdueRenewals()
     expire()
     shares.prune()
     if hasReadLocally || storeStatus.watch.watchers > 0 { raft.send(.observed) }

@@ -48,6 +48,7 @@ final class Turn {
   @exclusivity(unchecked) var readRounds: ReadCoordinator
   /// Since the last tick.
   @exclusivity(unchecked) var hasReadLocally = false
+  @exclusivity(unchecked) var renewals = OpenRenewals()
   var stall: StallGuard
   var applyLag = ApplyLag()
   @exclusivity(unchecked) var heldWrites = HeldWrites()
@@ -135,15 +136,12 @@ final class Turn {
 
   /// Sends on what has collected.
   func end() {
+    if renewals.hasUnsent { answerUnsentRenewals() }
     if !heldWrites.isEmpty { admitHeldWrites() }
     if !proposals.ids.isEmpty {
       raft.send(.propose(ids: proposals.ids, payloads: proposals.payloads))
       proposals = ([], [])
     }
-    sendReadsAndWatchCommands()
-  }
-
-  func sendReadsAndWatchCommands() {
     if readRounds.wantsRound {
       let id = ids.next()
       readRounds.begin(id: id, now: now)

@@ -52,6 +52,7 @@ extension MemberWiring {
     settings.threads = servers.threads
     settings.writeWindowBytes = configuration.writeWindowBytes
     settings.clientQueueBytes = configuration.clientQueueBytes
+    settings.renewsWithoutStore = configuration.featureGates.isEnabled(.fastLeaseKeepAlive)
     return settings
   }
 

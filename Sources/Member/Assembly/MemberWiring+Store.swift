@@ -29,7 +29,6 @@ extension MemberWiring {
     settings.commitTicks = Int(
       max(1, configuration.backendBatchInterval.nanoseconds / max(1, tick)))
     settings.commitEntries = configuration.backendBatchLimit
-    settings.renewsAheadOfLog = configuration.featureGates.isEnabled(.fastLeaseKeepAlive)
     return KVStore(
       machine: storage.machine.take(), backend: storage.backend, inbox: storeInbox,
       backendInbox: backendWriter.inbox, settings: settings, executor: storeThread,

@@ -25,6 +25,7 @@ struct MemberServerHost: ServerHost {
   var store: Inbox<StoreInput> { keyValueStore.inbox }
   var raftStatus: RaftCore.Status { raftNode.status }
   var storeStatus: StoreStatus { keyValueStore.status }
+  var leases: SharedLeases { keyValueStore.leases }
   var now: Instant { .now }
 
   func post(id: UInt64, to member: MemberID, path: String, body: Bytes, headers: [HTTPField]) {

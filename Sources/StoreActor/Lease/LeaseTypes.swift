@@ -77,6 +77,28 @@ public enum RenewOutcome: Equatable, Sendable {
   case notPrimary
 }
 
+/// The first and the last of the keys that have hung on a lease since it had none.
+struct KeySpan: Equatable, Sendable {
+  private var first: Bytes
+  private var last: Bytes
+
+  init(_ key: Bytes, and others: KeySpan?) {
+    (first, last) = (others?.first ?? key, others?.last ?? key)
+    if key.precedes(first) { first = key }
+    if last.precedes(key) { last = key }
+  }
+
+  var range: KeyRange { .span(start: first, end: last + [0]) }
+}
+
+/// What it takes to renew a lease without its ``Lessor``.
+struct LeaseSummary: Equatable, Sendable {
+  let ttl: Int64
+  /// nil while no clock runs here, or a checkpoint has to be taken back first.
+  var deadline: Instant?
+  let keys: KeySpan?
+}
+
 public struct LeaseTimeToLive: Equatable, Sendable {
   /// Seconds left, truncated toward zero; negative when overdue by a second or more.
   public let remaining: Int64

@@ -18,12 +18,20 @@ public struct Lessor: Sendable {
     var remainingTTL: Int64 = 0
     let incarnation: UInt64
     var keys: Set<Bytes> = []
+    var span: KeySpan?
     /// Meaningful on the leader only.
     var deadline: Instant = .never
     /// A checkpoint was handed out and not yet seen applied.
     var checkpointInFlight = false
     /// An entry in `checkpoints` stands for this lease.
     var checkpointIsScheduled = false
+
+    var isCheckpointed: Bool { remainingTTL > 0 || checkpointInFlight }
+
+    mutating func add(_ key: Bytes) {
+      span = KeySpan(key, and: keys.isEmpty ? nil : span)
+      keys.insert(key)
+    }
   }
 
   /// Shortest TTL granted, in seconds.
@@ -109,7 +117,7 @@ public struct Lessor: Sendable {
       table[before]?.keys.remove(key)
     }
     leaseByKey[key] = id
-    table[id]?.keys.insert(key)
+    table[id]?.add(key)
   }
 
   /// Ties a stored key to its lease. One that is missing, in a store of etcd that lost it, ends nothing: the
@@ -212,11 +220,27 @@ public struct Lessor: Sendable {
     guard isPrimary else { return .notPrimary }
     guard let lease = table[id] else { return .notFound }
     guard now < lease.deadline else { return .expiredPendingRevoke }
-    if lease.remainingTTL > 0 || lease.checkpointInFlight { return .clearCheckpointFirst }
-    // The heap entry stays where it is, earlier than the new deadline; `expired` puts it back.
-    table[id]?.deadline = max(lease.deadline, now + .seconds(lease.ttl))
-    scheduleCheckpoint(id, now: now)
+    if lease.isCheckpointed { return .clearCheckpointFirst }
+    extend(id, to: now + .seconds(lease.ttl), now: now)
     return .renewed(ttl: lease.ttl)
+  }
+
+  /// Keeps what a renewal has promised, even if the deadline before it has passed.
+  mutating func extend(_ id: LeaseID, to deadline: Instant, now: Instant) {
+    guard isPrimary, let before = table[id]?.deadline else { return }
+    // The heap entry stays where it is, earlier than the new deadline; `expired` puts it back.
+    table[id]?.deadline = max(before, deadline)
+    scheduleCheckpoint(id, now: now)
+  }
+
+  func summary(of id: LeaseID) -> LeaseSummary? { table[id].map(summary) }
+
+  var summaries: [LeaseID: LeaseSummary] { table.mapValues(summary) }
+
+  private func summary(of lease: Lease) -> LeaseSummary {
+    LeaseSummary(
+      ttl: lease.ttl, deadline: isPrimary && !lease.isCheckpointed ? lease.deadline : nil,
+      keys: lease.keys.isEmpty ? nil : lease.span)
   }
 
   /// Takes leases whose time is up and whose revocation is to be proposed, earliest first. Each is

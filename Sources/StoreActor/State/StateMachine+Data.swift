@@ -25,7 +25,7 @@ extension StateMachine {
       let request = try Etcdserverpb_DeleteRangeRequest(serializedBytes: body)
       if auth.isEnabled { try auth.checkDelete(caller, request) }
       let result = kv.deleteRange(request, effects: &output.effects)
-      bindLeases(output.effects)
+      bindLeases(&output)
       return responseEncoder.encode(result)
     case .txn:
       let request = try Txn(decoding: payload, levels: Txn.levelsMax)
@@ -38,7 +38,7 @@ extension StateMachine {
           request, reads: isOwn ? .later(keys: Self.keysReadAtOnceMax) : .skipped,
           leaseExists: { machine.lessor.contains($0) }, effects: &output.effects)
         machine.counts.count(request, result)
-        machine.bindLeases(output.effects)
+        machine.bindLeases(&output)
         guard isOwn else { return [] }
         let encoder = machine.responseEncoder
         output.deferred = deferred.map { DeferredReply(txn: $0, encoder: encoder) }
@@ -75,7 +75,7 @@ extension StateMachine {
       }
       let result = try machine.kv.put(
         put, leaseExists: { machine.lessor.contains($0) }, effects: &output.effects)
-      machine.bindLeases(output.effects)
+      machine.bindLeases(&output)
       return isOwn ? machine.responseEncoder.encode(result) : []
     }
   }
@@ -97,10 +97,11 @@ extension StateMachine {
     return response
   }
 
-  private mutating func bindLeases(_ effects: ApplyEffects) {
-    for effect in effects.leases {
+  private mutating func bindLeases(_ output: inout ApplyOutput) {
+    for effect in output.effects.leases {
       switch effect {
       case .attach(let lease, let key):
+        output.changedLeases.append(lease)
         do {
           try lessor.attach(key, to: lease)
         } catch {
@@ -173,9 +174,11 @@ extension StateMachine {
   private func store(_ effect: LeaseEffect, output: inout ApplyOutput) {
     switch effect {
     case .put(let record):
+      output.changedLeases.append(record.id)
       output.writes.append(
         TableWrite(bucket: .lease, key: Self.leaseKey(record.id), value: record.encoded))
     case .delete(let id):
+      output.changedLeases.append(id)
       output.writes.append(TableWrite(bucket: .lease, key: Self.leaseKey(id), value: nil))
     }
   }

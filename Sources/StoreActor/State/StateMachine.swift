@@ -45,6 +45,8 @@ public struct ApplyOutput: Sendable {
   public var waitsForCompaction = false
   /// A transaction whose caller gets its answer when all of it is read.
   public var deferred: DeferredReply?
+  /// Granted, revoked, checkpointed, or given a key.
+  public var changedLeases: [LeaseID] = []
   public var revokedLease: LeaseID?
   /// Leases whose checkpoint was taken back.
   public var clearedCheckpoints: [LeaseID] = []
@@ -67,6 +69,7 @@ public struct ApplyOutput: Sendable {
     compacted = nil
     waitsForCompaction = false
     if deferred != nil { deferred = nil }
+    if !changedLeases.isEmpty { changedLeases.removeAll(keepingCapacity: true) }
     revokedLease = nil
     if !clearedCheckpoints.isEmpty { clearedCheckpoints.removeAll(keepingCapacity: true) }
     if tokenEvent != nil { tokenEvent = nil }

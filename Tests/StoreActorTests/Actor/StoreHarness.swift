@@ -75,11 +75,10 @@ final class StoreHarness {
       compactionBatch: compactionBatch)
     settings.commitTicks = commitTicks
     settings.spacePolicy = .auto
-    settings.renewsAheadOfLog = true
     store = KVStore(
       machine: machine, backend: backend, backendInbox: writer.inbox, settings: settings,
       executor: executor, tokens: SharedTokens(ttl: .seconds(300)), host: RecordingHost(told),
-      clock: { .at(told.clock.withLock { $0 }) })
+      clock: { .at(told.lookAtClock()) })
     index = store.status.applied
     told.reports.withLock { $0 = store.inbox }
     writer.start()
@@ -96,6 +95,12 @@ final class StoreHarness {
   /// Runs everything that can run without time passing.
   func settle() {
     while executor.step() || backendExecutor.step() {}
+  }
+
+  func settle(whileEachLookAtTheClockTakes nanoseconds: UInt64) {
+    told.clockStep.withLock { $0 = nanoseconds }
+    settle()
+    told.clockStep.withLock { $0 = 0 }
   }
 
   /// Ends the pauses that were asked for, or those of one kind.
@@ -139,9 +144,12 @@ final class StoreHarness {
     return id
   }
 
-  func apply(_ data: Bytes, term: Term = 2) {
-    index += 1
-    store.inbox.send(.apply([Entry(term: term, index: index, data: data)]))
+  func apply(_ data: Bytes, term: Term = 2) { apply(together: [data], term: term) }
+
+  func apply(together batch: [Bytes], term: Term = 2) {
+    let entries = zip((index + 1)..., batch).map { Entry(term: term, index: $0, data: $1) }
+    index += LogIndex(batch.count)
+    store.inbox.send(.apply(entries))
   }
 
   @discardableResult
@@ -209,7 +217,15 @@ final class StoreHarness {
 private final class SharedRecord: Sendable {
   let value = Mutex(StoreHarness.Record())
   let clock = Mutex<UInt64>(1_000_000_000_000)
+  let clockStep = Mutex<UInt64>(0)
   let reports = Mutex<Inbox<StoreInput>?>(nil)
+
+  func lookAtClock() -> UInt64 {
+    clock.withLock { now in
+      now += clockStep.withLock { $0 }
+      return now
+    }
+  }
 }
 
 /// Hands reports of the writer to the store, and puts down when it rests.

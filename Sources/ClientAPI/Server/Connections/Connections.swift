@@ -179,14 +179,13 @@ final class Connections {
     }
   }
 
-  /// - Returns: whether some have more to send than a turn allows.
-  @discardableResult
-  func flush() -> Bool {
+  var haveOutput: Bool { !touched.isEmpty || backlog.count > 0 }
+
+  func flush() {
     var flushed: [ClientConnection] = []
     swap(&flushed, &touched)
     let next = backlog.popFirst()
     for connection in flushed { connection.flush() }
     next?.flush()
-    return !touched.isEmpty || backlog.count > 0
   }
 }

@@ -43,6 +43,7 @@ final class SimulatedServerHost: ServerHost {
 
   var raftStatus: RaftCore.Status { node.status }
   var storeStatus: StoreStatus { keyValues.status }
+  var leases: SharedLeases { keyValues.leases }
   var now: Instant { clock.now }
 
   func post(id: UInt64, to member: MemberID, path: String, body: Bytes, headers: [HTTPField]) {

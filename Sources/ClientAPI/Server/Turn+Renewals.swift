@@ -1,0 +1,96 @@
+import Actors
+import Base
+import Observability
+import RaftActor
+import StoreActor
+
+/// What the store has been asked for renewals of leases.
+///
+/// A renewal waits for what is committed, which may grant or revoke its lease. But a long write, a backlog or a slow disk
+/// must not let leases expire: after a whole tick it is answered by ``SharedLeases``, and so are all that follow until the
+/// store has caught up. etcd 3.7 renews a lease that it knows at once (`LeaseRenew` in v3_server.go).
+struct OpenRenewals {
+  /// Since the last tick, and before. Most have been answered.
+  fileprivate var recent: [StoreRead] = []
+  fileprivate var older: [StoreRead] = []
+  fileprivate var isStoreHeldUp = false
+  /// Asked in this turn while it is. Answered at once, the renewals that wait on a stream would nest.
+  fileprivate var unsent = FirstInFirstOut<(read: StoreRead, freshness: Freshness)>()
+
+  var hasUnsent: Bool { unsent.count > 0 }
+}
+
+extension Turn {
+  /// - Parameter kind: a renewal, or the question for the right to one.
+  func askForRenewal(
+    _ kind: StoreRead.Kind, _ freshness: Freshness, caller: AuthCaller?,
+    then step: @escaping (StoreReply.Outcome) -> Void
+  ) {
+    let read = begin(kind, freshness, caller: caller, .step(nil, step), isLimited: true)
+    if renewals.isStoreHeldUp {
+      renewals.unsent.append((read, freshness))
+    } else {
+      sendRenewal(read, freshness)
+    }
+  }
+
+  private func sendRenewal(_ read: StoreRead, _ freshness: Freshness) {
+    send(read, freshness)
+    if settings.renewsWithoutStore { renewals.recent.append(read) }
+  }
+
+  func answerUnsentRenewals() {
+    while let (read, freshness) = renewals.unsent.popFirst() {
+      if !answerWithoutStore(read) { sendRenewal(read, freshness) }
+    }
+  }
+
+  /// With each tick.
+  func answerOverdueRenewals() {
+    let overdue = renewals.older.filter { waiting[$0.id] != nil }
+    (renewals.older, renewals.recent) = (renewals.recent, [])
+    for read in overdue {
+      if !answerWithoutStore(read) { renewals.older.append(read) }
+    }
+  }
+
+  private func noteHeldUpStore() {
+    guard !renewals.isStoreHeldUp else { return }
+    renewals.isStoreHeldUp = true
+    let caughtUp = Waiter.step(nil) { _ in self.renewals.isStoreHeldUp = false }
+    let read = begin(.nothing, .local, caller: nil, caughtUp, isLimited: false)
+    store.send(.read([read], atLeast: host.raftStatus.commit))
+  }
+
+  private func answerWithoutStore(_ read: StoreRead) -> Bool {
+    guard let message = messageWithoutStore(for: read) else { return false }
+    // First, as the answer lets the next renewal of its stream begin.
+    noteHeldUpStore()
+    answer(StoreReply(id: read.id, outcome: .message(message)))
+    return true
+  }
+
+  private func messageWithoutStore(for read: StoreRead) -> Bytes? {
+    switch read.kind {
+    case .leaseAccess(let lease, let access):
+      return isAllowed(read.caller, access, to: lease) ? [] : nil
+    case .leaseKeepAlive(let lease):
+      let raft = host.raftStatus
+      guard raft.role == .leader, leaseFreshness == .leases,
+        isAllowed(read.caller, .write, to: lease),
+        let ttl = host.leases.renew(lease, term: raft.term)
+      else { return nil }
+      metrics.lease.renewed.increment()
+      return ResponseEncoder(
+        clusterID: settings.cluster, memberID: settings.member, raftTerm: raft.term
+      ).renewal(of: lease, ttl: ttl, revision: storeStatus.revision)
+    default: return nil
+    }
+  }
+
+  private func isAllowed(_ caller: AuthCaller?, _ access: AuthState.Access, to lease: LeaseID)
+    -> Bool
+  {
+    caller.map { host.leases.allows($0, access, to: lease, host.storeStatus.auth) } ?? true
+  }
+}
