@@ -1,7 +1,9 @@
-import Actors
+import Base
 import Glibc
 import Synchronization
 import Testing
+
+@testable import Actors
 
 /// An actor whose thread sleeps.
 private final class Receiver: Sendable {
@@ -110,7 +112,10 @@ extension ActorsSuite {
       let receiver = try Receiver { value in
         #expect(inActor.add(1, ordering: .relaxed).newValue == 1)
         if threadID() == own { onOwn.add(1, ordering: .relaxed) }
-        if value % 20 == 0 { usleep(UInt32(4000 + value * 15)) }
+        // From nothing to one and a half times the stand-in's patience.
+        if value % 3 == 0 {
+          usleep(UInt32((StandIn.patience * value / 400).wholeNanoseconds / 1000))
+        }
         handled.withLock { $0.append(value) }
         if value == 600 { loop.stop() }
         inActor.subtract(1, ordering: .relaxed)
