@@ -438,7 +438,9 @@ extension ConfigurationDraft {
     where values.signed(flag) < 0 {
       throw Self.refused("--\(flag) must not be negative")
     }
-    for flag in ["max-txn-ops", "max-request-bytes", "write-window-bytes", "client-queue-bytes"]
+    for flag in [
+      "max-txn-ops", "max-request-bytes", "write-window-bytes", "read-window", "client-queue-bytes",
+    ]
     where values.unsigned(flag) == 0 {
       throw Self.refused("--\(flag) must be >0")
     }

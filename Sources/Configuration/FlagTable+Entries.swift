@@ -71,6 +71,10 @@ extension FlagTable {
       "Clients' writes on their way through the log; beyond it, or an eighth of it for one of several, clients take turns."
     ),
     FlagSpec(
+      "read-window", .unsigned, default: "1024",
+      "Values that one connection may have asked for and not yet taken, a list counted as four; further reads wait."
+    ),
+    FlagSpec(
       "client-queue-bytes", .unsigned, default: "268435456",
       "Writes of one client, and reads of one connection, that may wait for their turn; more are refused."
     ),

@@ -94,6 +94,7 @@ public struct MemberConfiguration: Sendable {
   /// Threads that serve clients, up to ``ioThreadsMax``; 0 = by load.
   public var ioThreads: Int
   public var writeWindowBytes: Int
+  public var readWindow: Int
   public var clientQueueBytes: Int
   /// Zero: the transport's own default.
   public var keepaliveMinTime: Duration
@@ -207,6 +208,7 @@ extension MemberConfiguration {
     maxConcurrentStreams = UInt32(clamping: values.unsigned("max-concurrent-streams"))
     ioThreads = Int(clamping: values.unsigned("io-threads"))
     writeWindowBytes = Int(clamping: values.unsigned("write-window-bytes"))
+    readWindow = Int(clamping: values.unsigned("read-window"))
     clientQueueBytes = Int(clamping: values.unsigned("client-queue-bytes"))
     keepaliveMinTime = values.duration("grpc-keepalive-min-time")
     keepaliveInterval = values.duration("grpc-keepalive-interval")

@@ -13,7 +13,7 @@ public final class GRPCServerSession: HTTP2Session {
   @exclusivity(unchecked) private(set) var delegate: (any GRPCServerDelegate)?
   /// Calls whose stream is open. Removal reorders them.
   @exclusivity(unchecked) private var calls: [ServerCall] = []
-  /// What the owner counts for them: see ``ServerCall/add(weight:)``.
+  /// What the owner counts for them: see ``ServerCall/weigh(_:)``.
   @exclusivity(unchecked) public internal(set) var weightOfCalls = 0
   @exclusivity(unchecked) private(set) var now = Instant.zero
   /// The header block of which a part has arrived, from one ``receive(_:now:)`` to the next.

@@ -11,6 +11,12 @@ public protocol LocalCallOwner: AnyObject {
   func callResumed(_ call: ServerCall)
   /// Bytes of answers that wait for the client.
   var queuedBytes: Int { get }
+  /// The request of HTTP/2 that the answers leave by, if there is one.
+  var carrier: ServerCall? { get }
+}
+
+extension LocalCallOwner {
+  public var carrier: ServerCall? { nil }
 }
 
 /// One request on a server session: a gRPC call, or a plain HTTP/2 request. Or a call that somebody
@@ -114,10 +120,14 @@ public final class ServerCall: ReceivingCall {
   /// Bytes given to `send` that the peer's window has not let out yet.
   public var queuedBytes: Int { owner?.queuedBytes ?? queue.bytes }
 
-  /// Adds to the session's ``GRPCServerSession/weightOfCalls`` until this call's last byte has left.
-  public func add(weight more: Int) {
-    weight += more
-    session?.weightOfCalls += more
+  /// Sets what it counts in its session's ``GRPCServerSession/weightOfCalls`` until its last byte has left.
+  public func weigh(_ new: Int) {
+    guard let session else {
+      owner?.carrier?.weigh(new)
+      return
+    }
+    session.weightOfCalls += new - weight
+    weight = new
   }
 
   /// Answers a unary call: the message and status OK.

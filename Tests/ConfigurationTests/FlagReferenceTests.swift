@@ -18,7 +18,8 @@ import Testing
   /// The names and defaults that etcd 3.7.1 prints, and those that only Apus has.
   @Test func noFlagIsMissing() {
     let own = [
-      "enable-ui", "io-threads", "space-policy", "write-window-bytes", "client-queue-bytes",
+      "enable-ui", "io-threads", "space-policy", "write-window-bytes", "read-window",
+      "client-queue-bytes",
     ]
     #expect(FlagTable.all.filter { !own.contains($0.name) }.count == 113)
     #expect(Set(FlagTable.all.map(\.name)).count == FlagTable.all.count)

@@ -29,9 +29,14 @@ def hello(window=0):
     return start + frame(WINDOW, 0, 0, struct.pack(">I", window)) if window else start
 
 
-def request(stream, path, message):
+def request(stream, path, message, fields=b""):
     body = b"\0" + struct.pack(">I", len(message)) + message
-    return frame(HEADERS, END_HEADERS, stream, head(path)) + frame(DATA, END_STREAM, stream, body)
+    return frame(HEADERS, END_HEADERS, stream, head(path) + fields) + frame(DATA, END_STREAM, stream, body)
+
+
+def json_request(stream, path, body):
+    fields = b"\x83\x86" + literal(b":path", path) + literal(b":authority", b"localhost")
+    return frame(HEADERS, END_HEADERS, stream, fields) + frame(DATA, END_STREAM, stream, body)
 
 
 class Connection:
@@ -66,11 +71,11 @@ class Connection:
         self.send_all(path, messages)
         self.await_answers(len(messages))
 
-    def send_all(self, path, messages):
+    def send_all(self, path, messages, form=request):
         out = b""
         for message in messages:
             self.stream += 2
-            out += request(self.stream, path, message)
+            out += form(self.stream, path, message)
         self.socket.sendall(out)
 
     def await_answers(self, left):

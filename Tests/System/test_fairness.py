@@ -1,16 +1,20 @@
 """Clients take turns."""
 
 import contextlib
+import functools
 import os
 import re
 import signal
+import socket
 import urllib.request
 
 import grpc
 import pytest
 from harness import Cluster, until
-from http2 import Connection
+from http2 import Connection, json_request, literal, request
 from load import bench, fill, memory_mib, settle
+
+import protos
 
 
 def test_metrics_name_who_writes_more_than_the_log_takes():
@@ -38,7 +42,8 @@ def test_many_small_writes_are_held_only_beside_another_client():
 
 def metric(endpoint, series):
     metrics = urllib.request.urlopen(f"http://{endpoint}/metrics", timeout=10).read().decode()
-    return float(re.search(rf"^{series}.* (\S+)$", metrics, re.MULTILINE)[1])
+    found = re.search(rf"^{series}.* (\S+)$", metrics, re.MULTILINE)
+    return float(found[1]) if found else 0
 
 
 def counted(endpoint, name):
@@ -78,25 +83,112 @@ def test_a_full_queue_refuses_its_own_client_alone(api):
 
 
 RANGE = b"/etcdserverpb.KV/Range"
+LIST = {"key": b"bench/", "range_end": b"bench0"}
+# Calls whose answers have 100 KB: service, method, request.
+READS = {
+    "gets": ("KV", "Range", {"key": b"large"}),
+    "serializable gets": ("KV", "Range", {"key": b"large", "serializable": True}),
+    "lists": ("KV", "Range", LIST),
+    "streamed lists": ("KV", "RangeStream", LIST),
+    "keys of a lease": ("Lease", "LeaseTimeToLive", {"ID": 1, "keys": True}),
+    "puts": ("KV", "Put", {"key": b"large", "ignore_value": True, "prev_kv": True}),
+    "transactions": ("KV", "Txn", {"success": [{"request_put": {"key": b"k"}}, {"request_range": LIST}]}),
+}
 
 
-@pytest.mark.parametrize("wanted", [
-    {"key": b"large"}, {"key": b"large", "serializable": True}, {"key": b"bench/", "range_end": b"bench0"},
-], ids=["gets", "serializable gets", "lists"])
-def test_reads_wait_while_their_connection_takes_no_answers(api, wanted):
-    with Cluster(("apus",)) as cluster:
-        endpoint = cluster.endpoints[0]
+@contextlib.contextmanager
+def store_with_large_answers(flags=()):
+    with Cluster(("apus",), flags=flags) as cluster:
+        endpoint, api = cluster.endpoints[0], protos.load()
         fill(endpoint, 100, size=1000)
-        cluster.ctl("put", "large", stdin="v" * 100_000, check=True)
+        with grpc.insecure_channel(endpoint) as channel:
+            api.grpc.LeaseStub(channel).LeaseGrant(api.rpc.LeaseGrantRequest(ID=1, TTL=600), timeout=10)
+            for put in ({"key": b"large", "value": b"v" * 100_000}, {"key": b"x" * 100_000, "lease": 1}):
+                api.grpc.KVStub(channel).Put(api.rpc.PutRequest(**put), timeout=10)
+        yield cluster, endpoint
+
+
+@pytest.mark.parametrize(("service", "method", "fields"), READS.values(), ids=READS)
+def test_reads_wait_while_their_connection_takes_no_answers(api, service, method, fields):
+    message = getattr(api.rpc, method.removesuffix("Stream") + "Request")(**fields)
+    with store_with_large_answers() as (cluster, endpoint):
         before = memory_mib(cluster, "RssAnon")
         with contextlib.closing(Connection(endpoint)) as greedy:
-            greedy.send_all(RANGE, [api.rpc.RangeRequest(**wanted).SerializeToString()] * 6000)
-            until(lambda: received(endpoint, "Range") == 6000)
+            earlier = received(endpoint, method)
+            greedy.send_all(f"/etcdserverpb.{service}/{method}".encode(), [message.SerializeToString()] * 6000)
+            until(lambda: received(endpoint, method) == earlier + 6000)
             settle(cluster, endpoint)  # others are answered
-            assert memory_mib(cluster, "RssAnon") - before < 250, "the answers have 600 MB"
+            # Puts also write what they answer.
+            assert memory_mib(cluster, "RssAnon") - before < (450 if method == "Put" else 250), "the answers have 600 MB"
             greedy.await_answers(6000)
         assert counted(endpoint, "apus_client_held_reads_total") > 4000
+        assert served(endpoint, method) == received(endpoint, method)
+
+
+JSON_GET = b'{"key": "bGFyZ2U="}'
+
+
+def test_reads_in_json_wait_too():
+    with store_with_large_answers(["--read-window=100"]) as (cluster, endpoint):
+        with contextlib.closing(Connection(endpoint)) as greedy:
+            greedy.send_all(b"/v3/kv/range", [JSON_GET] * 2000, form=json_request)
+            until(lambda: received(endpoint, "Range") == 2000)
+            settle(cluster, endpoint)
+            assert served(endpoint, "Range") < 500
+            greedy.await_answers(2000)
         assert served(endpoint, "Range") == received(endpoint, "Range")
+
+
+def test_requests_ahead_on_http1_wait_for_earlier_answers_to_be_taken():
+    head = b"POST /v3/kv/range HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n" % len(JSON_GET)
+    with store_with_large_answers() as (cluster, endpoint), \
+            socket.create_connection(("127.0.0.1", cluster.members[0].client_port), timeout=20) as greedy:
+        greedy.sendall((head + JSON_GET) * 1000)
+        greedy.shutdown(socket.SHUT_WR)
+        settle(cluster, endpoint)
+        assert served(endpoint, "Range") < 300
+        with greedy.makefile("rb") as answers:
+            assert answers.read().count(b"HTTP/1.1 200 OK") == 1000
+
+
+def test_a_held_call_meets_its_deadline_and_plain_writes_pass_it(api):
+    with store_with_large_answers(["--read-window=1"]) as (cluster, endpoint), contextlib.closing(Connection(endpoint)) as greedy:
+        greedy.send_all(RANGE, [api.rpc.RangeRequest(key=b"large").SerializeToString()] * 1000)
+        late, plain = (api.rpc.PutRequest(key=key, prev_kv=key == b"late").SerializeToString() for key in (b"late", b"plain"))
+        greedy.send_all(b"/etcdserverpb.KV/Put", [late], form=functools.partial(request, fields=literal(b"grpc-timeout", b"500m")))
+        greedy.send_all(b"/etcdserverpb.KV/Put", [plain])
+        until(lambda: served(endpoint, "Put", "DeadlineExceeded") == 1 and served(endpoint, "Put") == 3)
+        assert served(endpoint, "Range") < 1000
+        greedy.await_answers(1002)
+        assert cluster.ctl("get", "late", "q", "--keys-only", check=True).stdout.split() == ["plain"]
+
+
+def test_leases_are_renewed_while_a_million_keys_are_deleted(api):
+    with Cluster() as cluster, contextlib.ExitStack() as stack:
+        members = [cluster.leader(), cluster.followers()[0]]
+        fill(members[0].endpoint, 1_000_000, size=1)
+        for line in ("user add root:r", "user grant-role root root", "user add ann:a", "role add locks",
+                     "role grant-permission locks readwrite --prefix lock/", "user grant-role ann locks", "auth enable"):
+            cluster.ctl(*line.split(), check=True)
+        channels = [stack.enter_context(grpc.insecure_channel(member.endpoint)) for member in members]
+        root, ann = (
+            {"timeout": 60, "metadata": [("token", api.grpc.AuthStub(channels[0]).Authenticate(
+                api.rpc.AuthenticateRequest(name=name, password=name[0]), timeout=20).token)]} for name in ("root", "ann"))
+        api.grpc.LeaseStub(channels[0]).LeaseGrant(api.rpc.LeaseGrantRequest(ID=1, TTL=600), **ann)
+        for channel, key in zip(channels, (b"lock/a", b"lock/b")):
+            before = api.grpc.KVStub(channel).Put(api.rpc.PutRequest(key=key, lease=1), **ann).header.revision
+
+        def status(channel):
+            return api.grpc.MaintenanceStub(channel).Status(api.rpc.StatusRequest(), **root)
+
+        index = max(status(channel).raftIndex for channel in channels)
+        deletion = api.grpc.KVStub(channels[0]).DeleteRange.future(api.rpc.DeleteRangeRequest(**LIST), **root)
+        until(lambda: all(status(channel).raftIndex > index for channel in channels))
+        streams = [api.grpc.LeaseStub(channel).LeaseKeepAlive(iter([api.rpc.LeaseKeepAliveRequest(ID=1)] * 20), **ann)
+                   for channel in channels]
+        assert [answer.TTL for stream in streams for answer in stream] == [600] * 40
+        assert [status(channel).header.revision for channel in channels] == [before] * 2, "both are still deleting"
+        assert deletion.result().deleted == 1_000_000
 
 
 def test_reads_beyond_a_full_queue_are_refused(api):

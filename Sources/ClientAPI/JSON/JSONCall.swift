@@ -193,6 +193,7 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
   // MARK: - The answer
 
   var queuedBytes: Int { exchange.queuedBytes + aside.bytes }
+  var carrier: ServerCall? { exchange.stream }
 
   func call(_ call: ServerCall, sent message: Bytes) {
     guard !isOver else { return }

@@ -16,6 +16,7 @@ extension KVService {
     guard !RangeCursor.hasFilter(request) else {
       throw EtcdError(.unimplemented, "RangeStream does not support revision filters")
     }
+    guard turn.admits(call, message, weight: AnswerWeight.of(request)) else { return }
     let id = turn.read(
       .rangeStream(request), request.freshness, for: call, caller: try turn.caller(of: call),
       isLimited: false

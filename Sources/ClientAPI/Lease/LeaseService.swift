@@ -42,12 +42,16 @@ final class LeaseService {
     }
   }
 
-  func leases(_ call: Call) throws { try turn.read(.leases, .local, for: call) }
+  func leases(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
+    guard turn.admits(call, message, weight: AnswerWeight.list) else { return }
+    try turn.read(.leases, .local, for: call)
+  }
 
   // MARK: - Remaining time
 
   func timeToLive(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let request = try Etcdserverpb_LeaseTimeToLiveRequest(copying: message)
+    if request.keys, !turn.admits(call, message, weight: AnswerWeight.list) { return }
     let caller = try turn.caller(of: call)
     guard !turn.isLeader else {
       let kind = StoreRead.Kind.leaseTimeToLive(request.id, keys: request.keys)

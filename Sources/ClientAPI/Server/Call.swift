@@ -52,6 +52,8 @@ final class Call {
   var isParked = false
   var hasCaughtUp = false
   var behindParked: [Bytes] = []
+  /// It has stood in line among ``HeldReads``.
+  var wasHeld = false
 
   init(_ rpc: ServerCall, _ method: APIMethod, on connection: ClientConnection?, _ turn: Turn) {
     self.rpc = rpc

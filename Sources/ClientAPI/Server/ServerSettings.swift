@@ -23,7 +23,10 @@ public struct ServerSettings: Sendable {
   public var slowApply: Duration
   /// Writes of clients on their way through the log. Those that are more take turns (``HeldWrites``).
   public var writeWindowBytes = 2 << 20
-  /// What one client may have waiting there.
+  /// Answers that a connection has under way, by their ``AnswerWeight``; further calls wait (``HeldReads``). With 256, one
+  /// that keeps 1,024 reads in flight gets a fifth fewer.
+  public var readWindow = 1024
+  /// What one client may have waiting in either line.
   public var clientQueueBytes = 256 << 20
   /// Feature gate `FastLeaseKeepAlive`: see ``OpenRenewals``.
   public var renewsWithoutStore = true

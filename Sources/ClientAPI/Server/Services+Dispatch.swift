@@ -23,7 +23,7 @@ extension Services {
     case .leaseRevoke: try lease.revoke(call, message)
     case .leaseKeepAlive: try lease.keepAlive(call, message)
     case .leaseTimeToLive: try lease.timeToLive(call, message)
-    case .leaseLeases: try lease.leases(call)
+    case .leaseLeases: try lease.leases(call, message)
 
     case .memberAdd: try cluster.add(call, message)
     case .memberRemove: try cluster.remove(call, message)

@@ -1,89 +1,109 @@
 import Base
+import EtcdAPI
 import HTTP
 import Observability
 import StoreActor
 
-/// Reads of one connection that wait until it has taken the answers to earlier ones.
+/// Calls of one connection that read, and wait until it has taken the answers to earlier ones.
 ///
 /// An answer is in memory from the store's making it to its last byte's leaving. Without a bound, a client that asks
 /// faster than it reads would use up the member's.
 struct HeldReads {
-  /// Reads of one key that a connection has between their arrival and the end of their answers. With 256, one that
-  /// keeps 1,024 in flight gets a fifth fewer.
-  fileprivate static let underWayMax = 1024
-  /// Of other reads, whose answers are longer as a rule.
-  fileprivate static let rangeWeight = 4
   /// What a call takes beside its request.
   private static let bytesPerCall = 1 << 10
 
-  struct Read {
-    let read: StoreRead
-    let freshness: Freshness
-    let call: Call
-    fileprivate let bytes: Int
-
-    init(_ read: StoreRead, _ freshness: Freshness, of call: Call) {
-      self.read = read
-      self.freshness = freshness
-      self.call = call
-      bytes = call.requestBytes + HeldReads.bytesPerCall
-    }
-  }
-
-  private var line = FirstInFirstOut<Read>()
+  private var line = FirstInFirstOut<(call: Call, message: Bytes)>()
   private(set) var bytes = 0
 
   var isEmpty: Bool { bytes == 0 }
 
-  mutating func append(_ read: Read) {
-    line.append(read)
-    bytes += read.bytes
+  fileprivate mutating func append(_ call: Call, _ message: Bytes) {
+    line.append((call, message))
+    bytes += message.count + Self.bytesPerCall
   }
 
-  mutating func popFirst() -> Read? {
-    guard let read = line.popFirst() else { return nil }
-    bytes -= read.bytes
-    return read
+  fileprivate mutating func popFirst() -> (call: Call, message: Bytes)? {
+    guard let held = line.popFirst() else { return nil }
+    bytes -= held.message.count + Self.bytesPerCall
+    return held
   }
 }
 
-extension ClientConnection {
-  fileprivate var hasRoomForRead: Bool { session?.weightOfCalls ?? 0 < HeldReads.underWayMax }
+/// What an answer counts in its connection's ``ServerSettings/readWindow``.
+enum AnswerWeight {
+  static let value = 1
+  static let list = 4
+
+  static func of(_ range: RangeOperation) -> Int { range.rangeEnd.isEmpty ? value : list }
+
+  static func of(_ delete: Etcdserverpb_DeleteRangeRequest) -> Int {
+    !delete.prevKv ? 0 : delete.rangeEnd.isEmpty ? value : list
+  }
+
+  static func of(_ txn: Txn) -> Int { max(of(txn.success), of(txn.failure)) }
+
+  private static func of(_ operations: [Txn.Operation]) -> Int {
+    var sum = 0
+    for operation in operations {
+      switch operation {
+      case .range(let range): sum += of(range)
+      case .put(let put): sum += put.prevKv ? value : 0
+      case .deleteRange(let delete): sum += of(delete)
+      case .txn(let nested): sum += of(nested)
+      case .empty: break
+      }
+    }
+    return sum
+  }
 }
 
 extension Turn {
-  /// Sends a client's read on, or has it wait for its turn.
-  func admit(_ read: StoreRead, _ freshness: Freshness, of call: Call) {
-    guard let connection = call.connection,
-      !connection.heldReads.isEmpty || !connection.hasRoomForRead
-    else {
-      return send(read, freshness, of: call)
+  /// Whether a call may go on now. If not, its message is served again when its turn has come, or it has been refused.
+  ///
+  /// - Parameter weight: an ``AnswerWeight``.
+  func admits(_ call: Call, _ message: UnsafeRawBufferPointer, weight: Int) -> Bool {
+    guard weight > 0, let connection = call.connection else { return true }
+    if call.wasHeld || connection.heldReads.isEmpty && hasRoomForRead(connection) {
+      call.rpc.weigh(weight)
+      return true
     }
-    guard connection.heldReads.bytes < settings.clientQueueBytes else {
-      _ = waiting.take(read.id)
-      metrics.clients.countRefusedRead(of: call.clientName(read.caller ?? .anonymous))
-      return call.refuseFullQueue(of: "reads")
+    if connection.heldReads.bytes < settings.clientQueueBytes {
+      call.wasHeld = true
+      connection.heldReads.append(call, Bytes(message))
+    } else {
+      metrics.clients.countRefusedRead(of: clientName(of: call))
+      call.refuseFullQueue(of: "reads")
     }
-    connection.heldReads.append(HeldReads.Read(read, freshness, of: call))
+    return false
   }
 
-  private func send(_ read: StoreRead, _ freshness: Freshness, of call: Call) {
-    call.rpc.add(weight: read.isBrief ? 1 : HeldReads.rangeWeight)
-    send(read, freshness)
+  fileprivate func hasRoomForRead(_ connection: ClientConnection) -> Bool {
+    connection.session?.weightOfCalls ?? 0 < settings.readWindow
+  }
+}
+
+extension Services {
+  /// Serves as many as there is room for.
+  func serveHeldReads(of connection: ClientConnection) {
+    var (count, last): (Int, Call?) = (0, nil)
+    while turn.hasRoomForRead(connection), let (call, message) = connection.heldReads.popFirst() {
+      (count, last) = (count + 1, call)
+      if isStillWanted(call) { message.withUnsafeBytes { serve(call, $0) } }
+    }
+    if let last { turn.metrics.clients.countHeldReads(count, of: turn.clientName(of: last)) }
   }
 
-  /// Sends on as many as there is room for.
-  func admitHeldReads(of connection: ClientConnection) {
-    var (count, last): (Int, HeldReads.Read?) = (0, nil)
-    while connection.hasRoomForRead, let held = connection.heldReads.popFirst() {
-      (count, last) = (count + 1, held)
-      if held.call.isOver {
-        _ = waiting.take(held.read.id)
-      } else {
-        send(held.read, held.freshness, of: held.call)
-      }
+  /// Takes out those whose client has given up, or whose deadline has passed.
+  func pruneHeldReads(of connection: ClientConnection) {
+    var wanted = HeldReads()
+    while let (call, message) = connection.heldReads.popFirst() {
+      if isStillWanted(call) { wanted.append(call, message) }
     }
-    guard let last else { return }
-    metrics.clients.countHeldReads(count, of: last.call.clientName(last.read.caller ?? .anonymous))
+    connection.heldReads = wanted
+  }
+
+  private func isStillWanted(_ call: Call) -> Bool {
+    if call.deadline ?? .never <= turn.now { call.fail(.deadlineExceeded) }
+    return !call.isOver
   }
 }

@@ -145,7 +145,7 @@ extension Turn {
   @discardableResult
   func read(_ kind: StoreRead.Kind, _ freshness: Freshness, for call: Call) throws -> UInt64 {
     let read = begin(kind, freshness, caller: try caller(of: call), .call(call), isLimited: false)
-    admit(read, freshness, of: call)
+    send(read, freshness)
     return read.id
   }
 
@@ -264,8 +264,11 @@ extension Turn {
   }
 
   func countLongRead(bytes: Int, of call: Call) {
-    metrics.clients.countLongRead(
-      bytes: bytes, of: call.clientName((try? caller(of: call)) ?? .anonymous))
+    metrics.clients.countLongRead(bytes: bytes, of: clientName(of: call))
+  }
+
+  func clientName(of call: Call) -> String {
+    call.clientName((try? caller(of: call)) ?? .anonymous)
   }
 
   func fail(_ id: UInt64, _ error: EtcdError) {

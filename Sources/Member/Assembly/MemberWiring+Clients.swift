@@ -51,6 +51,7 @@ extension MemberWiring {
       connectionsMax: Self.connectionsMax, http: httpSettings)
     settings.threads = servers.threads
     settings.writeWindowBytes = configuration.writeWindowBytes
+    settings.readWindow = configuration.readWindow
     settings.clientQueueBytes = configuration.clientQueueBytes
     settings.renewsWithoutStore = configuration.featureGates.isEnabled(.fastLeaseKeepAlive)
     return settings

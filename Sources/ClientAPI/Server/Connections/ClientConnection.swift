@@ -79,7 +79,7 @@ final class ClientConnection: GRPCServerDelegate {
       if !session.receive(bytes, now: now) { return sessionEnded(session) }
       // Most requests are answered later, and then tell of themselves.
       if session.wantsWrite { touch() }
-      admitHeldReads()
+      serveHeldReads()
     } else {
       http1?.receive(bytes, now: now)
       touch()
@@ -123,7 +123,7 @@ final class ClientConnection: GRPCServerDelegate {
   func flush() {
     touchCount = 0
     guard !isClosed else { return }
-    defer { admitHeldReads() }
+    defer { serveHeldReads() }
     if let session {
       var left = Self.outputBytesPerTurn
       while session.wantsWrite, stream.queuedBytes < Self.outputBytesMax {
@@ -140,8 +140,8 @@ final class ClientConnection: GRPCServerDelegate {
   }
 
   /// Streams may have ended.
-  private func admitHeldReads() {
-    if !heldReads.isEmpty { endpoint.services.turn.admitHeldReads(of: self) }
+  private func serveHeldReads() {
+    if !heldReads.isEmpty { endpoint.services.serveHeldReads(of: self) }
   }
 
   /// Events do not wait in line with long answers: watchers that fall behind are read from history, which costs more.
@@ -182,6 +182,7 @@ final class ClientConnection: GRPCServerDelegate {
     guard !isClosed else { return }
     if let session {
       if isLingering || !session.tick(now: now) { close() }
+      if !heldReads.isEmpty { endpoint.services.pruneHeldReads(of: self) }
       touch()
     } else if let since = owingSince, now - since > Self.headTime {
       close()
@@ -217,7 +218,7 @@ final class ClientConnection: GRPCServerDelegate {
     isClosed = true
     session?.close()
     http1?.close()
-    admitHeldReads()
+    serveHeldReads()
     endpoint.connections.closed(self)
   }
 

@@ -101,14 +101,14 @@ final class HTTP1Connection: HTTPResponder {
   }
 
   private func noteBody(_ bytes: UnsafeRawBufferPointer) {
-    guard requests.count > 1 else {
+    if requests.count == 1, exchange != nil || isAnswered {
       if let exchange { return exchange.received(bytes) }
       unwantedBytes += bytes.count
       if unwantedBytes > Self.unwantedBytesMax { finishConnection() }
       return
     }
     requests[requests.count - 1].body.append(contentsOf: bytes)
-    let ahead = requests.dropFirst().reduce(0) { $0 + $1.body.count }
+    let ahead = requests.reduce(0) { $0 + $1.body.count }
     if ahead > Self.aheadBytesMax { stream.pauseReading() }
   }
 
@@ -130,14 +130,16 @@ final class HTTP1Connection: HTTPResponder {
     defer { isAdvancing = false }
     while !isOver, socket == nil, exchange == nil, let first = requests.first {
       guard isAnswered else {
+        // Answers would pile up for a client that asks ahead and does not read.
+        guard output.count + stream.queuedBytes < stream.highWatermark else { return }
         start(first)
+        if !isOver { stream.resumeReading() }
         continue
       }
       guard first.isComplete || framing == .untilClose else { return }
       requests.removeFirst()
       isAnswered = false
       if closesAfterAnswer || hasEnded && requests.isEmpty { return finishConnection() }
-      stream.resumeReading()
     }
   }
 
@@ -205,6 +207,7 @@ final class HTTP1Connection: HTTPResponder {
       swap(&bytes, &output)
       stream.write(bytes)
       if stream.isWritable { exchange?.becameWritable() }
+      advance()
     }
     socket?.flush()
   }
@@ -213,6 +216,7 @@ final class HTTP1Connection: HTTPResponder {
   func becameWritable() {
     exchange?.becameWritable()
     socket?.becameWritable()
+    advance()
   }
 
   var queuedBytes: Int { output.count + (stream.isWritable ? 0 : stream.queuedBytes) }

@@ -13,6 +13,7 @@ final class HTTP2Request {
     exchange = HTTPExchange(
       method: method, target: call.path, headers: HTTP1Headers(fields), connection: connection,
       responder: responder)
+    exchange.stream = call
   }
 }
 

@@ -34,6 +34,8 @@ final class HTTPExchange {
   let headers: HTTP1Headers
   /// nil in tests.
   let connection: ClientConnection?
+  /// Over HTTP/2.
+  weak var stream: ServerCall?
   /// Sees the body; pages have none. Let go when the exchange is over.
   var handler: (any HTTPRequestHandler)?
   /// Added to every answer.
