@@ -11,16 +11,15 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import Cluster
+from harness import Cluster, until
 from load import BENCH, LARGE_QUOTA, age, at_own_addresses, bench, change, fill, memory_mib, settle, written_mib
 
 
-class TimedPuts:
-    """Small puts by the clock for the length of a `with`; times count from when each was due."""
+class TimedCalls:
+    """Small calls by the clock for the length of a `with`; times count from when each was due."""
 
-    def __init__(self, endpoint, rate):
-        self.command = [BENCH, "put", "-e", endpoint, "--prefix=modest/", "--key-space=100", f"--rate={rate}", "--streams=256",
-                        "--duration=600", "--json", "--quiet"]
+    def __init__(self, endpoint, rate, call="put --prefix=modest/ --key-space=100"):
+        self.command = [BENCH, *call.split(), "-e", endpoint, f"--rate={rate}", "--streams=256", "--duration=600", "--json", "--quiet"]
 
     def __enter__(self):
         self.process = subprocess.Popen(self.command, stdout=subprocess.PIPE)
@@ -31,10 +30,13 @@ class TimedPuts:
     def __exit__(self, *_):
         self.seconds = time.monotonic() - self.started
         self.process.terminate()
-        self.times = json.loads(self.process.communicate(timeout=30)[0])["results"]["put"]
+        (self.times,) = json.loads(self.process.communicate(timeout=30)[0])["results"].values()
 
-    def __str__(self):
-        return f"{self.seconds:.1f} s; {self.times['p99'] / 1000:,.0f}, {self.times['max'] / 1000:,.0f} ms"
+
+def summary(*runs):
+    """Of TimedCalls: the medians of their lengths and of their p99, and the slowest call of all."""
+    p99, slowest = statistics.median(run.times["p99"] for run in runs), max(run.times["max"] for run in runs)
+    return f"{statistics.median(run.seconds for run in runs):.1f} s; {p99 / 1000:,.0f}, {slowest / 1000:,.0f} ms"
 
 
 @contextlib.contextmanager
@@ -51,13 +53,19 @@ def loads(endpoint, *commands):
             each.wait()
 
 
-def maintenance(kind, keys=20_000, changes=300_000):
+def maintenance(kind, rounds=5):
     """One member with 300,000 changes to 20,000 keys of 1 KB. Beside 200 puts/s: time taken; their p99, the slowest."""
+    # Half a second has a hundred puts, whose p99 is one call.
+    taken = [maintain_once(kind) for _ in range(rounds)]
+    return {name: summary(*(rows[name] for rows in taken)) if isinstance(last, TimedCalls) else last for name, last in taken[-1].items()}
+
+
+def maintain_once(kind, keys=20_000, changes=300_000):
     def timed(*words):
         settle(cluster, member.endpoint)
-        with TimedPuts(member.endpoint, 200) as puts:
+        with TimedCalls(member.endpoint, 200) as puts:
             cluster.ctl("--command-timeout=300s", *words, check=True, timeout=310)
-        return str(puts)
+        return puts
 
     def sizes():
         status = member.status()
@@ -91,10 +99,24 @@ def follower(kind, keys=20_000, changes=300_000):
         absent.stop()
         age(leader.endpoint, keys, changes)
         time.sleep(2)
-        with TimedPuts(leader.endpoint, 1000) as puts:
+        with TimedCalls(leader.endpoint, 1000) as puts:
             absent.start().wait_ready(120)
             cluster.ctl("--command-timeout=60s", "get", "any", endpoints=[absent.endpoint], check=True, timeout=70)
-    return {"until it answers a linearizable read": str(puts)}
+    return {"until it answers a linearizable read": summary(puts)}
+
+
+def deletion(kind, keys=1_000_000):
+    """One member deletes a million keys at once, beside 200 renewals/s of a lease: time taken; their p99, the slowest."""
+    with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
+        endpoint = cluster.endpoints[0]
+        fill(endpoint, keys, size=16)
+        bench(endpoint, "lease-grant", "--total=1", "--ttl=3600")
+        settle(cluster, endpoint)
+        with TimedCalls(endpoint, 200, "lease-keepalive --leases=1") as renewals:
+            # etcd gives up on its caller after 7 s, and deletes on.
+            cluster.ctl("--command-timeout=60s", "del", "--prefix", "bench/", timeout=70)
+            until(lambda: cluster.ctl("get", "--prefix", "--limit=1", "bench/", "--write-out=fields").stdout.count('"Count" : 0'), 120)
+    return {"`del --prefix`": summary(renewals)}
 
 
 NEIGHBOURS = {
@@ -160,4 +182,4 @@ def peak(kind):
     return {"before, when they go, 8 s later": ", ".join(f"{size:,.0f}" for size in sizes) + " MiB"}
 
 
-PARTS = {each.__name__: each for each in (maintenance, follower, peak, neighbours)}
+PARTS = {each.__name__: each for each in (maintenance, follower, deletion, peak, neighbours)}
