@@ -96,10 +96,28 @@ extension KeyIndex {
         return .paused(next: next)
       }
       if isLast { return .done }
-      leaf = Int(node.next)
+      leaf = node.live == 0 && lastDeletion <= main ? liveLeaf(after: node) : Int(node.next)
       slot = 0
     }
     return .done
+  }
+
+  /// The next leaf that has a live key, or -1. The head of a queue lies behind all that was taken from it since the
+  /// last compaction.
+  private func liveLeaf(after dead: Leaf) -> Int {
+    guard dead.next >= 0 else { return -1 }
+    var before = rank(of: leaves[Int(dead.next)].keys[0])
+    guard before < liveCount else { return -1 }
+    var node = Int(root)
+    for _ in 0..<height {
+      var slot = 0
+      while before >= branches[node].live[slot] {
+        before -= branches[node].live[slot]
+        slot += 1
+      }
+      node = Int(branches[node].children[slot])
+    }
+    return node
   }
 
   /// - Returns: the next key to look at, if the scan stops here.

@@ -56,6 +56,9 @@ public struct KeyIndex: Sendable {
   var histories: [[Mark]] = []
   var freeHistories: [Int32] = []
 
+  /// The main revision of the newest deletion. What was visible then or later is live now.
+  private(set) var lastDeletion: Int64 = 0
+
   /// Keys that exist now.
   public internal(set) var liveCount = 0
   /// Keys the index holds, those included that are deleted but still have history.
@@ -134,6 +137,7 @@ public struct KeyIndex: Sendable {
   ///
   /// - Parameter new: what the key's entry would be if it had no other.
   private mutating func add(_ new: KeyEntry, key: UnsafeRawBufferPointer, at location: Location) {
+    if !new.isLive { lastDeletion = max(lastDeletion, new.latest.main) }
     guard location.isKnown else { return insert(new, key: key, at: location) }
     let leaf = Int(location.leaf)
     var (entry, old) = (new, entry(at: location))

@@ -115,6 +115,43 @@ struct KeyIndexTests {
     #expect(index.knownCount == 90 && index.faults() == [])
   }
 
+  /// Revision 2 puts 20,000 keys, each later one deletes a run of them.
+  @Test(arguments: [UInt64(1), 2, 3])
+  func scansPassOverDeletedKeysUnlessTheyWereVisible(seed: UInt64) {
+    var random = SeededGenerator(seed: seed)
+    var index = KeyIndex()
+    let keys = (0...20_000).map { key(100_000 + $0) }
+    for (sub, number) in (0..<20_000).shuffled(using: &random).enumerated() {
+      index.put(keys[number], at: Revision(main: 2, sub: Int64(sub)))
+    }
+    var visible: [Int64: [Int]] = [2: Array(0..<20_000)]
+    func scan(_ range: Range<Int>, at main: Int64, visits: Int = .max) -> [Bytes]? {
+      var found: [Bytes] = []
+      let bounds = KeyBounds(.span(start: keys[range.lowerBound], end: keys[range.upperBound]))
+      let end = index.scan(bounds, at: main, visitsMax: visits) {
+        found.append(Bytes($0.key))
+        return true
+      }
+      return end == .done ? found : nil
+    }
+    for (main, run) in zip(Int64(3)..., [0..<7000, 14_000..<20_000, 7003..<13_999, 0..<20_000]) {
+      let before = visible[main - 1] ?? []
+      for number in before where run.contains(number) {
+        let revision = Revision(main: main, sub: Int64(number))
+        index.delete(keys[number], at: index.find(keys[number]), revision: revision)
+      }
+      let live = before.filter { !run.contains($0) }
+      visible[main] = live
+      // Up to two leaves at each edge of a run.
+      #expect(scan(0..<20_000, at: main, visits: live.count + 512) == live.map { keys[$0] })
+      for at in 2...main {
+        let from = Int.random(in: 0..<20_000, using: &random)
+        let range = from..<Int.random(in: from...20_000, using: &random)
+        #expect(scan(range, at: at) == visible[at]?.filter(range.contains).map { keys[$0] })
+      }
+    }
+  }
+
   @Test func emptiesCompletelyAndGrowsAgain() {
     var index = KeyIndex()
     for round in 0..<2 {
