@@ -71,7 +71,9 @@ def maintain_once(kind, keys=20_000, changes=300_000):
         status = member.status()
         return f"{status['dbSize'] >> 20}, {status['dbSizeInUse'] >> 20}, {memory_mib(cluster, 'RssAnon'):.0f} MiB"
 
-    with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
+    # The backup goes into memory, as the client's disk is not the member's. It stays to the end: on a virtual machine
+    # puts were seen to wait for 0.3 s after that much was freed.
+    with Cluster((kind,), flags=LARGE_QUOTA) as cluster, tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
         member = cluster.members[0]
         fill(member.endpoint, keys, size=1000)
         settle(cluster, member.endpoint)
@@ -79,9 +81,7 @@ def maintain_once(kind, keys=20_000, changes=300_000):
         change(member.endpoint, keys, changes)
         settle(cluster, member.endpoint)
         rows = {"written to the disk by the changes": f"{written_mib(cluster.folder) - written:.0f} MiB"}
-        # Into memory: the client's disk is not the member's.
-        with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
-            rows["backup"] = timed("snapshot", "save", f"{folder}/backup.db")
+        rows["backup"] = timed("snapshot", "save", f"{folder}/backup.db")
         rows["defragmentation"] = timed("defrag")
         settle(cluster, member.endpoint)
         rows["file, in use, own memory"], written = sizes(), written_mib(cluster.folder)
