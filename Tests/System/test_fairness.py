@@ -42,8 +42,7 @@ def test_many_small_writes_are_held_only_beside_another_client():
 
 def metric(endpoint, series):
     metrics = urllib.request.urlopen(f"http://{endpoint}/metrics", timeout=10).read().decode()
-    found = re.search(rf"^{series}.* (\S+)$", metrics, re.MULTILINE)
-    return float(found[1]) if found else 0
+    return float(re.search(rf"^{series}.* (\S+)$", metrics, re.MULTILINE)[1])
 
 
 def counted(endpoint, name):
@@ -163,10 +162,10 @@ def test_a_held_call_meets_its_deadline_and_plain_writes_pass_it(api):
         assert cluster.ctl("get", "late", "q", "--keys-only", check=True).stdout.split() == ["plain"]
 
 
-def test_leases_are_renewed_while_a_million_keys_are_deleted(api):
+def test_leases_are_renewed_while_millions_of_keys_are_deleted(api):
     with Cluster() as cluster, contextlib.ExitStack() as stack:
         members = [cluster.leader(), cluster.followers()[0]]
-        fill(members[0].endpoint, 1_000_000, size=1)
+        fill(members[0].endpoint, 2_000_000, size=1)
         for line in ("user add root:r", "user grant-role root root", "user add ann:a", "role add locks",
                      "role grant-permission locks readwrite --prefix lock/", "user grant-role ann locks", "auth enable"):
             cluster.ctl(*line.split(), check=True)
@@ -188,7 +187,10 @@ def test_leases_are_renewed_while_a_million_keys_are_deleted(api):
                    for channel in channels]
         assert [answer.TTL for stream in streams for answer in stream] == [600] * 40
         assert [status(channel).header.revision for channel in channels] == [before] * 2, "both are still deleting"
-        assert deletion.result().deleted == 1_000_000
+        # On a busy machine its caller is told after 7 s that it takes too long, as by etcd, and it goes on.
+        deletion.cancel()
+        until(lambda: status(channels[0]).header.revision == before + 1, 60)
+        assert api.grpc.KVStub(channels[0]).Range(api.rpc.RangeRequest(**LIST, count_only=True), **root).count == 0
 
 
 def test_reads_beyond_a_full_queue_are_refused(api):
