@@ -24,6 +24,13 @@ extension KVStore {
     }
   }
 
+  /// What the reader may see could be less by now than when the read began.
+  func authorizeAgain(_ read: LongRead) throws(EtcdError) {
+    guard let permit = read.permit, permit.revision != machine.auth.revision else { return }
+    try authorize(permit.kind, permit.caller)
+    read.permit?.revision = machine.auth.revision
+  }
+
   /// Why a watcher must not be created; nil if it may. In the form in which etcd tells it.
   func refusal(of request: WatchCreate, _ caller: WatchCaller) -> String? {
     let error: EtcdError

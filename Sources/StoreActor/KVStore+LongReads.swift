@@ -23,8 +23,7 @@ extension KVStore {
   func advanceLongReads() {
     guard !longReadsPause, let read = longReads.takeNext() else { return }
     do {
-      // What the reader may see could be less by now than when the read began.
-      if let caller = read.caller { try machine.auth.checkRevision(caller) }
+      try authorizeAgain(read)
       if let rest = try advance(read) { longReads.add(rest) } else { endLongRead(read.id) }
     } catch KVError.compacted where restart(read) {
       longReads.add(read)

@@ -165,7 +165,9 @@ extension KVStore {
   }
 
   private func begin(_ long: LongRead, for read: StoreRead) {
-    long.caller = read.caller
+    if machine.auth.isEnabled, let caller = read.caller {
+      long.permit = (read.kind, caller, machine.auth.revision)
+    }
     if let reader = read.reader { long.reader = reader }
     longReads.add(long)
   }

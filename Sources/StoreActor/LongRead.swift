@@ -3,8 +3,8 @@ import Base
 /// A read that goes on between batches. References, so that what was read is never copied.
 class LongRead {
   let id: UInt64
-  /// On whose behalf; nil = the member's own.
-  var caller: AuthCaller?
+  /// What was allowed, and under which revision of users and roles; nil if nobody was asked.
+  var permit: (kind: StoreRead.Kind, caller: AuthCaller, revision: UInt64)?
   /// With whose reads it takes turns.
   var reader: ClientIdentity
   /// It waits for nothing but its turn.

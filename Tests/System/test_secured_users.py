@@ -9,7 +9,7 @@ import time
 import grpc
 import pytest
 from certificates import Authority
-from harness import Cluster, free_ports, until
+from harness import Cluster, free_ports
 
 EMPTY = "etcdserver: user name is empty"
 DENIED = "etcdserver: permission denied"
@@ -44,8 +44,6 @@ def secured(request, authority):
                       ["role", "add", "app"], ["role", "grant-permission", "app", "readwrite", "app/", "--prefix"],
                       ["user", "grant-role", "alice", "app"], ["auth", "enable"]):
             cluster.ctl(*words, check=True)
-        # A member looks at names in certificates only once it has applied that.
-        until(lambda: all(cluster.ctl("get", "any", endpoints=[each]).returncode == 0 for each in cluster.endpoints))
         yield cluster
 
 

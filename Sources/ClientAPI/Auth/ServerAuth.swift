@@ -7,7 +7,7 @@ struct Credentials {
   /// As received; a `Bearer ` prefix may stand before it. nil = none was sent.
   var token: String?
   /// Of the verified client certificate.
-  var certificateName: String?
+  var certificateName: AuthName?
 }
 
 /// The token may be one that this member has yet to hear of: ask again once it has caught up.
@@ -72,10 +72,12 @@ struct Authenticator {
       if token.hasPrefix(Self.bearer) { token.removeFirst(Self.bearer.count) }
       return try caller(token: token, state, applied: applied, now: now)
     }
-    if auth.usesCertificateNames, let name = credentials.certificateName {
-      return AuthCaller(username: name, revision: state.revision)
-    }
-    return .anonymous
+    return caller(certified: credentials.certificateName, revision: state.revision)
+  }
+
+  func caller(certified name: AuthName?, revision: UInt64) -> AuthCaller {
+    guard auth.usesCertificateNames, let name else { return .anonymous }
+    return AuthCaller(name: name, revision: revision, proof: .certificate)
   }
 
   private mutating func caller(
@@ -86,7 +88,8 @@ struct Authenticator {
     case .simple:
       let found = auth.tokens.change { $0.lookUp(token, applied: applied, now: now) }
       switch found {
-      case .user(let name): return AuthCaller(name: name, revision: state.revision)
+      case .user(let name):
+        return AuthCaller(name: name, revision: state.revision, proof: .simpleToken)
       case .unknownYet: throw TokenPending()
       case .invalid: throw EtcdError.invalidAuthToken
       }

@@ -6,11 +6,17 @@ import StoreActor
 
 /// Who calls, and whether he may.
 extension Turn {
-  /// On whose behalf a call is made; nobody while authentication is off.
+  /// On whose behalf a call is made.
+  ///
+  /// A certificate names its holder also while authentication is off, as in etcd (`AuthInfoFromCtx` in v3_server.go):
+  /// this member may have yet to hear that it is on.
   ///
   /// - Throws: ``TokenPending``, or ``EtcdError`` for a token that is not valid.
   func caller(of call: Call) throws -> AuthCaller {
-    guard storeStatus.auth.isEnabled else { return .anonymous }
+    guard storeStatus.auth.isEnabled else {
+      guard !call.showsToken, let name = call.certificateName else { return .anonymous }
+      return authenticator.caller(certified: name, revision: storeStatus.auth.revision)
+    }
     return try authenticator.caller(
       Credentials(of: call), state: storeStatus.auth, applied: storeStatus.applied, now: now)
   }
@@ -29,8 +35,11 @@ extension Turn {
 extension Credentials {
   init(of call: Call) {
     token = call.metadata("token") ?? call.metadata("authorization")
-    // What comes through the gateway for JSON bears the gateway's certificate, not the caller's.
-    let isRelayed = call.metadata("grpcgateway-accept") != nil
-    certificateName = isRelayed ? nil : call.connection?.certificateCommonName
+    certificateName = call.certificateName
   }
+}
+
+extension Call {
+  /// What comes through the gateway for JSON bears the gateway's certificate, not the caller's.
+  fileprivate var certificateName: AuthName? { isRelayed ? nil : connection?.certificateName }
 }

@@ -26,8 +26,9 @@ final class JSONGateway {
   /// - Parameter byOwnPage: the page for operators asks, whose users log in beside their certificates.
   func serve(_ exchange: HTTPExchange, path: String, byOwnPage: Bool = false) {
     // The call would not be made in the name that the certificate has.
-    let name = exchange.connection?.certificateCommonName ?? ""
-    if !byOwnPage, !name.isEmpty, turn.storeStatus.auth.isEnabled {
+    if !byOwnPage, exchange.connection?.certificateName?.isEmpty == false,
+      turn.storeStatus.auth.isEnabled
+    {
       return exchange.respond(
         PageResponse(
           error: 400,

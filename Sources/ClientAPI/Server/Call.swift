@@ -47,6 +47,8 @@ final class Call {
   /// A short request, for the log if it turns out to be slow.
   var request: RememberedRequest?
   var showsToken = false
+  /// By a gateway for JSON.
+  var isRelayed = false
   private var isTimeNoted = false
   /// Its request waits until this member has caught up; what arrives behind it waits as well.
   var isParked = false
@@ -71,8 +73,8 @@ final class Call {
 
   /// For people. All programs of a host that show no name have one.
   func clientName(_ caller: AuthCaller) -> String {
-    if !caller.isAnonymous { return "user:\(caller.name)" }
-    if let name = connection?.certificateCommonName { return "certificate:\(name)" }
+    if turn.storeStatus.auth.isEnabled, !caller.isAnonymous { return "user:\(caller.name)" }
+    if let name = connection?.certificateName { return "certificate:\(name)" }
     return "address:\(HTTPSettings.hostName(connection?.stream.peerAddress ?? ""))"
   }
 

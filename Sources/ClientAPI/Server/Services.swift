@@ -80,7 +80,7 @@ final class Services {
       connection?.profile(of: rpc, turn.metrics.server.clientRequests)
       ?? ClientProfile(rpc.fields, turn.metrics.server.clientRequests)
     client.count(method)
-    call.showsToken = client.showsToken
+    (call.showsToken, call.isRelayed) = (client.showsToken, client.isRelayed)
     if let refusal = refusal(of: call, by: client) { return call.finish(refusal) }
     switch method {
     case .watch: watch.open(call)

@@ -37,7 +37,7 @@ extension Turn {
     let id = ids.next()
     let entry = InternalRequestEnvelope.wrap(
       field: kind.rawValue, payload: message, requestID: id, username: caller.name.bytes,
-      authRevision: caller.revision)
+      authRevision: caller.revisionInLog(under: storeStatus.rules))
     call.remember(entry: entry)
     guard entry.count <= settings.maxRequestBytes else { throw EtcdError.requestTooLarge }
     let client = ClientIdentity(caller, call.connectionNumber)
@@ -74,7 +74,7 @@ extension Turn {
     let id = ids.next()
     let entry = InternalRequestEnvelope.wrap(
       kind, payload: payload, requestID: id, username: caller.name.bytes,
-      authRevision: caller.revision)
+      authRevision: caller.revisionInLog(under: storeStatus.rules))
     guard entry.count <= settings.maxRequestBytes else { throw .requestTooLarge }
     add(entry, id, bytes: entry.count, then: step)
   }

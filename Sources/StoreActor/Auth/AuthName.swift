@@ -34,31 +34,3 @@ public struct AuthName: Hashable, Comparable, Sendable, CustomStringConvertible 
 extension AuthName: ExpressibleByStringLiteral {
   public init(stringLiteral text: String) { self.init(text) }
 }
-
-/// On whose behalf a request is made.
-public struct AuthCaller: Equatable, Sendable {
-  /// Nobody: no token and no certificate.
-  public static var anonymous: AuthCaller { AuthCaller(name: AuthName(Bytes()), revision: 0) }
-  public var name: AuthName
-  /// The revision of users and roles that the caller's identity was established under; 0 = nobody.
-  public var revision: UInt64
-  /// Nobody asks for this caller's rights.
-  public private(set) var isTrusted = false
-
-  public init(name: AuthName, revision: UInt64) {
-    self.name = name
-    self.revision = revision
-  }
-
-  public init(username: String, revision: UInt64) {
-    self.init(name: AuthName(username), revision: revision)
-  }
-
-  public var isAnonymous: Bool { revision == 0 }
-
-  var trusted: AuthCaller {
-    var caller = self
-    caller.isTrusted = true
-    return caller
-  }
-}

@@ -20,6 +20,7 @@ extension AuthState {
     isEnabled = false
     writes.append(TableWrite(bucket: .auth, key: Self.enabledKey, value: [0]))
     countChange(&writes)
+    tokensGoodSince = revision
     return true
   }
 
@@ -61,6 +62,7 @@ extension AuthState {
     guard users.removeValue(forKey: name) != nil else { throw .userNotFound }
     store(name, &writes)
     countChange(&writes)
+    tokensGoodSince = revision
   }
 
   public mutating func changePassword(
@@ -71,6 +73,7 @@ extension AuthState {
     users[name]?.record.password = user.hasNoPassword ? [] : try Self.hash(of: password, hash)
     store(name, &writes)
     countChange(&writes)
+    tokensGoodSince = revision
   }
 
   public mutating func grantRole(

@@ -31,6 +31,8 @@ public struct AuthState: Sendable {
   public internal(set) var isEnabled = false
   /// Counts changes, as etcd counts them. The first revision is 1.
   public internal(set) var revision: UInt64 = 1
+  /// No simple token has ended by a change since this one. Not stored, as no entry is applied by it.
+  var tokensGoodSince: UInt64 = 1
   var users: [AuthName: User] = [:]
   var roles: [AuthName: Authpb_Role] = [:]
 
@@ -43,6 +45,7 @@ public struct AuthState: Sendable {
   ) {
     self.isEnabled = isEnabled
     self.revision = max(1, revision)
+    tokensGoodSince = self.revision
     for role in roles { self.roles[AuthName(Bytes(role.name))] = role }
     for user in users { self.users[user.name] = User(record: user) }
     for name in self.users.keys { refresh(name) }
@@ -68,16 +71,20 @@ public struct AuthState: Sendable {
   ) throws(EtcdError) {
     guard isEnabled, !caller.isTrusted else { return }
     guard !caller.isAnonymous else { throw .userEmpty }
-    guard caller.revision >= revision else { throw .authRevisionOld }
+    guard isStillKnown(caller) else { throw .authRevisionOld }
     guard let rights = users[caller.name]?.rights else { throw .permissionDenied }
     guard !rights.isRoot else { return }
     let allowed = access == .read ? rights.read : rights.write
     guard allowed.covers(range) else { throw .permissionDenied }
   }
 
-  /// Users or roles have changed since the caller's rights were looked at.
-  public func checkRevision(_ caller: AuthCaller) throws(EtcdError) {
-    if isEnabled, !caller.isAnonymous, caller.revision != revision { throw .authRevisionOld }
+  /// A read's caller is named before the member has caught up; etcd does that afterwards (`Range` in v3_server.go).
+  private func isStillKnown(_ caller: AuthCaller) -> Bool {
+    switch caller.proof {
+    case .revision: caller.revision >= revision
+    case .simpleToken: caller.revision >= tokensGoodSince
+    case .certificate: true
+    }
   }
 
   /// What a login needs to know of a user.

@@ -209,14 +209,14 @@ private func failure(_ body: () throws -> Void) -> AuthTokenOptions.Failure? {
     let shared = SharedTokens(ttl: .nanoseconds(1_000))
     shared.apply(.assigned(letters: "abc", index: 10, user: "alice"), now: 0)
     var some = try authenticator(.simple, shared, names: true)
-    func caller(_ token: String?, _ name: String?) throws -> AuthCaller {
+    func caller(_ token: String?, _ name: AuthName?) throws -> AuthCaller {
       try some.caller(
         Credentials(token: token, certificateName: name), state: state(), applied: 20, now: 1)
     }
-    let alice = AuthCaller(username: "alice", revision: 5)
+    let alice = AuthCaller(name: "alice", revision: 5, proof: .simpleToken)
     #expect(try caller("abc.10", "bob") == alice)
     #expect(try caller("Bearer abc.9", nil) == alice)
-    #expect(try caller(nil, "bob") == AuthCaller(username: "bob", revision: 5))
+    #expect(try caller(nil, "bob") == AuthCaller(name: "bob", revision: 5, proof: .certificate))
     #expect(try caller(nil, nil) == .anonymous)
     #expect(throws: EtcdError.invalidAuthToken) { try caller("", "bob") }
     #expect(throws: EtcdError.invalidAuthToken) { try caller("abc.8", "bob") }

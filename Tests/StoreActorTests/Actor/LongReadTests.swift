@@ -54,6 +54,41 @@ struct LongReadTests {
     }
   }
 
+  @Test(arguments: [false, true]) func rightsAreAskedAgainWhenUsersChange(losesRole: Bool) throws {
+    let harness = try StoreHarness()
+    try harness.fill("k", Self.keys)
+    for user in ["root", "ann"] {
+      try harness.apply(.authUserAdd, Etcdserverpb_AuthUserAddRequest.with { $0.name = user })
+      try harness.apply(
+        .authUserGrantRole,
+        Etcdserverpb_AuthUserGrantRoleRequest.with { ($0.user, $0.role) = (user, "root") })
+    }
+    try harness.apply(.authEnable, Etcdserverpb_AuthEnableRequest())
+    harness.settle()
+    let revision = harness.store.status.auth.revision
+    let reads = ([.revision, .simpleToken, .certificate] as [AuthCaller.Proof]).map {
+      harness.read(
+        .range(.with("k", "l")), by: AuthCaller(name: "ann", revision: revision, proof: $0))
+    }
+    harness.step()
+    let root = AuthCaller(name: "root", revision: revision)
+    if losesRole {
+      let request = Etcdserverpb_AuthUserRevokeRoleRequest.with {
+        ($0.name, $0.role) = ("ann", "root")
+      }
+      try harness.apply(.authUserRevokeRole, request, by: root)
+    } else {
+      try harness.apply(
+        .authRoleAdd, Etcdserverpb_AuthRoleAddRequest.with { $0.name = "r" }, by: root)
+    }
+    while reads.contains(where: { harness.reply(to: $0) == nil }) {
+      harness.settle()
+      harness.endPauses()
+    }
+    let outcome: EtcdError? = losesRole ? .permissionDenied : nil
+    #expect(reads.map(harness.failure) == [.authRevisionOld, outcome, outcome])
+  }
+
   /// One list of somebody else is not held up by thirty of a client that was there before.
   @Test(arguments: [false, true]) func clientsTakeTurns(haveNames: Bool) throws {
     let harness = try StoreHarness()

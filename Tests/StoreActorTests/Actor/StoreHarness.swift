@@ -135,11 +135,14 @@ final class StoreHarness {
   /// An entry of the log that is next in turn; returns the id that its caller waits under.
   @discardableResult
   func apply(
-    _ kind: InternalRequestEnvelope.Kind, _ message: some SwiftProtobuf.Message, term: Term = 2
+    _ kind: InternalRequestEnvelope.Kind, _ message: some SwiftProtobuf.Message, term: Term = 2,
+    by caller: AuthCaller = .anonymous
   ) throws -> UInt64 {
     let id = nextID()
     apply(
-      InternalRequestEnvelope.wrap(kind, payload: try message.serializedBytes(), requestID: id),
+      InternalRequestEnvelope.wrap(
+        kind, payload: try message.serializedBytes(), requestID: id, username: caller.name.bytes,
+        authRevision: caller.revision),
       term: term)
     return id
   }
@@ -194,9 +197,11 @@ final class StoreHarness {
     return proposals.count
   }
 
-  func read(_ kind: StoreRead.Kind, atLeast index: LogIndex = 0) -> UInt64 {
+  func read(_ kind: StoreRead.Kind, atLeast index: LogIndex = 0, by caller: AuthCaller? = nil)
+    -> UInt64
+  {
     let id = nextID()
-    store.inbox.send(.read([StoreRead(id: id, kind: kind)], atLeast: index))
+    store.inbox.send(.read([StoreRead(id: id, kind: kind, caller: caller)], atLeast: index))
     return id
   }
 

@@ -205,6 +205,45 @@ private func refusal(_ body: () throws(EtcdError) -> Void) -> EtcdError? {
     #expect(throws: Never.self) { try auth.state.check(root, .write, .from([0])) }
   }
 
+  @Test func aNameHoldsAsLongAsItsProof() throws {
+    var auth = try StoredAuth.enabled()
+    func holding(since revision: UInt64, in state: AuthState) -> [AuthCaller.Proof] {
+      [.revision, .simpleToken, .certificate].filter { proof in
+        let caller = AuthCaller(name: "root", revision: revision, proof: proof)
+        return (try? state.check(caller, .read, .single([1]))) != nil
+      }
+    }
+    let before = auth.state.revision
+    try auth.addUser("other")
+    #expect(holding(since: before, in: auth.state) == [.simpleToken, .certificate])
+    // A snapshot does not tell what has changed.
+    #expect(holding(since: before, in: try auth.reloaded()) == [.certificate])
+
+    var writes: [TableWrite] = []
+    func expectEndOfTokens(by change: (inout AuthState) throws -> Void) throws {
+      let before = auth.state.revision
+      try change(&auth.state)
+      #expect(holding(since: before, in: auth.state) == [.certificate])
+      #expect(holding(since: auth.state.revision, in: auth.state).count == 3)
+    }
+    let password = RequestedPassword(clear: [2], hashed: [])
+    try expectEndOfTokens { try $0.changePassword(of: "root", to: password, hash: { $0 }, &writes) }
+    try expectEndOfTokens { try $0.deleteUser("other", &writes) }
+    try expectEndOfTokens {
+      _ = $0.disable(&writes)
+      try $0.enable(&writes)
+    }
+  }
+
+  @Test func onlyACertificateOutlastsChangesInTheLog() {
+    func revision(_ proof: AuthCaller.Proof, _ rules: ApplyRules) -> UInt64 {
+      AuthCaller(name: "root", revision: 5, proof: proof).revisionInLog(under: rules)
+    }
+    #expect(revision(.certificate, .complete) == .max)
+    #expect(revision(.simpleToken, .complete) == 5)
+    #expect(revision(.certificate, ApplyRules(Release(3, 5, 1))) == 5)
+  }
+
   @Test func callersAreToldWhatIsWrong() throws {
     let auth = try StoredAuth.enabled()
     let state = auth.state

@@ -22,10 +22,8 @@ final class ClientConnection: GRPCServerDelegate {
   let stream: StreamConnection
   /// The common name in the client's certificate, if the trusted authority vouches for it and
   /// `--client-cert-auth` asks for it.
-  var certificateCommonName: String? {
-    didSet {
-      clientNumber = certificateCommonName.map { UInt64(truncatingIfNeeded: $0.hashValue) } ?? id
-    }
+  var certificateName: AuthName? {
+    didSet { clientNumber = certificateName.map { UInt64(truncatingIfNeeded: $0.hashValue) } ?? id }
   }
   /// See ``ClientIdentity/connection(_:)``.
   private(set) var clientNumber: UInt64

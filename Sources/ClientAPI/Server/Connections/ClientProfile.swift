@@ -14,6 +14,7 @@ final class ClientProfile {
   /// Calls are refused while there is no leader.
   let requiresLeader: Bool
   let showsToken: Bool
+  let isRelayed: Bool
   private let unary: Counter
   private let stream: Counter
 
@@ -23,6 +24,7 @@ final class ClientProfile {
     hasValidVersion = stated.map { String(validating: $0, as: UTF8.self) != nil } ?? true
     requiresLeader = fields.first("hasleader") == "true"
     showsToken = fields.first("token") != nil || fields.first("authorization") != nil
+    isRelayed = fields.first("grpcgateway-accept") != nil
     let version = requests.count < Self.versionsMax ? fields.first("client-api-version") : nil
     unary = requests.series("unary", version ?? "unknown")
     stream = requests.series("stream", version ?? "unknown")

@@ -57,8 +57,8 @@ final class Connections {
     guard !isShuttingDown, hasRoom() else { return stream.close() }
     let connection = ClientConnection(id: next, stream: stream, endpoint: endpoint, now: turn.now)
     next += 1
-    if usesCertificateNames {
-      connection.certificateCommonName = stream.verifiedCertificate?.commonName
+    if usesCertificateNames, let name = stream.verifiedCertificate?.commonName {
+      connection.certificateName = AuthName(name)
     }
     open[connection.id] = connection
     threads.connections.add(1, ordering: .relaxed)
