@@ -131,8 +131,7 @@ final class KeepAliveStream: CallObserver {
       guard let ttl = message.withUnsafeBytes({ try? ProtobufReader.int64(3, in: $0) }) else {
         return call.fail(.unreadableAnswer)
       }
-      var encoder = service.encoder
-      encoder.raftTerm = current.term
+      let encoder = turn.encoder(term: current.term)
       call.send(encoder.renewal(of: current.lease, ttl: ttl, revision: current.revision))
       self.current = nil
       next()

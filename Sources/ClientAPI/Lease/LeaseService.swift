@@ -10,13 +10,8 @@ import SwiftProtobuf
 final class LeaseService {
   private let turn: Turn
   private var keepAlives = RequestTable<KeepAliveStream>()
-  let encoder: ResponseEncoder
 
-  init(_ turn: Turn) {
-    self.turn = turn
-    encoder = ResponseEncoder(
-      clusterID: turn.settings.cluster, memberID: turn.settings.member, raftTerm: 0)
-  }
+  init(_ turn: Turn) { self.turn = turn }
 
   func grant(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     var request = try Etcdserverpb_LeaseGrantRequest(copying: message)

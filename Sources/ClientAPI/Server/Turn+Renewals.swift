@@ -41,7 +41,12 @@ extension Turn {
 
   func answerUnsentRenewals() {
     while let (read, freshness) = renewals.unsent.popFirst() {
-      if !answerWithoutStore(read) { sendRenewal(read, freshness) }
+      if !answerWithoutStore(read) {
+        sendRenewal(read, freshness)
+      } else if case .leaseKeepAlive = read.kind {
+        // The store counts those that it was sent, answered or not.
+        metrics.lease.renewed.increment()
+      }
     }
   }
 
@@ -80,10 +85,7 @@ extension Turn {
         isAllowed(read.caller, .write, to: lease),
         let ttl = host.leases.renew(lease, term: raft.term)
       else { return nil }
-      metrics.lease.renewed.increment()
-      return ResponseEncoder(
-        clusterID: settings.cluster, memberID: settings.member, raftTerm: raft.term
-      ).renewal(of: lease, ttl: ttl, revision: storeStatus.revision)
+      return encoder(term: raft.term).renewal(of: lease, ttl: ttl, revision: storeStatus.revision)
     default: return nil
     }
   }

@@ -125,6 +125,10 @@ final class Turn {
     }
   }
 
+  func encoder(term: Term) -> ResponseEncoder {
+    ResponseEncoder(clusterID: settings.cluster, memberID: settings.member, raftTerm: term)
+  }
+
   var timeoutCause: TimeoutCause {
     TimeoutCause(
       member: settings.member, leader: leader,

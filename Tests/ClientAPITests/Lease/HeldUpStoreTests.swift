@@ -1,6 +1,7 @@
 import Base
 import EtcdAPI
 import HTTP
+import Observability
 import RaftActor
 import SwiftProtobuf
 import Testing
@@ -39,6 +40,8 @@ import Testing
     server.receive(.tick)
     let reads = server.takeReads()
     #expect(try times(client) == Array(repeating: 9, count: 900))
+    // The store counts the first.
+    #expect(server.turn.metrics.lease.renewed.value == 899)
     try #require(reads.map(\.atLeast) == [10])
     for id in [late.read.id, reads[0].read.id] {
       try server.answer(id, Etcdserverpb_LeaseKeepAliveResponse.with { $0.ttl = 9 })
