@@ -27,6 +27,7 @@ struct Farm {
         + "\(counts.membershipChanges) membership changes, \(counts.keepAlives) lease promises, "
         + "\(counts.expiries) expiries, \(counts.compactions) compactions, "
         + "\(counts.tornCommits) torn and \(counts.refusedCommits) refused commits of stores, "
+        + "\(counts.sharedSegments) shared segments, "
         + "\(failures.count) failures"
     }
   }

@@ -2,11 +2,6 @@ import Base
 
 // The store keeps long values where the log has written them: see ``EntryPlaces``.
 extension WriteAheadLog {
-  /// A write with fewer bytes in long entries is not worth a segment's being kept.
-  private static let sharedBytesMin = 16 << 10
-  /// So many writes in a row without anything to share end a shared segment.
-  private static let unsharedWritesMax = 1_000
-
   /// - Parameter offset: of its data in what is pending.
   func notePlace(of entry: Entry, at offset: Int) {
     pendingPlaces.append(
@@ -31,8 +26,8 @@ extension WriteAheadLog {
 
   /// Small writes are a tenth quicker past the page cache, which takes a segment that is not shared.
   var wantsOwnSegment: Bool {
-    isTailShared && unsharedWrites >= Self.unsharedWritesMax && isNextSegmentReady
+    isTailShared && unsharedWrites >= options.unsharedWritesMax && isNextSegmentReady
   }
 
-  var sharesPending: Bool { pendingLongBytes >= Self.sharedBytesMin }
+  var sharesPending: Bool { pendingLongBytes >= options.sharedBytesMin }
 }

@@ -18,6 +18,10 @@ public final class WriteAheadLog {
     public var unsyncedBytesMax = 16 << 20
     /// Of the tail that a start writes again, between two syncs: whoever else uses the disk waits for no more.
     public var proofSliceBytes = 4 << 20
+    /// A write with fewer bytes in long entries is not worth the store's keeping a segment.
+    public var sharedBytesMin = 16 << 10
+    /// So many writes in a row without anything to share end a shared segment.
+    public var unsharedWritesMax = 1_000
 
     public init() {}
 

@@ -72,6 +72,7 @@ final class MemberNode {
   let slot: Int
   let id: MemberID
   let files: SimulatedFileSystem
+  let logDirectory: String
   let clock = MemberClock()
   let outbox = MemberOutbox()
   /// The folder of the present incarnation's store.
@@ -96,10 +97,11 @@ final class MemberNode {
   var acknowledged: (index: LogIndex, term: Term) = (0, 0)
   var lastApplied: LogIndex = 0
 
-  init(slot: Int, id: MemberID, folder: String, seed: UInt64) {
+  init(slot: Int, id: MemberID, root: String, seed: UInt64) {
     self.slot = slot
     self.id = id
-    self.folder = folder
+    folder = "\(root)/\(id)-0"
+    logDirectory = "\(root)/\(id)-wal"
     files = SimulatedFileSystem(seed: seed)
   }
 

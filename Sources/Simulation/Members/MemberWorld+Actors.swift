@@ -28,7 +28,8 @@ extension MemberWorld {
         catchUpEntries: UInt64(options.catchUpEntries), parkedTicksMax: 20),
       executor: loop)
     let logWriter = LogWriter(
-      log: log, segmentsKept: 5, executor: logThread, host: SimulatedLogHost(outbox))
+      log: log, segmentsKept: options.hasLongValues ? 1 : 5, executor: logThread,
+      host: SimulatedLogHost(outbox))
     let writer = BackendWriter(
       backend: backend, inbox: backendInbox, executor: backendThread,
       host: SimulatedBackendHost(writer: backendInbox, store: storeInbox, outbox: outbox))

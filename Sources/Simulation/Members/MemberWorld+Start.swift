@@ -9,7 +9,6 @@ import StoreActor
 // Making members' disks, starting processes on them, and ending them.
 
 extension MemberWorld {
-  static let logDirectory = "/wal"
   static let valueFileBytes = 1 << 10
 
   static var logOptions: WriteAheadLog.Options {
@@ -19,6 +18,8 @@ extension MemberWorld {
     options.slackBytes = 8_192
     options.zeroedAheadBytes = 4_096
     options.unsyncedBytesMax = 16_384
+    options.sharedBytesMin = 1_024
+    options.unsharedWritesMax = 20
     return options
   }
 
@@ -37,8 +38,11 @@ extension MemberWorld {
   }
 
   func makeNode(_ id: MemberID) -> MemberNode {
-    let node = MemberNode(
-      slot: nodes.count, id: id, folder: "\(root)/\(id)-0", seed: random.next())
+    let node = MemberNode(slot: nodes.count, id: id, root: root, seed: random.next())
+    if options.hasLongValues {
+      node.files.mirrorSegments(
+        in: node.logDirectory, overlooksLinks: plant == .sharedSegmentReused)
+    }
     nodes.append(node)
     for from in blocked.indices { blocked[from].append(false) }
     blocked.append(Array(repeating: false, count: nodes.count))
@@ -50,13 +54,12 @@ extension MemberWorld {
   ) throws(Violation) {
     do {
       let log = try WriteAheadLog.create(
-        directory: Self.logDirectory,
+        directory: node.logDirectory,
         metadata: WALMetadata(nodeID: node.id, clusterID: World.cluster),
         options: Self.logOptions, fileSystem: node.files)
       log.append(hardState: state, entries: entries)
       try log.flush(sync: true)
       try log.close()
-      try node.files.syncDirectory("")
     } catch {
       throw Violation(.recovery, "the log of \(node.id) cannot be made: \(error)")
     }
@@ -69,13 +72,15 @@ extension MemberWorld {
     let recovered: (log: WriteAheadLog, recovered: WALRecovered)
     do {
       recovered = try WriteAheadLog.open(
-        directory: Self.logDirectory, options: Self.logOptions, fileSystem: node.files)
+        directory: node.logDirectory, options: Self.logOptions, fileSystem: node.files)
     } catch {
       throw Violation(.recovery, "the log of \(node.id) cannot be opened: \(error)")
     }
     let found = recovered.recovered
     try checkRecovery(node, found)
+    try node.files.updateMirror()
     let backend = try openBackend(node, found.snapshot)
+    recovered.log.places = backend.entryPlaces
     let machine = try Self.load(backend, node.id, found.snapshot, electionTimeout)
     // Read before the state goes to its actor: afterwards it is no longer ours.
     let applied = machine.applied

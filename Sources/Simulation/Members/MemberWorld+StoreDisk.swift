@@ -14,8 +14,12 @@ extension MemberWorld {
   func runBackendTurn(_ thread: ReplayExecutor, of node: MemberNode) {
     if node.losesPowerInCommit {
       let before = files(of: node)
+      let segments = segments(of: node)
       thread.runTurn()
-      guard let torn = tear(files(of: node), before: before) else { return }
+      // A turn may also delete a segment, when the commit that has emptied it is durable.
+      guard Set(segments).isSubset(of: self.segments(of: node)),
+        let torn = tear(files(of: node), before: before)
+      else { return }
       oracle.counts.tornCommits += 1
       crash(node, power: true, "loses power in a commit")
       for (name, bytes) in torn { try? WholeFile.write(bytes, to: "\(node.folder)/\(name)") }
@@ -26,20 +30,29 @@ extension MemberWorld {
     }
   }
 
-  /// The next process gets copies of the files: nothing of the old one can write to them any more.
+  /// The next process gets copies of the files that the store writes: nothing of the old one can change them any more.
   /// Commits of the store are durable when they are reported, as its file's own code promises.
   func moveStore(_ node: MemberNode) {
     let next = "\(root)/\(node.id)-\(node.incarnation)"
     mkdir(next, 0o700)
     for (name, bytes) in files(of: node) { try? WholeFile.write(bytes, to: "\(next)/\(name)") }
+    for name in segments(of: node) { link("\(node.folder)/\(name)", "\(next)/\(name)") }
     try? Directory.removeAll(node.folder)
     node.folder = next
   }
 
+  /// The store's names for files of the log, and for snapshots.
+  func segments(of node: MemberNode) -> [String] {
+    names(of: node).filter { $0.hasSuffix(".segment") }
+  }
+
+  private func names(of node: MemberNode) -> [String] { (try? Directory.names(node.folder)) ?? [] }
+
+  /// Without its segments.
   private func files(of node: MemberNode) -> Files {
     var files = Files()
-    for name in (try? Directory.names(node.folder)) ?? []
-    where name == Self.tree || name.hasPrefix("values-") || name.hasPrefix("received-") {
+    for name in names(of: node)
+    where name == Self.tree || name.hasSuffix(".packed") || name.hasPrefix("received-") {
       files[name] = try? WholeFile.read("\(node.folder)/\(name)")
     }
     return files

@@ -10,8 +10,8 @@ import StoreActor
 /// The second layer: the real actors of members (`ClientServer` with its services, `RaftNode`, `LogWriter` with the
 /// real log, `KVStore`, `BackendWriter` with the real store file) on replayable executors.
 ///
-/// The network, the log's disk and the clocks are simulated; clients' calls come in below HTTP/2. The store's file is a real one
-/// in a folder of its own: LMDB's own crash safety is not under test. As large as ``World``, for the same reason.
+/// The network, the log's disk and the clocks are simulated; clients' calls come in below HTTP/2. The store's files are real ones
+/// in a folder of their own: LMDB's own crash safety is not under test. As large as ``World``, for the same reason.
 public final class MemberWorld: SimulatedWorld {
   enum Event: WorldEvent {
     case turn(Int, executor: Int, incarnation: Int)
@@ -88,7 +88,10 @@ public final class MemberWorld: SimulatedWorld {
   public func run() throws(Violation) {
     mkdir(root, 0o700)
     defer {
-      for node in nodes { node.stop() }
+      for node in nodes {
+        node.stop()
+        oracle.counts.sharedSegments += segments(of: node).count
+      }
       try? Directory.removeAll(root)
     }
     try simulate()
@@ -180,6 +183,7 @@ public final class MemberWorld: SimulatedWorld {
 
   /// Sees to what the turn has put out.
   private func finishTurn(_ node: MemberNode) throws(Violation) {
+    try node.files.updateMirror()
     var failure: String?
     for output in node.outbox.take() {
       if case .logFailed(let reason) = output {
@@ -190,7 +194,8 @@ public final class MemberWorld: SimulatedWorld {
       if failure == nil { try handle(output, of: node) }
     }
     if let failure {
-      crash(node, power: node.losesPower, "ends: \(failure)")
+      // The folder's name is not the same in each run.
+      crash(node, power: node.losesPower, "ends: \(failure.replacing(root, with: ""))")
       return
     }
     if let status = node.actors?.store.status {

@@ -27,6 +27,10 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
     var failsNext: Int32?
     var isFull = false
     var syncs = 0
+    var mirror: SegmentMirror?
+    /// Since the mirror was brought up to date.
+    var hasChanged = false
+    var overlooksLinks = false
   }
 
   static let sectorBytes = 512
@@ -34,6 +38,26 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
   private let state: Mutex<State>
 
   public init(seed: UInt64) { state = Mutex(State(random: SeededGenerator(seed: seed))) }
+
+  // MARK: - Segments that a store shares
+
+  /// - Parameter overlooksLinks: see ``Plant/sharedSegmentReused``.
+  func mirrorSegments(in directory: String, overlooksLinks: Bool) {
+    state.withLock {
+      $0.mirror = SegmentMirror(directory: directory)
+      $0.overlooksLinks = overlooksLinks
+    }
+  }
+
+  /// Before the store may look.
+  func updateMirror() throws(Violation) {
+    try state.withLock { (state) throws(Violation) in
+      guard state.hasChanged else { return }
+      state.hasChanged = false
+      let (names, files) = (state.live, state.files)
+      try state.mirror?.update(names: names) { files[$0]?.live ?? [] }
+    }
+  }
 
   // MARK: - Faults
 
@@ -59,6 +83,7 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
       state.failsNext = nil
       for number in state.files.keys.sorted() { state.files[number]?.lockHolder = nil }
       guard power else { return }
+      state.hasChanged = true
       state.loseNames()
       for number in state.files.keys.sorted() { state.tear(number) }
     }
@@ -187,7 +212,12 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
     }
   }
 
-  public func hasOtherName(_ path: String) -> Bool { false }
+  public func hasOtherName(_ path: String) -> Bool {
+    state.withLock { state in
+      guard let file = state.live[path], !state.overlooksLinks else { return false }
+      return state.mirror?.isShared(file) ?? false
+    }
+  }
 
   public func exists(_ path: String) -> Bool {
     state.withLock { $0.live[path] != nil || $0.directories.contains(path) }
@@ -278,6 +308,7 @@ extension SimulatedFileSystem.State {
       failsNext = nil
       throw SystemError(code: code)
     }
+    hasChanged = true
   }
 
   fileprivate func number(_ handle: Int32) throws(SystemError) -> Int {

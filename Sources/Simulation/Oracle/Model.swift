@@ -71,7 +71,13 @@ struct Model {
   }
 
   static func name(_ key: Int) -> Bytes { [UInt8(ascii: "a") + UInt8(key)] }
-  static func value(_ value: UInt64) -> Bytes { value.bigEndianBytes }
+  static let longValueBit: UInt64 = 1 << 63
+
+  /// Eight bytes, or 512 to 1,528.
+  static func value(_ value: UInt64) -> Bytes {
+    guard value & longValueBit != 0 else { return value.bigEndianBytes }
+    return (0..<64 + value % 128).flatMap { (value &+ $0).bigEndianBytes }
+  }
 
   // MARK: - Writes
 

@@ -15,11 +15,13 @@ public struct RunCounts: Equatable, Sendable {
   /// Of real stores: cut off by the power, and without room.
   public var tornCommits = 0
   public var refusedCommits = 0
+  /// Segments and snapshots in which stores had values at the end.
+  public var sharedSegments = 0
 
   private var values: [Int] {
     [
       steps, commits, writes, reads, events, snapshots, crashes, elections, membershipChanges,
-      expiries, compactions, keepAlives, tornCommits, refusedCommits,
+      expiries, compactions, keepAlives, tornCommits, refusedCommits, sharedSegments,
     ]
   }
 
@@ -46,5 +48,6 @@ public struct RunCounts: Equatable, Sendable {
     keepAlives += added[11]
     tornCommits += added[12]
     refusedCommits += added[13]
+    sharedSegments += added[14]
   }
 }

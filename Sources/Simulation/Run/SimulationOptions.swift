@@ -48,6 +48,8 @@ public struct SimulationOptions: Sendable {
   public var deleteShare = 10
   public var leaseShare = 10
   public var compactionShare = 2
+  /// Half of the values are so long that stores leave them in the log's segments.
+  public var hasLongValues = false
 
   public init() {}
 
@@ -118,6 +120,10 @@ public struct SimulationOptions: Sendable {
     case .renewalWithoutLeader:
       members = 3
       leaseShare = 60
+    case .sharedSegmentReused:
+      hasLongValues = true
+      entriesBetween = 3
+      compactionShare = 0
     default: break
     }
   }
@@ -145,6 +151,7 @@ public struct SimulationOptions: Sendable {
     case .leases: leaseShare = 0
     case .watchers: watchers = 0
     case .txns: txnShare = 0
+    case .longValues: hasLongValues = false
     case .reads: readShare = 0
     case .trimming: entriesBetween = 1 << 30
     case .batching: batching = 0

@@ -26,7 +26,11 @@ struct Workload {
     if dice <= options.compactionShare {
       return .compact(max(1, model.revision - Int64.random(in: -1...10, using: &random)))
     }
-    return .put(key: key, value: random.next(), lease: 0)
+    return .put(key: key, value: makeValue(&random), lease: 0)
+  }
+
+  private func makeValue(_ random: inout SeededGenerator) -> UInt64 {
+    options.hasLongValues ? random.next() : random.next() & ~Model.longValueBit
   }
 
   private func makeTxn(_ random: inout SeededGenerator, _ model: Model, _ key: Int) -> Command {
@@ -40,12 +44,12 @@ struct Workload {
       switch Int.random(in: 0...2, using: &random) {
       case 0: success.append(.delete(key: key))
       case 1: success.append(.get(key: key))
-      default: success.append(.put(key: key, value: random.next()))
+      default: success.append(.put(key: key, value: makeValue(&random)))
       }
     }
     let isWrong = Int.random(in: 0..<4, using: &random) == 0
     let failure: Command.Step =
-      Bool.random(using: &random) ? .get(key: key) : .put(key: key, value: random.next())
+      Bool.random(using: &random) ? .get(key: key) : .put(key: key, value: makeValue(&random))
     return .txn(key: key, mod: isWrong ? mod + 1 : mod, success: success, failure: [failure])
   }
 
@@ -65,7 +69,7 @@ struct Workload {
       leases.removeLast()
       return .revoke(lease)
     }
-    return .put(key: key, value: random.next(), lease: lease)
+    return .put(key: key, value: makeValue(&random), lease: lease)
   }
 
   // MARK: - On the wire
