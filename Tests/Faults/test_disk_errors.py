@@ -4,6 +4,7 @@ import errno
 import time
 
 import pytest
+from harness import until
 
 from .injectors import FaultCluster
 
@@ -15,15 +16,6 @@ def name(code):
     return errno.errorcode[code] if isinstance(code, int) else None
 
 
-def until(condition, seconds=10):
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(0.05)
-    return True
-
-
 def keys(cluster):
     return set(cluster.ctl("get", "", "--prefix", "--keys-only", check=True).stdout.split())
 
@@ -33,7 +25,7 @@ def takes_writes(cluster):
     def works():
         cluster.ctl("alarm", "disarm")
         return cluster.ctl("put", "after", "1").returncode == 0
-    return until(works)
+    return until(works, 10)
 
 
 @pytest.mark.parametrize("call", ["write", "sync"])
@@ -44,7 +36,7 @@ def test_a_store_without_room_waits_for_it(call, code):
         cluster.ctl("put", "before", VALUE, check=True)
         member.disk((call, "store.lmdb", "errno", code, -1))
         cluster.ctl("put", "during", VALUE, check=True)
-        assert until(lambda: "NOSPACE" in cluster.ctl("alarm", "list").stdout)
+        assert until(lambda: "NOSPACE" in cluster.ctl("alarm", "list").stdout, 10)
         assert "space exceeded" in cluster.ctl("put", "refused", VALUE).stderr
         assert member.running, member.log_text()[-1000:]
         member.disk()
@@ -89,7 +81,7 @@ def test_a_broken_disk_ends_the_member_with_a_reason(call, path, code):
         member.stopped_on_purpose = True
         member.disk((call, path, "errno", code, 1))
         cluster.ctl("--command-timeout=1s", "put", "during", "1")
-        assert until(lambda: not member.running)
+        assert until(lambda: not member.running, 10)
         assert member.process.returncode == 1
         assert path in member.log_text().splitlines()[-1]
         assert "damaged" not in member.log_text()

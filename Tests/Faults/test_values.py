@@ -7,12 +7,13 @@ import time
 
 import grpc
 import pytest
+from harness import until
 
 import protos
 
 from .injectors import FaultCluster
 from .recorder import Stubs
-from .test_disk_errors import name, takes_writes, until
+from .test_disk_errors import name, takes_writes
 
 # The log is let go of early, so that it cannot make up for what the store loses.
 FLAGS = ("--backend-batch-limit=4", "--snapshot-count=5", "--max-wals=1")
@@ -101,7 +102,7 @@ def test_writes_go_on_where_a_file_cannot_be_had(cluster, call, path, code):
     member.disk()
     writer.write()
     writer.compact()
-    assert until(lambda: len(list(member.data.glob("member/store/values-*"))) <= 3)
+    assert until(lambda: len(list(member.data.glob("member/store/values-*"))) <= 3, 10)
     writer.check_after_power_cut("none")
 
 
@@ -126,7 +127,7 @@ def test_a_broken_disk_ends_the_member(cluster, call):
     member.stopped_on_purpose = True
     member.disk((call, ".packed", "errno", errno.EIO, 1))
     writer.until_hit()
-    assert until(lambda: not member.running)
+    assert until(lambda: not member.running, 10)
     assert ".packed" in member.log_text().splitlines()[-1]
     writer.check_after_power_cut()
 
@@ -145,7 +146,7 @@ def test_values_of_a_received_snapshot_outlast_its_name(rule):
             writer.write()
         absent.disk(rule)
         absent.start()
-        assert until(absent.disk_hits)
+        assert until(absent.disk_hits, 10)
         if rule[3] == errno.EXDEV:
             absent.wait_log("applied snapshot")
         writer.member = absent

@@ -1,9 +1,7 @@
 """Loads by nghttp2's h2load, which shares no code with apus-bench: a part of scripts/bench."""
 
 import re
-import ssl
 import subprocess
-import urllib.request
 
 from load import bench, field, settle
 
@@ -32,14 +30,6 @@ def prepare(cluster, access=()):
     bench(cluster.leader().endpoint, "lease-grant", "--total=1", "--first=1", "--ttl=3600", *access)
 
 
-def total(member, series):
-    """The sum of the metrics that begin like this pattern."""
-    context = ssl.create_default_context()
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    with urllib.request.urlopen(f"{member.client_url}/metrics", timeout=10, context=context) as page:
-        return sum(map(float, re.findall(rf"^{series}.* (\S+)$", page.read().decode(), re.MULTILINE)))
-
-
 def start(member, methods, message, connections, streams, seconds):
     body = member.data.parent / f"request-{methods[0].replace('/', '-')}"
     body.write_bytes(b"\0" + len(message).to_bytes(4, "big") + message)
@@ -58,10 +48,10 @@ def reported(process, what):
 def calls(member, methods, *load):
     names = "|".join(method.split("/")[1] for method in methods)
     succeeded = f'grpc_server_handled_total{{grpc_code="OK",grpc_method="(?:{names})"'
-    before = total(member, succeeded)
+    before = member.metric(succeeded)
     answered = reported(start(member, methods, *load), r"(\d+) succeeded")
     # To h2load a gRPC error is an answer like any other.
-    assert 0 < answered <= total(member, succeeded) - before
+    assert 0 < answered <= member.metric(succeeded) - before
     return answered
 
 

@@ -3,11 +3,14 @@
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
+import ssl
 import subprocess
 import tempfile
 import time
+import urllib.request
 
 from ports import free_ports
 
@@ -31,13 +34,18 @@ APUSCTL = BUILD / "apusctl"
 APUSUTL = BUILD / "apusutl"
 
 
-def until(condition, timeout=15, what="condition"):
-    """The first true answer of `condition`."""
+def until(condition, timeout=15, what="condition", despite=()):
+    """The first true answer of `condition`; errors of the kinds in `despite` count as no."""
     deadline = time.monotonic() + timeout
-    while not (found := condition()):
+    while True:
+        try:
+            if found := condition():
+                return found
+        except despite:
+            if time.monotonic() > deadline:
+                raise
         assert time.monotonic() < deadline, f"no {what} within {timeout} s"
         time.sleep(0.05)
-    return found
 
 
 class Member:
@@ -141,6 +149,19 @@ class Member:
                 raise AssertionError(f"{self.name}: no {text!r} within {timeout} s:\n"
                                      + self.log_text()[-3000:])
             time.sleep(0.02)
+
+    def metrics(self):
+        """Its page of metrics. Over TLS nobody's certificate is looked at."""
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        with urllib.request.urlopen(f"{self.client_url}/metrics", timeout=10, context=context) as page:
+            return page.read().decode()
+
+    def metric(self, series):
+        """The sum of the metrics that begin like this pattern."""
+        values = re.findall(rf"^{series}.* (\S+)$", self.metrics(), re.MULTILINE)
+        assert values, f"no metric {series}"
+        return sum(map(float, values))
 
     def status(self):
         rows = json.loads(self.cluster.ctl("endpoint", "status", "-w", "json",

@@ -17,9 +17,12 @@ def literal(name, value):
     return b"\0" + bytes([len(name)]) + name + bytes([len(value)]) + value
 
 
+def post(path, authority):
+    return b"\x83\x86" + literal(b":path", path) + literal(b":authority", authority)
+
+
 def head(path):
-    return (b"\x83\x86" + literal(b":path", path) + literal(b":authority", b"x")
-            + literal(b"content-type", b"application/grpc") + literal(b"te", b"trailers"))
+    return post(path, b"x") + literal(b"content-type", b"application/grpc") + literal(b"te", b"trailers")
 
 
 def hello(window=0):
@@ -35,8 +38,7 @@ def request(stream, path, message, fields=b""):
 
 
 def json_request(stream, path, body):
-    fields = b"\x83\x86" + literal(b":path", path) + literal(b":authority", b"localhost")
-    return frame(HEADERS, END_HEADERS, stream, fields) + frame(DATA, END_STREAM, stream, body)
+    return frame(HEADERS, END_HEADERS, stream, post(path, b"localhost")) + frame(DATA, END_STREAM, stream, body)
 
 
 class Connection:

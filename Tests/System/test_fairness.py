@@ -3,10 +3,8 @@
 import contextlib
 import functools
 import os
-import re
 import signal
 import socket
-import urllib.request
 
 import grpc
 import pytest
@@ -19,48 +17,39 @@ import protos
 
 def test_metrics_name_who_writes_more_than_the_log_takes():
     with Cluster(("apus",)) as cluster:
-        endpoint = cluster.members[0].client_url
-        bench(endpoint, "put", "-c", "1", "-s", "2", "--total", "20")
-        metrics = urllib.request.urlopen(endpoint + "/metrics", timeout=10).read().decode()
-        assert "apus_client_held_writes_total{" not in metrics
-        done = bench(endpoint, "put", "-c", "2", "-s", "8", "--total", "60", "--value-size", "1000000", "--key-space", "10")
+        member, = cluster.members
+        bench(member.endpoint, "put", "-c", "1", "-s", "2", "--total", "20")
+        assert "apus_client_held_writes_total{" not in member.metrics()
+        done = bench(member.endpoint, "put", "-c", "2", "-s", "8", "--total", "60", "--value-size", "1000000", "--key-space", "10")
         assert done["results"]["put"]["count"] == 60 and not done["errors"]
-        metrics = urllib.request.urlopen(endpoint + "/metrics", timeout=10).read().decode()
-        held = re.search(r'^apus_client_held_writes_total\{client="address:127.0.0.1"\} (\d+)$', metrics, re.MULTILINE)
-        assert int(held[1]) > 0
+        assert counted(member, "apus_client_held_writes_total") > 0
 
 
 def test_many_small_writes_are_held_only_beside_another_client():
     with Cluster(("apus",)) as cluster:
-        endpoint = cluster.members[0].client_url
+        member, = cluster.members
         for connections, is_held in ((1, False), (2, True)):
-            done = bench(endpoint, "put", "-c", str(connections), "-s", "500", "--total", "5000")
+            done = bench(member.endpoint, "put", "-c", str(connections), "-s", "500", "--total", "5000")
             assert done["results"]["put"]["count"] == 5000 and not done["errors"]
-            metrics = urllib.request.urlopen(endpoint + "/metrics", timeout=10).read().decode()
-            assert ("apus_client_held_writes_total{" in metrics) == is_held
+            assert ("apus_client_held_writes_total{" in member.metrics()) == is_held
 
 
-def metric(endpoint, series):
-    metrics = urllib.request.urlopen(f"http://{endpoint}/metrics", timeout=10).read().decode()
-    return float(re.search(rf"^{series}.* (\S+)$", metrics, re.MULTILINE)[1])
+def counted(member, name):
+    return member.metric(f'{name}{{client="address:127.0.0.1"}}')
 
 
-def counted(endpoint, name):
-    return metric(endpoint, f'{name}{{client="address:127.0.0.1"}}')
+def received(member, method):
+    return member.metric(f'grpc_server_msg_received_total{{grpc_method="{method}"')
 
 
-def received(endpoint, method):
-    return metric(endpoint, f'grpc_server_msg_received_total{{grpc_method="{method}"')
-
-
-def served(endpoint, method, code="OK"):
-    return metric(endpoint, f'grpc_server_handled_total{{grpc_code="{code}",grpc_method="{method}"')
+def served(member, method, code="OK"):
+    return member.metric(f'grpc_server_handled_total{{grpc_code="{code}",grpc_method="{method}"')
 
 
 def test_a_full_queue_refuses_its_own_client_alone(api):
     with Cluster(flags=["--write-window-bytes=1000", "--client-queue-bytes=5000", "--election-timeout=3000"]) as cluster:
-        endpoint, followers = cluster.leader().endpoint, cluster.followers()
-        greedy, modest = (api.grpc.KVStub(grpc.insecure_channel(endpoint, options=[("grpc.use_local_subchannel_pool", 1)]))
+        member, followers = cluster.leader(), cluster.followers()
+        greedy, modest = (api.grpc.KVStub(grpc.insecure_channel(member.endpoint, options=[("grpc.use_local_subchannel_pool", 1)]))
                           for _ in range(2))
         request = api.rpc.PutRequest(key=b"k", value=b"v" * 1000)
         greedy.Put(request, timeout=10)
@@ -70,15 +59,15 @@ def test_a_full_queue_refuses_its_own_client_alone(api):
         calls = [greedy.Put.future(request, timeout=10) for _ in range(7)]
         until(lambda: any(call.done() for call in calls), 5)
         calls.append(modest.Put.future(request, timeout=10))
-        until(lambda: received(endpoint, "Put") == 9, 5)
+        until(lambda: received(member, "Put") == 9, 5)
         for follower in followers:
             follower.signal(signal.SIGCONT)
         (refused,) = (call for call in calls if call.exception())
         assert (refused.code(), refused.details()) == (grpc.StatusCode.UNKNOWN, "etcdserver: too many requests")
         assert "--client-queue-bytes" in dict(refused.trailing_metadata())["apus-hint"]
         # Each thread has a window of its own, in which the modest client's put need not wait.
-        assert counted(endpoint, "apus_client_held_writes_total") in ({5, 6} if "ETCD_IO_THREADS" in os.environ else {6})
-        assert counted(endpoint, "apus_client_refused_writes_total") == 1
+        assert counted(member, "apus_client_held_writes_total") in ({5, 6} if "ETCD_IO_THREADS" in os.environ else {6})
+        assert counted(member, "apus_client_refused_writes_total") == 1
 
 
 RANGE = b"/etcdserverpb.KV/Range"
@@ -104,60 +93,60 @@ def store_with_large_answers(flags=()):
             api.grpc.LeaseStub(channel).LeaseGrant(api.rpc.LeaseGrantRequest(ID=1, TTL=600), timeout=10)
             for put in ({"key": b"large", "value": b"v" * 100_000}, {"key": b"x" * 100_000, "lease": 1}):
                 api.grpc.KVStub(channel).Put(api.rpc.PutRequest(**put), timeout=10)
-        yield cluster, endpoint
+        yield cluster, cluster.members[0]
 
 
 @pytest.mark.parametrize(("service", "method", "fields"), READS.values(), ids=READS)
 def test_reads_wait_while_their_connection_takes_no_answers(api, service, method, fields):
     message = getattr(api.rpc, method.removesuffix("Stream") + "Request")(**fields)
-    with store_with_large_answers() as (cluster, endpoint):
+    with store_with_large_answers() as (cluster, member):
         before = memory_mib(cluster, "RssAnon")
-        with contextlib.closing(Connection(endpoint)) as greedy:
-            earlier = received(endpoint, method)
+        with contextlib.closing(Connection(member.endpoint)) as greedy:
+            earlier = received(member, method)
             greedy.send_all(f"/etcdserverpb.{service}/{method}".encode(), [message.SerializeToString()] * 6000)
-            until(lambda: received(endpoint, method) == earlier + 6000)
-            settle(cluster, endpoint)  # others are answered
+            until(lambda: received(member, method) == earlier + 6000)
+            settle(cluster, member.endpoint)  # others are answered
             # Puts also write what they answer.
             assert memory_mib(cluster, "RssAnon") - before < (450 if method == "Put" else 250), "the answers have 600 MB"
             greedy.await_answers(6000)
-        assert counted(endpoint, "apus_client_held_reads_total") > 4000
-        assert served(endpoint, method) == received(endpoint, method)
+        assert counted(member, "apus_client_held_reads_total") > 4000
+        assert served(member, method) == received(member, method)
 
 
 JSON_GET = b'{"key": "bGFyZ2U="}'
 
 
 def test_reads_in_json_wait_too():
-    with store_with_large_answers(["--read-window=100"]) as (cluster, endpoint):
-        with contextlib.closing(Connection(endpoint)) as greedy:
+    with store_with_large_answers(["--read-window=100"]) as (cluster, member):
+        with contextlib.closing(Connection(member.endpoint)) as greedy:
             greedy.send_all(b"/v3/kv/range", [JSON_GET] * 2000, form=json_request)
-            until(lambda: received(endpoint, "Range") == 2000)
-            settle(cluster, endpoint)
-            assert served(endpoint, "Range") < 500
+            until(lambda: received(member, "Range") == 2000)
+            settle(cluster, member.endpoint)
+            assert served(member, "Range") < 500
             greedy.await_answers(2000)
-        assert served(endpoint, "Range") == received(endpoint, "Range")
+        assert served(member, "Range") == received(member, "Range")
 
 
 def test_requests_ahead_on_http1_wait_for_earlier_answers_to_be_taken():
     head = b"POST /v3/kv/range HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n" % len(JSON_GET)
-    with store_with_large_answers() as (cluster, endpoint), \
-            socket.create_connection(("127.0.0.1", cluster.members[0].client_port), timeout=20) as greedy:
+    with store_with_large_answers() as (cluster, member), \
+            socket.create_connection(("127.0.0.1", member.client_port), timeout=20) as greedy:
         greedy.sendall((head + JSON_GET) * 1000)
         greedy.shutdown(socket.SHUT_WR)
-        settle(cluster, endpoint)
-        assert served(endpoint, "Range") < 300
+        settle(cluster, member.endpoint)
+        assert served(member, "Range") < 300
         with greedy.makefile("rb") as answers:
             assert answers.read().count(b"HTTP/1.1 200 OK") == 1000
 
 
 def test_a_held_call_meets_its_deadline_and_plain_writes_pass_it(api):
-    with store_with_large_answers(["--read-window=1"]) as (cluster, endpoint), contextlib.closing(Connection(endpoint)) as greedy:
+    with store_with_large_answers(["--read-window=1"]) as (cluster, member), contextlib.closing(Connection(member.endpoint)) as greedy:
         greedy.send_all(RANGE, [api.rpc.RangeRequest(key=b"large").SerializeToString()] * 1000)
         late, plain = (api.rpc.PutRequest(key=key, prev_kv=key == b"late").SerializeToString() for key in (b"late", b"plain"))
         greedy.send_all(b"/etcdserverpb.KV/Put", [late], form=functools.partial(request, fields=literal(b"grpc-timeout", b"500m")))
         greedy.send_all(b"/etcdserverpb.KV/Put", [plain])
-        until(lambda: served(endpoint, "Put", "DeadlineExceeded") == 1 and served(endpoint, "Put") == 3)
-        assert served(endpoint, "Range") < 1000
+        until(lambda: served(member, "Put", "DeadlineExceeded") == 1 and served(member, "Put") == 3)
+        assert served(member, "Range") < 1000
         greedy.await_answers(1002)
         assert cluster.ctl("get", "late", "q", "--keys-only", check=True).stdout.split() == ["plain"]
 
@@ -195,25 +184,25 @@ def test_leases_are_renewed_while_millions_of_keys_are_deleted(api):
 
 def test_reads_beyond_a_full_queue_are_refused(api):
     with Cluster(("apus",), flags=["--client-queue-bytes=100000"]) as cluster:
-        endpoint = cluster.endpoints[0]
+        member, = cluster.members
         cluster.ctl("put", "large", stdin="v" * 1_000_000, check=True)
-        with contextlib.closing(Connection(endpoint)) as greedy:
+        with contextlib.closing(Connection(member.endpoint)) as greedy:
             greedy.send_all(RANGE, [api.rpc.RangeRequest(key=b"large", range_end=b"m").SerializeToString()] * 1000)
-            until(lambda: received(endpoint, "Range") == 1000)
+            until(lambda: received(member, "Range") == 1000)
             greedy.await_answers(1000)
         # 256 are under way, 97 wait, and the answers of some fit into the sockets.
-        refused = counted(endpoint, "apus_client_refused_reads_total")
+        refused = counted(member, "apus_client_refused_reads_total")
         assert 500 < refused <= 1000 - 256 - 97
-        assert (served(endpoint, "Range", "Unknown"), served(endpoint, "Range")) == (refused, 1000 - refused)
+        assert (served(member, "Range", "Unknown"), served(member, "Range")) == (refused, 1000 - refused)
 
 
 def test_metrics_name_who_lists_much():
     with Cluster(("apus",)) as cluster:
-        endpoint = cluster.endpoints[0]
-        fill(endpoint, 1000, size=1000)
+        member, = cluster.members
+        fill(member.endpoint, 1000, size=1000)
         for span in (10, 1000):
-            bench(endpoint, "range", "--key-space=1000", f"--span={span}", "--total=20")
-        assert 20e6 < counted(endpoint, "apus_client_long_read_bytes_total") < 21e6
+            bench(member.endpoint, "range", "--key-space=1000", f"--span={span}", "--total=20")
+        assert 20e6 < counted(member, "apus_client_long_read_bytes_total") < 21e6
 
 
 def test_long_answers_that_take_turns_all_arrive_whole(api):

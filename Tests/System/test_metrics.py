@@ -133,11 +133,6 @@ TABLE = {
 FED = ["etcd_server_has_leader", "etcd_server_is_leader", "etcd_server_leader_changes_seen_total", "etcd_server_proposals_committed_total", "etcd_server_proposals_applied_total", "etcd_server_quota_backend_bytes", "etcd_server_request_duration_seconds_count", "etcd_server_range_duration_seconds_count", "etcd_server_apply_duration_seconds_count", "etcd_server_version", "etcd_cluster_version", "etcd_server_id", "etcd_server_client_requests_total", "etcd_server_health_success", "etcd_server_healthcheck", "etcd_disk_wal_fsync_duration_seconds_count", "etcd_disk_wal_write_duration_seconds_count", "etcd_disk_wal_write_bytes_total", "etcd_disk_backend_commit_duration_seconds_count", "etcd_disk_backend_defrag_duration_seconds_count", "etcd_disk_backend_snapshot_duration_seconds_count", "etcd_mvcc_db_total_size_in_bytes", "etcd_mvcc_db_total_size_in_use_in_bytes", "etcd_mvcc_db_open_read_transactions", "etcd_mvcc_put_total", "etcd_mvcc_delete_total", "etcd_mvcc_range_total", "etcd_mvcc_txn_total", "etcd_mvcc_hash_rev_duration_seconds_count", "etcd_network_client_grpc_received_bytes_total", "etcd_network_client_grpc_sent_bytes_total", "etcd_network_active_peers", "etcd_network_known_peers", "etcd_network_peer_received_bytes_total", "etcd_network_peer_sent_bytes_total", "etcd_network_peer_round_trip_time_seconds_count", "os_fd_used", "os_fd_limit", "etcd_debugging_mvcc_keys_total", "etcd_debugging_mvcc_current_revision", "etcd_debugging_mvcc_compact_revision", "etcd_debugging_mvcc_total_put_size_in_bytes", "etcd_debugging_mvcc_events_total", "etcd_debugging_mvcc_watch_stream_total", "etcd_debugging_mvcc_watcher_total", "etcd_debugging_mvcc_db_compaction_keys_total", "etcd_debugging_mvcc_db_compaction_last", "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds_count", "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count", "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds_count", "etcd_debugging_lease_granted_total", "etcd_debugging_lease_renewed_total", "etcd_debugging_lease_revoked_total", "etcd_debugging_lease_ttl_total_count", "etcd_debugging_server_lease_expired_total", "etcd_debugging_server_watch_send_loop_watch_stream_duration_seconds_count", "etcd_debugging_server_watch_send_loop_watch_stream_duration_per_event_seconds_count", "etcd_debugging_server_watch_send_loop_control_stream_duration_seconds_count", "etcd_debugging_disk_backend_commit_write_duration_seconds_count", "etcd_snap_fsync_duration_seconds_count", "etcd_debugging_snap_save_total_duration_seconds_count", "grpc_server_started_total", "grpc_server_handled_total", "grpc_server_msg_received_total", "grpc_server_msg_sent_total", "grpc_server_handling_seconds_count", "process_cpu_seconds_total", "process_resident_memory_bytes", "promhttp_metric_handler_requests_total"]
 
 
-def scrape(member):
-    with urllib.request.urlopen(f"http://{member.endpoint}/metrics", timeout=5) as page:
-        return page.read().decode()
-
-
 def samples(text):
     """(name, labels, value) of each line."""
     found = []
@@ -176,7 +171,7 @@ def busy():
             for path in ("health", "livez", "readyz"):
                 urllib.request.urlopen(f"http://{leader.endpoint}/{path}", timeout=5).read()
             deadline = time.monotonic() + 20
-            while "etcd_debugging_server_lease_expired_total 1" not in scrape(leader):
+            while "etcd_debugging_server_lease_expired_total 1" not in leader.metrics():
                 assert time.monotonic() < deadline, f"lease {short} did not expire"
                 time.sleep(0.2)
             # Peers are probed every few seconds.
@@ -189,7 +184,7 @@ def busy():
 
 def test_names_types_labels_and_buckets(busy):
     _, leader = busy
-    text = scrape(leader)
+    text = leader.metrics()
     types = dict(re.findall(r"^# TYPE (\S+) (\S+)$", text, re.MULTILINE))
     wrong = []
     by_name = {}
@@ -214,7 +209,7 @@ def test_names_types_labels_and_buckets(busy):
 
 def test_values_are_true(busy):
     cluster, leader = busy
-    text = scrape(leader)
+    text = leader.metrics()
     sums = {}
     for name, _, value in samples(text):
         sums[name] = sums.get(name, 0) + value
@@ -238,7 +233,7 @@ def test_values_are_true(busy):
             streams[labels["grpc_service"]] += value if "started" in name else -value
     assert streams == {"etcdserverpb.Watch": 1, "etcdserverpb.Lease": 0}
     follower = next(member for member in cluster.members if member is not leader)
-    others = {name: value for name, labels, value in samples(scrape(follower)) if not labels}
+    others = {name: value for name, labels, value in samples(follower.metrics()) if not labels}
     assert others["etcd_mvcc_put_total"] == 42 and others["etcd_server_is_leader"] == 0
 
 
@@ -248,7 +243,7 @@ def test_a_lost_peer_shows():
         cluster.followers()[0].kill()
         deadline = time.monotonic() + 10
         while True:
-            text = scrape(leader)
+            text = leader.metrics()
             active = [value for name, _, value in samples(text) if name == "etcd_network_active_peers"]
             lost = [value for name, _, value in samples(text) if name == "etcd_network_disconnected_peers_total"]
             if sorted(active) == [0, 1] and sum(lost) >= 1:
@@ -265,7 +260,7 @@ ODD_NAMES = re.compile("counter metrics should have|non-counter metrics should n
 @pytest.mark.skipif(not PROMTOOL, reason="promtool is not installed (Debian: prometheus)")
 def test_promtool_reads_them(busy):
     _, leader = busy
-    done = subprocess.run([PROMTOOL, "check", "metrics"], input=scrape(leader), capture_output=True, text=True, check=False)
+    done = subprocess.run([PROMTOOL, "check", "metrics"], input=leader.metrics(), capture_output=True, text=True, check=False)
     complaints = [line for line in (done.stdout + done.stderr).splitlines() if not ODD_NAMES.search(line)]
     # 3: nothing but opinions on names.
     assert done.returncode in (0, 3) and complaints == [], done

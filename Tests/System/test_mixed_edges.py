@@ -12,6 +12,7 @@ import time
 import urllib.request
 
 import grpc
+import harness
 import pytest
 from certificates import Authority
 from harness import Cluster
@@ -38,17 +39,7 @@ def hashes(cluster, members=None):
 
 
 def until(attempt, seconds=10):
-    """The first true answer of `attempt`; failing calls count as no."""
-    deadline = time.monotonic() + seconds
-    while True:
-        try:
-            if answer := attempt():
-                return answer
-        except (grpc.RpcError, OSError, AssertionError):
-            if time.monotonic() > deadline:
-                raise
-        assert time.monotonic() < deadline, "it does not come about"
-        time.sleep(0.05)
+    return harness.until(attempt, seconds, despite=(grpc.RpcError, OSError, AssertionError))
 
 
 # MARK: Signed tokens

@@ -2,9 +2,7 @@
 
 import json
 import random
-import re
 import time
-import urllib.request
 
 import grpc
 import pytest
@@ -196,11 +194,6 @@ def test_space_comes_back_at_once(cluster):
 HEALING = [*FLAGS, "--space-policy=auto"]
 
 
-def space_metrics(member):
-    with urllib.request.urlopen(f"http://{member.endpoint}/metrics", timeout=5) as page:
-        return {name: float(value) for name, value in re.findall(r"^(apus_space_\S+) (\S+)$", page.read().decode(), re.MULTILINE)}
-
-
 def test_a_value_that_changes_for_ever_never_fills_the_store():
     """`while [ 1 ]; do dd if=/dev/urandom bs=1024 count=1024 | etcdctl put key || break; done`, a hundred times."""
     with Cluster(flags=HEALING) as cluster:
@@ -212,7 +205,7 @@ def test_a_value_that_changes_for_ever_never_fills_the_store():
         assert alarms(cluster) == []
         # What is written while a compaction is at work comes on top.
         assert max(sizes) < 3 * QUOTA, sizes
-        assert space_metrics(leader)["apus_space_compactions_total"] > 3
+        assert leader.metric("apus_space_compactions_total") > 3
         assert "starting auto space compaction" in leader.log_text()
         # As much history stays as fits.
         assert cluster.ctl("get", "key", f"--rev={revision(cluster) - 1}").returncode == 0
