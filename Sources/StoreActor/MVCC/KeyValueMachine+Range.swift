@@ -193,9 +193,8 @@ extension KeyValueMachine {
   }
 
   private func scanToSort(_ cursor: inout RangeCursor, visits: Int, bytes: Int) {
-    guard let bounds = cursor.rest, var sorter = cursor.sorter else { return }
-    // So that the rows are not copied when one is added.
-    cursor.sorter = nil
+    // Taken out, so that the rows are not copied when one is added.
+    guard let bounds = cursor.rest, var sorter = cursor.sorter.take() else { return }
     var kept = 0
     let end = index.scan(bounds, at: cursor.revision, visitsMax: visits) { visible in
       if !sorter.hasAll { kept += offer(visible, to: &sorter) }
@@ -223,8 +222,7 @@ extension KeyValueMachine {
 
   /// Puts sorted rows into order, then reads them.
   private func collect(_ cursor: inout RangeCursor, visits: Int, bytes: Int) {
-    guard var sorter = cursor.sorter else { return }
-    cursor.sorter = nil
+    guard var sorter = cursor.sorter.take() else { return }
     let byValue = sorter.target == .value
     let before = cursor.rows.byteCount
     var isDone = false

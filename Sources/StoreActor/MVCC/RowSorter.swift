@@ -18,9 +18,26 @@ struct RowSorter: Sendable {
     let revision: Revision
   }
 
+  /// Apart from the sorter: a closure over that would hold the heap, which would be copied at each change.
+  private struct Ranking: Sendable {
+    let isByValue: Bool
+    let descends: Bool
+
+    func follows(_ left: Item, _ right: Item) -> Bool {
+      let order: Int
+      if isByValue {
+        order = left.value.compare(right.value)
+      } else {
+        order = left.number < right.number ? -1 : left.number > right.number ? 1 : 0
+      }
+      if order == 0 { return left.position > right.position }
+      return descends ? order < 0 : order > 0
+    }
+  }
+
   let target: Etcdserverpb_RangeRequest.SortTarget
   private let filter: Filter
-  private let descends: Bool
+  private let ranking: Ranking
   private let limit: Int
   /// With order NONE etcd reads only one row more than the limit, and sorts those.
   private let offersMax: Int
@@ -34,7 +51,7 @@ struct RowSorter: Sendable {
   init(_ request: RangeOperation) {
     target = request.sortTarget
     filter = Filter(request)
-    descends = request.sortOrder == .descend
+    ranking = Ranking(isByValue: target == .value, descends: request.sortOrder == .descend)
     limit = request.limit > 0 ? Int(request.limit) : .max
     let readsAll = request.sortOrder != .none || !filter.isEmpty || limit == .max
     offersMax = readsAll ? .max : limit + 1
@@ -68,7 +85,7 @@ struct RowSorter: Sendable {
     case .version: number = version
     case .create: number = created
     case .mod: number = revision.main
-    case .key, .UNRECOGNIZED: number = descends ? Int64(position) : 0
+    case .key, .UNRECOGNIZED: number = ranking.descends ? Int64(position) : 0
     case .value: number = 0
     }
     let isFull = heap.count >= limit
@@ -76,16 +93,18 @@ struct RowSorter: Sendable {
     let item = Item(
       number: number, value: value.map { Bytes($0) } ?? [], position: position, revision: revision)
     if isFull {
-      heap.replaceFirst(item, by: follows)
+      heap.replaceFirst(item, by: ranking.follows)
     } else {
-      heap.insert(item, by: follows)
+      heap.insert(item, by: ranking.follows)
     }
     return item.value.count + MemoryLayout<Item>.stride
   }
 
   /// Puts up to `count` of the rows into order; true once all are.
   mutating func arrange(_ count: Int) -> Bool {
-    for _ in 0..<min(count, heap.count) { order.append(heap.removeFirst(by: follows).revision) }
+    for _ in 0..<min(count, heap.count) {
+      order.append(heap.removeFirst(by: ranking.follows).revision)
+    }
     return heap.isEmpty
   }
 
@@ -100,20 +119,9 @@ struct RowSorter: Sendable {
   ) -> Bool {
     if let value {
       let order = other.value.withUnsafeBytes { value.compare($0) }
-      return descends ? order > 0 : order < 0
+      return ranking.descends ? order > 0 : order < 0
     }
-    return descends ? number > other.number : number < other.number
-  }
-
-  private func follows(_ left: Item, _ right: Item) -> Bool {
-    let order: Int
-    if target == .value {
-      order = left.value.compare(right.value)
-    } else {
-      order = left.number < right.number ? -1 : left.number > right.number ? 1 : 0
-    }
-    if order == 0 { return left.position > right.position }
-    return descends ? order < 0 : order > 0
+    return ranking.descends ? number > other.number : number < other.number
   }
 }
 
