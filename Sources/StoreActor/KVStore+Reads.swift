@@ -22,10 +22,10 @@ private struct ReadSlice {
 }
 
 extension StoreRead {
-  /// In whose line it waits if it has to; nil for what concerns leases, and the member's own.
+  /// In whose line it waits if it has to; nil for what is brief and concerns leases, and the member's own.
   fileprivate var line: ClientIdentity? {
     switch kind {
-    case .key, .range, .txn: reader
+    case .key, .range, .txn, .leases, .leaseTimeToLive(_, keys: true): reader
     default: nil
     }
   }

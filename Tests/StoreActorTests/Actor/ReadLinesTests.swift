@@ -38,15 +38,21 @@ struct ReadLinesTests {
   @Test(arguments: [(Greed.keys, 250), (.longValues, 6), (.pages, 32), (.transactions, 32)])
   func othersOvertakeThem(greed: Greed, aheadMax: Int) throws {
     let (greedy, modest) = (reads(600, greed, of: 1), reads(1, .keys, of: 2))
-    var ofLeases = StoreRead(id: harness.nextID(), kind: .leases)
-    ofLeases.connection = 1
-    harness.store.inbox.send(.read(greedy + modest + [ofLeases], atLeast: 0))
+    func ofGreedy(_ kind: StoreRead.Kind) -> StoreRead {
+      var read = StoreRead(id: harness.nextID(), kind: kind)
+      read.connection = 1
+      return read
+    }
+    let ofLeases = [.leaseKeepAlive(1), .leaseTimeToLive(1, keys: false)].map(ofGreedy)
+    let lists = [.leases, .leaseTimeToLive(1, keys: true)].map(ofGreedy)
+    harness.store.inbox.send(.read(greedy + modest + ofLeases + lists, atLeast: 0))
     let put = try harness.put("other")
     harness.settle()
-    for id in [modest[0].id, ofLeases.id, put] {
-      #expect(try #require(answered.firstIndex(of: id)) <= aheadMax + 2)
+    for id in (modest + ofLeases).map(\.id) + [put] {
+      #expect(try #require(answered.firstIndex(of: id)) <= aheadMax + 1 + ofLeases.count)
     }
-    #expect(answered.filter(Set(greedy.map(\.id)).contains) == greedy.map(\.id))
+    let inLine = (greedy + lists).map(\.id)
+    #expect(answered.filter(Set(inLine).contains) == inLine)
   }
 
   @Test func theFirstAnswersDoNotWaitForTheLast() {
