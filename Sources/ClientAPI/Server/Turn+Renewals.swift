@@ -7,8 +7,8 @@ import StoreActor
 /// What the store has been asked for renewals of leases.
 ///
 /// A renewal waits for what is committed, which may grant or revoke its lease. But a long write, a backlog or a slow disk
-/// must not let leases expire: after a whole tick it is answered by ``SharedLeases``, and so are all that follow until the
-/// store has caught up. etcd 3.7 renews a lease that it knows at once (`LeaseRenew` in v3_server.go).
+/// must not let leases expire: after a whole tick it is answered by ``SharedLeases``, and so are all that follow a slow one
+/// until the store has caught up. etcd 3.7 renews a lease that it knows at once (`LeaseRenew` in v3_server.go).
 struct OpenRenewals {
   /// Since the last tick, and before. Most have been answered.
   fileprivate var recent: [StoreRead] = []
@@ -26,7 +26,13 @@ extension Turn {
     _ kind: StoreRead.Kind, _ freshness: Freshness, caller: AuthCaller?,
     then step: @escaping (StoreReply.Outcome) -> Void
   ) {
-    let read = begin(kind, freshness, caller: caller, .step(nil, step), isLimited: true)
+    let slowAt = now + settings.tickInterval / 10
+    let waiter = Waiter.step(nil) { outcome in
+      // A stream's renewals go one after the other: each waiting as long, they would fall behind.
+      if self.now > slowAt, self.settings.renewsWithoutStore { self.noteHeldUpStore() }
+      step(outcome)
+    }
+    let read = begin(kind, freshness, caller: caller, waiter, isLimited: true)
     if renewals.isStoreHeldUp {
       renewals.unsent.append((read, freshness))
     } else {

@@ -51,6 +51,18 @@ import Testing
     #expect(client.messages.count == 900)
   }
 
+  @Test(arguments: [(10, true, 1), (11, true, 3), (11, false, 1)])
+  func thoseBehindASlowOneDoNotWait(milliseconds: Int, gate: Bool, answered: Int) throws {
+    let server = try server { $0.renewsWithoutStore = gate }
+    let (client, rpc) = try server.call(.leaseKeepAlive, request(4))
+    for _ in 0..<2 { try server.send(request(4), to: rpc) }
+    let first = try #require(server.takeReads().first)
+    server.member.now = server.member.now + .milliseconds(milliseconds)
+    try server.answer(first.read.id, Etcdserverpb_LeaseKeepAliveResponse.with { $0.ttl = 9 })
+    server.turn.end()
+    #expect(client.messages.count == answered)
+  }
+
   @Test func anUnknownLeaseWaitsForItsGrant() throws {
     let server = try server()
     let known = try server.call(.leaseKeepAlive, request(4)).client
