@@ -139,12 +139,13 @@ enum GRPCServerCallbacks {
     guard !session.isClosed else { return Int(failure) }
     let call = Unmanaged<ServerCall>.fromOpaque(pointer).takeUnretainedValue()
     let count = min(length, call.queue.bytes)
-    if count == 0, call.phase == .open {
+    let isComplete = call.phase == .finished && call.compressor == nil
+    if count == 0, !isComplete {
       call.isDeferred = true
       return Int(NGHTTP2_ERR_DEFERRED.rawValue)
     }
     flags.pointee |= NGHTTP2_DATA_FLAG_NO_COPY.rawValue
-    if count == call.queue.bytes, call.phase == .finished {
+    if count == call.queue.bytes, isComplete {
       flags.pointee |= NGHTTP2_DATA_FLAG_EOF.rawValue
       if call.kind == .grpc {
         flags.pointee |= NGHTTP2_DATA_FLAG_NO_END_STREAM.rawValue
@@ -170,7 +171,7 @@ enum GRPCServerCallbacks {
       }
       session.output.append(contentsOf: UnsafeBufferPointer(start: head, count: 9))
       call.queue.write(length, to: &session.output)
-      if call.wantsWritable, call.queue.bytes <= session.context.configuration.writableLowBytes {
+      if call.wantsWritable, call.queuedBytes <= session.context.configuration.writableLowBytes {
         call.wantsWritable = false
         session.noteWritable(call)
       }

@@ -80,13 +80,7 @@ extension GRPCServerSession: MessageReceiving {
 extension GRPCServerSession {
   func reply(_ call: ServerCall, _ message: [UInt8], _ rest: ArraySlice<[UInt8]>) {
     guard call.phase == .open else { return }
-    if rest.isEmpty {
-      enqueue(call, message)
-    } else if call.encoding == .gzip {
-      enqueue(call, message + rest.joined())
-    } else {
-      call.queue.append(message, rest)
-    }
+    enqueue(call, message, rest)
     call.phase = .finished
     call.status = .ok
     pump(call)
@@ -116,15 +110,32 @@ extension GRPCServerSession {
   }
 
   private func noteQueued(_ call: ServerCall) {
-    if call.queue.bytes > context.configuration.writableLowBytes { call.wantsWritable = true }
+    if call.queuedBytes > context.configuration.writableLowBytes { call.wantsWritable = true }
     pump(call)
   }
 
-  private func enqueue(_ call: ServerCall, _ bytes: [UInt8]) {
-    if call.encoding == .gzip, !bytes.isEmpty {
-      call.queue.append(bytes.withUnsafeBytes { Gzip.compress($0) })
-    } else {
-      call.queue.append(bytes)
+  private func enqueue(_ call: ServerCall, _ first: [UInt8], _ rest: ArraySlice<[UInt8]> = []) {
+    guard call.encoding == .gzip else {
+      return rest.isEmpty ? call.queue.append(first) : call.queue.append(first, rest)
+    }
+    if call.compressor == nil {
+      call.compressor = MessageCompressor()
+      compressing.append(call)
+    }
+    call.compressor?.append(first, rest)
+  }
+
+  /// Whether answers wait for ``compressSlice()``.
+  public var isCompressing: Bool { compressing.count > 0 }
+
+  /// Compresses for about half a millisecond. Calls take turns.
+  public func compressSlice() {
+    var budget = 32 << 10
+    while budget > 0, let call = compressing.popFirst() {
+      guard let compressor = call.compressor else { continue }
+      compressor.advance(&budget, into: &call.queue)
+      if compressor.isEmpty { call.compressor = nil } else { compressing.append(call) }
+      pump(call)
     }
   }
 
@@ -145,7 +156,7 @@ extension GRPCServerSession {
   func abort(_ call: ServerCall, _ code: nghttp2_error_code = NGHTTP2_CANCEL) {
     guard call.phase == .open else { return }
     call.phase = .finished
-    call.queue.removeAll()
+    call.dropAnswers()
     connection.reset(call.id, code)
   }
 

@@ -4,7 +4,7 @@ import CNGHTTP2
 /// The server side of one HTTP/2 connection that carries gRPC. Bytes in, bytes out.
 ///
 /// Used by one thread. The owner passes what the socket gave to ``receive(_:now:)``, and once
-/// per loop turn, while its socket accepts data, writes out ``appendOutput(to:limitBytes:)``.
+/// per loop turn calls ``compressSlice()`` and, while its socket accepts data, writes out ``appendOutput(to:limitBytes:)``.
 public final class GRPCServerSession: HTTP2Session {
   let context: GRPCServerContext
 
@@ -30,6 +30,7 @@ public final class GRPCServerSession: HTTP2Session {
   private var refusals: TokenBucket
   @exclusivity(unchecked) private var keepalive: Keepalive?
   private var writable: [ServerCall] = []
+  @exclusivity(unchecked) var compressing = FirstInFirstOut<ServerCall>()
   /// Streams of plain requests that were answered before they had ended, and when they are reset:
   /// clients that read nothing behind a reset, curl among them, would not see the answer.
   private var unread: [(stream: Int32, until: Instant)] = []
@@ -164,6 +165,7 @@ public final class GRPCServerSession: HTTP2Session {
     let open = calls.sorted { $0.id < $1.id }
     calls = []
     writable = []
+    compressing = FirstInFirstOut()
     for call in open { detach(call) }
     if heldHeaderBytes > 0 { noteHeldHeaders() }
     delegate = nil
@@ -361,7 +363,7 @@ extension GRPCServerSession {
   private func detach(_ call: ServerCall) {
     call.session = nil
     weightOfCalls -= call.weight
-    call.queue.removeAll()
+    call.dropAnswers()
     call.inbox.partial = []
     if call.heldBytes != 0 { noteHeld(call) }
     guard call.phase == .open else { return }

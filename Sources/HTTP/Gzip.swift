@@ -1,6 +1,6 @@
 import CZlib
 
-/// gzip over whole buffers, for compressed gRPC messages.
+/// gzip, for compressed gRPC messages.
 public enum Gzip {
   public enum Failure: Error, Equatable, Sendable {
     /// The decompressed data would exceed the limit given.
@@ -9,25 +9,46 @@ public enum Gzip {
     case malformed
   }
 
+  private static let pieceBytes = 16 << 10
+
   /// Compresses `bytes` into one gzip member.
   public static func compress(_ bytes: UnsafeRawBufferPointer) -> [UInt8] {
-    var stream = z_stream()
-    return withUnsafeMutablePointer(to: &stream) { stream in
+    Deflater().compress(bytes, isLast: true)
+  }
+
+  /// Makes one gzip member of bytes that come bit by bit.
+  final class Deflater {
+    /// zlib remembers its address.
+    private let stream = UnsafeMutablePointer<z_stream>.allocate(capacity: 1)
+
+    init() {
+      stream.initialize(to: z_stream())
       let gzipWindow = MAX_WBITS + 16
       let opened = deflateInit2_(
         stream, Z_DEFAULT_COMPRESSION, Z_DEFLATED, gzipWindow, 8, Z_DEFAULT_STRATEGY,
         zlibVersion(), Int32(MemoryLayout<z_stream>.size))
       precondition(opened == Z_OK, "out of memory for compression")
-      defer { deflateEnd(stream) }
-      let bound = Int(deflateBound(stream, UInt(bytes.count)))
+    }
+
+    deinit {
+      deflateEnd(stream)
+      stream.deallocate()
+    }
+
+    /// - Returns: what zlib has ready, which may be nothing before the last bytes.
+    func compress(_ bytes: UnsafeRawBufferPointer, isLast: Bool) -> [UInt8] {
       setInput(stream, bytes)
-      return [UInt8](unsafeUninitializedCapacity: bound) { output, count in
-        stream.pointee.next_out = output.baseAddress
-        stream.pointee.avail_out = UInt32(bound)
-        let result = deflate(stream, Z_FINISH)
-        precondition(result == Z_STREAM_END, "deflateBound is an upper bound")
-        count = bound - Int(stream.pointee.avail_out)
+      var output: [UInt8] = []
+      withUnsafeTemporaryAllocation(byteCount: pieceBytes, alignment: 1) { piece in
+        // With room left it has taken all, and given all that it will (zlib.h, `deflate`).
+        repeat {
+          stream.pointee.next_out = piece.baseAddress?.assumingMemoryBound(to: UInt8.self)
+          stream.pointee.avail_out = UInt32(pieceBytes)
+          deflate(stream, isLast ? Z_FINISH : Z_NO_FLUSH)
+          output.append(contentsOf: piece[..<(pieceBytes - Int(stream.pointee.avail_out))])
+        } while stream.pointee.avail_out == 0
       }
+      return output
     }
   }
 
@@ -61,8 +82,7 @@ public enum Gzip {
   private static func inflateAll(
     _ stream: UnsafeMutablePointer<z_stream>, into output: inout [UInt8], limit: Int
   ) -> Failure? {
-    let pieceBytes = 16384
-    return withUnsafeTemporaryAllocation(byteCount: pieceBytes, alignment: 1) { piece in
+    withUnsafeTemporaryAllocation(byteCount: pieceBytes, alignment: 1) { piece in
       while true {
         stream.pointee.next_out = piece.baseAddress?.assumingMemoryBound(to: UInt8.self)
         stream.pointee.avail_out = UInt32(pieceBytes)

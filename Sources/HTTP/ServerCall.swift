@@ -5,6 +5,8 @@ import CNGHTTP2
 public protocol LocalCallOwner: AnyObject {
   /// Messages given to `reply` and `send`, in order.
   func call(_ call: ServerCall, sent message: [UInt8])
+  /// The same for a long one, which comes in pieces.
+  func call(_ call: ServerCall, sentPieces pieces: [[UInt8]])
   /// The call has ended, exactly once; with `reply` after the message.
   func call(_ call: ServerCall, finished status: GRPCStatus)
   /// The call takes messages again after `pauseReceiving`.
@@ -17,6 +19,10 @@ public protocol LocalCallOwner: AnyObject {
 
 extension LocalCallOwner {
   public var carrier: ServerCall? { nil }
+
+  public func call(_ call: ServerCall, sentPieces pieces: [[UInt8]]) {
+    self.call(call, sent: Bytes(joining: pieces))
+  }
 }
 
 /// One request on a server session: a gRPC call, or a plain HTTP/2 request. Or a call that somebody
@@ -56,6 +62,8 @@ public final class ServerCall: ReceivingCall {
   @exclusivity(unchecked) var phase = Phase.open
   @exclusivity(unchecked) var inbox = MessageAssembler()
   @exclusivity(unchecked) var queue = MessageQueue()
+  /// While answers wait for it.
+  @exclusivity(unchecked) var compressor: MessageCompressor?
   @exclusivity(unchecked) var status: GRPCStatus?
   /// Of a local call, until it ends. It holds the call, and the call it.
   private var owner: (any LocalCallOwner)?
@@ -118,7 +126,12 @@ public final class ServerCall: ReceivingCall {
   var isOpen: Bool { phase == .open }
 
   /// Bytes given to `send` that the peer's window has not let out yet.
-  public var queuedBytes: Int { owner?.queuedBytes ?? queue.bytes }
+  public var queuedBytes: Int { owner?.queuedBytes ?? queue.bytes + (compressor?.byteCount ?? 0) }
+
+  func dropAnswers() {
+    queue.removeAll()
+    compressor = nil
+  }
 
   /// Sets what it counts in its session's ``GRPCServerSession/weightOfCalls`` until its last byte has left.
   public func weigh(_ new: Int) {
@@ -135,7 +148,7 @@ public final class ServerCall: ReceivingCall {
   /// - Parameter rest: further pieces of the message, which are sent as they are.
   public func reply(message: [UInt8], rest: ArraySlice<[UInt8]> = []) {
     if let session { return session.reply(self, message, rest) }
-    owner?.call(self, sent: rest.isEmpty ? message : message + rest.joined())
+    owner?.call(self, sentPieces: [message] + rest)
     finishLocally(.ok)
   }
 

@@ -149,6 +149,7 @@ struct HTTP2Target: FuzzTarget {
     let server = GRPCServerSession(configuration: configuration, delegate: delegate)
     input.inPieces(&random) { piece in
       let goesOn = server.receive(piece, now: .zero)
+      server.compressSlice()
       _ = server.takeOutput()
       return goesOn
     }

@@ -108,9 +108,10 @@ final class Wire {
     while true {
       let up = client.takeOutput(limitBytes: outputLimit)
       feed(up) { _ = server.receive($0, now: .at(now)) }
+      server.compressSlice()
       let down = server.takeOutput(limitBytes: outputLimit)
       feed(down) { _ = client.receive($0, now: now) }
-      if up.isEmpty, down.isEmpty { return total }
+      if up.isEmpty, down.isEmpty, !server.isCompressing { return total }
       total += up.count + down.count
     }
   }

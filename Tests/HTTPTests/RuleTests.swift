@@ -19,6 +19,29 @@ import Testing
     #expect(carried < 5000, "both directions must have been compressed")
   }
 
+  @Test func aLongAnswerIsCompressedInSlicesBetweenThoseOfOthers() {
+    let wire = Wire()
+    var asked: [ServerCall] = []
+    wire.recorder.onHalfClose = { asked.append($0) }
+    let outcomes = (0..<3).map { _ in
+      let (call, outcome) = wire.start(compresses: true)
+      call.halfClose()
+      return outcome
+    }
+    wire.run()
+    let long = pattern(300_000)
+    asked[0].reply(message: Array(long[..<1000]), rest: [Array(long[1000...]), []])
+    asked[1].send(message: long)
+    asked[2].reply(message: [1])
+    for _ in 0..<3 { wire.server.compressSlice() }
+    #expect(asked.map { $0.queuedBytes > 200_000 } == [true, true, false])
+    #expect(asked[2].queuedBytes > 1, "it has its frame")
+    asked[1].abort()
+    wire.run()
+    #expect(outcomes.map(\.messages) == [[long], [], [[1]]])
+    #expect(outcomes.map { $0.status?.isOK } == [true, false, true])
+  }
+
   @Test func gzipBombIsBounded() {
     var configuration = GRPCServerConfiguration()
     configuration.receiveMessageBytesMax = 1000

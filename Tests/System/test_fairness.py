@@ -139,6 +139,17 @@ def test_requests_ahead_on_http1_wait_for_earlier_answers_to_be_taken():
             assert answers.read().count(b"HTTP/1.1 200 OK") == 1000
 
 
+def test_a_flood_of_scrapes_is_bounded_and_holds_up_no_put(api):
+    with Cluster(("apus",)) as cluster, contextlib.closing(Connection(cluster.endpoints[0])) as greedy:
+        member, = cluster.members
+        greedy.send_all(b"/metrics", [b""] * 3000, form=json_request)
+        greedy.send_all(b"/etcdserverpb.KV/Put", [api.rpc.PutRequest(key=b"k").SerializeToString()])
+        until(lambda: served(member, "Put") == 1)
+        greedy.await_answers(3001)
+        # 256 are under way, and some fit into the sockets. The others are refused.
+        assert 256 <= member.metric('promhttp_metric_handler_requests_total{code="200"') < 1000
+
+
 def test_a_held_call_meets_its_deadline_and_plain_writes_pass_it(api):
     with store_with_large_answers(["--read-window=1"]) as (cluster, member), contextlib.closing(Connection(member.endpoint)) as greedy:
         greedy.send_all(RANGE, [api.rpc.RangeRequest(key=b"large").SerializeToString()] * 1000)

@@ -1,7 +1,11 @@
 """A long list is made as fast as its client takes it."""
 
+import base64
 import contextlib
 import hashlib
+import json
+import subprocess
+import urllib.request
 
 import grpc
 import pytest
@@ -87,3 +91,26 @@ def test_a_client_with_a_limit_hears_of_the_length_and_goes_on(api, cluster):
     assert refused.value.code() == grpc.StatusCode.RESOURCE_EXHAUSTED
     assert len(kv.Range(everything(api, limit=3000), timeout=20).kvs) == 3000
     assert len(cluster.ctl("get", "--prefix", "bench/", "-w", "fields", check=True).stdout.split('"Key"')) == KEYS + 1
+
+
+def test_a_sorted_list_takes_no_time_for_the_square_of_its_keys(api):
+    """That would be many minutes."""
+    with Cluster(("apus",)) as cluster:
+        fill(cluster.endpoints[0], 300_000, size=1)
+        rows = stub(api, cluster).Range(everything(api, sort_order="DESCEND", sort_target="MOD"), timeout=60).kvs
+        revisions = [row.mod_revision for row in rows]
+        assert len(rows) == 300_000 and revisions == sorted(revisions, reverse=True)
+
+
+def test_compressed_and_in_json_it_is_the_same(api, cluster):
+    kv = stub(api, cluster)
+    expected = kv.Range(everything(api), timeout=20)
+    assert digest(kv.Range(everything(api), timeout=60, compression=grpc.Compression.Gzip)) == digest(expected)
+    parts = kv.RangeStream(everything(api), timeout=60, compression=grpc.Compression.Gzip)
+    assert [row for part in parts for row in part.range_response.kvs] == list(expected.kvs)
+    url, body = f"{cluster.members[0].client_url}/v3/kv/range", json.dumps({"key": "YmVuY2gv", "range_end": "YmVuY2gw"})
+    with urllib.request.urlopen(url, body.encode(), timeout=60) as page:
+        text = page.read()
+    assert [base64.b64decode(row["value"]) for row in json.loads(text)["kvs"]] == [row.value for row in expected.kvs]
+    by_http2 = subprocess.run(["curl", "-sS", "--max-time", "60", "--http2-prior-knowledge", "-d", body, url], capture_output=True, check=True)
+    assert digest(by_http2.stdout) == digest(text)

@@ -8,7 +8,9 @@ import StoreActor
 final class JSONCall: HTTPRequestHandler, LocalCallOwner {
   /// Answers larger than this are turned into JSON on another thread: ten thousand keys would hold up
   /// everybody else for tens of milliseconds.
-  static let inlineBytesMax = 64 << 10
+  static let inlineBytesMax = 16 << 10
+  /// Of a long answer so much is copied to the connection at a time.
+  private static let portionBytes = 256 << 10
   /// Messages, and their bytes, that may wait for a paused call.
   private static let withheldMax = 1000
   private static let withheldBytesMax = 4 << 20
@@ -35,6 +37,7 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
   private var hasEnded = false
   /// A unary call's answer, until its status is known.
   private var answer: Bytes?
+  private var unsent: ArraySlice<UInt8> = []
   private var isOver = false
   /// Answers on the other thread, and their bytes.
   private var aside = (count: 0, bytes: 0)
@@ -176,6 +179,7 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
   }
 
   func writable() {
+    guard unsent.isEmpty else { return sendPortion() }
     // What is still being written in JSON makes itself heard when it is sent.
     guard aside.bytes <= Self.inlineBytesMax else { return }
     if let call, !call.isFinished { services.becameWritable(call) }
@@ -195,15 +199,18 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
   var queuedBytes: Int { exchange.queuedBytes + aside.bytes }
   var carrier: ServerCall? { exchange.stream }
 
-  func call(_ call: ServerCall, sent message: Bytes) {
+  func call(_ call: ServerCall, sent message: Bytes) { self.call(call, sentPieces: [message]) }
+
+  func call(_ call: ServerCall, sentPieces pieces: [Bytes]) {
     guard !isOver else { return }
+    let byteCount = pieces.reduce(0) { $0 + $1.count }
     // Those that follow one on the other thread must not overtake it.
-    guard aside.count > 0 || message.count > Self.inlineBytesMax else {
-      return deliver(try? route.encode(message))
+    guard aside.count > 0 || byteCount > Self.inlineBytesMax else {
+      return deliver(try? route.encode(Bytes(joining: pieces)))
     }
     aside.count += 1
-    aside.bytes += message.count
-    services.json.encodeAside(self, route, message)
+    aside.bytes += byteCount
+    services.json.encodeAside(self, route, pieces, byteCount: byteCount)
   }
 
   /// The other thread is done with a message of so many bytes. Nil: it has no JSON form.
@@ -237,10 +244,7 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     guard route.isStreaming else {
       guard status.isOK else { return fail(status) }
       isOver = true
-      return exchange.respond(
-        PageResponse(
-          status: 200, contentType: "application/json", bytes: answer ?? Bytes("{}".utf8),
-          headers: Array(JSONStatus.answerHeaders.dropFirst())))
+      return respond(answer.take() ?? Bytes("{}".utf8))
     }
     isOver = true
     if !exchange.hasBegun {
@@ -250,6 +254,26 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     }
     if !status.isOK { exchange.send(JSONStatus.streamBody(status)) }
     exchange.end()
+  }
+
+  private func respond(_ json: Bytes) {
+    let response = PageResponse(
+      status: 200, contentType: "application/json", bytes: json,
+      headers: Array(JSONStatus.answerHeaders.dropFirst()))
+    // Over a WebSocket each portion would be a message.
+    guard json.count > Self.portionBytes, !exchange.isMessageStream else {
+      return exchange.respond(response)
+    }
+    exchange.begin(status: response.status, headers: response.headers, length: json.count)
+    unsent = json[...]
+    sendPortion()
+  }
+
+  private func sendPortion() {
+    let portion = Bytes(unsent.prefix(Self.portionBytes))
+    unsent = unsent.dropFirst(portion.count)
+    exchange.send(portion)
+    if unsent.isEmpty { exchange.end() }
   }
 
   func callResumed(_ call: ServerCall) {

@@ -62,11 +62,11 @@ final class JSONGateway {
   }
 
   /// Writes a large answer's JSON on another thread; ``encoded(_:_:)`` follows.
-  func encodeAside(_ call: JSONCall, _ route: JSONRoute, _ message: Bytes) {
+  func encodeAside(_ call: JSONCall, _ route: JSONRoute, _ pieces: [Bytes], byteCount: Int) {
     let id = turn.ids.next()
-    encoding[id] = (call, message.count)
-    turn.host.runAside { [inbox] in
-      inbox.send(.encodedJSON(id: id, try? route.encode(message)))
+    encoding[id] = (call, byteCount)
+    turn.host.runAside(.json) { [inbox] in
+      inbox.send(.encodedJSON(id: id, try? route.encode(Bytes(joining: pieces))))
     }
   }
 

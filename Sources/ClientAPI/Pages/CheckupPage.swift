@@ -29,7 +29,7 @@ final class CheckupPage {
   private func judge(_ figures: Bytes, for exchange: HTTPExchange) {
     let id = turn.ids.next()
     judging[id] = exchange
-    turn.host.runAside { [inbox] in
+    turn.host.runAside(.json) { [inbox] in
       let figures = JSONValue(parsing: String(decoding: figures, as: UTF8.self))
         .flatMap { ClusterFigures(page: $0) }
       let answer = figures.map { Bytes(Checkup($0).json.compactText.utf8) }

@@ -48,10 +48,9 @@ final class MemberRelay {
 
   /// This member's own are asked for in the same way.
   fileprivate func sendForMetrics(_ request: RelayedRequest) {
-    guard request.member != turn.settings.member else {
-      return request.answered(status: 200, services.metricsPage.datedText())
-    }
-    send(request, [])
+    guard turn.admits(request.exchange) else { return }
+    guard request.member == turn.settings.member else { return send(request, []) }
+    services.metricsPage.withDatedText(for: request.exchange) { request.answered(status: 200, $0) }
   }
 
   /// False if the answer is to a question of somebody else.
@@ -65,7 +64,9 @@ final class MemberRelay {
   func serve(_ relayed: RelayedCall) {
     let host = turn.host
     if relayed.path == RelayedCall.metricsPath {
-      return host.answerPeer(relayed.request, .message(services.metricsPage.datedText()))
+      return services.metricsPage.withDatedText(for: nil) {
+        host.answerPeer(relayed.request, .message($0))
+      }
     }
     guard let route = JSONRoute.find(relayed.path), Self.methods.contains(route.method) else {
       return host.answerPeer(relayed.request, .failure(EtcdError(.unimplemented, "Not Found")))
@@ -84,7 +85,7 @@ final class MemberRelay {
 public struct RelayedCall: Sendable {
   /// Stands before the path that the call has in the JSON gateway.
   public static let prefix = "/members"
-  /// Answered with ``MetricsPage/datedText()``.
+  /// Answered with ``MetricsPage/withDatedText(for:_:)``.
   static let metricsPath = "/metrics"
 
   /// Whether a request to the peer port is one.

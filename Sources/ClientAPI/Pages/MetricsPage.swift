@@ -6,39 +6,91 @@ import Observability
 import RaftActor
 import StoreActor
 
+/// The text of all metrics at one moment.
+public struct RenderedMetrics: Sendable {
+  let text: Bytes
+  /// The same by gzip, if anybody has asked for that.
+  let compressed: Bytes?
+}
+
 /// The page `/metrics`, and the gauges in it that are read off the member's state rather than counted.
+///
+/// Its text takes milliseconds, for which heartbeats must not wait: it is made on another thread, for several readers at once.
 final class MetricsPage {
+  /// Each is sent a quarter of a megabyte in the same turn of the loop.
+  static let readersPerText = 8
+
+  private struct Reader {
+    /// nil for another member.
+    let exchange: HTTPExchange?
+    var takesGzip = false
+    let answer: (RenderedMetrics) -> Void
+  }
+
   private let turn: Turn
+  private let inbox: Inbox<ServerInput>
+  /// Those whose text is being made, and those who came after it was begun.
+  private var served: [Reader] = []
+  private var waiting = FirstInFirstOut<Reader>()
   /// Writes that wait for their answer, as the gauge was told last.
   private var reportedWrites = 0
 
-  init(_ turn: Turn) { self.turn = turn }
+  init(_ turn: Turn, inbox: Inbox<ServerInput>) {
+    self.turn = turn
+    self.inbox = inbox
+  }
 
   /// Any method will do, as in etcd.
   func serve(_ exchange: HTTPExchange) {
-    update()
-    let metrics = turn.metrics
-    metrics.http.metricsRequestsInFlight.add(1)
-    var body = metrics.render()
-    metrics.http.metricsRequestsInFlight.add(-1)
-    metrics.http.metricsRequests.series("200").increment()
-    // How far the clocks of members are apart is seen by it.
-    var headers = [HTTPField("Date", HTTPDate.now)]
+    guard turn.admits(exchange) else { return }
     let accepted = exchange.headers.all("accept-encoding").flatMap { $0.split(separator: ",") }
-    if accepted.contains(where: { $0.drop { $0 == " " }.prefix { $0 != ";" } == "gzip" }) {
-      body = body.withUnsafeBytes { Gzip.compress($0) }
-      headers.append(HTTPField("Content-Encoding", "gzip"))
-    }
-    exchange.respond(
-      PageResponse(
-        status: 200, contentType: "text/plain; version=0.0.4; charset=utf-8", bytes: body,
-        headers: headers))
+    let takesGzip = accepted.contains { $0.drop { $0 == " " }.prefix { $0 != ";" } == "gzip" }
+    let requests = turn.metrics.http.metricsRequests
+    add(
+      Reader(exchange: exchange, takesGzip: takesGzip) { rendered in
+        requests.series("200").increment()
+        // How far the clocks of members are apart is seen by it.
+        var headers = [HTTPField("Date", HTTPDate.now)]
+        let compressed = takesGzip ? rendered.compressed : nil
+        if compressed != nil { headers.append(HTTPField("Content-Encoding", "gzip")) }
+        exchange.respond(
+          PageResponse(
+            status: 200, contentType: "text/plain; version=0.0.4; charset=utf-8",
+            bytes: compressed ?? rendered.text, headers: headers))
+      })
   }
 
   /// The same for readers who get no headers: the time stands in a comment above.
-  func datedText() -> Bytes {
+  func withDatedText(for exchange: HTTPExchange?, _ answer: @escaping (Bytes) -> Void) {
+    add(Reader(exchange: exchange) { answer(Bytes("# \(HTTPDate.now)\n".utf8) + $0.text) })
+  }
+
+  private func add(_ reader: Reader) {
+    waiting.append(reader)
+    renderIfIdle()
+  }
+
+  private func renderIfIdle() {
+    guard served.isEmpty else { return }
+    while served.count < Self.readersPerText, let reader = waiting.popFirst() {
+      if reader.exchange?.isOver != true { served.append(reader) }
+    }
+    guard !served.isEmpty else { return }
     update()
-    return Bytes("# \(HTTPDate.now)\n".utf8) + turn.metrics.render()
+    turn.metrics.http.metricsRequestsInFlight.add(Int64(served.count))
+    let (id, compresses) = (turn.ids.next(), served.contains(where: \.takesGzip))
+    turn.host.runAside(.metrics) { [inbox, metrics = turn.metrics] in
+      let text = metrics.render()
+      let compressed = compresses ? text.withUnsafeBytes { Gzip.compress($0) } : nil
+      inbox.send(.rendered(id: id, RenderedMetrics(text: text, compressed: compressed)))
+    }
+  }
+
+  func rendered(_ metrics: RenderedMetrics) {
+    for reader in served { reader.answer(metrics) }
+    turn.metrics.http.metricsRequestsInFlight.add(-Int64(served.count))
+    served = []
+    renderIfIdle()
   }
 
   func update() {

@@ -22,7 +22,13 @@ public protocol ServerHost: Sendable {
   /// This member's quota does not allow a request; ``ServerInput/spaceAlarmSettled`` follows.
   func quotaExceeded()
   /// Runs what would hold up the server on another thread, in order.
-  func runAside(_ work: @escaping @Sendable () -> Void)
+  func runAside(_ thread: SideThread, _ work: @escaping @Sendable () -> Void)
   /// The server is shutting down, and its last connection is gone.
   func connectionsEnded(of server: Int)
+}
+
+/// Metrics have their own, as they matter most while the member is busy.
+public enum SideThread: Sendable {
+  case json
+  case metrics
 }

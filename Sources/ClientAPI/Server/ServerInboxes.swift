@@ -27,7 +27,8 @@ public struct ServerInboxes: Sendable {
     case .proposalsDropped(let ids, let reason):
       share(ids, by: \.self) { .proposalsDropped($0, reason) }
     case .part(let id, _), .deferred(let id), .exported(let id, _), .chunks(let id, _, _),
-      .encodedJSON(let id, _), .peerResponse(let id, _, _), .worked(let id, _, _):
+      .encodedJSON(let id, _), .rendered(let id, _), .peerResponse(let id, _, _),
+      .worked(let id, _, _):
       inboxes[owner(of: id)].send(input)
     case .pieces(let answer): inboxes[owner(of: answer.id)].send(input)
     case .forwarded, .relayed, .promote, .propose, .proposeLegacy, .read: inboxes[0].send(input)

@@ -62,7 +62,7 @@ final class Services {
     lock = LockService(calls: concurrency)
     election = ElectionService(calls: concurrency)
     healthPages = HealthPages(turn: turn)
-    metricsPage = MetricsPage(turn)
+    metricsPage = MetricsPage(turn, inbox: inbox)
   }
 
   // MARK: - Events of calls
@@ -181,6 +181,7 @@ final class Services {
       maintenance.received(chunks: chunks, of: id, isLast: isLast)
     case .encodedJSON(let id, let json):
       if !checkups.judged(id, json) { self.json.encoded(id, json) }
+    case .rendered(_, let metrics): metricsPage.rendered(metrics)
     case .peerResponse(let id, let status, let body): answeredByPeer(id, status, body)
     case .forwarded(let request): turn.serve(request)
     case .relayed(let call): relay.serve(call)

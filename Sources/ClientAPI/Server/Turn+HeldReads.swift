@@ -77,6 +77,21 @@ extension Turn {
     return false
   }
 
+  /// The same for a long page over HTTP/2, which is refused at once. HTTP/1.1 answers one after the other.
+  func admits(_ exchange: HTTPExchange) -> Bool {
+    guard let stream = exchange.stream, let connection = exchange.connection else { return true }
+    guard hasRoomForRead(connection) else {
+      exchange.respond(
+        PageResponse(
+          error: 429,
+          "apus: too many answers wait for this connection: ask for fewer at a time, or raise --read-window"
+        ))
+      return false
+    }
+    stream.weigh(AnswerWeight.list)
+    return true
+  }
+
   fileprivate func hasRoomForRead(_ connection: ClientConnection) -> Bool {
     connection.session?.weightOfCalls ?? 0 < settings.readWindow
   }

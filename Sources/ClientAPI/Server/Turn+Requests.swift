@@ -258,7 +258,7 @@ extension Turn {
       }
       call.reply(first, rest: reply.rest)
     case (_, .message(let first)) where !reply.rest.isEmpty:
-      waiter.answer(.message(first + reply.rest.joined()))
+      waiter.answer(.message(Bytes(joining: [first] + reply.rest)))
     default: waiter.answer(reply.outcome)
     }
   }

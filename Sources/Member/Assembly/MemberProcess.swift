@@ -67,11 +67,12 @@ final class MemberProcess {
     // Not waited for at the end: a file that is half written then is removed at the next start.
     let exportThread = try ThreadExecutor(name: "apus-export")
     let jsonThread = try ThreadExecutor(name: "apus-json")
+    let metricsThread = try ThreadExecutor(name: "apus-metrics")
     let wiring = MemberWiring(
       configuration: configuration, storage: storage, snapshotDirectory: loader.snapshotDirectory,
       loop: loop, clientLoops: clientLoops, logThread: logThread, storeThread: storeThread,
       backendThread: backendThread,
-      exportThread: exportThread, jsonThread: jsonThread,
+      exportThread: exportThread, jsonThread: jsonThread, metricsThread: metricsThread,
       log: log, metrics: metrics, security: security, fatal: fatal, auth: auth,
       servers: ServerInboxes(threads))
     let member = try wiring.start()

@@ -19,7 +19,7 @@ extension MemberWiring {
     let host = MemberServerHost(
       member: storage.member, raftNode: raft, keyValueStore: store, peers: peers,
       streamer: streamer.inbox, services: servicesInbox, quota: quotaInbox,
-      supervisor: supervisorInbox, jsonThread: jsonThread,
+      supervisor: supervisorInbox, jsonThread: jsonThread, metricsThread: metricsThread,
       servers: servers, busy: ServersWithConnections(servers.inboxes.count))
     return zip(servers.inboxes, serverLoops).enumerated().map { number, place in
       ClientServer(

@@ -22,6 +22,7 @@ struct MemberWiring {
   let backendThread: ThreadExecutor
   let exportThread: ThreadExecutor
   let jsonThread: ThreadExecutor
+  let metricsThread: ThreadExecutor
   let log: EtcdLogger
   let metrics: MemberMetrics
   let security: MemberSecurity

@@ -18,6 +18,7 @@ struct MemberServerHost: ServerHost {
   let supervisor: Inbox<SupervisorInput>
   /// Writes the JSON of large answers.
   let jsonThread: ThreadExecutor
+  let metricsThread: ThreadExecutor
   let servers: ServerInboxes
   let busy: ServersWithConnections
 
@@ -45,7 +46,12 @@ struct MemberServerHost: ServerHost {
     quota.send(.exceeded(alarmIsRaised: storeStatus.alarms.hasNoSpace(of: member)))
   }
 
-  func runAside(_ work: @escaping @Sendable () -> Void) { jsonThread.execute(work) }
+  func runAside(_ thread: SideThread, _ work: @escaping @Sendable () -> Void) {
+    switch thread {
+    case .json: jsonThread.execute(work)
+    case .metrics: metricsThread.execute(work)
+    }
+  }
 
   func connectionsEnded(of server: Int) {
     if busy.isLast(server) { supervisor.send(.connectionsIdle) }

@@ -146,6 +146,8 @@ struct MetricsText {
   }
 
   private(set) var bytes: [UInt8] = []
+  /// Most histograms have the same bounds.
+  private var boundTexts: [[Double]: [String]] = [:]
 
   init() { bytes.reserveCapacity(256 * 1024) }
 
@@ -207,8 +209,10 @@ struct MetricsText {
   mutating func histogram(
     _ name: String, _ labels: [Label], _ bounds: [Double], _ snapshot: Histogram.Snapshot
   ) {
-    for (bound, count) in zip(bounds, snapshot.cumulative) {
-      sample(name, suffix: "_bucket", labels, bound: Self.number(bound), Double(count))
+    let texts = boundTexts[bounds] ?? bounds.map(Self.number)
+    boundTexts[bounds] = texts
+    for (bound, count) in zip(texts, snapshot.cumulative) {
+      sample(name, suffix: "_bucket", labels, bound: bound, Double(count))
     }
     let total = Double(snapshot.cumulative.last ?? 0)
     sample(name, suffix: "_bucket", labels, bound: "+Inf", total)
@@ -221,7 +225,7 @@ struct MetricsText {
   static func number(_ value: Double) -> String {
     if value.isNaN { return "NaN" }
     if value.isInfinite { return value < 0 ? "-Inf" : "+Inf" }
-    if value == 0 { return "0" }
+    if value.magnitude < 1e6, let whole = Int(exactly: value) { return String(whole) }
     let sign = value < 0 ? "-" : ""
     let (digits, exponent) = shortestDigits(value.magnitude)
     if exponent < -4 || exponent >= 6 {

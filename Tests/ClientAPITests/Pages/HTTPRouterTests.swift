@@ -14,6 +14,7 @@ import Testing
   @Test func metricsAddressesServeNothingElse() throws {
     let server = try TestServer()
     let metrics = server.request("/metrics", onMetricsAddress: true)
+    server.finishWorkAside()
     #expect(metrics.status == 200)
     #expect(metrics.text.contains("etcd_server_has_leader 1\n"))
     #expect(server.request("/version", onMetricsAddress: true).status == 404)

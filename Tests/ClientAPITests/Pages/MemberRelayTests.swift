@@ -60,6 +60,7 @@ import Testing
   @Test func metricsComeWithTheTime() throws {
     let server = try server()
     let own = ask(server, "/ui/members/1/metrics")
+    server.finishWorkAside()
     #expect(own.text.hasPrefix("# ") && own.text.contains(" GMT\n"))
     #expect(own.text.contains("etcd_server_has_leader 1"))
     #expect(server.member.posts.isEmpty)
@@ -71,6 +72,7 @@ import Testing
     #expect(other.text == "# now\na 1\n")
 
     server.receive(.relayed(call("/metrics")))
+    server.finishWorkAside()
     guard case .message(let page)? = server.member.peerAnswers.first?.outcome else {
       return #expect(Bool(false), "it was not answered")
     }

@@ -3,9 +3,11 @@ import Testing
 @testable import ClientAPI
 
 struct ReadPaceTests {
-  private func receive(_ byteCount: Int, messages: Int, _ pace: inout ReadPace) -> Int {
+  private func receive(
+    _ byteCount: Int, messages: Int, took: Duration = .zero, _ pace: inout ReadPace
+  ) -> Int {
     for _ in 0..<messages { pace.countMessage() }
-    pace.received(byteCount: byteCount)
+    pace.received(byteCount: byteCount, took: took)
     return pace.bytesPerTurn
   }
 
@@ -17,5 +19,14 @@ struct ReadPaceTests {
     #expect(receive(13, messages: 0, &pace) == 6400 * 128)
     #expect(receive(300, messages: 1, &pace) == 300 * 128)
     #expect(receive(500, messages: 100, &pace) == 4096)
+  }
+
+  @Test func fewerOfThoseThatTakeLong() {
+    var pace = ReadPace()
+    #expect(receive(16_000, messages: 10, took: .milliseconds(16), &pace) == 2000)
+    #expect(receive(2000, messages: 1, took: .seconds(1), &pace) == 512)
+    // A long message makes room for itself.
+    #expect([512, 512, 1024].map { receive($0, messages: 0, &pace) } == [512, 1024, 2048])
+    #expect(receive(512, messages: 2, took: .microseconds(10), &pace) == 256 * 128)
   }
 }

@@ -69,7 +69,10 @@ final class TestMember: ServerHost, @unchecked Sendable {
   }
 
   func quotaExceeded() { quotaReports += 1 }
-  func runAside(_ work: @escaping @Sendable () -> Void) { executor.execute(work) }
+  func runAside(_ thread: SideThread, _ work: @escaping @Sendable () -> Void) {
+    executor.execute(work)
+  }
+  func finishWorkAside() { executor.run() }
   func connectionsEnded(of server: Int) {}
 
   // MARK: - What has arrived since the last look

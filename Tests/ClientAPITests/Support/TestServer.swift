@@ -42,6 +42,12 @@ final class TestServer: @unchecked Sendable {
   /// Hands on what the workers have answered.
   func takeAnswers() { answers.run() }
 
+  /// Other threads do what they were given, and the server hears of it.
+  func finishWorkAside() {
+    member.finishWorkAside()
+    takeAnswers()
+  }
+
   /// Makes a call. One that takes a single message gets `message` as that; a stream may get more by `send`.
   @discardableResult
   func call(

@@ -70,7 +70,7 @@ final class ClientConnection: GRPCServerDelegate {
     guard !isClosed, !isLingering else { return }
     guard sniffer == nil else { return sniff(bytes, now: now) }
     defer {
-      pace.received(byteCount: bytes.count)
+      pace.received(byteCount: bytes.count, took: endpoint.services.turn.host.now - now)
       stream.readBytesPerTurn = pace.bytesPerTurn
     }
     if let session {
@@ -123,6 +123,7 @@ final class ClientConnection: GRPCServerDelegate {
     guard !isClosed else { return }
     defer { serveHeldReads() }
     if let session {
+      session.compressSlice()
       var left = Self.outputBytesPerTurn
       while session.wantsWrite, stream.queuedBytes < Self.outputBytesMax {
         guard left > 0 else { return goOnLater() }
@@ -131,7 +132,8 @@ final class ClientConnection: GRPCServerDelegate {
         left -= count
         longAnswerBytes = max(0, longAnswerBytes - count)
       }
-      if session.isFinished { sessionEnded(session) }
+      if session.isFinished { return sessionEnded(session) }
+      if session.isCompressing { goOnLater() }
     } else {
       http1?.flush()
     }
@@ -267,6 +269,7 @@ final class ClientConnection: GRPCServerDelegate {
 
   /// A request has arrived.
   func begin(_ exchange: HTTPExchange) {
+    pace.countMessage()
     exchange.commonHeaders = commonHeaders(exchange.headers)
     if endpoint.protocols == .metrics {
       endpoint.services.http.serveMetrics(exchange)

@@ -1,20 +1,38 @@
-/// How much of a connection is read in a turn of the loop: about as many messages for all, however long they are.
+import Base
+
+/// How much of a connection is read in a turn of the loop: about as many messages for all, however long they are,
+/// and fewer of those that take long.
 ///
 /// What is more waits in the kernel and in the client, and holds up no other connection.
 struct ReadPace {
   static let messagesPerTurn = 128
+  private static let timePerTurn: Duration = .milliseconds(2)
   private static let bytesMin = 4 << 10
+  private static let bytesMinWhenSlow = 512
+  /// Frames that are no messages may come for ever.
+  private static let spentBytesMax = 1 << 30
 
   private(set) var bytesPerTurn = 16 << 10
   private var messageCount = 0
+  /// What the last messages allow by the time that they took.
+  private var bytesInTime = Int.max
+  /// Since a message was last completed.
+  private var spent: (bytes: Int, time: Duration) = (0, .zero)
 
   mutating func countMessage() { messageCount += 1 }
 
-  /// The messages counted since the last call were completed by these bytes. The next are taken to be as long.
-  mutating func received(byteCount: Int) {
+  /// The messages counted since the last call were completed by these bytes. The next are taken to be as long, and as slow.
+  mutating func received(byteCount: Int, took: Duration) {
+    spent = (min(spent.bytes + byteCount, Self.spentBytesMax), spent.time + took)
     let fitting = byteCount * Self.messagesPerTurn / max(1, messageCount)
-    // A part of a message, or a frame of the protocol's own, does not show that messages are short.
-    bytesPerTurn = max(fitting, messageCount == 0 ? bytesPerTurn : Self.bytesMin)
-    messageCount = 0
+    guard messageCount > 0 else {
+      // A part of a message, or a frame of the protocol's own, shows neither that messages are short nor that they are quick.
+      return bytesPerTurn = max(bytesPerTurn, min(fitting, max(bytesInTime, spent.bytes)))
+    }
+    let inTime =
+      spent.bytes * Int(Self.timePerTurn.nanoseconds) / max(1, Int(spent.time.nanoseconds))
+    bytesInTime = max(inTime, Self.bytesMinWhenSlow)
+    bytesPerTurn = min(max(fitting, Self.bytesMin), bytesInTime)
+    (messageCount, spent) = (0, (0, .zero))
   }
 }

@@ -56,7 +56,7 @@ final class SimulatedServerHost: ServerHost {
 
   // No member has a quota, and no call comes as JSON or over a connection.
   func quotaExceeded() {}
-  func runAside(_ work: @escaping @Sendable () -> Void) { work() }
+  func runAside(_ thread: SideThread, _ work: @escaping @Sendable () -> Void) { work() }
   func connectionsEnded(of server: Int) {}
 }
 
