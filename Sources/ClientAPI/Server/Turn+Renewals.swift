@@ -10,12 +10,15 @@ import StoreActor
 /// must not let leases expire: after a whole tick it is answered by ``SharedLeases``, and so are all that follow a slow one
 /// until the store has caught up. etcd 3.7 renews a lease that it knows at once (`LeaseRenew` in v3_server.go).
 struct OpenRenewals {
+  fileprivate let slowAfter: Duration
   /// Since the last tick, and before. Most have been answered.
   fileprivate var recent: [StoreRead] = []
   fileprivate var older: [StoreRead] = []
   fileprivate var isStoreHeldUp = false
   /// Asked in this turn while it is. Answered at once, the renewals that wait on a stream would nest.
   fileprivate var unsent = FirstInFirstOut<(read: StoreRead, freshness: Freshness)>()
+
+  init(tickInterval: Duration) { slowAfter = tickInterval / 10 }
 
   var hasUnsent: Bool { unsent.count > 0 }
 }
@@ -26,7 +29,7 @@ extension Turn {
     _ kind: StoreRead.Kind, _ freshness: Freshness, caller: AuthCaller?,
     then step: @escaping (StoreReply.Outcome) -> Void
   ) {
-    let slowAt = now + settings.tickInterval / 10
+    let slowAt = now + renewals.slowAfter
     let waiter = Waiter.step(nil) { outcome in
       // A stream's renewals go one after the other: each waiting as long, they would fall behind.
       if self.now > slowAt, self.settings.renewsWithoutStore { self.noteHeldUpStore() }

@@ -48,7 +48,7 @@ final class Turn {
   @exclusivity(unchecked) var readRounds: ReadCoordinator
   /// Since the last tick.
   @exclusivity(unchecked) var hasReadLocally = false
-  @exclusivity(unchecked) var renewals = OpenRenewals()
+  @exclusivity(unchecked) var renewals: OpenRenewals
   var stall: StallGuard
   var applyLag = ApplyLag()
   @exclusivity(unchecked) var heldWrites = HeldWrites()
@@ -82,6 +82,7 @@ final class Turn {
     ids = RequestIDGenerator(
       member: settings.member, startedAt: startedAt, origin: number)
     shares = WriteShares(windowBytes: settings.writeWindowBytes)
+    renewals = OpenRenewals(tickInterval: settings.tickInterval)
     stall = StallGuard(tickInterval: settings.tickInterval)
     readRounds = ReadCoordinator(giveUpAfter: settings.requestTimeout)
     authenticator = Authenticator(auth)

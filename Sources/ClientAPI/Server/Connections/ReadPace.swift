@@ -7,10 +7,10 @@ import Base
 struct ReadPace {
   static let messagesPerTurn = 128
   private static let timePerTurn: Duration = .milliseconds(2)
+  /// Less says more of the caches than of the messages.
+  private static let tellingTime: Duration = .microseconds(500)
   private static let bytesMin = 4 << 10
   private static let bytesMinWhenSlow = 512
-  /// Frames that are no messages may come for ever.
-  private static let spentBytesMax = 1 << 30
 
   private(set) var bytesPerTurn = 16 << 10
   private var messageCount = 0
@@ -23,16 +23,18 @@ struct ReadPace {
 
   /// The messages counted since the last call were completed by these bytes. The next are taken to be as long, and as slow.
   mutating func received(byteCount: Int, took: Duration) {
-    spent = (min(spent.bytes + byteCount, Self.spentBytesMax), spent.time + took)
+    spent = (spent.bytes + byteCount, spent.time + took)
     let fitting = byteCount * Self.messagesPerTurn / max(1, messageCount)
     guard messageCount > 0 else {
       // A part of a message, or a frame of the protocol's own, shows neither that messages are short nor that they are quick.
       return bytesPerTurn = max(bytesPerTurn, min(fitting, max(bytesInTime, spent.bytes)))
     }
-    let inTime =
-      spent.bytes * Int(Self.timePerTurn.nanoseconds) / max(1, Int(spent.time.nanoseconds))
-    bytesInTime = max(inTime, Self.bytesMinWhenSlow)
+    bytesInTime = spent.time < Self.tellingTime ? .max : bytesWithinTurn
     bytesPerTurn = min(max(fitting, Self.bytesMin), bytesInTime)
     (messageCount, spent) = (0, (0, .zero))
+  }
+
+  private var bytesWithinTurn: Int {
+    max(Int(Double(spent.bytes) * (Self.timePerTurn / spent.time)), Self.bytesMinWhenSlow)
   }
 }
