@@ -114,3 +114,21 @@ def test_compressed_and_in_json_it_is_the_same(api, cluster):
     assert [base64.b64decode(row["value"]) for row in json.loads(text)["kvs"]] == [row.value for row in expected.kvs]
     by_http2 = subprocess.run(["curl", "-sS", "--max-time", "60", "--http2-prior-knowledge", "-d", body, url], capture_output=True, check=True)
     assert digest(by_http2.stdout) == digest(text)
+
+
+def test_streams_in_json_over_http2_go_on_to_their_end(api):
+    """Of messages that are written on another thread, and each too short for the connection to tell when it has left."""
+    with Cluster(("apus",)) as cluster:
+        kv, url = stub(api, cluster), f"{cluster.members[0].client_url}/v3"
+        curl = ["curl", "-sSN", "--max-time", "30", "--http2-prior-knowledge", "-d"]
+        with subprocess.Popen([*curl, '{"create_request": {"key": "aw=="}}', f"{url}/watch"], stdout=subprocess.PIPE) as watch:
+            assert json.loads(watch.stdout.readline())["result"]["created"]
+            for call in [kv.Put.future(api.rpc.PutRequest(key=b"k", value=b"v" * 17_000), timeout=30) for _ in range(300)]:
+                call.result()
+            count = 0
+            while count < 300:
+                count += len(json.loads(watch.stdout.readline())["result"]["events"])
+            watch.terminate()
+        lines = subprocess.run([*curl, "{}", f"{url}/maintenance/snapshot"], capture_output=True, check=True).stdout.splitlines()
+        *file, checksum = (base64.b64decode(json.loads(line)["result"]["blob"]) for line in lines)
+        assert hashlib.sha256(b"".join(file)).digest() == checksum

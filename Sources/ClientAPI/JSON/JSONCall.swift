@@ -218,7 +218,10 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     aside.count -= 1
     aside.bytes -= messageBytes
     deliver(json)
-    if aside.count == 0, !isOver, let ending { end(ending) }
+    guard !isOver else { return }
+    if aside.count == 0, let ending { return end(ending) }
+    // HTTP/2 tells only of what has been above this mark on the connection itself.
+    if queuedBytes <= services.turn.session.writableLowBytes { writable() }
   }
 
   private func deliver(_ json: Bytes?) {
