@@ -139,7 +139,7 @@ def test_requests_ahead_on_http1_wait_for_earlier_answers_to_be_taken():
             assert answers.read().count(b"HTTP/1.1 200 OK") == 1000
 
 
-def test_a_flood_of_scrapes_is_bounded_and_holds_up_no_put(api):
+def test_a_flood_of_scrapes_is_bounded(api):
     with Cluster(("apus",)) as cluster, contextlib.closing(Connection(cluster.endpoints[0])) as greedy:
         member, = cluster.members
         greedy.send_all(b"/metrics", [b""] * 3000, form=json_request)
