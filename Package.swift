@@ -1,4 +1,4 @@
-// swift-tools-version: 6.1
+// swift-tools-version: 6.2
 import PackageDescription
 
 let settings: [SwiftSetting] = [
@@ -36,139 +36,180 @@ let package = Package(
     .executable(name: "apus-bench", targets: ["apus-bench"]),
   ],
   dependencies: [
-    // What EtcdClient needs leaves room for the choice of those who import it.
+    // No exact versions, because a package that imports EtcdClient inherits every requirement here.
     .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0"),
     .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
-    .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
-    .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", exact: "0.2.0"),
+    .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
+    .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
   ],
   targets: [
+    // SwiftPM needs target names to be unique across a package and all its dependencies. A target
+    // whose folder has a common name (HTTP, CZlib) therefore has "Apus" in its own.
+
     // System libraries: a header and a module map each.
-    .systemLibrary(name: "CLibUV", pkgConfig: "libuv", providers: [.apt(["libuv1-dev"])]),
     .systemLibrary(
-      name: "CNGHTTP2", pkgConfig: "libnghttp2", providers: [.apt(["libnghttp2-dev"])]),
-    .systemLibrary(name: "CLMDB", providers: [.apt(["liblmdb-dev"])]),
-    .systemLibrary(name: "COpenSSL", pkgConfig: "libssl", providers: [.apt(["libssl-dev"])]),
-    .systemLibrary(name: "CCrypt", providers: [.apt(["libcrypt-dev"])]),
-    .systemLibrary(name: "CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
-    .systemLibrary(name: "CHTTPParser", providers: [.apt(["libhttp-parser-dev"])]),
+      name: "CApusLibUV", path: "Sources/CLibUV", pkgConfig: "libuv",
+      providers: [.apt(["libuv1-dev"])]),
     .systemLibrary(
-      name: "CLibYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
-    .systemLibrary(name: "CResolver"),
-    .systemLibrary(name: "CIntrinsics"),
+      name: "CApusNGHTTP2", path: "Sources/CNGHTTP2", pkgConfig: "libnghttp2",
+      providers: [.apt(["libnghttp2-dev"])]),
+    .systemLibrary(name: "CApusLMDB", path: "Sources/CLMDB", providers: [.apt(["liblmdb-dev"])]),
+    .systemLibrary(
+      name: "CApusOpenSSL", path: "Sources/COpenSSL", pkgConfig: "libssl",
+      providers: [.apt(["libssl-dev"])]),
+    .systemLibrary(name: "CApusCrypt", path: "Sources/CCrypt", providers: [.apt(["libcrypt-dev"])]),
+    .systemLibrary(
+      name: "CApusZlib", path: "Sources/CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]
+    ),
+    .systemLibrary(
+      name: "CApusHTTPParser", path: "Sources/CHTTPParser",
+      providers: [.apt(["libhttp-parser-dev"])]),
+    .systemLibrary(
+      name: "CApusLibYAML", path: "Sources/CLibYAML", pkgConfig: "yaml-0.1",
+      providers: [.apt(["libyaml-dev"])]),
+    .systemLibrary(name: "CApusResolver", path: "Sources/CResolver"),
+    .systemLibrary(name: "CApusIntrinsics", path: "Sources/CIntrinsics"),
 
     // Libraries, lowest first: each imports only what stands above it here.
-    .target(name: "Base", dependencies: ["CIntrinsics"], swiftSettings: settings + inlining),
     .target(
-      name: "EtcdAPI", dependencies: ["Base", protobuf],
+      name: "ApusBase", dependencies: ["CApusIntrinsics"], path: "Sources/Base",
+      swiftSettings: settings + inlining),
+    .target(
+      name: "EtcdAPI", dependencies: ["ApusBase", protobuf],
       swiftSettings: [.swiftLanguageMode(.v6)]),
-    .target(name: "YAML", dependencies: ["CLibYAML"], swiftSettings: settings),
     .target(
-      name: "Actors", dependencies: ["Base", "CIntrinsics", "CLibUV", "CResolver"],
-      swiftSettings: settings + inlining),
+      name: "ApusYAML", dependencies: ["CApusLibYAML"], path: "Sources/YAML",
+      swiftSettings: settings),
     .target(
-      name: "TLS", dependencies: ["Base", "Actors", "COpenSSL"], swiftSettings: settings),
+      name: "ApusActors",
+      dependencies: ["ApusBase", "CApusIntrinsics", "CApusLibUV", "CApusResolver"],
+      path: "Sources/Actors", swiftSettings: settings + inlining),
     .target(
-      name: "HTTP", dependencies: ["Base", "CNGHTTP2", "CZlib", "CHTTPParser"],
-      swiftSettings: settings + inlining),
+      name: "ApusTLS", dependencies: ["ApusBase", "ApusActors", "CApusOpenSSL"],
+      path: "Sources/TLS", swiftSettings: settings),
     .target(
-      name: "RaftActor", dependencies: ["Base", "Actors", "CIntrinsics"],
+      name: "ApusHTTP", dependencies: ["ApusBase", "CApusNGHTTP2", "CApusZlib", "CApusHTTPParser"],
+      path: "Sources/HTTP", swiftSettings: settings + inlining),
+    .target(
+      name: "RaftActor", dependencies: ["ApusBase", "ApusActors", "CApusIntrinsics"],
       swiftSettings: settings + inlining),
     .target(
       name: "StoreActor",
       dependencies: [
-        "Base", "EtcdAPI", "Actors", "RaftActor", "CIntrinsics", "CLMDB", "COpenSSL", "CCrypt",
+        "ApusBase", "EtcdAPI", "ApusActors", "RaftActor", "CApusIntrinsics", "CApusLMDB",
+        "CApusOpenSSL", "CApusCrypt",
         protobuf,
       ],
       swiftSettings: settings + inlining),
     .target(
-      name: "Observability", dependencies: ["Base", "Actors", "HTTP"],
-      swiftSettings: settings + inlining),
+      name: "ApusObservability", dependencies: ["ApusBase", "ApusActors", "ApusHTTP"],
+      path: "Sources/Observability", swiftSettings: settings + inlining),
     .target(
-      name: "Configuration",
-      dependencies: ["Base", "Actors", "Observability", "TLS", "YAML", "COpenSSL"],
-      swiftSettings: settings),
-    .target(
-      name: "PeerTransport",
+      name: "ApusConfiguration",
       dependencies: [
-        "Base", "Actors", "TLS", "HTTP", "Observability", "Configuration", "RaftActor",
+        "ApusBase", "ApusActors", "ApusObservability", "ApusTLS", "ApusYAML", "CApusOpenSSL",
       ],
-      swiftSettings: settings),
+      path: "Sources/Configuration", swiftSettings: settings),
+    .target(
+      name: "ApusPeerTransport",
+      dependencies: [
+        "ApusBase", "ApusActors", "ApusTLS", "ApusHTTP", "ApusObservability", "ApusConfiguration",
+        "RaftActor",
+      ],
+      path: "Sources/PeerTransport", swiftSettings: settings),
     // Judges a cluster by its figures, for apusctl and the page.
-    .target(name: "Diagnosis", dependencies: ["Base"], swiftSettings: settings + unoptimised),
     .target(
-      name: "ClientAPI",
+      name: "ApusDiagnosis", dependencies: ["ApusBase"], path: "Sources/Diagnosis",
+      swiftSettings: settings + unoptimised),
+    .target(
+      name: "ApusClientAPI",
       dependencies: [
-        "Base", "EtcdAPI", "Actors", "TLS", "HTTP", "Observability", "Configuration", "RaftActor",
-        "StoreActor", "Diagnosis", "COpenSSL", protobuf,
+        "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusObservability",
+        "ApusConfiguration", "RaftActor",
+        "StoreActor", "ApusDiagnosis", "CApusOpenSSL", protobuf,
       ],
+      path: "Sources/ClientAPI",
       // In the program by way of Pages/Generated (scripts/embed-ui).
       exclude: ["Pages/UI"], swiftSettings: settings),
     .target(
-      name: "Member",
+      name: "ApusMember",
       dependencies: [
-        "Base", "EtcdAPI", "Actors", "TLS", "HTTP", "Observability", "Configuration", "RaftActor",
-        "StoreActor", "PeerTransport", "ClientAPI", "CIntrinsics", protobuf,
+        "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusObservability",
+        "ApusConfiguration", "RaftActor",
+        "StoreActor", "ApusPeerTransport", "ApusClientAPI", "CApusIntrinsics", protobuf,
       ],
-      swiftSettings: settings),
+      path: "Sources/Member", swiftSettings: settings),
     .target(
       name: "EtcdClient",
-      dependencies: ["Base", "EtcdAPI", "Actors", "TLS", "HTTP", "CNGHTTP2", protobuf, logging],
+      dependencies: [
+        "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "CApusNGHTTP2", protobuf,
+        logging,
+      ],
       swiftSettings: settings),
 
     // What the command line tools share: flags, help, forms of output.
-    .target(name: "CommandKit", dependencies: ["Base"], swiftSettings: settings),
+    .target(
+      name: "ApusCommandKit", dependencies: ["ApusBase"], path: "Sources/CommandKit",
+      swiftSettings: settings),
     // Commands on snapshot files that more than one of them has.
     .target(
-      name: "SnapshotCommands", dependencies: ["Base", "CommandKit", "StoreActor"],
-      swiftSettings: settings),
+      name: "ApusSnapshotCommands", dependencies: ["ApusBase", "ApusCommandKit", "StoreActor"],
+      path: "Sources/SnapshotCommands", swiftSettings: settings),
 
     .target(
-      name: "Simulation",
+      name: "ApusSimulation",
       dependencies: [
-        "Base", "EtcdAPI", "Actors", "HTTP", "Observability", "RaftActor", "StoreActor",
-        "ClientAPI", protobuf,
+        "ApusBase", "EtcdAPI", "ApusActors", "ApusHTTP", "ApusObservability", "RaftActor",
+        "StoreActor",
+        "ApusClientAPI", protobuf,
       ],
-      swiftSettings: settings),
+      path: "Sources/Simulation", swiftSettings: settings),
 
     // Programs.
     .executableTarget(
-      name: "apus", dependencies: ["Base", "Member", "Configuration", "CommandKit"],
+      name: "apus",
+      dependencies: ["ApusBase", "ApusMember", "ApusConfiguration", "ApusCommandKit"],
       swiftSettings: settings),
     .executableTarget(
       name: "apusctl",
       dependencies: [
-        "CommandKit", "Diagnosis", "SnapshotCommands", "EtcdClient", "EtcdAPI", "Base", "Actors",
-        "TLS", protobuf,
+        "ApusCommandKit", "ApusDiagnosis", "ApusSnapshotCommands", "EtcdClient", "EtcdAPI",
+        "ApusBase", "ApusActors",
+        "ApusTLS", protobuf,
       ],
       swiftSettings: settings),
     .executableTarget(
       name: "apusutl",
       dependencies: [
-        "CommandKit", "SnapshotCommands", "Member", "Configuration", "Observability", "RaftActor",
-        "StoreActor", "EtcdAPI", "Base", protobuf,
+        "ApusCommandKit", "ApusSnapshotCommands", "ApusMember", "ApusConfiguration",
+        "ApusObservability", "RaftActor",
+        "StoreActor", "EtcdAPI", "ApusBase", protobuf,
       ],
       swiftSettings: settings),
     .executableTarget(
       name: "launcher",
       dependencies: [
-        "Actors", "Base", "TLS", "EtcdAPI", "EtcdClient", "Configuration", arguments,
+        "ApusActors", "ApusBase", "ApusTLS", "EtcdAPI", "EtcdClient", "ApusConfiguration",
+        arguments,
         protobuf,
       ],
       swiftSettings: settings + unoptimised),
     .executableTarget(
       name: "apus-bench",
       dependencies: [
-        "Actors", "Base", "EtcdAPI", "EtcdClient", "HTTP", "TLS", arguments, histogram,
+        "ApusActors", "ApusBase", "EtcdAPI", "EtcdClient", "ApusHTTP", "ApusTLS", arguments,
+        histogram,
       ],
       swiftSettings: settings),
     .executableTarget(
-      name: "simulate", dependencies: ["Simulation", "Base", arguments], swiftSettings: settings),
+      name: "simulate", dependencies: ["ApusSimulation", "ApusBase", arguments],
+      swiftSettings: settings),
     .executableTarget(
       name: "fuzz",
       dependencies: [
-        "Base", "EtcdAPI", "EtcdClient", "HTTP", "RaftActor", "StoreActor", "Configuration",
-        "ClientAPI", "Simulation", protobuf, arguments,
+        "ApusBase", "EtcdAPI", "EtcdClient", "ApusHTTP", "RaftActor", "StoreActor",
+        "ApusConfiguration",
+        "ApusClientAPI", "ApusSimulation", protobuf, arguments,
       ],
       swiftSettings: settings),
 
@@ -176,7 +217,7 @@ let package = Package(
     .executableTarget(
       name: "hot-paths",
       dependencies: [
-        "Base", "EtcdAPI", "EtcdClient", "HTTP", "RaftActor", "StoreActor", protobuf,
+        "ApusBase", "EtcdAPI", "EtcdClient", "ApusHTTP", "RaftActor", "StoreActor", protobuf,
       ],
       path: "Tests/Budget/HotPaths", swiftSettings: settings),
 
@@ -186,74 +227,88 @@ let package = Package(
       swiftSettings: settings),
 
     .target(
-      name: "TestSupport", dependencies: ["Actors", "Base"], path: "Tests/Support",
+      name: "ApusTestSupport", dependencies: ["ApusActors", "ApusBase"], path: "Tests/Support",
       swiftSettings: settings),
-    .testTarget(name: "YAMLTests", dependencies: ["YAML"], swiftSettings: settings),
+    .testTarget(name: "YAMLTests", dependencies: ["ApusYAML"], swiftSettings: settings),
     .testTarget(
-      name: "ActorsTests", dependencies: ["Actors", "Base"], swiftSettings: settings),
+      name: "ActorsTests", dependencies: ["ApusActors", "ApusBase"], swiftSettings: settings),
     .testTarget(
-      name: "TLSTests", dependencies: ["TLS", "Actors", "Base", "COpenSSL"],
-      swiftSettings: settings),
-    .testTarget(
-      name: "HTTPTests", dependencies: ["HTTP", "Base", "CNGHTTP2", "TestSupport"],
+      name: "TLSTests", dependencies: ["ApusTLS", "ApusActors", "ApusBase", "CApusOpenSSL"],
       swiftSettings: settings),
     .testTarget(
-      name: "RaftActorTests", dependencies: ["RaftActor", "Actors", "Base", "TestSupport"],
+      name: "HTTPTests", dependencies: ["ApusHTTP", "ApusBase", "CApusNGHTTP2", "ApusTestSupport"],
+      swiftSettings: settings),
+    .testTarget(
+      name: "RaftActorTests",
+      dependencies: ["RaftActor", "ApusActors", "ApusBase", "ApusTestSupport"],
       swiftSettings: settings),
     .testTarget(
       name: "StoreActorTests",
-      dependencies: ["StoreActor", "Actors", "Base", "EtcdAPI", "TestSupport", protobuf],
+      dependencies: [
+        "StoreActor", "ApusActors", "ApusBase", "EtcdAPI", "ApusTestSupport", protobuf,
+      ],
       swiftSettings: settings),
     .testTarget(
       name: "ObservabilityTests",
-      dependencies: ["Observability", "Configuration", "Base", "Actors"], swiftSettings: settings),
+      dependencies: ["ApusObservability", "ApusConfiguration", "ApusBase", "ApusActors"],
+      swiftSettings: settings),
     .testTarget(
-      name: "ConfigurationTests", dependencies: ["Configuration", "Observability", "Base", "TLS"],
+      name: "ConfigurationTests",
+      dependencies: ["ApusConfiguration", "ApusObservability", "ApusBase", "ApusTLS"],
       swiftSettings: settings),
     .testTarget(
       name: "PeerTransportTests",
       dependencies: [
-        "PeerTransport", "Observability", "Base", "Actors", "TLS", "HTTP", "RaftActor",
+        "ApusPeerTransport", "ApusObservability", "ApusBase", "ApusActors", "ApusTLS", "ApusHTTP",
+        "RaftActor",
       ],
       swiftSettings: settings),
     .testTarget(
       name: "ClientAPITests",
       dependencies: [
-        "ClientAPI", "Configuration", "Observability", "Base", "Actors", "HTTP", "RaftActor",
-        "StoreActor", "EtcdAPI", "TestSupport", protobuf,
+        "ApusClientAPI", "ApusConfiguration", "ApusObservability", "ApusBase", "ApusActors",
+        "ApusHTTP", "RaftActor",
+        "StoreActor", "EtcdAPI", "ApusTestSupport", protobuf,
       ],
       swiftSettings: settings),
     .testTarget(
       name: "MemberTests",
       dependencies: [
-        "Member", "ClientAPI", "PeerTransport", "Configuration", "Observability", "Base", "Actors",
-        "HTTP", "RaftActor", "StoreActor", "EtcdAPI", "TestSupport", protobuf,
+        "ApusMember", "ApusClientAPI", "ApusPeerTransport", "ApusConfiguration",
+        "ApusObservability", "ApusBase", "ApusActors",
+        "ApusHTTP", "RaftActor", "StoreActor", "EtcdAPI", "ApusTestSupport", protobuf,
       ],
       swiftSettings: settings),
     .testTarget(
       name: "EtcdClientTests",
-      dependencies: ["EtcdClient", "EtcdAPI", "Base", "Actors", "HTTP", protobuf, logging],
+      dependencies: [
+        "EtcdClient", "EtcdAPI", "ApusBase", "ApusActors", "ApusHTTP", protobuf, logging,
+      ],
       swiftSettings: settings),
     .testTarget(
-      name: "DiagnosisTests", dependencies: ["Diagnosis", "Base"], swiftSettings: settings),
+      name: "DiagnosisTests", dependencies: ["ApusDiagnosis", "ApusBase"], swiftSettings: settings),
     .testTarget(
       name: "ApusctlTests",
       dependencies: [
-        "apusctl", "CommandKit", "EtcdClient", "EtcdAPI", "Base", "Actors", protobuf,
+        "apusctl", "ApusCommandKit", "EtcdClient", "EtcdAPI", "ApusBase", "ApusActors", protobuf,
       ],
       swiftSettings: settings),
     .testTarget(
       name: "ApusutlTests",
       dependencies: [
-        "apusutl", "CommandKit", "SnapshotCommands", "Member", "RaftActor", "StoreActor", "Base",
+        "apusutl", "ApusCommandKit", "ApusSnapshotCommands", "ApusMember", "RaftActor",
+        "StoreActor", "ApusBase",
       ],
       swiftSettings: settings),
     .testTarget(
-      name: "SimulationTests", dependencies: ["Simulation", "Base", "RaftActor", "StoreActor"],
+      name: "SimulationTests",
+      dependencies: ["ApusSimulation", "ApusBase", "RaftActor", "StoreActor"],
       swiftSettings: settings),
     .testTarget(
       name: "launcherTests",
-      dependencies: ["launcher", "Configuration", "Actors", "Base", "TestSupport", arguments],
+      dependencies: [
+        "launcher", "ApusConfiguration", "ApusActors", "ApusBase", "ApusTestSupport", arguments,
+      ],
       swiftSettings: settings),
   ]
 )
@@ -261,7 +316,19 @@ let package = Package(
 // `swift build` makes all there is; scripts/build asks for what users start.
 if Context.environment["APUS_PROGRAMS"] == "users" {
   let forDevelopment = [
-    "Simulation", "simulate", "fuzz", "hot-paths", "client-examples", "TestSupport",
+    "ApusSimulation", "simulate", "fuzz", "hot-paths", "client-examples", "ApusTestSupport",
   ]
   package.targets.removeAll { $0.type == .test || forDevelopment.contains($0.name) }
+}
+
+// SwiftPM links all test targets into one program, whatever the filter. So `scripts/test unit
+// --filter` reduces the package to the targets that it names here, and their dependencies.
+if let wanted = Context.environment["APUS_TARGETS"]?.split(separator: " "), !wanted.isEmpty {
+  var needed = Set(wanted.map(String.init))
+  // Targets are listed after their dependencies, so one pass from the end finds them all.
+  for target in package.targets.reversed() where needed.contains(target.name) {
+    for case .byNameItem(let name, _) in target.dependencies { needed.insert(name) }
+  }
+  package.targets.removeAll { !needed.contains($0.name) }
+  package.products.removeAll { !needed.contains($0.name) }
 }

@@ -1,6 +1,6 @@
 // What an actor may ask of the thread it lives on: run a Swift job, a closure, or the drain of an inbox, in order.
 
-import CLibUV
+import CApusLibUV
 import Glibc
 
 /// A serial executor that also takes work that is not a Swift job.

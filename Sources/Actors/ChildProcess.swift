@@ -1,6 +1,6 @@
 // Child processes: start, output, signals, exit.
 
-import CLibUV
+import CApusLibUV
 import Glibc
 
 /// A program could not be started.

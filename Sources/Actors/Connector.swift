@@ -1,6 +1,6 @@
 // Opening a connection: name lookup, all addresses in turn, a time limit.
 
-import CLibUV
+import CApusLibUV
 import Glibc
 
 /// One attempt to connect. Loop thread only, checked; hence the unchecked conformance.

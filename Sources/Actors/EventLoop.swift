@@ -1,7 +1,7 @@
 // The libuv loop as a serial executor: sockets, timers and actors share one thread.
 
-import Base
-import CLibUV
+import ApusBase
+import CApusLibUV
 import Glibc
 import Synchronization
 

@@ -1,6 +1,6 @@
 // The names and addresses of /etc/hosts.
 
-import Base
+import ApusBase
 
 /// What `/etc/hosts` says, all of it: the C library gives an address the names of one line only, and
 /// does not find a name that is asked for with its final dot.

@@ -1,6 +1,6 @@
 // A listening TCP or Unix socket.
 
-import CLibUV
+import CApusLibUV
 import Glibc
 
 /// Accepts connections on the loop thread.

@@ -1,7 +1,7 @@
 // A timer on the loop.
 
-import Base
-import CLibUV
+import ApusBase
+import CApusLibUV
 
 /// Calls back on the loop thread after a delay, once or repeatedly.
 ///

@@ -1,5 +1,5 @@
-import Base
-import CLibUV
+import ApusBase
+import CApusLibUV
 import Glibc
 
 /// What the machine has for this process.

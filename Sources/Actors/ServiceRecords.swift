@@ -1,7 +1,7 @@
 // What DNS knows of services and hosts, asked for before a loop runs.
 
-import CLibUV
-import CResolver
+import CApusLibUV
+import CApusResolver
 import Glibc
 
 /// A host that offers a service, from a DNS record of type SRV.

@@ -1,6 +1,6 @@
 // Process signals as loop callbacks.
 
-import CLibUV
+import CApusLibUV
 
 /// Calls back on the loop thread for every arrival of one signal (several may be merged into one).
 ///

@@ -1,6 +1,6 @@
 // Where streams listen and connect, and how addresses are read and printed.
 
-import CLibUV
+import CApusLibUV
 import Glibc
 
 /// A place to listen on or connect to.

@@ -1,6 +1,6 @@
 // A connected TCP or Unix stream: bytes in by callback, bytes out with back-pressure.
 
-import CLibUV
+import CApusLibUV
 import Glibc
 
 /// A connected byte stream on an event loop.

@@ -1,7 +1,7 @@
 // Errors of sockets and processes, worded as Go words them, since etcd's users know those texts.
 
-import Base
-import CLibUV
+import ApusBase
+import CApusLibUV
 import Glibc
 
 /// An operation on a stream failed.

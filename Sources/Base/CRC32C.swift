@@ -1,4 +1,4 @@
-import CIntrinsics
+import CApusIntrinsics
 
 /// CRC-32C (Castagnoli), chained by value: `extend(extend(0, a), b) == extend(0, a + b)`.
 public enum CRC32C {

@@ -1,4 +1,4 @@
-import CIntrinsics
+import CApusIntrinsics
 
 /// Asks for memory that will be used soon, without waiting for it. Never faults.
 ///

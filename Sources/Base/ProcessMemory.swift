@@ -1,4 +1,4 @@
-import CIntrinsics
+import CApusIntrinsics
 import Glibc
 
 /// What this process takes of the machine.

@@ -1,6 +1,6 @@
 // What a command is, and how words find it.
 
-import Base
+import ApusBase
 
 /// A command or a group of commands.
 public struct CommandSpec: Sendable {

@@ -1,6 +1,6 @@
 // Standard input, output and error of the process.
 
-import Base
+import ApusBase
 import Glibc
 
 /// What was read up to a line end, which is not part of it, or to the end of the input.

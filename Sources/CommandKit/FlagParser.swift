@@ -1,6 +1,6 @@
 // Command line flags in pflag's grammar.
 
-import Base
+import ApusBase
 
 /// A flag that a command knows.
 public struct FlagSpec: Sendable {

@@ -1,6 +1,6 @@
 // The help of a command, in cobra's layout.
 
-import Base
+import ApusBase
 
 public enum HelpText {
   /// The whole help of the last command of `path`; the first is the root.

@@ -1,6 +1,6 @@
 // JSON as Go's encoding/json writes it.
 
-import Base
+import ApusBase
 
 /// One JSON object under construction. Members keep their order; those named `nonZero` are left out
 /// when they say nothing.

@@ -1,6 +1,6 @@
 // The forms of output.
 
-import Base
+import ApusBase
 
 public enum OutputFormat: String, Sendable {
   case simple, json, fields, table

@@ -1,6 +1,6 @@
 // What the process was started with.
 
-import Base
+import ApusBase
 import Glibc
 
 public enum ProcessInput {

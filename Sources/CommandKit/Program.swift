@@ -1,6 +1,6 @@
 // From words to an exit code.
 
-import Base
+import ApusBase
 
 /// A command line tool: its commands, and where they read and write.
 public struct Program: Sendable {

@@ -1,6 +1,6 @@
 // Rows of cells, and their box.
 
-import Base
+import ApusBase
 
 /// A header and rows of as many cells.
 public struct Table: Sendable, Equatable {

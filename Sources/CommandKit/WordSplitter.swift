@@ -1,6 +1,6 @@
 // Splitting a line into words, as in txn operations.
 
-import Base
+import ApusBase
 
 public enum WordSplitter {
   /// Words are `"..."` with Go's escapes, `'...'` as it stands, or runs of non-blanks that do not

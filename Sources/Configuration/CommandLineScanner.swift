@@ -1,5 +1,5 @@
-import Base
-import Observability
+import ApusBase
+import ApusObservability
 
 /// Applies a command line to the flag values, by the rules of Go's `flag` package.
 struct CommandLineScanner {

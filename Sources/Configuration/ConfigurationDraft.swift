@@ -1,6 +1,6 @@
-import Base
-import Observability
-import TLS
+import ApusBase
+import ApusObservability
+import ApusTLS
 
 /// Flag values on their way to a ``MemberConfiguration``: fills in derived defaults and checks
 /// everything in etcd's order, so that of several mistakes the same one is reported.

@@ -1,6 +1,6 @@
-internal import Base
-import Observability
-internal import YAML
+internal import ApusBase
+import ApusObservability
+internal import ApusYAML
 
 /// Reads etcd's configuration file into flag values.
 ///

@@ -1,4 +1,4 @@
-public import Actors
+public import ApusActors
 
 extension EtcdURL {
   /// Where a socket for this URL is bound.

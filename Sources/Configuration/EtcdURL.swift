@@ -1,5 +1,5 @@
-import Base
-public import Observability
+import ApusBase
+public import ApusObservability
 
 /// A URL of the forms etcd accepts for listening and advertising.
 ///

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// The feature gates of etcd 3.7 and which of them are on.
 public struct FeatureGates: Sendable, Equatable {

@@ -1,5 +1,5 @@
-import Base
-import Observability
+import ApusBase
+import ApusObservability
 
 /// Flag values on their way in, under present names and those of earlier releases, and what is to be said
 /// about them.

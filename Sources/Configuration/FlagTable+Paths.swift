@@ -1,4 +1,4 @@
-import Observability
+import ApusObservability
 
 extension FlagTable {
   /// A flag's text with each path in it replaced, for those who start a member in another folder than the

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// What one flag was set to.
 public enum FlagValue: Sendable, Equatable {

@@ -1,5 +1,5 @@
-public import Base
-import COpenSSL
+public import ApusBase
+import CApusOpenSSL
 
 /// Member and cluster ids by etcd's recipe, which mixed clusters and snapshots depend on.
 public enum Identity {

@@ -1,5 +1,5 @@
-import Base
-public import Observability
+import ApusBase
+public import ApusObservability
 
 extension LogRotation {
   private static let defaultMegabytes = 100

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 extension MemberConfiguration {
   /// Checks `--initial-cluster` for a member without a log and computes all ids.

@@ -1,5 +1,5 @@
-import Base
-import Observability
+import ApusBase
+import ApusObservability
 
 extension MemberConfiguration {
   /// Reads the command line, and either the environment or the configuration file.

@@ -1,5 +1,5 @@
-import Base
-public import Observability
+import ApusBase
+public import ApusObservability
 
 /// Everything one member process is told at its start, checked and with defaults filled in.
 public struct MemberConfiguration: Sendable {

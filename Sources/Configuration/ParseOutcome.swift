@@ -1,4 +1,4 @@
-public import Observability
+public import ApusObservability
 
 #if canImport(Glibc)
   import Glibc

@@ -1,6 +1,6 @@
-public import Base
+public import ApusBase
+import ApusYAML
 import Glibc
-import YAML
 
 extension ProcessEnvironment {
   /// A configuration file's text.

@@ -1,4 +1,4 @@
-public import TLS
+public import ApusTLS
 
 /// How one of a member's two ports is secured, as its flags say.
 public struct TransportSecurity: Sendable, Equatable {

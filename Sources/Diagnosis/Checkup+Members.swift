@@ -1,6 +1,6 @@
 // Whether everybody is there and agrees.
 
-import Base
+import ApusBase
 
 extension Checkup {
   /// What the leader still takes as caught up: etcd refuses writes when more has to be applied.

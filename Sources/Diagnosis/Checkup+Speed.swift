@@ -1,6 +1,6 @@
 // What makes requests wait.
 
-import Base
+import ApusBase
 
 extension Checkup {
   /// Fewer times than this say nothing about the slowest hundredth.

@@ -1,6 +1,6 @@
 // What is in the store, and how much of it.
 
-import Base
+import ApusBase
 
 extension Checkup {
   private static let quotaShareMax = 0.8

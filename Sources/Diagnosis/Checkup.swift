@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// What is wrong with a cluster, judged by its figures alone: no clock, no network.
 public struct Checkup: Sendable {

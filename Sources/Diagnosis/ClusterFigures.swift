@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// What is known of a cluster: the figures that a ``Checkup`` judges. Whoever asks the members fills them in.
 public struct ClusterFigures: Sendable {

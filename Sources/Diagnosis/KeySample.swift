@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// A few keys of a store, and its latest changes: enough to see large values and keys that everybody writes.
 public struct KeySample: Sendable {

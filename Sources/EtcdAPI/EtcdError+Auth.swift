@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 // Users, roles and permissions.
 

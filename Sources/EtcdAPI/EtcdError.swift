@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// An answer that is not the asked-for response: a status code and the text that clients match on.
 ///

@@ -1,7 +1,7 @@
 // What a client may choose.
 
+package import ApusTLS
 public import Logging
-package import TLS
 
 extension EtcdClient {
   /// Settings of a client. All have defaults.

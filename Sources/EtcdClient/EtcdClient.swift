@@ -1,8 +1,8 @@
 // The client: construction and life.
 
-package import Actors
+package import ApusActors
+import ApusHTTP
 import EtcdAPI
-import HTTP
 import SwiftProtobuf
 
 // Large for one type, so that a program has every call of etcd behind one name. They hold no state; folders go by service.

@@ -1,8 +1,8 @@
 // The one error type of the client.
 
-import Base
+import ApusBase
+import ApusHTTP
 package import EtcdAPI
-import HTTP
 
 /// A call that did not succeed.
 ///

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// The five bytes before every gRPC message: compressed flag, length in network order.
 public enum GRPCMessageFramer {

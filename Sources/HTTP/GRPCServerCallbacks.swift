@@ -1,4 +1,4 @@
-import CNGHTTP2
+import CApusNGHTTP2
 
 /// Header lists that every answer shares. They live as long as the process.
 enum GRPCServerFields {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// What the server sessions of one thread share: their configuration, and memory that none of them
 /// needs beyond one call.

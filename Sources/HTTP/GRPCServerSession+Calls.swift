@@ -1,5 +1,5 @@
-import Base
-import CNGHTTP2
+import ApusBase
+import CApusNGHTTP2
 
 // MARK: - Receiving
 

@@ -1,5 +1,5 @@
-public import Base
-import CNGHTTP2
+public import ApusBase
+import CApusNGHTTP2
 
 /// The server side of one HTTP/2 connection that carries gRPC. Bytes in, bytes out.
 ///

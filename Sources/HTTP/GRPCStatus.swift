@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// The outcome of a call: what the `grpc-status` and `grpc-message` trailers say.
 public struct GRPCStatus: Error, Equatable, Sendable, CustomStringConvertible {

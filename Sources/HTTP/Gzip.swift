@@ -1,4 +1,4 @@
-import CZlib
+import CApusZlib
 
 /// gzip, for compressed gRPC messages.
 public enum Gzip {

@@ -1,4 +1,4 @@
-import CHTTPParser
+import CApusHTTPParser
 
 /// http_parser with its callbacks turned into events. Server and client codec wrap it.
 final class HTTP1Parser {

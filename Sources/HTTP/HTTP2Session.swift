@@ -1,4 +1,4 @@
-import CNGHTTP2
+import CApusNGHTTP2
 
 /// What the sessions of both sides share: taking frames from nghttp2, and noticing the end.
 public class HTTP2Session {

@@ -1,4 +1,4 @@
-import CNGHTTP2
+import CApusNGHTTP2
 import Glibc
 
 /// Header names and values that never change, handed to nghttp2 without a copy.

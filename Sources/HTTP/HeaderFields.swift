@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// One header or metadata entry. HTTP/2 names are lower case.
 public struct HTTPField: Equatable, Sendable {

@@ -1,5 +1,5 @@
-import Base
-import CNGHTTP2
+import ApusBase
+import CApusNGHTTP2
 
 /// The header block being received. HTTP/2 sends one block at a time, and nearly always in one
 /// piece, so all sessions of a thread share one of these and its buffers.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Answers of one call that wait to be compressed. That takes a second for 50 MB, so it is done in slices.
 final class MessageCompressor {

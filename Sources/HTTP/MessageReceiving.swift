@@ -1,4 +1,4 @@
-import CNGHTTP2
+import CApusNGHTTP2
 
 /// A call as far as receiving goes.
 protocol ReceivingCall: AnyObject {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// How often a peer may ping: the server's side of gRPC keepalive.
 struct PingPolicy {

@@ -1,5 +1,5 @@
-public import Base
-import CNGHTTP2
+public import ApusBase
+import CApusNGHTTP2
 
 /// Takes the answers of a call that did not come over gRPC. See ``ServerCall/init(path:route:deadline:fields:owner:)``.
 public protocol LocalCallOwner: AnyObject {

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 public import RaftActor
 
 /// The member around a ``PeerTransport``, which hears what comes from other members.

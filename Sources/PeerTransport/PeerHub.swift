@@ -1,9 +1,9 @@
-import Actors
-import Base
-import HTTP
-import Observability
+import ApusActors
+import ApusBase
+import ApusHTTP
+import ApusObservability
+import ApusTLS
 import RaftActor
-import TLS
 
 /// What reaches the transport from other threads and actors.
 enum PeerInput: Sendable {

@@ -1,5 +1,5 @@
-public import Base
-public import Observability
+public import ApusBase
+public import ApusObservability
 import Synchronization
 
 /// What is counted of each peer, by etcd's names. Any thread; a short lock.

@@ -1,7 +1,7 @@
-public import Actors
-public import Base
-public import HTTP
-public import Observability
+public import ApusActors
+public import ApusBase
+public import ApusHTTP
+public import ApusObservability
 
 /// The actor that talks to the other members: etcd's peer protocol over HTTP/1.1.
 ///

@@ -1,8 +1,8 @@
-public import Actors
-public import Base
-public import HTTP
+public import ApusActors
+public import ApusBase
+public import ApusHTTP
+public import ApusTLS
 public import RaftActor
-public import TLS
 
 /// What the rest of the member asks of its ``PeerTransport``.
 public enum PeerCommand: Sendable {

@@ -1,5 +1,5 @@
-import Actors
-import Configuration
+import ApusActors
+import ApusConfiguration
 
 /// A peer's base URL: `http://host:port`, `https://host:port`, or a socket's file on the same machine,
 /// `unix://name:1` or `unixs:///run/m1.sock`.

@@ -1,7 +1,7 @@
-import Actors
-import Base
-import HTTP
-import Observability
+import ApusActors
+import ApusBase
+import ApusHTTP
+import ApusObservability
 import RaftActor
 
 /// Everything between this member and one other: two streams each way, POSTs, snapshots, probes.

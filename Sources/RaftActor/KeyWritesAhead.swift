@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Counts the last committed entries that wait for this member's disk and change nothing but keys.
 ///

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Tells when a leader has to give way because its log stands still.
 ///

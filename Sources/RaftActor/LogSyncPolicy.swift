@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Decides which thread writes a batch of the log: the LOG thread, or the loop in its place.
 ///

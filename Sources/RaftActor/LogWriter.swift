@@ -1,5 +1,5 @@
-public import Actors
-import Base
+public import ApusActors
+import ApusBase
 import Synchronization
 
 /// The actor that owns the write-ahead log: everything that queued up while it was syncing becomes

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// The member around a ``RaftNode``, which sees to what Raft decides.
 ///

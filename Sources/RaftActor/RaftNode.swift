@@ -1,5 +1,5 @@
-public import Actors
-public import Base
+public import ApusActors
+public import ApusBase
 import Synchronization
 
 /// What reaches a member's Raft: from clients, peers, the log, the store and the clock.

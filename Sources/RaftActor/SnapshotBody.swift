@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// The file that goes with a snapshot message, made while it is read. To hold it keeps the store from using room again.
 public protocol SnapshotBody: Sendable {

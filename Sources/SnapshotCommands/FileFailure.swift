@@ -1,7 +1,7 @@
 // Errors of files in the words of etcd's tools.
 
-import Base
-public import CommandKit
+import ApusBase
+public import ApusCommandKit
 import Glibc
 public import StoreActor
 

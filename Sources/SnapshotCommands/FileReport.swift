@@ -1,6 +1,6 @@
 // What an offline command has found out, in every form of output.
 
-public import CommandKit
+public import ApusCommandKit
 
 /// One row of values.
 public struct FileReport: Sendable {

@@ -1,7 +1,7 @@
 // snapshot status
 
-import Base
-public import CommandKit
+import ApusBase
+public import ApusCommandKit
 import StoreActor
 
 public enum SnapshotStatusCommand {

@@ -1,5 +1,5 @@
-public import Actors
-public import Base
+public import ApusActors
+public import ApusBase
 
 /// What the thread that owns the store's file is asked to do, in order.
 public enum BackendInput: Sendable {

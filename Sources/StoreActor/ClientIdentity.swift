@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Whose a request is, where clients take turns.
 public enum ClientIdentity: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// What waits, in a line for each client. The lines take turns.
 struct ClientLines<Element> {

@@ -1,5 +1,5 @@
-public import Actors
-public import Base
+public import ApusActors
+public import ApusBase
 
 /// When to compact by itself (`--auto-compaction-mode`, `--auto-compaction-retention`): a value
 /// machine with etcd's schedule.

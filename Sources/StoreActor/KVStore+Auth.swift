@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import EtcdAPI
 
 /// Who may read what. Asked in the same step that reads, so that nothing changes between the two.

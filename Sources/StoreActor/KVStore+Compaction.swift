@@ -1,5 +1,5 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import RaftActor
 
 // Removing what compaction has made superfluous, in slices between batches.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 // The hash of all that a compaction finds, taken before it removes anything. `HashKV` answers with it, as in
 // etcd: at a revision it says the same before, during and after a compaction there.

@@ -1,4 +1,4 @@
-public import Actors
+public import ApusActors
 public import RaftActor
 
 // Which inputs are handled by their sender's loop while the STORE thread sleeps (`Errand`).

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import EtcdAPI
 
 /// The rest of a long range, read as fast as its client takes it: the answer is never in memory as a whole.

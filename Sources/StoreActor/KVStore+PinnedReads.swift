@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// A long read whose caller can be told of no error any more: not of a compaction, a snapshot, or a change of rights.
 class PinnedRead: LongRead {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import RaftActor
 
 // What the next requests of a batch will touch is asked for together (`KeyIndex.prefetch`).

@@ -1,5 +1,5 @@
-public import Actors
-public import Base
+public import ApusActors
+public import ApusBase
 import EtcdAPI
 import RaftActor
 import Synchronization

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// A read that goes on between batches. References, so that what was read is never copied.
 class LongRead {

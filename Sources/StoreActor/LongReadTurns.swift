@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Long reads under way, and whose turn it is. Many of one client hold up others no more than one does.
 struct LongReadTurns {

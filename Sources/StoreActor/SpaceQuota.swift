@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Who makes room in the store (`--space-policy`).
 public enum SpacePolicy: Sendable {

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 public import EtcdAPI
 
 /// What the store answers to a request that waits under `id`.

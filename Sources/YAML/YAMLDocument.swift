@@ -1,4 +1,4 @@
-internal import CLibYAML
+internal import CApusLibYAML
 
 /// Reads YAML with libyaml.
 public enum YAMLDocument {

@@ -1,5 +1,5 @@
-import CommandKit
-import Configuration
+import ApusCommandKit
+import ApusConfiguration
 
 /// `apus completion SHELL`, and the question that its script asks, in the form of the other tools.
 enum ShellCompletion {
@@ -27,12 +27,12 @@ enum ShellCompletion {
     ])
 
   private static let flags = FlagTable.all.map { flag in
-    CommandKit.FlagSpec(
+    ApusCommandKit.FlagSpec(
       flag.name, kind(flag), flag.defaultText, values: flag.choices, flag.help)
   }
 
   /// Files are offered for text without a list of values, so only a path is text here.
-  private static func kind(_ flag: Configuration.FlagSpec) -> CommandKit.FlagSpec.Kind {
+  private static func kind(_ flag: ApusConfiguration.FlagSpec) -> ApusCommandKit.FlagSpec.Kind {
     switch flag.kind {
     case .bool: .bool
     case .path: .string

@@ -1,7 +1,7 @@
-import Base
-import Configuration
+import ApusBase
+import ApusConfiguration
+import ApusMember
 import Glibc
-import Member
 
 // The member executable: `apus --help`. All decisions are in the Member module.
 

@@ -1,6 +1,6 @@
 // apusctl: the command line client.
 
-import CommandKit
+import ApusCommandKit
 
 @main
 struct Apusctl {

@@ -1,6 +1,6 @@
 // From the error of a call to the failure of a command.
 
-import CommandKit
+import ApusCommandKit
 import EtcdClient
 
 extension CommandFailure {

@@ -1,8 +1,8 @@
 // Members found by DNS.
 
-import Actors
-import Base
-import CommandKit
+import ApusActors
+import ApusBase
+import ApusCommandKit
 
 /// The SRV records of `--discovery-srv`. Blocks while the resolver works.
 struct Discovery {

@@ -1,7 +1,7 @@
 // What lock and elect have in common.
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials

@@ -1,7 +1,7 @@
 // Ending in order when the user interrupts.
 
-import Actors
-import CommandKit
+import ApusActors
+import ApusCommandKit
 import Glibc
 import Synchronization
 

@@ -1,6 +1,6 @@
 // The way from a command to the cluster.
 
-import CommandKit
+import ApusCommandKit
 import EtcdClient
 
 extension Invocation {

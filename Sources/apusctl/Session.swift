@@ -1,10 +1,10 @@
 // A client with the settings of the command line, and the form of the output.
 
-import CommandKit
+import ApusCommandKit
+import ApusTLS
 import EtcdAPI
 import EtcdClient
 import SwiftProtobuf
-import TLS
 
 struct Session: Sendable {
   let client: EtcdClient

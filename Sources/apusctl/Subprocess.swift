@@ -1,7 +1,7 @@
 // Running a program and waiting for it.
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import Glibc
 
 /// A child with this process's output, an empty input, and signals as in a new process.

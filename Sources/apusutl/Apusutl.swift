@@ -1,6 +1,6 @@
 // apusutl: what can be done with the files of a member while it is stopped.
 
-import CommandKit
+import ApusCommandKit
 
 @main
 struct Apusutl {

@@ -1,6 +1,6 @@
 // Log lines in the form that etcdutl has for people.
 
-import CommandKit
+import ApusCommandKit
 import FoundationEssentials
 
 /// Writes `time TAB level TAB message TAB {fields}` to standard error.

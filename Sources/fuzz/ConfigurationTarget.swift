@@ -1,5 +1,5 @@
-import Base
-import Configuration
+import ApusBase
+import ApusConfiguration
 
 /// Command lines, environments and configuration files.
 struct ConfigurationTarget: FuzzTarget {

@@ -1,5 +1,5 @@
+import ApusBase
 import ArgumentParser
-import Base
 import Glibc
 
 @main

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Code that reads bytes it cannot trust.
 ///

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Makes inputs out of good ones: what is nearly right gets further than noise.
 struct Mutator {

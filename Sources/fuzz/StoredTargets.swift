@@ -1,9 +1,9 @@
-import Base
+import ApusBase
+import ApusSimulation
 import EtcdAPI
 import FoundationEssentials
 import Glibc
 import RaftActor
-import Simulation
 import StoreActor
 import SwiftProtobuf
 

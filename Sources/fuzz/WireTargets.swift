@@ -1,6 +1,6 @@
-import Base
+import ApusBase
+import ApusHTTP
 import EtcdClient
-import HTTP
 import RaftActor
 
 extension Bytes {

@@ -1,5 +1,5 @@
+import ApusSimulation
 import Glibc
-import Simulation
 
 /// Runs seeds in other processes: a precondition of the code under test that fails ends one of them, and
 /// is a finding like any other.

@@ -1,6 +1,6 @@
+import ApusSimulation
 import ArgumentParser
 import Glibc
-import Simulation
 
 /// Plants each known bug in turn: the simulation has to find it.
 struct PlantsCommand: ParsableCommand {

@@ -1,7 +1,7 @@
+import ApusBase
+import ApusSimulation
 import ArgumentParser
-import Base
 import Glibc
-import Simulation
 
 struct RunCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,5 +1,5 @@
+import ApusSimulation
 import ArgumentParser
-import Simulation
 
 @main
 struct Simulate: ParsableCommand {

@@ -1,9 +1,9 @@
-import Base
+import ApusBase
 import Glibc
 import Synchronization
 import Testing
 
-@testable import Actors
+@testable import ApusActors
 
 /// An actor whose thread sleeps.
 private final class Receiver: Sendable {

@@ -1,4 +1,4 @@
-import Actors
+import ApusActors
 import Glibc
 import Synchronization
 import Testing

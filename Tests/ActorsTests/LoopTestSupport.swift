@@ -1,4 +1,4 @@
-import Actors
+import ApusActors
 import Testing
 
 /// Runs `loop` on the calling thread until it is stopped, for at most ten seconds.

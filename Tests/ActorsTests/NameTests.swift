@@ -2,7 +2,7 @@ import Foundation
 import Synchronization
 import Testing
 
-@testable import Actors
+@testable import ApusActors
 
 @Suite struct NameTests {
   /// The first name's server is silent, for two that ask; the second name's is not.

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Actors
+@testable import ApusActors
 
 @Test func processorsOfAContainersQuota() {
   let quotas = ["max 100000\n", "450000 100000\n", "50000 100000\n", ""]

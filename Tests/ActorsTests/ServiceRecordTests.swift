@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Actors
+@testable import ApusActors
 
 @Suite struct ServiceRecordTests {
   /// A message with a question and two records, whose names point back into it.

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import CommandKit
+@testable import ApusCommandKit
 @testable import apusctl
 
 private func complete(_ words: String...) -> Completion {

@@ -1,10 +1,10 @@
-import Base
+import ApusBase
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials
 import Testing
 
-@testable import CommandKit
+@testable import ApusCommandKit
 @testable import apusctl
 
 private let flags: [FlagSpec] = [

@@ -1,7 +1,7 @@
 import Synchronization
 import Testing
 
-@testable import CommandKit
+@testable import ApusCommandKit
 @testable import apusctl
 
 private func judge(_ result: LoadResult) -> (hasPassed: Bool, text: String) {

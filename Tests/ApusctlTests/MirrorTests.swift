@@ -1,8 +1,8 @@
-import Actors
+import ApusActors
 import EtcdAPI
 import Testing
 
-@testable import CommandKit
+@testable import ApusCommandKit
 @testable import apusctl
 
 private func event(_ revision: Int64) -> Mvccpb_Event {

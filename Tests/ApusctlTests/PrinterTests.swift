@@ -1,9 +1,9 @@
-import Base
+import ApusBase
 import EtcdAPI
 import FoundationEssentials
 import Testing
 
-@testable import CommandKit
+@testable import ApusCommandKit
 @testable import apusctl
 
 private func header(_ revision: Int64) -> Etcdserverpb_ResponseHeader {

@@ -1,7 +1,7 @@
 import Synchronization
 import Testing
 
-@testable import CommandKit
+@testable import ApusCommandKit
 @testable import apusctl
 
 /// What a run has printed.

@@ -1,9 +1,9 @@
-import CommandKit
+import ApusCommandKit
+import ApusMember
 import Foundation
-import Member
 import Testing
 
-@testable import Configuration
+@testable import ApusConfiguration
 @testable import apusutl
 
 /// A folder that is gone after the test.

@@ -1,5 +1,5 @@
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import RaftActor
 import StoreActor
 import Testing

@@ -1,7 +1,7 @@
 import Testing
 
-@testable import Configuration
-@testable import Observability
+@testable import ApusConfiguration
+@testable import ApusObservability
 
 @Suite struct CommandLineTests {
   @Test func defaultsAreEtcds() throws {

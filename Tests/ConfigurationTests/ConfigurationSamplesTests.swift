@@ -1,9 +1,9 @@
-import Base
+import ApusBase
 import Glibc
 import Testing
 
-@testable import Configuration
-@testable import Observability
+@testable import ApusConfiguration
+@testable import ApusObservability
 
 @Suite("Settings as others write them") struct ConfigurationSamplesTests {
   private let arguments = ["--config-file=/etc/apus.yml"]

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import Configuration
+@testable import ApusConfiguration
 
 @Suite struct FlagReferenceTests {
   /// `APUS_REWRITE_DOCS=1` writes the page instead of comparing it.

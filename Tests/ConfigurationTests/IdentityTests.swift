@@ -1,7 +1,7 @@
-import Base
+import ApusBase
 import Testing
 
-@testable import Configuration
+@testable import ApusConfiguration
 
 @Suite struct IdentityTests {
   @Test(arguments: [

@@ -1,7 +1,7 @@
 import Testing
 
-@testable import Configuration
-@testable import Observability
+@testable import ApusConfiguration
+@testable import ApusObservability
 
 struct FileMissing: Error, CustomStringConvertible {
   let path: String

@@ -1,7 +1,7 @@
-import Base
+import ApusBase
 import Testing
 
-@testable import Diagnosis
+@testable import ApusDiagnosis
 
 private let now = 1_800_000_000.0
 

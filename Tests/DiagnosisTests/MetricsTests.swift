@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Diagnosis
+@testable import ApusDiagnosis
 
 private let page = """
   # HELP up Whether it is up.

@@ -1,8 +1,8 @@
-import Base
+import ApusBase
+import ApusHTTP
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials
-import HTTP
 import SwiftProtobuf
 import Synchronization
 import Testing

@@ -1,5 +1,5 @@
+import ApusHTTP
 import EtcdClient
-import HTTP
 import Testing
 
 /// A session whose server is written by hand, frame by frame.

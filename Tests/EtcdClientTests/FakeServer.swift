@@ -1,8 +1,8 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
 import EtcdAPI
 import EtcdClient
-import HTTP
 import Synchronization
 
 /// A gRPC server on a loopback port whose answers a test writes. Handlers run on its loop thread.

@@ -1,7 +1,7 @@
+import ApusHTTP
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials
-import HTTP
 import SwiftProtobuf
 import Synchronization
 import Testing

@@ -1,9 +1,9 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials
-import HTTP
 import SwiftProtobuf
 import Synchronization
 import Testing

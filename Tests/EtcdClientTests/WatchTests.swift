@@ -1,8 +1,8 @@
-import Actors
+import ApusActors
+import ApusHTTP
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials
-import HTTP
 import Logging
 import SwiftProtobuf
 import Synchronization

@@ -1,6 +1,6 @@
-import Base
-import HTTP
-import TestSupport
+import ApusBase
+import ApusHTTP
+import ApusTestSupport
 
 /// A delegate that writes down what happens and answers as a test tells it.
 final class Recorder: GRPCServerDelegate {

@@ -1,5 +1,5 @@
-import Base
-import HTTP
+import ApusBase
+import ApusHTTP
 import Testing
 
 @Suite struct LocalCallTests {

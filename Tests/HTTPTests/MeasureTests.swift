@@ -1,7 +1,7 @@
-import Base
+import ApusBase
+import ApusHTTP
+import ApusTestSupport
 import Glibc
-import HTTP
-import TestSupport
 import Testing
 
 /// Prints how fast the sessions are; off unless `APUS_MEASURE` is set. Build for release.

@@ -1,7 +1,7 @@
-import Base
+import ApusBase
 import Testing
 
-@testable import HTTP
+@testable import ApusHTTP
 
 @Suite struct MessageQueueTests {
   /// A message in pieces is on the wire what it is in one.

@@ -1,6 +1,6 @@
-import Base
-import HTTP
-import TestSupport
+import ApusBase
+import ApusHTTP
+import ApusTestSupport
 import Testing
 
 @Suite struct UnaryTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import HTTP
+@testable import ApusHTTP
 
 /// Sessions of one thread share the buffers of the header block that is being received.
 @Suite struct SharedContextTests {

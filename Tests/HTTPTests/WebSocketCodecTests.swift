@@ -1,4 +1,4 @@
-import HTTP
+import ApusHTTP
 import Testing
 
 @Suite struct WebSocketCodecTests {

@@ -1,11 +1,11 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
 import Glibc
-import HTTP
 import RaftActor
 import Testing
 
-@testable import PeerTransport
+@testable import ApusPeerTransport
 
 /// The sockets of all of these share the machine: one at a time keeps the timing honest.
 @Suite(.serialized) enum PeerTransportTests {}

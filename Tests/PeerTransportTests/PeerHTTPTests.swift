@@ -1,11 +1,11 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
 import Glibc
-import HTTP
 import RaftActor
 import Testing
 
-@testable import PeerTransport
+@testable import ApusPeerTransport
 
 extension PeerTransportTests {
   @Suite struct OtherRequests {

@@ -1,9 +1,9 @@
-import Actors
-import Base
-import HTTP
+import ApusActors
+import ApusBase
+import ApusHTTP
 import Testing
 
-@testable import PeerTransport
+@testable import ApusPeerTransport
 
 @Suite struct PeerRouterTests {
   private let router = PeerRouter(id: 0xab, clusterID: 0xc1, version: PeerVersion(3, 7, 1))

@@ -1,12 +1,12 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
 import Glibc
-import HTTP
 import RaftActor
 import Synchronization
 import Testing
 
-@testable import PeerTransport
+@testable import ApusPeerTransport
 
 private func snapshot(_ from: MemberID, _ to: MemberID, index: LogIndex) -> Message {
   let metadata = SnapshotMetadata(index: index, term: 3, confState: ConfState(voters: [1, 2]))

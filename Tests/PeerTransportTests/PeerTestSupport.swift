@@ -1,13 +1,13 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
+import ApusObservability
 import Glibc
-import HTTP
-import Observability
 import RaftActor
 import Synchronization
 import Testing
 
-@testable import PeerTransport
+@testable import ApusPeerTransport
 
 /// A transport, its loop (if it has one of its own) and everything it has said.
 final class TestPeer: Sendable {

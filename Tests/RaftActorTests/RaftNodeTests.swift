@@ -1,7 +1,7 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusTestSupport
 import Synchronization
-import TestSupport
 import Testing
 
 @testable import RaftActor

@@ -1,10 +1,10 @@
-import Base
+import ApusBase
 import Glibc
 import RaftActor
 import StoreActor
 import Testing
 
-@testable import Simulation
+@testable import ApusSimulation
 
 @Suite struct SimulationTests {
   /// A seed determines everything, or a failure could not be replayed.

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// Tests write moments as small numbers.
 extension Instant: ExpressibleByIntegerLiteral {

@@ -1,4 +1,4 @@
-public import Actors
+public import ApusActors
 import Synchronization
 
 /// Runs work only when a test says so, on the test's own thread.

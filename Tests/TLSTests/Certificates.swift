@@ -2,7 +2,7 @@ import Foundation
 import Glibc
 import Testing
 
-@testable import TLS
+@testable import ApusTLS
 
 /// Certificates made once with the `openssl` command, in a folder that the tests share.
 ///

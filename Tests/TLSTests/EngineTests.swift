@@ -1,6 +1,6 @@
 import Testing
 
-@testable import TLS
+@testable import ApusTLS
 
 @Suite struct EngineTests {
   private let files: Certificates

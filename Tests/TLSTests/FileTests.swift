@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import TLS
+@testable import ApusTLS
 
 @Suite struct FileTests {
   private let files: Certificates

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import TLS
+@testable import ApusTLS
 
 /// Certificates of the forms that users of etcd have, and of some that nobody may get in with.
 private struct Forms {

@@ -1,8 +1,8 @@
-import Actors
+import ApusActors
 import Glibc
 import Testing
 
-@testable import TLS
+@testable import ApusTLS
 
 @Suite struct StreamTests {
   private let files: Certificates

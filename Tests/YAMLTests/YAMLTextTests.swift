@@ -1,6 +1,6 @@
 import Testing
 
-@testable import YAML
+@testable import ApusYAML
 
 @Suite("Text of YAML files")
 struct YAMLTextTests {

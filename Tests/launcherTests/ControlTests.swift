@@ -1,5 +1,5 @@
+import ApusBase
 import ArgumentParser
-import Base
 import Testing
 
 @testable import launcher

@@ -1,7 +1,7 @@
-import Actors
+import ApusActors
 import Testing
 
-@testable import Configuration
+@testable import ApusConfiguration
 @testable import launcher
 
 private func plan(_ name: String, _ port: UInt16, flags: [MemberFlag] = []) -> MemberPlan {

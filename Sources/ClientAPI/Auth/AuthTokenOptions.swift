@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// What `--auth-token` asks for.
 public enum AuthTokenOptions: Equatable, Sendable {

@@ -1,5 +1,5 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import EtcdAPI
 
 /// Passwords and tokens that workers on other threads see to, and what follows.

@@ -1,5 +1,5 @@
-public import Actors
-public import Base
+public import ApusActors
+public import ApusBase
 public import EtcdAPI
 import Glibc
 import StoreActor

@@ -1,5 +1,5 @@
-import Base
-import COpenSSL
+import ApusBase
+import CApusOpenSSL
 
 /// A key that signs or verifies, by OpenSSL.
 ///

@@ -1,6 +1,6 @@
-import Base
+import ApusBase
+import ApusHTTP
 import EtcdAPI
-import HTTP
 import RaftActor
 import StoreActor
 

@@ -1,9 +1,9 @@
-import Actors
-import Base
-import Configuration
+import ApusActors
+import ApusBase
+import ApusConfiguration
+import ApusHTTP
+import ApusObservability
 import EtcdAPI
-import HTTP
-import Observability
 import RaftActor
 import StoreActor
 import SwiftProtobuf

@@ -1,6 +1,6 @@
-import Base
+import ApusBase
+import ApusObservability
 import EtcdAPI
-import Observability
 import RaftActor
 import StoreActor
 import SwiftProtobuf

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Since when this member has been connected to each other one.
 struct LinkTimes {

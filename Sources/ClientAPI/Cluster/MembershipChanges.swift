@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import RaftActor
 
 /// Membership changes that clients wait for, on their way to the log one at a time.

@@ -1,5 +1,5 @@
-import Base
-import Configuration
+import ApusBase
+import ApusConfiguration
 import EtcdAPI
 public import StoreActor
 

@@ -1,7 +1,7 @@
-import Base
+import ApusBase
+import ApusHTTP
 import EtcdAPI
 import FoundationEssentials
-import HTTP
 import StoreActor
 import SwiftProtobuf
 

@@ -1,8 +1,8 @@
-import Base
+import ApusBase
+import ApusHTTP
+import ApusObservability
 import EtcdAPI
 import FoundationEssentials
-import HTTP
-import Observability
 import RaftActor
 import StoreActor
 import SwiftProtobuf

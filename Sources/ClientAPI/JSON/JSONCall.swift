@@ -1,6 +1,6 @@
-import Base
+import ApusBase
+import ApusHTTP
 import EtcdAPI
-import HTTP
 import StoreActor
 
 /// One call of the API that came as JSON over HTTP: turns the body into the call's messages, and its

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Escapes in JSON strings that the decoder of `bytes` fields does not read.
 enum JSONEscapes {

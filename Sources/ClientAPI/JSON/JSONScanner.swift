@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Finds the values in a stream of JSON text and checks their syntax, byte by byte.
 ///

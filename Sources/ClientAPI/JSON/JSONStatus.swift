@@ -1,5 +1,5 @@
-import Base
-import HTTP
+import ApusBase
+import ApusHTTP
 import StoreActor
 
 /// The status of a call in HTTP and JSON, as grpc-gateway tells it.

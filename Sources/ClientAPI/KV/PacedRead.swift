@@ -1,5 +1,5 @@
-import Actors
-import HTTP
+import ApusActors
+import ApusHTTP
 import StoreActor
 
 /// A read that the store goes on with when the client has nearly taken what it was sent.

@@ -1,7 +1,7 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
 import EtcdAPI
-import HTTP
 import StoreActor
 
 /// A client's keepalive stream: renewals are answered one after the other, in order.

@@ -1,7 +1,7 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
 import EtcdAPI
-import HTTP
 import RaftActor
 import StoreActor
 import SwiftProtobuf

@@ -1,7 +1,7 @@
-import Actors
-import Base
-import Diagnosis
-import HTTP
+import ApusActors
+import ApusBase
+import ApusDiagnosis
+import ApusHTTP
 
 /// Judges a cluster for the page, as `apusctl doctor` does: the page gathers the figures, this asks nobody.
 final class CheckupPage {

@@ -1,5 +1,5 @@
-import Base
-import HTTP
+import ApusBase
+import ApusHTTP
 
 /// Whose pages may have a browser change something through the JSON gateway.
 ///

@@ -1,7 +1,7 @@
-import Base
+import ApusBase
+import ApusHTTP
+import ApusObservability
 import EtcdAPI
-import HTTP
-import Observability
 import RaftActor
 import StoreActor
 

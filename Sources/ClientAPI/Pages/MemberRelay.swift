@@ -1,6 +1,6 @@
-public import Base
+public import ApusBase
+import ApusHTTP
 public import EtcdAPI
-import HTTP
 import StoreActor
 
 /// Calls that the page makes of other members, by way of this one: a browser may only reach the member that served

@@ -1,8 +1,8 @@
-import Base
+import ApusBase
+import ApusHTTP
+import ApusObservability
 import FoundationEssentials
 import Glibc
-import HTTP
-import Observability
 
 /// Go's profiles, as far as a program that is not written in Go has them.
 enum ProfilePages {

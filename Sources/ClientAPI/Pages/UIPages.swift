@@ -1,5 +1,5 @@
-import Base
-import HTTP
+import ApusBase
+import ApusHTTP
 
 /// The page for operators: its files, and its way to the API.
 struct UIPages {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 public import StoreActor
 
 /// The page `/version`, the same on the client and the peer port.

@@ -1,5 +1,5 @@
-import Base
-import HTTP
+import ApusBase
+import ApusHTTP
 
 /// The methods of etcd's API that a member knows, in the order of the session's routes.
 enum APIMethod: Int, CaseIterable {

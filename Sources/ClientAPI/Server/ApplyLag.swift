@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import RaftActor
 
 /// Whether the store has fallen so far behind what is committed that writes are refused, as in etcd.

@@ -1,5 +1,5 @@
-public import Base
-public import HTTP
+public import ApusBase
+public import ApusHTTP
 
 /// Calls that are made inside of this process, below HTTP/2: those of the simulator's clients. On the server's executor.
 extension ClientServer {

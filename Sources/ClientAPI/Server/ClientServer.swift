@@ -1,10 +1,10 @@
-public import Actors
-import Base
-import HTTP
-public import Observability
+public import ApusActors
+import ApusBase
+import ApusHTTP
+public import ApusObservability
+public import ApusTLS
 import RaftActor
 import StoreActor
-public import TLS
 
 /// The actor that clients talk to: owns listeners and connections, and hands their calls to ``Services``.
 ///

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import StoreActor
 
 /// Writes that wait for their way into the log, in a line for each client.

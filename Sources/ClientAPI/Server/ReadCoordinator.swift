@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import StoreActor
 
 /// Linearizable reads on their way to a confirmed index: all that wait when a round begins share it.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import SwiftProtobuf
 
 extension SwiftProtobuf.Message {

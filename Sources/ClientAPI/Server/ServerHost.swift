@@ -1,6 +1,6 @@
-public import Actors
-public import Base
-public import HTTP
+public import ApusActors
+public import ApusBase
+public import ApusHTTP
 public import RaftActor
 public import StoreActor
 

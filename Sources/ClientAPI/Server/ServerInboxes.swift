@@ -1,5 +1,5 @@
-public import Actors
-import Base
+public import ApusActors
+import ApusBase
 import RaftActor
 import StoreActor
 

@@ -1,5 +1,5 @@
-public import Base
-import HTTP
+public import ApusBase
+import ApusHTTP
 public import RaftActor
 public import StoreActor
 

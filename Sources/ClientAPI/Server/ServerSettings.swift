@@ -1,5 +1,5 @@
-public import Base
-import HTTP
+public import ApusBase
+import ApusHTTP
 
 /// What of the configuration concerns clients.
 public struct ServerSettings: Sendable {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Notices that the process stood still, so long that another member may lead by now, and remembers that
 /// until the leadership is proved anew.

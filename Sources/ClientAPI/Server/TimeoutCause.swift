@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import EtcdAPI
 
 /// What this member knows of why requests run out of time.

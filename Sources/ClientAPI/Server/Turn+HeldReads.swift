@@ -1,7 +1,7 @@
-import Base
+import ApusBase
+import ApusHTTP
+import ApusObservability
 import EtcdAPI
-import HTTP
-import Observability
 import StoreActor
 
 /// Calls of one connection that read, and wait until it has taken the answers to earlier ones.

@@ -1,8 +1,8 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
+import ApusObservability
 import EtcdAPI
-import HTTP
-import Observability
 import RaftActor
 import StoreActor
 

@@ -1,7 +1,7 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusObservability
 import EtcdAPI
-import Observability
 import RaftActor
 import StoreActor
 import SwiftProtobuf

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import StoreActor
 
 /// How much each client has on its way through the log, and whether that is too much beside others.

@@ -1,7 +1,7 @@
-import Actors
-import Base
-import HTTP
-import Observability
+import ApusActors
+import ApusBase
+import ApusHTTP
+import ApusObservability
 import StoreActor
 
 /// What a batch of watch responses holds, and how long it took to send.

@@ -1,6 +1,6 @@
 // completion, and the hidden command that its scripts call
 
-import Base
+import ApusBase
 
 public enum CompletionCommand {
   private static let shells = ["bash", "zsh", "fish"]

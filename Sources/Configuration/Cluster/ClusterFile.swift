@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// When a member that ended on its own is started again.
 public enum RestartPolicy: String, CaseIterable, Sendable {

@@ -1,4 +1,4 @@
-import YAML
+import ApusYAML
 
 /// Adds members to the text of a cluster.conf and takes them out, if they stand one below the other, and touches
 /// nothing else in it. What comes out is parsed again by the caller before it counts.

@@ -1,5 +1,5 @@
-import Base
-import YAML
+import ApusBase
+import ApusYAML
 
 /// The outcome of reading a cluster.conf.
 public struct ClusterFileOutcome {

@@ -1,5 +1,5 @@
-import Base
-import YAML
+import ApusBase
+import ApusYAML
 
 /// The text of a cluster.conf, and its nodes with their lines.
 public enum ClusterFileText {

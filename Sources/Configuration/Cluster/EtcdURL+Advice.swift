@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Why a text is no URL that a member can listen on, and a text that would be one.
 public struct URLAdvice: Error, Equatable {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// What is wrong with a flag of a cluster.conf before a member has seen it.
 enum FlagAdvice {

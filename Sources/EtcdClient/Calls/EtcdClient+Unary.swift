@@ -1,9 +1,9 @@
 // The way of a call with one request and one answer.
 
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
 import EtcdAPI
-import HTTP
 import SwiftProtobuf
 
 extension EtcdClient {

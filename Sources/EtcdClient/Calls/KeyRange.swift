@@ -1,6 +1,6 @@
 // Ranges of keys.
 
-import Base
+import ApusBase
 package import FoundationEssentials
 
 /// Bounds with a meaning of their own.

@@ -1,8 +1,8 @@
 // What a member's /metrics page says.
 
-import Actors
+import ApusActors
+import ApusTLS
 import EtcdAPI
-import TLS
 
 /// A member's page of metrics, and what its way here tells about the member.
 package struct MetricsAnswer: Sendable {

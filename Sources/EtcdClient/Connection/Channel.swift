@@ -1,9 +1,9 @@
 // The way to one endpoint: connects on demand, again after failures, with growing pauses.
 
-import Actors
-import HTTP
+import ApusActors
+import ApusHTTP
+import ApusTLS
 import Logging
-import TLS
 
 /// A reconnecting connection to one endpoint. Loop thread only, checked; hence the unchecked
 /// conformance.

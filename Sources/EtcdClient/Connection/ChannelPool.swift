@@ -1,7 +1,7 @@
 // All the ways to the cluster: which connection the next attempt of a call uses.
 
-import Actors
-import TLS
+import ApusActors
+import ApusTLS
 
 /// A request for a connection that is to carry one attempt of a call.
 final class Pick {

@@ -1,8 +1,8 @@
 // What calls share, and how a task meets the loop.
 
-import Actors
-import Base
-import HTTP
+import ApusActors
+import ApusBase
+import ApusHTTP
 import Synchronization
 
 /// What calls share: the pool, and whether it still takes any. Any thread.

@@ -1,8 +1,8 @@
 // A call with one request and a stream of answers.
 
-import Actors
+import ApusActors
+import ApusHTTP
 import EtcdAPI
-import HTTP
 import SwiftProtobuf
 
 /// Receives a server stream once; it is not repeated, since its parts belong together. Loop thread

@@ -1,6 +1,6 @@
 // Where a client finds a member, and how users write it.
 
-package import Actors
+package import ApusActors
 import EtcdAPI
 
 /// The client address of one member.

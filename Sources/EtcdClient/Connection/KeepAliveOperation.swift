@@ -1,9 +1,9 @@
 // Keeping one lease alive.
 
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
 import EtcdAPI
-import HTTP
 import SwiftProtobuf
 
 /// Renews a lease every third of its TTL until it is gone. Loop thread only, checked; hence the

@@ -1,7 +1,7 @@
 // One attempt of a streaming call.
 
-import Actors
-import HTTP
+import ApusActors
+import ApusHTTP
 
 /// A streaming call on whatever connection is free. Loop thread only, checked; hence the unchecked
 /// conformance. Ends once; whoever wants to try again makes a new one.

@@ -1,9 +1,9 @@
 // Who the client is, and the token that says so.
 
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
 import EtcdAPI
-import HTTP
 import SwiftProtobuf
 
 /// Keeps a client's token and gets a new one when a member does not take it. Loop thread only,

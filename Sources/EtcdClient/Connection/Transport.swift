@@ -1,8 +1,8 @@
 // One connection: a socket and the session on it.
 
-import Actors
-import Base
-import HTTP
+import ApusActors
+import ApusBase
+import ApusHTTP
 
 /// A connected stream with a gRPC session. Loop thread only, checked; hence the unchecked
 /// conformance. Its stream keeps it alive until the connection is closed.

@@ -1,9 +1,9 @@
 // One unary call with its attempts.
 
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
 import EtcdAPI
-import HTTP
 
 /// What happens after a failed attempt.
 ///

@@ -1,9 +1,9 @@
 // A watch that outlives its connections.
 
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
 import EtcdAPI
-import HTTP
 import Logging
 import SwiftProtobuf
 

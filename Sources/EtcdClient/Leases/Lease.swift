@@ -1,6 +1,6 @@
 // Leases: keys that go away with their owner.
 
-import Base
+import ApusBase
 import EtcdAPI
 
 extension EtcdClient {

@@ -1,7 +1,7 @@
 // What a session knows of one call.
 
-import Base
-import HTTP
+import ApusBase
+import ApusHTTP
 
 extension CallSession {
   /// The state of a call. Its buffers serve the next one at its place, too.

@@ -1,7 +1,7 @@
 // What the server sends.
 
-import Base
-import HTTP
+import ApusBase
+import ApusHTTP
 
 /// Error codes of HTTP/2 that a client gives.
 enum ResetCode: UInt32 {

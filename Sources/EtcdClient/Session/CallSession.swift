@@ -5,8 +5,8 @@
 // write. A library that keeps account of streams, priorities and errors in general took two thirds
 // of its time.
 
-package import Base
-package import HTTP
+package import ApusBase
+package import ApusHTTP
 
 /// What a session tells its owner. Comes from within its methods `receive` and `close`, but for
 /// `sessionHasOutput`.

@@ -1,6 +1,6 @@
 // Header blocks of requests.
 
-package import HTTP
+package import ApusHTTP
 
 /// The fields that all requests to one server have. Sessions share them.
 package final class RequestFields: Sendable {

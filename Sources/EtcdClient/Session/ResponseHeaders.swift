@@ -1,9 +1,9 @@
 // What the header blocks of answers say of a call's outcome.
 
-import Base
-import CNGHTTP2
+import ApusBase
+import ApusHTTP
+import CApusNGHTTP2
 import Glibc
-import HTTP
 
 /// Reads the header blocks of a connection's responses.
 struct ResponseHeaders: ~Copyable {

@@ -1,9 +1,9 @@
-import Base
-import Configuration
+import ApusBase
+import ApusConfiguration
+import ApusObservability
+import ApusPeerTransport
+import ApusTLS
 import FoundationEssentials
-import Observability
-import PeerTransport
-import TLS
 
 /// Asks the other members of a new cluster whether this one has lived before.
 ///

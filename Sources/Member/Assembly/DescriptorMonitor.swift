@@ -1,5 +1,5 @@
-import Actors
-import Observability
+import ApusActors
+import ApusObservability
 
 /// Warns before the process runs out of file descriptors, without which no client can connect.
 enum DescriptorMonitor {

@@ -1,7 +1,7 @@
-import Base
-import Configuration
+import ApusBase
+import ApusConfiguration
+import ApusObservability
 import Glibc
-import Observability
 import RaftActor
 import StoreActor
 

@@ -1,5 +1,5 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import Synchronization
 
 /// Has the heap give back what a peak has left in it.

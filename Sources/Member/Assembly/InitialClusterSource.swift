@@ -1,8 +1,8 @@
-import Actors
-import Base
-import Configuration
+import ApusActors
+import ApusBase
+import ApusConfiguration
+import ApusObservability
 import Glibc
-import Observability
 
 /// Who belongs to the cluster that this member makes or joins: what the flags say, or DNS where they
 /// leave it to that. Blocks; only for a member without a log.

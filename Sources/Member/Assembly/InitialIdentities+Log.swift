@@ -1,5 +1,5 @@
-import Base
-public import Configuration
+import ApusBase
+public import ApusConfiguration
 public import RaftActor
 public import StoreActor
 

@@ -1,5 +1,5 @@
-public import Configuration
-public import Observability
+public import ApusConfiguration
+public import ApusObservability
 
 extension InitialIdentities {
   /// Who is who in a cluster that is about to be made of a backup. The texts are those of the flags of

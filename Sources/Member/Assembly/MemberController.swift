@@ -1,10 +1,10 @@
-import Actors
-import Base
-import ClientAPI
-import Configuration
+import ApusActors
+import ApusBase
+import ApusClientAPI
+import ApusConfiguration
+import ApusObservability
+import ApusPeerTransport
 import EtcdAPI
-import Observability
-import PeerTransport
 import RaftActor
 import StoreActor
 import SwiftProtobuf

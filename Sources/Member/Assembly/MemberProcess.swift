@@ -1,11 +1,11 @@
-import Actors
-import Base
-import ClientAPI
-import Configuration
+import ApusActors
+import ApusBase
+import ApusClientAPI
+import ApusConfiguration
+import ApusHTTP
+import ApusObservability
 import EtcdAPI
 import Glibc
-import HTTP
-import Observability
 import RaftActor
 import StoreActor
 import Synchronization

@@ -1,8 +1,8 @@
-import Actors
-import Base
-public import Configuration
+import ApusActors
+import ApusBase
+public import ApusConfiguration
+public import ApusObservability
 import Glibc
-public import Observability
 
 /// The process around a member: logging, the exit code, the last words.
 public enum MemberProgram {

@@ -1,9 +1,9 @@
-import Actors
-import Base
-import Configuration
+import ApusActors
+import ApusBase
+import ApusConfiguration
+import ApusObservability
+import ApusPeerTransport
 import Glibc
-import Observability
-import PeerTransport
 import RaftActor
 import StoreActor
 import Synchronization

@@ -1,7 +1,7 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusObservability
 import Glibc
-import Observability
 import RaftActor
 
 /// What the supervisor hears.

@@ -1,8 +1,8 @@
-import Actors
-import Base
-import Configuration
-import Observability
-import PeerTransport
+import ApusActors
+import ApusBase
+import ApusConfiguration
+import ApusObservability
+import ApusPeerTransport
 import RaftActor
 
 /// Raft, its log and its peers.

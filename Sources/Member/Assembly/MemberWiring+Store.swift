@@ -1,9 +1,9 @@
-import Actors
-import Base
-import ClientAPI
-import Configuration
+import ApusActors
+import ApusBase
+import ApusClientAPI
+import ApusConfiguration
+import ApusObservability
 import EtcdAPI
-import Observability
 import RaftActor
 import StoreActor
 

@@ -1,9 +1,9 @@
-import Actors
-import Base
-import Configuration
-import HTTP
-import PeerTransport
-import TLS
+import ApusActors
+import ApusBase
+import ApusConfiguration
+import ApusHTTP
+import ApusPeerTransport
+import ApusTLS
 
 /// Pages of other members' peer ports, read before this member's own actors run.
 enum PeerPages {

@@ -1,10 +1,10 @@
-import Actors
-import Base
-import ClientAPI
+import ApusActors
+import ApusBase
+import ApusClientAPI
+import ApusHTTP
+import ApusPeerTransport
 import EtcdAPI
 import FoundationEssentials
-import HTTP
-import PeerTransport
 import StoreActor
 import SwiftProtobuf
 

@@ -1,9 +1,9 @@
-import Actors
-import Base
-import ClientAPI
-import Configuration
-import Observability
-import PeerTransport
+import ApusActors
+import ApusBase
+import ApusClientAPI
+import ApusConfiguration
+import ApusObservability
+import ApusPeerTransport
 import RaftActor
 import StoreActor
 import Synchronization

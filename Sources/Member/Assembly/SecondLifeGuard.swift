@@ -1,6 +1,6 @@
-import Actors
-import Base
-import PeerTransport
+import ApusActors
+import ApusBase
+import ApusPeerTransport
 import RaftActor
 import Synchronization
 

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Glibc
 
 /// The service manager that started this process, if there is one to be told about it (sd_notify).

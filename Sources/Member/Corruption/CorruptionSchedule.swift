@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// When the leader compares data with the other members: a value machine. A period of zero turns a kind of check off.
 struct CorruptionSchedule: Sendable {

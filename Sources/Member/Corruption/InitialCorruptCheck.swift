@@ -1,11 +1,11 @@
-import Base
-import Configuration
-import HTTP
-import Observability
-import PeerTransport
+import ApusBase
+import ApusConfiguration
+import ApusHTTP
+import ApusObservability
+import ApusPeerTransport
+import ApusTLS
 import RaftActor
 import StoreActor
-import TLS
 
 /// Compares a restarted member's data with its peers' before it takes part again
 /// (feature gate `InitialCorruptCheck`).

@@ -1,7 +1,7 @@
-import Base
+import ApusBase
+import ApusHTTP
+import ApusPeerTransport
 import FoundationEssentials
-import HTTP
-import PeerTransport
 import StoreActor
 
 extension PeerHashAnswer {

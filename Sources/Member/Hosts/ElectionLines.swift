@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import RaftActor
 
 /// What etcd's Raft logs when roles and leaders change: people and tools look for these lines.

@@ -1,4 +1,4 @@
-import Actors
+import ApusActors
 import StoreActor
 
 /// Tells the store what has become of its file, and ends the writer's pauses.

@@ -1,8 +1,8 @@
-import Actors
-import Base
-import ClientAPI
+import ApusActors
+import ApusBase
+import ApusClientAPI
+import ApusObservability
 import EtcdAPI
-import Observability
 import RaftActor
 import StoreActor
 

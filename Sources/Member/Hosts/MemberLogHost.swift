@@ -1,6 +1,6 @@
-import Actors
-import Base
-import Observability
+import ApusActors
+import ApusBase
+import ApusObservability
 import RaftActor
 
 /// Tells Raft what is durable, and operators of a slow or full disk.

@@ -1,7 +1,7 @@
-import Actors
-import Base
-import ClientAPI
-import Observability
+import ApusActors
+import ApusBase
+import ApusClientAPI
+import ApusObservability
 import RaftActor
 import StoreActor
 

@@ -1,8 +1,8 @@
-import Actors
-import Base
-import ClientAPI
-import Observability
-import PeerTransport
+import ApusActors
+import ApusBase
+import ApusClientAPI
+import ApusObservability
+import ApusPeerTransport
 import RaftActor
 import StoreActor
 import Synchronization

@@ -1,8 +1,8 @@
-import Actors
-import Base
-import ClientAPI
-import HTTP
-import PeerTransport
+import ApusActors
+import ApusBase
+import ApusClientAPI
+import ApusHTTP
+import ApusPeerTransport
 import RaftActor
 import StoreActor
 

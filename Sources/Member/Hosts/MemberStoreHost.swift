@@ -1,11 +1,11 @@
-import Actors
-import Base
-import ClientAPI
-import Configuration
+import ApusActors
+import ApusBase
+import ApusClientAPI
+import ApusConfiguration
+import ApusObservability
+import ApusPeerTransport
 import EtcdAPI
 import Glibc
-import Observability
-import PeerTransport
 import RaftActor
 import StoreActor
 import Synchronization

@@ -1,8 +1,8 @@
-import Base
-import ClientAPI
-import Configuration
+import ApusBase
+import ApusClientAPI
+import ApusConfiguration
+import ApusObservability
 import EtcdAPI
-import Observability
 import RaftActor
 import StoreActor
 

@@ -1,13 +1,13 @@
-import Base
-import ClientAPI
-import Configuration
+import ApusBase
+import ApusClientAPI
+import ApusConfiguration
+import ApusHTTP
+import ApusObservability
+import ApusPeerTransport
+import ApusTLS
 import EtcdAPI
 import FoundationEssentials
-import HTTP
-import Observability
-import PeerTransport
 import StoreActor
-import TLS
 
 /// A running cluster that this member is about to join, as one of its members tells it.
 struct ExistingCluster: Equatable {

@@ -1,5 +1,5 @@
-import Base
-import PeerTransport
+import ApusBase
+import ApusPeerTransport
 import StoreActor
 
 /// Whom to connect to: the members, and for a member that is about to join, those that the running

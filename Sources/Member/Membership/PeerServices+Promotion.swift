@@ -1,8 +1,8 @@
-import Base
-import ClientAPI
+import ApusBase
+import ApusClientAPI
+import ApusHTTP
+import ApusPeerTransport
 import EtcdAPI
-import HTTP
-import PeerTransport
 import StoreActor
 
 extension PeerServices {

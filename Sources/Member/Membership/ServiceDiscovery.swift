@@ -1,7 +1,7 @@
-import Actors
-import Base
-import Configuration
-import Observability
+import ApusActors
+import ApusBase
+import ApusConfiguration
+import ApusObservability
 
 /// The members of a cluster as DNS names them (`--discovery-srv`): two services, one for members
 /// that are reached by TLS and one for the others, whose records together are the cluster.

@@ -1,8 +1,8 @@
-import Actors
-import Base
-import Observability
-import PeerTransport
-import TLS
+import ApusActors
+import ApusBase
+import ApusObservability
+import ApusPeerTransport
+import ApusTLS
 
 /// Says in the log who could not connect, and whose certificate is weak, at a bounded rate. Loop thread.
 final class HandshakeLog {

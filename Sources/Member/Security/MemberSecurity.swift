@@ -1,7 +1,7 @@
-import Actors
-import Configuration
-import Observability
-import TLS
+import ApusActors
+import ApusConfiguration
+import ApusObservability
+import ApusTLS
 
 /// The certificates of a member's ports, and of its connections to other members.
 struct MemberSecurity: Sendable {

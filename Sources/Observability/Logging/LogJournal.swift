@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Glibc
 
 /// The systemd journal as a destination of log lines, by its own datagram protocol.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Writes the bytes of one log line. Reused from line to line, so that a line allocates nothing.
 public struct LogLineEncoder: Sendable {

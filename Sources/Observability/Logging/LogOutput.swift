@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Glibc
 
 /// One open destination. Descriptors stay open as long as the process.

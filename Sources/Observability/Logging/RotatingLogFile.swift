@@ -1,7 +1,7 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
 import Glibc
-import HTTP
 
 /// A log file that is put aside when it has grown to its limit: `name-<time>.ext`, and a new one begun.
 ///

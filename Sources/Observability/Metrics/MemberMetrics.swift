@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// The metrics of one member, under etcd's names, types and buckets.
 ///

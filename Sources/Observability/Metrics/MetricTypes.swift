@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Synchronization
 
 /// A count that only grows. Any thread; one relaxed atomic addition per update.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Glibc
 
 /// What the kernel knows about this process, read from /proc at each scrape.

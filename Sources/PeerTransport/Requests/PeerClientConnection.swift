@@ -1,6 +1,6 @@
-import Actors
-import Base
-import HTTP
+import ApusActors
+import ApusBase
+import ApusHTTP
 
 /// One request to a peer, and who waits for its answer.
 struct PeerCall {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// A bounded set of connections to one member, and a bounded queue in front of them.
 final class PeerClientPool {

@@ -1,5 +1,5 @@
-import Base
-import HTTP
+import ApusBase
+import ApusHTTP
 import RaftActor
 
 /// Single messages by `POST /raft`: for members whose streams are down, and for senders that are

@@ -1,5 +1,5 @@
-public import Base
-public import HTTP
+public import ApusBase
+public import ApusHTTP
 
 /// What to do with a request on the peer port, by its head alone.
 enum PeerRoute: Equatable {

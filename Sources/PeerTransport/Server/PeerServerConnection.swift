@@ -1,7 +1,7 @@
-import Actors
-import Base
-import HTTP
-import Observability
+import ApusActors
+import ApusBase
+import ApusHTTP
+import ApusObservability
 import RaftActor
 
 /// A connection that was accepted on the peer port: requests in turn, or one endless stream.

@@ -1,7 +1,7 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusObservability
 import Glibc
-import Observability
 
 /// A received store file on its way to the disk, written on a thread of its own: neither a full
 /// page cache nor the final sync may hold up the loop.

@@ -1,6 +1,6 @@
-import Actors
-import Base
-import Observability
+import ApusActors
+import ApusBase
+import ApusObservability
 import RaftActor
 
 /// The body of one `POST /raft/snapshot`: a message, then a store file of any size.

@@ -1,7 +1,7 @@
-import Actors
-import Base
-import HTTP
-import Observability
+import ApusActors
+import ApusBase
+import ApusHTTP
+import ApusObservability
 import RaftActor
 
 /// Sends one snapshot message and its file by `POST /raft/snapshot`, a slice at a time.

@@ -1,6 +1,6 @@
-import Actors
-import Base
-import HTTP
+import ApusActors
+import ApusBase
+import ApusHTTP
 import RaftActor
 
 /// The incoming half of a connection between members: a stream that this member opens to another one, and reads.

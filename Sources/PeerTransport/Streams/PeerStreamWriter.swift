@@ -1,5 +1,5 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import RaftActor
 
 /// The outgoing half of a connection between members: a stream that the other member has opened and this one writes.

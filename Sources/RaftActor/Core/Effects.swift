@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 extension RaftCore {
   /// One batch of work for the owner of the core.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// What the leader knows of one member's log. Every member keeps the list; only a leader uses it.
 ///

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 extension RaftCore {
   /// Only a voter that has its whole state may lead.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 extension RaftCore {
   /// The context of an append's response by which a follower says that nobody observes it. etcd neither writes

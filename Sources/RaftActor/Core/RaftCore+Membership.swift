@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 extension RaftCore {
   /// The configuration in force: that of the last applied change, or of an accepted snapshot.

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// Reads that a leader has yet to confirm.
 ///

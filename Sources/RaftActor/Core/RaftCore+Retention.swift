@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 // Which entries stay in memory once they are in the store: they are of use to slow members alone.
 

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 extension RaftCore {
   /// Marks the election that a leader asked for; peers must not ignore it for the lease.

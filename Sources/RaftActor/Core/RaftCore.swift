@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// One member's part in Raft: a function of its inputs.
 ///

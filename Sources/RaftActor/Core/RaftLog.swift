@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// The part of the replicated log that is held in memory: everything after a base position.
 ///

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// One position of the replicated log (raftpb.Entry).
 public struct Entry: Equatable, Sendable {

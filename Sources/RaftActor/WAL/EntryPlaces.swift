@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 import Synchronization
 
 /// Where the log has written the data of long entries, so that the store need not write their values again.

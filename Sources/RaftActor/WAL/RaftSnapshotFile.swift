@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// The file in which etcd keeps a snapshot of Raft's: where the log may begin, and the membership as of
 /// there in the form of the v2 store. Members of Apus read those that etcd has left, and write none.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Why the write-ahead log cannot be used.
 public enum WALError: Error, Equatable, Sendable {

@@ -1,6 +1,6 @@
-import Actors
-import Base
-import CIntrinsics
+import ApusActors
+import ApusBase
+import CApusIntrinsics
 import Glibc
 
 /// An errno value.

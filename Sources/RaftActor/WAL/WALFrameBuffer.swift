@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Frames waiting for one write: memory that is used again and again.
 ///

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// A position up to which the log was synced.
 struct SyncedMark: Equatable {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Reads a log without changing, locking or repairing it: for dumps, tests, and opening.
 public struct WALReader {

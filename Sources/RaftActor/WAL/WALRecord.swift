@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// One record of the log, as it lies in a segment.
 public struct WALRecord {

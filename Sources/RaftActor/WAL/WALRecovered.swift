@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// Whose log it is (etcdserverpb.Metadata).
 public struct WALMetadata: Equatable, Sendable {

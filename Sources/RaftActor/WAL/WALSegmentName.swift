@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// A segment's file name: `<sequence>-<first index>.wal`, each 16 hexadecimal digits.
 public struct WALSegmentName: Equatable, Comparable, Sendable {

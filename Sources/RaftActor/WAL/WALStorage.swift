@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Glibc
 
 /// `WALFileSystem` with whole-or-nothing transfers, and errors that name operation and file.

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 // A segment's life: prepared, tail, sealed, released, prepared again or removed.
 extension WriteAheadLog {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 // The store keeps long values where the log has written them: see ``EntryPlaces``.
 extension WriteAheadLog {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// The member's memory across restarts: entries, hard state and snapshot marks in etcd's format.
 ///

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 // Entry: type 1, term 2, index 3, data 4.
 extension Entry: WireMessage {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Gives an incremental decoder exactly the bytes its next step needs.
 ///

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// The outside of an InternalRaftRequest: who asked, and where the one request lies.
 ///

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// A v2 `Request` as entry data: how etcd up to 3.5 publishes member attributes and the version.
 public struct LegacyRequest: Equatable, Sendable {

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 // Message: type 1, to 2, from 3, term 4, logTerm 5, index 6, entries 7, commit 8, snapshot 9,
 // reject 10, rejectHint 11, context 12. 13 and 14 never travel.

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// The `message` stream: u64 big-endian length, then a Message; over and over.
 public enum MessageStreamEncoder {

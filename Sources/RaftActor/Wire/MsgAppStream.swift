@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// Frame types of the msgapp v2 stream.
 private enum FrameType {

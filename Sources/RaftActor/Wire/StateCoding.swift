@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 // HardState: term 1, vote 2, commit 3. All three are always written: etcd's log has them so.
 extension HardState: WireMessage {

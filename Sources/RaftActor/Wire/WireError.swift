@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// What is wrong with bytes that claim to be a Raft message, entry or stream frame.
 public enum WireError: Error, Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import RaftActor
 
 /// What one effects batch has written to the log.

@@ -1,8 +1,8 @@
-import Actors
-import Base
-import ClientAPI
+import ApusActors
+import ApusBase
+import ApusClientAPI
+import ApusHTTP
 import Glibc
-import HTTP
 import RaftActor
 import StoreActor
 import Synchronization

@@ -1,8 +1,8 @@
-import Base
-import ClientAPI
+import ApusBase
+import ApusClientAPI
+import ApusHTTP
 import EtcdAPI
 import FoundationEssentials
-import HTTP
 import RaftActor
 import StoreActor
 import SwiftProtobuf

@@ -1,5 +1,5 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import Glibc
 import RaftActor
 import StoreActor

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Glibc
 
 // The disk under a member's store. Its files are real ones, so it is the kernel that refuses room, and a power cut is

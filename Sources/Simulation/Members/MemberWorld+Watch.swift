@@ -1,5 +1,5 @@
-import Base
-import ClientAPI
+import ApusBase
+import ApusClientAPI
 import EtcdAPI
 import FoundationEssentials
 import StoreActor

@@ -1,6 +1,6 @@
-import Actors
-import Base
-import ClientAPI
+import ApusActors
+import ApusBase
+import ApusClientAPI
 import EtcdAPI
 import FoundationEssentials
 import Glibc

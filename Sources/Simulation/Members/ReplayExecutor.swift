@@ -1,4 +1,4 @@
-import Actors
+import ApusActors
 import Synchronization
 
 /// A serial executor whose work waits until the simulation lets it run: one stands for each thread of a

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Glibc
 
 /// Real files that hold what a ``SimulatedFileSystem`` has of a log's segments, for a store to link and map.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import StoreActor
 
 /// A request as the simulation made it: what the model executes without decoding anything.

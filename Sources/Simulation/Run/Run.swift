@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// One run of the simulation and how it ended.
 public struct RunResult: Sendable {

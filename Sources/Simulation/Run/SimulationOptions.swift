@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// The size of a simulated cluster, its load and its faults.
 ///

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// What happened, as a checksum that tells two runs apart, and on demand as text.
 public struct Trace: Sendable {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// On whose behalf a request is made.
 public struct AuthCaller: Equatable, Sendable {

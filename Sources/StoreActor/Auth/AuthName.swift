@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// The name of a user or a role: bytes, as in etcd.
 ///

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 public import EtcdAPI
 
 /// Which rights requests need, in etcd's order of questions.

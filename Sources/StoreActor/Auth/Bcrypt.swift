@@ -1,5 +1,5 @@
-public import Base
-import CCrypt
+public import ApusBase
+import CApusCrypt
 import Glibc
 
 /// Password hashes as etcd stores them: bcrypt's text form, `$2a$`, cost, salt and hash.

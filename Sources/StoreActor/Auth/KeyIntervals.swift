@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// A set of keys made of intervals: sorted, merged where they overlap or touch.
 ///

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 import Synchronization
 
 /// Simple tokens: random letters that an entry of the log has tied to a user, so that every member

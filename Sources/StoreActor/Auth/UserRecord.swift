@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// What is stored of a user (authpb.User). Read and written by hand, for names may be any bytes.
 public struct UserRecord: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Synchronization
 
 /// A defragmentation under way: the copy, what it copies from, and what was committed since.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Synchronization
 
 // Making a store of a snapshot file.

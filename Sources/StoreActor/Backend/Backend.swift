@@ -1,5 +1,5 @@
-public import Base
-import CLMDB
+public import ApusBase
+import CApusLMDB
 import Glibc
 public import RaftActor
 import Synchronization

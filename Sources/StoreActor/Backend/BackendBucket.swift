@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// The ten tables of the store. Names and contents are etcd's, so that a snapshot is a plain copy.
 ///

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Glibc
 
 /// What can go wrong with the store's files. `description` says which file and what to do.

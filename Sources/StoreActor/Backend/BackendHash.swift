@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 extension ReadView {
   /// etcd's Maintenance.Hash: CRC-32C over the names, keys and values of all tables, without the

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Constants and small codecs of the bbolt file format, version 2 (little-endian).
 enum BoltFormat {

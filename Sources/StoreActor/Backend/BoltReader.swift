@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 import Glibc
 
 /// Reads a bbolt file of any page size, whoever wrote it.

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// Encodes a bbolt file in one pass: leaf pages as they fill, branch pages above them.
 ///

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 import RaftActor
 
 /// The store's records as the STORE thread sees them: the committed file, under the buffers that are

@@ -1,5 +1,5 @@
-import Base
-import CLMDB
+import ApusBase
+import CApusLMDB
 import RaftActor
 
 /// Fills an empty tree from a snapshot file, in transactions of bounded size.

@@ -1,4 +1,4 @@
-import CLMDB
+import CApusLMDB
 import Glibc
 
 /// Has the kernel fetch the first and last pages of long records ahead of a scan that reads only these.

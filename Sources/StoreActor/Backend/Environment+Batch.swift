@@ -1,5 +1,5 @@
-import Base
-import CLMDB
+import ApusBase
+import CApusLMDB
 import Synchronization
 
 // Writing a batch to the tables.

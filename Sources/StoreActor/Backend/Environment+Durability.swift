@@ -1,4 +1,4 @@
-import CLMDB
+import CApusLMDB
 import Glibc
 import Synchronization
 

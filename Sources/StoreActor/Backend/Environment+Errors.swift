@@ -1,5 +1,5 @@
-import Base
-import CLMDB
+import ApusBase
+import CApusLMDB
 import Glibc
 
 /// What LMDB's codes mean.

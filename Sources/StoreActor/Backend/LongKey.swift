@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Glibc
 
 /// Keys longer than LMDB's 511 bytes: user and role names have no limit of their own in etcd.

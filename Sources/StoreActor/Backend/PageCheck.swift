@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Glibc
 
 /// Goes through the pages of a store's file without LMDB, which trusts what it maps: a damaged page, or a file

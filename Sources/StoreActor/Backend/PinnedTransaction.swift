@@ -1,5 +1,5 @@
-import Base
-import CLMDB
+import ApusBase
+import CApusLMDB
 
 /// A read transaction that stays where it is. For the writer: it holds no value files.
 final class PinnedTransaction {

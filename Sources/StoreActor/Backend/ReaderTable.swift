@@ -1,5 +1,5 @@
-import Base
-import CIntrinsics
+import ApusBase
+import CApusIntrinsics
 import Glibc
 
 /// The file beside the store in which LMDB notes who reads it. It has no content that must survive, and

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Glibc
 
 /// Where in the mapped files records were found, so that the next read of one needs no search.

@@ -1,4 +1,4 @@
-import Actors
+import ApusActors
 
 /// Files whose place another one has taken. Their names are gone; what they take on the disk is given
 /// back bit by bit once the last reader has moved on.

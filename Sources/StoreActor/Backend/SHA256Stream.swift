@@ -1,5 +1,5 @@
-public import Base
-import COpenSSL
+public import ApusBase
+import CApusOpenSSL
 
 /// SHA-256 over bytes that arrive in pieces: the hash at the end of a client's snapshot.
 public struct SHA256Stream: ~Copyable {

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// ``SnapshotPages`` in the pieces of etcd's Snapshot stream, and their hash.
 public final class SnapshotChunks {

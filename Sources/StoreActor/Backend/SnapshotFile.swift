@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 import Glibc
 
 /// What a snapshot file says about the cluster that wrote it.

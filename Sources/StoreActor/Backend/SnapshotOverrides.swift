@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// Entries that a snapshot shall contain instead of, or besides, what its source holds.
 public struct SnapshotOverrides: Sendable {

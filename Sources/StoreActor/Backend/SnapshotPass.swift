@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// One way through what a view shows, with overrides, that becomes the pages of a snapshot file: all ten
 /// buckets of etcd. In steps, so that nobody has to wait for the whole of it.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Synchronization
 
 /// What a snapshot file is made of: a view of the store, on its way to the thread that will read it.

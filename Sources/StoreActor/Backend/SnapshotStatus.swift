@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// What etcd's tools tell of a snapshot file (`snapshot status`).
 public struct SnapshotStatus: Equatable, Sendable {

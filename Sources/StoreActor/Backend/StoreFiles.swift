@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Glibc
 
 /// Names inside a store's directory.

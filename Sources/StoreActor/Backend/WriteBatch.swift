@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// Changes of the store's tables, in order, that are committed together.
 ///

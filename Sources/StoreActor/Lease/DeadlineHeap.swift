@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Deadlines of leases, earliest first; ties by lease id, so that the order is reproducible.
 ///

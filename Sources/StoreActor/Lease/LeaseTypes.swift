@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// Why a lease operation was refused.
 public enum LeaseError: Error, Equatable, Sendable {

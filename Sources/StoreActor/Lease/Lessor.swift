@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// All leases of the store: which exist, which keys hang on them and, on the leader, when they end.
 ///

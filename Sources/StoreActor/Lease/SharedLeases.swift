@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 import Synchronization
 
 /// A summary of each lease, by which client servers renew it while the store is held up: by a deletion of millions of

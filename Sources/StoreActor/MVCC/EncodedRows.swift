@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// Rows of a range as they stand in its answer: `kvs` fields of a RangeResponse, encoded.
 ///

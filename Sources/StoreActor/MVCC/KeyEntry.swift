@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// One change of a key as the index remembers it: 12 bytes.
 struct Mark: Equatable, Sendable {

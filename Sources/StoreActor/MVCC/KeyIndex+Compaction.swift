@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// A stored change that compaction no longer needs.
 public struct DroppedRecord: Equatable, Sendable {

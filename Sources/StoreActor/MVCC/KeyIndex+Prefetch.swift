@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 // A search waits for memory half a dozen times, each of which tells where to look next. Keys that go down the tree
 // together, step by step, share these waits.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// The keys a range selects, as a half-open interval.
 struct KeyBounds: Sendable {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// The shape of the tree: descent, growth by splitting, shrinking by merging.
 extension KeyIndex {

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// All keys and where their changes stand in history: an ordered map in memory, rebuilt at start.
 ///

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// The most frequent range: the current value of one short key, and no options.
 public struct KeyRead: Sendable {

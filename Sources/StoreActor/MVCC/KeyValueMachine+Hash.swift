@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// The checksum of a store's history, comparable between members with equal `compactRevision`.
 public struct KeyValueHash: Equatable, Sendable {

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 extension KeyValueMachine {
   /// Reads past changes for watchers that are behind, in order and in whole revisions.

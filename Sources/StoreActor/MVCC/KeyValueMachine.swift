@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// etcd's multi-version key-value store as a value: requests in, results and changes out.
 ///

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Sorted keys in one contiguous buffer: the keys of one node of the index.
 ///

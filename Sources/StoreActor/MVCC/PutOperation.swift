@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// The fields of an encoded etcdserverpb.PutRequest, located inside its bytes.
 ///

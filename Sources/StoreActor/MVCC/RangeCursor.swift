@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import EtcdAPI
 
 /// A range read that is under way: pinned to one revision, resumable between applies.

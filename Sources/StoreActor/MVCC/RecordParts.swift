@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// A record where it lies, which may be in three places. To be copied once, to where it is wanted.
 public struct RecordParts {

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// Where the values live: one record per change, keyed by revision.
 ///

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 public import EtcdAPI
 import FoundationEssentials
 

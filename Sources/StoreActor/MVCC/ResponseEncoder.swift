@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// Writes key-value responses straight to wire bytes: stored key-values are spliced in, not decoded.
 ///

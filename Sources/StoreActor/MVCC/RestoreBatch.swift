@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Glibc
 
 /// Stored records on their way into the index at start, sorted by key batch by batch.

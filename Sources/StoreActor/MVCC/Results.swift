@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// The answer to a range.
 public struct RangeResult: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import EtcdAPI
 
 /// Picks and orders the rows of a range that are wanted in another order than that of keys, or not

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// The fields of a stored mvccpb.KeyValue, located inside its encoded bytes.
 public struct StoredKeyValue: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Records that a compaction found to be unneeded: added in the order of their keys, taken in that of their
 /// revisions.

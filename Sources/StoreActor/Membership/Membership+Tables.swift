@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 extension Membership {
   /// The tables that hold a membership, as etcd names and fills them.

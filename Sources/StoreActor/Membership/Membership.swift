@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 public import RaftActor
 
 /// One member of the cluster, as the log describes it. Field names are those of etcd's JSON.

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 import FoundationEssentials
 
 /// The JSON context of a membership change.

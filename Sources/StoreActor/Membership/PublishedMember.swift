@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// What a member publishes about itself from 3.5 on (membershippb.ClusterMemberAttrSetRequest), and what
 /// members of Apus add to it.

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// One change of one key: what a watcher is told, in the form that is stored.
 public struct Change: Equatable, Sendable {

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// Keys selected by `key` and `range_end`, by etcd's rule for every request that takes a range.
 public enum KeyRange: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// What the file says of the newest compaction's hash.
 ///

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// The production ``RecordStore``: LMDB under the buffers that are on their way into it.
 ///

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 public import EtcdAPI
 
 // Which answer clients get for each refusal of the store: the one place where they are matched.

@@ -1,5 +1,5 @@
-import Actors
-public import Base
+import ApusActors
+public import ApusBase
 import Glibc
 public import RaftActor
 

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 public import RaftActor
 
 extension SnapshotOverrides {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Half-open key intervals with a number each, searched by a key they contain.
 ///

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 extension WatchHub {
   /// Whether any watcher is behind, blocked ones included.

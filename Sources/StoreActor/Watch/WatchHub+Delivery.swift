@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// One change on its way to its watchers: each wire form is made on first use, then shared. In arrays
 /// of their own, which new batches share until they grow.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 extension WatchHub {
   /// Answers a WatchProgressRequest: one report for the whole stream if all its watchers are

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// All watchers of one member: who wants which change, and what each stream is to be told.
 ///

@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// Turns watch outputs into encoded etcdserverpb.WatchResponse messages. Usable on any thread.
 ///

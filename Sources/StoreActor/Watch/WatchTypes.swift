@@ -1,4 +1,4 @@
-public import Base
+public import ApusBase
 
 /// What a client asks for when it creates a watcher (etcdserverpb.WatchCreateRequest).
 public struct WatchCreate: Sendable {

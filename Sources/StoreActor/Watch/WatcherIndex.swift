@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Which watchers want a key: a hash table for single keys, an interval tree for ranges.
 ///

@@ -1,4 +1,4 @@
-import COpenSSL
+import CApusOpenSSL
 
 /// What keys and signatures of certificates are worth.
 enum CertificateStrength {

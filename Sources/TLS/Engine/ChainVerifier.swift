@@ -1,5 +1,5 @@
-import Base
-import COpenSSL
+import ApusBase
+import CApusOpenSSL
 
 /// Whether the certificates of the other end lead to a trusted one, by the rules of Go's x509 package.
 ///

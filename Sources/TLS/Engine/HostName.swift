@@ -1,5 +1,5 @@
-import Actors
-import COpenSSL
+import ApusActors
+import CApusOpenSSL
 
 /// Whom a certificate was made out for, by the rules of Go's x509 package.
 enum HostName {

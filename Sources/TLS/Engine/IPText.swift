@@ -1,4 +1,4 @@
-import COpenSSL
+import CApusOpenSSL
 import Glibc
 
 /// The text of an IPv4 or IPv6 address; empty if the bytes are none.

@@ -1,5 +1,5 @@
-public import Base
-import COpenSSL
+public import ApusBase
+import CApusOpenSSL
 
 /// What a certificate says about its owner.
 public struct TLSCertificate: Sendable, Equatable {

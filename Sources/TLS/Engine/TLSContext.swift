@@ -1,5 +1,5 @@
-import Base
-import COpenSSL
+import ApusBase
+import CApusOpenSSL
 import Glibc
 
 /// Certificates, roots and rules, read and ready for any number of connections. Any thread.

@@ -1,6 +1,6 @@
-import Actors
-public import Base
-import COpenSSL
+import ApusActors
+public import ApusBase
+import CApusOpenSSL
 
 /// One end of a TLS connection without a socket: bytes in, bytes out.
 ///

@@ -1,4 +1,4 @@
-import COpenSSL
+import CApusOpenSSL
 
 /// Why there is no TLS connection, in the words of Go's library where it has any: operators search
 /// for those.

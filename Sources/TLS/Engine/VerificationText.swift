@@ -1,5 +1,5 @@
-import Base
-import COpenSSL
+import ApusBase
+import CApusOpenSSL
 
 /// Why the library has refused a certificate, in Go's words.
 enum VerificationText {

@@ -1,5 +1,5 @@
-import Base
-import COpenSSL
+import ApusBase
+import CApusOpenSSL
 import Glibc
 
 /// A certificate that a member makes for itself, and its files.

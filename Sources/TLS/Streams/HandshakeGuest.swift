@@ -1,5 +1,5 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
 
 /// A client that has connected and is not served yet. Loop thread only.
 final class HandshakeGuest {

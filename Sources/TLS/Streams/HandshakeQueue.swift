@@ -1,5 +1,5 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
 
 /// Handshakes that have work to do, a little of it per turn of the loop: a storm of new connections
 /// must not hold up those that are there, nor the heartbeats of the member.

@@ -1,4 +1,4 @@
-import Actors
+import ApusActors
 
 /// Whether a certificate belongs to the address that its owner connects from, by etcd's rules: the
 /// address is in it, or one of its names leads there, or the address has one of its names.

@@ -1,4 +1,4 @@
-public import Actors
+public import ApusActors
 
 /// Where to listen, and what connections go through before they are served.
 public struct SecuredAddress {

@@ -1,4 +1,4 @@
-public import Actors
+public import ApusActors
 
 /// A connection that did not become one.
 public struct TLSRejection: Sendable {

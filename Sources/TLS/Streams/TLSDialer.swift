@@ -1,4 +1,4 @@
-public import Actors
+public import ApusActors
 
 /// The client's side: shakes hands with one server. Loop thread only.
 public final class TLSDialer: StreamSecurity {

@@ -1,4 +1,4 @@
-public import Actors
+public import ApusActors
 
 /// Joins an engine to a connection's socket. Loop thread only, checked; hence the unchecked
 /// conformance.

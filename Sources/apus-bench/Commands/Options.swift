@@ -1,11 +1,11 @@
 // Flags that several commands share.
 
-import Actors
+import ApusActors
+import ApusTLS
 import ArgumentParser
 import EtcdAPI
 import EtcdClient
 import Glibc
-import TLS
 
 /// Which servers.
 struct ServerOptions: ParsableArguments {

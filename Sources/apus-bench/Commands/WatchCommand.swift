@@ -1,8 +1,8 @@
 // Watchers, and puts that make events for them.
 
-import Actors
+import ApusActors
+import ApusBase
 import ArgumentParser
-import Base
 import Synchronization
 
 struct WatchCommand: AsyncParsableCommand {

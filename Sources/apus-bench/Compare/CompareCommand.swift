@@ -1,8 +1,8 @@
 // The same loads on two clusters.
 
-import Actors
+import ApusActors
+import ApusBase
 import ArgumentParser
-import Base
 
 struct CompareCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

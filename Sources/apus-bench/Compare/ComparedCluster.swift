@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import EtcdClient
 
 /// One side of a comparison, with the keys and the lease that are made for it.

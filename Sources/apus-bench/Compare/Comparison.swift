@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// What two clusters made of the same loads, for people and for programs.
 struct Comparison {

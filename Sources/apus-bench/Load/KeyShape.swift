@@ -1,6 +1,6 @@
 // Keys of a load, and how requests carry them.
 
-import Base
+import ApusBase
 
 /// How keys look: a prefix and a number, padded with zeros so that all have one length.
 struct KeyShape: Sendable {

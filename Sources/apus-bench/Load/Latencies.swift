@@ -1,6 +1,6 @@
 // A histogram of times.
 
-import Base
+import ApusBase
 import Histogram
 
 /// Times from 1 ns to 10 minutes, exact to three digits.

@@ -1,6 +1,6 @@
 // How a load is put on servers, apart from what its requests say.
 
-import Base
+import ApusBase
 
 /// Where the calls go, how many at a time, how fast, for how long.
 struct LoadPlan: Sendable {

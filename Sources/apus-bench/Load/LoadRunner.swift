@@ -1,7 +1,7 @@
 // All workers of a load, from the first connection to the summed result.
 
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import Glibc
 import Synchronization
 

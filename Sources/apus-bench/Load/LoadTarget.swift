@@ -1,9 +1,9 @@
 // Where a load goes, and what its connections show of themselves.
 
-import Actors
+import ApusActors
+import ApusTLS
 import EtcdAPI
 import EtcdClient
-import TLS
 
 /// The servers of a load.
 struct LoadTarget: Sendable {

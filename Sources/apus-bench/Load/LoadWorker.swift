@@ -1,7 +1,7 @@
 // One thread of the generator: its connections, and the next request for every free slot.
 
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import Glibc
 import Synchronization
 

@@ -1,7 +1,7 @@
 // A clock for a loop, finer than the loop's own timers.
 
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import Glibc
 import Synchronization
 

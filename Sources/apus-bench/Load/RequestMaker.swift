@@ -1,6 +1,6 @@
 // Which requests a load consists of.
 
-import Base
+import ApusBase
 import EtcdClient
 
 /// One kind of load, with everything that its requests depend on.

@@ -1,7 +1,7 @@
 // Watchers on many streams, and the events that reach them.
 
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import Synchronization
 
 /// How watchers are spread and what they watch.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 extension JSONValue {
   /// A figure with three decimals.

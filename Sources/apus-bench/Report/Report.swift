@@ -1,6 +1,6 @@
 // What a run has shown, for people and for programs.
 
-import Base
+import ApusBase
 import Glibc
 
 /// One line of figures.

@@ -1,7 +1,7 @@
 // One connection with a fixed number of calls in flight, at as little cost as possible.
 
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import EtcdClient
 
 /// What a connection tells its owner. Called on the loop.

@@ -1,9 +1,9 @@
 // What the connections of one loop to one server share: ten thousand times the same would keep it
 // out of the processor's caches.
 
+import ApusHTTP
+import ApusTLS
 import EtcdClient
-import HTTP
-import TLS
 
 /// One server of a load, as seen from one loop.
 final class LoadServer {

@@ -1,6 +1,6 @@
 // Counting events in watch responses without building them.
 
-import Base
+import ApusBase
 
 /// What one watch response holds.
 struct WatchBatch {

@@ -1,6 +1,6 @@
 // The flags that every command has, and the variables that stand for them.
 
-import CommandKit
+import ApusCommandKit
 
 enum GlobalFlags {
   static let all: [FlagSpec] = [

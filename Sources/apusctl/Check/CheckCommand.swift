@@ -1,7 +1,7 @@
 // check perf, check datascale
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials

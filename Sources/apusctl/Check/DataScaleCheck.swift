@@ -1,8 +1,8 @@
 // check datascale
 
-import Base
-import CommandKit
-import Diagnosis
+import ApusBase
+import ApusCommandKit
+import ApusDiagnosis
 import EtcdClient
 import FoundationEssentials
 import Synchronization

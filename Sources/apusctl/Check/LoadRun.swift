@@ -1,8 +1,8 @@
 // Puts from many clients at once.
 
-import Actors
-import Base
-import CommandKit
+import ApusActors
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials

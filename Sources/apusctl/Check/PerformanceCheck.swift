@@ -1,7 +1,7 @@
 // check perf
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdClient
 import FoundationEssentials
 

@@ -1,6 +1,6 @@
 // alarm list, disarm
 
-import CommandKit
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 

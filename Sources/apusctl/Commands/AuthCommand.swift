@@ -1,6 +1,6 @@
 // auth enable, disable, status
 
-import CommandKit
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 

@@ -1,6 +1,6 @@
 // The tree of commands.
 
-import CommandKit
+import ApusCommandKit
 
 enum Commands {
   /// - Parameter name: how the program was called.

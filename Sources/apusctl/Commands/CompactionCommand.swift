@@ -1,7 +1,7 @@
 // compaction
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 

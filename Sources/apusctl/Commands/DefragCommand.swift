@@ -1,7 +1,7 @@
 // defrag
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdClient
 
 enum DefragCommand {

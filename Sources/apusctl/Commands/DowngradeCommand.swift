@@ -1,6 +1,6 @@
 // downgrade validate, enable, cancel
 
-import CommandKit
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 

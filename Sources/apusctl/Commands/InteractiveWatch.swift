@@ -1,7 +1,7 @@
 // watch --interactive
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 import Glibc

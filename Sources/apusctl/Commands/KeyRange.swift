@@ -1,7 +1,7 @@
 // Ranges of keys as the command line names them.
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdClient
 import FoundationEssentials
 

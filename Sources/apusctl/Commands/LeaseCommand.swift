@@ -1,7 +1,7 @@
 // lease grant, revoke, timetolive, list, keep-alive
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 

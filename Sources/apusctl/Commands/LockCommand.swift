@@ -1,7 +1,7 @@
 // lock
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdClient
 
 enum LockCommand {

@@ -1,7 +1,7 @@
 // member list, add, remove, update, promote
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 import SwiftProtobuf

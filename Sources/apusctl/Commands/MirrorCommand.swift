@@ -1,7 +1,7 @@
 // make-mirror
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials

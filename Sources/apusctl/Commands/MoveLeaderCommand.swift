@@ -1,7 +1,7 @@
 // move-leader
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 

@@ -1,6 +1,6 @@
 // role add, delete, get, list, grant-permission, revoke-permission
 
-import CommandKit
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials

@@ -1,12 +1,12 @@
 // snapshot save, snapshot status
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
+import ApusSnapshotCommands
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials
 import Glibc
-import SnapshotCommands
 
 enum SnapshotCommand {
   static let spec = CommandSpec(

@@ -1,6 +1,6 @@
 // txn
 
-import CommandKit
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 

@@ -1,7 +1,7 @@
 // The lines of a transaction's text.
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 import FoundationEssentials
 

@@ -1,6 +1,6 @@
 // user add, delete, get, list, passwd, grant-role, revoke-role
 
-import CommandKit
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 

@@ -1,8 +1,8 @@
 // doctor
 
-import Base
-import CommandKit
-import Diagnosis
+import ApusBase
+import ApusCommandKit
+import ApusDiagnosis
 import EtcdClient
 
 enum DoctorCommand {

@@ -1,8 +1,8 @@
 // Asks the members for what a checkup judges.
 
-import Base
-import CommandKit
-import Diagnosis
+import ApusBase
+import ApusCommandKit
+import ApusDiagnosis
 import EtcdAPI
 import EtcdClient
 

@@ -1,7 +1,7 @@
 // A few keys, and the latest changes.
 
-import CommandKit
-import Diagnosis
+import ApusCommandKit
+import ApusDiagnosis
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials

@@ -1,7 +1,7 @@
 // Users, roles and permissions in every form.
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials

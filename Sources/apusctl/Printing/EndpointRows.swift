@@ -1,6 +1,6 @@
 // What the endpoint commands have found out, per endpoint.
 
-import CommandKit
+import ApusCommandKit
 import EtcdAPI
 
 struct EndpointHealth: Sendable, Equatable {

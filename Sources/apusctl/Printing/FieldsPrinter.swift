@@ -1,7 +1,7 @@
 // Responses as lines `"Name" : value`.
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 import FoundationEssentials
 

@@ -1,6 +1,6 @@
 // Responses as JSON: the member names and orders of etcd's Go structs.
 
-import CommandKit
+import ApusCommandKit
 import EtcdAPI
 import FoundationEssentials
 

@@ -1,7 +1,7 @@
 // Responses in the default form.
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 import FoundationEssentials
 

@@ -1,7 +1,7 @@
 // What is shown in columns.
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 
 extension Table {

@@ -1,7 +1,7 @@
 // What one member is and does, as `top` shows it.
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 import EtcdClient
 

@@ -1,8 +1,8 @@
 // top
 
-import Base
-import CommandKit
-import Diagnosis
+import ApusBase
+import ApusCommandKit
+import ApusDiagnosis
 import EtcdAPI
 import EtcdClient
 import Glibc

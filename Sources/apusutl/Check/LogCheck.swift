@@ -1,6 +1,6 @@
 // Whether a member's log is whole, and how far it can be read.
 
-import Base
+import ApusBase
 import RaftActor
 
 struct LogCheck {

@@ -1,10 +1,10 @@
 // Whether a member's store is whole.
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
+import ApusSnapshotCommands
 import Glibc
 import RaftActor
-import SnapshotCommands
 import StoreActor
 
 struct StoreCheck {

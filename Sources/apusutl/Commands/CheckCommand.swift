@@ -1,9 +1,9 @@
 // check
 
-import CommandKit
-import Configuration
+import ApusCommandKit
+import ApusConfiguration
+import ApusMember
 import Glibc
-import Member
 import RaftActor
 
 enum CheckCommand {

@@ -1,7 +1,7 @@
 // The tree of commands.
 
-import CommandKit
-import SnapshotCommands
+import ApusCommandKit
+import ApusSnapshotCommands
 
 enum Commands {
   static let globalFlags = [

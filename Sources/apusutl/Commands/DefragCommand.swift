@@ -1,10 +1,10 @@
 // defrag
 
-import Base
-import CommandKit
-import Configuration
-import Member
-import SnapshotCommands
+import ApusBase
+import ApusCommandKit
+import ApusConfiguration
+import ApusMember
+import ApusSnapshotCommands
 import StoreActor
 
 enum DefragCommand {

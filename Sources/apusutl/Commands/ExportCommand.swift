@@ -1,8 +1,8 @@
 // export
 
-import CommandKit
-import Configuration
-import Member
+import ApusCommandKit
+import ApusConfiguration
+import ApusMember
 
 enum ExportCommand {
   static let spec = CommandSpec(

@@ -1,8 +1,8 @@
 // hashkv
 
-import CommandKit
+import ApusCommandKit
+import ApusSnapshotCommands
 import Glibc
-import SnapshotCommands
 import StoreActor
 
 enum HashKVCommand {

@@ -1,10 +1,10 @@
 // migrate
 
-import Base
-import CommandKit
-import Configuration
+import ApusBase
+import ApusCommandKit
+import ApusConfiguration
+import ApusSnapshotCommands
 import Glibc
-import SnapshotCommands
 
 enum MigrateCommand {
   static let spec = CommandSpec(

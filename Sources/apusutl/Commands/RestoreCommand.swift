@@ -1,10 +1,10 @@
 // snapshot restore
 
-import CommandKit
-import Configuration
-import Member
-import Observability
-import SnapshotCommands
+import ApusCommandKit
+import ApusConfiguration
+import ApusMember
+import ApusObservability
+import ApusSnapshotCommands
 
 enum RestoreCommand {
   static let spec = CommandSpec(

@@ -1,11 +1,11 @@
 // snapshot save, of a member that is stopped
 
-import CommandKit
-import Configuration
+import ApusCommandKit
+import ApusConfiguration
+import ApusMember
+import ApusSnapshotCommands
 import Glibc
-import Member
 import RaftActor
-import SnapshotCommands
 import StoreActor
 
 enum SaveCommand {

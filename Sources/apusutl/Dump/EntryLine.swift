@@ -1,7 +1,7 @@
 // Entries of the log, for people and as JSON.
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 import EtcdAPI
 import RaftActor
 import StoreActor

@@ -1,12 +1,12 @@
 // A store of etcd for another release of etcd.
 
-import Base
-import CommandKit
-import Configuration
+import ApusBase
+import ApusCommandKit
+import ApusConfiguration
+import ApusSnapshotCommands
 import EtcdAPI
 import Glibc
 import RaftActor
-import SnapshotCommands
 import StoreActor
 import SwiftProtobuf
 

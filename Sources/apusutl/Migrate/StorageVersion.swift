@@ -1,7 +1,7 @@
 // The releases of etcd between which stores differ.
 
-import Base
-import CommandKit
+import ApusBase
+import ApusCommandKit
 
 /// The version that a store of etcd carries.
 ///

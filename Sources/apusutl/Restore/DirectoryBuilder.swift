@@ -1,12 +1,12 @@
 // Data directories come into being whole, or not at all.
 
-import Base
-import CommandKit
-import Configuration
+import ApusBase
+import ApusCommandKit
+import ApusConfiguration
+import ApusMember
+import ApusSnapshotCommands
 import Glibc
-import Member
 import RaftActor
-import SnapshotCommands
 
 /// Has a member's data directory built beside its place, and puts it there in one step.
 ///

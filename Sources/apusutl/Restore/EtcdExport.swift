@@ -1,12 +1,12 @@
 // The data of a member of Apus becomes a data directory for etcd.
 
-import Base
-import CommandKit
-import Configuration
+import ApusBase
+import ApusCommandKit
+import ApusConfiguration
+import ApusMember
+import ApusSnapshotCommands
 import Glibc
-import Member
 import RaftActor
-import SnapshotCommands
 import StoreActor
 
 /// Makes a data directory with which etcd goes on where a member of Apus stopped: the same member of the

@@ -1,12 +1,12 @@
 // A backup becomes the data directory of a new member.
 
-import Base
-import CommandKit
-import Configuration
+import ApusBase
+import ApusCommandKit
+import ApusConfiguration
+import ApusMember
+import ApusSnapshotCommands
 import Glibc
-import Member
 import RaftActor
-import SnapshotCommands
 import StoreActor
 
 /// Makes a member of a new cluster whose store is that of a backup.

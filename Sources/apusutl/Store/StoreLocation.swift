@@ -1,12 +1,12 @@
 // Whose store a path names.
 
-import Base
-import CommandKit
-import Configuration
+import ApusBase
+import ApusCommandKit
+import ApusConfiguration
+import ApusMember
+import ApusSnapshotCommands
 import Glibc
-import Member
 import RaftActor
-import SnapshotCommands
 import StoreActor
 
 enum StoreLocation: Equatable {

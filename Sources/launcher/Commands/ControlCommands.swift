@@ -1,8 +1,8 @@
 // Commands for a cluster that runs already.
 
+import ApusBase
+import ApusConfiguration
 import ArgumentParser
-import Base
-import Configuration
 import Glibc
 
 struct StatusCommand: ParsableCommand {

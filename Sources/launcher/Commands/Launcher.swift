@@ -1,8 +1,8 @@
 // The command line.
 
+import ApusBase
+import ApusConfiguration
 import ArgumentParser
-import Base
-import Configuration
 import Glibc
 
 @main

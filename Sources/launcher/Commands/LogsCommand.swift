@@ -1,8 +1,8 @@
 // launcher logs
 
+import ApusBase
+import ApusConfiguration
 import ArgumentParser
-import Base
-import Configuration
 import Glibc
 
 struct LogsCommand: ParsableCommand {

@@ -1,9 +1,9 @@
 // launcher start, launcher check
 
-import Actors
+import ApusActors
+import ApusBase
+import ApusConfiguration
 import ArgumentParser
-import Base
-import Configuration
 import Glibc
 import Synchronization
 

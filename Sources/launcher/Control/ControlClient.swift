@@ -1,8 +1,8 @@
 // The other shell's side of the control socket.
 
-import Actors
-import Base
-import Configuration
+import ApusActors
+import ApusBase
+import ApusConfiguration
 import Glibc
 
 /// Sends one request and waits for its answer.

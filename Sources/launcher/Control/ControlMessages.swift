@@ -1,6 +1,6 @@
 // What commands such as `launcher stop` say to the launcher of the cluster: one JSON line each.
 
-import Base
+import ApusBase
 
 /// What can be asked of a running launcher.
 enum ControlVerb: String, CaseIterable, Sendable {

@@ -1,6 +1,6 @@
 // The launcher's side of the control socket.
 
-import Actors
+import ApusActors
 import Glibc
 
 /// One client and its one request. Loop thread only, as its connection checks.

@@ -1,7 +1,7 @@
 // The Unix socket of a running launcher.
 
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import Glibc
 
 /// The socket's address; keeps a folder open where the path is too long for an address.

@@ -1,7 +1,7 @@
 // The story of a failover.
 
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import EtcdClient
 import Glibc
 

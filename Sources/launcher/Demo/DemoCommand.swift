@@ -1,8 +1,8 @@
 // launcher demo
 
-import Actors
+import ApusActors
+import ApusBase
 import ArgumentParser
-import Base
 import Glibc
 import Synchronization
 

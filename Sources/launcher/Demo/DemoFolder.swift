@@ -1,6 +1,6 @@
 // Where the demo's cluster lives.
 
-import Base
+import ApusBase
 import Glibc
 
 /// A temporary folder with a cluster.conf for three members on free ports of the loopback.

@@ -1,7 +1,7 @@
 // Commands as a reader would type them, and their output.
 
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import Glibc
 
 /// What a command has come to.

@@ -1,6 +1,6 @@
 // Writes that go on while members die.
 
-import Base
+import ApusBase
 import EtcdClient
 import Synchronization
 

@@ -1,8 +1,8 @@
 // What the launcher asks the cluster that it runs: changes of its members.
 
-import Configuration
+import ApusConfiguration
+import ApusTLS
 import EtcdClient
-import TLS
 
 /// Calls of a running cluster's membership, with the patience that they need.
 struct ClusterClient: Sendable {

@@ -1,5 +1,5 @@
-import Base
-import Configuration
+import ApusBase
+import ApusConfiguration
 
 /// What the launcher keeps beside the members' data.
 extension ClusterFile {

@@ -1,7 +1,7 @@
 // Which cluster a data folder belongs to.
 
-import Base
-import Configuration
+import ApusBase
+import ApusConfiguration
 
 /// The part of a cluster.conf that the members' data was made from, kept beside that data.
 struct ClusterIdentity: Equatable, Sendable {

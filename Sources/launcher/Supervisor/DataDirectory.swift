@@ -1,7 +1,7 @@
 // The folder that holds the members' data: one launcher at a time, and who runs there.
 
-import Base
-import Configuration
+import ApusBase
+import ApusConfiguration
 import Glibc
 
 /// The right to run a cluster in a data folder. Given back when the process ends, however it ends.

@@ -1,8 +1,8 @@
 // One member as the supervisor keeps it.
 
-import Actors
-import Base
-import Configuration
+import ApusActors
+import ApusBase
+import ApusConfiguration
 
 struct ManagedMember: ~Copyable {
   let plan: MemberPlan

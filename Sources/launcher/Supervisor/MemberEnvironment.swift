@@ -1,4 +1,4 @@
-import Configuration
+import ApusConfiguration
 
 /// What a member finds in its environment.
 enum MemberEnvironment {

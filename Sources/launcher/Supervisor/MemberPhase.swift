@@ -1,7 +1,7 @@
 // The life of a member's process, as values.
 
-import Actors
-import Configuration
+import ApusActors
+import ApusConfiguration
 
 /// Where a member's process is in its life.
 enum MemberPhase: Equatable, Sendable {

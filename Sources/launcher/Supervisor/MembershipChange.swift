@@ -1,6 +1,6 @@
-import Actors
-import Base
-import Configuration
+import ApusActors
+import ApusBase
+import ApusConfiguration
 import EtcdClient
 import Glibc
 import SwiftProtobuf

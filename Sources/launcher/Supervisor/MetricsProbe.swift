@@ -1,8 +1,8 @@
 // Asking a member what it is: one small GET /metrics.
 
-import Actors
-import Configuration
-import TLS
+import ApusActors
+import ApusConfiguration
+import ApusTLS
 
 /// What a member's metrics say about its place in the cluster.
 enum MetricsAnswer {

@@ -1,7 +1,7 @@
 // What can be found out before a process is spawned.
 
-import Base
-import Configuration
+import ApusBase
+import ApusConfiguration
 import Glibc
 
 enum Preflight {

@@ -1,7 +1,7 @@
 // Where and how a member is asked what it is.
 
-import Configuration
-import TLS
+import ApusConfiguration
+import ApusTLS
 
 /// A member's address for questions, and the certificate to ask with.
 struct ProbeTarget: Sendable {

@@ -1,6 +1,6 @@
-import Actors
-import Base
-import Configuration
+import ApusActors
+import ApusBase
+import ApusConfiguration
 
 /// What a member may be called beside its name. A member that has such a name is meant first.
 enum MemberWord: String, CaseIterable, Sendable {

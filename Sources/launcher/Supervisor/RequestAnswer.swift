@@ -1,5 +1,5 @@
-import Actors
-import Configuration
+import ApusActors
+import ApusConfiguration
 import Glibc
 
 /// One request from another shell, and its way to an answer.

@@ -1,7 +1,7 @@
 // Members that have lost their data.
 
-import Actors
-import Configuration
+import ApusActors
+import ApusConfiguration
 
 /// What a member has acknowledged is in its data. Started without, under its old id, it would vote once more
 /// and accept older data than it has confirmed: writes that the cluster has acknowledged could be undone.

@@ -1,8 +1,8 @@
 // Single members: start, output, end, restart.
 
-import Actors
-import Base
-import Configuration
+import ApusActors
+import ApusBase
+import ApusConfiguration
 import Glibc
 
 extension Supervisor {

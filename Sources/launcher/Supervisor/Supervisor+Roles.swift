@@ -1,7 +1,7 @@
 // Who leads.
 
-import Actors
-import Configuration
+import ApusActors
+import ApusConfiguration
 
 extension Supervisor {
   var knowsAllRoles: Bool {

@@ -1,8 +1,8 @@
 // The members at work, above the log.
 
-import Actors
-import Base
-import Configuration
+import ApusActors
+import ApusBase
+import ApusConfiguration
 import Glibc
 
 extension Supervisor {

@@ -1,8 +1,8 @@
 // The actor that runs a cluster: starts the members, watches them, stops them.
 
-import Actors
-import Base
-import Configuration
+import ApusActors
+import ApusBase
+import ApusConfiguration
 import Glibc
 
 /// Everything that `launcher start` was told.

@@ -1,6 +1,6 @@
 // Times as people read them.
 
-import Base
+import ApusBase
 
 enum Clock {
   /// The local time of day, `12:03:04.123`.

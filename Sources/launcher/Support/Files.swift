@@ -1,6 +1,6 @@
 // Small files and paths. Everything here blocks for a few system calls.
 
-import Base
+import ApusBase
 import Glibc
 
 /// A system call failed; worded for people.

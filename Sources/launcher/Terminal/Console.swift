@@ -1,6 +1,6 @@
 // Standard output, written by a thread of its own.
 
-import Actors
+import ApusActors
 import Glibc
 import Synchronization
 

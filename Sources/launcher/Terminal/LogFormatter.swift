@@ -1,6 +1,6 @@
 // Log lines and events as the terminal shows them.
 
-import Base
+import ApusBase
 
 /// How members' log lines are shown.
 enum LogStyle: String, CaseIterable, Sendable {

@@ -1,6 +1,6 @@
 // A member's log line, taken apart.
 
-import Base
+import ApusBase
 
 /// One log line: zap's JSON, or anything else a process prints.
 struct LogRecord: Equatable, Sendable {

@@ -1,6 +1,6 @@
 // The state of a cluster, for people and for programs.
 
-import Base
+import ApusBase
 
 /// What a member is to the others, as far as it says.
 enum MemberRole: String, Sendable {

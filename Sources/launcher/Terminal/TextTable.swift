@@ -1,6 +1,6 @@
 // Aligned columns.
 
-import Base
+import ApusBase
 
 /// A table for people: a header, rows, two spaces between columns, no lines.
 struct TextTable {

@@ -1,6 +1,6 @@
 // What `start --view table` shows.
 
-import Base
+import ApusBase
 
 /// One member as the view shows it.
 struct MemberRow: Equatable, Sendable {

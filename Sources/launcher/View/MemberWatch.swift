@@ -1,6 +1,6 @@
 // Asks the members again and again what they are doing.
 
-import Base
+import ApusBase
 import EtcdAPI
 import EtcdClient
 

@@ -1,7 +1,7 @@
+import ApusHTTP
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials
-import HTTP
 import SwiftProtobuf
 
 /// A read as EtcdClient makes it, without tasks and sockets: request out, answer in.

@@ -1,8 +1,8 @@
-import Base
+import ApusBase
+import ApusHTTP
 import EtcdAPI
 import EtcdClient
 import Glibc
-import HTTP
 import RaftActor
 import StoreActor
 import SwiftProtobuf

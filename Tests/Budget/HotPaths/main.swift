@@ -1,10 +1,10 @@
 // Drives the hot paths N times on one thread, without network or disk waits, so that the instructions
 // of each can be counted: hot-paths PATH COUNT. Tests/Budget/budget.py compares two counts.
 
-import Base
+import ApusBase
+import ApusHTTP
 import EtcdAPI
 import Glibc
-import HTTP
 import RaftActor
 import StoreActor
 

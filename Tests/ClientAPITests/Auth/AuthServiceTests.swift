@@ -1,12 +1,12 @@
-import Base
+import ApusBase
+import ApusHTTP
 import EtcdAPI
 import FoundationEssentials
-import HTTP
 import RaftActor
 import SwiftProtobuf
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 @testable import StoreActor
 
 @Suite struct AuthServiceTests {

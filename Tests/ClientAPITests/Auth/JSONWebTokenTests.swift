@@ -1,11 +1,11 @@
-import Base
+import ApusBase
+import ApusTestSupport
 import EtcdAPI
 import Foundation
 import StoreActor
-import TestSupport
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 /// Key files in a folder of their own.
 private final class KeyFolder {

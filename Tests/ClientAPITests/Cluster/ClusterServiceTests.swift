@@ -1,10 +1,10 @@
-import Base
+import ApusBase
 import EtcdAPI
 import RaftActor
 import SwiftProtobuf
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 @testable import StoreActor
 
 @Suite struct ClusterServiceTests {

@@ -1,9 +1,9 @@
-import Base
+import ApusBase
+import ApusTestSupport
 import RaftActor
-import TestSupport
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 @Suite final class MembershipChangesTests {
   private var changes = MembershipChanges(lossTimeout: .nanoseconds(100))

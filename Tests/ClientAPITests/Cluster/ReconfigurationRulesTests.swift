@@ -1,10 +1,10 @@
-import Base
+import ApusBase
+import ApusTestSupport
 import EtcdAPI
 import StoreActor
-import TestSupport
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 @Suite struct ReconfigurationRulesTests {
   /// Rules of member 1. `connected` says for how many seconds each other member has been.

@@ -1,10 +1,10 @@
-import Base
+import ApusBase
 import EtcdAPI
 import FoundationEssentials
 import StoreActor
 import SwiftProtobuf
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 /// Views of a list of actions that is expected to hold a single one.
 extension [ConcurrencyAction] {

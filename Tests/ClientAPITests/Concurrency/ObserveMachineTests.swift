@@ -1,11 +1,11 @@
-import Base
+import ApusBase
 import EtcdAPI
 import FoundationEssentials
 import StoreActor
 import SwiftProtobuf
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 @Suite struct ObserveMachineTests {
   private func started() -> ObserveMachine {

@@ -1,10 +1,10 @@
-import Base
+import ApusBase
+import ApusHTTP
 import EtcdAPI
-import HTTP
 import SwiftProtobuf
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 @Suite struct HealthServiceTests {
   private func request(_ service: String) -> Grpc_Health_V1_HealthCheckRequest {

@@ -1,11 +1,11 @@
-import Base
+import ApusBase
 import EtcdAPI
 import FoundationEssentials
 import RaftActor
 import SwiftProtobuf
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 @testable import StoreActor
 
 @Suite struct JSONGatewayTests {

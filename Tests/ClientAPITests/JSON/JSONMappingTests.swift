@@ -1,11 +1,11 @@
-import Base
+import ApusBase
+import ApusHTTP
 import EtcdAPI
 import Foundation
-import HTTP
 import SwiftProtobuf
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 @Suite struct JSONMappingTests {
   private func decoded<Request: Message>(

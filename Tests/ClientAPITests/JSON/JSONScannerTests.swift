@@ -1,7 +1,7 @@
-import Base
+import ApusBase
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 @Suite struct JSONScannerTests {
   /// The values of a text, and what stopped the scan.

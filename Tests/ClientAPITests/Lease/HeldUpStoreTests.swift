@@ -1,12 +1,12 @@
-import Base
+import ApusBase
+import ApusHTTP
+import ApusObservability
 import EtcdAPI
-import HTTP
-import Observability
 import RaftActor
 import SwiftProtobuf
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 @testable import StoreActor
 
 /// Renewals at a member whose store does not answer. It knows lease 4, of 9 seconds, with one key.

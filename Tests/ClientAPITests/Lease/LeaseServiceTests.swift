@@ -1,11 +1,11 @@
-import Base
+import ApusBase
+import ApusHTTP
 import EtcdAPI
-import HTTP
 import RaftActor
 import SwiftProtobuf
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 @testable import StoreActor
 
 @Suite struct LeaseServiceTests {

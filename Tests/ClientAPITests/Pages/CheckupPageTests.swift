@@ -1,7 +1,7 @@
-import Base
+import ApusBase
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 /// The page's figures become those of `apusctl doctor`; what is wrong with them is tested there.
 @Suite struct CheckupPageTests {

@@ -1,7 +1,7 @@
-import HTTP
+import ApusHTTP
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 @Suite struct CrossSiteRuleTests {
   private static let origin = "http://other.example:80"

@@ -1,8 +1,8 @@
-import Base
-import HTTP
+import ApusBase
+import ApusHTTP
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 @Suite struct HTTPRouterTests {
   @Test func versionIsThatOfTheCluster() throws {

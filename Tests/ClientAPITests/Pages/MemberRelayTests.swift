@@ -1,10 +1,10 @@
-import Base
+import ApusBase
+import ApusHTTP
 import EtcdAPI
-import HTTP
 import SwiftProtobuf
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 @testable import StoreActor
 
 @Suite struct MemberRelayTests {

@@ -1,9 +1,9 @@
-import Base
+import ApusBase
+import ApusHTTP
 import Foundation
-import HTTP
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 @Suite struct UIPagesTests {
   static let json = HTTPField("Content-Type", "application/json")

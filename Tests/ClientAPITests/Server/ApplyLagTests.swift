@@ -1,8 +1,8 @@
-import Base
-import TestSupport
+import ApusBase
+import ApusTestSupport
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 @Suite struct ApplyLagTests {
   private let start: Instant = 1_000_000_000

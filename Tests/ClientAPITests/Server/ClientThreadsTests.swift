@@ -1,7 +1,7 @@
-import Base
+import ApusBase
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 @Suite struct ClientThreadsTests {
   private func servers(_ threads: ClientThreads) -> Set<Int> {

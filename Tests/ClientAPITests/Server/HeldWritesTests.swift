@@ -1,13 +1,13 @@
-import Base
+import ApusBase
+import ApusHTTP
+import ApusObservability
 import EtcdAPI
 import FoundationEssentials
-import HTTP
-import Observability
 import RaftActor
 import SwiftProtobuf
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 @testable import StoreActor
 
 @Suite struct HeldWritesTests {

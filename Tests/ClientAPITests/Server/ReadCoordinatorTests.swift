@@ -1,10 +1,10 @@
-import Base
-import HTTP
+import ApusBase
+import ApusHTTP
+import ApusTestSupport
 import StoreActor
-import TestSupport
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 @Suite struct ReadCoordinatorTests {
   private func read(_ id: UInt64) -> StoreRead { StoreRead(id: id, kind: .leases) }

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 struct ReadPaceTests {
   private func receive(

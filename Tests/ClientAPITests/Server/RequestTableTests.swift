@@ -1,7 +1,7 @@
-import Base
+import ApusBase
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 struct RequestTableTests {
   /// Ids count up, most leave soon, and some stay while their place is taken several times.

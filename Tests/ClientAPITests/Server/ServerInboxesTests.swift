@@ -1,10 +1,10 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import RaftActor
 import Synchronization
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 @testable import StoreActor
 
 @Suite struct ServerInboxesTests {

@@ -1,8 +1,8 @@
-import Base
-import TestSupport
+import ApusBase
+import ApusTestSupport
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 @Suite struct StallGuardTests {
   private static let tick: Duration = .nanoseconds(100)

@@ -1,9 +1,9 @@
-import Base
+import ApusBase
+import ApusTestSupport
 import EtcdAPI
-import TestSupport
 import Testing
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 @Suite struct TimeoutCauseTests {
   private func cause(

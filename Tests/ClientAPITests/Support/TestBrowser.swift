@@ -1,7 +1,7 @@
-import Base
-import HTTP
+import ApusBase
+import ApusHTTP
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 
 /// The client of one request of plain HTTP.
 final class TestBrowser: HTTPResponder {

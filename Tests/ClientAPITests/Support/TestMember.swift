@@ -1,10 +1,10 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusHTTP
+import ApusTestSupport
 import EtcdAPI
-import HTTP
-import TestSupport
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 @testable import RaftActor
 @testable import StoreActor
 

@@ -1,10 +1,10 @@
-import Base
+import ApusBase
+import ApusTestSupport
 import EtcdAPI
 import FoundationEssentials
 import SwiftProtobuf
-import TestSupport
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 @testable import StoreActor
 
 extension TestServer {

@@ -1,8 +1,8 @@
-import Base
+import ApusBase
+import ApusHTTP
 import EtcdAPI
-import HTTP
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 @testable import RaftActor
 @testable import StoreActor
 

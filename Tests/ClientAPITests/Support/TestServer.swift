@@ -1,12 +1,12 @@
-import Actors
-import Base
-import HTTP
-import Observability
+import ApusActors
+import ApusBase
+import ApusHTTP
+import ApusObservability
+import ApusTestSupport
 import RaftActor
 import SwiftProtobuf
-import TestSupport
 
-@testable import ClientAPI
+@testable import ApusClientAPI
 @testable import StoreActor
 
 /// etcd's services at a ``TestMember``, without sockets and threads: everything happens on the test's own.

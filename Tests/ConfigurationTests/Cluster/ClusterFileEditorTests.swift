@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Configuration
+@testable import ApusConfiguration
 
 private let file = """
   # A cluster.

@@ -1,7 +1,7 @@
-import Base
+import ApusBase
 import Testing
 
-@testable import Configuration
+@testable import ApusConfiguration
 
 private let members = """
   members:

@@ -1,6 +1,6 @@
-import Base
+import ApusBase
 
-@testable import HTTP
+@testable import ApusHTTP
 
 /// One call on a client session. Belongs to the session's thread.
 ///

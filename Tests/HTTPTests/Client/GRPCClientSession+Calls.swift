@@ -1,7 +1,7 @@
-import Base
-import CNGHTTP2
+import ApusBase
+import CApusNGHTTP2
 
-@testable import HTTP
+@testable import ApusHTTP
 
 // MARK: - Receiving
 

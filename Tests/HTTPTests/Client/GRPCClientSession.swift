@@ -1,8 +1,8 @@
-import Base
-import CNGHTTP2
-import TestSupport
+import ApusBase
+import ApusTestSupport
+import CApusNGHTTP2
 
-@testable import HTTP
+@testable import ApusHTTP
 
 /// What a client session announces and allows. Times are nanoseconds.
 struct GRPCClientConfiguration: Sendable {

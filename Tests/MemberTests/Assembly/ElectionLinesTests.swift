@@ -1,7 +1,7 @@
 import RaftActor
 import Testing
 
-@testable import Member
+@testable import ApusMember
 
 /// The words of etcd's Raft (raft.go, node.go).
 @Test func electionsAreToldInTheWordsThatToolsWaitFor() {

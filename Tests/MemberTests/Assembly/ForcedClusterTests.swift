@@ -1,9 +1,9 @@
-import Base
+import ApusBase
 import RaftActor
 import StoreActor
 import Testing
 
-@testable import Member
+@testable import ApusMember
 
 @Suite struct ForcedClusterTests {
   private let three = Membership(

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Member
+@testable import ApusMember
 
 /// When free memory of the heap goes back to the system.
 struct HeapTrimmerTests {

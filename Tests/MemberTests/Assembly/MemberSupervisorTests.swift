@@ -1,10 +1,10 @@
-import Actors
+import ApusActors
 import Glibc
 import Synchronization
 import Testing
 
-@testable import Member
-@testable import Observability
+@testable import ApusMember
+@testable import ApusObservability
 
 @Suite struct MemberSupervisorTests {
   private final class Seen: SupervisedMember {

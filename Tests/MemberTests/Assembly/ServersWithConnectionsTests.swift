@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Member
+@testable import ApusMember
 
 @Suite struct ServersWithConnectionsTests {
   @Test func theLastIdleServerSaysSoOnce() {

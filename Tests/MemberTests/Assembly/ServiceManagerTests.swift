@@ -1,7 +1,7 @@
 import Glibc
 import Testing
 
-@testable import Member
+@testable import ApusMember
 
 @Suite struct ServiceManagerTests {
   @Test func onlySocketsAreTold() throws {

@@ -1,11 +1,11 @@
-import Base
-import HTTP
+import ApusBase
+import ApusHTTP
+import ApusTestSupport
 import StoreActor
-import TestSupport
 import Testing
 
-@testable import Member
-@testable import PeerTransport
+@testable import ApusMember
+@testable import ApusPeerTransport
 
 struct HashComparisonTests {
   private func hash(_ hash: UInt32, revision: Int64 = 10, compacted: Int64 = 5) -> KeyValueHash {

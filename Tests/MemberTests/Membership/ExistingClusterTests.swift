@@ -1,11 +1,11 @@
-import Base
+import ApusBase
 import StoreActor
 import Testing
 
-@testable import ClientAPI
-@testable import Configuration
-@testable import Member
-@testable import PeerTransport
+@testable import ApusClientAPI
+@testable import ApusConfiguration
+@testable import ApusMember
+@testable import ApusPeerTransport
 
 @Suite struct ExistingClusterTests {
   private func expected(_ members: [(String, [String])]) throws

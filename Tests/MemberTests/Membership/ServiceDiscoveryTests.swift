@@ -1,9 +1,9 @@
-import Actors
+import ApusActors
 import Testing
 
-@testable import Configuration
-@testable import Member
-@testable import Observability
+@testable import ApusConfiguration
+@testable import ApusMember
+@testable import ApusObservability
 
 @Suite struct ServiceDiscoveryTests {
   /// A cluster as a table of names says it. Hosts with a known address lead there.

@@ -1,8 +1,8 @@
 import StoreActor
 import Testing
 
-@testable import ClientAPI
-@testable import Member
+@testable import ApusClientAPI
+@testable import ApusMember
 
 @Suite struct VersionTests {
   @Test func theClusterVersionOnlyRises() {

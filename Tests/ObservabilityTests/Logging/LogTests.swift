@@ -2,7 +2,7 @@ import Glibc
 import Synchronization
 import Testing
 
-@testable import Observability
+@testable import ApusObservability
 
 /// Collects lines in memory.
 final class LineCollector: Sendable {

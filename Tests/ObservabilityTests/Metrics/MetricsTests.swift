@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Observability
+@testable import ApusObservability
 
 private func text(_ registry: MetricsRegistry) -> String {
   String(decoding: registry.render(), as: UTF8.self)

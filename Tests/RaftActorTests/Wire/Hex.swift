@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Bytes written as hexadecimal digits; blanks are for the reader.
 func hex(_ text: String) -> Bytes {

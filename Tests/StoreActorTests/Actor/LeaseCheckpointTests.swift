@@ -1,5 +1,5 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import EtcdAPI
 import RaftActor
 import SwiftProtobuf

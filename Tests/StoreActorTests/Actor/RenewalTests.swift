@@ -1,10 +1,10 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusTestSupport
 import EtcdAPI
 import FoundationEssentials
 import RaftActor
 import SwiftProtobuf
-import TestSupport
 import Testing
 
 @testable import StoreActor

@@ -1,11 +1,11 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusTestSupport
 import EtcdAPI
 import Foundation
 import RaftActor
 import SwiftProtobuf
 import Synchronization
-import TestSupport
 
 @testable import StoreActor
 

@@ -1,8 +1,8 @@
-import Base
+import ApusBase
+import ApusTestSupport
 import EtcdAPI
 import FoundationEssentials
 import SwiftProtobuf
-import TestSupport
 import Testing
 
 @testable import StoreActor

@@ -1,6 +1,6 @@
-import Base
+import ApusBase
+import ApusTestSupport
 import StoreActor
-import TestSupport
 import Testing
 
 /// Random operations against a model that scans everything.

@@ -1,5 +1,5 @@
-import Base
-import TestSupport
+import ApusBase
+import ApusTestSupport
 import Testing
 
 @testable import StoreActor

@@ -1,9 +1,9 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
+import ApusTestSupport
 import EtcdAPI
 import RaftActor
 import SwiftProtobuf
-import TestSupport
 import Testing
 
 @testable import StoreActor

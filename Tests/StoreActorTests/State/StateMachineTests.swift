@@ -1,9 +1,9 @@
-import Base
+import ApusBase
+import ApusTestSupport
 import EtcdAPI
 import FoundationEssentials
 import RaftActor
 import SwiftProtobuf
-import TestSupport
 import Testing
 
 @testable import StoreActor

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import StoreActor
 import Testing
 

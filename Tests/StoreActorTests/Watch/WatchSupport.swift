@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import StoreActor
 
 /// A store's history in miniature, and the hub that watches it.

@@ -1,9 +1,9 @@
-import Actors
-import Base
-import HTTP
-import Observability
+import ApusActors
+import ApusBase
+import ApusHTTP
+import ApusObservability
+import ApusTLS
 import StoreActor
-import TLS
 
 /// One client connection: finds out which protocol it speaks, and joins socket and session.
 ///

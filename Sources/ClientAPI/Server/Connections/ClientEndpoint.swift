@@ -1,6 +1,6 @@
-import Actors
-import Base
-import HTTP
+import ApusActors
+import ApusBase
+import ApusHTTP
 
 /// What the connections of one address have in common.
 ///

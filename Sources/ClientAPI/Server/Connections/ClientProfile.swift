@@ -1,6 +1,6 @@
-import Base
-import HTTP
-import Observability
+import ApusBase
+import ApusHTTP
+import ApusObservability
 
 /// What a call's header fields say of its client, and the counters of it.
 final class ClientProfile {

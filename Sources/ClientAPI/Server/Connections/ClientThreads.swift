@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Synchronization
 
 /// Which of a member's servers gets the next connection (`--io-threads`). Server 0 shares its thread with Raft, which

@@ -1,10 +1,10 @@
-import Actors
-import Base
-import HTTP
-import Observability
+import ApusActors
+import ApusBase
+import ApusHTTP
+import ApusObservability
+import ApusTLS
 import StoreActor
 import Synchronization
-import TLS
 
 /// The open connections of a server, and those that have something to send at the end of the turn.
 ///

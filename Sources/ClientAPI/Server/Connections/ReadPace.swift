@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// How much of a connection is read in a turn of the loop: about as many messages for all, however long they are,
 /// and fewer of those that take long.

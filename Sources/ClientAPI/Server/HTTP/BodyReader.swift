@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Collects the body of a request that is looked at once it is complete.
 final class BodyReader: HTTPRequestHandler {

@@ -1,5 +1,5 @@
-import Base
-import HTTP
+import ApusBase
+import ApusHTTP
 
 /// A request of HTTP/2 that is not gRPC: what its call carries through the session.
 final class HTTP2Request {

@@ -1,5 +1,5 @@
-import Base
-import HTTP
+import ApusBase
+import ApusHTTP
 
 /// Where an exchange's answer goes: one version of HTTP each.
 protocol HTTPResponder: AnyObject {

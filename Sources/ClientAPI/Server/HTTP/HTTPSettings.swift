@@ -1,5 +1,5 @@
-import Base
-import HTTP
+import ApusBase
+import ApusHTTP
 import StoreActor
 
 /// What of the configuration concerns plain HTTP.

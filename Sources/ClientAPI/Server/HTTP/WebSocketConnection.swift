@@ -1,6 +1,6 @@
-import Actors
-import Base
-import HTTP
+import ApusActors
+import ApusBase
+import ApusHTTP
 
 /// A WebSocket that carries one request: each message is a line of its body, each line of the answer
 /// a message. Loop thread.

@@ -1,6 +1,6 @@
-import Base
-import COpenSSL
-import HTTP
+import ApusBase
+import ApusHTTP
+import CApusOpenSSL
 
 /// The request that turns an HTTP/1.1 connection into a WebSocket, and its answer.
 enum WebSocketUpgrade {

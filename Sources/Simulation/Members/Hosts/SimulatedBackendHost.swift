@@ -1,4 +1,4 @@
-import Actors
+import ApusActors
 import StoreActor
 
 /// Joins a simulated member's store and the writer of its file. Pauses take no time.

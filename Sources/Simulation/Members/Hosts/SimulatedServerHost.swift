@@ -1,9 +1,9 @@
-import Actors
-import Base
-import ClientAPI
+import ApusActors
+import ApusBase
+import ApusClientAPI
+import ApusHTTP
+import ApusObservability
 import EtcdAPI
-import HTTP
-import Observability
 import RaftActor
 import StoreActor
 

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Synchronization
 
 // A store that was copied file by file while its member ran: the tree may be newer than the value files.

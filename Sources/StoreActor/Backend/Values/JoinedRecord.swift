@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Memory in which a reader puts separated records together, one at a time.
 struct JoinedRecord: ~Copyable {

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Glibc
 
 /// Appends values to a new file of the store's own.

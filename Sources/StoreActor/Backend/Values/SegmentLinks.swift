@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import RaftActor
 
 /// Makes value files of the log's segments, by hard links: a segment then stays until both log and store have let go.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// Where a value lies.
 struct ValuePlace: Equatable, Sendable {

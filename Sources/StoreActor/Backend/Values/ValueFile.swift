@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import Glibc
 
 /// A file in which long values lie, mapped for reading. What a record refers to in it never changes.

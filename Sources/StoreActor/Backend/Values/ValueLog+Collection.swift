@@ -1,5 +1,5 @@
-import Actors
-import Base
+import ApusActors
+import ApusBase
 import Glibc
 
 // Giving back the room of removed values: what is left in a file moves to the newest one, then the file goes.

@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 import RaftActor
 
 /// Keeps long values out of the tree, in files that are only appended to (key-value separation).

@@ -1,5 +1,5 @@
-import Base
-import CIntrinsics
+import ApusBase
+import CApusIntrinsics
 import RaftActor
 
 /// Where in an entry of the log a record's value stands.

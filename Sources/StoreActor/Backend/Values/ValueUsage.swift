@@ -1,4 +1,4 @@
-import Base
+import ApusBase
 
 /// What the records of the `key` table use of each value file. Counted when the store is opened, never stored.
 struct ValueUsage {
