@@ -10,73 +10,89 @@ extension FlagTable {
 
   static let member: [FlagSpec] = [
     FlagSpec("name", .text, default: "default", "Human-readable name for this member."),
-    FlagSpec("data-dir", .path, "Path to the data directory; '<name>.etcd' if empty."),
-    FlagSpec("wal-dir", .path, "Path to a dedicated directory for the log."),
+    FlagSpec("data-dir", .path, "Path to the data directory. Defaults to '<name>.etcd'."),
+    FlagSpec("wal-dir", .path, "Path to a dedicated directory for the WAL (write-ahead log)."),
     FlagSpec(
       "snapshot-count", .unsigned, default: "10000",
-      "Applied entries between two snapshots to disk."),
-    FlagSpec("heartbeat-interval", .unsigned, default: "100", "Heartbeat interval, milliseconds."),
-    FlagSpec("election-timeout", .unsigned, default: "1000", "Election timeout, milliseconds."),
+      "Number of applied Raft entries between snapshots to disk."),
+    FlagSpec(
+      "heartbeat-interval", .unsigned, default: "100", "Heartbeat interval in milliseconds."),
+    FlagSpec("election-timeout", .unsigned, default: "1000", "Election timeout in milliseconds."),
     FlagSpec(
       "initial-election-tick-advance", .bool, default: "true",
-      "Skip most of the first election's wait when starting."),
+      "Skip most of the election timeout at startup, so that a leader is elected sooner."),
     FlagSpec(
       "listen-peer-urls", urls, default: "http://localhost:2380",
       "URLs to listen on for peer traffic."),
     FlagSpec(
       "listen-client-urls", urls, default: "http://localhost:2379",
-      "URLs to listen on for client gRPC and, unless given its own URLs, HTTP."),
+      "URLs to listen on for client gRPC traffic, and for HTTP unless --listen-client-http-urls "
+        + "is set."),
     FlagSpec(
       "listen-client-http-urls", urlsOrNone,
-      "URLs to listen on for client HTTP only; listen-client-urls is gRPC only then."),
+      "URLs to listen on for client HTTP traffic only. If set, --listen-client-urls serves only "
+        + "gRPC."),
     FlagSpec(
-      "max-snapshots", .unsigned, default: "5", "Snapshot files to keep. Deprecated.",
+      "max-snapshots", .unsigned, default: "5",
+      "Maximum number of snapshot files to keep. Deprecated.",
       support: .accepted),
-    FlagSpec("max-wals", .unsigned, default: "5", "Log segments to keep; 0 keeps all."),
+    FlagSpec(
+      "max-wals", .unsigned, default: "5", "Maximum number of WAL segments to keep. 0 keeps all."),
     FlagSpec(
       "quota-backend-bytes", .signed, default: "0",
-      "Size limit of the store; 0 means 2 GiB, a negative value no limit."),
+      "Space quota of the database in bytes. 0 means 2 GiB; a negative value disables the quota."),
     FlagSpec(
       "space-policy", .choice(["manual", "auto"]), default: "manual",
-      "Who makes room when the store nears its limit: operators, as with etcd, or the member itself."
+      "How space is reclaimed near the quota. 'manual': the operator compacts and disarms the "
+        + "alarm, as in etcd. 'auto': the member does both automatically."
     ),
     FlagSpec(
-      "backend-bbolt-freelist-type", .text, "Free list form of etcd's own storage engine.",
+      "backend-bbolt-freelist-type", .text, "Freelist type of bbolt, etcd's storage engine.",
       support: .accepted),
     FlagSpec(
       "backend-batch-interval", .duration, default: "0s",
-      "Time between two store commits while little is written; 0 means 500ms."),
+      "Interval between database commits under light write load. 0 means 500ms."),
     FlagSpec(
       "backend-batch-limit", .signed, default: "0",
-      "Most operations between two store commits; 0 means 10000."),
-    FlagSpec("max-txn-ops", .unsigned, default: "128", "Most operations in one transaction list."),
-    FlagSpec("max-request-bytes", .unsigned, default: "1572864", "Largest request, bytes."),
+      "Maximum number of operations between database commits. 0 means 10000."),
+    FlagSpec(
+      "max-txn-ops", .unsigned, default: "128",
+      "Maximum number of operations in each list (compare, success, failure) of a transaction."),
+    FlagSpec(
+      "max-request-bytes", .unsigned, default: "1572864",
+      "Maximum size of a client request in bytes."),
     FlagSpec(
       "max-concurrent-streams", .unsigned32, default: "4294967295",
-      "Most concurrent streams per client connection; 0: any number."),
+      "Maximum number of concurrent streams per client connection. 0 means no limit."),
     FlagSpec(
       "grpc-keepalive-min-time", .duration, default: "5s",
-      "Least spacing of client pings; faster clients are cut off, with 0 none."),
+      "Minimum interval between client pings. Clients that ping more often are disconnected. 0 "
+        + "disables the check."),
     FlagSpec(
       "grpc-keepalive-interval", .duration, default: "2h0m0s",
-      "Spacing of pings from server to client; 0: as by default."),
+      "Interval between keepalive pings from the server to a client. 0 means the default."),
     FlagSpec(
       "grpc-keepalive-timeout", .duration, default: "20s",
-      "Wait for a ping's answer before closing; 0: as by default."),
+      "Time to wait for a ping response before closing the connection. 0 means the default."),
     FlagSpec(
       "io-threads", .unsigned, default: "0",
-      "Threads that serve clients; 0: as many as the load needs and the processors allow."),
+      "Number of threads that serve clients. 0 adds threads as the load requires and the CPU "
+        + "count allows."),
     FlagSpec(
       "write-window-bytes", .unsigned, default: "2097152",
-      "Clients' writes on their way through the log; beyond it, or an eighth of it for one of several, clients take turns."
+      "Maximum bytes of client writes that are proposed but not yet applied. Further writes are "
+        + "queued per client and admitted round-robin (backpressure). While several clients are "
+        + "active, each may use at most 1/8 of this limit."
     ),
     FlagSpec(
       "read-window", .unsigned, default: "1024",
-      "Values that one connection may have asked for and not yet taken, a list counted as four; further reads wait."
+      "Maximum number of values that one connection has requested but not yet received. A range "
+        + "request counts as four. Further reads are queued (flow control)."
     ),
     FlagSpec(
       "client-queue-bytes", .unsigned, default: "268435456",
-      "Writes of one client, and reads of one connection, that may wait for their turn; more are refused."
+      "Maximum bytes of queued writes per client, and of queued reads per connection. Further "
+        + "requests are rejected with 'too many requests'."
     ),
     FlagSpec(
       "socket-reuse-port", .bool, "Set SO_REUSEPORT on listeners.",
@@ -91,39 +107,45 @@ extension FlagTable {
       "raft-write-timeout", .duration, default: "5s", "Write timeout of peer connections.",
       support: .accepted, key: .missing),
     FlagSpec(
-      "config-file", .path, "Configuration file; replaces flags and environment.", key: .missing),
+      "config-file", .path,
+      "Path to a configuration file. If set, other flags and environment variables are ignored.",
+      key: .missing),
     FlagSpec("version", .bool, "Print the version and exit.", key: .missing),
   ]
 
   static let clustering: [FlagSpec] = [
     FlagSpec(
       "initial-advertise-peer-urls", urls, default: "http://localhost:2380",
-      "This member's peer URLs as told to the cluster."),
+      "Peer URLs of this member to advertise to the rest of the cluster."),
     FlagSpec(
       "initial-cluster", .text, default: "default=http://localhost:2380",
-      "Members to start the cluster with: name=url,..."),
+      "Initial members of the cluster, as name=url,..."),
     FlagSpec(
       "initial-cluster-state", .choice(["new", "existing"]), default: "new",
       "Start a new cluster or join an existing one."),
     FlagSpec(
-      "initial-cluster-token", .text, default: "etcd-cluster", "Salt of member and cluster ids."),
+      "initial-cluster-token", .text, default: "etcd-cluster",
+      "Token from which the cluster ID and member IDs are derived. Use a unique one per cluster."),
     FlagSpec(
       "advertise-client-urls", urls, default: "http://localhost:2379",
-      "This member's client URLs as told to the cluster."),
+      "Client URLs of this member to advertise to the rest of the cluster."),
     FlagSpec(
       "strict-reconfig-check", .bool, default: "true",
-      "Refuse membership changes that would cost the quorum."),
-    FlagSpec("pre-vote", .bool, default: "true", "Ask before an election whether it could be won."),
+      "Reject membership changes that would cause a loss of quorum."),
+    FlagSpec(
+      "pre-vote", .bool, default: "true",
+      "Use Raft pre-vote: a member starts an election only if it could win it."),
     FlagSpec(
       "auto-compaction-retention", .text, default: "0",
-      "History to keep: hours, a duration, or a number of revisions; 0 turns it off."),
+      "History that auto compaction keeps: hours, a duration, or a number of revisions. 0 "
+        + "disables auto compaction."),
     FlagSpec(
       "auto-compaction-mode", .text, default: "periodic",
-      "What the retention counts: 'periodic' or 'revision'."),
+      "How to interpret --auto-compaction-retention: 'periodic' (time) or 'revision' (count)."),
     FlagSpec(
       "v2-deprecation",
       .choice(["write-only", "write-only-skip-check", "write-only-drop-data", "gone"]),
-      default: "write-only", "Phase of the v2 store's removal. Deprecated.", support: .accepted),
+      default: "write-only", "Deprecation stage of the v2 store. Deprecated.", support: .accepted),
 
     FlagSpec(
       "discovery-endpoints", .words, "Endpoints of a discovery cluster.", support: noDiscovery,
@@ -138,16 +160,18 @@ extension FlagTable {
       "discovery-request-timeout", .duration, default: "5s", "Discovery request timeout.",
       support: noDiscovery, key: .at("discovery-config.client.request-timeout")),
     FlagSpec(
-      "discovery-keepalive-time", .duration, default: "2s", "Discovery ping spacing.",
+      "discovery-keepalive-time", .duration, default: "2s", "Discovery keepalive interval.",
       support: noDiscovery, key: .at("discovery-config.client.keepalive-time")),
     FlagSpec(
-      "discovery-keepalive-timeout", .duration, default: "6s", "Discovery ping timeout.",
+      "discovery-keepalive-timeout", .duration, default: "6s", "Discovery keepalive timeout.",
       support: noDiscovery, key: .at("discovery-config.client.keepalive-timeout")),
     FlagSpec(
-      "discovery-insecure-transport", .bool, default: "true", "Discovery without TLS.",
+      "discovery-insecure-transport", .bool, default: "true",
+      "Connect to the discovery cluster without TLS.",
       support: noDiscovery, key: .at("discovery-config.client.secure.insecure-transport")),
     FlagSpec(
-      "discovery-insecure-skip-tls-verify", .bool, "Discovery without certificate checks.",
+      "discovery-insecure-skip-tls-verify", .bool,
+      "Do not verify the certificate of the discovery cluster.",
       support: noDiscovery, key: .at("discovery-config.client.secure.insecure-skip-tls-verify")),
     FlagSpec(
       "discovery-cert", .path, "Client certificate for discovery.", support: noDiscovery,
@@ -159,7 +183,7 @@ extension FlagTable {
       "discovery-cacert", .path, "CA bundle for discovery.", support: noDiscovery,
       key: .at("discovery-config.client.secure.cacert")),
     FlagSpec(
-      "discovery-user", .text, "name[:password] for discovery.", support: noDiscovery,
+      "discovery-user", .text, "User for discovery, as name[:password].", support: noDiscovery,
       key: .at("discovery-config.client.auth.username")),
     FlagSpec(
       "discovery-password", .text, "Password for discovery.", support: noDiscovery,
@@ -167,8 +191,9 @@ extension FlagTable {
     FlagSpec(
       "discovery-fallback", .choice(["exit", "proxy"]), default: "exit",
       "What to do when discovery fails.", support: .accepted, key: .missing),
-    FlagSpec("discovery-srv", .text, "DNS domain to bootstrap from."),
-    FlagSpec("discovery-srv-name", .text, "Suffix of the DNS service name."),
+    FlagSpec(
+      "discovery-srv", .text, "DNS domain whose SRV records are used to bootstrap the cluster."),
+    FlagSpec("discovery-srv-name", .text, "Suffix of the DNS SRV service name."),
   ]
 
   static let security: [FlagSpec] = [
@@ -179,17 +204,22 @@ extension FlagTable {
       "key-file", .path, "Server key of the client port.",
       key: .at("client-transport-security.key-file")),
     FlagSpec(
-      "client-cert-file", .path, "Certificate for dialling the client port.", support: .accepted,
+      "client-cert-file", .path, "Client certificate for connections to the client port.",
+      support: .accepted,
       key: .at("client-transport-security.client-cert-file")),
     FlagSpec(
-      "client-key-file", .path, "Key for dialling the client port.", support: .accepted,
+      "client-key-file", .path, "Client key for connections to the client port.",
+      support: .accepted,
       key: .at("client-transport-security.client-key-file")),
     FlagSpec(
       "client-cert-auth", .bool, "Require client certificates.",
       key: .at("client-transport-security.client-cert-auth")),
-    FlagSpec("client-crl-file", .path, "Revocation list for client certificates.", key: .missing),
     FlagSpec(
-      "client-cert-allowed-hostname", .words, "Names a client certificate must match.",
+      "client-crl-file", .path, "Certificate revocation list (CRL) for client certificates.",
+      key: .missing),
+    FlagSpec(
+      "client-cert-allowed-hostname", .words,
+      "Host names, one of which a client certificate must match.",
       key: .at("client-transport-security.allowed-hostname")),
     FlagSpec(
       "trusted-ca-file", .path, "CA bundle for client certificates.",
@@ -203,10 +233,10 @@ extension FlagTable {
     FlagSpec(
       "peer-key-file", .path, "Key of the peer port.", key: .at("peer-transport-security.key-file")),
     FlagSpec(
-      "peer-client-cert-file", .path, "Certificate for dialling peers.",
+      "peer-client-cert-file", .path, "Client certificate for outgoing peer connections.",
       key: .at("peer-transport-security.client-cert-file")),
     FlagSpec(
-      "peer-client-key-file", .path, "Key for dialling peers.",
+      "peer-client-key-file", .path, "Client key for outgoing peer connections.",
       key: .at("peer-transport-security.client-key-file")),
     FlagSpec(
       "peer-client-cert-auth", .bool, "Require peer certificates.",
@@ -217,112 +247,140 @@ extension FlagTable {
     FlagSpec(
       "peer-auto-tls", .bool, "Serve peers with a self-signed certificate.",
       key: .at("peer-transport-security.auto-tls")),
-    FlagSpec("peer-crl-file", .path, "Revocation list for peer certificates.", key: .missing),
     FlagSpec(
-      "peer-cert-allowed-cn", .words, "Common names allowed for peers.",
+      "peer-crl-file", .path, "Certificate revocation list (CRL) for peer certificates.",
+      key: .missing),
+    FlagSpec(
+      "peer-cert-allowed-cn", .words, "Common names (CN) allowed in peer certificates.",
       key: .at("peer-transport-security.allowed-cn")),
     FlagSpec(
-      "peer-cert-allowed-hostname", .words, "Names allowed for peers.",
+      "peer-cert-allowed-hostname", .words,
+      "Host names, one of which a peer certificate must match.",
       key: .at("peer-transport-security.allowed-hostname")),
     FlagSpec(
       "peer-skip-client-san-verification", .bool,
-      "Do not compare a peer's address with its certificate.",
+      "Do not verify a connecting peer's address against the SANs of its certificate.",
       key: .at("peer-transport-security.skip-client-san-verification")),
     FlagSpec(
       "self-signed-cert-validity", .unsigned, default: "1",
-      "Life of self-signed certificates, years."),
-    FlagSpec("cipher-suites", .words, "TLS 1.2 cipher suites."),
-    FlagSpec("tls-min-version", .text, default: "TLS1.2", "Lowest TLS version."),
-    FlagSpec("tls-max-version", .text, "Highest TLS version; empty means the newest."),
+      "Validity period of self-signed certificates in years."),
+    FlagSpec("cipher-suites", .words, "Comma-separated list of allowed TLS 1.2 cipher suites."),
+    FlagSpec("tls-min-version", .text, default: "TLS1.2", "Minimum TLS version."),
     FlagSpec(
-      "cors", .urls(allowing: "*"), default: "*", "Origins allowed to call the HTTP endpoints."),
+      "tls-max-version", .text, "Maximum TLS version. Empty means the newest supported version."),
+    FlagSpec(
+      "cors", .urls(allowing: "*"), default: "*",
+      "Origins allowed to call the HTTP endpoints (CORS)."),
     FlagSpec("host-whitelist", .words, default: "*", "Host names accepted over plain HTTP."),
   ]
 
   static let auth: [FlagSpec] = [
-    FlagSpec("auth-token", .text, default: "simple", "Token form: 'simple' or 'jwt,...'."),
-    FlagSpec("bcrypt-cost", .unsigned, default: "10", "Cost of password hashes, 4 to 31."),
-    FlagSpec("auth-token-ttl", .unsigned, default: "300", "Idle life of a simple token, seconds."),
+    FlagSpec(
+      "auth-token", .text, default: "simple", "Type of authentication token: 'simple' or 'jwt,...'."
+    ),
+    FlagSpec(
+      "bcrypt-cost", .unsigned, default: "10",
+      "bcrypt cost factor for password hashes, from 4 to 31."),
+    FlagSpec(
+      "auth-token-ttl", .unsigned, default: "300",
+      "Time in seconds after which an unused simple token expires."),
   ]
 
   static let monitoring: [FlagSpec] = [
     FlagSpec("enable-pprof", .bool, "Serve runtime profiles over HTTP."),
-    FlagSpec("metrics", .text, default: "basic", "'extensive' adds RPC latency histograms."),
+    FlagSpec(
+      "metrics", .text, default: "basic",
+      "Level of detail of the metrics. 'extensive' adds RPC latency histograms."),
     FlagSpec(
       "listen-metrics-urls", urlsOrNone, "URLs to serve /metrics, /health, /livez and /readyz on."),
   ]
 
   static let logging: [FlagSpec] = [
-    FlagSpec("logger", .text, default: "zap", "Log form; only 'zap' is left."),
+    FlagSpec("logger", .text, default: "zap", "Logger to use. Only 'zap' is supported."),
     FlagSpec(
       "log-outputs", .words, default: "default",
-      "'default', 'stderr', 'stdout', 'systemd/journal' or file paths, comma separated."),
+      "Comma-separated log targets: 'default', 'stderr', 'stdout', 'systemd/journal' or file "
+        + "paths."),
     FlagSpec(
-      "log-level", .text, default: "info", "debug, info, warn, error, dpanic, panic or fatal."),
-    FlagSpec("log-format", .text, default: "json", "'json' or 'console'."),
-    FlagSpec("enable-log-rotation", .bool, "Rotate the one log file."),
+      "log-level", .text, default: "info",
+      "Log level: debug, info, warn, error, dpanic, panic or fatal."),
+    FlagSpec("log-format", .text, default: "json", "Log format: 'json' or 'console'."),
+    FlagSpec(
+      "enable-log-rotation", .bool, "Rotate the log file. --log-outputs must name exactly one file."
+    ),
     FlagSpec(
       "log-rotation-config-json", .text,
       default:
         #"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"#,
-      "Rotation limits: MB, days, files."),
+      "Log rotation settings as JSON: maxsize in MB, maxage in days, maxbackups in files."),
     FlagSpec(
-      "warning-apply-duration", .duration, default: "100ms", "Log applies that take longer."),
+      "warning-apply-duration", .duration, default: "100ms",
+      "Log a warning if applying a request takes longer than this."),
     FlagSpec(
       "warning-unary-request-duration", .duration, default: "300ms",
-      "Log unary requests that take longer."),
+      "Log a warning if a unary request takes longer than this."),
   ]
 
   static let tracing: [FlagSpec] = [
-    FlagSpec("enable-distributed-tracing", .bool, "Export spans.", support: noTracing),
     FlagSpec(
-      "distributed-tracing-address", .text, default: "localhost:4317", "Span collector.",
+      "enable-distributed-tracing", .bool, "Export OpenTelemetry spans.", support: noTracing),
+    FlagSpec(
+      "distributed-tracing-address", .text, default: "localhost:4317",
+      "Address of the span collector.",
       support: .accepted),
     FlagSpec(
       "distributed-tracing-service-name", .text, default: "etcd", "Service name in spans.",
       support: .accepted),
-    FlagSpec("distributed-tracing-instance-id", .text, "Instance id in spans.", support: .accepted),
+    FlagSpec("distributed-tracing-instance-id", .text, "Instance ID in spans.", support: .accepted),
     FlagSpec(
-      "distributed-tracing-sampling-rate", .signed, default: "0", "Samples per million.",
+      "distributed-tracing-sampling-rate", .signed, default: "0",
+      "Number of samples per million spans.",
       support: .accepted),
   ]
 
   static let features: [FlagSpec] = [
-    FlagSpec("enable-grpc-gateway", .bool, default: "true", "Serve the JSON form of the API."),
+    FlagSpec(
+      "enable-grpc-gateway", .bool, default: "true",
+      "Serve the gRPC gateway, the JSON API under /v3/."),
     FlagSpec(
       "enable-ui", .bool, default: "true",
-      "Serve a page for operators at /ui on the client port; needs the JSON form of the API."),
+      "Serve the web UI at /ui on the client port. Requires the gRPC gateway."),
     FlagSpec(
       "corrupt-check-time", .duration, default: "0s",
-      "Period at which the leader compares all members' data; 0 turns it off."),
+      "Interval at which the leader checks all members' data for corruption. 0 disables the "
+        + "check."),
     FlagSpec(
       "compact-hash-check-time", .duration, default: "1m0s",
-      "Period of compaction hash checks; needs the feature gate CompactHashCheck."),
+      "Interval between compaction hash checks. Requires the feature gate CompactHashCheck."),
     FlagSpec(
       "compaction-batch-limit", .signed, default: "0",
-      "Revisions removed per compaction step; 0 means 1000."),
+      "Maximum number of revisions removed in one compaction batch. 0 means 1000."),
     FlagSpec(
       "compaction-sleep-interval", .duration, default: "0s",
-      "Pause between compaction steps; 0 means 10ms."),
+      "Pause between compaction batches. 0 means 10ms."),
     FlagSpec(
       "watch-progress-notify-interval", .duration, default: "0s",
-      "Period of watch progress notifications; 0 means 10m."),
+      "Interval between watch progress notifications. 0 means 10m."),
     FlagSpec(
-      "downgrade-check-time", .duration, default: "5s", "Period of downgrade checks.",
+      "downgrade-check-time", .duration, default: "5s", "Interval between downgrade checks.",
       support: .accepted),
-    FlagSpec("memory-mlock", .bool, "Lock this process's pages in memory."),
+    FlagSpec("memory-mlock", .bool, "Lock the pages of the process in memory (mlock)."),
     FlagSpec(
       "bootstrap-defrag-threshold-megabytes", .unsigned, default: "0",
-      "Defragment at start if that much can be freed."),
-    FlagSpec("max-learners", .signed, default: "1", "Most learner members in the cluster."),
+      "Defragment at startup if at least this many megabytes can be freed. 0 disables it."),
+    FlagSpec("max-learners", .signed, default: "1", "Maximum number of learners in the cluster."),
     FlagSpec(
       "snapshot-catchup-entries", .unsigned, default: "5000",
-      "Entries kept for slow followers after a snapshot."),
-    FlagSpec("feature-gates", .gates, "Feature gates: Name=true,..."),
+      "Number of Raft entries kept after a snapshot so that slow followers can catch up."),
+    FlagSpec("feature-gates", .gates, "Feature gates to enable or disable, as Name=true,..."),
   ]
 
   static let unsafe: [FlagSpec] = [
-    FlagSpec("force-new-cluster", .bool, "Make a cluster of this member alone."),
-    FlagSpec("unsafe-no-fsync", .bool, "Never wait for the disk. Loses data."),
+    FlagSpec(
+      "force-new-cluster", .bool,
+      "Force a new cluster with this member as its only member, keeping its data."),
+    FlagSpec(
+      "unsafe-no-fsync", .bool,
+      "Disable fsync. Unsafe: a crash of the machine loses acknowledged writes."),
   ]
 }

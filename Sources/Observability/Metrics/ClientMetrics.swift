@@ -12,23 +12,24 @@ public struct ClientMetrics: Sendable {
   init(_ registry: MetricsRegistry) {
     heldWrites = registry.counters(
       "apus_client_held_writes_total",
-      "Writes that waited for their client's turn, as more was on its way than the log takes at a time.",
+      "Writes queued by admission control (backpressure) because the in-flight limit was reached.",
       labels: ["client"])
     refusedWrites = registry.counters(
       "apus_client_refused_writes_total",
-      "Writes that were refused as their client's queue was full.",
+      "Writes rejected because the client's queue was full.",
       labels: ["client"])
     heldReads = registry.counters(
       "apus_client_held_reads_total",
-      "Reads that have waited until their connection had taken the answers to earlier ones.",
+      "Reads queued by flow control until the client had received earlier responses.",
       labels: ["client"])
     refusedReads = registry.counters(
       "apus_client_refused_reads_total",
-      "Reads that were refused as their connection's queue was full.",
+      "Reads rejected because the connection's queue was full.",
       labels: ["client"])
     longReadBytes = registry.counters(
       "apus_client_long_read_bytes_total",
-      "Bytes of answers above 256 KiB that were read in slices.", labels: ["client"])
+      "Bytes of read responses larger than 256 KiB, which are built incrementally.",
+      labels: ["client"])
   }
 
   /// - Parameter client: `user:NAME`, `certificate:NAME` or `address:HOST`.

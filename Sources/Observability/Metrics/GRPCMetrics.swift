@@ -67,7 +67,7 @@ public struct GRPCMetrics: Sendable {
     let times =
       extensive
       ? registry.histograms(
-        "grpc_server_handling_seconds", "Time of RPCs on the server.", labels: labels,
+        "grpc_server_handling_seconds", "Latency of RPCs handled by the server.", labels: labels,
         bounds: [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]) : nil
     var methods: [Method] = []
     var index: [String: Int] = [:]

@@ -88,50 +88,53 @@ public struct ServerMetrics: Sendable {
 
   public init(_ registry: MetricsRegistry) {
     let p = "etcd_server_"
-    hasLeader = registry.gauge(p + "has_leader", "Whether a leader is known: 1 is yes, 0 is no.")
-    isLeader = registry.gauge(p + "is_leader", "Whether this member leads: 1 is yes, 0 is no.")
-    isLearner = registry.gauge(p + "is_learner", "Whether this member is a learner: 1 is yes.")
+    hasLeader = registry.gauge(p + "has_leader", "1 if this member knows a leader, else 0.")
+    isLeader = registry.gauge(p + "is_leader", "1 if this member is the leader, else 0.")
+    isLearner = registry.gauge(p + "is_learner", "1 if this member is a learner, else 0.")
     leaderChangesSeen = registry.counter(
       p + "leader_changes_seen_total", "The number of leader changes seen.")
     learnerPromoteSuccesses = registry.counter(
-      p + "learner_promote_successes", "Learner promotions done while this member led.")
+      p + "learner_promote_successes", "Successful learner promotions while this member was leader."
+    )
     learnerPromoteFailures = registry.counters(
-      p + "learner_promote_failures", "Learner promotions refused while this member led.",
+      p + "learner_promote_failures", "Failed learner promotions while this member was leader.",
       labels: ["Reason"])
     heartbeatSendFailures = registry.counter(
       p + "heartbeat_send_failures_total", "Heartbeats the leader sent too late.")
     snapshotApplyInProgress = registry.gauge(
-      p + "snapshot_apply_in_progress_total", "1 while a received snapshot is installed.")
+      p + "snapshot_apply_in_progress_total", "1 while a received snapshot is being installed.")
     proposalsCommitted = registry.gauge(
-      p + "proposals_committed_total", "The index of the last committed log entry.")
+      p + "proposals_committed_total", "Index of the last committed Raft entry.")
     proposalsApplied = registry.gauge(
-      p + "proposals_applied_total", "The index of the last applied log entry.")
+      p + "proposals_applied_total", "Index of the last applied Raft entry.")
     proposalsPending = registry.gauge(p + "proposals_pending", "Proposals waiting for commit.")
     proposalsFailed = registry.counter(
-      p + "proposals_failed_total", "Proposals that were refused or timed out.")
+      p + "proposals_failed_total", "Proposals that were rejected or timed out.")
     requestDuration = registry.histograms(
-      p + "request_duration_seconds", "Time of a request through consensus.",
+      p + "request_duration_seconds", "Latency of requests that go through Raft.",
       labels: ["type", "success"], bounds: MemberMetrics.timeBounds)
     applyDuration = registry.histograms(
-      p + "apply_duration_seconds", "Time of applying one entry.",
+      p + "apply_duration_seconds", "Latency of applying one Raft entry.",
       labels: ["version", "op", "success"], bounds: Histogram.exponential(0.0001, 2, 20))
     rangeDuration = registry.histograms(
-      p + "range_duration_seconds", "Time of one range in the store.", labels: ["success"],
+      p + "range_duration_seconds", "Latency of range requests in the store.", labels: ["success"],
       bounds: Histogram.exponential(0.0001, 2, 20))
-    slowApplies = registry.counter(p + "slow_apply_total", "Applies over the warning limit.")
+    slowApplies = registry.counter(
+      p + "slow_apply_total", "Applies slower than --warning-apply-duration.")
     slowReadIndexes = registry.counter(
-      p + "slow_read_indexes_total", "Read index answers that came late.")
+      p + "slow_read_indexes_total", "Read index responses that arrived late.")
     readIndexesFailed = registry.counter(
-      p + "read_indexes_failed_total", "Read index rounds that failed.")
+      p + "read_indexes_failed_total", "Read index requests that failed.")
     quotaBackendBytes = registry.gauge(
-      p + "quota_backend_bytes", "The configured size limit of the store, bytes.")
+      p + "quota_backend_bytes", "Space quota of the database in bytes.")
     clientRequests = registry.counters(
       p + "client_requests_total", "Client requests by client version.",
       labels: ["type", "client_api_version"])
     authRevision = registry.gauge(
-      "etcd_debugging_auth_revision", "The revision of users and roles.")
+      "etcd_debugging_auth_revision", "Revision of the auth store (users and roles).")
     alarms = registry.gauges(
-      "etcd_debugging_server_alarms", "Raised alarms.", labels: ["server_id", "alarm_type"])
+      "etcd_debugging_server_alarms", "1 for each active alarm.",
+      labels: ["server_id", "alarm_type"])
   }
 }
 
@@ -146,14 +149,14 @@ public struct InfoMetrics: Sendable {
   public init(_ registry: MetricsRegistry) {
     let p = "etcd_server_"
     version = registry.gauges(
-      p + "version", "The version running: 1 for it.", labels: ["server_version"])
+      p + "version", "etcd API version of this member, as a label.", labels: ["server_version"])
     clusterVersion = registry.gauges(
-      "etcd_cluster_version", "The cluster's version: 1 for it.", labels: ["cluster_version"])
-    identity = registry.gauges(p + "id", "This member's id: 1 for it.", labels: ["server_id"])
+      "etcd_cluster_version", "1 for the current cluster version.", labels: ["cluster_version"])
+    identity = registry.gauges(p + "id", "ID of this member, as a label.", labels: ["server_id"])
     features = registry.gauges(
-      p + "feature_enabled", "Whether a feature gate is on.", labels: ["name", "stage"])
+      p + "feature_enabled", "1 if the feature gate is enabled, else 0.", labels: ["name", "stage"])
     toolchain = registry.gauges(
-      p + "go_version", "The toolchain that made the program: 1 for it.",
+      p + "go_version", "Toolchain that built the program, as a label.",
       labels: ["server_go_version"])
     toolchain.series(ProductVersion.toolchain).set(1)
     version.series(ProductVersion.etcd).set(1)
@@ -184,8 +187,8 @@ public struct HealthMetrics: Sendable {
 
   public init(_ registry: MetricsRegistry) {
     let p = "etcd_server_"
-    success = registry.counter(p + "health_success", "Healthy answers of /health.")
-    failures = registry.counter(p + "health_failures", "Unhealthy answers of /health.")
+    success = registry.counter(p + "health_success", "Successful checks of /health.")
+    failures = registry.counter(p + "health_failures", "Failed checks of /health.")
     lastResult = registry.gauges(
       p + "healthcheck", "The last result of each health check.", labels: ["type", "name"])
     results = registry.counters(
@@ -224,41 +227,43 @@ public struct DiskMetrics: Sendable {
     let p = "etcd_disk_"
     let times = MemberMetrics.timeBounds
     walFsync = registry.histogram(
-      p + "wal_fsync_duration_seconds", "Time of fsync of the log.", bounds: times)
+      p + "wal_fsync_duration_seconds", "Latency of WAL fsync calls.", bounds: times)
     walWrite = registry.histogram(
-      p + "wal_write_duration_seconds", "Time of write calls to the log.", bounds: times)
-    walWriteBytes = registry.gauge(p + "wal_write_bytes_total", "Bytes appended to the log.")
+      p + "wal_write_duration_seconds", "Latency of WAL write calls.", bounds: times)
+    walWriteBytes = registry.gauge(p + "wal_write_bytes_total", "Bytes appended to the WAL.")
     backendCommit = registry.histogram(
-      p + "backend_commit_duration_seconds", "Time of commits of the store.", bounds: times)
+      p + "backend_commit_duration_seconds", "Latency of database commits.", bounds: times)
     backendDefrag = registry.histogram(
-      p + "backend_defrag_duration_seconds", "Time of defragmentations.",
+      p + "backend_defrag_duration_seconds", "Duration of defragmentations.",
       bounds: Histogram.exponential(0.1, 2, 13))
     backendSnapshot = registry.histogram(
-      p + "backend_snapshot_duration_seconds", "Time a client's snapshot was open.",
+      p + "backend_snapshot_duration_seconds", "Duration of snapshot downloads by clients.",
       bounds: Histogram.exponential(0.01, 2, 17))
     defragInflight = registry.gauge(p + "defrag_inflight", "1 while a defragmentation runs.")
     snapDBFsync = registry.histogram(
-      "etcd_snap_db_fsync_duration_seconds", "Time of fsync of a received store file.",
+      "etcd_snap_db_fsync_duration_seconds", "Latency of fsync of a received database snapshot.",
       bounds: times)
     snapDBSaveTotal = registry.histogram(
-      "etcd_snap_db_save_total_duration_seconds", "Time to receive and save a store file.",
+      "etcd_snap_db_save_total_duration_seconds", "Time to receive and save a database snapshot.",
       bounds: Histogram.exponential(0.1, 2, 10))
     snapFsync = registry.histogram(
-      "etcd_snap_fsync_duration_seconds", "Time of fsync of a snapshot's mark in the log.",
+      "etcd_snap_fsync_duration_seconds", "Latency of fsync of a snapshot record in the WAL.",
       bounds: times)
     let d = "etcd_debugging_"
     snapMarshalling = registry.histogram(
-      d + "snap_save_marshalling_duration_seconds", "Time to encode a snapshot's mark.",
+      d + "snap_save_marshalling_duration_seconds", "Time to encode a snapshot record.",
       bounds: times)
     snapSaveTotal = registry.histogram(
-      d + "snap_save_total_duration_seconds", "Time to encode and save a snapshot's mark.",
+      d + "snap_save_total_duration_seconds", "Time to encode and save a snapshot record.",
       bounds: times)
     commitWrite = registry.histogram(
-      d + "disk_backend_commit_write_duration_seconds", "Time to write a commit.", bounds: times)
+      d + "disk_backend_commit_write_duration_seconds", "Time to write a database commit.",
+      bounds: times)
     // etcd's own storage engine has two phases that LMDB does not have.
     for phase in ["rebalance", "spill"] {
       _ = registry.histogram(
-        d + "disk_backend_commit_\(phase)_duration_seconds", "Never observed: LMDB has none.",
+        d + "disk_backend_commit_\(phase)_duration_seconds",
+        "Always empty, because LMDB has no such commit phase.",
         bounds: times)
     }
   }
@@ -289,24 +294,25 @@ public struct MVCCMetrics: Sendable {
 
   public init(_ registry: MetricsRegistry) {
     let p = "etcd_mvcc_"
-    dbTotalSize = registry.gauge(p + "db_total_size_in_bytes", "Size of the store's file.")
+    dbTotalSize = registry.gauge(
+      p + "db_total_size_in_bytes", "Size of the database in bytes, including free pages.")
     dbTotalSizeInUse = registry.gauge(
-      p + "db_total_size_in_use_in_bytes", "Size of the store's live part.")
+      p + "db_total_size_in_use_in_bytes", "Bytes of the database that are in use.")
     openReadTransactions = registry.gauge(
-      p + "db_open_read_transactions", "Open read views of the store.")
+      p + "db_open_read_transactions", "Open read transactions of the database.")
     putTotal = registry.counter(p + "put_total", "Puts applied by this member.")
     deleteTotal = registry.counter(p + "delete_total", "Deletes applied by this member.")
-    rangeTotal = registry.counter(p + "range_total", "Ranges served by this member.")
+    rangeTotal = registry.counter(p + "range_total", "Range requests served by this member.")
     txnTotal = registry.counter(p + "txn_total", "Transactions applied by this member.")
     hashDuration = registry.histogram(
-      p + "hash_duration_seconds", "Time of hashing the store.",
+      p + "hash_duration_seconds", "Time to hash the store.",
       bounds: Histogram.exponential(0.01, 2, 15))
     hashRevDuration = registry.histogram(
-      p + "hash_rev_duration_seconds", "Time of hashing the store at a revision.",
+      p + "hash_rev_duration_seconds", "Time to hash the store at a revision.",
       bounds: Histogram.exponential(0.01, 2, 15))
     let d = "etcd_debugging_mvcc_"
-    keysTotal = registry.gauge(d + "keys_total", "Live keys.")
-    currentRevision = registry.gauge(d + "current_revision", "The store's revision.")
+    keysTotal = registry.gauge(d + "keys_total", "Number of keys at the current revision.")
+    currentRevision = registry.gauge(d + "current_revision", "Current revision of the store.")
     compactRevision = registry.gauge(d + "compact_revision", "The last compacted revision.")
     totalPutSize = registry.gauge(d + "total_put_size_in_bytes", "Bytes of all puts applied.")
     compactionKeys = registry.counter(
@@ -314,13 +320,13 @@ public struct MVCCMetrics: Sendable {
     compactionLast = registry.gauge(
       d + "db_compaction_last", "Unix time of the last compaction.")
     compactionPause = registry.histogram(
-      d + "db_compaction_pause_duration_milliseconds", "Time of one compaction step.",
+      d + "db_compaction_pause_duration_milliseconds", "Duration of one compaction batch.",
       bounds: Histogram.exponential(1, 2, 13))
     compactionTotal = registry.histogram(
-      d + "db_compaction_total_duration_milliseconds", "Time of whole compactions.",
+      d + "db_compaction_total_duration_milliseconds", "Total duration of a compaction.",
       bounds: Histogram.exponential(100, 2, 14))
     indexCompactionPause = registry.histogram(
-      d + "index_compaction_pause_duration_milliseconds", "Time of compacting the index.",
+      d + "index_compaction_pause_duration_milliseconds", "Time to compact the key index.",
       bounds: Histogram.exponential(0.5, 2, 14))
   }
 }
@@ -348,7 +354,7 @@ public struct WatchMetrics: Sendable {
     sendPerEvent = registry.histogram(
       "etcd_debugging_server_watch_send_loop_watch_stream_duration_per_event_seconds",
       "Time to send one event.", bounds: MemberMetrics.timeBounds)
-    sendControl = loop("control_stream", "Time to send an answer to a watch request.")
+    sendControl = loop("control_stream", "Time to send the response to a watch request.")
     sendProgress = loop("progress", "Time to send a progress notification.")
     let p = "etcd_debugging_mvcc_"
     events = registry.counter(p + "events_total", "Events sent to watchers.")
@@ -376,9 +382,9 @@ public struct LeaseMetrics: Sendable {
     renewed = registry.counter(p + "renewed_total", "Leases renewed by this member as leader.")
     revoked = registry.counter(p + "revoked_total", "Leases revoked.")
     expired = registry.counter(
-      "etcd_debugging_server_lease_expired_total", "Leases that ran out.")
+      "etcd_debugging_server_lease_expired_total", "Leases that expired.")
     ttl = registry.histogram(
-      p + "ttl_total", "Times to live of granted leases.",
+      p + "ttl_total", "TTLs of granted leases in seconds.",
       bounds: Histogram.exponential(1, 2, 24))
   }
 }
@@ -421,10 +427,12 @@ public struct NetworkMetrics: Sendable {
       p + "client_grpc_sent_bytes_total", "Bytes sent to gRPC clients.")
     serverStreamFailures = registry.counters(
       p + "server_stream_failures_total", "Client streams that failed.", labels: ["Type", "API"])
-    activePeers = registry.gauges(p + "active_peers", "1 while a peer is linked.", labels: both)
+    activePeers = registry.gauges(
+      p + "active_peers", "1 while the peer is connected.", labels: both)
     disconnectedPeers = registry.counters(
-      p + "disconnected_peers_total", "Lost links to peers.", labels: both)
-    knownPeers = registry.gauges(p + "known_peers", "1 for members of the cluster.", labels: both)
+      p + "disconnected_peers_total", "Disconnections from peers.", labels: both)
+    knownPeers = registry.gauges(
+      p + "known_peers", "1 for each peer that is a member of the cluster.", labels: both)
     peerReceivedBytes = registry.counters(
       p + "peer_received_bytes_total", "Bytes received from peers.", labels: ["From"])
     peerReceivedFailures = registry.counters(
@@ -433,7 +441,7 @@ public struct NetworkMetrics: Sendable {
     snapshotReceiveSuccess = registry.counters(
       p + "snapshot_receive_success", "Snapshots received.", labels: ["From"])
     snapshotReceiveFailures = registry.counters(
-      p + "snapshot_receive_failures", "Snapshots not received.", labels: ["From"])
+      p + "snapshot_receive_failures", "Failures to receive a snapshot.", labels: ["From"])
     snapshotReceiveInflights = registry.gauges(
       p + "snapshot_receive_inflights_total", "Snapshots being received.", labels: ["From"])
     snapshotReceiveDuration = registry.histograms(
@@ -449,7 +457,7 @@ public struct NetworkMetrics: Sendable {
     snapshotSendSuccess = registry.counters(
       p + "snapshot_send_success", "Snapshots sent.", labels: ["To"])
     snapshotSendFailures = registry.counters(
-      p + "snapshot_send_failures", "Snapshots not sent.", labels: ["To"])
+      p + "snapshot_send_failures", "Failures to send a snapshot.", labels: ["To"])
     snapshotSendInflights = registry.gauges(
       p + "snapshot_send_inflights_total", "Snapshots being sent.", labels: ["To"])
     snapshotSendDuration = registry.histograms(

@@ -6,8 +6,10 @@ public struct SpaceMetrics: Sendable {
   init(_ registry: MetricsRegistry) {
     let p = "apus_space_"
     compactions = registry.counter(
-      p + "compactions_total", "Compactions that this member began for want of space.")
+      p + "compactions_total",
+      "Compactions that this member started to reclaim space (--space-policy=auto).")
     defragmentations = registry.counter(
-      p + "defragmentations_total", "Times that free space was given back without being asked for.")
+      p + "defragmentations_total",
+      "Automatic defragmentations that returned free space to the file system.")
   }
 }
