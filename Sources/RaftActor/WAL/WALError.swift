@@ -37,7 +37,7 @@ extension WALError {
 
 extension WALError: CustomStringConvertible {
   private static let remedy =
-    "keep a copy of the directory, then remove the member from the cluster and add it again empty"
+    "move the data directory aside and replace the member (member remove, member add)"
 
   public var description: String {
     switch self {

@@ -1,4 +1,4 @@
-import ApusBase
+public import ApusBase
 
 /// Reads a log without changing, locking or repairing it: for dumps, tests, and opening.
 public struct WALReader {
@@ -33,9 +33,13 @@ public struct WALReader {
   }
 
   /// Everything from the newest snapshot record at or below the commit index.
-  public func recover() throws(WALError) -> WALRecovered {
-    let mark = WALOwnerFile.readMark(directory: directory, storage: storage)
-    return try recover(mark: mark).recovered
+  ///
+  /// The parameters are those of ``WriteAheadLog/open(directory:options:from:isCopy:fileSystem:)``.
+  public func recover(
+    from latest: LogIndex = .max, isCopy: Bool = false
+  ) throws(WALError) -> WALRecovered {
+    let mark = isCopy ? nil : WALOwnerFile.readMark(directory: directory, storage: storage)
+    return try recover(mark: mark, from: latest).recovered
   }
 
   /// - Parameter latest: where reading begins at the latest.
@@ -64,7 +68,7 @@ public struct WALReader {
     }
     var recovered = WALRecovered(
       metadata: survey.metadata, hardState: survey.hardState, snapshot: survey.snapshot,
-      entries: collector.entries)
+      entries: collector.entries, runs: collector.runs)
     if let reason = survey.tail.tornReason {
       recovered.tornTail = WALTornTail(
         file: path(last), offset: survey.tail.offset,
@@ -202,6 +206,7 @@ extension WALReader {
     /// Of the entry at `start` as the log stood so far; nil if none was read.
     private var startTerm: Term?
     var entries: [Entry] = []
+    var runs: Set<RunID> = []
 
     var lastIndex: LogIndex { start + LogIndex(entries.count) }
 
@@ -238,6 +243,9 @@ extension WALReader {
       let step = try scan(&scanner) { (record) throws(WALError) in
         if record.kind == .snapshot {
           collector.add((try decode(record, in: name) as WALSnapshotRecord).metadata)
+        }
+        if record.kind == .state, let run = WALRunMark.run(in: record.data) {
+          collector.runs.insert(run)
         }
         guard record.kind == .entry else { return }
         let entry: Entry = try decode(record, in: name)

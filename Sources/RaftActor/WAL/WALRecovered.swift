@@ -1,6 +1,6 @@
 public import ApusBase
 
-/// Whose log it is (etcdserverpb.Metadata).
+/// The member and cluster that a WAL belongs to (etcdserverpb.Metadata).
 public struct WALMetadata: Equatable, Sendable {
   public var nodeID: MemberID
   public var clusterID: ClusterID
@@ -31,6 +31,10 @@ public struct WALRecovered: Equatable, Sendable {
   /// The entries behind `snapshot`, without holes; the last ones may be uncommitted.
   public var entries: [Entry]
   public var tornTail: WALTornTail?
+  /// The runs that have left a mark in the segments that were read.
+  public var runs: Set<RunID> = []
+
+  public var lastIndex: LogIndex { entries.last?.index ?? snapshot.index }
 }
 
 // Metadata: NodeID 1, ClusterID 2.

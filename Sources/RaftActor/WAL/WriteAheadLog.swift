@@ -68,6 +68,8 @@ public final class WriteAheadLog {
   /// Mean size of a write, of the last eight or so.
   private var meanWriteBytes = 0
   var hardState: HardState
+  /// The run that each new segment names; see ``WALRunMark``.
+  var run: RunID?
   /// Index of the last entry or snapshot record: the next segment's name.
   var lastIndex: LogIndex
 
@@ -219,7 +221,11 @@ public final class WriteAheadLog {
     buffer.startFile()
     buffer.appendSegmentStart()
     buffer.append(.metadata, metadata.encoded())
-    if hardState != HardState() { buffer.append(.state, hardState.encoded()) }
+    if let run {
+      append(run: run)
+    } else if hardState != HardState() {
+      buffer.append(.state, hardState.encoded())
+    }
     let count = buffer.count
     try storage.writeAll(file, path, buffer.bytes, at: 0)
     buffer.didWrite()

@@ -47,6 +47,8 @@ public enum BackendKey {
   public static let finishedCompactRevision = Bytes("finishedCompactRev".utf8)
   /// Apus's own: ``CompactionHashRecord``.
   public static let compactionHash = Bytes("compactionHash".utf8)
+  /// Apus's own: names the WAL that this store belongs to. It is never part of a snapshot.
+  public static let walTie = Bytes("walTie".utf8)
   /// In `cluster`: the cluster's version as text.
   public static let clusterVersion = Bytes("clusterVersion".utf8)
   /// In `cluster`: what was last said about a downgrade, as JSON.

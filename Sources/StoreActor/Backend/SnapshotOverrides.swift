@@ -55,7 +55,10 @@ public struct SnapshotOverrides: Sendable {
 
   /// What merges these changes into the entries of `bucket`.
   func merger(_ bucket: BackendBucket) -> Merger {
-    Merger(keepsSource: !replaced.contains(bucket), changes: sortedChanges(bucket))
+    // A snapshot continues under another WAL, so the tie neither leaves nor enters a store in one.
+    var all = self
+    if bucket == .meta { all.remove(.meta, BackendKey.walTie) }
+    return Merger(keepsSource: !replaced.contains(bucket), changes: all.sortedChanges(bucket))
   }
 
   /// Passes on a bucket's entries, given in byte order, with the changes made.

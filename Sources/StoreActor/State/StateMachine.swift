@@ -89,6 +89,8 @@ public struct StateMachine<Records: RecordStore> {
     public var member: MemberID
     public var cluster: ClusterID
     public var maxLearners: Int
+    /// The value of ``BackendKey/walTie``, which the first commit after each load stores.
+    public var walTie: Bytes?
 
     public init(member: MemberID, cluster: ClusterID, maxLearners: Int) {
       self.member = member

@@ -11,8 +11,8 @@ public enum StoreLoader {
     public var description: String {
       switch self {
       case .unreadable(let table, let reason):
-        "table \(table) of the store cannot be read (\(reason)). Stop this member, remove its data "
-          + "directory and let it join again, or restore a backup"
+        "table \(table) of the store cannot be read (\(reason)). Move the data directory aside, "
+          + "then replace the member (member remove, member add) or restore a backup"
       }
     }
   }
@@ -43,6 +43,7 @@ public enum StoreLoader {
     if !isNumbered, let write = auth.revisionWrite.value {
       buffers.put(.auth, AuthState.revisionKey, write)
     }
+    if let tie = settings.walTie { buffers.put(.meta, BackendKey.walTie, tie) }
     let progress = backend.progress
     return StateMachine(
       settings: settings, kv: kv, lessor: lessor, alarms: AlarmSet(alarms),
