@@ -126,8 +126,8 @@ extension ConfigurationDraft {
     case "capnslog":
       records.append(
         LogRecord(
-          .warn, "flag of an earlier release is used", ("flag", "logger"),
-          ("advice", "capnslog is gone; use --logger=zap instead")))
+          .warn, "deprecated flag of an earlier etcd release is set", ("flag", "logger"),
+          ("advice", "capnslog is no longer supported; use --logger=zap instead")))
     case let other: throw Self.refused("unknown logger option \(other.goQuoted)")
     }
     if outputs.count > 1, outputs.contains("default") {
@@ -408,7 +408,7 @@ extension ConfigurationDraft {
         "--\(spec.name) is known but not implemented yet in this version; remove it to start")
     }
     for spec in FlagTable.all where values.isChanged(spec.name) {
-      let text = "--\(spec.name) is not part of this program: "
+      let text = "--\(spec.name) is not supported: "
       switch spec.support {
       case .refused(let advice): throw Self.refused(text + advice)
       case .refusedWithoutData(let advice):

@@ -92,7 +92,7 @@ struct ConfigurationFile {
     let advice: String
     if group.isEmpty, let flag = FlagTable.spec(named: key) {
       advice =
-        flag.fileKey.map { "it has to stand in a group: \($0)" }
+        flag.fileKey.map { "this key must be nested: \($0)" }
         ?? "this flag cannot be set in a file"
     } else {
       advice =

@@ -52,6 +52,8 @@ struct FlagAssignments {
 
   private mutating func warnRetired(_ name: String, _ advice: String) {
     note(
-      LogRecord(.warn, "flag of an earlier release is used", ("flag", name), ("advice", advice)))
+      LogRecord(
+        .warn, "deprecated flag of an earlier etcd release is set", ("flag", name),
+        ("advice", advice)))
   }
 }

@@ -4,7 +4,7 @@ public enum FlagReference {
     var text = introduction
     for (title, flags) in FlagTable.sections {
       text += "\n## \(title)\n\n"
-      text += "| Flag | Default | What Apus does with it | Meaning |\n| --- | --- | --- | --- |\n"
+      text += "| Flag | Default | Support | Description |\n| --- | --- | --- | --- |\n"
       for spec in flags { text += row(spec) }
     }
     return text + gates + retired + leftovers + clusterFile
@@ -13,24 +13,34 @@ public enum FlagReference {
   private static let introduction = """
     # Flags
 
-    Every flag of etcd 3.7, and what Apus does with it. This page is made from the table that the program
-    itself reads (`Sources/Configuration`); a test fails when they differ, and
-    `APUS_REWRITE_DOCS=1 scripts/test unit --filter FlagReference` writes it anew.
+    This page lists every flag of `apus`: those of etcd 3.7 and a few that only Apus has. It is
+    generated from the flag table in `Sources/Configuration`, and a test fails if it is out of date.
+    To regenerate it, run `APUS_REWRITE_DOCS=1 scripts/test unit --filter FlagReference`.
 
-    Each flag is also the environment variable `ETCD_` + its name in capitals, `-` as `_`
-    (`--data-dir`: `ETCD_DATA_DIR`), and a key of the same name in the `--config-file`; there, the socket and TLS
-    flags stand in groups, as in etcd. A file replaces flags and environment. A flag that is given together
-    with its variable is an error.
+    You can set a flag in three ways:
 
-    A file is UTF-8, or UTF-16 or UTF-32 with a byte-order mark. It may come through a pipe. Times are numbers of nanoseconds, or text
-    like `5s`. A key that is none is ignored, as in etcd; the log names it, its line, and the key that may have been meant.
+    - On the command line.
+    - By an environment variable. Its name is `ETCD_` followed by the flag's name in upper case,
+      with `_` for `-`: `--data-dir` is `ETCD_DATA_DIR`. Setting both a flag and its variable is
+      an error.
+    - By a key of the same name in the `--config-file`. Socket and TLS settings are nested in
+      groups there, as in etcd. With a configuration file, all other flags and all environment
+      variables are ignored.
 
-    `source <(apus completion bash)` (or `zsh`) makes a shell complete flags and their values.
+    The configuration file can be UTF-8, or UTF-16 or UTF-32 with a byte-order mark, and can be
+    read from a pipe. A duration in it is a number of nanoseconds or a string such as `5s`. Unknown
+    keys are ignored, as in etcd. The server log names each unknown key, its line and the closest
+    known key.
 
-    - *works*: as in etcd.
-    - *ignored*: checked, then ignored, which is logged once if another value than the default is given.
-    - *refused*: the member does not start with another value than the default, and says why.
-    - *not yet*: refused as well, until it is there.
+    To enable shell completion of flags and their values, run `source <(apus completion bash)`
+    (or `zsh`).
+
+    The Support column has these values:
+
+    - *works*: the flag behaves as in etcd.
+    - *ignored*: the value is validated and has no effect. A non-default value is logged once.
+    - *refused*: with a non-default value, the member does not start and reports why.
+    - *not yet*: the feature is not implemented yet, and a non-default value is refused.
 
     """
 
@@ -45,14 +55,14 @@ public enum FlagReference {
     case .accepted: "ignored"
     case .refused(let advice): "refused: \(advice)"
     case .refusedWithoutData(let advice):
-      "ignored by a member that has data; else refused: \(advice)"
+      "ignored if the member already has data; otherwise refused: \(advice)"
     case .unfinished: "not yet"
     }
   }
 
   private static var gates: String {
     var text = "\n## Feature gates (`--feature-gates`)\n\n"
-    text += "| Gate | Default | What Apus does with it |\n| --- | --- | --- |\n"
+    text += "| Gate | Default | Support |\n| --- | --- | --- |\n"
     for gate in FeatureGates.Gate.allCases {
       text += "| `\(gate.rawValue)` | \(gate.isOnByDefault) | \(note(gate.support)) |\n"
     }
@@ -61,8 +71,9 @@ public enum FlagReference {
 
   private static var retired: String {
     var text =
-      "\n## Spellings of earlier releases\n\nUnderstood with a warning, where etcd 3.7 refuses to start.\n\n"
-    text += "| Flag | What Apus does with it |\n| --- | --- |\n"
+      "\n## Flags of earlier etcd releases\n\nApus accepts these flags with a warning. etcd 3.7 "
+      + "refuses to start with them.\n\n"
+    text += "| Flag | Support |\n| --- | --- |\n"
     for flag in FlagTable.retired { text += "| `--\(flag.name)` | \(note(flag.meaning)) |\n" }
     return text
   }
@@ -74,14 +85,15 @@ public enum FlagReference {
     case .ignored(_, let reason): "ignored: \(reason)"
     case .refusedUnless(let harmless, _, let reason, let onlyWithoutData):
       "ignored if \(harmless.map { $0.isEmpty ? "empty" : "`\($0)`" }.joined(separator: ", "))"
-        + (onlyWithoutData ? ", and by a member that has data" : "") + "; else refused: \(reason)"
+        + (onlyWithoutData ? ", or if the member already has data" : "")
+        + "; otherwise refused: \(reason)"
     case .debugLevel: "the same as `--log-level=debug`"
     }
   }
 
   private static var leftovers: String {
     let names = FlagTable.leftovers.sorted().map { "`-\($0)`" }.joined(separator: ", ")
-    return "\nSwallowed without a word, as by etcd itself: \(names).\n"
+    return "\nThese flags are silently ignored, as in etcd: \(names).\n"
   }
 
   private static var clusterFile: String {
@@ -89,17 +101,19 @@ public enum FlagReference {
 
       ## The launcher's cluster.conf
 
-      YAML: these keys, and under `defaults` and each member the flags above without dashes. `launcher check` names every
-      mistake with its line and what to write instead.
+      `cluster.conf` is a YAML file with the keys below. Under `defaults` and under each member it
+      can also contain the flags above, without the leading dashes. `launcher check` reports every
+      mistake with its line number and a correction.
 
-      | Key | Meaning | For example |
+      | Key | Description | Example |
       | --- | --- | --- |
 
       """
     for key in ClusterKey.allCases { text += row(key.rawValue, key.help, key.example) }
     for key in MemberKey.allCases { text += row("members: " + key.rawValue, key.help, key.example) }
     let derived = DerivedFlag.all.map { "`--\($0.name)`" }.joined(separator: ", ")
-    return text + "\nFlags that follow from them cannot stand there: \(derived).\n"
+    return text + "\nThe launcher derives these flags from the keys, so the file cannot set them: "
+      + "\(derived).\n"
   }
 
   private static func row(_ key: String, _ help: String, _ example: String) -> String {

@@ -1,9 +1,9 @@
 /// The rows. Order is that of `--help`.
 extension FlagTable {
   private static let noDiscovery = FlagSpec.Support.refusedWithoutData(
-    "there is no discovery service; name the members with --initial-cluster or --discovery-srv")
+    "v3 discovery is not implemented; use --initial-cluster or --discovery-srv instead")
   private static let noTracing = FlagSpec.Support.refused(
-    "spans are not exported; remove it, and see /metrics and the log's \"request stats\" instead")
+    "spans are not exported; remove the flag, and use /metrics and the \"request stats\" log lines")
 
   private static let urls = FlagSpec.Kind.urls(allowing: nil)
   private static let urlsOrNone = FlagSpec.Kind.urls(allowing: "")

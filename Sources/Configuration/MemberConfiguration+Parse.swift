@@ -28,7 +28,7 @@ extension MemberConfiguration {
   ) throws(ConfigurationExit) -> ParseOutcome {
     if let mode = arguments.first, mode == "gateway" || mode == "grpc-proxy" {
       throw ConfigurationExit(
-        standardError: "\(mode) mode is not part of this program\n", exitCode: 1)
+        standardError: "\(mode) mode is not supported\n", exitCode: 1)
     }
     var scanner = CommandLineScanner()
     try scanner.scan(arguments)

@@ -13,7 +13,7 @@ struct RetiredFlag: Sendable {
     /// `--debug`: log level debug when true.
     case debugLevel
   }
-  static let noEffect = "it has no effect any more"
+  static let noEffect = "it no longer has any effect"
 
   let name: String
   let meaning: Meaning
@@ -58,7 +58,7 @@ extension FlagTable {
       "max-learners",
     ].map { RetiredFlag(name: "experimental-" + $0, meaning: .renamed($0)) }
 
-  private static let noOldAPI = "there is no v2 API; clients have to use v3"
+  private static let noOldAPI = "the v2 API is not supported; clients must use v3"
 
   private static let retiredOthers: [RetiredFlag] = [
     // Left over in many environments, whose clients have long moved on.
@@ -66,7 +66,7 @@ extension FlagTable {
     RetiredFlag(name: "experimental-enable-v2v3", meaning: .ignored(.text, reason: noOldAPI)),
     RetiredFlag(
       name: "proxy",
-      meaning: .refusedUnless(["off"], kind: .text, reason: "there is no v2 proxy")),
+      meaning: .refusedUnless(["off"], kind: .text, reason: "the v2 proxy is not supported")),
     RetiredFlag(name: "proxy-failure-wait", meaning: .ignored(.unsigned)),
     RetiredFlag(name: "proxy-refresh-interval", meaning: .ignored(.unsigned)),
     RetiredFlag(name: "proxy-dial-timeout", meaning: .ignored(.unsigned)),
@@ -75,11 +75,11 @@ extension FlagTable {
     RetiredFlag(
       name: "discovery",
       meaning: .refusedUnless(
-        [""], kind: .text, reason: "there is no v2 discovery", onlyWithoutData: true)),
+        [""], kind: .text, reason: "v2 discovery is not supported", onlyWithoutData: true)),
     RetiredFlag(
       name: "discovery-proxy",
       meaning: .refusedUnless(
-        [""], kind: .text, reason: "there is no v2 discovery", onlyWithoutData: true)),
+        [""], kind: .text, reason: "v2 discovery is not supported", onlyWithoutData: true)),
     RetiredFlag(name: "debug", meaning: .debugLevel),
     RetiredFlag(name: "log-output", meaning: .renamed("log-outputs")),
     RetiredFlag(name: "log-package-levels", meaning: .ignored(.text)),

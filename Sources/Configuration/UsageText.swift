@@ -41,16 +41,16 @@ enum UsageText {
       case .supported: ""
       case .accepted: " (accepted, has no effect)"
       case .unfinished: " (not implemented yet; only the default is accepted)"
-      case .refused: " (left out; another value is refused)"
-      case .refusedWithoutData: " (left out; ignored by a member that has data)"
+      case .refused: " (not supported; only the default is accepted)"
+      case .refusedWithoutData: " (not supported; ignored if the member already has data)"
       }
     return "  --\(spec.name) \(shown)\n    \(spec.help)\(note)\n"
   }
 
   private static let footer = """
 
-    Each flag can be given as an environment variable as well: --data-dir is ETCD_DATA_DIR.
-    Spellings of earlier etcd releases (--experimental-...) are understood, with a warning.
+    Each flag can also be set by an environment variable: --data-dir is ETCD_DATA_DIR.
+    Flag names of earlier etcd releases (--experimental-...) are accepted with a warning.
 
     """
 }

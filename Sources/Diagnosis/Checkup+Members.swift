@@ -18,23 +18,25 @@ extension Checkup {
       if member.name.isEmpty {
         outcome.warn(
           "member \(member.label) was added and has never started",
-          "start it, or take it out: apusctl member remove \(member.label)")
+          "start it, or remove it: apusctl member remove \(member.label)")
       } else if case .failure(let error) = member.status {
         let rest =
           spare < 0
-          ? "no majority is left, and nothing is written"
-          : spare == 0 ? "the next loss stops all writes" : "\(spare) more may fail"
+          ? "no majority is left (quorum is lost), so the cluster cannot accept writes"
+          : spare == 0
+            ? "one more failure will lose quorum and stop all writes"
+            : "the cluster tolerates the loss of \(spare) more"
         outcome.warn(
           "\(member.label) (\(member.endpoint)) does not answer: \(error.reason)",
-          "see whether it runs and can be reached from here; \(rest)",
+          "check that it is running and reachable from this host; \(rest)",
           isCritical: spare < 0)
       } else if member.isLearner, let behind = lag(of: member, in: figures),
         behind < Self.lagEntriesMax
       {
         outcome.warn(
-          "\(member.label) is a learner that has caught up (\(NumberText.grouped(behind)) entries"
-            + " behind) and has no vote",
-          "make it a voter: apusctl member promote \(String(member.id, radix: 16))")
+          "\(member.label) is a learner that has caught up (\(NumberText.grouped(behind)) "
+            + "entries behind) but does not vote",
+          "promote it to a voter: apusctl member promote \(String(member.id, radix: 16))")
       }
     }
     let answers = figures.members.filter { $0.answer != nil }
@@ -59,8 +61,9 @@ extension Checkup {
     }
     for member in answers where member.answer?.leader == 0 {
       outcome.warn(
-        "\(member.label) knows no leader",
-        "more than half of the members have to run and reach each other at their peer URLs",
+        "\(member.label) has no leader",
+        "a majority of the members must be running and able to reach each other at their peer "
+          + "URLs",
         isCritical: true)
     }
     let leader = figures.members.first { $0.id == newest.leader }?.label
@@ -74,14 +77,15 @@ extension Checkup {
       return (max(0, changes - 1), (figures.time - start) / 3600)
     }
     guard let count = counts.max(by: { $0.hours < $1.hours }) else {
-      outcome.unseen = ["changes of the leader: no metrics"]
+      outcome.unseen = ["leader changes: no metrics"]
       return outcome
     }
     let text =
-      "\(Int(count.changes)) \(count.changes == 1 ? "change" : "changes") of the leader in \(NumberText.time(seconds: count.hours * 3600))"
+      "\(Int(count.changes)) leader \(count.changes == 1 ? "change" : "changes") in "
+      + "\(NumberText.time(seconds: count.hours * 3600))"
     if count.changes > Self.changesPerHourMax * max(1, count.hours) {
       outcome.warn(
-        text, "look at the disk and network findings; on slow links raise --election-timeout")
+        text, "check the disk and network findings; on slow links, raise --election-timeout")
     } else if !outcome.seen.isEmpty {
       outcome.seen += ", \(text)"
     }
@@ -93,7 +97,7 @@ extension Checkup {
     switch figures.alarms {
     case .failure(let error): outcome.unseen = [error.reason]
     case .success(let alarms):
-      if alarms.isEmpty { outcome.seen = "none is raised" }
+      if alarms.isEmpty { outcome.seen = "no active alarms" }
       for alarm in alarms {
         let name =
           figures.members.first { $0.id == alarm.member }?.label
@@ -108,11 +112,11 @@ extension Checkup {
   private static func advice(alarm: String) -> String {
     switch alarm {
     case "NOSPACE":
-      "writes are refused: apusctl compaction REVISION, apusctl defrag --cluster, then apusctl"
-        + " alarm disarm"
+      "writes are rejected; run apusctl compaction REVISION, apusctl defrag --cluster, then "
+        + "apusctl alarm disarm"
     case "CORRUPT":
-      "its data differs from that of the others: take it out with apusctl member remove, empty its"
-        + " data directory and add it again"
+      "its data differs from the other members' data; remove it with apusctl member remove, move "
+        + "its data directory aside and add it again"
     default: "see the member's log"
     }
   }
@@ -128,11 +132,11 @@ extension Checkup {
       return outcome
     }
     if all.count == 1 {
-      outcome.seen = "all answer as \(all[0])"
+      outcome.seen = "all members report version \(all[0])"
     } else {
       outcome.warn(
         "versions differ: " + known.map { "\($0.name) \($0.version)" }.joined(separator: ", "),
-        "finish the upgrade; what only the newer version can do stays off until then")
+        "finish the upgrade; features of the newer version stay disabled until then")
     }
     return outcome
   }
@@ -154,11 +158,12 @@ extension Checkup {
     }
     outcome.seen =
       most == 0
-      ? "nobody is behind" : "nobody is more than \(NumberText.grouped(most)) entries behind"
+      ? "no member is behind" : "no member is more than \(NumberText.grouped(most)) entries behind"
     for lag in lags where lag.entries >= Self.lagEntriesMax {
       outcome.warn(
         "\(lag.member.label) is \(NumberText.grouped(lag.entries)) entries behind",
-        "its disk, processor or link cannot keep up; reads from it are old, and wait")
+        "check its disk, CPU and network; until it catches up, its serializable reads are stale "
+          + "and its linearizable reads are slow")
     }
     return outcome
   }
@@ -170,7 +175,9 @@ extension Checkup {
     }
     let silent = figures.members.filter { $0.answer != nil && $0.clockLead == nil }
     if !silent.isEmpty {
-      outcome.unseen = [silent.map(\.label).joined(separator: ", ") + ": does not tell the time"]
+      outcome.unseen = [
+        silent.map(\.label).joined(separator: ", ") + ": the response has no Date header"
+      ]
     }
     guard let slow = known.min(by: { $0.lead.upperBound < $1.lead.upperBound }),
       let fast = known.max(by: { $0.lead.lowerBound < $1.lead.lowerBound })
@@ -179,10 +186,12 @@ extension Checkup {
     let apart = fast.lead.lowerBound - slow.lead.upperBound
     if apart > Self.clockSecondsMax {
       outcome.warn(
-        "the clock of \(fast.name) is \(NumberText.time(seconds: apart)) ahead of that of \(slow.name)",
-        "let all machines follow a time server (chrony); certificates, tokens and logs need it")
+        "the clock of \(fast.name) is \(NumberText.time(seconds: apart)) ahead of the clock of "
+          + "\(slow.name)",
+        "synchronize all hosts with NTP (for example chrony); certificates, tokens and logs "
+          + "depend on the time")
     } else {
-      outcome.seen = "the clocks of \(known.count) members agree to a second or two"
+      outcome.seen = "the clocks of \(known.count) members agree within about two seconds"
     }
     return outcome
   }
@@ -190,7 +199,7 @@ extension Checkup {
   static func certificates(_ figures: ClusterFigures) -> Outcome {
     var outcome = Outcome("certificates")
     guard figures.seesCertificates else {
-      outcome.unseen = ["browsers do not show them to pages: apusctl doctor sees them"]
+      outcome.unseen = ["a web page cannot inspect certificates; run apusctl doctor to check them"]
       return outcome
     }
     let ends = figures.members.compactMap { member in
@@ -206,11 +215,11 @@ extension Checkup {
     for end in ends where end.days < Self.certificateDaysMin {
       let left =
         end.days < 0
-        ? "has ended \(NumberText.time(seconds: -end.days * 86_400)) ago"
-        : "ends in \(NumberText.time(seconds: end.days * 86_400))"
+        ? "expired \(NumberText.time(seconds: -end.days * 86_400)) ago"
+        : "expires in \(NumberText.time(seconds: end.days * 86_400))"
       outcome.warn(
         "the certificate of \(end.member.label) (\(end.member.endpoint)) \(left)",
-        "put a new one in place of the old; members read it again without a restart",
+        "replace the certificate file; members reload it without a restart",
         isCritical: end.days < 2)
     }
     return outcome

@@ -30,14 +30,15 @@ extension Checkup {
 
   private static let diskTimes = [
     DiskTime(
-      metric: "etcd_disk_wal_fsync_duration_seconds", name: "syncs of the log",
+      metric: "etcd_disk_wal_fsync_duration_seconds", name: "WAL fsyncs",
       secondsMax: logSyncSecondsMax,
-      advice: "every write waits for them: give the log a faster disk of its own (--wal-dir), or"
-        + " keep others from writing to this one"),
+      advice:
+        "every write waits for an fsync; move the WAL to a faster, dedicated disk (--wal-dir), "
+        + "or stop other processes from writing to this disk"),
     DiskTime(
-      metric: "etcd_disk_backend_commit_duration_seconds", name: "commits of the store",
+      metric: "etcd_disk_backend_commit_duration_seconds", name: "database commits",
       secondsMax: commitSecondsMax,
-      advice: "the disk is busy: a faster one, or fewer and smaller values"),
+      advice: "the disk is overloaded; use a faster disk, or write fewer and smaller values"),
   ]
 
   static func disk(_ figures: ClusterFigures) -> Outcome {
@@ -68,10 +69,10 @@ extension Checkup {
       if let worst {
         seen.append(
           worst.within.isFinite
-            ? "99 % of the \(kind.name) within \(NumberText.time(seconds: worst.within))"
+            ? "99 % of the \(kind.name) finish within \(NumberText.time(seconds: worst.within))"
             : "1 % of the \(kind.name) take longer than \(NumberText.time(seconds: worst.above))")
       } else {
-        outcome.unseen.append("\(kind.name): \(isFew ? "too few to judge" : "no metrics")")
+        outcome.unseen.append("\(kind.name): \(isFew ? "too few samples" : "no metrics")")
       }
     }
     outcome.seen = seen.joined(separator: ", ")
@@ -81,7 +82,7 @@ extension Checkup {
   static func network(_ figures: ClusterFigures) -> Outcome {
     var outcome = Outcome("network")
     guard figures.members.count > 1 else {
-      outcome.seen = "one member alone"
+      outcome.seen = "single-member cluster"
       return outcome
     }
     let timeout = figures.electionTimeout.inSeconds
@@ -93,19 +94,21 @@ extension Checkup {
       // Ten round trips to a timeout, as a lost message or two must not cost the leader its place.
       if span.above * 10 > timeout {
         outcome.warn(
-          "\(member.label): messages to other members take longer than"
-            + " \(NumberText.time(seconds: span.above)) there and back, with an election timeout of"
-            + " \(NumberText.time(seconds: timeout))",
-          "set --heartbeat-interval to one round trip and --election-timeout to ten, on all members"
+          "\(member.label): the round-trip time to its peers exceeds "
+            + "\(NumberText.time(seconds: span.above)), with an election timeout of "
+            + "\(NumberText.time(seconds: timeout))",
+          "on all members, set --heartbeat-interval to the round-trip time and "
+            + "--election-timeout to ten times that"
         )
       }
     }
     if let worst {
       outcome.seen =
-        "messages between members take at most \(NumberText.time(seconds: worst.within)) there and"
-        + " back, the election timeout is taken to be \(NumberText.time(seconds: timeout))"
+        "the round-trip time between members is at most "
+        + "\(NumberText.time(seconds: worst.within)), with an assumed election timeout of "
+        + "\(NumberText.time(seconds: timeout))"
     } else {
-      outcome.unseen = ["times between members: none measured yet"]
+      outcome.unseen = ["round-trip times between members: no samples yet"]
     }
     return outcome
   }
@@ -127,15 +130,15 @@ extension Checkup {
       }
       if let late = member.growth("etcd_server_heartbeat_send_failures_total"), late > 0 {
         outcome.warn(
-          "\(member.label) was late with \(Int(late)) heartbeats in the last"
-            + " \(NumberText.time(seconds: figures.window))",
-          "its disk or processor is overloaded, and the others may elect a new leader")
+          "\(member.label) sent \(Int(late)) heartbeats late in the last "
+            + "\(NumberText.time(seconds: figures.window))",
+          "check its disk and CPU for overload, because its peers may elect a new leader")
       }
       if let slow = member.growth("etcd_server_slow_apply_total"), slow > 0 {
         outcome.warn(
-          "\(member.label) needed more than 100 ms for each of \(Int(slow)) requests in the last"
-            + " \(NumberText.time(seconds: figures.window))",
-          "look for large ranges and transactions in its log, and at its processor")
+          "\(member.label) took more than 100 ms for each of \(Int(slow)) requests in the last "
+            + "\(NumberText.time(seconds: figures.window))",
+          "look for large range requests and transactions in its log, and check its CPU usage")
       }
     }
     if let share = shares.max() {
@@ -164,10 +167,10 @@ extension Checkup {
       let before = names.map { member.earlier?[$0] ?? 0 }
       if min(now[0], before[0]) > 0 || min(now[1], before[1]) > pendingEventsMax {
         outcome.warn(
-          "\(member.label): \(Int(now[0])) of \(NumberText.grouped(Int(all))) watches are behind,"
-            + " \(NumberText.grouped(Int(now[1]))) events wait",
-          "a client does not read as fast as keys change: watch fewer keys, or read and work in"
-            + " different threads")
+          "\(member.label): \(Int(now[0])) of \(NumberText.grouped(Int(all))) watches are "
+            + "behind, \(NumberText.grouped(Int(now[1]))) events are pending",
+          "a client reads events more slowly than keys change; watch fewer keys, or receive and "
+            + "process events on separate threads")
       }
     }
     if outcome.seen.isEmpty { outcome.unseen = ["no metrics"] }

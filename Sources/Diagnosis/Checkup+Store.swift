@@ -33,15 +33,16 @@ extension Checkup {
       outcome.warn(
         "\(text), \(NumberText.size(status.sizeInUse)) of it for keys and their history",
         isLoose
-          ? "give the rest back: apusctl defrag --endpoints=\(member.endpoint)"
-          : "compact the history, delete keys, or raise --quota-backend-bytes; when it is full,"
-            + " writes are refused")
+          ? "reclaim the free space: apusctl defrag --endpoints=\(member.endpoint)"
+          : "compact the history, delete keys, or raise --quota-backend-bytes; writes are "
+            + "rejected once the quota is reached")
     }
     if let first = quotas.first, quotas.contains(where: { $0.bytes != first.bytes }) {
       outcome.warn(
         "quotas differ: "
           + quotas.map { "\($0.name) \(NumberText.size(Int64($0.bytes)))" }.joined(separator: ", "),
-        "set --quota-backend-bytes to the same on all members: the smallest decides")
+        "set the same --quota-backend-bytes on all members, because the smallest quota limits "
+          + "the cluster")
     }
     if let fullest { outcome.seen = fullest.text } else { outcome.unseen = ["quota: no metrics"] }
     return outcome
@@ -65,13 +66,14 @@ extension Checkup {
     let when =
       compacted <= 0
       ? "never compacted"
-      : age.map { "compacted \(NumberText.time(seconds: max(0, $0))) ago" } ?? "compacted before"
+      : age.map { "compacted \(NumberText.time(seconds: max(0, $0))) ago" }
+        ?? "compacted at an unknown time"
     outcome.seen = "\(NumberText.grouped(kept)) revisions kept, \(when)"
     if kept > historyMax, compacted <= 0 || age ?? 0 > compactionSecondsMax {
       outcome.warn(
         outcome.seen,
-        "the history grows until the quota is full: --auto-compaction-retention=1h on all members,"
-          + " or apusctl compaction REVISION")
+        "the history grows until it reaches the quota; set --auto-compaction-retention=1h on all "
+          + "members, or run apusctl compaction REVISION")
     }
     return outcome
   }
@@ -82,22 +84,24 @@ extension Checkup {
     case .failure(let error): outcome.unseen = [error.reason]
     case .success(let sample):
       outcome.seen =
-        "\(sample.keys) keys and the last \(NumberText.grouped(sample.changes)) changes looked at"
+        "sampled \(sample.keys) keys and the last \(NumberText.grouped(sample.changes)) changes"
       guard let largest = sample.largest else { return outcome }
-      outcome.seen += ", the largest value has \(NumberText.size(Int64(largest.bytes)))"
+      outcome.seen += "; the largest value is \(NumberText.size(Int64(largest.bytes)))"
       if largest.bytes > valueBytesMax {
         outcome.warn(
-          "the value of \(largest.key) has \(NumberText.size(Int64(largest.bytes)))",
-          "a request may have 1.5 MiB, and others wait behind it: keep large things elsewhere and"
-            + " their address here")
+          "the value of \(largest.key) is \(NumberText.size(Int64(largest.bytes)))",
+          "requests are limited to 1.5 MiB by default, and a large one delays other requests; "
+            + "store large objects elsewhere and keep only a reference here")
       }
       if let heaviest = sample.heaviest, heaviest.use.largest > rewrittenBytesMax,
         heaviest.use.changes >= rewritesMin
       {
         outcome.warn(
-          "\(heaviest.key) has up to \(NumberText.size(Int64(heaviest.use.largest))) and was written"
-            + " \(heaviest.use.changes) times in the last \(NumberText.grouped(sample.changes)) changes",
-          "each time the whole value goes to every disk: split it, and write the part that changes")
+          "\(heaviest.key) holds up to \(NumberText.size(Int64(heaviest.use.largest))) and was "
+            + "written \(heaviest.use.changes) times in the last "
+            + "\(NumberText.grouped(sample.changes)) changes",
+          "every write stores the whole value on every member; split the value, and write only "
+            + "the part that changes")
       }
     }
     return outcome
@@ -109,9 +113,9 @@ extension Checkup {
       .max()
     let rate = grown.flatMap { figures.window > 0 ? $0 / figures.window : nil }
     if let rate {
-      outcome.seen = "\(NumberText.grouped(Int(rate.rounded()))) a second"
+      outcome.seen = "\(NumberText.grouped(Int(rate.rounded()))) per second"
     } else {
-      outcome.unseen.append("writes a second: no metrics")
+      outcome.unseen.append("writes per second: no metrics")
     }
     switch figures.keys {
     case .failure(let error): outcome.unseen.append("keys: \(error.reason)")
@@ -119,15 +123,15 @@ extension Checkup {
       guard let busiest = sample.busiest, sample.changes > 0 else { return outcome }
       let share = Double(busiest.use.changes) / Double(sample.changes)
       let text =
-        "\(busiest.key) has \(NumberText.fixed(share * 100, decimals: 0)) % of the last"
-        + " \(NumberText.grouped(sample.changes)) changes"
+        "\(busiest.key) accounts for \(NumberText.fixed(share * 100, decimals: 0)) % of the last "
+        + "\(NumberText.grouped(sample.changes)) changes"
       outcome.seen += (outcome.seen.isEmpty ? "" : "; ") + text
       // A key that a quiet cluster renews now and then harms nobody.
       if let rate, share > hotShare, share * rate > hotWritesPerSecond {
         outcome.warn(
-          "\(text), about \(NumberText.grouped(Int((share * rate).rounded()))) a second",
-          "writes of one key wait for each other in transactions and wake all who watch it: spread"
-            + " it over several keys, or write less often")
+          "\(text), about \(NumberText.grouped(Int((share * rate).rounded()))) per second",
+          "transactions on a hot key conflict, and every write notifies all its watchers; spread "
+            + "the writes over several keys, or write less often")
       }
     }
     return outcome

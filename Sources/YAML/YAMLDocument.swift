@@ -79,7 +79,7 @@ extension YAMLError {
 
   fileprivate static func tooLarge(_ line: Int) -> YAMLError {
     YAMLError(
-      kind: .form, problem: "more values, or nested deeper, than any sensible document", line: line,
+      kind: .form, problem: "the document has too many values or is nested too deeply", line: line,
       context: nil)
   }
 
@@ -93,7 +93,7 @@ extension YAMLError {
   private static func hint(in bytes: [UInt8]) -> String? {
     let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
     let line = lines.firstIndex { $0.firstRange(of: Array("\u{A0}".utf8)) != nil }
-    return line.map { "line \($0 + 1) has a no-break space, which is no space in YAML" }
+    return line.map { "line \($0 + 1) has a no-break space, which YAML does not treat as a space" }
   }
 
   /// What a parser stopped at.

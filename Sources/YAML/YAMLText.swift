@@ -41,7 +41,8 @@ public enum YAMLText {
       text = units(bytes, as: UInt32.self, isBig).flatMap { String(validating: $0, as: UTF32.self) }
     }
     guard let text else {
-      throw characters("the text is not in the encoding that its byte-order mark names", 1)
+      throw characters(
+        "the text does not match the encoding of its byte-order mark; save the file as UTF-8", 1)
     }
     return text
   }

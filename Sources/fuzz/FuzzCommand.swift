@@ -6,22 +6,24 @@ import Glibc
 struct FuzzCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "fuzz",
-    abstract: "Feeds damaged input to everything that reads bytes from outside.",
-    discussion: "An input follows from --seed and its number: --from N --count 1 runs it again.")
+    abstract: "Fuzzes every parser of external input with mutated data.",
+    discussion:
+      "Each input is derived from --seed and its number, so --from N --count 1 reproduces input "
+      + "N.")
 
   @Argument(
     help:
-      "What to feed: \(FuzzTargets.all.map { $0.name }.joined(separator: ", ")); all by default.")
+      "Targets (default: all): \(FuzzTargets.all.map { $0.name }.joined(separator: ", ")).")
   var targets: [String] = []
-  @Option(help: "Inputs for each.")
+  @Option(help: "Number of inputs for each target.")
   var count: UInt64 = 100_000
   @Option(help: "Number of the first input.")
   var from: UInt64 = 0
   @Option(help: "Seed of all inputs.")
   var seed: UInt64 = 1
-  @Option(help: "Most megabytes of memory that a run may take.")
+  @Option(help: "Memory limit of a run in megabytes.")
   var megabytes = 512
-  @Option(help: "Most seconds for one input.")
+  @Option(help: "Time limit for one input in seconds.")
   var seconds: UInt32 = 5
   @Option(help: .hidden)
   var worker: String?
@@ -73,8 +75,8 @@ struct FuzzCommand: ParsableCommand {
       return true
     }
     print(
-      "\(name): ended with \(status) at input \(last); again: fuzz \(name) --seed \(seed) "
-        + "--from \(last) --count 1")
+      "\(name): exited with \(status) at input \(last); to reproduce it: fuzz \(name) --seed "
+        + "\(seed) --from \(last) --count 1")
     return false
   }
 

@@ -6,9 +6,9 @@ import Glibc
 struct PlantsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "plants",
-    abstract: "Plants known bugs one at a time, and requires each to be found.")
+    abstract: "Inject known bugs one at a time, and check that the simulator finds each.")
 
-  @Option(help: "Most seeds for each.")
+  @Option(help: "Maximum number of seeds to try for each bug.")
   var seeds: UInt64 = 500
 
   func run() throws {

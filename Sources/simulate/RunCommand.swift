@@ -5,29 +5,29 @@ import Glibc
 
 struct RunCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "run", abstract: "Runs seeds; the default.")
+    commandName: "run", abstract: "Run seeds. This is the default command.")
 
-  @Option(help: "One seed; a failure is told as a story.")
+  @Option(help: "Run one seed, and print the events that lead to a failure.")
   var seed: UInt64?
-  @Option(help: "Seeds A..B, both included.")
+  @Option(help: "Run the seeds A..B, inclusive.")
   var seeds: SeedRange?
-  @Option(help: "Processes that share the seeds.")
+  @Option(help: "Number of worker processes.")
   var jobs = 1
   @OptionGroup var changes: RunChanges
   @Flag(help: .hidden)
   var worker = false
   @Flag(help: "Print each run's trace checksum.")
   var hashes = false
-  @Option(help: "Seconds after which no more seeds are run.")
+  @Option(help: "Start no more seeds after this many seconds.")
   var limit = Double.infinity
-  @Flag(help: "Go on after a failure, and list all.")
+  @Flag(help: "Continue after a failure, and list all failures.")
   var all = false
-  @Option(help: "Lines of the story.")
+  @Option(help: "Number of trace lines to print for a failure.")
   var lines = 60
 
   func run() throws {
     if let seed { return try runOne(seed) }
-    guard let seeds else { throw ValidationError("--seed N or --seeds A..B") }
+    guard let seeds else { throw ValidationError("specify --seed N or --seeds A..B") }
     if worker { return runWorker(seeds) }
     let farm = Farm(template: changes.request(0), jobs: jobs)
     let report = farm.run(seeds, hashes: hashes, goesOn: all, limit: limit)
@@ -64,32 +64,32 @@ struct RunCommand: ParsableCommand {
 
   private func tell(_ failure: Farm.Failure, _ farm: Farm) {
     let request = changes.request(failure.seed)
-    print("looking for the shortest story ...")
+    print("shrinking the failure ...")
     let shrunk = request.shrunk { farm.failure(of: $0)?.kind == failure.kind }
     var words = shrunk.command
     if lines != 60 { words += " --lines \(lines)" }
     // A trap would take this process along: the story is told by another one.
     fflush(nil)
     _ = farm.shell(words)
-    print("\nto see it again: swift run -c release \(shrunk.command)")
-    print("as it was found: swift run -c release \(request.command)")
+    print("\nto reproduce it: swift run -c release \(shrunk.command)")
+    print("before shrinking: swift run -c release \(request.command)")
   }
 }
 
 /// Changes of what a seed draws, common to all commands.
 struct RunChanges: ParsableArguments {
-  @Option(help: "What is simulated: core or member.")
+  @Option(help: "Layer to simulate: core or member.")
   var layer = "core"
   @Option(
     help:
-      "Faults to leave out, by commas: \(FaultKind.allCases.map(\.rawValue).joined(separator: ", "))."
+      "Comma-separated faults to disable: \(FaultKind.allCases.map(\.rawValue).joined(separator: ", "))."
   )
   var without: String = ""
-  @Option(help: "Simulated seconds with faults.")
+  @Option(help: "Simulated seconds during which faults are injected.")
   var seconds: Int?
-  @Option(help: "Members at the start.")
+  @Option(help: "Initial number of members.")
   var members: Int?
-  @Option(help: "A known bug to plant: \(Plant.allCases.map(\.rawValue).joined(separator: ", ")).")
+  @Option(help: "A known bug to inject: \(Plant.allCases.map(\.rawValue).joined(separator: ", ")).")
   var plant: String?
 
   func validate() throws {

@@ -5,6 +5,8 @@ import ArgumentParser
 struct Simulate: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "simulate",
-    abstract: "Runs clusters in a simulated world, from a seed each, and checks every step.",
+    abstract:
+      "Runs clusters in a deterministic simulation, one per seed, and checks invariants at every "
+      + "step.",
     subcommands: [RunCommand.self, PlantsCommand.self], defaultSubcommand: RunCommand.self)
 }

@@ -161,14 +161,16 @@ import Testing
     #expect(configuration.watchProgressNotifyInterval == .seconds(5))
     #expect(configuration.logging.level == .debug)
     #expect(!configuration.featureGates.isEnabled(.txnModeWriteWithSharedBuffer))
-    let warned = records.filter { $0.message == "flag of an earlier release is used" }
+    let warned = records.filter {
+      $0.message == "deprecated flag of an earlier etcd release is set"
+    }
     #expect(
       warned.map { $0.text("flag") } == [
         "experimental-watch-progress-notify-interval", "debug", "enable-v2", "proxy",
         "experimental-txn-mode-write-with-shared-buffer",
         "experimental-backend-bbolt-freelist-type", "logger",
       ])
-    #expect(warned[2].text("advice") == "there is no v2 API; clients have to use v3")
+    #expect(warned[2].text("advice") == "the v2 API is not supported; clients must use v3")
     #expect(try refusal(["--proxy=on"]).exitCode == 1)
   }
 }

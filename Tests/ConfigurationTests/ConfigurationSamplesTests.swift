@@ -70,7 +70,7 @@ import Testing
     let error = #expect(throws: ConfigurationError.self) {
       try configuration.bootstrapNewCluster()
     }
-    #expect(error?.description.contains("there is no v2 discovery") == true)
+    #expect(error?.description.contains("v2 discovery is not supported") == true)
   }
 
   @Test func bitnami() throws {
@@ -98,7 +98,7 @@ import Testing
     ("dataDir: /x", "datadir", "did you mean data-dir?"),
     (
       "cert-file: /x", "cert-file",
-      "it has to stand in a group: client-transport-security.cert-file"
+      "this key must be nested: client-transport-security.cert-file"
     ),
     (
       "peer-transport-security: {trusted_cafile: /x}", "peer-transport-security.trusted_cafile",

@@ -98,10 +98,10 @@ private let cases = [
     $0.members[2].isLearner = true
     edit(&$0.members[2]) { $0.appliedIndex -= 10 }
   },
-  Case("leader", "m2 knows no leader", isCritical: true) {
+  Case("leader", "m2 has no leader", isCritical: true) {
     edit(&$0.members[1]) { $0.leader = 0 }
   },
-  Case("leader", "49 changes of the leader in 10 h") {
+  Case("leader", "49 leader changes in 10 h") {
     $0.members[0].metrics = Metrics(
       text: "etcd_server_leader_changes_seen_total 50\nprocess_start_time_seconds \(now - 36_001)")
   },
@@ -111,7 +111,7 @@ private let cases = [
   Case("versions", "m1 3.7.1, m2 3.7.1, m3 3.4.23") {
     edit(&$0.members[2]) { $0.version = "3.4.23" }
   },
-  Case("disk", "m2: 1 % of the syncs of the log take longer than 16 ms (900 in the last 3 s)") {
+  Case("disk", "m2: 1 % of the WAL fsyncs take longer than 16 ms (900 in the last 3 s)") {
     $0.members[1].metrics = Metrics(
       text: """
         etcd_disk_wal_fsync_duration_seconds_bucket{le="0.008"} 1700
@@ -120,7 +120,7 @@ private let cases = [
         etcd_disk_wal_fsync_duration_seconds_bucket{le="+Inf"} 1900
         """)
   },
-  Case("network", "longer than 6.4 ms there and back, with an election timeout of 50 ms") {
+  Case("network", "exceeds 6.4 ms, with an election timeout of 50 ms") {
     $0.electionTimeout = .milliseconds(50)
     $0.members[0].metrics = Metrics(
       text: """
@@ -131,20 +131,20 @@ private let cases = [
   Case("load", "m1 has 900 of 1,000 file descriptors open") {
     $0.members[0].metrics = Metrics(text: "process_open_fds 900\nprocess_max_fds 1000")
   },
-  Case("load", "m1 was late with 5 heartbeats in the last 3 s") {
+  Case("load", "m1 sent 5 heartbeats late in the last 3 s") {
     let name = "etcd_server_heartbeat_send_failures_total"
     $0.members[0] = member(1, "\(name) 7", before: "\(name) 2")
   },
   Case("lag", "m2 is 20,000 entries behind") {
     edit(&$0.members[1]) { $0.appliedIndex -= 20_000 }
   },
-  Case("clocks", "the clock of m3 is 8.8 s ahead of that of m1") {
+  Case("clocks", "the clock of m3 is 8.8 s ahead of the clock of m1") {
     $0.members[2].clockLead = 9.4...10.4
   },
-  Case("certificates", "the certificate of m2 (10.0.0.2:2379) ends in 20 days") {
+  Case("certificates", "the certificate of m2 (10.0.0.2:2379) expires in 20 days") {
     $0.members[1].certificateEnd = Int64(now) + 20 * 86_400
   },
-  Case("certificates", "has ended 3 days ago", isCritical: true) {
+  Case("certificates", "expired 3 days ago", isCritical: true) {
     $0.members[1].certificateEnd = Int64(now) - 3 * 86_400
   },
   Case("space", "m1 uses 1.9 GB of 2.0 GB, 90 MB of it for keys and their history") {
@@ -165,20 +165,20 @@ private let cases = [
         etcd_debugging_mvcc_db_compaction_last \(now - 172_800)
         """)
   },
-  Case("values", #"the value of "big" has 1.4 MB"#) {
+  Case("values", #"the value of "big" is 1.4 MB"#) {
     var sample = KeySample()
     sample.add(stored: "big".utf8, valueBytes: 1_400_000)
     $0.keys = .success(sample)
   },
-  Case("values", #""a" has up to 200 kB and was written 30 times in the last 130 changes"#) {
+  Case("values", #""a" holds up to 200 kB and was written 30 times in the last 130 changes"#) {
     $0.keys = .success(sample(hot: 30, of: 130, bytes: 200_000))
   },
-  Case("writes", #""a" has 80 % of the last 1,000 changes, about 800 a second"#) {
+  Case("writes", #""a" accounts for 80 % of the last 1,000 changes, about 800 per second"#) {
     $0.keys = .success(sample(hot: 800, of: 1000, bytes: 10))
     let name = "etcd_debugging_mvcc_current_revision"
     $0.members[0].metrics = Metrics(text: "\(name) 83000")
   },
-  Case("watches", "m1: 2 of 9 watches are behind, 70 events wait") {
+  Case("watches", "m1: 2 of 9 watches are behind, 70 events are pending") {
     let text = """
       etcd_debugging_mvcc_watcher_total 2
       etcd_debugging_mvcc_slow_watcher_total 2

@@ -41,9 +41,9 @@ def test_the_story_is_told_in_a_minute(tmp_path):
     assert [line for line in typed if line.startswith("launcher")] == [
         "launcher start --log quiet &", "launcher status", "launcher kill leader", "launcher restart down", "launcher stop"]
     killed = re.search(r"^(m\d) killed \(pid \d+\)$", text, re.MULTILINE)[1]
-    leader, took, dead = re.search(r"(m\d) leads in term \d+, ([\d,]+) ms after the end of (m\d)", text).groups()
+    leader, took, dead = re.search(r"(m\d) is the leader in term \d+, ([\d,]+) ms after (m\d) was killed", text).groups()
     assert dead == killed != leader and 50 < int(took.replace(",", "")) < 15_000
-    total = int(re.search(r"All ([\d,]+) acknowledged writes are there", text)[1].replace(",", ""))
+    total = int(re.search(r"All ([\d,]+) acknowledged writes are present", text)[1].replace(",", ""))
     assert 0 < total <= int(re.search(r'"Count" : (\d+)', text)[1])
     assert not list(tmp_path.iterdir()) and not members_in(tmp_path)
 
@@ -59,7 +59,7 @@ def test_a_broken_promise_is_an_error(tmp_path):
     process = demo(tmp_path, build)
     text = process.communicate(timeout=60)[0]
     assert process.returncode == 1
-    assert "Not as promised: the members do not serve" in text and "no disk" in text
+    assert "The demo failed: the members did not become ready" in text and "no disk" in text
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])

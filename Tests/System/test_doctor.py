@@ -38,9 +38,9 @@ def test_a_healthy_cluster(kind):
         assert findings(checks) == []
         assert checks["members"]["seen"].startswith("3 of 3 answer within ")
         assert "leads in term" in checks["leader"]["seen"]
-        assert checks["clocks"]["seen"] == "the clocks of 3 members agree to a second or two"
-        assert checks["values"]["seen"].endswith("30 changes looked at, the largest value has 145 B")
-        assert checks["alarms"]["seen"] == "none is raised"
+        assert checks["clocks"]["seen"] == "the clocks of 3 members agree within about two seconds"
+        assert checks["values"]["seen"].endswith("30 changes; the largest value is 145 B")
+        assert checks["alarms"]["seen"] == "no active alarms"
         # What could not be seen is said.
         assert all(check["seen"] or check["unseen"] for check in checks.values())
 
@@ -51,7 +51,7 @@ def test_for_people():
                               capture_output=True, text=True, timeout=30, check=False)
         lines = done.stdout.splitlines()
         assert lines[0].startswith("ok        members       1 of 1 answer within ")
-        assert lines[-1] == "Nothing is wrong." and done.returncode == 0, done.stdout
+        assert lines[-1] == "No problems found." and done.returncode == 0, done.stdout
 
 
 @pytest.mark.parametrize("kind", ["apus", "etcd35"])
@@ -69,7 +69,7 @@ def test_what_is_wrong_is_named(kind):
         assert any(f"{down.name} (" in text and "does not answer" in text for text in findings(checks))
         assert checks["alarms"]["state"] == "critical"
         assert "NOSPACE is raised by" in checks["alarms"]["findings"][0]["finding"]
-        assert 'the value of "large" has 1.2 MB' in findings(checks)
+        assert 'the value of "large" is 1.2 MB' in findings(checks)
         assert checks["space"]["state"] == "warning"
 
 
@@ -98,7 +98,7 @@ def test_a_certificate_near_its_end(tmp_path):
     flags = [f"--cert-file={certificate}", f"--key-file={key}"]
     with Cluster(("apus",), flags=flags, client_scheme="https") as cluster:
         _, checks = doctor(cluster, "--cacert", authority.root, endpoints=[f"https://{cluster.endpoints[0]}"])
-        assert "ends in 9 days" in checks["certificates"]["findings"][0]["finding"]
+        assert "expires in 9 days" in checks["certificates"]["findings"][0]["finding"]
 
 
 def test_nobody_answers():

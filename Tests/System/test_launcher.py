@@ -193,7 +193,7 @@ def test_kill_and_restart_elect_a_leader(running):
     wait_gone([rows[leader]["pid"]])
     rows = running.wait_status(lambda rows: any(r["role"] == "leader" for r in rows.values()))
     assert rows[leader]["state"] == "killed" and rows[leader]["pid"] is None
-    running.wait_for("is the leader now")
+    running.wait_for("is now the leader")
     done = running.run("restart", leader)
     assert done.returncode == 0 and "serves clients" in done.stdout
     rows = running.wait_status(lambda rows: rows[leader]["role"] == "follower")
@@ -263,7 +263,7 @@ def test_a_second_launcher_is_refused(running):
 
 @pytest.mark.parametrize("arguments, expected", [
     (["kill", "m9"], 'no member is named "m9", did you mean m1?'),
-    (["pause"], "name a member, or all of them with --all"),
+    (["pause"], "specify a member, or --all"),
     (["status", "--config", "none.conf"], "none.conf"),
     (["logs", "m9"], 'no member is named "m9"'),
 ])
@@ -277,7 +277,7 @@ def test_no_launcher(local):
     for command in (["status"], ["stop"], ["kill", "m1"]):
         done = local.run(*command)
         assert done.returncode == 1
-        assert "no launcher runs the cluster" in done.stderr
+        assert "no launcher is running for the cluster" in done.stderr
         assert len(done.stderr.splitlines()) == 1
 
 
@@ -288,7 +288,7 @@ def test_ctrl_c_leaves_nothing_behind(local):
     os.write(local.terminal, b"\x03")
     assert local.process.wait(40) == 0
     assert not any(alive(pid) for pid in pids)
-    local.wait_for("All members have ended.")
+    local.wait_for("All members have stopped.")
     assert not (local.folder / "data" / "launcher.sock").exists()
     # The same data serves again.
     local.start()
@@ -305,7 +305,7 @@ def test_second_ctrl_c_kills(local):
     pids = local.pids()
     began = time.monotonic()
     os.write(local.terminal, b"\x03")
-    local.wait_for("stopping the members in order")
+    local.wait_for("stopping the members gracefully")
     time.sleep(0.5)
     assert all(alive(pid) for pid in pids)
     os.write(local.terminal, b"\x03")
@@ -345,7 +345,7 @@ def test_survivors_of_a_killed_launcher_are_named(local):
 def test_a_member_that_dies_is_reported(local):
     local.start()
     os.kill(local.status()["m1"]["pid"], signal.SIGKILL)
-    local.wait_for("SIGKILL; its last lines:")
+    local.wait_for("SIGKILL; its last log lines:")
     assert local.status()["m1"]["state"] == "exited (SIGKILL)"
 
 
@@ -354,7 +354,7 @@ def test_restart_always(local):
     local.start()
     before = local.status()["m1"]["pid"]
     os.kill(before, signal.SIGKILL)
-    local.wait_for("is started again in 1 s")
+    local.wait_for("restarts in 1 s")
     rows = local.wait_status(lambda rows: rows["m1"]["state"] == "running"
                              and rows["m1"]["pid"] != before)
     assert rows["m1"]["restarts"] == 1
@@ -384,7 +384,7 @@ def test_foreign_data(local):
 
 def test_unusable_data_folder(local):
     (local.folder / "data").write_text("a file")
-    assert "cluster.conf:1: the data-dir cannot be made" in local.refused()
+    assert "cluster.conf:1: the data-dir cannot be created" in local.refused()
 
 
 def test_missing_member_program(local):
@@ -397,7 +397,7 @@ def test_members_that_cannot_start(local):
     done = subprocess.run(local.arguments(), cwd=local.folder, env=ENVIRONMENT,
                           capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 1
-    assert done.stdout.count("ended before it served") == 3
+    assert done.stdout.count("exited before it was ready") == 3
     assert "the cluster could not be started" in done.stdout
 
 
@@ -415,7 +415,7 @@ def test_mistakes_are_listed_together(local):
 
 def test_check_and_help(local):
     done = local.run("check")
-    assert done.returncode == 0 and "cluster.conf is right: 3 members" in done.stdout
+    assert done.returncode == 0 and "cluster.conf is valid: 3 members" in done.stdout
     assert local.run("--version").stdout.startswith("launcher ")
     for command in ("start", "check", "status", "stop", "kill", "restart", "pause", "resume",
                     "logs"):
@@ -432,16 +432,16 @@ def test_add_and_remove(local):
     client, peer = free_ports(2)
     done = local.run("add", "m4", "--client-url", f"http://127.0.0.1:{client}",
                      "--peer-url", f"http://127.0.0.1:{peer}", timeout=90)
-    assert done.returncode == 0 and "has caught up, and votes" in done.stdout, done.stdout + done.stderr
+    assert done.returncode == 0 and "has caught up and serves clients as a voter" in done.stdout, done.stdout + done.stderr
     rows = local.wait_status(lambda rows: rows.get("m4", {}).get("role") == "follower")
     assert list(rows) == ["m1", "m2", "m3", "m4"]
     assert f"client-url: http://127.0.0.1:{client}" in (local.folder / "cluster.conf").read_text()
     again = local.run("add", "m4")
-    assert again.returncode == 1 and "m4 is a member already" in again.stderr
+    assert again.returncode == 1 and "m4 is already a member" in again.stderr
     # The leader goes, whoever it is: the others stay a cluster.
     leader = next(name for name, row in rows.items() if row["role"] == "leader")
     done = local.run("remove", leader, timeout=60)
-    assert done.returncode == 0 and "is removed, also from cluster.conf" in done.stdout, done.stdout + done.stderr
+    assert done.returncode == 0 and "was removed from the cluster and from cluster.conf" in done.stdout, done.stdout + done.stderr
     assert sorted(local.status()) == sorted({"m1", "m2", "m3", "m4"} - {leader})
     assert f"name: {leader}" not in (local.folder / "cluster.conf").read_text()
     assert not (local.folder / "data" / leader).exists()
@@ -462,7 +462,7 @@ def test_replace_a_dead_member(local):
         file.unlink()
     # Connections count as healthy once they have been there for five seconds.
     done = local.run("replace", "m2", timeout=90)
-    assert done.returncode == 0 and "has caught up, and votes" in done.stdout, done.stdout + done.stderr
+    assert done.returncode == 0 and "has caught up and serves clients as a voter" in done.stdout, done.stdout + done.stderr
     local.wait_status(lambda rows: rows["m2"]["role"] == "follower")
     refused = local.run("add", "m2")
     assert refused.returncode == 1 and "launcher replace m2" in refused.stderr
@@ -490,7 +490,7 @@ def test_a_member_emptied_while_all_were_stopped(local):
     refused = local.run("restart", "m2")
     assert refused.returncode == 1 and "launcher replace m2" in refused.stderr
     done = local.run("replace", "m2", timeout=90)
-    assert done.returncode == 0 and "has caught up, and votes" in done.stdout, done.stdout + done.stderr
+    assert done.returncode == 0 and "has caught up and serves clients as a voter" in done.stdout, done.stdout + done.stderr
 
 
 def test_a_cluster_without_any_data_begins_anew(local):
@@ -522,14 +522,14 @@ def test_replace_beside_a_learner(local):
     done = local.run("add", "m4", "--learner", timeout=90)
     assert done.returncode == 0, done.stderr
     done = local.run("replace", "m2", timeout=90)
-    assert done.returncode == 0 and "m2 serves clients, and votes" in done.stdout, done.stdout + done.stderr
+    assert done.returncode == 0 and "m2 serves clients as a voter" in done.stdout, done.stdout + done.stderr
     # A learner comes back as one.
     done = local.run("replace", "m4", timeout=90)
     assert done.returncode == 0 and "m4 serves clients as a learner" in done.stdout, done.stdout + done.stderr
     # Voters are asked for changes, and two of them could not replace one beside a learner.
     assert local.run("remove", "m3", timeout=60).returncode == 0
     refused = local.run("replace", "m2", timeout=60)
-    assert refused.returncode == 1 and "m2 stays as it is" in refused.stderr
+    assert refused.returncode == 1 and "m2 was not replaced" in refused.stderr
     assert sorted(local.status()) == ["m1", "m2", "m4"]
 
 
@@ -544,15 +544,15 @@ def test_members_change_with_authentication(local):
         ctl(*words)
     nobody = local.run("remove", "m3", timeout=60)
     assert nobody.returncode == 1
-    assert "user name is empty; the cluster asks who you are" in nobody.stderr and "--user" in nobody.stderr
+    assert "user name is empty; authentication is enabled" in nobody.stderr and "--user" in nobody.stderr
     wrong = local.run("remove", "m3", "--user", "root:b", timeout=60)
     assert wrong.returncode == 1 and "authentication failed, invalid user ID or password" in wrong.stderr
     small = local.run("remove", "m3", "--user", "other:pw", timeout=60)
-    assert small.returncode == 1 and "permission denied; this takes a user with the role root" in small.stderr
+    assert small.returncode == 1 and "permission denied; this requires a user with the root role" in small.stderr
     # Nothing has happened to it meanwhile.
     assert local.status()["m3"]["state"] == "running"
     done = local.run("replace", "m3", "--user", "root:a:b", timeout=90)
-    assert done.returncode == 0 and "has caught up, and votes" in done.stdout, done.stdout + done.stderr
+    assert done.returncode == 0 and "has caught up and serves clients as a voter" in done.stdout, done.stdout + done.stderr
     done = local.run("remove", "m3", timeout=60, environment={"ETCDCTL_USER": "root", "ETCDCTL_PASSWORD": "a:b"})
     assert done.returncode == 0 and sorted(local.status()) == ["m1", "m2"], done.stdout + done.stderr
     assert "a:b" not in local.output.decode() + "".join(

@@ -99,10 +99,10 @@ def test_the_terminal_is_given_back(window):
         time.sleep(0.02)
     os.write(window.terminal, b"\x03")
     assert window.process.wait(40) == 0
-    window.wait_for("All members have ended.")
+    window.wait_for("All members have stopped.")
     text = window.output.decode()
     assert window.echoes() and text.count(OPENED) == text.count(CLOSED) == 2
-    assert text.rindex("\x1b[?25h") < text.rindex(CLOSED) < text.index("Ctrl-C: stopping the members in order")
+    assert text.rindex("\x1b[?25h") < text.rindex(CLOSED) < text.index("Ctrl-C: stopping the members gracefully")
 
 
 def test_any_size_and_its_change(window):
@@ -134,6 +134,6 @@ def test_a_pipe_gets_lines():
     local = Local()
     try:
         refused = local.run("start", "--view", "table")
-        assert refused.returncode == 1 and "--view table needs a terminal" in refused.stderr
+        assert refused.returncode == 1 and "--view table needs an interactive terminal" in refused.stderr
     finally:
         local.close()

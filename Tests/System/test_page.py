@@ -46,13 +46,13 @@ def go(page, view):
 
 
 def test_members_are_shown_with_their_figures(page):
-    page.wait_text("All 3 members are well")
+    page.wait_text("All 3 members are healthy")
     rows = page.run("[...document.querySelectorAll('.members tbody tr')].map(row => row.innerText)")
     assert len(rows) == 3
     assert all("3.7.1" in row and "GiB" in row for row in rows)
     assert page.run("document.querySelectorAll('.role.leader').length") == 1
     page.wait("[...document.querySelectorAll('.chart strong')].every(each => each.textContent !== '–' || "
-              "each.closest('.chart').textContent.includes('Sync'))")
+              "each.closest('.chart').textContent.includes('fsync'))")
 
 
 def test_checkup_finds_what_doctor_finds(page, cluster):
@@ -119,7 +119,7 @@ def test_changes_are_shown_as_they_happen(page, cluster):
 
 def test_operators_ask_any_member_for_any_other(page, cluster):
     """The one that served the page hands on what is for others; every action is asked back."""
-    page.wait_text("All 3 members are well")
+    page.wait_text("All 3 members are healthy")
     page.click(".members tr:not(:has(.leader)) button", "Make leader")
     name = page.run("document.querySelector('dialog h2').textContent").split()[1]
     page.click("dialog button", "Make leader")
@@ -135,7 +135,7 @@ def test_operators_ask_any_member_for_any_other(page, cluster):
 
 def test_phone_has_no_sideways_scrolling(page):
     page.resize(390, 800, phone=True)
-    for view, text in [("cluster", "All 3 members"), ("checkup", "wrong"), ("keys", "/registry/"), ("changes", "Live."), ("leases", "no leases"),
+    for view, text in [("cluster", "All 3 members"), ("checkup", " found."), ("keys", "/registry/"), ("changes", "Live."), ("leases", "no leases"),
                        ("access", "Authentication is off")]:
         go(page, view)
         page.wait_text(text)
@@ -168,10 +168,10 @@ def test_login_is_asked_for_and_ends_with_the_page():
                 page.press("Enter")
                 if password == "wrong":
                     page.wait_text("authentication failed")
-            page.wait_text("The member is well")
+            page.wait_text("The member is healthy")
             assert page.run("JSON.stringify([localStorage.length, sessionStorage.length, document.cookie])") == '[0,0,""]'
             page.send("Page.reload")
-            page.wait_text("This cluster asks who you are")
+            page.wait_text("This cluster requires authentication")
 
 
 def test_browsers_speak_http2_to_secure_ports(tmp_path):
@@ -180,7 +180,7 @@ def test_browsers_speak_http2_to_secure_ports(tmp_path):
     with Cluster(("apus",), client_scheme="https", flags=authority.server_flags("server"),
                  ctl_flags=authority.ctl_flags("server")) as cluster, Browser() as page:
         page.open(f"{cluster.members[0].client_url}/ui")
-        page.wait_text("The member is well")
+        page.wait_text("The member is healthy")
         go(page, "changes")
         page.wait_text("Live.")
         cluster.ctl("put", "news", "1", endpoints=[cluster.members[0].client_url], check=True)

@@ -48,7 +48,7 @@ struct YAMLDocumentTests {
       text += "a\(level): &a\(level) [\(aliases)]\n"
     }
     #expect { _ = try YAMLDocument.root(of: text) } throws: { error in
-      (error as? YAMLError)?.problem.hasPrefix("more values") == true
+      (error as? YAMLError)?.problem.hasPrefix("the document has too many values") == true
     }
   }
 
@@ -78,8 +78,8 @@ struct YAMLDocumentTests {
     #expect(mistake("a: *nobody\n") != nil)
     #expect(
       mistake("a:\u{A0}1\nb: 2\n")?.text
-        == "mapping values are not allowed in this context (line 1 has a no-break space, which is no "
-        + "space in YAML)")
+        == "mapping values are not allowed in this context (line 1 has a no-break space, which YAML "
+        + "does not treat as a space)")
   }
 
   @Test(arguments: [

@@ -31,8 +31,8 @@ struct YAMLTextTests {
       Array("a: 1\r\nb: z".utf8) + [0xFC] + Array("rich\r\n".utf8), 2,
       #""b: z\xFCrich" is not UTF-8"#
     ),
-    ([0xFF, 0xFE, 0x61, 0, 0x00, 0xD8], 1, "not in the encoding that its byte-order mark names"),
-    ([0xFF, 0xFE, 0x61], 1, "not in the encoding that its byte-order mark names"),
+    ([0xFF, 0xFE, 0x61, 0, 0x00, 0xD8], 1, "does not match the encoding of its byte-order mark"),
+    ([0xFF, 0xFE, 0x61], 1, "does not match the encoding of its byte-order mark"),
     ([0x61, 0, 0x3A, 0], 1, "looks like UTF-16 without a byte-order mark"),
   ])
   func otherEncodingsAreNotGuessed(bytes: [UInt8], line: Int, problem: String) {

@@ -18,7 +18,8 @@ public enum CompletionCommand {
           zsh:   source <(NAME completion zsh)      # after compinit
           fish:  NAME completion fish | source
 
-        Put the line into ~/.bashrc, ~/.zshrc or ~/.config/fish/config.fish to have it in each shell.
+        To enable completion in every shell, add the line to ~/.bashrc, ~/.zshrc or
+        ~/.config/fish/config.fish.
         """,
       group: group
     ) { call async throws(CommandFailure) in

@@ -15,14 +15,14 @@ struct AddressCheck {
         if let other = taken.first(where: { Self.collide($0.url, url) }) {
           let instead = EtcdURL(
             scheme: url.scheme, host: url.host, port: freePort(after: url.port))
-          let text = "port \(url.port) is used by \(other.what) in line \(other.line) already"
+          let text = "port \(url.port) is already used by \(other.what) in line \(other.line)"
           problems.append(ClusterFileProblem(line, text, instead: "\(key): \(instead)"))
         }
         if url.isWildcard {
           let name = key == MemberKey.clientURL.rawValue ? "clients" : "the other members"
           problems.append(
             ClusterFileProblem(
-              line, "\(name) are told to connect to \(url.host)",
+              line, "\(url.host) is a wildcard address, but it is advertised to \(name)",
               instead: "\(key): \(url.scheme.rawValue)://127.0.0.1:\(url.port)", severity: .warning)
           )
         }

@@ -15,9 +15,9 @@ public enum ClusterFileEditor {
     ]
     guard let list = MemberLines(text), let last = list.members.last else {
       throw ConfigurationError(
-        "the members of the file do not stand one below the other; add there by hand: "
-          + "{name: \(name), client-url: \"\(clientURL)\", peer-url: \"\(peerURL)\"}, "
-          + "and give the command again")
+        "cannot edit the file, because `members` is not a block list with one entry below the "
+          + "other; add this entry by hand and run the command again: {name: \(name), "
+          + "client-url: \"\(clientURL)\", peer-url: \"\(peerURL)\"}")
     }
     var lines = list.lines
     lines.insert(
@@ -32,7 +32,7 @@ public enum ClusterFileEditor {
     -> String
   {
     guard let list = MemberLines(text), let member = list.members.first(where: { $0.name == name })
-    else { throw ConfigurationError("take the member \(name) out of the file by hand") }
+    else { throw ConfigurationError("remove member \(name) from the file by hand") }
     var lines = list.lines
     lines.removeSubrange(member.lines)
     return lines.joined(separator: "\n")

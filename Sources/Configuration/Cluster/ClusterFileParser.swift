@@ -67,7 +67,7 @@ public struct ClusterFileParser {
       return report(nil, "the file is empty", instead: Self.example)
     }
     guard let top = root.mapping else {
-      return report(root, "the file is not a list of `key: value`", instead: Self.example)
+      return report(root, "the file is not a mapping of `key: value`", instead: Self.example)
     }
     for (key, value) in top {
       switch ClusterKey(rawValue: key.text ?? "") {
@@ -97,7 +97,7 @@ public struct ClusterFileParser {
       meant.append(near)
     } else if FlagAdvice.contains(name) {
       report(
-        key, "`\(name)` is a flag of the members", instead: "it under `defaults:`, indented")
+        key, "`\(name)` is a member flag", instead: "the flag under `defaults:`, indented")
     } else {
       report(key, "unknown key `\(name)`", instead: keys.joined(separator: ", "))
     }
@@ -123,12 +123,13 @@ public struct ClusterFileParser {
     if isNull(node) { return }
     guard let mapping = node.mapping else {
       return report(
-        node, "`defaults` is not a list of `flag: value`", instead: ClusterKey.defaults.example)
+        node, "`defaults` is not a mapping of `flag: value`", instead: ClusterKey.defaults.example)
     }
     for (key, value) in mapping {
       if [MemberKey.clientURL, .peerURL].map(\.rawValue).contains(key.text) {
         report(
-          key, "`\(key.text ?? "")` differs between members", instead: "it under each member")
+          key, "`\(key.text ?? "")` must differ between members",
+          instead: "the key under each member")
       } else if let flag = readFlag(key, value) {
         defaults.append(flag)
       }
@@ -139,12 +140,12 @@ public struct ClusterFileParser {
 
   private mutating func readFlag(_ key: YAMLNode, _ value: YAMLNode) -> MemberFlag? {
     guard let written = key.text, !written.isEmpty else {
-      report(key, "a flag's name is not text", instead: "log-level: info")
+      report(key, "a flag name must be a string", instead: "log-level: info")
       return nil
     }
     let name = String(written.drop { $0 == "-" })
     if name != written {
-      report(key, "flags stand here without dashes: `\(written)`", instead: "\(name):")
+      report(key, "flags are written without dashes here: `\(written)`", instead: "\(name):")
       return nil
     }
     if let advice = DerivedFlag.advice(on: name) {
@@ -161,7 +162,7 @@ public struct ClusterFileParser {
         report(key, "unknown flag `\(name)`, did you mean `\(near)`?", instead: "\(near): \(text)")
         return nil
       }
-      warn(line, "`\(name)` is not a flag known here; a member may refuse it")
+      warn(line, "`\(name)` is not a known flag; the member may reject it")
     } else if let problem = FlagAdvice.problem(flag: name, value: text) {
       report(value, problem.text, instead: problem.instead)
       return nil
@@ -192,7 +193,7 @@ public struct ClusterFileParser {
     var names: [(name: String, line: Int)] = []
     for element in list {
       guard let mapping = element.mapping else {
-        report(element, "a member is not a list of `key: value`", instead: "- name: m1")
+        report(element, "a member must be a mapping of `key: value`", instead: "- name: m1")
         continue
       }
       readMember(element, mapping, &names)
@@ -200,7 +201,7 @@ public struct ClusterFileParser {
     if list.count % 2 == 0 {
       warn(
         node.line,
-        "\(list.count) voters survive no more failures than \(list.count - 1)",
+        "\(list.count) voters tolerate no more failures than \(list.count - 1)",
         instead: "\(list.count - 1) or \(list.count + 1) members")
     }
   }
@@ -228,7 +229,9 @@ public struct ClusterFileParser {
           meant.append(near)
         } else if let flag = readFlag(key, value) {
           if flag.name == "initial-cluster-token" {
-            report(key, "all members share one `\(flag.name)`", instead: "it under `defaults:`")
+            report(
+              key, "all members must have the same `\(flag.name)`",
+              instead: "the flag under `defaults:`")
           }
           own.append(flag)
         }
@@ -258,14 +261,14 @@ public struct ClusterFileParser {
     }
     if !Self.isUsable(name) {
       report(
-        node, "`\(name)` cannot be a name: it names the member's folder too",
+        node, "`\(name)` cannot be a name, because it is also used for the member's directory",
         instead: "a name of letters, digits, - and _, such as m1")
       return nil
     }
     let line = node.line
     if let earlier = names.first(where: { $0.name == name }) {
       report(
-        node, "the name `\(name)` is taken in line \(earlier.line)",
+        node, "the name `\(name)` is already used in line \(earlier.line)",
         instead: "name: \(Self.freeName(names.map(\.name)))")
       return nil
     }

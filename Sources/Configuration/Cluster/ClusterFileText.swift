@@ -49,7 +49,8 @@ public enum ClusterFileText {
   private static func problem(of error: YAMLError) -> ClusterFileProblem {
     switch error.kind {
     case .duplicateKey(let key):
-      return ClusterFileProblem(error.line, "`\(key)` stands here twice", instead: "one of the two")
+      return ClusterFileProblem(
+        error.line, "`\(key)` appears twice", instead: "only one of the two")
     case .characters:
       return ClusterFileProblem(error.line, "not YAML: \(error.problem)", instead: "UTF-8 text")
     case .form:

@@ -8,10 +8,11 @@ enum ClusterKey: String, CaseIterable {
 
   var help: String {
     switch self {
-    case .dataDirectory: "Directory for the members' data and logs, as seen from the file's."
-    case .defaults: "Flags of all members, without dashes."
-    case .restart: "When a member that ended on its own is started again; `never` unless given."
-    case .members: "The members, each with the keys below and flags of its own."
+    case .dataDirectory:
+      "Directory for the members' data and log files, relative to the directory of this file."
+    case .defaults: "Flags for all members, without the leading dashes."
+    case .restart: "When to restart a member that exited by itself. The default is `never`."
+    case .members: "The list of members. Each has the keys below and may have its own flags."
     }
   }
 
@@ -35,9 +36,9 @@ enum MemberKey: String, CaseIterable {
 
   var help: String {
     switch self {
-    case .name: "Its name, and that of its directory."
-    case .clientURL: "Where it serves clients."
-    case .peerURL: "Where it serves the other members."
+    case .name: "Name of the member and of its data directory."
+    case .clientURL: "URL on which the member serves clients."
+    case .peerURL: "URL on which the member serves its peers."
     }
   }
 
@@ -73,7 +74,7 @@ struct DerivedFlag: Sendable {
     },
     DerivedFlag(
       name: "initial-cluster-state",
-      instead: "nothing; a new cluster starts as new, an old one from its data"
+      instead: "nothing, because the launcher derives the state from the data directories"
     ) { _, _, joining in joining == nil ? "new" : "existing" },
   ]
 

@@ -25,7 +25,7 @@ extension EtcdURL {
     }
     if rest.contains(",") {
       throw URLAdvice(
-        text: "a member has one URL of each kind here",
+        text: "a member can have only one URL of each kind in this file",
         instead: "\(name)://" + (rest.split(separator: ",").first ?? ""))
     }
     if let slash = rest.firstIndex(where: { $0 == "/" || $0 == "?" || $0 == "#" }) {
@@ -34,13 +34,13 @@ extension EtcdURL {
     }
     if let at = rest.lastIndex(of: "@") {
       throw URLAdvice(
-        text: "the URL must not hold a user name",
+        text: "the URL must not contain a user name",
         instead: "\(name)://\(rest[rest.index(after: at)...])")
     }
     let (host, port) = try Self.address(rest, name, defaultPort)
     guard host == "localhost" || IPLiteral.isValid(host) else {
       throw URLAdvice(
-        text: "\"\(host)\" is not an IP address, and a member can only listen on one",
+        text: "\"\(host)\" is not an IP address, which a member needs to listen on",
         instead: "\(name)://127.0.0.1:\(port)")
     }
     self.init(scheme: scheme, host: host, port: port)
@@ -52,7 +52,8 @@ extension EtcdURL {
     let isBracketed = text.hasPrefix("[") && text.contains("]")
     if !isBracketed, text.filter({ $0 == ":" }).count > 1 {
       throw URLAdvice(
-        text: "an IPv6 address stands in brackets", instead: "\(scheme)://[::1]:\(defaultPort)")
+        text: "an IPv6 address must be enclosed in brackets",
+        instead: "\(scheme)://[::1]:\(defaultPort)")
     }
     let parts =
       GenericURL.splitHostPort(text) ?? (host: text.filter { !"[]".contains($0) }, port: "")

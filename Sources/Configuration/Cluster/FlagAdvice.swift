@@ -15,12 +15,12 @@ enum FlagAdvice {
       return nil
     } catch {
       switch kind {
-      case .bool: return ("\(flag) is true or false, not \"\(value)\"", "\(flag): true")
+      case .bool: return ("\(flag) must be true or false, not \"\(value)\"", "\(flag): true")
       case .unsigned, .unsigned32, .signed:
-        return ("\(flag) is a whole number, not \"\(value)\"", "\(flag): \(example(flag))")
+        return ("\(flag) must be a whole number, not \"\(value)\"", "\(flag): \(example(flag))")
       case .duration:
         return (
-          "\(flag) is a duration with a unit, not \"\(value)\"",
+          "\(flag) must be a duration with a unit, not \"\(value)\"",
           "\(flag): \(Int64(value) == nil ? "10" : value)s"
         )
       case .choice(let words):

@@ -6,12 +6,13 @@ import ArgumentParser
 struct Bench: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "apus-bench",
-    abstract: "Puts load on servers that speak etcd's API, and measures their answers.",
+    abstract: "Generates load on servers with etcd's API, and measures throughput and latency.",
     discussion: """
-      Closed loop by default: every connection keeps --streams calls in flight. With --rate, calls \
-      are sent by the clock, and a slow server shows in the times instead of slowing the clock.
-      Ends with 1 if every call failed, or no connection came about; single failures are counted.
-      Ctrl-C ends a load early, with its report.
+      The load is closed-loop by default: every connection keeps --streams requests in flight. \
+      With --rate it is open-loop: requests are sent on a fixed schedule, so a slow server shows \
+      up as latency and does not slow the load down.
+      Failed requests are counted. The exit code is 1 if every request failed or no connection \
+      could be established. Ctrl-C stops the load early and prints the report.
 
       Examples:
 
@@ -34,7 +35,7 @@ struct Bench: AsyncParsableCommand {
 struct PutCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "put",
-    abstract: "Puts of one key each.")
+    abstract: "Benchmark single-key puts.")
 
   @OptionGroup var server: ServerOptions
   @OptionGroup var load: LoadOptions
@@ -53,19 +54,19 @@ struct PutCommand: AsyncParsableCommand {
 
 /// What reads ask for.
 struct ReadOptions: ParsableArguments {
-  @Flag(help: "Serializable reads: answered by the member alone.")
+  @Flag(help: "Use serializable reads, which a member serves without contacting the leader.")
   var serializable = false
 
-  @Option(help: "Keys in each range; 1 reads a single key.")
+  @Option(help: "Number of keys in each range; 1 reads a single key.")
   var span = 1
 
-  @Option(help: "Limit of each range; 0 for none.")
+  @Option(help: "Maximum number of keys that each range returns; 0 for no limit.")
   var limit = 0
 
-  @Flag(help: "Ask for keys without values.")
+  @Flag(help: "Request keys without their values.")
   var keysOnly = false
 
-  @Flag(help: "Ask for the count alone.")
+  @Flag(help: "Request only the number of keys.")
   var countOnly = false
 
   func validate() throws {
@@ -84,7 +85,7 @@ struct ReadOptions: ParsableArguments {
 struct RangeCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "range",
-    abstract: "Reads of one key, or of a range of keys. Fill the key space first.")
+    abstract: "Benchmark reads of one key or of a range. Fill the key space first.")
 
   @OptionGroup var server: ServerOptions
   @OptionGroup var load: LoadOptions
@@ -102,15 +103,17 @@ struct RangeCommand: AsyncParsableCommand {
 struct TxnCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "txn",
-    abstract: "Transactions that compare a key's version and put; all of them succeed.",
-    discussion: "With --puts 100 --sequential, the fast way to fill a key space.")
+    abstract:
+      "Benchmark transactions that compare a key's version and then put. The comparison always "
+      + "succeeds.",
+    discussion: "With --puts 100 --sequential, this is the fastest way to fill a key space.")
 
   @OptionGroup var server: ServerOptions
   @OptionGroup var load: LoadOptions
   @OptionGroup var keys: KeyOptions
   @OptionGroup var output: OutputOptions
 
-  @Option(help: "Puts in each transaction, of keys with consecutive numbers.")
+  @Option(help: "Number of puts in each transaction, to consecutive keys.")
   var puts = 1
 
   func validate() throws {
@@ -127,7 +130,7 @@ struct TxnCommand: AsyncParsableCommand {
 struct MixedCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "mixed",
-    abstract: "Reads and puts on the same keys.")
+    abstract: "Benchmark a mix of reads and puts on the same keys.")
 
   @OptionGroup var server: ServerOptions
   @OptionGroup var load: LoadOptions
@@ -135,11 +138,11 @@ struct MixedCommand: AsyncParsableCommand {
   @OptionGroup var read: ReadOptions
   @OptionGroup var output: OutputOptions
 
-  @Option(help: "The share of reads, from 0 to 1.")
+  @Option(help: "Fraction of requests that are reads, from 0 to 1.")
   var reads = 0.9
 
   func validate() throws {
-    guard (0...1).contains(reads) else { throw ValidationError("--reads lies between 0 and 1") }
+    guard (0...1).contains(reads) else { throw ValidationError("--reads must be between 0 and 1") }
   }
 
   func run() async throws {
@@ -152,16 +155,16 @@ struct MixedCommand: AsyncParsableCommand {
 struct LeaseGrantCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "lease-grant",
-    abstract: "Grants of leases with numbers of their own, one after the other from --first.")
+    abstract: "Benchmark lease grants, with consecutive lease IDs starting at --first.")
 
   @OptionGroup var server: ServerOptions
   @OptionGroup var load: LoadOptions
   @OptionGroup var output: OutputOptions
 
-  @Option(help: "The number of the first lease.")
+  @Option(help: "ID of the first lease.")
   var first: UInt64 = 1_000_000
 
-  @Option(help: "Seconds that leases live.")
+  @Option(help: "TTL of the leases in seconds.")
   var ttl = 3600
 
   func run() async throws {
@@ -174,17 +177,17 @@ struct LeaseGrantCommand: AsyncParsableCommand {
 struct LeaseKeepAliveCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "lease-keepalive",
-    abstract: "Keepalives of random leases, each on a stream of its own.",
+    abstract: "Benchmark keepalives of random leases, each on its own stream.",
     discussion: "Grant the leases first, with lease-grant and the same --first.")
 
   @OptionGroup var server: ServerOptions
   @OptionGroup var load: LoadOptions
   @OptionGroup var output: OutputOptions
 
-  @Option(help: "The number of the first lease.")
+  @Option(help: "ID of the first lease.")
   var first: UInt64 = 1_000_000
 
-  @Option(help: "How many leases there are.")
+  @Option(help: "Number of leases.")
   var leases = 1000
 
   func validate() throws {

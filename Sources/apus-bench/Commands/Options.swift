@@ -12,47 +12,47 @@ struct ServerOptions: ParsableArguments {
   @Option(
     name: .shortAndLong,
     help: """
-      Servers, separated by commas: HOST:PORT, http://HOST:PORT, https://HOST:PORT, unix:PATH. The \
-      first one decides for all whether they are reached over TLS.
+      Comma-separated servers: HOST:PORT, http://HOST:PORT, https://HOST:PORT or unix:PATH. The \
+      first one determines whether TLS is used for all of them.
       """)
   var endpoints = "127.0.0.1:2379"
 
-  @Flag(help: "Send everything to the member that leads.")
+  @Flag(help: "Send all requests to the leader.")
   var targetLeader = false
 
   @Option(
     help: ArgumentHelp(
-      "Verify certificates of servers with the roots in this file; turns on TLS.", valueName: "file"
+      "Verify server certificates with this CA bundle. Enables TLS.", valueName: "file"
     ))
   var cacert: String?
 
   @Option(
-    help: ArgumentHelp("The client's certificate; turns on TLS.", valueName: "file"))
+    help: ArgumentHelp("Client certificate file. Enables TLS.", valueName: "file"))
   var cert: String?
 
-  @Option(help: ArgumentHelp("The key to the client's certificate.", valueName: "file"))
+  @Option(help: ArgumentHelp("Key file of the client certificate.", valueName: "file"))
   var key: String?
 
-  @Flag(help: "Accept any certificate of a server; turns on TLS.")
+  @Flag(help: "Skip verification of server certificates. Enables TLS.")
   var insecureSkipTLSVerify = false
 
   @Option(
     help: ArgumentHelp(
       """
-      For servers with authentication: logs in once, before the load, and shows the token with \
-      every call.
+      User to authenticate as. The benchmark logs in once, before the load, and sends the token \
+      with every request.
       """, valueName: "name[:password]"))
   var user: String?
 
-  @Option(help: "The password of --user, if it is not part of it.")
+  @Option(help: "The user's password, unless --user includes it.")
   var password: String?
 
   func validate() throws {
     guard (cert == nil) == (key == nil) else {
-      throw ValidationError("--cert and --key go together")
+      throw ValidationError("--cert and --key must be used together")
     }
     guard password == nil || user != nil else {
-      throw ValidationError("--password goes with --user")
+      throw ValidationError("--password requires --user")
     }
   }
 
@@ -63,7 +63,9 @@ struct ServerOptions: ParsableArguments {
 
   func access(to endpoints: String) throws -> LoadAccess {
     let all = try endpoints.split(separator: ",").map { try Endpoint(String($0)) }
-    guard let first = all.first else { throw ValidationError("--endpoints names no server") }
+    guard let first = all.first else {
+      throw ValidationError("--endpoints must list at least one server")
+    }
     let hasFlags = cacert != nil || cert != nil || insecureSkipTLSVerify
     return LoadAccess(
       endpoints: all, tls: first.isSecure ?? hasFlags ? try tlsSource() : nil, user: try login())
@@ -93,31 +95,32 @@ struct ServerOptions: ParsableArguments {
 
 /// How hard and how long.
 struct LoadOptions: ParsableArguments {
-  @Option(name: .shortAndLong, help: "Connections, spread over the servers in turn.")
+  @Option(
+    name: .shortAndLong, help: "Number of connections, distributed round-robin over the servers.")
   var connections = 1
 
   @Option(
     name: .shortAndLong,
-    help: "Calls in flight on each connection; with --rate, at most so many.")
+    help: "Requests in flight on each connection; with --rate, the maximum.")
   var streams = 1
 
-  @Option(help: "Threads of the generator, each with its share of the connections.")
+  @Option(help: "Number of load generator threads, among which the connections are divided.")
   var threads = 1
 
   @Option(
     help: """
-      Calls per second, sent by the clock whether or not earlier ones were answered; a call's time \
-      counts from when it was due. 0 sends the next call when one is answered.
+      Requests per second, sent on schedule regardless of earlier responses. Latency is measured \
+      from the scheduled send time. 0 sends the next request when a response arrives.
       """)
   var rate = 0.0
 
-  @Option(name: .shortAndLong, help: "Seconds to measure.")
+  @Option(name: .shortAndLong, help: "Duration of the measurement in seconds.")
   var duration = 5.0
 
-  @Option(help: "Seconds of load before the measurement.")
+  @Option(help: "Seconds of warm-up load before the measurement.")
   var warmUp = 0.0
 
-  @Option(help: "End after so many calls; 0 for no such end. --duration does not apply then.")
+  @Option(help: "Stop after this many requests instead of after --duration; 0 for no limit.")
   var total = 0
 
   func validate() throws {
@@ -125,7 +128,8 @@ struct LoadOptions: ParsableArguments {
       throw ValidationError("--connections, --streams and --threads must be at least 1")
     }
     guard duration > 0, warmUp >= 0, rate >= 0, total >= 0, duration < 1e6, warmUp < 1e6 else {
-      throw ValidationError("--duration must be positive, --warm-up, --rate, --total not negative")
+      throw ValidationError(
+        "--duration must be positive, and --warm-up, --rate and --total must not be negative")
     }
   }
 
@@ -140,22 +144,22 @@ struct LoadOptions: ParsableArguments {
 
 /// What keys and values look like.
 struct KeyOptions: ParsableArguments {
-  @Option(help: "What all keys begin with.")
+  @Option(help: "Prefix of all keys.")
   var prefix = "bench/"
 
-  @Option(help: "Bytes of a key; more if the prefix and the number need them.")
+  @Option(help: "Key size in bytes. Keys are longer if the prefix and the number do not fit.")
   var keySize = 32
 
-  @Option(help: "Different keys: numbers from 0 below this.")
+  @Option(help: "Number of distinct keys, numbered from 0.")
   var keySpace = 100_000
 
-  @Option(help: "Bytes of a value.")
+  @Option(help: "Value size in bytes.")
   var valueSize = 256
 
-  @Flag(help: "Keys one after the other instead of at random.")
+  @Flag(help: "Use keys in sequential instead of random order.")
   var sequential = false
 
-  @Option(help: "Of the random choices.")
+  @Option(help: "Seed of the random number generator.")
   var seed: UInt64 = 1
 
   func validate() throws {
@@ -180,7 +184,7 @@ struct OutputOptions: ParsableArguments {
   @Flag(help: "Print one JSON object (times in microseconds) instead of a table.")
   var json = false
 
-  @Flag(help: "No progress line on standard error.")
+  @Flag(help: "Do not print progress to standard error.")
   var quiet = false
 
   var progress: Progress { Progress(isShown: !quiet) }

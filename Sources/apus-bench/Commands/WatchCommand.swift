@@ -8,47 +8,48 @@ import Synchronization
 struct WatchCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "watch",
-    abstract: "Watchers that get the events of puts; measures events and their delay.",
+    abstract: "Benchmark watches: event throughput and delivery latency.",
     discussion: """
-      All watchers watch all keys with the prefix, so that each put makes one event for each of \
-      them, or with --one-key-each watcher i watches key i. The delay of an event counts from when \
-      its put was sent. With --puts-in-flight 0 the watchers are only held for --duration.
+      By default, every watcher watches the whole prefix, so each put produces one event per \
+      watcher. With --one-key-each, watcher i watches key i. Event latency is measured from the \
+      time the put was sent. With --puts-in-flight 0, the watchers only stay open for --duration.
       """)
 
   @OptionGroup var server: ServerOptions
   @OptionGroup var keys: KeyOptions
   @OptionGroup var output: OutputOptions
 
-  @Option(help: "Watchers in all.")
+  @Option(help: "Total number of watchers.")
   var watchers = 200
 
-  @Option(name: .shortAndLong, help: "Connections of the watchers.")
+  @Option(name: .shortAndLong, help: "Number of connections for the watchers.")
   var connections = 1
 
   @Option(name: .shortAndLong, help: "Watch streams on each connection.")
   var streams = 1
 
-  @Flag(help: "Watcher i watches key i alone.")
+  @Flag(help: "Watcher i watches only key i.")
   var oneKeyEach = false
 
-  @Option(help: "Puts in flight, on a connection of their own.")
+  @Option(help: "Number of puts in flight, on a separate connection.")
   var putsInFlight = 16
 
   @Option(
-    help: "Where the puts go, if not to --endpoints: to watch at one member what another is sent.")
+    help:
+      "Send the puts here instead of to --endpoints, to write at one member and watch at another.")
   var putEndpoints: String?
 
-  @Option(help: "Puts per second; 0 for as many as are answered.")
+  @Option(help: "Puts per second; 0 for as fast as possible.")
   var rate = 0.0
 
-  @Option(name: .shortAndLong, help: "Seconds to measure.")
+  @Option(name: .shortAndLong, help: "Duration of the measurement in seconds.")
   var duration = 5.0
 
   func validate() throws {
     guard watchers > 0, connections > 0, streams > 0, putsInFlight >= 0, duration > 0, rate >= 0
     else { throw ValidationError("--watchers, --connections and --streams must be at least 1") }
     guard keys.valueSize >= 8 || putsInFlight == 0 else {
-      throw ValidationError("values need eight bytes, for the time at which they are sent")
+      throw ValidationError("values must be at least eight bytes, because they carry the send time")
     }
   }
 
@@ -67,7 +68,7 @@ struct WatchCommand: AsyncParsableCommand {
       watch.loop.execute { watch.open { waiter.resume(returning: $0) } }
     }
     if let problem { throw LoadError(description: problem) }
-    output.progress.line("\(watchers) watchers are there")
+    output.progress.line("\(watchers) watchers created")
     let before = processorSeconds()
     var report = Report(command: "watch")
     var seconds = duration

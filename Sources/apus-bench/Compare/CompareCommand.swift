@@ -7,29 +7,37 @@ import ArgumentParser
 struct CompareCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "compare",
-    abstract: "Puts the same loads on two clusters in turns, and shows both in one table.",
+    abstract: "Run the same loads on two clusters alternately, and compare them in one table.",
     discussion: """
-      For clusters that are not in use: the loads take all there is. Keys go under --prefix, where \
-      there must be none, and are deleted at the end. Their history stays until the next compaction: \
-      up to 1 GB with three rounds. Certificates and user are the same for both clusters.
+      Use this only on idle clusters, because the loads saturate them. Keys are written under \
+      --prefix, which must have no keys yet, and are deleted at the end. Their history remains \
+      until the next compaction: up to 1 GB with three rounds. Both clusters are accessed with the \
+      same certificates and user.
       """)
 
   @OptionGroup var server: ServerOptions
   @OptionGroup var output: OutputOptions
 
-  @Option(help: ArgumentHelp("The servers of the other cluster.", valueName: "endpoints"))
+  @Option(help: ArgumentHelp("Endpoints of the second cluster.", valueName: "endpoints"))
   var against: String
 
-  @Option(help: "What all keys begin with.")
+  @Option(help: "Prefix of all keys.")
   var prefix = "apus-bench/"
 
-  @Option(help: "Different keys. Each is put, and as many are changed at random, before the loads.")
+  @Option(
+    help: """
+      Number of distinct keys. Before the loads, each key is written, and as many random keys are \
+      overwritten.
+      """)
   var keySpace = 100_000
 
-  @Option(help: "How often each cluster gets each load; the round of the median rate counts.")
+  @Option(
+    help:
+      "Number of runs of each load on each cluster. The run with the median throughput is reported."
+  )
   var rounds = 3
 
-  @Option(name: .shortAndLong, help: "Seconds of a round.")
+  @Option(name: .shortAndLong, help: "Duration of each run in seconds.")
   var duration = 2.0
 
   func validate() throws {
@@ -37,7 +45,7 @@ struct CompareCommand: AsyncParsableCommand {
       throw ValidationError("--rounds and --duration must be positive")
     }
     guard (100...1 << 32).contains(keySpace), !prefix.isEmpty else {
-      throw ValidationError("--key-space must be at least 100, and --prefix not empty")
+      throw ValidationError("--key-space must be at least 100, and --prefix must not be empty")
     }
   }
 

@@ -22,7 +22,7 @@ struct ComparedCluster {
       guard try await client.count(.prefix(prefix)) == 0 else {
         throw LoadError(
           description:
-            "there are keys under \(prefix.goQuoted): delete them, or give another --prefix")
+            "there are keys under \(prefix.goQuoted): choose another --prefix")
       }
       lease = try await client.grantLease(ttl: .seconds(86_400))
     } catch {
@@ -39,7 +39,7 @@ struct ComparedCluster {
     for load in [filling, ComparedLoad(name: "aging", kind: .put, total: keySpace)] {
       let report = try await run(load, for: .seconds(86_400))
       if let error = report.errors.keys.min() {
-        throw LoadError(description: "\(name): the keys could not be put: \(error)")
+        throw LoadError(description: "\(name): the keys could not be written: \(error)")
       }
     }
   }

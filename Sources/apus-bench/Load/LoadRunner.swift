@@ -76,7 +76,7 @@ struct Progress: Sendable {
       second += 1
       do { try await clock.sleep(until: start + .seconds(second)) } catch { break }
       let now = count()
-      line("\(second) s: \(now - before)/s, \(now) in all")
+      line("\(second) s: \(now - before)/s, \(now) in total")
       before = now
     }
   }

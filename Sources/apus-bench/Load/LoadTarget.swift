@@ -66,6 +66,6 @@ struct LoadAccess {
       if status.leader != 0, status.leader == status.header.memberID { return endpoint }
     }
     let names = endpoints.map(\.description).joined(separator: ",")
-    throw LoadError(description: "none of \(names) leads")
+    throw LoadError(description: "none of \(names) is the leader")
   }
 }

@@ -136,7 +136,7 @@ final class WatchLoad: LoadConnectionOwner, @unchecked Sendable {
       delivered.add(batch.events, ordering: .relaxed)
       result.latencies.record(connection.now - sent, count: batch.events)
     } catch {
-      fail("a watch response that is no protobuf: \(error)")
+      fail("a watch response is not valid protobuf: \(error)")
     }
   }
 

@@ -90,7 +90,7 @@ struct Report {
     for (error, count) in errors.sorted(by: { $0.key < $1.key }) {
       text += "error, \(count) times: \(error)\n"
     }
-    if unanswered > 0 { text += "unanswered, and not part of the times: \(unanswered)\n" }
+    if unanswered > 0 { text += "unanswered, and excluded from the latencies: \(unanswered)\n" }
     return text
   }
 

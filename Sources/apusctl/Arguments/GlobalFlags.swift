@@ -8,27 +8,29 @@ enum GlobalFlags {
       "auth-jwt-token", .string, "",
       "JWT token used for authentication (if this option is used, --user and --password should "
         + "not be set)"),
-    FlagSpec("cacert", .string, "", "verify certificates of servers with this CA bundle"),
+    FlagSpec("cacert", .string, "", "verify server certificates with this CA bundle"),
     FlagSpec("cert", .string, "", "identify this client with this certificate file"),
-    FlagSpec("command-timeout", .duration, "5s", "timeout for commands that finish on their own"),
-    FlagSpec("debug", .bool, "false", "print the settings to standard error"),
+    FlagSpec("command-timeout", .duration, "5s", "timeout for short-running commands"),
+    FlagSpec("debug", .bool, "false", "print the effective client settings to standard error"),
     FlagSpec("dial-timeout", .duration, "2s", "dial timeout for client connections"),
     FlagSpec(
       "discovery-srv", .string, "", short: "d",
       "domain to query for SRV records that describe the members"
     ),
     FlagSpec(
-      "discovery-srv-name", .string, "", "ending of the service's name for DNS discovery"),
+      "discovery-srv-name", .string, "", "suffix of the SRV service name for DNS discovery"),
     FlagSpec("endpoints", .list, "127.0.0.1:2379", "addresses of the members, host:port or URL"),
     FlagSpec("hex", .bool, "false", "print byte strings as hex encoded strings"),
     FlagSpec("insecure-discovery", .bool, "true", "accept insecure SRV records"),
-    FlagSpec("insecure-skip-tls-verify", .bool, "false", "accept any certificate of a server"),
+    FlagSpec(
+      "insecure-skip-tls-verify", .bool, "false",
+      "skip verification of server certificates (insecure)"),
     FlagSpec("insecure-transport", .bool, "true", "disable transport security"),
     FlagSpec("keepalive-time", .duration, "2s", "keepalive time for client connections"),
     FlagSpec("keepalive-timeout", .duration, "6s", "keepalive timeout for client connections"),
-    FlagSpec("key", .string, "", "the key of the client's certificate"),
-    FlagSpec("max-recv-bytes", .int64, "0", "limit of a received message; 0 for 2 GiB"),
-    FlagSpec("max-request-bytes", .int64, "0", "limit of a sent message; 0 for 2 MiB"),
+    FlagSpec("key", .string, "", "key file of the client certificate"),
+    FlagSpec("max-recv-bytes", .int64, "0", "maximum size of a response in bytes; 0 means 2 GiB"),
+    FlagSpec("max-request-bytes", .int64, "0", "maximum size of a request in bytes; 0 means 2 MiB"),
     FlagSpec(
       "password", .string, "",
       "password for authentication (if this option is used, --user option shouldn't include password)"
@@ -70,7 +72,7 @@ enum GlobalFlags {
         // etcdctl goes on, too.
         remarks.append(
           .init(
-            message: "unusable environment variable, the default is taken: \(error.description)",
+            message: "invalid environment variable; using the default: \(error.description)",
             variable: "\(name)=\(value)"))
       }
     }

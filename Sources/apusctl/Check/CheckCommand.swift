@@ -28,7 +28,7 @@ enum CheckCommand {
           FlagSpec(
             "prefix", .string, "/etcdctl-check-perf/",
             "The prefix for writing the performance check's keys."),
-          FlagSpec("duration", .duration, "1m0s", "How long to write."),
+          FlagSpec("duration", .duration, "1m0s", "Duration of the write load."),
         ] + cleaning, action: PerformanceCheck.run),
       CommandSpec(
         "datascale", "[options]",
@@ -36,7 +36,7 @@ enum CheckCommand {
         details: """
           Check the memory usage of holding data for different workloads on a given server endpoint.
 
-          Of several endpoints the first one is asked for its memory, at /metrics.
+          Memory usage is read from /metrics of the first endpoint.
           """,
         flags: [
           load("The datascale check's workload model"),

@@ -12,8 +12,8 @@ enum ElectCommand {
     details: """
       Observes and participates in leader election.
 
-      With a proposal: waits to be elected, prints the key, and leads until SIGINT or SIGTERM. With
-      --listen: prints the leader's key and proposal, and again whenever one of them changes.
+      With a proposal, waits to be elected, prints the key, and stays leader until SIGINT or
+      SIGTERM. With --listen, prints the leader's key and proposal whenever either changes.
       """,
     group: .concurrency, flags: [.toggle("listen", short: "l", "observation mode")], action: run)
 

@@ -21,9 +21,9 @@ enum EndpointCommand {
         details: """
           Prints out the status of endpoints specified in `--endpoints` flag.
 
-          The columns of the simple form: endpoint, ID, version, storage version, db size, in use,
-          percentage not in use, quota, is leader, is learner, raft term, raft index, raft applied
-          index, errors, downgrade target version, downgrade enabled.
+          The simple format has these columns: endpoint, ID, version, storage version, db size, in
+          use, percentage not in use, quota, is leader, is learner, raft term, raft index, raft
+          applied index, errors, downgrade target version, downgrade enabled.
           """, flags: [clusterFlag], action: status),
       CommandSpec(
         "hashkv", "", "Prints the KV history hash for each endpoint in --endpoints",

@@ -10,9 +10,9 @@ enum LockCommand {
     details: """
       Acquires a named lock.
 
-      Without a command the lock is held until SIGINT or SIGTERM. A command gets ETCD_LOCK_KEY and
-      ETCD_LOCK_REV in its environment; its exit code is that of lock. Insert '--' before a command
-      with flags: lock <lockname> -- <command> -x.
+      Without a command, the lock is held until SIGINT or SIGTERM. A command runs with ETCD_LOCK_KEY
+      and ETCD_LOCK_REV in its environment, and lock exits with the command's exit code. Insert '--'
+      before a command with flags: lock <lockname> -- <command> -x.
       """,
     group: .concurrency,
     flags: [FlagSpec("ttl", .int64, "10", "timeout for session")], action: run)

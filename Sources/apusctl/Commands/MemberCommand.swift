@@ -18,8 +18,8 @@ enum MemberCommand {
         details: """
           Lists all members in the cluster.
 
-          The columns of the simple form: ID, status, name, peer addresses, client addresses, is
-          learner.
+          The simple format has these columns: ID, status, name, peer addresses, client addresses,
+          is learner.
           """,
         flags: [FlagSpec("consistency", .string, "l", "Linearizable(l) or Serializable(s)")],
         action: list),

@@ -12,8 +12,8 @@ enum MirrorCommand {
     details: """
       Makes a mirror at the destination etcd cluster.
 
-      Copies what is there, then follows the changes until it is interrupted. Leases are not copied.
-      The number of copied keys is printed every 30 seconds.
+      Copies the existing keys, then replicates changes until it is interrupted. Leases are not
+      copied. The number of copied keys is printed every 30 seconds.
       """,
     group: .utility,
     flags: [
@@ -28,8 +28,11 @@ enum MirrorCommand {
         "destination prefix to mirror a prefix to a different prefix in the destination cluster"),
       .toggle("no-dest-prefix", "mirror key-values to the root of the destination cluster"),
       FlagSpec("dest-cert", .string, "", "client certificate file for the destination cluster"),
-      FlagSpec("dest-key", .string, "", "the key of the client's certificate"),
-      FlagSpec("dest-cacert", .string, "", "verify certificates of servers with this CA bundle"),
+      FlagSpec(
+        "dest-key", .string, "", "key file of the client certificate for the destination cluster"),
+      FlagSpec(
+        "dest-cacert", .string, "",
+        "verify the destination's server certificates with this CA bundle"),
       FlagSpec(
         "dest-insecure-transport", .bool, "true",
         "Disable transport security for client connections"),

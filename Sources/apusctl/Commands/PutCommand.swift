@@ -20,7 +20,7 @@ enum PutCommand {
     details: """
       Puts the given key into the store.
 
-      Without <value> all of standard input is the value, its last line end included. Insert '--'
+      Without <value>, the value is all of standard input, including a trailing newline. Insert '--'
       before a key or value that starts with '-': put <key> -- <value>.
       """,
     group: .keyValue, flags: flags, action: run)

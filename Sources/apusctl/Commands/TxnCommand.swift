@@ -10,8 +10,8 @@ enum TxnCommand {
     details: """
       Txn processes all the requests in one transaction.
 
-      Standard input has three sections, each ended by an empty line: comparisons, the requests if
-      all of them hold, and the requests if not. Numbers are quoted as well.
+      Standard input has three sections, each ended by an empty line: the comparisons, the requests
+      to run if all comparisons succeed, and the requests to run otherwise. Quote numbers too.
 
         mod("key1") > "0"
 

@@ -24,8 +24,8 @@ enum WatchCommand {
       ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE in its environment. The key and
       the range end may also come from ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END.
 
-      In interactive mode each line of standard input is a request: watch with flags, key and command
-      as above, or progress, which asks how far the watches are.
+      In interactive mode, each line of standard input is a request: either 'watch' with flags, key
+      and command as above, or 'progress', which requests a progress notification.
       """,
     group: .keyValue, flags: flags, action: run)
 

@@ -8,19 +8,20 @@ import EtcdClient
 enum DoctorCommand {
   static let spec = {
     var spec = CommandSpec(
-      "doctor", "[options]", "Says what is wrong with the cluster, or slow, and what to do",
+      "doctor", "[options]", "Diagnoses cluster health and performance, and recommends fixes",
       details: """
-        Says what is wrong with the cluster, or slow, and what to do.
+        Diagnoses cluster health and performance, and recommends fixes.
 
-        Asks each member for its status and, twice, for its metrics, and looks at a few keys and the
-        latest changes. It changes nothing. Exit code 0 means that nothing is wrong.
+        Requests each member's status, scrapes its metrics twice, and samples a few keys and the
+        latest changes. The command is read-only. It exits with 0 if it finds no problem.
         """,
       group: .cluster,
       flags: [
-        FlagSpec("interval", .duration, "3s", "Time between the two looks at the metrics"),
+        FlagSpec("interval", .duration, "3s", "Time between the two scrapes of the metrics"),
         FlagSpec(
-          "election-timeout", .duration, "1s", "That of the members, which do not tell it"),
-        FlagSpec("keys", .bool, "true", "Look at keys, too"),
+          "election-timeout", .duration, "1s",
+          "Election timeout of the members, which they do not report"),
+        FlagSpec("keys", .bool, "true", "Also sample keys and recent changes"),
       ], action: run)
     spec.needsWholeName = true
     return spec
@@ -54,7 +55,7 @@ enum DoctorCommand {
 
   private static func lines(_ outcome: Outcome) -> [String] {
     outcome.findings.isEmpty
-      ? (outcome.seen.isEmpty ? [] : [outcome.seen]) + outcome.unseen.map { "not seen: \($0)" }
+      ? (outcome.seen.isEmpty ? [] : [outcome.seen]) + outcome.unseen.map { "not checked: \($0)" }
       : outcome.findings.map(\.text)
   }
 
@@ -79,9 +80,9 @@ enum DoctorCommand {
     let count = checkup.findings.count
     console.print("")
     if count == 0 {
-      console.print("Nothing is wrong.", .good)
+      console.print("No problems found.", .good)
     } else {
-      console.print(count == 1 ? "One thing is wrong." : "\(count) things are wrong.", .bad)
+      console.print(count == 1 ? "1 problem found." : "\(count) problems found.", .bad)
     }
   }
 }

@@ -10,17 +10,20 @@ import Glibc
 enum TopCommand {
   static let spec = {
     var spec = CommandSpec(
-      "top", "[options]", "Shows the members at work, again and again",
+      "top", "[options]", "Shows a live view of the members' status and load",
       details: """
-        Shows the members at work, again and again: who leads, how many log entries each is behind,
-        what it is asked for, how large its store is, and its alarms.
+        Shows a live view of the members: each member's role, replication lag in Raft entries,
+        request rates, database size and alarms.
 
-        On a terminal until Ctrl-C, otherwise once. Rates come from the members' /metrics.
+        On a terminal, the view refreshes until Ctrl-C. Otherwise it is printed once. Rates are
+        computed from the members' /metrics.
         """,
       group: .cluster,
       flags: [
-        FlagSpec("interval", .duration, "2s", "Time between two looks"),
-        FlagSpec("count", .int64, "0", "How many tables to print; 0 for no end on a terminal"),
+        FlagSpec("interval", .duration, "2s", "Time between refreshes"),
+        FlagSpec(
+          "count", .int64, "0",
+          "Number of tables to print; 0 means until Ctrl-C on a terminal, otherwise one"),
       ], action: run)
     spec.needsWholeName = true
     return spec

@@ -10,7 +10,7 @@ struct StatusCommand: ParsableCommand {
 
   static let configuration = CommandConfiguration(
     commandName: "status",
-    abstract: "Show the members: state, role, process id, uptime.",
+    abstract: "Show each member's state, role, process ID and uptime.",
     discussion: """
       Examples:
 
@@ -19,7 +19,7 @@ struct StatusCommand: ParsableCommand {
         launcher status --config staging.conf
       """)
 
-  @Option(name: .shortAndLong, help: "table or json.")
+  @Option(name: .shortAndLong, help: "Output format: table or json.")
   var output = Format.table
 
   @OptionGroup var cluster: ClusterOption
@@ -33,7 +33,7 @@ struct StatusCommand: ParsableCommand {
       throw failure(error.description)
     }
     guard case .status(let report) = reply else {
-      throw failure("the launcher gave no status")
+      throw failure("the launcher returned no status")
     }
     switch output {
     case .json: print(report.json.prettyText())
@@ -46,15 +46,15 @@ struct StatusCommand: ParsableCommand {
 struct StopCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "stop",
-    abstract: "Stop members; without names, the whole cluster and its launcher.",
+    abstract: "Stop members, or without names the whole cluster and its launcher.",
     discussion: """
-      A member gets SIGTERM, and SIGKILL if it has not ended ten seconds later. The command \
-      returns when the members have ended.
+      Sends SIGTERM to each member, and SIGKILL if it has not exited after ten seconds. The \
+      command returns when the members have exited.
 
       Examples:
 
         launcher stop m1
-        launcher stop            # everything, the launcher too; the same as --all
+        launcher stop            # all members and the launcher; the same as --all
       """)
 
   @OptionGroup var selection: MemberSelection
@@ -66,14 +66,14 @@ struct StopCommand: ParsableCommand {
 struct KillCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "kill",
-    abstract: "End members with SIGKILL, as a crash would.",
+    abstract: "Kill members with SIGKILL to simulate a crash.",
     discussion: """
-      The member stays down, whatever `restart` says in cluster.conf, until `launcher restart`.
+      The member stays down until `launcher restart`, regardless of `restart` in cluster.conf.
 
       Examples:
 
         launcher kill m1
-        launcher kill leader         # whoever leads at this moment
+        launcher kill leader         # the current leader
         launcher kill --all
       """)
 
@@ -86,15 +86,15 @@ struct KillCommand: ParsableCommand {
 struct RestartCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "restart",
-    abstract: "Stop members that run, and start them again.",
+    abstract: "Restart members.",
     discussion: """
-      Also starts members that are down. Several members are restarted one after the other; the \
-      command waits until each serves clients.
+      Also starts members that are down. Members are restarted one at a time, and the command \
+      waits until each serves clients.
 
       Examples:
 
         launcher restart m1
-        launcher restart down        # those that are not running
+        launcher restart down        # all members that are not running
         launcher restart --all       # a rolling restart
       """)
 
@@ -107,7 +107,7 @@ struct RestartCommand: ParsableCommand {
 struct PauseCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "pause",
-    abstract: "Freeze members with SIGSTOP, as a stall of the machine would.",
+    abstract: "Pause members with SIGSTOP to simulate a stalled machine.",
     discussion: """
       Examples:
 
@@ -124,7 +124,7 @@ struct PauseCommand: ParsableCommand {
 struct ResumeCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "resume",
-    abstract: "Let paused members go on (SIGCONT).",
+    abstract: "Resume paused members with SIGCONT.",
     discussion: """
       Examples:
 

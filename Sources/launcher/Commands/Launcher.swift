@@ -11,29 +11,29 @@ struct Launcher: ParsableCommand {
 
   static let configuration = CommandConfiguration(
     commandName: "launcher",
-    abstract: "Runs a cluster of Apus members on this machine, as cluster.conf describes it.",
+    abstract: "Runs the cluster of Apus members that cluster.conf describes on this machine.",
     discussion: """
-      A cluster.conf is YAML:
+      cluster.conf is a YAML file:
 
-        data-dir: apus-data          # as seen from the file's folder
+        data-dir: apus-data          # relative to the directory of this file
         restart: never               # or on-failure, always
-        defaults:                    # any flag of the members, without dashes
+        defaults:                    # any flag of apus, without the dashes
           log-level: info
         members:
           - name: m1
             client-url: http://127.0.0.1:2379
             peer-url: http://127.0.0.1:2380
-            heartbeat-interval: 50   # a flag of this member only
+            heartbeat-interval: 50   # a flag for this member only
 
       Examples:
 
         launcher start                 # start ./cluster.conf; Ctrl-C stops it
-        launcher status                # from another shell: who runs, who leads
-        launcher kill leader           # end a member as a crash would
+        launcher status                # in another shell: show states and roles
+        launcher kill leader           # simulate a crash of the leader
         launcher restart down          # start it again
         launcher logs -f m1 m2         # follow two logs
-        launcher add m4                # one more member; remove takes it out again
-        launcher stop                  # stop everything, and the launcher
+        launcher add m4                # add a member; remove does the opposite
+        launcher stop                  # stop all members and the launcher
       """,
     version: "launcher \(version)",
     subcommands: [
@@ -54,7 +54,8 @@ enum ClusterFileLoader {
     do throws(ConfigurationError) {
       text = try ClusterFileText.read(path)
     } catch {
-      let advice = Path.exists(path) ? "" : "; name another file, or write one: launcher --help"
+      let advice =
+        Path.exists(path) ? "" : "; specify another file, or create one (see launcher --help)"
       throw failure(error.description + advice)
     }
     let outcome = ClusterFileParser.parse(text, path: path)
@@ -80,7 +81,7 @@ func failure(_ text: String) -> ExitCode {
 
 /// For commands that talk to the launcher of a cluster.
 struct ClusterOption: ParsableArguments {
-  @Option(name: .long, help: "The file that the cluster was started from.")
+  @Option(name: .long, help: "The configuration file that the cluster was started from.")
   var config = "cluster.conf"
 
   func load() throws -> ClusterFile { try ClusterFileLoader.load(config) }
@@ -91,11 +92,12 @@ struct UserOption: ParsableArguments {
   @Option(
     name: .long,
     help: ArgumentHelp(
-      "A user with the role root, where authentication is on; also ETCDCTL_USER.",
+      "A user with the root role, if authentication is enabled. Also ETCDCTL_USER.",
       valueName: "name[:password]"))
   var user: String?
 
-  @Option(name: .long, help: "Of the user, if it does not stand there; also ETCDCTL_PASSWORD.")
+  @Option(
+    name: .long, help: "The user's password, unless --user includes it. Also ETCDCTL_PASSWORD.")
   var password: String?
 
   /// Nil if nobody is named.
@@ -105,7 +107,7 @@ struct UserOption: ParsableArguments {
   ) throws -> ClusterUser? {
     let word = user ?? variable("ETCDCTL_USER") ?? ""
     guard !word.isEmpty else {
-      if password != nil { throw ValidationError("--password goes with --user.") }
+      if password != nil { throw ValidationError("--password requires --user.") }
       return nil
     }
     if let password = password ?? variable("ETCDCTL_PASSWORD") {
@@ -113,7 +115,7 @@ struct UserOption: ParsableArguments {
     }
     guard let colon = word.firstIndex(of: ":") else {
       throw ValidationError(
-        "The password of \(word) is missing: give --user NAME:PASSWORD, --password or "
+        "The password of \(word) is missing: use --user NAME:PASSWORD, --password or "
           + "ETCDCTL_PASSWORD.")
     }
     return ClusterUser(
@@ -124,14 +126,14 @@ struct UserOption: ParsableArguments {
 /// The members that a command is about.
 struct MemberSelection: ParsableArguments {
   @Argument(
-    help: "Names of members; also leader, follower (one of them), down (all that do not run).")
+    help: "Member names, or: leader, follower (any one), down (all that are not running).")
   var members: [String] = []
 
   @Flag(name: .long, help: "All members.")
   var all = false
 
   func validate() throws {
-    if all && !members.isEmpty { throw ValidationError("Give names or --all, not both.") }
+    if all && !members.isEmpty { throw ValidationError("Specify member names or --all, not both.") }
   }
 
   func request(_ verb: ControlVerb) -> ControlRequest {

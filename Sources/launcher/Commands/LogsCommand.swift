@@ -8,38 +8,38 @@ import Glibc
 struct LogsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "logs",
-    abstract: "Show stored log lines of members.",
+    abstract: "Show the members' log files.",
     discussion: """
-      Reads <data-dir>/<name>.log, so it works when nothing runs, too. The lines of several \
-      members are put in the order of their times.
+      Reads <data-dir>/<name>.log, so it also works while the cluster is stopped. The lines of \
+      several members are merged in time order.
 
       Examples:
 
         launcher logs                  # the last lines of all members
         launcher logs -n 200 m1
-        launcher logs -f m1 m2         # and what comes; Ctrl-C ends it
+        launcher logs -f m1 m2         # follow new lines until Ctrl-C
         launcher logs --log raw m1     # the lines as they were written
       """)
 
-  @Argument(help: "Names of members; all if there are none.")
+  @Argument(help: "Member names. The default is all members.")
   var members: [String] = []
 
-  @Flag(name: .shortAndLong, help: "Go on with new lines as they come.")
+  @Flag(name: .shortAndLong, help: "Keep printing new lines as they are written.")
   var follow = false
 
   @Option(
     name: [.customShort("n"), .long],
-    help: ArgumentHelp("Lines of each member to begin with.", valueName: "count"))
+    help: ArgumentHelp("Number of past lines to show for each member.", valueName: "count"))
   var lines = 50
 
-  @Option(name: .long, help: ArgumentHelp("pretty or raw.", valueName: "style"))
+  @Option(name: .long, help: ArgumentHelp("Log format: pretty or raw.", valueName: "style"))
   var log = LogStyle.pretty
 
   @OptionGroup var cluster: ClusterOption
 
   func validate() throws {
     if lines < 0 { throw ValidationError("-n must not be negative.") }
-    if log == .quiet { throw ValidationError("--log is pretty or raw here.") }
+    if log == .quiet { throw ValidationError("--log must be pretty or raw for this command.") }
   }
 
   func run() throws {

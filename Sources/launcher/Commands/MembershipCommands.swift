@@ -7,29 +7,29 @@ struct AddCommand: ParsableCommand {
     commandName: "add",
     abstract: "Add a member to the running cluster, and start it.",
     discussion: """
-      The member is announced to the cluster as a learner, started with an empty data folder, and \
-      made a voter once it has caught up. Its addresses stand in the cluster's file, if it is \
-      written there already, or are given here, or are the next free ports; then it is added to \
-      the file.
+      Adds the member to the cluster as a learner, starts it with an empty data directory, and \
+      promotes it to a voter once it has caught up. If cluster.conf already lists the member, its \
+      URLs are taken from there. Otherwise it gets the URLs given here, or the next free ports, \
+      and is added to the file.
 
       Examples:
 
         launcher add m4
         launcher add m4 --client-url http://127.0.0.1:42379 --peer-url http://127.0.0.1:42380
-        launcher add m4 --learner       # leave it a learner
+        launcher add m4 --learner       # do not promote it
         launcher add m4 --user root:secret
       """)
 
   @Argument(help: "The new member's name.")
   var member: String
 
-  @Option(name: .long, help: "Where it serves clients.")
+  @Option(name: .long, help: "URL on which the member serves clients.")
   var clientURL: String?
 
-  @Option(name: .long, help: "Where it serves the other members.")
+  @Option(name: .long, help: "URL on which the member serves its peers.")
   var peerURL: String?
 
-  @Flag(name: .long, help: "Do not make it a voter.")
+  @Flag(name: .long, help: "Keep the member a learner instead of promoting it.")
   var learner = false
 
   @OptionGroup var user: UserOption
@@ -47,10 +47,10 @@ struct AddCommand: ParsableCommand {
 struct RemoveCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "remove",
-    abstract: "Take a member out of the running cluster, and end it.",
+    abstract: "Remove a member from the running cluster, and stop it.",
     discussion: """
-      The cluster removes the member first, then its process ends. Its data is kept as \
-      <data-dir>/<name>.removed, and it is taken out of the cluster's file.
+      Removes the member from the cluster, then stops its process and removes it from \
+      cluster.conf. Its data is kept as <data-dir>/<name>.removed.
 
       Examples:
 
@@ -72,10 +72,10 @@ struct RemoveCommand: ParsableCommand {
 struct ReplaceCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "replace",
-    abstract: "Remove a member, dead or alive, and add it again with an empty data folder.",
+    abstract: "Remove a member, running or not, and add it again with an empty data directory.",
     discussion: """
-      For a member whose data is lost or damaged: it comes back under its name and addresses with \
-      a new id, and gets everything from the others.
+      Use this when a member's data is lost or damaged. The member rejoins with the same name and \
+      URLs and a new ID, and receives all data from the leader.
 
       Examples:
 

@@ -20,48 +20,49 @@ enum StartView: String, CaseIterable, ExpressibleByArgument {
 struct StartCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "start",
-    abstract: "Start the cluster, follow its logs, stop it on Ctrl-C.",
+    abstract: "Start the cluster and follow its logs until Ctrl-C stops it.",
     discussion: """
-      Checks the file, the ports and the data folder, starts one process per member, waits until \
-      each serves clients, and shows them at work: roles, terms and writes, with the last log lines \
-      below. Ctrl-C or SIGTERM stops the members in order; a second Ctrl-C kills them at once. \
-      Each member's whole output is kept in <data-dir>/<name>.log.
+      Checks the file, the ports and the data directory, starts one process per member, and waits \
+      until each serves clients. Then it shows roles, terms and write throughput above the latest \
+      log lines. Ctrl-C or SIGTERM stops the members gracefully; a second Ctrl-C kills them. \
+      Each member's complete output is kept in <data-dir>/<name>.log.
 
       Examples:
 
         launcher start
         launcher start staging.conf --log quiet
-        launcher start --view logs               # lines only, as in a pipe
-        launcher start --apus /usr/bin/etcd      # the same flags fit etcd itself
+        launcher start --view logs               # log lines only, as when piped
+        launcher start --apus /usr/bin/etcd      # run etcd, which takes the same flags
       """)
 
-  @Argument(help: "The cluster's file.")
+  @Argument(help: "The cluster's configuration file.")
   var config = "cluster.conf"
 
   @Option(
     name: .long,
     help: ArgumentHelp(
-      "table: the members, drawn in place, above the last log lines; logs: log lines only. "
-        + "(default: table on a terminal, else logs)", valueName: "view"))
+      "table: a live table of the members above the latest log lines; logs: log lines only. "
+        + "(default: table on a terminal, otherwise logs)", valueName: "view"))
   var view: StartView?
 
   @Option(
     name: .long,
     help: ArgumentHelp(
-      "How members' logs are shown: pretty, raw (as they are) or quiet (only events).",
+      "Format of the members' logs: pretty, raw (unchanged) or quiet (launcher events only).",
       valueName: "style"))
   var log = LogStyle.pretty
 
   @Option(
     name: .long,
     help: ArgumentHelp(
-      "The member program. (default: apus beside this program)", valueName: "path"))
+      "The server program to run. (default: apus in the launcher's directory)", valueName: "path"))
   var apus: String?
 
   @Option(
     name: .long,
     help: ArgumentHelp(
-      "Seconds to wait for the members before following them anyway.", valueName: "seconds"))
+      "Seconds to wait for the members to become ready before showing their logs anyway.",
+      valueName: "seconds"))
   var timeout = 60
 
   func validate() throws {
@@ -72,7 +73,7 @@ struct StartCommand: ParsableCommand {
 
   func run() throws {
     if view == .table && !TerminalScreen.isUsable {
-      throw failure("--view table needs a terminal that can be drawn on; use --view logs")
+      throw failure("--view table needs an interactive terminal; use --view logs")
     }
     let cluster = try ClusterFileLoader.load(config, showsWarnings: true)
     let program = try memberProgram()
@@ -132,8 +133,8 @@ struct StartCommand: ParsableCommand {
     let program = Path.join(Path.directory(of: own), "apus")
     guard access(program, X_OK) == 0 else {
       throw failure(
-        "there is no member program at \(program); build it with: swift build -c release,"
-          + " or name one with --apus")
+        "the server program \(program) does not exist; build it with `swift build -c release`, "
+          + "or specify one with --apus")
     }
     return program
   }
@@ -149,10 +150,10 @@ private final class ExitCodeBox: Sendable {
 struct CheckCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "check",
-    abstract: "Check a cluster.conf and start nothing.",
+    abstract: "Validate a cluster.conf without starting anything.",
     discussion: """
-      Prints every mistake with its line and what to write instead. The exit code is 1 if there \
-      is one; warnings do not count.
+      Prints every mistake with its line number and a correction. Exits with 1 if there is a \
+      mistake; warnings do not affect the exit code.
 
       Examples:
 
@@ -160,14 +161,14 @@ struct CheckCommand: ParsableCommand {
         launcher check staging.conf
       """)
 
-  @Argument(help: "The cluster's file.")
+  @Argument(help: "The cluster's configuration file.")
   var config = "cluster.conf"
 
   func run() throws {
     let cluster = try ClusterFileLoader.load(config, showsWarnings: true)
     let names = cluster.members.map(\.name).joined(separator: ", ")
     print(
-      "\(config) is right: \(count(cluster.members.count, "member")) (\(names)),"
-        + " data in \(cluster.dataDirectory)")
+      "\(config) is valid: \(count(cluster.members.count, "member")) (\(names)), data in "
+        + "\(cluster.dataDirectory)")
   }
 }

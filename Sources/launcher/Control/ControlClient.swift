@@ -27,7 +27,7 @@ enum ControlClient {
     case .reply(.failed(let text)): throw ControlError(text)
     case .reply(let reply): return reply
     case .refused: throw noLauncher(cluster)
-    case nil: throw ControlError("the launcher ended before it had answered")
+    case nil: throw ControlError("the launcher exited before it responded")
     }
   }
 
@@ -38,11 +38,12 @@ enum ControlClient {
 
   private static func noLauncher(_ cluster: ClusterFile) -> ControlError {
     if let advice = ProcessRecord.advice(ProcessRecord.survivors(cluster)) {
-      return ControlError("no launcher runs the cluster in \(cluster.dataDirectory), but \(advice)")
+      return ControlError(
+        "no launcher is running for the cluster in \(cluster.dataDirectory), but \(advice)")
     }
     return ControlError(
-      "no launcher runs the cluster in \(cluster.dataDirectory); "
-        + "start one with: launcher start \(cluster.path)")
+      "no launcher is running for the cluster in \(cluster.dataDirectory); start one with: "
+        + "launcher start \(cluster.path)")
   }
 
   private final class Exchange {

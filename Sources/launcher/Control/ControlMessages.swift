@@ -65,7 +65,7 @@ struct ControlRequest: Equatable, Sendable {
       throw ControlError("the launcher did not understand the request")
     }
     guard let verb = ControlVerb(rawValue: word) else {
-      throw ControlError("the launcher that runs the cluster does not know \"\(word)\"")
+      throw ControlError("the running launcher does not support the command \"\(word)\"")
     }
     self.verb = verb
     members = (json["members"]?.elements ?? []).compactMap(\.text)

@@ -49,15 +49,17 @@ actor Demo {
       try await tell()
     } catch {
       code = 1
-      if case .broken(let text) = error { shell.say("\nNot as promised: \(text)", .boldRed) }
+      if case .broken(let text) = error { shell.say("\nThe demo failed: \(text)", .boldRed) }
     }
     await stopCluster()
     if code != 0 && !isInterrupted {
-      shell.say("What the members have to say is kept in \(folder.path).")
+      shell.say("The members' logs are kept in \(folder.path).")
     } else {
       folder.remove()
       let seconds = NumberText.time(seconds: (.now - begin).inSeconds)
-      shell.say("\nThe members have ended, and their folder is gone. It took \(seconds).")
+      shell.say(
+        "\nThe members have stopped, and their temporary directory is removed. The demo took "
+          + "\(seconds).")
     }
     return code
   }
@@ -72,11 +74,11 @@ actor Demo {
   private func tell() async throws(DemoEnd) {
     let client = try makeClient()
     defer { client.close() }
-    shell.say("Three members, a client that writes, and the end of the leader.")
+    shell.say("This demo runs three members and a writing client, and kills the leader.")
     let probe = DemoProbe(client: client, endpoints: folder.endpoints)
     try await startCluster(probe)
 
-    title("A client writes, a key every 5 ms, and remembers what was acknowledged")
+    title("A client writes a key every 5 ms and records each acknowledged write")
     try await type(["apusctl", "put", "greeting", "hello, swift"])
     let writer = SteadyWriter(client)
     async let writing: Void = writer.run()
@@ -121,17 +123,17 @@ actor Demo {
       }
       if serving == members.count { break }
       guard cluster != nil, .now - start < Self.startTimeout else {
-        throw .broken("the members do not serve\n\(clusterOutput)")
+        throw .broken("the members did not become ready\n\(clusterOutput)")
       }
       try await rest(.milliseconds(50))
     }
     let took = NumberText.time(seconds: (.now - start).inSeconds)
-    shell.say("Three members serve after \(took).", .green)
+    shell.say("Three members are ready after \(took).", .green)
     try await type(["launcher", "status"])
   }
 
   private func failOver(_ writer: SteadyWriter, _ probe: DemoProbe) async throws(DemoEnd) {
-    title("Kill the leader, as a crash would")
+    title("Kill the leader to simulate a crash")
     let before = try await report()
     var term: UInt64 = 0
     for member in members { term = max(term, await probe.answer(of: member)?.term ?? 0) }
@@ -140,7 +142,7 @@ actor Demo {
     try await type(["launcher", "kill", "leader"])
     guard let (pid, moment) = await death,
       let dead = before.members.firstIndex(where: { $0.pid == pid })
-    else { throw .broken("no member has ended") }
+    else { throw .broken("no member has exited") }
     // Asked for as long as it takes; who leads says so at once.
     var found: (name: String, term: UInt64, took: Duration)?
     while found == nil {
@@ -150,7 +152,7 @@ actor Demo {
         else { continue }
         found = (DemoFolder.members[member], answer.term, .now - moment)
       }
-      guard .now - moment < Self.failoverTimeout else { throw .broken("nobody takes over") }
+      guard .now - moment < Self.failoverTimeout else { throw .broken("no new leader was elected") }
       try await rest(.milliseconds(5))
     }
     while writer.pause(after: moment) == nil {
@@ -163,15 +165,15 @@ actor Demo {
     try await rest(.milliseconds(200))
     if let found, let gap = writer.pause(after: moment) {
       shell.say(
-        "\(found.name) leads in term \(found.term), \(Self.milliseconds(found.took)) after the end of"
-          + " \(before.members[dead].name).", .green)
+        "\(found.name) is the leader in term \(found.term), \(Self.milliseconds(found.took)) "
+          + "after \(before.members[dead].name) was killed.", .green)
       shell.say(
-        "For \(Self.milliseconds(gap)) no write was acknowledged; then all went on.", .green)
+        "Writes paused for \(Self.milliseconds(gap)) and then resumed.", .green)
     }
   }
 
   private func verify(_ writer: SteadyWriter, _ client: EtcdClient) async throws(DemoEnd) {
-    title("See that every acknowledged write is there")
+    title("Verify that no acknowledged write was lost")
     try await type([
       "apusctl", "get", "--prefix", SteadyWriter.prefix, "--count-only", "-w", "fields",
     ])
@@ -189,28 +191,29 @@ actor Demo {
     if !lost.isEmpty {
       throw .broken("\(lost.count) of \(total) acknowledged writes are lost")
     }
-    shell.say("All \(total) acknowledged writes are there, each with its value.", .green)
+    shell.say("All \(total) acknowledged writes are present with the correct values.", .green)
     let unanswered = writer.sent - acknowledged.count
     if unanswered > 0 {
       shell.say(
-        "\(count(unanswered, "more write")) got no answer when the leader died; their client knows that."
+        "\(count(unanswered, "more write")) failed when the leader died; the client received an "
+          + "error."
       )
     }
     try await pause()
   }
 
   private func bringBack(_ probe: DemoProbe) async throws(DemoEnd) {
-    title("Bring the member back")
+    title("Restart the killed member")
     let start = ContinuousClock.now
     try await type(["launcher", "restart", "down"])
     while await !probe.allHoldTheSame() {
       guard .now - start < Self.failoverTimeout else {
-        throw .broken("the members do not hold the same")
+        throw .broken("the members' hashes differ")
       }
       try await rest(.milliseconds(20))
     }
     let took = Self.milliseconds(.now - start)
-    shell.say("It has what it missed, \(took) after the command: all hashes are equal.", .green)
+    shell.say("The member caught up \(took) after the command: all hashes are equal.", .green)
     try await type(["apusctl", "endpoint", "hashkv", "-w", "table"])
     try await pause()
   }
@@ -243,7 +246,7 @@ actor Demo {
     let outcome = try await perform(words)
     Files.writeAll(STDOUT_FILENO, outcome.output)
     if isInterrupted { throw .interrupted }
-    if !outcome.hasSucceeded { throw .broken("the command has failed: \(exitText(outcome.exit))") }
+    if !outcome.hasSucceeded { throw .broken("the command failed: \(exitText(outcome.exit))") }
     return outcome.output
   }
 

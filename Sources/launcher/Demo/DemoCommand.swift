@@ -9,12 +9,12 @@ import Synchronization
 struct DemoCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "demo",
-    abstract: "Show a failover: real members, real commands, measured times.",
+    abstract: "Demonstrate a failover with real members and measured times.",
     discussion: """
-      Starts three members of its own in a temporary folder, on free ports of 127.0.0.1, writes \
-      without a pause, kills the leader, and shows who takes over, how long that took, and that \
-      every acknowledged write is there. Nothing is left behind. Takes half a minute; the exit code \
-      is 1 if anything was not as promised.
+      Starts three members in a temporary directory, on free ports of 127.0.0.1, writes \
+      continuously and kills the leader. Shows which member takes over, how long that takes, and \
+      that no acknowledged write is lost. The demo takes half a minute and cleans up after itself. \
+      It exits with 1 if a check fails.
 
       Examples:
 
@@ -25,7 +25,7 @@ struct DemoCommand: ParsableCommand {
     let own = Files.linkTarget("/proc/self/exe") ?? ""
     let programs = Path.directory(of: own)
     for name in ["apus", "apusctl"] where access(Path.join(programs, name), X_OK) != 0 {
-      throw failure("there is no \(name) beside this program, in \(programs)")
+      throw failure("\(name) was not found in the launcher's directory, \(programs)")
     }
     let loop: EventLoop
     let folder: DemoFolder

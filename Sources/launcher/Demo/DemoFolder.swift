@@ -14,7 +14,7 @@ struct DemoFolder {
     let parent = getenv("TMPDIR").map { String(cString: $0) } ?? ""
     var template = Array(
       Path.join(parent.isEmpty ? "/tmp" : parent, "apus-demo-XXXXXX").utf8CString)
-    guard mkdtemp(&template) != nil else { throw SystemError("make a folder", errno: errno) }
+    guard mkdtemp(&template) != nil else { throw SystemError("create a directory", errno: errno) }
     path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
     let ports = try Self.freePorts(2 * Self.members.count)
     clientPorts = Array(ports.prefix(Self.members.count))

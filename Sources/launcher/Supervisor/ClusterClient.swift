@@ -26,7 +26,7 @@ struct ClusterClient: Sendable {
       client = try EtcdClient(
         endpoints: plans.map(\.clientURL.description), configuration: configuration)
     } catch {
-      throw ControlError("no member can be asked: \(error.message)")
+      throw ControlError("no member can be reached: \(error.message)")
     }
   }
 
@@ -38,7 +38,7 @@ struct ClusterClient: Sendable {
     do throws(EtcdClientError) {
       try await client.logIn(timeout: Self.loginTimeout)
     } catch {
-      throw ControlError("the login was refused: \(error.message)")
+      throw ControlError("login failed: \(error.message)")
     }
   }
 
@@ -92,7 +92,7 @@ struct ClusterClient: Sendable {
       } catch {
         tries += 1
         guard tries < Self.triesMax, Self.passes(error.message) else {
-          throw ControlError("\(what) was refused: \(error.message)\(Self.advice(error.message))")
+          throw ControlError("\(what) was rejected: \(error.message)\(Self.advice(error.message))")
         }
       }
       try? await Task.sleep(for: Self.pauseTime)
@@ -102,9 +102,9 @@ struct ClusterClient: Sendable {
   private static func advice(_ text: String) -> String {
     switch text {
     case "etcdserver: user name is empty":
-      "; the cluster asks who you are: give a user with the role root, with --user NAME:PASSWORD "
+      "; authentication is enabled: specify a user with the root role, with --user NAME:PASSWORD "
         + "or ETCDCTL_USER"
-    case "etcdserver: permission denied": "; this takes a user with the role root"
+    case "etcdserver: permission denied": "; this requires a user with the root role"
     default: ""
     }
   }

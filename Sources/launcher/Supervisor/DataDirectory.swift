@@ -23,8 +23,8 @@ struct DataDirectoryLock: ~Copyable {
       }
       close(descriptor)
       throw ControlError(
-        "a launcher\(owner ?? "") runs the cluster in \(cluster.dataDirectory) already; "
-          + "see it with: launcher status --config \(cluster.path)")
+        "a launcher\(owner ?? "") is already running for the cluster in "
+          + "\(cluster.dataDirectory); check it with: launcher status --config \(cluster.path)")
     }
     ftruncate(descriptor, 0)
     Files.writeAll(descriptor, "\(getpid())\n")

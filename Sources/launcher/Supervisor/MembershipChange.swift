@@ -19,16 +19,16 @@ struct MembershipChange {
   /// has caught up, so that a member that cannot start costs the cluster nothing.
   func add(to supervisor: isolated Supervisor) async throws(ControlError) {
     guard let name = request.members.first, request.members.count == 1 else {
-      throw ControlError("name the one member to add")
+      throw ControlError("specify exactly one member to add")
     }
     guard !supervisor.present.contains(where: { supervisor.members[$0].plan.name == name }) else {
       throw ControlError(
-        "\(name) is a member already; to start it anew with an empty data folder: "
-          + "launcher replace \(name)")
+        "\(name) is already a member; to restart it with an empty data directory, run: launcher "
+          + "replace \(name)")
     }
     let (file, text) = try self.file(with: name, of: supervisor.cluster)
     guard let plan = file.members.first(where: { $0.name == name }) else {
-      throw ControlError("\(supervisor.cluster.path) does not name \(name)")
+      throw ControlError("\(supervisor.cluster.path) does not list \(name)")
     }
     let problems = Preflight.checkPorts(file, of: plan)
     if let problem = problems.first { throw ControlError(problem) }
@@ -66,7 +66,7 @@ struct MembershipChange {
     let outcome = ClusterFileParser.parse(text, path: path)
     guard let file = outcome.file else {
       throw ConfigurationError(
-        outcome.mistakes.first?.description(path: path) ?? "\(path) is unusable")
+        outcome.mistakes.first?.description(path: path) ?? "\(path) is invalid")
     }
     return file
   }
@@ -88,7 +88,7 @@ struct MembershipChange {
     try await client.logIn()
     let (id, listed) = try await client.add(plan, isLearner: entry != .voter)
     try announced()
-    say("is announced to the cluster as \(hex(id))", plan.name, supervisor)
+    say("was added to the cluster with ID \(hex(id))", plan.name, supervisor)
     let index = try admit(plan, in: file, joining: initialCluster(listed, plan), supervisor)
     supervisor.spawn(index)
     let run = supervisor.members[index].starts
@@ -97,17 +97,17 @@ struct MembershipChange {
     }
     guard serves, supervisor.members[index].phase == .running else {
       throw ControlError(
-        "\(plan.name) does not serve; see: launcher logs \(plan.name). "
+        "\(plan.name) did not become ready; see: launcher logs \(plan.name). "
           + (entry == .voter
-            ? "" : "It is a learner until it has caught up and takes no part in decisions; ")
-          + "to give it up: launcher remove \(plan.name)")
+            ? "" : "It stays a learner, which does not count for quorum, until it has caught up. ")
+          + "To remove it, run: launcher remove \(plan.name)")
     }
     switch entry {
     case .learner: say("serves clients as a learner", plan.name, supervisor)
-    case .voter: say("serves clients, and votes", plan.name, supervisor)
+    case .voter: say("serves clients as a voter", plan.name, supervisor)
     case .learnerToBePromoted:
       try await client.promote(id)
-      say("serves clients, has caught up, and votes", plan.name, supervisor)
+      say("has caught up and serves clients as a voter", plan.name, supervisor)
     }
   }
 
@@ -157,14 +157,14 @@ struct MembershipChange {
         name, from: try ClusterFileText.read(supervisor.cluster.path))
       supervisor.cluster = try parse(edited, supervisor.cluster.path)
     } catch {
-      return say("is removed; \(error.description)", name, supervisor)
+      return say("was removed from the cluster; \(error.description)", name, supervisor)
     }
     do throws(SystemError) {
       try Files.replace(supervisor.cluster.path, with: edited, keepsMode: true)
     } catch {
       throw ControlError("\(error)")
     }
-    say("is removed, also from \(supervisor.cluster.path)", name, supervisor)
+    say("was removed from the cluster and from \(supervisor.cluster.path)", name, supervisor)
   }
 
   /// Gives a member that has lost its data, or shall lose it, a new life under its name and addresses.
@@ -186,8 +186,9 @@ struct MembershipChange {
       entry = .voter
     } else {
       throw ControlError(
-        "\(plan.name) stays as it is: it would have to come back as a learner first, and the cluster "
-          + "has as many as it allows (max-learners: \(learnersMax)); promote or remove one of those"
+        "\(plan.name) was not replaced: it must rejoin as a learner, but the cluster already has "
+          + "the maximum number of learners (max-learners: \(learnersMax)); promote or remove a "
+          + "learner first"
       )
     }
     try await leave(index, client, roll.member, supervisor)
@@ -198,7 +199,7 @@ struct MembershipChange {
       guard !supervisor.present.contains(where: { supervisor.members[$0].plan.name == plan.name })
       else { throw error }
       throw ControlError(
-        "\(error.description). \(plan.name) is out of the cluster; to let it join again: "
+        "\(error.description). \(plan.name) is no longer a member; to add it again, run: "
           + "launcher add \(plan.name)\(supervisor.configOption)")
     }
   }
@@ -235,7 +236,7 @@ struct MembershipChange {
         if supervisor.members[index].phase == .stopping { supervisor.members[index].phase = phase }
         throw error
       }
-      say("is no member of the cluster any more (\(hex(known.id)))", plan.name, supervisor)
+      say("is no longer a member of the cluster (ID \(hex(known.id)))", plan.name, supervisor)
     }
     if supervisor.members[index].phase.isAlive {
       await supervisor.wait(atMost: Self.leaveTime) {
@@ -249,9 +250,9 @@ struct MembershipChange {
     guard Path.exists(path) else { return }
     let aside: String
     do throws(SystemError) { aside = try Files.putAside(path, as: path + ".removed") } catch {
-      throw ControlError("\(error); remove \(supervisor.members[index].dataPath) by hand")
+      throw ControlError("\(error); move \(supervisor.members[index].dataPath) aside by hand")
     }
-    say("has left its data in \(aside), which can be removed", plan.name, supervisor)
+    say("no longer uses its old data, which was moved to \(aside)", plan.name, supervisor)
   }
 
   private func clusterClient(
@@ -263,10 +264,10 @@ struct MembershipChange {
     guard !running.isEmpty else {
       if let excluded, supervisor.present.count == 1 {
         throw ControlError(
-          "\(supervisor.members[excluded].plan.name) is the only member: its data is the cluster's, and nobody else has "
-            + "it; to end it: launcher stop")
+          "\(supervisor.members[excluded].plan.name) is the only member and holds the only copy "
+            + "of the data; to stop it, run: launcher stop")
       }
-      throw ControlError("no other member serves that the cluster could be asked through")
+      throw ControlError("no other member is running that could handle the membership change")
     }
     return try ClusterClient(
       running.map { supervisor.members[$0].plan }, in: supervisor.cluster, user: request.user)
@@ -301,8 +302,8 @@ struct MemberRoll {
   func checkRemoval(of name: String) throws(ControlError) {
     guard otherVoters > 0 else {
       throw ControlError(
-        "\(name) is the only voter: its data is the cluster's, and nobody else decides; to end it: "
-          + "launcher stop")
+        "\(name) is the only voter, and a cluster needs at least one; to stop it, run: launcher "
+          + "stop")
     }
   }
 }

@@ -13,7 +13,7 @@ enum Preflight {
     do {
       try Files.makeDirectory(cluster.dataDirectory)
     } catch {
-      return ["\(place): the data-dir cannot be made: \(error)"]
+      return ["\(place): the data-dir cannot be created: \(error)"]
     }
     guard access(cluster.dataDirectory, W_OK | X_OK) == 0 else {
       return [
@@ -42,18 +42,18 @@ enum Preflight {
     }
     guard let identity = ClusterIdentity(parsing: kept) else {
       return [
-        "\(cluster.identityPath) is damaged; move \(cluster.dataDirectory) away or choose another"
-          + " data-dir at \(cluster.path):\(cluster.dataDirectoryLine)"
+        "\(cluster.identityPath) is damaged; move \(cluster.dataDirectory) aside or choose "
+          + "another data-dir at \(cluster.path):\(cluster.dataDirectoryLine)"
       ]
     }
     let differences = identity.differences(from: cluster)
     if differences.isEmpty { return [] }
     return differences.map { $0.description(path: cluster.path) } + [
-      "The data in \(cluster.dataDirectory) belongs to a cluster that was started differently.",
-      "Restore the lines above; or choose another data-dir at"
-        + " \(cluster.path):\(cluster.dataDirectoryLine); or remove \(cluster.dataDirectory), which"
-        + " loses its data; or make the change in the running cluster first (apusctl member"
-        + " add, update, remove) and then remove \(cluster.identityPath).",
+      "The data in \(cluster.dataDirectory) belongs to a cluster with a different configuration.",
+      "Restore the lines above; or choose another data-dir at "
+        + "\(cluster.path):\(cluster.dataDirectoryLine); or move \(cluster.dataDirectory) aside "
+        + "to start an empty cluster; or make the change in the running cluster first (apusctl "
+        + "member add, update, remove) and then remove \(cluster.identityPath).",
     ]
   }
 

@@ -22,7 +22,7 @@ extension RequestAnswer {
     if request.verb == .add { return [] }
     if request.members.isEmpty {
       if request.isAll || mayBeEmpty { return supervisor.present }
-      throw ControlError("name a member, or all of them with --all")
+      throw ControlError("specify a member, or --all")
     }
     var chosen: [Int] = []
     for name in request.members {

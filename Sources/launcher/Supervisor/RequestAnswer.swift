@@ -12,7 +12,7 @@ struct RequestAnswer {
   /// Carries out a request and answers it.
   func give(by supervisor: isolated Supervisor) async {
     if supervisor.endIsRequested && request.verb != .status {
-      return session.send(.failed("the launcher is stopping the cluster already"))
+      return session.send(.failed("the launcher is already stopping the cluster"))
     }
     let change = MembershipChange(request: request, session: session)
     do throws(ControlError) {
@@ -78,7 +78,7 @@ struct RequestAnswer {
     }
     // Meanwhile somebody else may have started it, or asked for the end of everything.
     guard !supervisor.endIsRequested, !supervisor.members[index].phase.isAlive else {
-      return note("is not started again: another request came first", index, supervisor)
+      return note("was not restarted, because another request took precedence", index, supervisor)
     }
     supervisor.spawn(index)
     let run = supervisor.members[index].starts
@@ -93,7 +93,7 @@ struct RequestAnswer {
         "is \(supervisor.members[index].phase.text); see: launcher logs \(supervisor.members[index].plan.name)",
         index, supervisor)
     } else {
-      note("was started\(pid) but does not serve yet", index, supervisor)
+      note("was started\(pid) but is not ready yet", index, supervisor)
     }
   }
 

@@ -23,12 +23,14 @@ extension Supervisor {
     let rest = present.filter { hasData($0) }.count
     let other =
       rest > present.count / 2
-      ? "or let it begin anew as another member: launcher replace \(name)\(configOption)"
-      : "the others are no majority that could replace it (docs/operations.md, \"Quorum is lost\")"
+      ? "Or replace it with a new, empty member: launcher replace \(name)\(configOption)"
+      : "It cannot be replaced, because the remaining members have no quorum (see "
+        + "docs/operate/disaster-recovery.md)"
     return
-      "has lost its data: there is none in \(cluster.acknowledgedPath(of: members[index].plan)). "
-      + "It stays down, as writes could be lost otherwise. Put the data back and give: "
-      + "launcher restart \(name)\(configOption); \(other)"
+      "has lost its data: there is no WAL in "
+      + "\(cluster.acknowledgedPath(of: members[index].plan)). It stays down, because "
+      + "acknowledged writes could otherwise be lost. Restore the data and run: launcher "
+      + "restart \(name)\(configOption). \(other)"
   }
 
   /// Sees to it that a member which starts without data has never had any; says so if it has.

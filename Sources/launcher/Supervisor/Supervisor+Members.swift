@@ -49,7 +49,7 @@ extension Supervisor {
       announce("serves clients (pid \(child.pid))", index)
     } else if !console.isTerminal {
       let wait = Clock.wait(Instant.now - members[index].startedAt)
-      console.print("  \(members[index].plan.name) serves after \(wait)")
+      console.print("  \(members[index].plan.name) is ready after \(wait)")
     }
     showProgress()
     pollRoles()
@@ -103,7 +103,7 @@ extension Supervisor {
     let lines = members[index].excerpt.lines(
       for: exit ?? .status(0), wasServing: members[index].hasServed)
     announce(
-      text + (lines.isEmpty ? "; it printed nothing" : "; its last lines:"), index, isBad: true)
+      text + (lines.isEmpty ? "; it printed nothing" : "; its last log lines:"), index, isBad: true)
     console.print(lines: lines.map { formatter.quote($0, of: index) })
   }
 
@@ -123,7 +123,7 @@ extension Supervisor {
     if case .exited = members[index].phase {
       let uptime = Clock.uptime(seconds: seconds)
       let reason =
-        members[index].hasServed ? "ended on its own after \(uptime)" : "ended before it served"
+        members[index].hasServed ? "exited by itself after \(uptime)" : "exited before it was ready"
       announceWithLog("\(reason): \(exitText(exit))", index, exit: exit)
       if !endIsRequested { planRestart(index, exit, seconds) }
     }
@@ -140,7 +140,7 @@ extension Supervisor {
       }
       return
     }
-    announce("is started again in \(delay) s", index)
+    announce("restarts in \(delay) s", index)
     let timer = LoopTimer(loop: loop) {
       guard !self.endIsRequested, !self.members[index].phase.isAlive else { return }
       self.spawn(index)
@@ -176,7 +176,7 @@ extension Supervisor {
     if await wait(atMost: Self.killTime, until: hasEnded) {
       return "\(name) did not stop within \(Self.stopTime.components.seconds) s and was killed"
     }
-    return "\(name) cannot be killed; it waits for the kernel"
+    return "\(name) cannot be killed, because it is blocked in the kernel"
   }
 
   /// Sends SIGKILL to a member and what it has started.

@@ -51,7 +51,7 @@ extension Supervisor {
       if leaderlessRounds == 2 {
         leader = nil
         if isFollowing {
-          console.print(formatter.clusterEvent("no member leads", at: Clock.timeOfDay()))
+          console.print(formatter.clusterEvent("the cluster has no leader", at: Clock.timeOfDay()))
         }
       }
     }
@@ -62,8 +62,8 @@ extension Supervisor {
     let before = leader
     leader = found
     guard isFollowing else { return }
-    let was = before.map { " (before: \(members[$0].plan.name))" } ?? ""
-    announce("is the leader now\(was)", found)
+    let was = before.map { " (previously \(members[$0].plan.name))" } ?? ""
+    announce("is now the leader\(was)", found)
   }
 
   /// Knows the roles of now when it returns.

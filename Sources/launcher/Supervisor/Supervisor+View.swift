@@ -67,11 +67,12 @@ extension Supervisor {
     let up = Clock.uptime(seconds: Int((Instant.now - startedAt).components.seconds))
     let leads =
       watch.leader.map { "\(members[$0.member].plan.name) leads in term \($0.term)" }
-      ?? "nobody leads"
+      ?? "no leader"
     console.show(
       ClusterView(
         title: "\(count(rows.count, "member")), \(leads), up \(up)", rows: rows,
         writes: watch.writes,
-        hint: "Ctrl-C stops the cluster; elsewhere: launcher kill leader\(configOption)"))
+        hint: "Ctrl-C stops the cluster. In another shell, try: launcher kill leader\(configOption)"
+      ))
   }
 }

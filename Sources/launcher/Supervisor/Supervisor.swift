@@ -172,7 +172,7 @@ actor Supervisor {
     if !allServe {
       let late = members.indices.filter { members[$0].phase == .starting }
       for index in late {
-        announceWithLog("does not serve after \(options.startSeconds) s", index, exit: nil)
+        announceWithLog("is not ready after \(options.startSeconds) s", index, exit: nil)
       }
     }
   }
@@ -188,7 +188,8 @@ actor Supervisor {
     let config = cluster.path == "cluster.conf" ? "" : " --config \(cluster.path)"
     console.print(
       console.palette.paint(
-        "Up after \(wait). Ctrl-C stops the cluster; elsewhere: launcher status\(config)", .dim))
+        "Up after \(wait). Ctrl-C stops the cluster. In another shell, try: launcher "
+          + "status\(config)", .dim))
     console.print()
     isFollowing = true
     let timer = LoopTimer(loop: loop) { self.pollRoles() }
@@ -214,7 +215,7 @@ actor Supervisor {
     if endIsRequested {
       guard !isHurried else { return }
       isHurried = true
-      console.print("Killing what is left.")
+      console.print("Killing the remaining members.")
       for index in members.indices where members[index].phase.isAlive { kill(index) }
     } else {
       requestEnd(number == SIGINT ? "Ctrl-C" : signalName(number))
@@ -225,9 +226,9 @@ actor Supervisor {
     endIsRequested = true
     closeView()
     console.showTransient("")
-    let hint = console.isTerminal ? " (Ctrl-C again kills at once)" : ""
+    let hint = console.isTerminal ? " (press Ctrl-C again to kill them)" : ""
     console.print("")
-    console.print("\(cause): stopping the members in order\(hint)")
+    console.print("\(cause): stopping the members gracefully\(hint)")
     stateDidChange()
   }
 
@@ -246,7 +247,7 @@ actor Supervisor {
       for session in farewells { session.send(.note(text)) }
     }
     let isClean = members.indices.allSatisfy { !members[$0].phase.isAlive }
-    console.print(isClean ? "All members have ended." : "Some members could not be ended.")
+    console.print(isClean ? "All members have stopped." : "Some members could not be stopped.")
     return isClean
   }
 

@@ -94,9 +94,9 @@ enum Files {
     let parent = Path.directory(of: path)
     if parent != path && !Path.exists(parent) { try makeDirectory(parent) }
     if mkdir(path, 0o700) != 0 && errno != EEXIST {
-      throw SystemError("make directory \(path)", errno: errno)
+      throw SystemError("create directory \(path)", errno: errno)
     }
-    guard isDirectory(path) else { throw SystemError("make directory \(path)", errno: ENOTDIR) }
+    guard isDirectory(path) else { throw SystemError("create directory \(path)", errno: ENOTDIR) }
   }
 
   /// The target of a symbolic link.

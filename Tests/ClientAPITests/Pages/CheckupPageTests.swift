@@ -38,8 +38,8 @@ import Testing
   @Test(arguments: [
     ("members", "m3 (http://c:1) does not answer: no answer"),
     ("alarms", "NOSPACE is raised by m2"), ("lag", "m2 is 20,000 entries behind"),
-    ("load", "m1 needed more than 100 ms for each of 2 requests"),
-    ("values", #"the value of "/big" has 1.4 MB"#),
+    ("load", "m1 took more than 100 ms for each of 2 requests"),
+    ("values", #"the value of "/big" is 1.4 MB"#),
   ])
   func findingsNameTheirFigures(check: String, finding: String) throws {
     let findings = try outcome(check, in: judge(Self.figures))["findings"]?.elements ?? []

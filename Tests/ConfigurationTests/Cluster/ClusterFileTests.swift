@@ -38,14 +38,14 @@ private let topMistakes = [
   Mistake("", "c.conf: the file is empty; write instead: \(empty)"),
   Mistake("# nothing\n", "c.conf: the file is empty; write instead: \(empty)"),
   Mistake(
-    "just words", "c.conf:1: the file is not a list of `key: value`; write instead: \(empty)"),
+    "just words", "c.conf:1: the file is not a mapping of `key: value`; write instead: \(empty)"),
   Mistake(
     "data_dirs: d\n\(members)",
     "c.conf:1: unknown key `data_dirs`, did you mean `data-dir`?; write instead: data-dir:"),
   Mistake(
     "data-dir: d\nlog-level: info\n\(members)",
-    "c.conf:2: `log-level` is a flag of the members; "
-      + "write instead: it under `defaults:`, indented"),
+    "c.conf:2: `log-level` is a member flag; "
+      + "write instead: the flag under `defaults:`, indented"),
   Mistake(
     "data-dir: d\nzzz: 1\n\(members)",
     "c.conf:2: unknown key `zzz`; write instead: data-dir, defaults, restart, members"),
@@ -58,7 +58,7 @@ private let topMistakes = [
       + "write instead: restart: never, on-failure or always"),
   Mistake(
     "data-dir: d\ndefaults: fast\n\(members)",
-    "c.conf:2: `defaults` is not a list of `flag: value`; "
+    "c.conf:2: `defaults` is not a mapping of `flag: value`; "
       + "write instead: defaults: {log-level: info}"),
   Mistake(members, "c.conf: `data-dir` is missing; write instead: data-dir: apus-data"),
   Mistake(
@@ -71,7 +71,7 @@ private let topMistakes = [
     "c.conf:2: `members` is empty; write instead: \(empty.dropFirst(25))"),
   Mistake(
     "data-dir: d\nmembers: [m1]",
-    "c.conf:2: a member is not a list of `key: value`; write instead: - name: m1"),
+    "c.conf:2: a member must be a mapping of `key: value`; write instead: - name: m1"),
 ]
 
 private let yamlMistakes = [
@@ -84,7 +84,7 @@ private let yamlMistakes = [
       + "write instead: `key: value`, each key on its own line"),
   Mistake(
     "data-dir: d\n\ndata-dir: e\n\(members)",
-    "c.conf:3: `data-dir` stands here twice; write instead: one of the two"),
+    "c.conf:3: `data-dir` appears twice; write instead: only one of the two"),
 ]
 
 private let memberMistakes = [
@@ -98,11 +98,11 @@ private let memberMistakes = [
     "c.conf:3: member m1 has no `peer-url`; write instead: peer-url: http://127.0.0.1:2380"),
   Mistake(
     withMember("name: a/b", clientLine, peerLine),
-    "c.conf:3: `a/b` cannot be a name: it names the member's folder too; "
+    "c.conf:3: `a/b` cannot be a name, because it is also used for the member's directory; "
       + "write instead: a name of letters, digits, - and _, such as m1"),
   Mistake(
     withMember("name: m1.log", clientLine, peerLine),
-    "c.conf:3: `m1.log` cannot be a name: it names the member's folder too; "
+    "c.conf:3: `m1.log` cannot be a name, because it is also used for the member's directory; "
       + "write instead: a name of letters, digits, - and _, such as m1"),
   Mistake(
     withMember("name: m1", "client-urls: http://127.0.0.1:1", peerLine),
@@ -117,38 +117,39 @@ private let memberMistakes = [
       + "write instead: `data-dir:` at the top of the file"),
   Mistake(
     withMember("name: m1", clientLine, peerLine, "initial-cluster-token: x"),
-    "c.conf:6: all members share one `initial-cluster-token`; "
-      + "write instead: it under `defaults:`"),
+    "c.conf:6: all members must have the same `initial-cluster-token`; "
+      + "write instead: the flag under `defaults:`"),
   Mistake(
     withMember("name: m1", clientLine, peerLine, "hartbeat-interval: 9"),
     "c.conf:6: unknown flag `hartbeat-interval`, did you mean `heartbeat-interval`?; "
       + "write instead: heartbeat-interval: 9"),
   Mistake(
     withMember("name: m1", clientLine, peerLine, "--log-level: info"),
-    "c.conf:6: flags stand here without dashes: `--log-level`; write instead: log-level:"),
+    "c.conf:6: flags are written without dashes here: `--log-level`; write instead: log-level:"),
   Mistake(
     withMember("name: m1", clientLine, peerLine, "snapshot-count: many"),
-    "c.conf:6: snapshot-count is a whole number, not \"many\"; write instead: snapshot-count: 10"),
+    "c.conf:6: snapshot-count must be a whole number, not \"many\"; write instead: snapshot-count: 10"
+  ),
   Mistake(
     withMember("name: m1", clientLine, peerLine, "pre-vote: maybe"),
-    "c.conf:6: pre-vote is true or false, not \"maybe\"; write instead: pre-vote: true"),
+    "c.conf:6: pre-vote must be true or false, not \"maybe\"; write instead: pre-vote: true"),
   Mistake(
     withMember("name: m1", clientLine, peerLine, "corrupt-check-time: 10"),
-    "c.conf:6: corrupt-check-time is a duration with a unit, not \"10\"; "
+    "c.conf:6: corrupt-check-time must be a duration with a unit, not \"10\"; "
       + "write instead: corrupt-check-time: 10s"),
   Mistake(
     withMember("name: m1", clientLine, peerLine, "metrics: {a: b}"),
     "c.conf:6: `metrics` needs one value; write instead: metrics: VALUE"),
   Mistake(
     withMember("name: m1", clientLine, "peer-url: http://localhost:2379"),
-    "c.conf:5: port 2379 is used by client-url of m1 in line 4 already; "
+    "c.conf:5: port 2379 is already used by client-url of m1 in line 4; "
       + "write instead: peer-url: http://localhost:2389"),
   Mistake(
     withMember("name: m1", clientLine, peerLine) + "\n  - name: m1\n    client-url: "
       + "http://127.0.0.1:1\n    peer-url: http://127.0.0.1:2\n",
-    "c.conf:3: warning: 2 voters survive no more failures than 1; "
+    "c.conf:3: warning: 2 voters tolerate no more failures than 1; "
       + "write instead: 1 or 3 members",
-    "c.conf:6: the name `m1` is taken in line 3; write instead: name: m2"),
+    "c.conf:6: the name `m1` is already used in line 3; write instead: name: m2"),
 ]
 
 @Test(arguments: topMistakes + yamlMistakes + memberMistakes)
@@ -200,8 +201,8 @@ func everyMistakeIsNamedWithItsLine(_ mistake: Mistake) {
   #expect(outcome.mistakes.isEmpty)
   #expect(
     outcome.problems.map(\.text) == [
-      "clients are told to connect to 0.0.0.0",
-      "`zzzzzz` is not a flag known here; a member may refuse it",
+      "0.0.0.0 is a wildcard address, but it is advertised to clients",
+      "`zzzzzz` is not a known flag; the member may reject it",
     ])
 }
 

@@ -3,7 +3,7 @@
 extension UIFile {
   static let all: [String: UIFile] = [
     "access.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "7ff36786f8c99813",
+      "text/javascript; charset=utf-8", tag: "444e6ca99bf26644",
       ##"""
       // Users, their roles, and what roles may do.
       import { call } from "./api.js";
@@ -15,12 +15,12 @@ extension UIFile {
         const summary = h("p", { class: "summary" });
         const body = h("div", { class: "columns" });
         root.append(h("div", { class: "headline" }, h("h1", {}, "Access"), summary), body);
-        load().catch((error) => { if (!signal.aborted) summary.textContent = `No answer: ${error.message}.`; });
+        load().catch((error) => { if (!signal.aborted) summary.textContent = `The request failed: ${error.message}.`; });
 
         async function load() {
           const { enabled } = await call("auth/status", {}, signal);
           summary.replaceChildren(h("span", { class: enabled ? "dot" : "dot idle" }),
-            enabled ? "Who asks is checked." : "Authentication is off: whoever reaches this member may do everything.");
+            enabled ? "Authentication is on." : "Authentication is off: any client that can reach this member has full access.");
           const [{ users = [] }, { roles = [] }] = await Promise.all([call("auth/user/list", {}, signal), call("auth/role/list", {}, signal)]);
           const [ofUsers, ofRoles] = await Promise.all([
             Promise.all(users.map((name) => call("auth/user/get", { name }, signal))),
@@ -47,13 +47,13 @@ extension UIFile {
         const where = end.length === 0 ? [shownKey(from)]
           : isOpen && from.length <= 1 && !from[0] ? ["all keys"]
             : same(prefixEnd(from), end) ? [shownKey(from), "…"]
-              : [shownKey(from), isOpen ? " and all behind it" : " up to ", isOpen ? "" : shownKey(end)];
+              : [shownKey(from), isOpen ? " and all keys after it" : " up to ", isOpen ? "" : shownKey(end)];
         return h("p", {}, h("span", { class: "hint" }, `${rights} `), where);
       }
 
       """##),
     "actions.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "08c4371392be0549",
+      "text/javascript; charset=utf-8", tag: "1a00c72c446c6de0",
       ##"""
       // What changes the cluster. Each is asked back, with what it means.
       import { call, callMember } from "./api.js";
@@ -68,10 +68,10 @@ extension UIFile {
       export async function compact(revision) {
         await ask({
           title: "Compact history",
-          text: ["What keys were before this revision is forgotten; what they are stays. This cannot be undone."],
+          text: ["Compaction discards the history before this revision. Current values are kept. This cannot be undone."],
           fields: [field("Up to revision", {
             name: "revision", inputmode: "numeric", pattern: "[0-9]+", required: true, value: revision, autocomplete: "off",
-          }, `The store is at ${count(revision)}.`)],
+          }, `The current revision is ${count(revision)}.`)],
           action: "Compact", isDangerous: true,
         }, async (form) => {
           await call("kv/compaction", { revision: form.get("revision") });
@@ -82,7 +82,7 @@ extension UIFile {
       export async function defragment(member) {
         await ask({
           title: `Defragment ${of(member)}?`,
-          text: ["Free pages of its store go back to the disk. Take one member after the other."],
+          text: ["This returns the free pages of its database to the file system. Defragment one member at a time."],
           action: "Defragment",
         }, async () => {
           await on(member, "maintenance/defragment", {});
@@ -93,18 +93,18 @@ extension UIFile {
       export async function moveLeader(member, cluster) {
         await ask({
           title: `Make ${of(member)} the leader?`,
-          text: [`${of(cluster.leader)} hands over. Writes wait for a moment.`],
+          text: [`${of(cluster.leader)} transfers its leadership. Writes pause briefly.`],
           action: "Make leader",
         }, async () => {
           await on(cluster.leader, "maintenance/transfer-leadership", { targetID: member.ID });
-          note(`${of(member)} leads.`);
+          note(`${of(member)} is now the leader.`);
         });
       }
 
       export async function disarm(alarm, name) {
         await ask({
           title: `Disarm ${alarm.alarm} on ${name}?`,
-          text: ["It comes back if its cause is still there."],
+          text: ["The alarm is raised again if its cause persists."],
           action: "Disarm",
         }, async () => {
           await call("maintenance/alarm", { action: "DEACTIVATE", memberID: alarm.memberID, alarm: alarm.alarm });
@@ -114,7 +114,7 @@ extension UIFile {
 
       """##),
     "api.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "b6474c181eea520a",
+      "text/javascript; charset=utf-8", tag: "74b93ae66afcb972",
       ##"""
       // Calls of the member that served this page, and of no one else.
       import { fromBase64, toBase64 } from "./bytes.js";
@@ -167,7 +167,7 @@ extension UIFile {
             return await attempt();
           } catch (error) {
             if (!(error instanceof CallError) || !error.wantsLogin) throw error;
-            await login(session ? "The session has ended." : "");
+            await login(session ? "Your session has expired." : "");
           }
         }
       }
@@ -556,7 +556,7 @@ extension UIFile {
 
       """##),
     "changes.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "048437173625cc6e",
+      "text/javascript; charset=utf-8", tag: "9205f65d3f2d4151",
       ##"""
       // What is written while one looks.
       import { entry, stream } from "./api.js";
@@ -574,7 +574,7 @@ extension UIFile {
         const state = h("p", { class: "summary" });
         const pause = h("button", { "aria-pressed": "false", onclick: () => (watching ? stop("Paused.") : start()) }, "Pause");
         const prefix = h("input", {
-          type: "search", placeholder: "Keys that begin with…", "aria-label": "Keys that begin with", autocomplete: "off",
+          type: "search", placeholder: "Key prefix…", "aria-label": "Key prefix", autocomplete: "off",
           spellcheck: "false", autocapitalize: "none",
           oninput: () => {
             clearTimeout(timer);
@@ -589,7 +589,7 @@ extension UIFile {
           watching?.abort();
           watching = null;
           state.replaceChildren(h("span", { class: "dot idle" }), text);
-          pause.textContent = "Go on";
+          pause.textContent = "Resume";
           pause.setAttribute("aria-pressed", "true");
         }
 
@@ -613,11 +613,11 @@ extension UIFile {
                 if (second.signal.aborted) return;
                 if (message.canceled) {
                   delete request.start_revision;
-                  throw new Error(message.cancel_reason || "the member has ended the watch");
+                  throw new Error(message.cancel_reason || "the member cancelled the watch");
                 }
                 // A watch that breaks off goes on where it was.
                 request.start_revision = Number(message.header.revision) + 1;
-                if (message.created) state.replaceChildren(h("span", { class: "dot live" }), "Live. What is new stands first.");
+                if (message.created) state.replaceChildren(h("span", { class: "dot live" }), "Live. Newest changes first.");
                 if (performance.now() - began > 1000) [began, seen] = [performance.now(), 0];
                 const events = message.events ?? [];
                 add(events.slice(0, Math.max(0, eventsPerSecond - seen)));
@@ -627,7 +627,7 @@ extension UIFile {
             } catch (error) {
               if (ended.aborted) return;
               if (!second.signal.aborted) {
-                state.replaceChildren(h("span", { class: "dot bad" }), `${error.message}. Trying again.`);
+                state.replaceChildren(h("span", { class: "dot bad" }), `${error.message}. Retrying.`);
                 await wait(2000);
                 continue;
               }
@@ -635,7 +635,7 @@ extension UIFile {
             if (ended.aborted) return;
             if (second.signal.aborted) {
               delete request.start_revision;
-              rows.prepend(h("li", { class: "skipped" }, `More than ${count(eventsPerSecond)} a second: some are left out.`));
+              rows.prepend(h("li", { class: "skipped" }, `More than ${count(eventsPerSecond)} changes per second: some are not shown.`));
             }
             await wait(1000);
           }
@@ -765,38 +765,38 @@ extension UIFile {
 
       """##),
     "checkup.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "ebde9e54725c5129",
+      "text/javascript; charset=utf-8", tag: "143076341313f04e",
       ##"""
       // What is wrong with the cluster, or slow, and what to do.
       import { h } from "./dom.js";
       import { examine } from "./examination.js";
 
-      const names = { ok: "well", warning: "look at this", critical: "act now", unseen: "not seen" };
+      const names = { ok: "ok", warning: "warning", critical: "critical", unseen: "not checked" };
 
       export function showCheckup(root, signal) {
         const summary = h("p", { class: "summary", role: "status" });
-        const again = h("button", { onclick: () => look() }, "Look again");
+        const again = h("button", { onclick: () => look() }, "Check again");
         const list = h("ul", { class: "checks" });
         root.append(
           h("div", { class: "headline" }, h("h1", {}, "Checkup"), summary),
-          h("section", { "aria-label": "Checks" }, h("div", { class: "title" }, h("span", { class: "hint" }, "What apusctl doctor finds"), again),
+          h("section", { "aria-label": "Checks" }, h("div", { class: "title" }, h("span", { class: "hint" }, "The same checks as apusctl doctor"), again),
             list));
 
         async function look() {
           again.disabled = true;
-          summary.replaceChildren("Looking at the members for three seconds…");
+          summary.replaceChildren("Sampling the members for three seconds…");
           try {
             const { healthy, checks } = await examine(signal);
             const count = checks.reduce((sum, check) => sum + check.findings.length, 0);
             summary.replaceChildren(h("span", { class: healthy ? "dot" : "dot bad" }),
-              healthy ? "Nothing is wrong." : count === 1 ? "One thing is wrong." : `${count} things are wrong.`);
+              healthy ? "No problems found." : `${count} ${count === 1 ? "problem" : "problems"} found.`);
             // What asks for something stands above what does not.
             const order = ["critical", "warning", "ok", "unseen"];
             checks.sort((a, b) => order.indexOf(a.state) - order.indexOf(b.state));
             list.replaceChildren(...checks.map(row));
           } catch (error) {
             if (signal.aborted) return;
-            summary.replaceChildren(h("span", { class: "dot bad" }), `Nothing could be looked at: ${error.message}.`);
+            summary.replaceChildren(h("span", { class: "dot bad" }), `The checkup failed: ${error.message}.`);
           } finally {
             again.disabled = false;
           }
@@ -814,7 +814,7 @@ extension UIFile {
 
       """##),
     "cluster.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "db9c4b4e6ffcbef1",
+      "text/javascript; charset=utf-8", tag: "dbf479fb6ec95877",
       ##"""
       // The members, what this one does, and what operators do with them.
       import { call, callMember } from "./api.js";
@@ -831,7 +831,7 @@ extension UIFile {
       const columns = ["Member", "Role", "Lag", "Latency", "Size", "Version", ""];
 
       export function showCluster(root, signal) {
-        const summary = h("p", { class: "summary" }, "Asking the members…");
+        const summary = h("p", { class: "summary" }, "Querying the members…");
         const facts = h("dl", { class: "facts" });
         const alarms = h("div", { class: "alarms" });
         const rows = h("tbody");
@@ -840,7 +840,7 @@ extension UIFile {
           new Chart("Reads per second", (sample) => sample.reads, rate),
           new Chart("Watch events per second", (sample) => sample.events, rate,
             (sample) => `${count(sample.watchers)} ${sample.watchers === 1 ? "watcher" : "watchers"}`),
-          new Chart("Sync to disk", (sample) => sample.sync, seconds,
+          new Chart("WAL fsync latency", (sample) => sample.sync, seconds,
             (sample) => (sample.slowSync ? `99 % within ${seconds(sample.slowSync)}` : "")),
         ];
         const state = { revision: 0, commit: 0 };
@@ -875,7 +875,7 @@ extension UIFile {
             update(rows, cluster, now);
           } catch (error) {
             if (signal.aborted) return;
-            summary.replaceChildren(h("span", { class: "dot bad" }), `No figures: ${error.message}. Trying again.`);
+            summary.replaceChildren(h("span", { class: "dot bad" }), `The status is unavailable: ${error.message}. Retrying.`);
           }
         });
       }
@@ -904,12 +904,12 @@ extension UIFile {
       function tell({ members, own, leader, alarms }) {
         const silent = members.filter((member) => !member.status);
         const names = silent.map(title).join(", ");
-        const problem = !own?.leader || own.leader === "0" ? "No leader: nothing can be written"
+        const problem = !own?.leader || own.leader === "0" ? "No leader: the cluster cannot accept writes"
           : alarms.length > 0 ? "An alarm is raised"
             : silent.length > 0 ? `${names} ${silent.length === 1 ? "does" : "do"} not answer` : null;
         return [h("span", { class: problem ? "dot bad" : "dot" }),
-          problem ?? `${members.length === 1 ? "The member is" : `All ${members.length} members are`} well`,
-          leader ? `. ${title(leader)} leads.` : "."];
+          problem ?? `${members.length === 1 ? "The member is" : `All ${members.length} members are`} healthy`,
+          leader ? `. ${title(leader)} is the leader.` : "."];
       }
 
       const title = (member) => member.name || member.id;
@@ -950,7 +950,7 @@ extension UIFile {
         const role = !status ? "silent" : isLeader ? "leader" : member.isLearner ? "learner" : "follower";
         return [
           [h("strong", {}, title(member)), h("small", {}, isSelf ? "this member" : member.id)],
-          [h("span", { class: `role ${role}`, title: member.failure }, role)],
+          [h("span", { class: `role ${role}`, title: member.failure }, status ? role : "unreachable")],
           [lag === null ? "–" : lag === 0 ? "none" : `${count(lag)} ${lag === 1 ? "entry" : "entries"}`],
           [isSelf ? "–" : seconds(trip)],
           status ? size(status) : ["–"],
@@ -962,7 +962,7 @@ extension UIFile {
         const quota = Number(status.dbSizeQuota ?? 0);
         const share = quota > 0 ? Number(status.dbSize) / quota : 0;
         const meter = h("meter", {
-          min: 0, max: 1, high: 0.8, optimum: 0, value: share, "aria-label": "Share of the quota",
+          min: 0, max: 1, high: 0.8, optimum: 0, value: share, "aria-label": "Quota usage",
         });
         const text = h("span", { title: `${bytes(status.dbSizeInUse)} in use` }, bytes(status.dbSize),
           quota > 0 && h("small", {}, ` of ${bytes(quota)}`));
@@ -996,8 +996,8 @@ extension UIFile {
         const member = cluster.members.find((each) => each.ID === alarm.memberID);
         const name = member ? title(member) : hex(alarm.memberID);
         const advice = {
-          NOSPACE: "The store has reached its quota, and writes are refused. Compact, defragment each member, then disarm.",
-          CORRUPT: "Its data differs from that of the others. Replace the member before you disarm.",
+          NOSPACE: "The database has reached its quota, so writes are rejected. Compact the history, defragment each member, then disarm the alarm.",
+          CORRUPT: "This member's data differs from the other members' data. Replace the member before you disarm the alarm.",
         }[alarm.alarm] ?? "";
         return h("div", { class: "alarm" }, h("p", {}, h("strong", {}, `${alarm.alarm} on ${name}. `), advice),
           h("button", { onclick: () => disarm(alarm, name) }, "Disarm…"));
@@ -1173,7 +1173,7 @@ extension UIFile {
 
       """##),
     "edit.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "c3e3e2b6b638b703",
+      "text/javascript; charset=utf-8", tag: "4ff98445c776f1ad",
       ##"""
       // Changes of single keys. None overwrites what somebody else has written meanwhile.
       import { call } from "./api.js";
@@ -1186,7 +1186,7 @@ extension UIFile {
           compare: [{ key: toBase64(key), target: "MOD", result: "EQUAL", mod_revision: String(modified) }], success: [operation],
         });
         if (!answer.succeeded) {
-          throw new Error(modified === 0 ? "this key exists already" : "somebody has changed it meanwhile; look at it again");
+          throw new Error(modified === 0 ? "this key already exists" : "another client has changed this key; reload it and try again");
         }
       }
 
@@ -1201,7 +1201,7 @@ extension UIFile {
         const lineEnd = text?.includes("\r\n") ? "\r\n" : "\n";
         const withLineEnd = (lines) => lines.replaceAll(/\r\n?/g, "\n").replaceAll("\n", lineEnd);
         if (text === null || text.includes("\0") || withLineEnd(text) !== text) {
-          note("This value is no plain text, and cannot be edited here.", true);
+          note("This value is not plain text and cannot be edited here.", true);
           return null;
         }
         const value = h("textarea", { name: "value", rows: 12, spellcheck: "false", autocapitalize: "none" });
@@ -1420,7 +1420,7 @@ extension UIFile {
 
       """##),
     "history.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "366ef700f579a0ad",
+      "text/javascript; charset=utf-8", tag: "17f8ad5524e90927",
       ##"""
       // What a key was before, and the lines that changed.
       import { CallError, range } from "./api.js";
@@ -1436,7 +1436,7 @@ extension UIFile {
       export function showHistory(newest, signal) {
         const title = h("div", { class: "title" }, h("h2", { id: "history" }, "History"));
         if (newest.modified === newest.created) {
-          return h("section", { "aria-labelledby": "history" }, title, h("p", { class: "hint" }, "It has not changed since it was created."));
+          return h("section", { "aria-labelledby": "history" }, title, h("p", { class: "hint" }, "The key has not changed since it was created."));
         }
         const list = h("ol", { class: "revisions" });
         const state = h("p", { class: "hint" });
@@ -1455,12 +1455,12 @@ extension UIFile {
           while (found.length <= revisionsAtOnce) {
             const last = found.at(-1);
             if (last.modified === last.created) {
-              end = "Created here.";
+              end = "The key was created at this revision.";
               break;
             }
             const older = await before(last, signal);
             if (!older) {
-              end = "What was before is compacted.";
+              end = "Earlier revisions have been compacted.";
               break;
             }
             found.push(older);
@@ -1505,7 +1505,7 @@ extension UIFile {
 
       function changes(entry, older) {
         const rows = difference(older ? lines(older) : [], lines(entry));
-        if (!rows) return h("p", { class: "hint" }, "Too much has changed to compare line by line.");
+        if (!rows) return h("p", { class: "hint" }, "The values differ too much to compare line by line.");
         if (rows.length === 0) return h("p", { class: "hint" }, "Written again with the same value.");
         return h("pre", { class: "diff" }, rows.map(({ sign, text }) =>
           h("span", { class: { "+": "added", "-": "removed", "…": "gap" }[sign] ?? "" }, `${sign} ${text}\n`)));
@@ -1519,7 +1519,7 @@ extension UIFile {
 
       """##),
     "index.html": UIFile(
-      "text/html; charset=utf-8", tag: "feca91a48a92528d",
+      "text/html; charset=utf-8", tag: "71210c46e1f8c068",
       ##"""
       <!doctype html>
       <html lang="en">
@@ -1552,7 +1552,7 @@ extension UIFile {
       </header>
       <main id="main" tabindex="-1"></main>
       <div class="notes" id="notes" role="status" aria-live="polite"></div>
-      <noscript><p class="empty">This page needs JavaScript. It comes from this member alone.</p></noscript>
+      <noscript><p class="empty">The web UI needs JavaScript. All its scripts are served by this member.</p></noscript>
       </body>
       </html>
 
@@ -1590,7 +1590,7 @@ extension UIFile {
 
       """##),
     "keys.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "14b0d54416118f8c",
+      "text/javascript; charset=utf-8", tag: "c98b4c6fa167dcc3",
       ##"""
       // The store: a tree of its keys, a search, and the key that was picked.
       import { fromAddress, fromText, toAddress } from "./bytes.js";
@@ -1643,8 +1643,8 @@ extension UIFile {
           const { found, more } = await beginning(fromText(text), hitsAtOnce, mine);
           const list = h("ul", {}, found.map(link));
           const state = h("p", { class: "hint" },
-            found.length === 0 ? "No key begins so." : more ? `The first ${found.length} that begin so.` : `${found.length} begin so.`);
-          const within = h("button", { class: "quiet", onclick: () => lookInside().catch(report) }, "Look inside keys");
+            found.length === 0 ? "No key has this prefix." : more ? `The first ${found.length} keys with this prefix.` : `Keys with this prefix: ${found.length}.`);
+          const within = h("button", { class: "quiet", onclick: () => lookInside().catch(report) }, "Search anywhere in key names");
           hits.replaceChildren(state, list, within);
           // Goes through the store, so only when asked to, and so many keys at a time.
           let [from, seen, hit] = [new Uint8Array(1), 0, 0];
@@ -1656,7 +1656,7 @@ extension UIFile {
             list.append(...result.found.map(link));
             state.textContent = `${count(hit)} with “${text}” among ${result.next ? "the first " : "all "}${count(seen)} keys.`;
             within.disabled = false;
-            within.textContent = "Go on";
+            within.textContent = "Continue";
             within.hidden = result.next === null;
           };
         }
@@ -1668,18 +1668,18 @@ extension UIFile {
           signal.addEventListener("abort", () => shown.abort(), { once: true });
           root.classList.toggle("has-key", Boolean(address));
           if (!address) {
-            return detail.replaceChildren(h("p", { class: "empty" }, "Pick a key to see its value and what it was before."));
+            return detail.replaceChildren(h("p", { class: "empty" }, "Select a key to see its value and history."));
           }
           let key;
           try {
             key = fromAddress(address);
           } catch {
-            return detail.replaceChildren(h("p", { class: "empty" }, "This address names no key."));
+            return detail.replaceChildren(h("p", { class: "empty" }, "This URL does not refer to a valid key."));
           }
           const mine = shown.signal;
           tree.reveal(key).catch(() => {});
           showValue(detail, key, mine).catch((error) => {
-            if (!mine.aborted) detail.replaceChildren(h("p", { class: "empty" }, `No answer: ${error.message}.`));
+            if (!mine.aborted) detail.replaceChildren(h("p", { class: "empty" }, `The request failed: ${error.message}.`));
           });
         }
 
@@ -1693,7 +1693,7 @@ extension UIFile {
 
       """##),
     "leases.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "8945ed2717c63dd1",
+      "text/javascript; charset=utf-8", tag: "65c5a1702b7dc499",
       ##"""
       // Leases: how long they last, and which keys hang on them.
       import { call } from "./api.js";
@@ -1710,7 +1710,7 @@ extension UIFile {
         const summary = h("p", { class: "summary" });
         const rows = h("tbody");
         const more = h("button", { hidden: true, onclick: () => load().catch(fail) }, "Show more");
-        const fail = (error) => { if (!signal.aborted) summary.textContent = `No answer: ${error.message}.`; };
+        const fail = (error) => { if (!signal.aborted) summary.textContent = `The request failed: ${error.message}.`; };
         const table = h("table", { hidden: true },
           h("thead", {}, h("tr", {}, ["Lease", "Time left", "Keys", ""].map((name) => h("th", { scope: "col" }, name)))), rows);
         root.append(h("div", { class: "headline" }, h("h1", {}, "Leases"), summary), table, more);
@@ -1752,7 +1752,7 @@ extension UIFile {
       async function revoke(id, keys, element) {
         const isDone = await ask({
           title: "Revoke this lease?",
-          text: [h("code", {}, hex(id)), keys === 0 ? "No key hangs on it." : `${count(keys)} ${keys === 1 ? "key" : "keys"} will be deleted with it.`],
+          text: [h("code", {}, hex(id)), keys === 0 ? "No keys are attached to it." : `${count(keys)} ${keys === 1 ? "key" : "keys"} will be deleted with it.`],
           action: "Revoke", isDangerous: true,
         }, async () => {
           await call("lease/revoke", { ID: id });
@@ -1763,7 +1763,7 @@ extension UIFile {
 
       """##),
     "login.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "ee2140d557640a7c",
+      "text/javascript; charset=utf-8", tag: "19857c98321cdeda",
       ##"""
       import { ask, field } from "./dialog.js";
 
@@ -1771,7 +1771,7 @@ extension UIFile {
       export function askForLogin(reason, authenticate) {
         return ask({
           title: "Log in",
-          text: [reason || "This cluster asks who you are."],
+          text: [reason || "This cluster requires authentication."],
           fields: [
             field("User", { name: "user", autocomplete: "username", autocapitalize: "none", spellcheck: "false", required: true }),
             field("Password", { name: "password", type: "password", autocomplete: "current-password", required: true }),
@@ -1948,7 +1948,7 @@ extension UIFile {
 
       """##),
     "tree.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "ce1913666a6b50db",
+      "text/javascript; charset=utf-8", tag: "384c3f0b57c15106",
       ##"""
       // Keys as a tree: arrows, Home and End move in it, Enter opens.
       import { startsWith } from "./bytes.js";
@@ -1988,7 +1988,7 @@ extension UIFile {
           const { found, next } = await level(prefix, from, entriesAtOnce, this.signal);
           for (const { bytes, isFolder } of found) {
             const name = bytes.slice(prefix.length);
-            const item = this.item({ bytes, isFolder, depth }, name.length > 0 ? shown(name) : h("em", {}, "the name itself"));
+            const item = this.item({ bytes, isFolder, depth }, name.length > 0 ? shown(name) : h("em", {}, "the prefix itself"));
             if (isFolder) item.setAttribute("aria-expanded", "false");
             list.append(item);
           }
@@ -2099,7 +2099,7 @@ extension UIFile {
 
       """##),
     "value.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "68841a76dacf77a1",
+      "text/javascript; charset=utf-8", tag: "4bc85c69e3a643bb",
       ##"""
       // One key: its value as text, JSON or hex, and what it was before.
       import { range } from "./api.js";
@@ -2120,11 +2120,11 @@ extension UIFile {
         const back = h("a", { class: "back", href: "#/keys" }, "All keys");
         const title = h("h1", { class: "keyname", tabindex: "-1" }, shownKey(key));
         if (!entry) {
-          return root.replaceChildren(back, title, h("p", { class: "empty" }, "This key does not exist, or no longer."));
+          return root.replaceChildren(back, title, h("p", { class: "empty" }, "This key does not exist. It may have been deleted."));
         }
         const facts = [
-          ["Size", bytes(entry.value.length)], ["Version", count(entry.version)], ["Changed at", count(entry.modified)],
-          ["Created at", count(entry.created)], entry.lease !== "0" && ["Lease", h("a", { href: "#/leases" }, hex(entry.lease))],
+          ["Size", bytes(entry.value.length)], ["Version", count(entry.version)], ["Mod revision", count(entry.modified)],
+          ["Create revision", count(entry.created)], entry.lease !== "0" && ["Lease", h("a", { href: "#/leases" }, hex(entry.lease))],
         ].filter(Boolean);
         const again = () => showValue(root, key, signal);
         root.replaceChildren(back, title,
@@ -2152,7 +2152,7 @@ extension UIFile {
         const best = json ? "JSON" : fields ? "Fields" : isReadable(value) ? "Text" : "Hex";
         pick(tabs.find((tab) => tab.dataset.form === best));
         return h("section", { "aria-label": "Value" },
-          h("div", { class: "title" }, h("div", { role: "group", class: "tabs", "aria-label": "Form" }, tabs), buttons), body);
+          h("div", { class: "title" }, h("div", { role: "group", class: "tabs", "aria-label": "Format" }, tabs), buttons), body);
       }
 
       const isReadable = (value) => {

@@ -8,12 +8,12 @@ export function showAccess(root, signal) {
   const summary = h("p", { class: "summary" });
   const body = h("div", { class: "columns" });
   root.append(h("div", { class: "headline" }, h("h1", {}, "Access"), summary), body);
-  load().catch((error) => { if (!signal.aborted) summary.textContent = `No answer: ${error.message}.`; });
+  load().catch((error) => { if (!signal.aborted) summary.textContent = `The request failed: ${error.message}.`; });
 
   async function load() {
     const { enabled } = await call("auth/status", {}, signal);
     summary.replaceChildren(h("span", { class: enabled ? "dot" : "dot idle" }),
-      enabled ? "Who asks is checked." : "Authentication is off: whoever reaches this member may do everything.");
+      enabled ? "Authentication is on." : "Authentication is off: any client that can reach this member has full access.");
     const [{ users = [] }, { roles = [] }] = await Promise.all([call("auth/user/list", {}, signal), call("auth/role/list", {}, signal)]);
     const [ofUsers, ofRoles] = await Promise.all([
       Promise.all(users.map((name) => call("auth/user/get", { name }, signal))),
@@ -40,6 +40,6 @@ function permission({ permType = "READ", key, range_end }) {
   const where = end.length === 0 ? [shownKey(from)]
     : isOpen && from.length <= 1 && !from[0] ? ["all keys"]
       : same(prefixEnd(from), end) ? [shownKey(from), "…"]
-        : [shownKey(from), isOpen ? " and all behind it" : " up to ", isOpen ? "" : shownKey(end)];
+        : [shownKey(from), isOpen ? " and all keys after it" : " up to ", isOpen ? "" : shownKey(end)];
   return h("p", {}, h("span", { class: "hint" }, `${rights} `), where);
 }

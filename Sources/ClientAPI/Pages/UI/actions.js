@@ -11,10 +11,10 @@ const on = (member, path, body) => (member.isSelf ? call(path, body) : callMembe
 export async function compact(revision) {
   await ask({
     title: "Compact history",
-    text: ["What keys were before this revision is forgotten; what they are stays. This cannot be undone."],
+    text: ["Compaction discards the history before this revision. Current values are kept. This cannot be undone."],
     fields: [field("Up to revision", {
       name: "revision", inputmode: "numeric", pattern: "[0-9]+", required: true, value: revision, autocomplete: "off",
-    }, `The store is at ${count(revision)}.`)],
+    }, `The current revision is ${count(revision)}.`)],
     action: "Compact", isDangerous: true,
   }, async (form) => {
     await call("kv/compaction", { revision: form.get("revision") });
@@ -25,7 +25,7 @@ export async function compact(revision) {
 export async function defragment(member) {
   await ask({
     title: `Defragment ${of(member)}?`,
-    text: ["Free pages of its store go back to the disk. Take one member after the other."],
+    text: ["This returns the free pages of its database to the file system. Defragment one member at a time."],
     action: "Defragment",
   }, async () => {
     await on(member, "maintenance/defragment", {});
@@ -36,18 +36,18 @@ export async function defragment(member) {
 export async function moveLeader(member, cluster) {
   await ask({
     title: `Make ${of(member)} the leader?`,
-    text: [`${of(cluster.leader)} hands over. Writes wait for a moment.`],
+    text: [`${of(cluster.leader)} transfers its leadership. Writes pause briefly.`],
     action: "Make leader",
   }, async () => {
     await on(cluster.leader, "maintenance/transfer-leadership", { targetID: member.ID });
-    note(`${of(member)} leads.`);
+    note(`${of(member)} is now the leader.`);
   });
 }
 
 export async function disarm(alarm, name) {
   await ask({
     title: `Disarm ${alarm.alarm} on ${name}?`,
-    text: ["It comes back if its cause is still there."],
+    text: ["The alarm is raised again if its cause persists."],
     action: "Disarm",
   }, async () => {
     await call("maintenance/alarm", { action: "DEACTIVATE", memberID: alarm.memberID, alarm: alarm.alarm });

@@ -49,7 +49,7 @@ async function admitted(attempt) {
       return await attempt();
     } catch (error) {
       if (!(error instanceof CallError) || !error.wantsLogin) throw error;
-      await login(session ? "The session has ended." : "");
+      await login(session ? "Your session has expired." : "");
     }
   }
 }

@@ -14,7 +14,7 @@ export function showChanges(root, signal) {
   const state = h("p", { class: "summary" });
   const pause = h("button", { "aria-pressed": "false", onclick: () => (watching ? stop("Paused.") : start()) }, "Pause");
   const prefix = h("input", {
-    type: "search", placeholder: "Keys that begin with…", "aria-label": "Keys that begin with", autocomplete: "off",
+    type: "search", placeholder: "Key prefix…", "aria-label": "Key prefix", autocomplete: "off",
     spellcheck: "false", autocapitalize: "none",
     oninput: () => {
       clearTimeout(timer);
@@ -29,7 +29,7 @@ export function showChanges(root, signal) {
     watching?.abort();
     watching = null;
     state.replaceChildren(h("span", { class: "dot idle" }), text);
-    pause.textContent = "Go on";
+    pause.textContent = "Resume";
     pause.setAttribute("aria-pressed", "true");
   }
 
@@ -53,11 +53,11 @@ export function showChanges(root, signal) {
           if (second.signal.aborted) return;
           if (message.canceled) {
             delete request.start_revision;
-            throw new Error(message.cancel_reason || "the member has ended the watch");
+            throw new Error(message.cancel_reason || "the member cancelled the watch");
           }
           // A watch that breaks off goes on where it was.
           request.start_revision = Number(message.header.revision) + 1;
-          if (message.created) state.replaceChildren(h("span", { class: "dot live" }), "Live. What is new stands first.");
+          if (message.created) state.replaceChildren(h("span", { class: "dot live" }), "Live. Newest changes first.");
           if (performance.now() - began > 1000) [began, seen] = [performance.now(), 0];
           const events = message.events ?? [];
           add(events.slice(0, Math.max(0, eventsPerSecond - seen)));
@@ -67,7 +67,7 @@ export function showChanges(root, signal) {
       } catch (error) {
         if (ended.aborted) return;
         if (!second.signal.aborted) {
-          state.replaceChildren(h("span", { class: "dot bad" }), `${error.message}. Trying again.`);
+          state.replaceChildren(h("span", { class: "dot bad" }), `${error.message}. Retrying.`);
           await wait(2000);
           continue;
         }
@@ -75,7 +75,7 @@ export function showChanges(root, signal) {
       if (ended.aborted) return;
       if (second.signal.aborted) {
         delete request.start_revision;
-        rows.prepend(h("li", { class: "skipped" }, `More than ${count(eventsPerSecond)} a second: some are left out.`));
+        rows.prepend(h("li", { class: "skipped" }, `More than ${count(eventsPerSecond)} changes per second: some are not shown.`));
       }
       await wait(1000);
     }

@@ -2,32 +2,32 @@
 import { h } from "./dom.js";
 import { examine } from "./examination.js";
 
-const names = { ok: "well", warning: "look at this", critical: "act now", unseen: "not seen" };
+const names = { ok: "ok", warning: "warning", critical: "critical", unseen: "not checked" };
 
 export function showCheckup(root, signal) {
   const summary = h("p", { class: "summary", role: "status" });
-  const again = h("button", { onclick: () => look() }, "Look again");
+  const again = h("button", { onclick: () => look() }, "Check again");
   const list = h("ul", { class: "checks" });
   root.append(
     h("div", { class: "headline" }, h("h1", {}, "Checkup"), summary),
-    h("section", { "aria-label": "Checks" }, h("div", { class: "title" }, h("span", { class: "hint" }, "What apusctl doctor finds"), again),
+    h("section", { "aria-label": "Checks" }, h("div", { class: "title" }, h("span", { class: "hint" }, "The same checks as apusctl doctor"), again),
       list));
 
   async function look() {
     again.disabled = true;
-    summary.replaceChildren("Looking at the members for three seconds…");
+    summary.replaceChildren("Sampling the members for three seconds…");
     try {
       const { healthy, checks } = await examine(signal);
       const count = checks.reduce((sum, check) => sum + check.findings.length, 0);
       summary.replaceChildren(h("span", { class: healthy ? "dot" : "dot bad" }),
-        healthy ? "Nothing is wrong." : count === 1 ? "One thing is wrong." : `${count} things are wrong.`);
+        healthy ? "No problems found." : `${count} ${count === 1 ? "problem" : "problems"} found.`);
       // What asks for something stands above what does not.
       const order = ["critical", "warning", "ok", "unseen"];
       checks.sort((a, b) => order.indexOf(a.state) - order.indexOf(b.state));
       list.replaceChildren(...checks.map(row));
     } catch (error) {
       if (signal.aborted) return;
-      summary.replaceChildren(h("span", { class: "dot bad" }), `Nothing could be looked at: ${error.message}.`);
+      summary.replaceChildren(h("span", { class: "dot bad" }), `The checkup failed: ${error.message}.`);
     } finally {
       again.disabled = false;
     }

@@ -13,7 +13,7 @@ let reading = null;
 const columns = ["Member", "Role", "Lag", "Latency", "Size", "Version", ""];
 
 export function showCluster(root, signal) {
-  const summary = h("p", { class: "summary" }, "Asking the members…");
+  const summary = h("p", { class: "summary" }, "Querying the members…");
   const facts = h("dl", { class: "facts" });
   const alarms = h("div", { class: "alarms" });
   const rows = h("tbody");
@@ -22,7 +22,7 @@ export function showCluster(root, signal) {
     new Chart("Reads per second", (sample) => sample.reads, rate),
     new Chart("Watch events per second", (sample) => sample.events, rate,
       (sample) => `${count(sample.watchers)} ${sample.watchers === 1 ? "watcher" : "watchers"}`),
-    new Chart("Sync to disk", (sample) => sample.sync, seconds,
+    new Chart("WAL fsync latency", (sample) => sample.sync, seconds,
       (sample) => (sample.slowSync ? `99 % within ${seconds(sample.slowSync)}` : "")),
   ];
   const state = { revision: 0, commit: 0 };
@@ -57,7 +57,7 @@ export function showCluster(root, signal) {
       update(rows, cluster, now);
     } catch (error) {
       if (signal.aborted) return;
-      summary.replaceChildren(h("span", { class: "dot bad" }), `No figures: ${error.message}. Trying again.`);
+      summary.replaceChildren(h("span", { class: "dot bad" }), `The status is unavailable: ${error.message}. Retrying.`);
     }
   });
 }
@@ -86,12 +86,12 @@ async function ask(signal) {
 function tell({ members, own, leader, alarms }) {
   const silent = members.filter((member) => !member.status);
   const names = silent.map(title).join(", ");
-  const problem = !own?.leader || own.leader === "0" ? "No leader: nothing can be written"
+  const problem = !own?.leader || own.leader === "0" ? "No leader: the cluster cannot accept writes"
     : alarms.length > 0 ? "An alarm is raised"
       : silent.length > 0 ? `${names} ${silent.length === 1 ? "does" : "do"} not answer` : null;
   return [h("span", { class: problem ? "dot bad" : "dot" }),
-    problem ?? `${members.length === 1 ? "The member is" : `All ${members.length} members are`} well`,
-    leader ? `. ${title(leader)} leads.` : "."];
+    problem ?? `${members.length === 1 ? "The member is" : `All ${members.length} members are`} healthy`,
+    leader ? `. ${title(leader)} is the leader.` : "."];
 }
 
 const title = (member) => member.name || member.id;
@@ -132,7 +132,7 @@ function describe(member, cluster, sample) {
   const role = !status ? "silent" : isLeader ? "leader" : member.isLearner ? "learner" : "follower";
   return [
     [h("strong", {}, title(member)), h("small", {}, isSelf ? "this member" : member.id)],
-    [h("span", { class: `role ${role}`, title: member.failure }, role)],
+    [h("span", { class: `role ${role}`, title: member.failure }, status ? role : "unreachable")],
     [lag === null ? "–" : lag === 0 ? "none" : `${count(lag)} ${lag === 1 ? "entry" : "entries"}`],
     [isSelf ? "–" : seconds(trip)],
     status ? size(status) : ["–"],
@@ -144,7 +144,7 @@ function size(status) {
   const quota = Number(status.dbSizeQuota ?? 0);
   const share = quota > 0 ? Number(status.dbSize) / quota : 0;
   const meter = h("meter", {
-    min: 0, max: 1, high: 0.8, optimum: 0, value: share, "aria-label": "Share of the quota",
+    min: 0, max: 1, high: 0.8, optimum: 0, value: share, "aria-label": "Quota usage",
   });
   const text = h("span", { title: `${bytes(status.dbSizeInUse)} in use` }, bytes(status.dbSize),
     quota > 0 && h("small", {}, ` of ${bytes(quota)}`));
@@ -178,8 +178,8 @@ function alarmBox(alarm, cluster) {
   const member = cluster.members.find((each) => each.ID === alarm.memberID);
   const name = member ? title(member) : hex(alarm.memberID);
   const advice = {
-    NOSPACE: "The store has reached its quota, and writes are refused. Compact, defragment each member, then disarm.",
-    CORRUPT: "Its data differs from that of the others. Replace the member before you disarm.",
+    NOSPACE: "The database has reached its quota, so writes are rejected. Compact the history, defragment each member, then disarm the alarm.",
+    CORRUPT: "This member's data differs from the other members' data. Replace the member before you disarm the alarm.",
   }[alarm.alarm] ?? "";
   return h("div", { class: "alarm" }, h("p", {}, h("strong", {}, `${alarm.alarm} on ${name}. `), advice),
     h("button", { onclick: () => disarm(alarm, name) }, "Disarm…"));

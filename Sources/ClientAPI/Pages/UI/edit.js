@@ -9,7 +9,7 @@ async function unlessChanged(key, modified, operation) {
     compare: [{ key: toBase64(key), target: "MOD", result: "EQUAL", mod_revision: String(modified) }], success: [operation],
   });
   if (!answer.succeeded) {
-    throw new Error(modified === 0 ? "this key exists already" : "somebody has changed it meanwhile; look at it again");
+    throw new Error(modified === 0 ? "this key already exists" : "another client has changed this key; reload it and try again");
   }
 }
 
@@ -24,7 +24,7 @@ export async function editKey(entry) {
   const lineEnd = text?.includes("\r\n") ? "\r\n" : "\n";
   const withLineEnd = (lines) => lines.replaceAll(/\r\n?/g, "\n").replaceAll("\n", lineEnd);
   if (text === null || text.includes("\0") || withLineEnd(text) !== text) {
-    note("This value is no plain text, and cannot be edited here.", true);
+    note("This value is not plain text and cannot be edited here.", true);
     return null;
   }
   const value = h("textarea", { name: "value", rows: 12, spellcheck: "false", autocapitalize: "none" });

@@ -12,7 +12,7 @@ const revisionsAtOnce = 10;
 export function showHistory(newest, signal) {
   const title = h("div", { class: "title" }, h("h2", { id: "history" }, "History"));
   if (newest.modified === newest.created) {
-    return h("section", { "aria-labelledby": "history" }, title, h("p", { class: "hint" }, "It has not changed since it was created."));
+    return h("section", { "aria-labelledby": "history" }, title, h("p", { class: "hint" }, "The key has not changed since it was created."));
   }
   const list = h("ol", { class: "revisions" });
   const state = h("p", { class: "hint" });
@@ -31,12 +31,12 @@ export function showHistory(newest, signal) {
     while (found.length <= revisionsAtOnce) {
       const last = found.at(-1);
       if (last.modified === last.created) {
-        end = "Created here.";
+        end = "The key was created at this revision.";
         break;
       }
       const older = await before(last, signal);
       if (!older) {
-        end = "What was before is compacted.";
+        end = "Earlier revisions have been compacted.";
         break;
       }
       found.push(older);
@@ -81,7 +81,7 @@ function lines({ value }) {
 
 function changes(entry, older) {
   const rows = difference(older ? lines(older) : [], lines(entry));
-  if (!rows) return h("p", { class: "hint" }, "Too much has changed to compare line by line.");
+  if (!rows) return h("p", { class: "hint" }, "The values differ too much to compare line by line.");
   if (rows.length === 0) return h("p", { class: "hint" }, "Written again with the same value.");
   return h("pre", { class: "diff" }, rows.map(({ sign, text }) =>
     h("span", { class: { "+": "added", "-": "removed", "…": "gap" }[sign] ?? "" }, `${sign} ${text}\n`)));

@@ -49,8 +49,8 @@ export function showKeys(root, signal, argument) {
     const { found, more } = await beginning(fromText(text), hitsAtOnce, mine);
     const list = h("ul", {}, found.map(link));
     const state = h("p", { class: "hint" },
-      found.length === 0 ? "No key begins so." : more ? `The first ${found.length} that begin so.` : `${found.length} begin so.`);
-    const within = h("button", { class: "quiet", onclick: () => lookInside().catch(report) }, "Look inside keys");
+      found.length === 0 ? "No key has this prefix." : more ? `The first ${found.length} keys with this prefix.` : `Keys with this prefix: ${found.length}.`);
+    const within = h("button", { class: "quiet", onclick: () => lookInside().catch(report) }, "Search anywhere in key names");
     hits.replaceChildren(state, list, within);
     // Goes through the store, so only when asked to, and so many keys at a time.
     let [from, seen, hit] = [new Uint8Array(1), 0, 0];
@@ -62,7 +62,7 @@ export function showKeys(root, signal, argument) {
       list.append(...result.found.map(link));
       state.textContent = `${count(hit)} with “${text}” among ${result.next ? "the first " : "all "}${count(seen)} keys.`;
       within.disabled = false;
-      within.textContent = "Go on";
+      within.textContent = "Continue";
       within.hidden = result.next === null;
     };
   }
@@ -74,18 +74,18 @@ export function showKeys(root, signal, argument) {
     signal.addEventListener("abort", () => shown.abort(), { once: true });
     root.classList.toggle("has-key", Boolean(address));
     if (!address) {
-      return detail.replaceChildren(h("p", { class: "empty" }, "Pick a key to see its value and what it was before."));
+      return detail.replaceChildren(h("p", { class: "empty" }, "Select a key to see its value and history."));
     }
     let key;
     try {
       key = fromAddress(address);
     } catch {
-      return detail.replaceChildren(h("p", { class: "empty" }, "This address names no key."));
+      return detail.replaceChildren(h("p", { class: "empty" }, "This URL does not refer to a valid key."));
     }
     const mine = shown.signal;
     tree.reveal(key).catch(() => {});
     showValue(detail, key, mine).catch((error) => {
-      if (!mine.aborted) detail.replaceChildren(h("p", { class: "empty" }, `No answer: ${error.message}.`));
+      if (!mine.aborted) detail.replaceChildren(h("p", { class: "empty" }, `The request failed: ${error.message}.`));
     });
   }
 

@@ -13,7 +13,7 @@ export function showLeases(root, signal) {
   const summary = h("p", { class: "summary" });
   const rows = h("tbody");
   const more = h("button", { hidden: true, onclick: () => load().catch(fail) }, "Show more");
-  const fail = (error) => { if (!signal.aborted) summary.textContent = `No answer: ${error.message}.`; };
+  const fail = (error) => { if (!signal.aborted) summary.textContent = `The request failed: ${error.message}.`; };
   const table = h("table", { hidden: true },
     h("thead", {}, h("tr", {}, ["Lease", "Time left", "Keys", ""].map((name) => h("th", { scope: "col" }, name)))), rows);
   root.append(h("div", { class: "headline" }, h("h1", {}, "Leases"), summary), table, more);
@@ -55,7 +55,7 @@ function row(id, lease) {
 async function revoke(id, keys, element) {
   const isDone = await ask({
     title: "Revoke this lease?",
-    text: [h("code", {}, hex(id)), keys === 0 ? "No key hangs on it." : `${count(keys)} ${keys === 1 ? "key" : "keys"} will be deleted with it.`],
+    text: [h("code", {}, hex(id)), keys === 0 ? "No keys are attached to it." : `${count(keys)} ${keys === 1 ? "key" : "keys"} will be deleted with it.`],
     action: "Revoke", isDangerous: true,
   }, async () => {
     await call("lease/revoke", { ID: id });

@@ -4,7 +4,7 @@ import { ask, field } from "./dialog.js";
 export function askForLogin(reason, authenticate) {
   return ask({
     title: "Log in",
-    text: [reason || "This cluster asks who you are."],
+    text: [reason || "This cluster requires authentication."],
     fields: [
       field("User", { name: "user", autocomplete: "username", autocapitalize: "none", spellcheck: "false", required: true }),
       field("Password", { name: "password", type: "password", autocomplete: "current-password", required: true }),

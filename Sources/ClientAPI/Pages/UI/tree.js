@@ -36,7 +36,7 @@ export class Tree {
     const { found, next } = await level(prefix, from, entriesAtOnce, this.signal);
     for (const { bytes, isFolder } of found) {
       const name = bytes.slice(prefix.length);
-      const item = this.item({ bytes, isFolder, depth }, name.length > 0 ? shown(name) : h("em", {}, "the name itself"));
+      const item = this.item({ bytes, isFolder, depth }, name.length > 0 ? shown(name) : h("em", {}, "the prefix itself"));
       if (isFolder) item.setAttribute("aria-expanded", "false");
       list.append(item);
     }

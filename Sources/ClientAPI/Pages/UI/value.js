@@ -17,11 +17,11 @@ export async function showValue(root, key, signal) {
   const back = h("a", { class: "back", href: "#/keys" }, "All keys");
   const title = h("h1", { class: "keyname", tabindex: "-1" }, shownKey(key));
   if (!entry) {
-    return root.replaceChildren(back, title, h("p", { class: "empty" }, "This key does not exist, or no longer."));
+    return root.replaceChildren(back, title, h("p", { class: "empty" }, "This key does not exist. It may have been deleted."));
   }
   const facts = [
-    ["Size", bytes(entry.value.length)], ["Version", count(entry.version)], ["Changed at", count(entry.modified)],
-    ["Created at", count(entry.created)], entry.lease !== "0" && ["Lease", h("a", { href: "#/leases" }, hex(entry.lease))],
+    ["Size", bytes(entry.value.length)], ["Version", count(entry.version)], ["Mod revision", count(entry.modified)],
+    ["Create revision", count(entry.created)], entry.lease !== "0" && ["Lease", h("a", { href: "#/leases" }, hex(entry.lease))],
   ].filter(Boolean);
   const again = () => showValue(root, key, signal);
   root.replaceChildren(back, title,
@@ -49,7 +49,7 @@ function forms(value, buttons) {
   const best = json ? "JSON" : fields ? "Fields" : isReadable(value) ? "Text" : "Hex";
   pick(tabs.find((tab) => tab.dataset.form === best));
   return h("section", { "aria-label": "Value" },
-    h("div", { class: "title" }, h("div", { role: "group", class: "tabs", "aria-label": "Form" }, tabs), buttons), body);
+    h("div", { class: "title" }, h("div", { role: "group", class: "tabs", "aria-label": "Format" }, tabs), buttons), body);
 }
 
 const isReadable = (value) => {
