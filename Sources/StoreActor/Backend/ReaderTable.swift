@@ -1,72 +1,92 @@
 import ApusBase
-import CApusIntrinsics
 import Glibc
 
-/// The file beside the store in which LMDB notes who reads it. It has no content that must survive, and
-/// is written through a map, where a disk without room is a bus error instead of an error code.
+/// LMDB's lock file, which lists the readers of the database and holds the number of its newest
+/// transaction. Nothing in it has to survive a restart.
 ///
-/// So its blocks are allocated before LMDB gets it. That does not help on btrfs, which takes new blocks
-/// with every write: there the file lies in memory, and a link stands in its place.
+/// LMDB writes it through a memory map, where a full disk causes SIGBUS instead of an error code.
+/// So its blocks are preallocated. That does not help on btrfs, which allocates new blocks for
+/// every write: there the table is in /dev/shm, and a symbolic link takes its place.
+///
+/// Two databases must never share a table, because the transaction number decides which meta page
+/// is current (mdb.c, `mti_txnid`). Copying a directory also copies the link, so a table's name
+/// records the directory that it was made for, and any other link is replaced, never followed.
 struct ReaderTable {
-  private static let folder = "/dev/shm/apus-"
   private static let name = "/readers"
 
-  /// Where the link leads to, if there is one.
+  /// The table's path in /dev/shm, if it is there.
   private let target: String?
 
-  /// Makes the file at `path`, or keeps the one that is there.
+  /// Creates the table at `path`, or reuses the one that is there.
+  ///
+  /// - Precondition: the caller holds the directory's ``DirectoryLock``.
   init(path: String, byteCount: Int) throws(BackendError) {
-    let directory = Path.directory(of: path)
-    target = apus_is_on_btrfs(directory) != 0 ? Self.link(path, byteCount) : nil
-    if target != nil { return }
-    let file = try OwnedFile(path: path, flags: O_RDWR | O_CREAT)
-    let code = posix_fallocate(file.descriptor, 0, off_t(byteCount))
-    guard code == 0 else { throw .system(path, "allocate", code) }
+    let prefix = Self.memoryPrefix(for: Path.directory(of: path))
+    if let linked = Self.destination(of: path) {
+      if let prefix, linked.hasPrefix(prefix), linked.hasSuffix(Self.name),
+        Self.allocateInMemory(linked, byteCount)
+      {
+        target = linked
+        return
+      }
+      try FileSystem.remove(path)
+    }
+    target = prefix.flatMap { Self.link(path, toNewTableUnder: $0, byteCount) }
+    if target == nil { try Self.allocate(path, byteCount) }
   }
 
-  /// Nobody uses it any more. What a killed process left is used again at the next start.
+  /// Frees a table in memory. One that a killed process left behind is reused at the next start.
   func remove() {
-    guard let target else { return }
-    unlink(target)
-    rmdir(String(target.dropLast(Self.name.count)))
+    if let target { Self.removeFromMemory(target) }
   }
 
-  /// Nil if there is no memory to be had: then the disk has to do.
-  private static func link(_ path: String, _ byteCount: Int) -> String? {
-    if let old = destination(of: path), allocate(old, byteCount) { return old }
-    var template = Array("\(folder)XXXXXX".utf8CString)
-    guard let made = mkdtemp(&template) else { return nil }
-    let directory = String(cString: made)
-    let target = directory + name
-    unlink(path)
-    if allocate(target, byteCount), symlink(target, path) == 0 { return target }
-    unlink(target)
-    rmdir(directory)
+  /// How the paths of this directory's tables in memory begin; nil if they belong on the disk.
+  /// Device and inode differ in every copy of the directory, btrfs snapshots included.
+  private static func memoryPrefix(for directory: String) -> String? {
+    var status = stat()
+    guard FileSystemKind(at: directory) == .btrfs, stat(directory, &status) == 0 else { return nil }
+    return "/dev/shm/apus-\(status.st_dev)-\(status.st_ino)-"
+  }
+
+  /// - Returns: the new table's path, or nil if /dev/shm cannot be used.
+  private static func link(
+    _ path: String, toNewTableUnder prefix: String, _ byteCount: Int
+  ) -> String? {
+    var template = Array("\(prefix)XXXXXX".utf8CString)
+    guard
+      let target = template.withUnsafeMutableBufferPointer({ text in
+        mkdtemp(text.baseAddress!).map { String(cString: $0) + name }
+      })
+    else { return nil }
+    if allocateInMemory(target, byteCount) {
+      unlink(path)
+      if symlink(target, path) == 0 { return target }
+    }
+    removeFromMemory(target)
     return nil
   }
 
+  /// Nil if `path` is not a symbolic link.
   private static func destination(of path: String) -> String? {
-    var text = [UInt8](repeating: 0, count: 256)
-    let count = text.withUnsafeMutableBytes { raw in
-      readlink(path, raw.baseAddress!.assumingMemoryBound(to: CChar.self), raw.count)
-    }
-    guard count > 0 else { return nil }
-    let target = String(decoding: text[..<count], as: UTF8.self)
-    return target.hasPrefix(folder) && target.hasSuffix(name) ? target : nil
+    var text = [CChar](repeating: 0, count: Int(PATH_MAX))
+    let count = readlink(path, &text, text.count)
+    guard count >= 0 else { return nil }
+    return text[..<count].withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
   }
 
-  /// False also if another process has the file: that of the store of which this one is a copy.
-  private static func allocate(_ target: String, _ byteCount: Int) -> Bool {
-    mkdir(String(target.dropLast(name.count)), 0o700)
-    let file = open(target, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
-    guard file >= 0 else { return false }
-    defer { close(file) }
-    var lock = flock()
-    lock.l_type = Int16(F_WRLCK)
-    lock.l_whence = Int16(SEEK_SET)
-    let isFree = withUnsafeMutablePointer(to: &lock) {
-      fcntl(file, F_GETLK, UnsafeMutableRawPointer($0)) == 0 && $0.pointee.l_type == F_UNLCK
-    }
-    return isFree && posix_fallocate(file, 0, off_t(byteCount)) == 0
+  private static func allocateInMemory(_ target: String, _ byteCount: Int) -> Bool {
+    mkdir(Path.directory(of: target), 0o700)
+    return (try? allocate(target, byteCount)) != nil
+  }
+
+  private static func removeFromMemory(_ target: String) {
+    unlink(target)
+    rmdir(Path.directory(of: target))
+  }
+
+  private static func allocate(_ path: String, _ byteCount: Int) throws(BackendError) {
+    let file = try OwnedFile(path: path, flags: O_RDWR | O_CREAT | O_NOFOLLOW)
+    let code = posix_fallocate(file.descriptor, 0, off_t(byteCount))
+    guard code == 0 else { throw .system(path, "allocate", code) }
   }
 }
