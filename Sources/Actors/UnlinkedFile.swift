@@ -16,6 +16,8 @@ public final class UnlinkedFile: Sendable {
   /// Files that the thread has yet to free. With more than a few, it does without slices.
   private static let waiting = Atomic(0)
   private static let waitingMax = 32
+  /// F_SETSIG and F_SETLEASE, which the C library declares only with GNU extensions.
+  private static let command: (setSignal: Int32, setLease: Int32) = (10, 1024)
 
   private let descriptor: Int32
 
@@ -23,13 +25,32 @@ public final class UnlinkedFile: Sendable {
 
   deinit { close(descriptor) }
 
-  /// Cuts off its end. True when nothing is left to cut, or when it cannot be: closing it frees the rest.
+  /// Truncates the file by `bytes`, unless anyone else can still read it.
+  ///
+  /// - Returns: true when there is nothing more to truncate. Closing the file frees the rest.
   public func shrink(by bytes: Int) -> Bool {
     var status = stat()
-    // A hard link that somebody made is theirs.
-    guard fstat(descriptor, &status) == 0, status.st_nlink == 0, Int(status.st_size) > bytes
+    guard Self.canProveSoleUse(on: FileSystemKind(of: descriptor)),
+      fstat(descriptor, &status) == 0, status.st_nlink == 0, Int(status.st_size) > bytes,
+      !isOpenElsewhere
     else { return true }
     return ftruncate(descriptor, status.st_size - off_t(bytes)) != 0
+  }
+
+  /// Whether the kernel knows every name and every reader of a file. It does not on FUSE and
+  /// network file systems, and on overlayfs a mapping holds only the underlying file open.
+  private static func canProveSoleUse(on kind: FileSystemKind) -> Bool {
+    kind.hasCoherentHardLinks && kind != .overlay
+  }
+
+  /// A write lease is granted only if no other open file or mapping refers to the file (fcntl(2),
+  /// "Leases"). Any failure counts as a reader, such as `tar` making a backup.
+  private var isOpenElsewhere: Bool {
+    // Opening the file during the lease signals this process. SIGURG is ignored; SIGIO would kill.
+    guard fcntl(descriptor, Self.command.setSignal, SIGURG) == 0,
+      fcntl(descriptor, Self.command.setLease, F_WRLCK) == 0
+    else { return true }
+    return fcntl(descriptor, Self.command.setLease, F_UNLCK) != 0
   }
 
   /// `unlink`, but a large file is freed in slices by a thread that nobody waits for.
@@ -40,6 +61,7 @@ public final class UnlinkedFile: Sendable {
   public static func unlink(_ path: String, syncing directory: String? = nil) -> Int32 {
     var status = stat()
     guard lstat(path, &status) == 0, status.st_size > sliceBytes, status.st_nlink == 1,
+      canProveSoleUse(on: FileSystemKind(at: path)),
       Directory.freeBytes(at: path) ?? 0 >= roomBytesMin, let thread,
       case let descriptor = open(path, O_WRONLY | O_CLOEXEC), descriptor >= 0
     else { return Glibc.unlink(path) }
