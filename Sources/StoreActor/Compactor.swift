@@ -76,14 +76,17 @@ public struct CompactionSchedule: Sendable {
   /// What to compact at because space runs short: within the history that is to be kept, or, if none is, as
   /// little of it as will do.
   ///
+  /// - Parameter useful: see ``StoreSpace/usefulRevision``.
   /// - Returns: the revision, as ``tick(now:revision:mayCompact:)`` does.
   public mutating func makeRoom(
-    now: Instant, revision: Int64, compacted: Int64, shortage: StoreSpace.Shortage
+    now: Instant, revision: Int64, compacted: Int64, shortage: StoreSpace.Shortage, useful: Int64?
   ) -> Int64? {
-    guard shortage != .none, proposed == nil, now >= nextRoom else { return nil }
+    guard shortage != .none, let useful, useful > compacted, proposed == nil, now >= nextRoom
+    else { return nil }
     let target: Int64
     switch policy {
-    case .off: target = shortage == .here ? revision : revision - (revision - compacted) / 2
+    case .off:
+      target = shortage == .here ? revision : max(useful, revision - (revision - compacted) / 2)
     case .revisions(let kept): target = revision - kept
     case .periodic(let retention):
       guard samples.count > Int(clamping: retention.nanoseconds / interval.nanoseconds) else {
@@ -91,7 +94,7 @@ public struct CompactionSchedule: Sendable {
       }
       target = samples[0]
     }
-    guard target > compacted, target > 0 else { return nil }
+    guard target >= useful else { return nil }
     nextRoom = now + Self.roomInterval
     makesRoom = true
     proposed = target
@@ -163,7 +166,8 @@ public actor Compactor: InboxActor {
         host.compact(target, nil)
       } else if isLeader, !space.isCompacting,
         let target = schedule.makeRoom(
-          now: now, revision: revision, compacted: space.compactRevision, shortage: space.shortage)
+          now: now, revision: revision, compacted: space.compactRevision, shortage: space.shortage,
+          useful: space.usefulRevision)
       {
         host.compact(target, space)
       }

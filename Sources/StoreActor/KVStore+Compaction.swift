@@ -129,6 +129,11 @@ extension KVStore {
       compactionPauses = false
       return
     }
+    // Commits that found the disk full come first: they may remove records.
+    if retryCommitsAtTick != nil {
+      retryCommitsAtTick = ticks
+      retryCommits()
+    }
     seal()
     backendInbox.send(.defragment(id: id))
   }
@@ -139,6 +144,7 @@ extension KVStore {
     releaseHashReads()
     compactionCommit = nil
     quota.measuredBuffer = nil
+    quota.history = HistorySize()
     compactionBegan = (Instant.now, machine.kv.removedRecords)
     removedAtCommit = machine.kv.removedRecords
     reportedCompactRevision = machine.kv.finishedCompactRevision

@@ -8,8 +8,8 @@ import Glibc
 extension KVStore {
   /// The id under which the store's own defragmentations go: no caller has it.
   static let ownDefragment: UInt64 = 0
-  /// A few segments of the log: with less, the disk counts as full.
-  private static let diskBytesMin: Int64 = 256 << 20
+  /// Two WAL segments: with less free space, the disk counts as full.
+  private static let diskBytesMin: Int64 = 128 << 20
   private static let ticksBetweenLooks = 10
 
   /// What puts have added to the store so far.
@@ -22,13 +22,25 @@ extension KVStore {
 
   /// Called with every tick.
   func lookAtSpace() {
-    quota.observe(
-      used: usedBytes, isCompacting: compactionUnderWay || quota.measuredBuffer != nil, now: clock()
-    )
+    observeQuota()
     reclaim()
-    guard ticks % Self.ticksBetweenLooks == 0 else { return }
-    if machine.alarms.contains(.nospace) { quota.diskHasRoom = diskHasRoom(for: Self.diskBytesMin) }
-    giveBackSpace()
+    if ticks % Self.ticksBetweenLooks == 0 { giveBackSpace() }
+  }
+
+  private func observeQuota() {
+    guard quota.policy == .auto else { return }
+    var alarm = SpaceQuota.Alarm.none
+    if machine.alarms.contains(.nospace) {
+      alarm = machine.alarms.alarms.hasNoSpace(of: machine.settings.member) ? .own : .other
+      quota.diskShortfall = max(0, Self.diskBytesMin - freeDiskBytes)
+    }
+    guard let quotaBytes = quota.bytes else { return }
+    quota.history.observe(
+      superseded: Int64(machine.kv.index.supersededBytes), revision: machine.kv.currentRevision,
+      compacted: machine.kv.compactRevision, precision: quotaBytes / 200)
+    quota.observe(
+      used: usedBytes, alarm: alarm,
+      isCompacting: compactionUnderWay || quota.measuredBuffer != nil, now: clock())
   }
 
   /// Bytes that count for the quota.
@@ -47,11 +59,11 @@ extension KVStore {
       policy: quota.policy, usedBytes: used, quotaBytes: quota.bytes,
       leftBytes: quota.left(used: used), keptBytes: quota.keptBytes,
       shortage: quota.shortage(used: used, isUnderAlarm: machine.alarms.contains(.nospace)),
-      compactRevision: machine.kv.compactRevision,
+      usefulRevision: quota.usefulRevision, compactRevision: machine.kv.compactRevision,
       isCompacting: quota.measuredBuffer != nil
         || machine.kv.finishedCompactRevision < machine.kv.compactRevision,
       alarmIsRaised: machine.alarms.alarms.hasNoSpace(of: machine.settings.member),
-      diskHasRoom: quota.diskHasRoom)
+      diskHasRoom: quota.diskShortfall == 0)
   }
 
   // MARK: - What a compaction wins
@@ -82,8 +94,11 @@ extension KVStore {
     let (size, used) = (Int64(backend.sizeBytes), Int64(backend.sizeInUseBytes))
     let members = machine.membership.members.map(\.id).sorted()
     let position = members.firstIndex(of: machine.settings.member) ?? 0
+    // Under the alarm no writes need space, and the copy may also use the store's reserve.
+    let margin =
+      machine.alarms.contains(.nospace) ? -Int64(DiskReserve.bytesMax) : Self.diskBytesMin
     guard freeSpace.isDue(fileBytes: size, usedBytes: used, position: position, now: clock()),
-      diskHasRoom(for: used + Self.diskBytesMin)
+      freeDiskBytes >= used + margin
     else { return }
     givesBackSpace = true
     host.measured(.givesBackSpace(freeBytes: size - used, sizeBytes: size))
@@ -95,10 +110,8 @@ extension KVStore {
     freeSpace.ended(succeeded: error == nil, now: clock())
   }
 
-  /// True if it cannot be told.
-  private func diskHasRoom(for bytes: Int64) -> Bool {
-    Directory.freeBytes(at: backend.directory) ?? .max >= bytes
-  }
+  /// Unlimited if the file system does not report it.
+  private var freeDiskBytes: Int64 { Directory.freeBytes(at: backend.directory) ?? .max }
 }
 
 extension ApplyCounts {

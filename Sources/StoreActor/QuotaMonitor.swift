@@ -118,8 +118,8 @@ extension SpacePolicy {
 }
 
 extension StoreSpace {
-  /// Well below what raised the alarm, so that the next write does not raise it again.
   fileprivate var hasRoomAgain: Bool {
-    policy == .auto && alarmIsRaised && diskHasRoom && usedBytes < (quotaBytes ?? .max) / 10 * 9
+    policy == .auto && alarmIsRaised && diskHasRoom
+      && usedBytes < SpaceQuota.alarmClearsBelow(quotaBytes ?? .max)
   }
 }

@@ -21,6 +21,8 @@ public struct StoreSpace: Equatable, Sendable {
   public var keptBytes: Int64
   /// History should go, and how much of it.
   public var shortage: Shortage
+  /// The earliest revision at which a compaction frees enough to help; nil if none does.
+  public var usefulRevision: Int64?
   /// Everything up to here is compacted.
   public var compactRevision: Int64
   /// What that removes is not all gone from the file.
@@ -41,10 +43,16 @@ public struct StoreSpace: Equatable, Sendable {
 
 /// Decides how much may be written. A value; every member asks its own.
 ///
-/// Under ``SpacePolicy/auto`` a store that reaches its quota may grow beyond it while a compaction can win
-/// room, up to a ceiling. The quota is firm once two in a row had to leave too much, or once none has come for
-/// ``patience``: history is to be kept, or who leads does not compact.
+/// Under ``SpacePolicy/auto`` a store may grow beyond its quota, up to a ceiling, while a compaction
+/// can free space. The quota becomes firm when there is no history, when two compactions in a row
+/// left too much, or when none came within ``patience`` (because history is to be retained, or the
+/// leader does not compact).
 struct SpaceQuota: Sendable {
+  /// Which member has raised the NOSPACE alarm.
+  enum Alarm {
+    case none, own, other
+  }
+
   static let patience: Duration = .seconds(5)
   private static let slackBytesMin: Int64 = 64 << 20
 
@@ -54,7 +62,11 @@ struct SpaceQuota: Sendable {
   private(set) var keptBytes: Int64 = 0
   /// The last buffer of a compaction whose gain can be told once that is in the file.
   var measuredBuffer: UInt64?
-  var diskHasRoom = true
+  /// How much more free disk space is needed before an alarm can be cleared.
+  var diskShortfall: Int64 = 0
+  var history = HistorySize()
+  /// See ``StoreSpace/usefulRevision``.
+  private(set) var usefulRevision: Int64?
   /// The quota is reached since then, or since a compaction was last at work.
   private var reachedAt: Instant?
   /// Compactions since then that did not help. The first may have begun when half of the history was enough.
@@ -84,12 +96,44 @@ struct SpaceQuota: Sendable {
     return used >= max(quota / 10 * 8, (keptBytes + quota) / 2) ? .near : .none
   }
 
-  /// Looks at the store now and then.
-  mutating func observe(used: Int64, isCompacting: Bool, now: Instant) {
-    guard let quota = bytes, used >= quota else {
+  /// The usage below which the alarm is cleared, so that the next write does not raise it again.
+  static func alarmClearsBelow(_ quota: Int64) -> Int64 { quota / 10 * 9 }
+
+  /// History is compacted in portions of at least this size. Otherwise live data near the quota
+  /// would cause a compaction after every few writes.
+  private static func portion(_ quota: Int64) -> Int64 { quota / 20 }
+
+  /// How much a compaction has to free to be worth the loss of history.
+  private func usefulGain(used: Int64, quota: Int64, alarm: Alarm) -> Int64? {
+    let excess = used - Self.alarmClearsBelow(quota) + 1
+    let toClearAlarm: Int64? =
+      switch alarm {
+      case .none: nil
+      case _ where excess > 0: excess
+      case .own: diskShortfall > 0 ? diskShortfall : nil
+      // The other member's quota and disk are unknown.
+      case .other: max(used / 10, 1 << 20)
+      }
+    guard shortage(used: used, isUnderAlarm: false) != .none else { return toClearAlarm }
+    // Before writes are refused, any gain is worth trying.
+    if alarm == .none, reachedAt != nil, !isFirm { return 1 }
+    return min(Self.portion(quota), toClearAlarm ?? .max)
+  }
+
+  /// Looks at the store now and then, after ``history`` was brought up to date.
+  mutating func observe(used: Int64, alarm: Alarm = .none, isCompacting: Bool, now: Instant) {
+    guard let quota = bytes, policy == .auto else { return }
+    defer {
+      usefulRevision = usefulGain(used: used, quota: quota, alarm: alarm)
+        .flatMap(history.revision(freeing:))
+    }
+    // History that is too small to be compacted yet does not count.
+    let historyBytes = history.bytes
+    guard used - min(historyBytes, Self.portion(quota)) >= quota else {
       (reachedAt, fruitless, isFirm) = (nil, 0, false)
       return
     }
+    if historyBytes == 0, !isCompacting { isFirm = true }
     if let reachedAt, !isCompacting {
       if now - reachedAt >= Self.patience { isFirm = true }
     } else {

@@ -139,34 +139,52 @@ struct CompactionScheduleTests {
     run(&schedule, [Row(0, 5), Row(100 * Self.hour, 500)])
   }
 
+  @Test func historyStaysUnlessACompactionFreesEnough() {
+    var off = CompactionSchedule(policy: .off, now: 0)
+    #expect(off.makeRoom(now: 0, revision: 100, compacted: 0, shortage: .here, useful: nil) == nil)
+    #expect(off.makeRoom(now: 0, revision: 100, compacted: 0, shortage: .near, useful: 90) == 90)
+    var kept = CompactionSchedule(policy: .revisions(30), now: 0)
+    #expect(kept.makeRoom(now: 0, revision: 100, compacted: 0, shortage: .here, useful: 71) == nil)
+  }
+
   @Test func roomIsMadeWithinTheRetention() {
     var off = CompactionSchedule(policy: .off, now: 0)
-    #expect(off.makeRoom(now: 0, revision: 100, compacted: 0, shortage: .none) == nil)
-    #expect(off.makeRoom(now: 0, revision: 100, compacted: 20, shortage: .near) == 60)
+    #expect(off.makeRoom(now: 0, revision: 100, compacted: 0, shortage: .none, useful: 1) == nil)
+    #expect(off.makeRoom(now: 0, revision: 100, compacted: 20, shortage: .near, useful: 21) == 60)
     #expect(
-      off.makeRoom(now: .at(Self.second), revision: 100, compacted: 20, shortage: .near) == nil)
+      off.makeRoom(now: .at(Self.second), revision: 100, compacted: 20, shortage: .near, useful: 21)
+        == nil)
     off.finished(now: .at(Self.second), succeeded: true)
     #expect(
-      off.makeRoom(now: .at(Self.second), revision: 110, compacted: 60, shortage: .here) == 110)
+      off.makeRoom(now: .at(Self.second), revision: 110, compacted: 60, shortage: .here, useful: 61)
+        == 110)
     off.finished(now: .at(Self.second), succeeded: false)
     #expect(
-      off.makeRoom(now: .at(2 * Self.second), revision: 120, compacted: 60, shortage: .here) == nil)
+      off.makeRoom(
+        now: .at(2 * Self.second), revision: 120, compacted: 60, shortage: .here, useful: 61) == nil
+    )
     #expect(
-      off.makeRoom(now: .at(7 * Self.second), revision: 120, compacted: 120, shortage: .here) == nil
+      off.makeRoom(
+        now: .at(7 * Self.second), revision: 120, compacted: 120, shortage: .here, useful: 121)
+        == nil
     )
 
     var revisions = CompactionSchedule(policy: .revisions(30), now: 0)
-    #expect(revisions.makeRoom(now: 0, revision: 100, compacted: 80, shortage: .here) == nil)
-    #expect(revisions.makeRoom(now: 0, revision: 100, compacted: 0, shortage: .near) == 70)
+    #expect(
+      revisions.makeRoom(now: 0, revision: 100, compacted: 80, shortage: .here, useful: 81) == nil)
+    #expect(
+      revisions.makeRoom(now: 0, revision: 100, compacted: 0, shortage: .near, useful: 1) == 70)
 
     var periodic = CompactionSchedule(policy: .periodic(retention: .nanoseconds(Self.hour)), now: 0)
     run(&periodic, (0..<10).map { Row(UInt64($0) * 6 * Self.minute, Int64($0) + 1) })
     #expect(
-      periodic.makeRoom(now: .at(55 * Self.minute), revision: 99, compacted: 0, shortage: .here)
+      periodic.makeRoom(
+        now: .at(55 * Self.minute), revision: 99, compacted: 0, shortage: .here, useful: 1)
         == nil)
     run(&periodic, [Row(60 * Self.minute, 11, 1), Row(66 * Self.minute, 12)])
     #expect(
-      periodic.makeRoom(now: .at(67 * Self.minute), revision: 99, compacted: 1, shortage: .here)
+      periodic.makeRoom(
+        now: .at(67 * Self.minute), revision: 99, compacted: 1, shortage: .here, useful: 2)
         == 2)
     periodic.finished(now: .at(67 * Self.minute), succeeded: true)
     // The schedule goes on as if there had been none.

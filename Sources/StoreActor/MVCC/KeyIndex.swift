@@ -64,6 +64,12 @@ public struct KeyIndex: Sendable {
   /// Keys the index holds, those included that are deleted but still have history.
   public internal(set) var knownCount = 0
 
+  /// Roughly the stored size of all records that were ever overwritten or deleted in this index.
+  /// A compaction does not lower it.
+  private(set) var supersededBytes = 0
+  /// A record's revision key and its share of an LMDB page.
+  private static let recordOverhead = 32
+
   public init() {}
 
   // MARK: - Points
@@ -142,6 +148,9 @@ public struct KeyIndex: Sendable {
     let leaf = Int(location.leaf)
     var (entry, old) = (new, entry(at: location))
     precondition(old.latest.revision < new.latest.revision, "changes of a key must come in order")
+    // A tombstone holds only the key, and becomes history together with the record that it ends.
+    if old.isLive { supersededBytes += Int(old.recordBytes) + Self.recordOverhead }
+    if !new.isLive { supersededBytes += key.count + Self.recordOverhead }
     if !old.previous.isNone {
       if old.history >= 0 {
         histories[Int(old.history)].append(old.previous)

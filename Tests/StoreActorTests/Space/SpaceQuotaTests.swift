@@ -9,8 +9,35 @@ struct SpaceQuotaTests {
   private static let quota: Int64 = 1_000 << 20
   private static let second: UInt64 = 1_000_000_000
 
-  private func quota(_ policy: SpacePolicy) -> SpaceQuota {
-    SpaceQuota(policy: policy, bytes: Self.quota)
+  /// - Parameter history: bytes, spread over revisions 1 to 100.
+  private func quota(_ policy: SpacePolicy, history: Int64 = 1) -> SpaceQuota {
+    var quota = SpaceQuota(policy: policy, bytes: Self.quota)
+    quota.history.observe(superseded: history, revision: 100, compacted: -1, precision: 1)
+    return quota
+  }
+
+  private func usefulRevision(
+    usedMiB: Int64, historyMiB: Int64, _ alarm: SpaceQuota.Alarm, diskLacksMiB: Int64 = 0
+  ) -> Int64? {
+    var quota = quota(.auto, history: historyMiB << 20)
+    quota.diskShortfall = diskLacksMiB << 20
+    quota.observe(used: usedMiB << 20, alarm: alarm, isCompacting: false, now: 0)
+    return quota.usefulRevision
+  }
+
+  @Test func anAlarmCostsHistoryOnlyIfThatClearsIt() {
+    #expect(usefulRevision(usedMiB: 300, historyMiB: 200, .own) == nil, "the WAL's disk is full")
+    #expect(usefulRevision(usedMiB: 30, historyMiB: 20, .own, diskLacksMiB: 100) == nil)
+    #expect(usefulRevision(usedMiB: 300, historyMiB: 200, .own, diskLacksMiB: 100) == 50)
+    #expect(usefulRevision(usedMiB: 300, historyMiB: 2, .other) == nil)
+    #expect(usefulRevision(usedMiB: 990, historyMiB: 20, .own) == nil)
+    #expect(usefulRevision(usedMiB: 910, historyMiB: 20, .own) != nil)
+  }
+
+  @Test func withoutHistoryTheQuotaIsFirmAtOnce() {
+    var quota = quota(.auto, history: 0)
+    quota.observe(used: Self.quota, isCompacting: false, now: 0)
+    #expect(quota.left(used: Self.quota) == 0)
   }
 
   @Test func anOperatorsQuotaIsFirm() {
@@ -52,11 +79,12 @@ struct SpaceQuotaTests {
 
   @Test func withoutACompactionTheQuotaIsFirmSoon() throws {
     var quota = quota(.auto)
-    quota.observe(used: Self.quota, isCompacting: false, now: .at(Self.second))
-    quota.observe(used: Self.quota, isCompacting: false, now: .at(5 * Self.second))
-    #expect(try #require(quota.left(used: Self.quota)) > 0)
-    quota.observe(used: Self.quota, isCompacting: false, now: .at(6 * Self.second))
-    #expect(quota.left(used: Self.quota) == 0)
+    let used = Self.quota + 1
+    quota.observe(used: used, isCompacting: false, now: .at(Self.second))
+    quota.observe(used: used, isCompacting: false, now: .at(5 * Self.second))
+    #expect(try #require(quota.left(used: used)) > 0)
+    quota.observe(used: used, isCompacting: false, now: .at(6 * Self.second))
+    #expect(quota.left(used: used) == -1)
   }
 
   /// Minutes after the start at which space is to be given back, of those asked about.

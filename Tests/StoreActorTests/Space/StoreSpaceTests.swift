@@ -23,7 +23,7 @@ struct StoreSpaceTests {
     guard !status.space.isCompacting else { return }
     let target = schedule.makeRoom(
       now: .at(harness.now), revision: status.revision, compacted: status.space.compactRevision,
-      shortage: status.space.shortage)
+      shortage: status.space.shortage, useful: status.space.usefulRevision)
     guard let target else { return }
     try harness.apply(.compaction, Etcdserverpb_CompactionRequest.with { $0.revision = target })
     schedule.finished(now: .at(harness.now), succeeded: true)
@@ -50,6 +50,22 @@ struct StoreSpaceTests {
     #expect(space.compactRevision < harness.store.status.revision - 5)
   }
 
+  @Test func liveDataNearTheQuotaCausesFewCompactions() throws {
+    let harness = try StoreHarness(quotaBytes: Self.quota)
+    var schedule = CompactionSchedule(policy: .off, now: 0)
+    for number in 0..<40 { try harness.put("key\(number)", Self.value) }
+    var compactRevisions: Set<Int64> = []
+    // Twice the twentieth of the quota that is worth a compaction.
+    for _ in 0..<100 {
+      let id = try harness.put("changing", String(Self.value.prefix(4_500)))
+      harness.settle()
+      #expect(harness.failure(id) == nil)
+      try tick(harness, &schedule)
+      compactRevisions.insert(harness.store.status.space.compactRevision)
+    }
+    #expect((2...4).contains(compactRevisions.count))
+  }
+
   @Test func whatLivesFillsTheQuotaAndLeavesRoomWhenItGoes() throws {
     let harness = try StoreHarness(quotaBytes: Self.quota)
     var schedule = CompactionSchedule(policy: .off, now: 0)
@@ -61,7 +77,6 @@ struct StoreSpaceTests {
       stored += 1
       try tick(harness, &schedule)
     }
-    // Two compactions have to show that nothing helps.
     #expect(stored >= 35 && stored < 60)
     let alarm = Etcdserverpb_AlarmRequest.with {
       $0.action = .activate
