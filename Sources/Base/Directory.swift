@@ -2,11 +2,15 @@ internal import Glibc
 
 /// What lies in a directory.
 public enum Directory {
-  /// What anybody may still write to the file system of `path`.
-  public static func freeBytes(at path: String) -> Int64? {
+  /// The free space of the file system that holds `path`.
+  ///
+  /// - Parameter includingReserved: also counts the blocks that only root may use.
+  public static func freeBytes(at path: String, includingReserved: Bool = false) -> Int64? {
     var disk = statvfs()
-    guard statvfs(path, &disk) == 0 else { return nil }
-    return Int64(clamping: UInt64(disk.f_bavail) * UInt64(disk.f_frsize))
+    // Some FUSE file systems report zero for every figure.
+    guard statvfs(path, &disk) == 0, disk.f_blocks > 0 else { return nil }
+    let blocks = includingReserved ? disk.f_bfree : disk.f_bavail
+    return Int64(clamping: UInt64(blocks) * UInt64(disk.f_frsize))
   }
 
   /// The names in it, sorted.

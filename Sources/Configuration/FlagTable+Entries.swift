@@ -47,6 +47,10 @@ extension FlagTable {
         + "alarm, as in etcd. 'auto': the member does both automatically."
     ),
     FlagSpec(
+      "share-wal-files", .bool, default: "true",
+      "Write large values only once, by hard-linking WAL segments and received snapshots into the "
+        + "store. Applies only on ext4, XFS, btrfs, tmpfs and overlayfs."),
+    FlagSpec(
       "backend-bbolt-freelist-type", .text, "Freelist type of bbolt, etcd's storage engine.",
       support: .accepted),
     FlagSpec(

@@ -69,6 +69,8 @@ public struct MemberConfiguration: Sendable {
   /// Log segments kept; 0 keeps all.
   public var maxWALs: Int
   public var unsafeNoFsync: Bool
+  /// Whether the store may hard-link WAL segments and received snapshots.
+  public var sharesFiles: Bool
 
   // Store
   /// Bytes. Negative: no quota. Never 0.
@@ -189,6 +191,7 @@ extension MemberConfiguration {
     snapshotCatchupEntries = values.unsigned("snapshot-catchup-entries").orDefault(5_000)
     maxWALs = Int(clamping: values.unsigned("max-wals"))
     unsafeNoFsync = values.bool("unsafe-no-fsync")
+    sharesFiles = values.bool("share-wal-files")
     quotaBackendBytes = values.signed("quota-backend-bytes").orDefault(2_147_483_648)
     makesRoom = values.text("space-policy") == "auto"
     backendBatchInterval = values.duration("backend-batch-interval").orDefault(.milliseconds(500))

@@ -13,6 +13,8 @@ public actor LogWriter {
   private static let sliceBytes = 256 << 10
   /// Between two marks of how far the log is synced, while it is written all the time.
   private static let markInterval: Duration = .milliseconds(50)
+  /// Between two checks of the free disk space, while the log is written.
+  private static let diskCheckInterval: Duration = .milliseconds(50)
 
   /// Room that is left when the alarm is raised: enough for what operators do to make more.
   private static let reserveBytes = 16 << 20
@@ -41,6 +43,7 @@ public actor LogWriter {
   /// What has to be done, and told, once everything appended is written.
   private var due = Due()
   private var markedAt: Instant = .zero
+  private var diskCheckedAt: Instant = .zero
   private var isPreparing = false
   private var isClosed = false
 
@@ -112,6 +115,7 @@ public actor LogWriter {
       }
       host.lacksRoom(waiting: log.pendingBytes, error)
     }
+    freeNearlyFullDisk()
     prepareRoom()
   }
 
@@ -165,13 +169,21 @@ public actor LogWriter {
     } catch {
       // A full disk is no end yet: the tail has room, and goes on to grow if it must.
       guard error.isRefusalForSpace else { return host.failed(error) }
-      if reuseOldSegment() { return prepareSoon() }
+      if removeReleasedSegments() { return prepareSoon() }
       if log.preparedBytes < Self.reserveBytes { host.lacksRoom(waiting: 0, error) }
     }
   }
 
-  /// Of segments that are only kept for reference, the oldest becomes the next one.
-  private func reuseOldSegment() -> Bool {
+  /// The store cannot free the space of compacted values while the WAL has a link to their files.
+  private func freeNearlyFullDisk() {
+    let now = Instant.now
+    guard now - diskCheckedAt >= Self.diskCheckInterval else { return }
+    diskCheckedAt = now
+    if log.isDiskNearlyFull { _ = removeReleasedSegments() }
+  }
+
+  /// Removes the segments that are only kept because of `--max-wals`. False if there are none.
+  private func removeReleasedSegments() -> Bool {
     guard segmentsKept > 0 else { return false }
     do throws(WALError) { return try log.purge(keep: 1) > 0 } catch {
       if !error.isRefusalForSpace { host.failed(error) }

@@ -87,16 +87,12 @@ public actor BackendWriter: InboxActor {
       }
       host.report(.pinned(id: id, result))
     case .install(let path):
-      // It leaves a file without free space, which is what was asked for.
-      for id in defragmenting + defragmentNext { host.report(.defragmented(id: id, nil)) }
-      if !defragmenting.isEmpty { reportEnd(nil) }
-      defragmenting = []
-      defragmentNext = []
       host.report(
         .installed(
           Result { () throws(BackendError) in
             try ReceivedStore.install(path, into: backend)
           }))
+      if !defragmenting.isEmpty { restartDefragment() }
     case .reclaim: if !reclaims { reclaim() }
     case .continueReclaim: reclaim()
     case .hash(let id):
@@ -115,6 +111,17 @@ public actor BackendWriter: InboxActor {
     do throws(BackendError) {
       try backend.beginDefragment()
       inbox.send(.continueDefragment)
+    } catch {
+      endDefragment(error)
+    }
+  }
+
+  /// An installed snapshot cancels the copy, and may itself hold compacted values. The next slice
+  /// is already scheduled.
+  private func restartDefragment() {
+    do throws(BackendError) {
+      try backend.cancelDefragment()
+      try backend.beginDefragment()
     } catch {
       endDefragment(error)
     }

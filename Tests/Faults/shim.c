@@ -293,7 +293,8 @@ static int opened(int folder, const char *path, int flags, mode_t mode) {
   int file = (int)syscall(SYS_openat, folder, path, flags, mode);
   if (file >= 0 && file < 65536) {
     kinds[file] = 0;
-    if (is_ours(path) && fstat(file, &info) == 0) {
+    /* A file without a name does not outlast its process. */
+    if (is_ours(path) && (flags & O_TMPFILE) != O_TMPFILE && fstat(file, &info) == 0) {
       kinds[file] = S_ISDIR(info.st_mode) ? FOLDER : flags & O_DSYNC ? SYNCHRONOUS : TRACKED;
       if (creates) note('C', 0, path, info.st_ino, 0, 0, 0, NULL, 0);
       if (exists && flags & O_TRUNC) note('T', 0, NULL, info.st_ino, 0, 0, 0, NULL, 0);

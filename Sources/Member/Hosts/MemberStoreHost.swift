@@ -27,6 +27,8 @@ final class MemberStoreHost: StoreHost {
   private let measures: StoreMeasures
   private let log: EtcdLogger
   private let fatal: FatalExit
+  private let storedIndex: Atomic<LogIndex>
+  private let snapshotDirectory: String
   /// Nobody waits for what the store proposes, so its ids carry no member's bits that anybody looks for.
   private let ids: Mutex<RequestIDGenerator>
 
@@ -51,6 +53,8 @@ final class MemberStoreHost: StoreHost {
     measures = StoreMeasures(wiring)
     log = wiring.log
     fatal = wiring.fatal
+    storedIndex = Atomic(wiring.storage.applied)
+    snapshotDirectory = wiring.snapshotDirectory
     ids = Mutex(RequestIDGenerator(member: ~wiring.storage.member, startedAt: .zero))
   }
 
@@ -77,7 +81,10 @@ final class MemberStoreHost: StoreHost {
     raft.send(.configurationApplied(change, index: index))
   }
 
-  func stored(_ index: LogIndex) { raft.send(.stored(index)) }
+  func stored(_ index: LogIndex) {
+    storedIndex.store(index, ordering: .relaxed)
+    raft.send(.stored(index))
+  }
 
   func snapshotMade(_ member: MemberID, _ made: (snapshot: Snapshot, body: any SnapshotBody)?) {
     if let made { peers.submit(.snapshotBody(to: member, made.body)) }
@@ -135,7 +142,13 @@ final class MemberStoreHost: StoreHost {
 
   func compactionFinished(_ compaction: FinishedCompaction) { measures.finished(compaction) }
 
-  func measured(_ measure: StoreMeasure) { measures.add(measure) }
+  func measured(_ measure: StoreMeasure) {
+    if case .defragmentationBegan = measure {
+      let stored = storedIndex.load(ordering: .relaxed)
+      ReceivedStore.removeOvertaken(in: snapshotDirectory, stored: stored)
+    }
+    measures.add(measure)
+  }
 
   func applyTook(
     _ kind: InternalRequestEnvelope.Kind, _ succeeded: Bool, _ took: Duration

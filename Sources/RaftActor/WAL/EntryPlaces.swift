@@ -3,8 +3,8 @@ import Synchronization
 
 /// Where the log has written the data of long entries, so that the store need not write their values again.
 ///
-/// The log adds to it once they are durable. Who wants to keep a segment gives it a second name (a hard link), and
-/// asks again afterwards: the log forgets a place before it looks for such names, and reuses no file that has one.
+/// The WAL adds places once they are durable. The store keeps a segment by making a hard link to
+/// it. That is safe because the WAL only ever appends to a segment or unlinks it.
 public final class EntryPlaces: Sendable {
   public struct Place: Equatable, Sendable {
     public let index: LogIndex
@@ -17,29 +17,43 @@ public final class EntryPlaces: Sendable {
   /// Below this, to refer to a value costs much of what it saves.
   public static let longBytes = 512
 
-  /// By ascending index.
-  private let places = Mutex<[Place]>([])
+  private struct State {
+    /// By ascending index.
+    var places: [Place] = []
+    var acceptsPlaces = true
+  }
+
+  private let state = Mutex(State())
 
   public init() {}
 
   /// Ascending. Entries that a later leader has replaced may be among them: the term tells.
   public func places(through index: LogIndex) -> [Place] {
-    places.withLock { Array($0.prefix { $0.index <= index }) }
+    state.withLock { Array($0.places.prefix { $0.index <= index }) }
   }
-
-  public func contains(_ place: Place) -> Bool { places.withLock { $0.contains(place) } }
 
   public func forget(through index: LogIndex) {
-    places.withLock { $0.removeFirst($0.prefix { $0.index <= index }.count) }
+    state.withLock { $0.places.removeFirst($0.places.prefix { $0.index <= index }.count) }
   }
 
+  /// Offers no more places in the segments that exist now. They may hold values that the store has
+  /// erased, which a hard link would bring back into its directory.
+  public func excludeExistingSegments() {
+    state.withLock { $0 = State(acceptsPlaces: false) }
+  }
+
+  func segmentBegan() { state.withLock { $0.acceptsPlaces = true } }
+
   /// - Parameter written: in the order of the log.
-  func add(_ written: [Place]) {
-    places.withLock { places in
+  /// - Returns: false if their segment is excluded.
+  func add(_ written: [Place]) -> Bool {
+    state.withLock { state in
+      guard state.acceptsPlaces else { return false }
       for place in written {
-        while let last = places.last, last.index >= place.index { places.removeLast() }
-        places.append(place)
+        while let last = state.places.last, last.index >= place.index { state.places.removeLast() }
+        state.places.append(place)
       }
+      return true
     }
   }
 }

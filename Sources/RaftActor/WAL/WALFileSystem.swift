@@ -48,8 +48,11 @@ public protocol WALFileSystem {
   func lock(_ file: Int32) throws(SystemError) -> Bool
 
   func exists(_ path: String) -> Bool
-  /// Whether there is a hard link to the file, or may be.
+  /// Whether the link count shows a hard link to the file. Some file systems always report 1, so
+  /// false does not prove that a file's content may be destroyed.
   func hasOtherName(_ path: String) -> Bool
+  /// How much this process may still write to the disk of `directory`; nil if that is unknown.
+  func freeBytes(_ directory: String) -> Int?
   /// Names in a directory, in any order.
   func list(_ directory: String) throws(SystemError) -> [String]
   /// Makes a directory and all above it, durably; one that exists is no error, and its name is made
@@ -63,6 +66,7 @@ public protocol WALFileSystem {
 
 extension WALFileSystem {
   public func endOfData(_ file: Int32) -> Int? { nil }
+  public func freeBytes(_ directory: String) -> Int? { nil }
 }
 
 /// The machine's own files.
@@ -153,6 +157,10 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
   public func hasOtherName(_ path: String) -> Bool {
     var information = stat()
     return stat(path, &information) != 0 || information.st_nlink > 1
+  }
+
+  public func freeBytes(_ directory: String) -> Int? {
+    Directory.freeBytes(at: directory, includingReserved: geteuid() == 0).map { Int($0) }
   }
 
   public func list(_ directory: String) throws(SystemError) -> [String] {

@@ -48,11 +48,28 @@ extension WriteAheadLog {
     isNextSegmentReady ? options.fileBytes : max(0, room.reserved - position)
   }
 
+  /// Whether the disk is known to have no space for another segment.
+  public var isDiskNearlyFull: Bool {
+    storage.files.freeBytes(directory) ?? .max < options.fileBytes
+  }
+
+  /// A partly prepared segment is of no use, and would take the last free blocks, which the store
+  /// needs in order to free more. So on a full disk it is removed until a whole one fits.
   func prepareNext(sliceBytes: Int) throws(WALError) -> Bool {
-    if next == nil { try openNext() }
-    guard var next else { return false }
-    defer { self.next = next }
-    return try prepare(&next.room, next.file, next.path, from: 0, sliceBytes: sliceBytes)
+    if let nextRefusal, isDiskNearlyFull { throw nextRefusal }
+    nextRefusal = nil
+    do throws(WALError) {
+      if next == nil { try openNext() }
+      guard var next else { return false }
+      defer { self.next = next }
+      return try prepare(&next.room, next.file, next.path, from: 0, sliceBytes: sliceBytes)
+    } catch {
+      if error.isRefusalForSpace, isDiskNearlyFull {
+        try removeNext()
+        nextRefusal = error
+      }
+      throw error
+    }
   }
 
   /// Never touches what is written already, which ends at `position`.

@@ -1,6 +1,6 @@
 public import ApusBase
 
-// A segment's life: prepared, tail, sealed, released, prepared again or removed.
+// A segment's life: prepared, tail, sealed, released, removed.
 extension WriteAheadLog {
   /// Lets go of segments that hold nothing behind `index`, the index of a durable snapshot.
   public func release(through index: LogIndex) {
@@ -16,18 +16,16 @@ extension WriteAheadLog {
     }
   }
 
-  /// Removes the oldest released segments while more than `keep` exist. One of them becomes the
-  /// next segment if none is being prepared, unless somebody else has a name for it.
+  /// Removes the oldest released segments while more than `keep` exist.
+  ///
+  /// Their files are never reused, because the store or a backup may have a hard link to one, or
+  /// have it open.
   /// - Returns: how many are gone.
   public func purge(keep: Int) throws(WALError) -> Int {
     try guarded { () throws(WALError) in
       var gone = 0
       while segments.count > max(keep, 1), let oldest = segments.first, oldest.file == nil {
-        if next == nil, !storage.files.hasOtherName(oldest.path) {
-          try recycle(oldest.path)
-        } else {
-          try storage.remove(oldest.path)
-        }
+        try storage.remove(oldest.path)
         segments.removeFirst()
         gone += 1
       }
@@ -57,13 +55,14 @@ extension WriteAheadLog {
     try syncTail()
     try writeDueMark()
     closeDirectTail()
-    isTailShared = false
+    (isTailShared, isTailExcluded) = (false, false)
     let name = WALSegmentName(sequence: old.name.sequence + 1, firstIndex: lastIndex + 1)
     let start = try writeSegmentStart(to: next.file, next.path)
     let segment = Segment(name, in: directory, file: next.file)
     try storage.rename(next.path, to: segment.path)
     try storage.syncDirectory(directory)
     segments.append(segment)
+    places?.segmentBegan()
     self.next = nil
     position = start
     room = next.room
@@ -76,17 +75,11 @@ extension WriteAheadLog {
   /// etcd's names for a segment in preparation; its tools overlook them.
   static func nextName(after name: WALSegmentName) -> String { "\((name.sequence + 1) % 2).tmp" }
 
-  /// Makes an old segment the next one. Its name is gone for good before its content is.
-  private func recycle(_ path: String) throws(WALError) {
-    try storage.rename(path, to: nextPath)
-    try storage.syncDirectory(directory)
-    try openNext()
-  }
-
-  /// A file that is there, from an earlier segment or an ended process, keeps its room on the disk: its
-  /// content goes when it is prepared.
+  /// A file that an earlier process prepared is reused, because a full disk has no space for
+  /// another. Not so if it has a hard link: in a copy of the directory it may be a segment by now.
   func openNext() throws(WALError) {
     let path = nextPath
+    if storage.files.exists(path), storage.files.hasOtherName(path) { try storage.remove(path) }
     let file = try Self.lockedFile(path, storage, create: true, directory: directory)
     next = NextSegment(path: path, file: file)
     let size = try storage.attempt("stat", path) { () throws(SystemError) in
@@ -98,5 +91,11 @@ extension WriteAheadLog {
         try storage.files.truncate(file, to: limit)
       }
     }
+  }
+
+  func removeNext() throws(WALError) {
+    guard let next = next.take() else { return }
+    storage.files.close(next.file)
+    try storage.remove(next.path)
   }
 }

@@ -15,18 +15,23 @@ extension WriteAheadLog {
   func sharePlaces() {
     unsharedWrites += 1
     guard !pendingPlaces.isEmpty else { return }
-    if sharesPending {
-      isTailShared = true
-      unsharedWrites = 0
-      places?.add(pendingPlaces)
+    if sharesPending, let places {
+      if places.add(pendingPlaces) {
+        isTailShared = true
+        unsharedWrites = 0
+      } else {
+        isTailExcluded = true
+      }
     }
     pendingPlaces.removeAll(keepingCapacity: true)
     pendingLongBytes = 0
   }
 
-  /// Small writes are a tenth quicker past the page cache, which takes a segment that is not shared.
-  var wantsOwnSegment: Bool {
-    isTailShared && unsharedWrites >= options.unsharedWritesMax && isNextSegmentReady
+  /// Whether to start the next segment early: for large values, if the store will not link this
+  /// one; for small writes, which are 10 % faster with O_DIRECT, if the store has linked it.
+  var wantsNewSegment: Bool {
+    (isTailExcluded || (isTailShared && unsharedWrites >= options.unsharedWritesMax))
+      && isNextSegmentReady
   }
 
   var sharesPending: Bool { pendingLongBytes >= options.sharedBytesMin }

@@ -61,6 +61,8 @@ public final class WriteAheadLog {
   /// Oldest first; the last one is the tail.
   var segments: [Segment] { didSet { segmentCount = segments.count } }
   var next: NextSegment?
+  /// Why the next segment could not be prepared, while the disk stays nearly full.
+  var nextRefusal: WALError?
   /// What is prepared of the tail.
   var room = SegmentRoom()
   /// The file system can reserve room that reads as zeros, as far as is known.
@@ -83,6 +85,8 @@ public final class WriteAheadLog {
   var pendingLongBytes = 0
   /// The store may read the tail.
   var isTailShared = false
+  /// The store has refused places in the tail: see ``EntryPlaces/excludeExistingSegments()``.
+  var isTailExcluded = false
   var unsharedWrites = 0
   var unsyncedBytes = 0
   /// How far the log was synced, as far as its owner file does not say so yet.
@@ -153,7 +157,7 @@ public final class WriteAheadLog {
       if sync { try syncTail() }
       sharePlaces()
       if marks { try writeDueMark() }
-      if position >= options.segmentBytes || wantsOwnSegment { try cut() }
+      if position >= options.segmentBytes || wantsNewSegment { try cut() }
     }
   }
 

@@ -39,10 +39,7 @@ extension MemberWorld {
 
   func makeNode(_ id: MemberID) -> MemberNode {
     let node = MemberNode(slot: nodes.count, id: id, root: root, seed: random.next())
-    if options.hasLongValues {
-      node.files.mirrorSegments(
-        in: node.logDirectory, overlooksLinks: plant == .sharedSegmentReused)
-    }
+    if options.hasLongValues { node.files.mirrorSegments(in: node.logDirectory) }
     nodes.append(node)
     for from in blocked.indices { blocked[from].append(false) }
     blocked.append(Array(repeating: false, count: nodes.count))
@@ -78,7 +75,7 @@ extension MemberWorld {
     }
     let found = recovered.recovered
     try checkRecovery(node, found)
-    try node.files.updateMirror()
+    node.files.updateMirror()
     let backend = try openBackend(node, found.snapshot)
     recovered.log.places = backend.entryPlaces
     let machine = try Self.load(backend, node.id, found.snapshot, electionTimeout)

@@ -183,7 +183,7 @@ public final class MemberWorld: SimulatedWorld {
 
   /// Sees to what the turn has put out.
   private func finishTurn(_ node: MemberNode) throws(Violation) {
-    try node.files.updateMirror()
+    node.files.updateMirror()
     var failure: String?
     for output in node.outbox.take() {
       if case .logFailed(let reason) = output {

@@ -10,8 +10,6 @@ struct SegmentMirror: Sendable {
   /// By the simulated disk's numbers of files.
   private var contents: [Int: Bytes] = [:]
   private var names: [String: Int] = [:]
-  /// The last one that each file had as a segment.
-  private var lastNames: [Int: String] = [:]
 
   init(directory: String) {
     self.directory = directory
@@ -19,12 +17,7 @@ struct SegmentMirror: Sendable {
   }
 
   /// - Parameter live: all names of the simulated disk.
-  mutating func update(names live: [String: Int], content: (Int) -> Bytes) throws(Violation) {
-    for (name, file) in live.sorted(by: <) {
-      guard let last = lastNames[file], last != name, isShared(file) else { continue }
-      throw Violation(
-        .sharedSegment, "the log reuses \(Path.name(of: last)), which its store shares")
-    }
+  mutating func update(names live: [String: Int], content: (Int) -> Bytes) {
     let segments = live.filter { $0.key.hasSuffix(".wal") }
     for file in Set(contents.keys).union(segments.values) where contents[file] != content(file) {
       contents[file] = content(file)
@@ -33,10 +26,7 @@ struct SegmentMirror: Sendable {
       }
     }
     for (name, file) in names where segments[name] != file { unlink(name) }
-    for (name, file) in segments where names[name] != file {
-      link(path(of: file), name)
-      lastNames[file] = name
-    }
+    for (name, file) in segments where names[name] != file { link(path(of: file), name) }
     names = segments
   }
 

@@ -30,7 +30,6 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
     var mirror: SegmentMirror?
     /// Since the mirror was brought up to date.
     var hasChanged = false
-    var overlooksLinks = false
   }
 
   static let sectorBytes = 512
@@ -41,21 +40,17 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
 
   // MARK: - Segments that a store shares
 
-  /// - Parameter overlooksLinks: see ``Plant/sharedSegmentReused``.
-  func mirrorSegments(in directory: String, overlooksLinks: Bool) {
-    state.withLock {
-      $0.mirror = SegmentMirror(directory: directory)
-      $0.overlooksLinks = overlooksLinks
-    }
+  func mirrorSegments(in directory: String) {
+    state.withLock { $0.mirror = SegmentMirror(directory: directory) }
   }
 
   /// Before the store may look.
-  func updateMirror() throws(Violation) {
-    try state.withLock { (state) throws(Violation) in
+  func updateMirror() {
+    state.withLock { state in
       guard state.hasChanged else { return }
       state.hasChanged = false
       let (names, files) = (state.live, state.files)
-      try state.mirror?.update(names: names) { files[$0]?.live ?? [] }
+      state.mirror?.update(names: names) { files[$0]?.live ?? [] }
     }
   }
 
@@ -214,7 +209,7 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
 
   public func hasOtherName(_ path: String) -> Bool {
     state.withLock { state in
-      guard let file = state.live[path], !state.overlooksLinks else { return false }
+      guard let file = state.live[path] else { return false }
       return state.mirror?.isShared(file) ?? false
     }
   }

@@ -50,8 +50,6 @@ public enum Invariant: Int, CaseIterable, Sendable {
   case watch
   /// A lease ends by a committed revocation, never before its time.
   case lease
-  /// The log does not reuse a file that the store has a name for.
-  case sharedSegment
   /// Not of the numbered list: after the faults end, the cluster agrees and serves again.
   case liveness
 }

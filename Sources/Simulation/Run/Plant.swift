@@ -48,15 +48,11 @@ public enum Plant: String, CaseIterable, Sendable {
   /// A follower says that a lease is renewed without asking the leader.
   case renewalWithoutLeader
 
-  // Of the files that log and store share.
-  /// The log reuses a segment in which the store has values.
-  case sharedSegmentReused
-
   /// Where the plant grows.
   public var layer: Layer {
     switch self {
     case .readBeforeApplied, .answersMixedUp, .droppedWriteAcknowledged, .writeRetried,
-      .watchForgetsWhatWaited, .renewalWithoutLeader, .sharedSegmentReused:
+      .watchForgetsWhatWaited, .renewalWithoutLeader:
       .member
     default: .core
     }

@@ -120,10 +120,6 @@ public struct SimulationOptions: Sendable {
     case .renewalWithoutLeader:
       members = 3
       leaseShare = 60
-    case .sharedSegmentReused:
-      hasLongValues = true
-      entriesBetween = 3
-      compactionShare = 0
     default: break
     }
   }

@@ -67,10 +67,12 @@ extension Backend {
   /// The same for copies beside a running load: what a sync of the log may have to wait for.
   static let gentleSliceBytes = SlicedSync.sliceBytesMin
 
-  /// Empties value files with removed values, rewrites the tree without free pages and puts it in place.
-  /// BACKEND thread; blocks it for the
-  /// whole copy. Readers go on with what they see until they renew; the old file's space is given
-  /// back when the last of them has done so. On an error the old file stays in use.
+  /// Rewrites the store so that none of its files holds a value that was compacted before the
+  /// call: empties the value files that may hold one, and replaces the tree by a copy without free
+  /// pages.
+  ///
+  /// Blocks the BACKEND thread for the whole copy. Views keep reading the old files, whose space is
+  /// freed when the last of them is renewed. On an error the old tree stays in use.
   public func defragment() throws(BackendError) {
     try beginDefragment()
     while try !continueDefragment(maxBytes: Self.copySliceBytes) {}
@@ -85,6 +87,9 @@ extension Backend {
     try writer.withLock { (state) throws(BackendError) in
       precondition(state.copy == nil, "a defragmentation is under way")
       guard !state.isUnusable else { throw .unusable(file: environment.path) }
+      // The commit that is waiting for disk space may be a compaction's.
+      if let refused = state.refused { throw refused.error }
+      state.reserve.release()
       let target = try Self.makeTemporary(directory, options, owner)
       state.copy = DefragmentCopy(target: target)
       state.values.wantAllGarbage()
@@ -104,8 +109,7 @@ extension Backend {
         try copy.copy(from: environment, maxBytes: maxBytes)
         try copy.slices.wrote(maxBytes, sync: copy.target.sync)
       } catch {
-        state.copy = nil
-        try? Self.removeTemporaries(directory)
+        try? abandonCopy(&state)
         throw error
       }
       return copy.isCopied
@@ -134,15 +138,19 @@ extension Backend {
       }
       try swapIn(copy.target, &state)
       try publish(state)
+      try state.values.deleteEmptiedFiles(environment)
     }
   }
 
   /// Gives up a defragmentation, if one is under way.
   public func cancelDefragment() throws(BackendError) {
-    try writer.withLock { (state) throws(BackendError) in
-      state.copy = nil
-      try Self.removeTemporaries(directory)
-    }
+    try writer.withLock { (state) throws(BackendError) in try abandonCopy(&state) }
+  }
+
+  private func abandonCopy(_ state: inout WriterState) throws(BackendError) {
+    state.copy = nil
+    state.values.collection.wanted = []
+    try Self.removeTemporaries(directory)
   }
 
   /// The deciding step of defragmentation and snapshot install. A failure inside it leaves open

@@ -8,6 +8,7 @@ extension Backend {
   /// - Throws: like a commit, but for errors that may pass: then it is to be called again later.
   public func reclaim(maxBytes: Int) throws(BackendError) -> ReplacedFiles.Progress {
     try writer.withLock { (state) throws(BackendError) in
+      state.values.resumeMovesIfSpaceWasFreed()
       do throws(BackendError) {
         if try collectValues(maxBytes: Self.gentleSliceBytes, &state) { return .goesOn }
       } catch {
@@ -24,16 +25,24 @@ extension Backend {
     guard !state.isUnusable else { throw .unusable(file: environment.path) }
     let values = state.values
     do throws(BackendError) {
-      if try values.deleteFile(environment) { return true }
+      if try values.deleteFile(environment) {
+        replenishReserve(state)
+        return true
+      }
       let hasSwept = try values.sweep(environment, maxBytes: maxBytes) {
         (moved) throws(BackendError) in try write(moved, progress: nil, &state)
       }
       if hasSwept { try publish(state) }
       return hasSwept
     } catch {
-      values.collection.lacksRoom = true
-      values.collection.wanted = []
+      if case .diskFull = error, state.reserve.release() { return true }
+      values.pauseMoves()
       throw error
     }
+  }
+
+  /// A defragmentation needs the reserve's space for its copy.
+  func replenishReserve(_ state: WriterState) {
+    if state.copy == nil { state.reserve.replenish(in: directory, storeBytes: sizeBytes) }
   }
 }

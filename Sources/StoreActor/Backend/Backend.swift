@@ -13,6 +13,9 @@ public struct BackendOptions: Sendable {
   public var longValueBytes = EntryPlaces.longBytes
   /// Of those that the store writes itself.
   public var valueFileBytes = 64 << 20
+  /// Whether values may stay in WAL segments and received snapshots, through hard links
+  /// (`--share-wal-files`). Only file systems with coherent hard links are used that way.
+  public var sharesFiles = true
   /// Opens a store that lacks values, for ``Backend/firstUncopiedRevision()``.
   public var isCopy = false
 
@@ -40,8 +43,8 @@ public final class Backend: Sendable {
   }
 
   public let directory: String
-  /// For the log, which tells there what it has written.
-  public let entryPlaces: EntryPlaces
+  /// Where the WAL reports the positions of large entries; nil if its files are not shared.
+  public let entryPlaces: EntryPlaces?
   let values: ValueDirectory
   let options: BackendOptions
   let owner: DirectoryLock
@@ -62,6 +65,7 @@ public final class Backend: Sendable {
     var isUnusable = false
     var copy: DefragmentCopy?
     var replaced = ReplacedFiles()
+    let reserve = DiskReserve()
     /// Id of the last sealed buffer that is in the file or overtaken by an installed snapshot.
     var committedBuffer: UInt64 = 0
     /// The sealed buffer that found no space, and why.
@@ -122,9 +126,11 @@ public final class Backend: Sendable {
     self.owner = owner
     current = Mutex(environment)
     let (index, term) = try Self.readProgress(environment)
-    entryPlaces = EntryPlaces()
+    entryPlaces = options.sharesFiles(in: directory) ? EntryPlaces() : nil
+    // A defragmentation before this start may have erased values that the WAL's tail still holds.
+    if index > 0 { entryPlaces?.excludeExistingSegments() }
     values = try ValueDirectory(directory)
-    let log = ValueLog(values, places: entryPlaces, options: options)
+    let log = ValueLog(values, places: entryPlaces ?? EntryPlaces(), options: options)
     // Without any, those that are missing are noticed when the keys are read.
     if !values.files.all.isEmpty { log.adopt(try ValueUsage(counting: environment)) }
     if !options.isCopy { try log.requireWholeFiles() }
@@ -238,8 +244,8 @@ public final class Backend: Sendable {
       state.consistentIndex = consistentIndex
       state.term = term
       state.values.collection.isCompacting = batch.removesRecords
-      state.values.collection.lacksRoom = false
-      entryPlaces.forget(through: consistentIndex)
+      state.values.collection.freeBytesAtFailure = nil
+      entryPlaces?.forget(through: consistentIndex)
       if let buffer { state.committedBuffer = buffer }
       try publish(state)
     }

@@ -13,7 +13,7 @@ final class BulkLoader {
   private let values: ValueLog
   private let isReceived: Bool
   /// The snapshot as a value file, asked for with the first long value.
-  private var link: (wasTried: Bool, file: ValueFile.Number?) = (false, nil)
+  private var link: (wasTried: Bool, file: ValueFile.Number?)
   private var txn: OpaquePointer?
   private var pendingBytes = 0
   private var slices = SlicedSync()
@@ -30,6 +30,7 @@ final class BulkLoader {
     var synced = options
     synced.noSync = false
     values = ValueLog(directory, places: EntryPlaces(), options: synced)
+    link = (wasTried: !options.sharesFiles(in: directory.path), file: nil)
   }
 
   /// Long values are durable on return; the tree is yet to be synced.

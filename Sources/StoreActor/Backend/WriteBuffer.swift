@@ -139,15 +139,22 @@ extension Backend {
   public func commit(_ sealed: SealedBuffer) throws(BackendError) {
     let (committed, refused) = writer.withLock { ($0.committedBuffer, $0.refused) }
     if sealed.id <= committed { return }
-    if let refused, sealed.id > refused.id { throw refused.error }
+    let batch = sealed.buffer.batch
     do throws(BackendError) {
+      if let refused, sealed.id > refused.id { throw refused.error }
       try commit(
-        sealed.buffer.batch, consistentIndex: sealed.consistentIndex, term: sealed.term,
-        buffer: sealed.id)
-      writer.withLock { $0.refused = nil }
+        batch, consistentIndex: sealed.consistentIndex, term: sealed.term, buffer: sealed.id)
     } catch {
-      writer.withLock { $0.refused = (sealed.id, error) }
+      writer.withLock { state in
+        if sealed.id <= refused?.id ?? .max { state.refused = (sealed.id, error) }
+        // Only a compaction may use the reserve, because it frees more than it takes.
+        if case .diskFull = error, batch.removesRecords { state.reserve.release() }
+      }
       throw error
+    }
+    writer.withLock { state in
+      state.refused = nil
+      if !batch.removesRecords { replenishReserve(state) }
     }
   }
 }

@@ -69,6 +69,18 @@ public enum ReceivedStore {
     UnlinkedFile.unlink(path)
     unlink(path + membersSuffix)
   }
+
+  /// Removes the received files in `directory` that a store with entry `stored` has overtaken, such
+  /// as those that Raft ignored. They may hold values that were compacted since.
+  public static func removeOvertaken(in directory: String, stored: LogIndex) {
+    let suffix = ".snap.db"
+    for name in (try? Directory.names(directory)) ?? [] where name.hasSuffix(suffix) {
+      guard let index = LogIndex(name.dropLast(suffix.count), radix: 16), index <= stored else {
+        continue
+      }
+      remove(directory + "/" + name)
+    }
+  }
 }
 
 extension SnapshotOverrides {

@@ -65,6 +65,7 @@ final class MemoryFileSystem: WALFileSystem {
   var refusesDirect = false
   /// Has no room that reads as zeros but what is written.
   var refusesReserve = false
+  var reportedFreeBytes: Int?
   /// Of the writes, those of zeros alone.
   private(set) var zeroBytes = 0
   /// Errors for the calls to come: the n-th call of an operation from now (1 = next) fails once.
@@ -241,6 +242,8 @@ final class MemoryFileSystem: WALFileSystem {
   }
 
   func hasOtherName(_ path: String) -> Bool { false }
+
+  func freeBytes(_ directory: String) -> Int? { reportedFreeBytes }
 
   func exists(_ path: String) -> Bool {
     guard let (directory, name) = try? split(path) else { return false }

@@ -129,7 +129,7 @@ import Testing
     #expect(recovered.hardState.commit == index)
   }
 
-  @Test func purgedSegmentsAreRecycledAndStaleRecordsStayDead() throws {
+  @Test func purgedSegmentsLeaveNoRecordsBehind() throws {
     let fixture = try LogFixture(segmentBytes: 4096)
     let log = try fixture.create()
     var index: LogIndex = 0
@@ -150,7 +150,6 @@ import Testing
     #expect(log.segmentCount <= 5)
     #expect(!fixture.disk.exists(fixture.path()))
     let lastSnapshot = index - index % 50 - 5
-    // The tail segment began in a recycled file: behind the position there are only zeros.
     let tail = try WALReader(directory: LogFixture.directory, fileSystem: fixture.disk)
       .segments().last
     let bytes = fixture.disk.content(LogFixture.directory + "/" + (try #require(tail)).name)
@@ -331,6 +330,36 @@ import Testing
     #expect(again.segmentCount == 2)
     try again.close()
     #expect(try fixture.open().recovered.entries.count == 40)
+  }
+
+  /// This disk reports no hard links, as sshfs does.
+  @Test func aPurgedSegmentKeepsItsContentForOthers() throws {
+    let fixture = try LogFixture(segmentBytes: 4096)
+    let log = try fixture.create()
+    log.append(hardState: nil, entries: LogFixture.entries(1...50, bytes: 100))
+    try log.flush(sync: true)
+    let reader = try fixture.disk.openForReading(fixture.path())
+    let before = fixture.disk.content(fixture.path())
+    log.release(through: 52)
+    #expect(try log.purge(keep: 1) == 1)
+    while try !log.prepareRoom(sliceBytes: 4096) {}
+    var after = Bytes(repeating: 0, count: before.count)
+    _ = try after.withUnsafeMutableBytes { try fixture.disk.read(reader, into: $0, at: 0) }
+    #expect(after == before)
+  }
+
+  @Test func theNextSegmentWaitsUntilAWholeOneFits() throws {
+    let fixture = try LogFixture(segmentBytes: 4096)
+    let log = try fixture.create()
+    fixture.disk.reportedFreeBytes = 1_000
+    fixture.disk.faults[.reserve] = (1, ENOSPC)
+    for _ in 0..<2 {
+      #expect(walError { _ = try log.prepareRoom(sliceBytes: 4096) }?.isRefusalForSpace == true)
+      #expect(!fixture.disk.exists(LogFixture.directory + "/1.tmp"))
+    }
+    fixture.disk.reportedFreeBytes = fixture.options.fileBytes
+    while try !log.prepareRoom(sliceBytes: 4096) {}
+    #expect(log.hasRoom)
   }
 
   @Test func aFailedSyncEndsTheLogEvenForLackOfSpace() throws {

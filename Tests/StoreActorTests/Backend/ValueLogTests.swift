@@ -1,4 +1,5 @@
 import ApusBase
+import Foundation
 import Glibc
 import RaftActor
 import Testing
@@ -80,6 +81,14 @@ private final class Fixture {
   func files(_ kind: ValueFile.Kind) throws -> [String] {
     try Directory.names(scratch.file("store")).filter { $0.hasSuffix(kind.rawValue) }.sorted()
       .map { scratch.file("store/" + $0) }
+  }
+
+  /// Whether any file in the store's directory contains the value of `record`.
+  func holds(_ record: Bytes) throws -> Bool {
+    let sample = Data(record.dropLast(4).suffix(32))
+    return try Directory.names(scratch.file("store")).contains {
+      try Data(TestFile.read(scratch.file("store/" + $0))).range(of: sample) != nil
+    }
   }
 
   func isWhole() throws -> Bool { try shows(backend.makeReadView(), expected) }
@@ -177,6 +186,65 @@ private final class Fixture {
     try store.backend.defragment()
     try store.reclaim()
     #expect(try store.files(.packed).map(TestFile.byteCount) == [9_000])
+  }
+
+  enum Interlude: CaseIterable {
+    case none, restart, snapshot
+  }
+
+  /// Short values lie in the tree, medium ones in packed files, long ones in WAL segments. A linked
+  /// segment holds all three.
+  @Test(arguments: [100, 2_000, 20_000], Interlude.allCases)
+  func aDefragmentationErasesCompactedValues(bytes: Int, interlude: Interlude) throws {
+    let store = try Fixture()
+    try store.put(3, bytes: 20_000)
+    try store.put(1, bytes: bytes)
+    try store.put(3, bytes: 2_000)
+    let secret = try #require(store.expected[4])
+    if interlude == .snapshot { try store.receiveSnapshot() }
+    try store.compact { $0 != 4 }
+    if interlude == .restart { try store.reopen() }
+    try #require(try store.holds(secret))
+    do {
+      let view = try store.backend.makeReadView()
+      try store.backend.defragment()
+      #expect(try !store.holds(secret))
+      #expect(try store.shows(view, store.expected))
+    }
+    // The WAL's tail still has the value, so the store must not link it again. It links the next.
+    if interlude == .restart { try store.reopen() }
+    for _ in 0..<2 {
+      while try !store.log.prepareRoom(sliceBytes: 1 << 20) {}
+      try store.put(1, bytes: 20_000)
+    }
+    #expect(try store.files(.segment).count == 1)
+    #expect(try !store.holds(secret))
+    #expect(try store.isWhole())
+  }
+
+  @Test func nothingIsLinkedIfSharingIsOff() throws {
+    let store = try Fixture()
+    store.options.sharesFiles = false
+    try store.reopen()
+    try store.put(10, bytes: 7_000)
+    #expect(try store.files(.segment).isEmpty)
+    try store.receiveSnapshot()
+    #expect(try store.files(.segment).isEmpty)
+    #expect(try store.isWhole())
+  }
+
+  @Test func aFailedCommitLeavesNoFile() throws {
+    let store = try Fixture()
+    var batch = WriteBatch()
+    for main in Int64(2)..<30 {
+      let record = StoredKeyValue.encode(key: [1], value: Bytes(repeating: 1, count: 10_000))
+      batch.putRecord(Revision(main: main), isTombstone: false, record)
+    }
+    batch.put(.lease, [], [1])
+    #expect(throws: BackendError.badKey(bucket: .lease, byteCount: 0)) {
+      try store.backend.commit(batch, consistentIndex: 1, term: 1)
+    }
+    #expect(try store.files(.packed).isEmpty)
   }
 
   @Test func freePagesOfFormatOneCountAsRoom() throws {

@@ -20,7 +20,10 @@ final class PackedFileWriter {
     }
     number = added.name.number
     self.capacity = capacity
-    file = try OwnedFile(path: added.path, flags: O_WRONLY)
+    do throws(BackendError) { file = try OwnedFile(path: added.path, flags: O_WRONLY) } catch {
+      directory.discard(added.name.number)
+      throw error
+    }
   }
 
   func fits(_ byteCount: Int) -> Bool { writtenCount + pending.count + byteCount <= capacity }

@@ -1,6 +1,13 @@
 import ApusBase
 import RaftActor
 
+extension BackendOptions {
+  /// Whether a store in `directory` may keep values in files that it has hard-linked.
+  func sharesFiles(in directory: String) -> Bool {
+    sharesFiles && FileSystemKind(at: directory).hasCoherentHardLinks
+  }
+}
+
 /// Makes value files of the log's segments, by hard links: a segment then stays until both log and store have let go.
 struct SegmentLinks {
   /// A segment has 64 MB and the write that crosses that line.
@@ -43,7 +50,7 @@ struct SegmentLinks {
     _ entry: EntryPlaces.Place, with value: ValuePlace
   ) throws(BackendError) -> ValueFile.Number? {
     guard let file = try directory.link(entry.segment, capacity: Self.capacity),
-      places.contains(entry), value.offset + value.byteCount <= file.byteCount,
+      value.offset + value.byteCount <= file.byteCount,
       (try? file.value(at: value)) != nil
     else { return nil }
     segments[file.name.number] = entry.segment

@@ -82,6 +82,11 @@ final class ValueDirectory: Sendable {
     }
   }
 
+  /// Deletes a file that no commit has ever referred to.
+  func discard(_ number: ValueFile.Number) {
+    if let file = takeOut(number) { unlink(file.path) }
+  }
+
   func takeOut(_ number: ValueFile.Number) -> ValueFile? {
     current.withLock { $0.all.removeValue(forKey: number) }
   }

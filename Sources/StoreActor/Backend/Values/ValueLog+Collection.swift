@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import Glibc
+import RaftActor
 
 // Giving back the room of removed values: what is left in a file moves to the newest one, then the file goes.
 
@@ -12,28 +13,64 @@ extension ValueLog {
     var wanted: Set<ValueFile.Number> = []
     /// While a compaction is under way, what is left in a file may be about to go.
     var isCompacting = false
-    /// A move has found no room; the next commit shows that there is some.
-    var lacksRoom = false
+    /// The free disk space when a move last failed. Moves pause until there is more, or until a
+    /// commit succeeds.
+    var freeBytesAtFailure: Int64?
     /// No record refers to these.
     fileprivate var emptied: [ValueFile] = []
+    /// The paths of emptied files that are no longer mapped.
+    fileprivate var unmapped: [String] = []
   }
 
   /// What a look at a record counts for in a slice.
   private static let visitBytes = 64
 
-  var hasGarbage: Bool { hasEmptiedFiles || fileToSweep() != nil }
-  var hasEmptiedFiles: Bool { !collection.emptied.isEmpty }
-
-  /// Has every file emptied that holds a removed value.
-  func wantAllGarbage() {
-    collection.wanted = Set(usage.files.filter { $0.value.deadBytes > 0 }.keys)
+  var hasGarbage: Bool {
+    hasEmptiedFiles || collection.freeBytesAtFailure != nil
+      || directory.files.all.values.contains(where: isDue)
   }
 
-  /// The one with least to move: those with nothing need no room, and make some for the others.
+  var hasEmptiedFiles: Bool { !collection.emptied.isEmpty || !collection.unmapped.isEmpty }
+
+  /// Schedules every file to be emptied that holds anything but live values.
+  ///
+  /// That includes all linked files: a WAL segment holds every value that was written at its time,
+  /// however short, and a snapshot holds a whole database.
+  func wantAllGarbage() {
+    links.places.excludeExistingSegments()
+    collection.wanted = Set(directory.files.all.filter { !holdsOnlyLiveValues($0.value) }.keys)
+    collection.wanted.forEach(close)
+  }
+
+  /// Judged by the file's size, because the count of removed bytes misses what an interrupted
+  /// move or a failed commit has left in it.
+  private func holdsOnlyLiveValues(_ file: ValueFile) -> Bool {
+    var status = stat()
+    return file.name.kind == .packed && stat(file.path, &status) == 0
+      && Int(status.st_size) == usage.files[file.name.number]?.liveBytes
+  }
+
+  func pauseMoves() { collection.freeBytesAtFailure = freeBytes }
+
+  func resumeMovesIfSpaceWasFreed() {
+    guard let before = collection.freeBytesAtFailure, freeBytes > before else { return }
+    collection.freeBytesAtFailure = nil
+  }
+
+  private var freeBytes: Int64 {
+    Directory.freeBytes(at: directory.path, includingReserved: true) ?? 0
+  }
+
+  /// The file with the least to move, so that on a full disk each one makes space for the next.
+  /// Files that the WAL also has a link to come last, because deleting them frees nothing yet.
   private func fileToSweep() -> ValueFile.Number? {
-    directory.files.all.values.filter(isDue).map(\.name.number).min {
-      (usage.files[$0]?.liveBytes ?? 0, $0) < (usage.files[$1]?.liveBytes ?? 0, $1)
-    }
+    directory.files.all.values.filter(isDue).map(sweepOrder).min { $0 < $1 }?.number
+  }
+
+  private func sweepOrder(_ file: ValueFile) -> (rank: Int, bytes: Int, number: ValueFile.Number) {
+    let liveBytes = usage.files[file.name.number]?.liveBytes ?? 0
+    let freesNothing = liveBytes > 0 && PosixFileSystem().hasOtherName(file.path)
+    return (freesNothing ? 1 : 0, liveBytes, file.name.number)
   }
 
   /// Less is moved than is won, so that no value is written more than once again in the mean.
@@ -41,7 +78,7 @@ extension ValueLog {
     let number = file.name.number
     guard let used = usage.files[number], used.liveBytes > 0, !collection.wanted.contains(number)
     else { return true }
-    guard !collection.isCompacting, !collection.lacksRoom else { return false }
+    guard !collection.isCompacting, collection.freeBytesAtFailure == nil else { return false }
     if used.deadBytes >= used.liveBytes { return true }
     // Most of a segment may be other entries.
     return file.name.kind == .segment && used.liveBytes < file.byteCount / 2
@@ -110,14 +147,26 @@ extension ValueLog {
     let unread = collection.emptied.indices.first {
       isKnownUniquelyReferenced(&collection.emptied[$0])
     }
-    guard let unread else { return false }
+    // A file is freed in slices only if it is not mapped.
+    if let unread { collection.unmapped.append(collection.emptied.remove(at: unread).path) }
+    guard let path = collection.unmapped.last else { return false }
+    try delete(path, environment)
+    collection.unmapped.removeLast()
+    return true
+  }
+
+  /// Deletes all emptied files, durably. A view that still holds one keeps reading its mapping.
+  func deleteEmptiedFiles(_ environment: Environment) throws(BackendError) {
+    while try deleteFile(environment) {}
+    for file in collection.emptied { try delete(file.path, environment) }
+    try FileSystem.syncDirectory(directory.path)
+  }
+
+  private func delete(_ path: String, _ environment: Environment) throws(BackendError) {
     // After a failed sync the disk may have an older tree than can be read.
     try environment.proveMetas()
-    let path = collection.emptied[unread].path
     guard UnlinkedFile.unlink(path) == 0 || errno == ENOENT else {
       throw .system(path, "unlink", errno)
     }
-    collection.emptied.remove(at: unread)
-    return true
   }
 }

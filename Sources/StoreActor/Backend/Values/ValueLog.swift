@@ -14,6 +14,8 @@ final class ValueLog {
   private(set) var links: SegmentLinks
   private let options: BackendOptions
   private var packed: PackedFileWriter?
+  /// The packed files that were created since the last commit.
+  private var uncommittedFiles: [ValueFile.Number] = []
 
   init(_ directory: ValueDirectory, places: EntryPlaces, options: BackendOptions) {
     self.directory = directory
@@ -25,6 +27,7 @@ final class ValueLog {
   func adopt(_ counted: ValueUsage) {
     usage = counted
     collection.sweep = nil
+    uncommittedFiles = []
     for (number, file) in directory.files.all {
       close(number)
       guard file.name.kind == .packed, let live = usage.files[number]?.liveBytes else { continue }
@@ -95,18 +98,24 @@ final class ValueLog {
     let writer = try PackedFileWriter(
       in: directory, capacity: max(options.valueFileBytes, byteCount))
     packed = writer
+    uncommittedFiles.append(writer.number)
     return writer
   }
 
   func flush() throws(BackendError) { try packed?.flush(sync: !options.noSync) }
 
   /// The tree refers to what was written.
-  func keep() { packed?.keep() }
+  func keep() {
+    packed?.keep()
+    uncommittedFiles = []
+  }
 
   /// It does not, and never will. What comes next goes to a new file: after a failed sync, later ones prove nothing.
   func discard() {
     packed?.discardRest()
     packed = nil
+    uncommittedFiles.forEach(directory.discard)
+    uncommittedFiles = []
   }
 
   /// No more values are to be placed in it.
