@@ -1,5 +1,6 @@
 """docs/benchmarks.md and its plots, from the figures that benchmark.py has kept."""
 
+import inspect
 import statistics
 
 import plots
@@ -35,24 +36,28 @@ class Page:
         return statistics.median(each[what] for each in self.figures["workloads"][workload][kind])
 
     def introduction(self):
-        peers = " and ".join(self.peers)
-        text = f"""Written by `scripts/bench`: three members of each at three addresses of one machine with {self.figures['cores']} cores ({self.figures['machine']}),
-`apus-bench` on the leader, fsync on, values of 256 B, keys at random among {self.figures['keys']:,}, each changed a few times before. Peers: {peers}.
-CPU is that of all members; the generator shares their cores. "16 x 64" is 16 connections with 64 calls in flight each."""
+        text = f"""## Method
+
+`scripts/bench` compared Apus with {" and ".join(self.peers)} on one machine with {self.figures['cores']} cores ({self.figures['machine']}). Absolute figures depend on
+the machine, so look at the ratios.
+
+- Each cluster has three members on separate loopback addresses, with fsync enabled.
+- `apus-bench` sends requests to the leader, and shares the cores with the members. CPU time is the sum over all members.
+- Values have 256 B. Keys are chosen at random from {self.figures['keys']:,}, each of which was overwritten a few times before.
+- "16 x 64" means 16 connections with 64 requests in flight on each."""
         if "workloads" in self.figures:
             text += f"""
-Workloads: medians of alternating rounds ({self.figures['rounds']} of {self.figures['seconds']} s); all clusters live side by side and take turns load by load. After each load its
-cluster is left alone until puts and reads are answered fast again and the members are at rest. Absolute figures belong to the machine; the ratios are what to look at."""
+- Each figure is the median of {self.figures['rounds']} rounds of {self.figures['seconds']} s. The clusters run at the same time and receive each workload in turn.
+  After a workload, its cluster is left alone until it is idle and responds quickly again."""
         return text
 
     def workloads(self):
         names = list(self.figures["workloads"])
-        head = ["workload", "Apus"]
+        head = ["Workload", "Apus"]
         for kind in self.peers:
-            head += [self.names[kind], "ratio"]
+            head += [self.names[kind], "Ratio"]
         rates = [head]
-        head = ["workload"] + [f"{what} {self.names[kind]}" for what in ("p50, p99", "CPU per call") for kind in self.kinds]
-        costs = [head]
+        costs = [["Workload"] + [f"{self.names[kind]} {what}" for what in ("p50", "p99", "CPU per request") for kind in self.kinds]]
         for name in names:
             rate = {kind: self.median(name, kind, "rate") for kind in self.kinds}
             row = [name, f"{rate[self.ours]:,.0f}/s"]
@@ -61,41 +66,49 @@ cluster is left alone until puts and reads are answered fast again and the membe
             if not name.endswith("puts/s"):  # by the clock: only times differ
                 rates.append(row)
             costs.append([name]
-                         + [f"{self.median(name, kind, 'p50') / 1000:.2f}, {self.median(name, kind, 'p99') / 1000:.1f} ms"
-                            for kind in self.kinds]
-                         + [f"{self.median(name, kind, 'cpu_us'):.1f} us" for kind in self.kinds])
-        return table(*rates) + "\n\n" + table(*costs) + self.doubts(names)
+                         + [f"{self.median(name, kind, 'p50') / 1000:.2f} ms" for kind in self.kinds]
+                         + [f"{self.median(name, kind, 'p99') / 1000:.1f} ms" for kind in self.kinds]
+                         + [f"{self.median(name, kind, 'cpu_us'):,.1f} µs" for kind in self.kinds])
+        return f"## Throughput\n\n{table(*rates)}\n\n## Latency and CPU time\n\n{table(*costs)}{self.doubts(names)}"
 
     def written(self):
         """What the disk is sent for a write, by all members together."""
-        rows = [["workload"] + [self.names[kind] for kind in self.kinds]]
+        rows = [["Workload"] + [self.names[kind] for kind in self.kinds]]
         for name, kinds in self.figures["workloads"].items():
             if name.startswith(("put", "txn")) and all("written" in each for each in kinds[self.ours]):
                 rows.append([name] + [f"{self.median(name, kind, 'written') / 1024:,.1f} KiB" for kind in self.kinds])
-        return "Written to the disk per call, by all members:\n\n" + table(*rows) if len(rows) > 1 else ""
+        return "## Write amplification\n\nBytes written to disk per request, by all members together.\n\n" + table(*rows) if len(rows) > 1 else ""
 
     def beside(self):
-        return "\n\n".join(
-            f"{title}\n\n" + table(["", *self.names.values()], *([row] + [kinds[kind][row] for kind in self.kinds] for row in kinds[self.ours]))
-            for title, kinds in self.figures["beside"].items())
+        return "\n\n".join(f"## {inspect.cleandoc(title)}\n\n{self.side_by_side(kinds)}" for title, kinds in self.figures["beside"].items())
+
+    def side_by_side(self, kinds):
+        """A table of the rows that a part of measure_beside.py has returned for each kind."""
+        def cells(label):
+            by_kind = {kind: row if isinstance(row := kinds[kind][label], dict) else {"": row} for kind in self.kinds}
+            return {f"{self.names[kind]} {column}".strip(): by_kind[kind][column] for column in by_kind[self.ours] for kind in self.kinds}
+
+        labels = list(kinds[self.ours])
+        return table(["Measurement", *cells(labels[0])], *([label, *cells(label).values()] for label in labels))
 
     def floor(self):
         peer = self.peers[-1]
-        rows = [["workload", "bare program", f"ratio to {self.names[peer]}", "CPU per call", "CPU per call Apus"]]
+        rows = [["Workload", "Baseline", f"Ratio to {self.names[peer]}", "Baseline CPU per request", "Apus CPU per request"]]
         for name, bare in self.figures["floor"].items():
             rows.append([name, f"{bare['rate']:,.0f}/s", ratio(bare["rate"], self.median(name, peer, "rate")),
-                         f"{bare['cpu_us']:,.1f} us", f"{self.median(name, self.ours, 'cpu_us'):,.1f} us"])
-        return ("`Tests/System/floor.c` moves the same bytes through libuv and nghttp2, and has writes synced once by a process\n"
-                "for each member. It has no Raft and no store, and waits for each sync: its CPU is a floor, its rate of writes no ceiling.\n\n"
+                         f"{bare['cpu_us']:,.1f} µs", f"{self.median(name, self.ours, 'cpu_us'):,.1f} µs"])
+        return ("`Tests/System/floor.c` moves the same bytes through libuv and nghttp2, and fsyncs each write in one process per\n"
+                "member. It has no Raft and no store, so its CPU time is a lower bound. Its write throughput is not an upper bound, because\n"
+                "it waits for each fsync.\n\n"
                 + table(*rows))
 
     def h2load(self):
-        rows = [["workload", "Apus", *(cell for kind in self.peers for cell in (self.names[kind], "ratio"))]]
+        rows = [["Workload", "Apus", *(cell for kind in self.peers for cell in (self.names[kind], "Ratio"))]]
         for name, rounds in self.figures["h2load"].items():
             ours, *theirs = (statistics.median(rounds[kind]) for kind in self.kinds)
             rows.append([name, f"{ours:,.0f}/s", *(cell for rate in theirs for cell in (f"{rate:,.0f}/s", ratio(ours, rate)))])
-        return ("nghttp2's `h2load` sends one request again and again, so these are of one key, in the same aged store. The reads among puts\n"
-                "are ranges that hold that key; events are counted by their bytes; over TLS it shows no certificate.\n\n" + table(*rows))
+        return ("nghttp2's `h2load` repeats a single request, so these workloads use one key of the same database. In the mixed workload,\n"
+                "reads are ranges that contain that key. Watch events are counted by their bytes. Over TLS, it presents no certificate.\n\n" + table(*rows))
 
     def doubts(self, names):
         """What a reader should know about single rounds."""
@@ -106,18 +119,18 @@ cluster is left alone until puts and reads are answered fast again and the membe
                 noisy = sum(not each["settled"] for each in rounds)
                 failed = sum(each["failed"] + each["unanswered"] for each in rounds)
                 if kind == self.ours and len(rounds) != self.figures["rounds"]:
-                    notes.append(f"{name}: rounds at several hours, or alone: {len(rounds)}.")
+                    notes.append(f"{name}: {len(rounds)} rounds, measured in separate runs.")
                 if noisy:
-                    notes.append(f"{name}, {self.names[kind]}: {noisy} of {len(rounds)} rounds began before it was at rest.")
+                    notes.append(f"{name}, {self.names[kind]}: {noisy} of {len(rounds)} rounds began before the cluster was idle.")
                 if failed:
-                    notes.append(f"{name}, {self.names[kind]}: {failed:,} calls failed or had no answer.")
+                    notes.append(f"{name}, {self.names[kind]}: {failed:,} requests failed or got no response.")
         return "\n\n" + "\n".join(notes) if notes else ""
 
     def more(self):
         """Everything else that is a figure of each side."""
-        head = ["what", "Apus"]
+        head = ["Measurement", "Apus"]
         for kind in self.peers:
-            head += [self.names[kind], "ratio"]
+            head += [self.names[kind], "Ratio"]
         rows = [head]
 
         def add(name, values, form):
@@ -128,37 +141,37 @@ cluster is left alone until puts and reads are answered fast again and the membe
 
         workloads = self.figures.get("workloads", {})
         if "put, 1 connection" in workloads:
-            add("put latency, 1 connection, median", {kind: self.median("put, 1 connection", kind, "p50") for kind in self.kinds},
-                "{:,.0f} us")
+            add("Median put latency, 1 connection", {kind: self.median("put, 1 connection", kind, "p50") for kind in self.kinds},
+                "{:,.0f} µs")
         if "put, 16 x 64" in workloads:
-            add("processor time per put, 16 x 64, three members", {kind: self.median("put, 16 x 64", kind, "cpu_us") for kind in self.kinds},
-                "{:.1f} us")
+            add("CPU time per put, 16 x 64, three members", {kind: self.median("put, 16 x 64", kind, "cpu_us") for kind in self.kinds},
+                "{:.1f} µs")
         for name in (name for name in workloads if "follower" in name):
-            lags = [f"{self.median(name, kind, 'p50') - self.median(name, kind, 'put_p50'):,.0f} us" for kind in self.kinds]
-            rows.append(["event at a follower after the put's answer, by medians", lags[0], *(cell for lag in lags[1:] for cell in (lag, ""))])
+            lags = [f"{self.median(name, kind, 'p50') - self.median(name, kind, 'put_p50'):,.0f} µs" for kind in self.kinds]
+            rows.append(["Median delay from a put's response to its watch event at a follower", lags[0], *(cell for lag in lags[1:] for cell in (lag, ""))])
         if "memory" in self.figures:
-            add("resident memory after the workloads, three members", self.figures["memory"], "{:,.0f} MiB")
+            add("RSS after the workloads, three members", self.figures["memory"], "{:,.0f} MiB")
         if "idle" in self.figures:
-            for what, name, form in (("memory", "resident memory, idle, three members", "{:,.0f} MiB"),
-                                           ("processor", "processor time, idle, three members", "{:.2f} %")):
+            for what, name, form in (("memory", "RSS when idle, three members", "{:,.0f} MiB"),
+                                           ("processor", "CPU use when idle, three members", "{:.2f} %")):
                 add(name, {kind: self.figures["idle"][kind][what] for kind in self.kinds}, form)
         if "million" in self.figures:
-            for what, name, form in (("memory", "resident memory, a million keys, one member", "{:,.0f} MiB"),
-                                           ("restart", "restart to serving a million keys", "{:.2f} s")):
+            for what, name, form in (("memory", "RSS with a million keys, one member", "{:,.0f} MiB"),
+                                           ("restart", "Restart time with a million keys", "{:.2f} s")):
                 add(name, {kind: self.figures["million"][kind][what] for kind in self.kinds}, form)
-        return table(*rows) if len(rows) > 1 else ""
+        return "## Resource use\n\n" + table(*rows) if len(rows) > 1 else ""
 
     def rates(self):
         kinds = list(self.figures["rates"])
         ours, theirs = (self.figures["rates"][kind] for kind in kinds)
         peer = self.names[kinds[1]]
-        rows = [["puts offered", f"done, Apus / {peer}", f"p50, Apus / {peer}", f"p99, Apus / {peer}", "ratio of p99"]]
+        rows = [["Offered load", *(f"{name} {what}" for what in ("throughput", "p50", "p99") for name in ("Apus", peer)), "Ratio of p99"]]
         for left, right in zip(ours, theirs):
-            rows.append([f"{left['offered']:,.0f}/s", f"{left['rate']:,.0f} / {right['rate']:,.0f}"]
-                        + [f"{left[what] / 1000:.2f} / {right[what] / 1000:.2f} ms" for what in ("p50", "p99")]
+            rows.append([f"{rate:,.0f}/s" for rate in (left["offered"], left["rate"], right["rate"])]
+                        + [f"{side[what] / 1000:.2f} ms" for what in ("p50", "p99") for side in (left, right)]
                         + [ratio(left["p99"], right["p99"], 3)])
-        return (f"90 % and 100 % of what {kinds[1]} made at 16 x 64, sent by the clock whether or not earlier "
-                "puts were answered; times\ncount from when each put was due.\n\n" + table(*rows))
+        return (f"The offered loads are 90 % and 100 % of the throughput of {kinds[1]} at 16 x 64. The load is open-loop: puts are sent on\n"
+                "schedule, whether or not earlier ones have completed, and latency counts from the scheduled time.\n\n" + table(*rows))
 
     def curves(self):
         curves = self.figures["curves"]
@@ -170,8 +183,8 @@ cluster is left alone until puts and reads are answered fast again and the membe
             rows.append([f"{self.names[kind]}, p99 ms"] + [f"{point['p99'] / 1000:,.1f}" for point in points])
             peak = max(points, key=lambda point: point["rate"])
             ends.append(f"{self.names[kind]} {points[-1]['rate'] / peak['rate'] - 1:+.0%}")
-        return ("One put in flight on each connection; medians of such rounds, each after two seconds of load.\n"
-                f"At {connections[-1]:,} connections, against the best of the curve: "
+        return ("Each connection has one put in flight. Figures are medians of rounds that each follow two seconds of warm-up.\n"
+                f"Throughput at {connections[-1]:,} connections, relative to the peak: "
                 f"{', '.join(ends)}.\n\n"
                 "![Puts per second over connections](benchmark-throughput.svg)\n\n![p99 over connections](benchmark-p99.svg)\n\n"
                 + table(*rows))
@@ -196,15 +209,15 @@ cluster is left alone until puts and reads are answered fast again and the membe
             parts += [part for part in [self.workloads(), self.written()] if part]
         parts += [part for part in [self.more()] if part]
         if "rates" in self.figures:
-            parts += ["### Puts at a fixed rate", self.rates()]
+            parts += ["## Puts at a fixed rate", self.rates()]
         if "h2load" in self.figures:
-            parts += ["### By another generator", self.h2load()]
+            parts += ["## Cross-check with another load generator", self.h2load()]
         if self.figures.get("floor"):
-            parts += ["### The floor", self.floor()]
+            parts += ["## Baseline without Raft or storage", self.floor()]
         if "beside" in self.figures:
-            parts += ["### Beside other work", self.beside()]
+            parts += [self.beside()]
         if "curves" in self.figures:
-            parts += ["### Connections", self.curves()]
+            parts += ["## Scaling with connections", self.curves()]
         return "\n\n".join(parts)
 
 

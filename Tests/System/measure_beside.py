@@ -1,6 +1,7 @@
 """What a modest client feels beside maintenance and beside greedy clients: parts of scripts/bench.
 
-Each function returns rows of a table: a title, and the text of a cell.
+Each part returns the rows of a table by their labels. A row is one figure as text, or several by column name.
+The docstring of a part is the heading and the introduction of its table.
 """
 
 import contextlib
@@ -33,10 +34,11 @@ class TimedCalls:
         (self.times,) = json.loads(self.process.communicate(timeout=30)[0])["results"].values()
 
 
-def summary(*runs):
+def summary(name, *runs):
     """Of TimedCalls: the medians of their lengths and of their p99, and the slowest call of all."""
     p99, slowest = statistics.median(run.times["p99"] for run in runs), max(run.times["max"] for run in runs)
-    return f"{statistics.median(run.seconds for run in runs):.1f} s; {p99 / 1000:,.0f}, {slowest / 1000:,.0f} ms"
+    return {f"{name}: duration": f"{statistics.median(run.seconds for run in runs):.1f} s",
+            f"{name}: p99 latency": f"{p99 / 1000:,.0f} ms", f"{name}: maximum latency": f"{slowest / 1000:,.0f} ms"}
 
 
 @contextlib.contextmanager
@@ -54,10 +56,16 @@ def loads(endpoint, *commands):
 
 
 def maintenance(kind, rounds=5):
-    """One member with 300,000 changes to 20,000 keys of 1 KB. Beside 200 puts/s: time taken; their p99, the slowest."""
+    """Maintenance
+
+    One member has received 300,000 changes to 20,000 keys of 1 KB. Latencies are those of a concurrent client that sends
+    200 puts/s. Durations and p99 are medians of five runs; the maximum is that of all five."""
     # Half a second has a hundred puts, whose p99 is one call.
     taken = [maintain_once(kind) for _ in range(rounds)]
-    return {name: summary(*(rows[name] for rows in taken)) if isinstance(last, TimedCalls) else last for name, last in taken[-1].items()}
+    table = {}
+    for name, last in taken[-1].items():
+        table |= summary(name, *(rows[name] for rows in taken)) if isinstance(last, TimedCalls) else {name: last}
+    return table
 
 
 def maintain_once(kind, keys=20_000, changes=300_000):
@@ -67,9 +75,11 @@ def maintain_once(kind, keys=20_000, changes=300_000):
             cluster.ctl("--command-timeout=300s", *words, check=True, timeout=310)
         return puts
 
-    def sizes():
+    def sizes(when):
         status = member.status()
-        return f"{status['dbSize'] >> 20}, {status['dbSizeInUse'] >> 20}, {memory_mib(cluster, 'RssAnon'):.0f} MiB"
+        return {f"Database size {when}": f"{status['dbSize'] >> 20} MiB",
+                f"Size in use {when}": f"{status['dbSizeInUse'] >> 20} MiB",
+                f"Anonymous RSS {when}": f"{memory_mib(cluster, 'RssAnon'):.0f} MiB"}
 
     # The backup goes into memory, as the client's disk is not the member's. It stays to the end: on a virtual machine
     # puts were seen to wait for 0.3 s after that much was freed.
@@ -80,20 +90,24 @@ def maintain_once(kind, keys=20_000, changes=300_000):
         written = written_mib(cluster.folder)
         change(member.endpoint, keys, changes)
         settle(cluster, member.endpoint)
-        rows = {"written to the disk by the changes": f"{written_mib(cluster.folder) - written:.0f} MiB"}
-        rows["backup"] = timed("snapshot", "save", f"{folder}/backup.db")
-        rows["defragmentation"] = timed("defrag")
+        rows = {"Written to disk by the changes": f"{written_mib(cluster.folder) - written:.0f} MiB"}
+        rows["Backup"] = timed("snapshot", "save", f"{folder}/backup.db")
+        rows["Defragmentation"] = timed("defrag")
         settle(cluster, member.endpoint)
-        rows["file, in use, own memory"], written = sizes(), written_mib(cluster.folder)
+        rows |= sizes("before compaction")
+        written = written_mib(cluster.folder)
         rows["`compact --physical`"] = timed("compact", "--physical", str(member.status()["header"]["revision"]))
         time.sleep(2)  # what is left in value files moves afterwards
-        rows["written to the disk by it"] = f"{written_mib(cluster.folder) - written:.0f} MiB"
-        rows["file, in use, own memory after it"] = sizes()
+        rows["Written to disk by the compaction"] = f"{written_mib(cluster.folder) - written:.0f} MiB"
+        rows |= sizes("after compaction")
     return rows
 
 
 def follower(kind, keys=20_000, changes=300_000):
-    """A follower that has missed these changes comes back beside 1,000 puts/s: time taken; their p99, the slowest."""
+    """Follower catch-up
+
+    A follower that missed 300,000 changes restarts, and catches up until it serves a linearizable read. Latencies are those
+    of a concurrent client that sends 1,000 puts/s. One run."""
     with at_own_addresses(kind) as cluster:
         leader, absent = cluster.leader(), cluster.followers()[0]
         absent.stop()
@@ -102,11 +116,13 @@ def follower(kind, keys=20_000, changes=300_000):
         with TimedCalls(leader.endpoint, 1000) as puts:
             absent.start().wait_ready(120)
             cluster.ctl("--command-timeout=60s", "get", "any", endpoints=[absent.endpoint], check=True, timeout=70)
-    return {"until it answers a linearizable read": summary(puts)}
+    return summary("Catch-up", puts)
 
 
 def deletion(kind, keys=1_000_000):
-    """One member deletes a million keys at once, beside 200 renewals/s of a lease: time taken; their p99, the slowest."""
+    """Deleting a million keys
+
+    One member deletes a million keys in one request. Latencies are those of 200 concurrent lease keepalives/s. One run."""
     with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
         endpoint = cluster.endpoints[0]
         fill(endpoint, keys, size=16)
@@ -116,19 +132,19 @@ def deletion(kind, keys=1_000_000):
             # etcd gives up on its caller after 7 s, and deletes on.
             cluster.ctl("--command-timeout=60s", "del", "--prefix", "bench/", timeout=70)
             until(lambda: cluster.ctl("get", "--prefix", "--limit=1", "bench/", "--write-out=fields").stdout.count('"Count" : 0'), 120)
-    return {"`del --prefix`": summary(renewals)}
+    return summary("`del --prefix`", renewals)
 
 
 NEIGHBOURS = {
-    "nobody": [],
-    "2 that list 100,000 keys, 4 that put": ["range -c 2 --span 100000", "put -c 4"],
-    "12 that list, 40 that put": ["range -c 12 --span 100000", "put -c 40"],
-    "one with 10,000 watches, 1,000 events/s": ["watch --watchers 10000 --one-key-each --key-space 10000 --rate 1000"],
-    "one with 20,000 reads in flight": ["range -s 20000"],
-    "one with 1,024 ranges of 100 keys": ["range -s 1024 --span 100"],
-    "one with 1,024 puts of 256 B in flight": ["put -s 1024"],
-    "one with 32 puts of 100 KiB": ["put -s 32 --value-size 102400 --key-space 100 --prefix large/"],
-    "one with 32 puts of 1 MB": ["put -s 32 --value-size 1000000 --key-space 20 --prefix large/"],
+    "No load": [],
+    "2 clients ranging over 100,000 keys, 4 writers": ["range -c 2 --span 100000", "put -c 4"],
+    "12 clients ranging over 100,000 keys, 40 writers": ["range -c 12 --span 100000", "put -c 40"],
+    "10,000 watches, 1,000 events/s": ["watch --watchers 10000 --one-key-each --key-space 10000 --rate 1000"],
+    "20,000 reads in flight": ["range -s 20000"],
+    "1,024 ranges of 100 keys in flight": ["range -s 1024 --span 100"],
+    "1,024 puts of 256 B in flight": ["put -s 1024"],
+    "32 puts of 100 KiB in flight": ["put -s 32 --value-size 102400 --key-space 100 --prefix large/"],
+    "32 puts of 1 MB in flight": ["put -s 32 --value-size 1000000 --key-space 20 --prefix large/"],
 }
 
 
@@ -143,9 +159,13 @@ def timer(seconds, rate=200):
 
 
 def neighbours(kind, rounds=5, seconds=2):
-    """Median and p99 of 200 calls/s at three members, beside other clients: puts; linearizable reads; renewals of a lease; a bare timer."""
-    calls = ("put", "range", "lease-keepalive --leases=1")
-    taken = {name: {call: [] for call in (*calls, "timer")} for name in NEIGHBOURS}
+    """Latency under background load
+
+    A light client sends 200 requests/s to three members. Each row names the background load, which comes from one other client
+    unless it says otherwise, and then the measured request. The idle timer shows how late a thread that does nothing else
+    wakes up, which is a lower bound for any server. Medians of five rounds of 2 s."""
+    calls = {"put": "put", "linearizable read": "range", "lease keepalive": "lease-keepalive --leases=1"}
+    taken = {name: {call: [] for call in (*calls, "idle timer")} for name in NEIGHBOURS}
     with at_own_addresses(kind) as cluster, ThreadPoolExecutor() as aside:
         endpoint = cluster.leader().endpoint
         age(endpoint, 100_000, 100_000, size=256)
@@ -155,20 +175,22 @@ def neighbours(kind, rounds=5, seconds=2):
             settle(cluster, endpoint)
             with loads(endpoint, *commands):
                 time.sleep(0.1)
-                for call in calls:
+                for call, words in calls.items():
                     bare = aside.submit(timer, seconds)
-                    report = bench(endpoint, *call.split(), "--rate=200", "--streams=256", f"--duration={seconds}")
+                    report = bench(endpoint, *words.split(), "--rate=200", "--streams=256", f"--duration={seconds}")
                     taken[name][call] += report["results"].values()
-                    taken[name]["timer"].append(bare.result())
+                    taken[name]["idle timer"].append(bare.result())
 
     def times(rows):
-        return ", ".join(f"{statistics.median(row[part] for row in rows) / 1000:,.1f}" for part in ("p50", "p99"))
+        return {part: f"{statistics.median(row[part] for row in rows) / 1000:,.1f} ms" for part in ("p50", "p99")}
 
-    return {name: "; ".join(map(times, by_call.values())) + " ms" for name, by_call in taken.items()}
+    return {f"{name}: {call}": times(rows) for name, by_call in taken.items() for call, rows in by_call.items()}
 
 
 def peak(kind):
-    """Own memory of one member when 20 clients ask for 100 MB each and go away."""
+    """Memory for large responses
+
+    Anonymous RSS of one member while 20 clients each request 100 MB over gRPC and then disconnect. One run."""
     with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
         endpoint = cluster.endpoints[0]
         fill(endpoint, 100_000, size=1000)
@@ -179,7 +201,7 @@ def peak(kind):
             sizes.append(memory_mib(cluster, "RssAnon"))
         time.sleep(8)
         sizes.append(memory_mib(cluster, "RssAnon"))
-    return {"before, when they go, 8 s later": ", ".join(f"{size:,.0f}" for size in sizes) + " MiB"}
+    return {when: f"{size:,.0f} MiB" for when, size in zip(("Before", "When they disconnect", "8 s later"), sizes)}
 
 
 PARTS = {each.__name__: each for each in (maintenance, follower, deletion, peak, neighbours)}

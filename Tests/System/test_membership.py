@@ -589,7 +589,7 @@ def lead_elsewhere(cluster, member):
 @pytest.mark.parametrize("kind", ["etcd34", "etcd35"])
 @pytest.mark.parametrize("way", ["learner first", "remove first"])
 def test_rolling_migration_from_etcd(api, way, kind):
-    """Three members of etcd become three of Apus, one at a time, under load (docs/migration.md)."""
+    """Three members of etcd become three of Apus, one at a time, under load (docs/deploy/migration.md)."""
     with Cluster((kind, kind, kind)) as cluster, Load(api, cluster) as load:
         time.sleep(5.5)
         last = cluster.leader()

@@ -1,4 +1,4 @@
-"""What operators do, as docs/operations.md says it, and what they read when it cannot be done."""
+"""What operators do, as the pages in docs/operate describe it, and what they read when it cannot be done."""
 
 import gzip
 import json

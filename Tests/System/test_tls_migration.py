@@ -1,4 +1,4 @@
-"""From plain to TLS on a running cluster, client and peer ports, as docs/operations.md says it, under writes."""
+"""From plain to TLS on a running cluster, client and peer ports, as docs/operate/enable-tls.md describes it, under writes."""
 
 import pathlib
 import socket
