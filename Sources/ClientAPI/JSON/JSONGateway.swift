@@ -25,6 +25,11 @@ final class JSONGateway {
   ///
   /// - Parameter byOwnPage: the page for operators asks, whose users log in beside their certificates.
   func serve(_ exchange: HTTPExchange, path: String, byOwnPage: Bool = false) {
+    let policy = OriginPolicy(
+      settings: turn.settings.http, isSecure: exchange.connection?.isSecure == true)
+    if !byOwnPage, policy.refuses(exchange.headers) {
+      return exchange.respond(JSONStatus.response(OriginPolicy.refusal))
+    }
     // The call would not be made in the name that the certificate has.
     if !byOwnPage, exchange.connection?.certificateName?.isEmpty == false,
       turn.storeStatus.auth.isEnabled
@@ -42,10 +47,8 @@ final class JSONGateway {
       return exchange.respond(
         JSONStatus.response(GRPCStatus(.unimplemented, "Method Not Allowed")))
     }
-    if !byOwnPage,
-      CrossSiteRule(settings: turn.settings.http).refuses(route.method, exchange.headers)
-    {
-      return exchange.respond(JSONStatus.response(CrossSiteRule.refusal))
+    if !byOwnPage, policy.refusesWrite(route.method, exchange.headers) {
+      return exchange.respond(JSONStatus.response(OriginPolicy.refusal))
     }
     var deadline: Instant?
     if let text = exchange.headers.first("grpc-timeout"), !text.isEmpty {

@@ -73,9 +73,9 @@ struct HTTPRouter {
 
   // MARK: - Who may ask
 
-  /// Headers that tell browsers which pages may read the answers.
-  func commonHeaders(_ headers: HTTP1Headers) -> [HTTPField] {
-    guard let origin = turn.settings.http.allowedOrigin(headers.first("origin")) else { return [] }
+  /// The CORS headers, which tell a browser whether the page may read the response.
+  func commonHeaders(_ headers: HTTP1Headers, policy: OriginPolicy) -> [HTTPField] {
+    guard let origin = policy.allowedOrigin(headers) else { return [] }
     return [
       HTTPField("Access-Control-Allow-Headers", "accept, content-type, authorization"),
       HTTPField("Access-Control-Allow-Methods", "POST, GET, OPTIONS, PUT, DELETE"),

@@ -278,14 +278,20 @@ final class ClientConnection: GRPCServerDelegate {
     }
   }
 
-  /// Whether a request to become a WebSocket is seen to.
+  /// Whether a WebSocket handshake is answered as one. Otherwise it is routed like any other
+  /// request, so a foreign origin gets its refusal as an HTTP status.
   func acceptsWebSocket(_ head: HTTP1RequestHead) -> Bool {
     endpoint.protocols != .metrics && endpoint.services.turn.settings.http.servesGateway
-      && head.path.hasPrefix("/v3/")
+      && head.path.hasPrefix("/v3/") && !originPolicy.refuses(head.headers)
   }
 
   /// Headers of all answers to such a request.
   func commonHeaders(_ headers: HTTP1Headers) -> [HTTPField] {
-    endpoint.protocols == .metrics ? [] : endpoint.services.http.commonHeaders(headers)
+    guard endpoint.protocols != .metrics else { return [] }
+    return endpoint.services.http.commonHeaders(headers, policy: originPolicy)
+  }
+
+  private var originPolicy: OriginPolicy {
+    OriginPolicy(settings: endpoint.services.turn.settings.http, isSecure: isSecure)
   }
 }

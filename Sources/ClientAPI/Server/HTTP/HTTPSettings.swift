@@ -4,7 +4,7 @@ import StoreActor
 
 /// What of the configuration concerns plain HTTP.
 public struct HTTPSettings: Sendable {
-  /// Origins that may read answers; empty = all.
+  /// The origins that `--cors` names; empty for `*`. See ``OriginPolicy``.
   public var origins: [String] = []
   /// Names a request without TLS may ask for; empty = all.
   public var hosts: [String] = []
@@ -30,12 +30,6 @@ public struct HTTPSettings: Sendable {
     self.servesUI = servesUI
     self.isCORSGiven = isCORSGiven
     self.commandLine = commandLine
-  }
-
-  /// What `Access-Control-Allow-Origin` says to a request from this origin; nil = nothing.
-  func allowedOrigin(_ origin: String?) -> String? {
-    if origins.isEmpty { return "*" }
-    return origin.flatMap { origins.contains($0) ? $0 : nil }
   }
 
   /// A Host header without its port.

@@ -13,16 +13,6 @@ import Testing
     #expect(HTTPSettings.hostName(header) == name)
   }
 
-  @Test func origins() {
-    var settings = HTTPSettings()
-    #expect(settings.allowedOrigin(nil) == "*")
-    #expect(settings.allowedOrigin("http://x:1") == "*")
-    settings.origins = ["http://a.example:80"]
-    #expect(settings.allowedOrigin("http://a.example:80") == "http://a.example:80")
-    #expect(settings.allowedOrigin("http://b.example:80") == nil)
-    #expect(settings.allowedOrigin(nil) == nil)
-  }
-
   @Test(arguments: [
     ("a%20b", "a b"), ("a+b", "a b"), ("%zz", "%zz"), ("%4", "%4"), ("%41%", "A%"), ("", ""),
   ])
