@@ -1,6 +1,7 @@
 import ApusBase
 import EtcdAPI
 import FoundationEssentials
+import StoreActor
 import SwiftProtobuf
 
 /// Why a request's JSON is not its message.
@@ -13,6 +14,7 @@ enum JSONMapping {
   private static let decoding: JSONDecodingOptions = {
     var options = JSONDecodingOptions()
     options.ignoreUnknownFields = true
+    options.messageDepthLimit = Txn.messageDepth(levels: Txn.requestLevelsMax)
     return options
   }()
 
@@ -35,12 +37,16 @@ enum JSONMapping {
     }
     let plain = JSONEscapes.resolved(text)
     do {
-      return try Request(jsonUTF8Bytes: plain, options: decoding).serializedBytes()
+      return try binary(Request(jsonUTF8Bytes: plain, options: decoding))
+    } catch JSONDecodingError.messageDepthLimit where type == Etcdserverpb_TxnRequest.self {
+      throw JSONFailure(
+        text: "etcdserver: too many operations in txn request (transactions may be nested at most "
+          + "\(Txn.requestLevelsMax) deep)")
     } catch {
       // Encoders of base64 that break lines are common.
       let unbroken = JSONEscapes.withoutLineBreaks(plain)
       let second = unbroken.flatMap { try? Request(jsonUTF8Bytes: $0, options: decoding) }
-      if let bytes: Bytes = try? second?.serializedBytes() { return bytes }
+      if let second, let bytes = try? binary(second) { return bytes }
       throw JSONFailure(text: "proto: invalid value: \(error)")
     }
   }
@@ -48,7 +54,33 @@ enum JSONMapping {
   static func encode<Response: Message>(
     _ type: Response.Type, _ message: Bytes
   ) throws -> Bytes {
-    try Response(serializedBytes: message).jsonUTF8Bytes(options: encoding)
+    try Response(response: message).jsonUTF8Bytes(options: encoding)
+  }
+
+  private static func binary(_ request: some Message) throws -> Bytes {
+    guard let txn = request as? Etcdserverpb_TxnRequest else {
+      return try request.serializedBytes()
+    }
+    return try binary(txn: txn)
+  }
+
+  /// Encodes a transaction level by level. swift-protobuf measures a message again for each message
+  /// that encloses it, so its cost is the number of operations times their depth.
+  private static func binary(txn: Etcdserverpb_TxnRequest) throws -> Bytes {
+    var writer = ProtobufWriter()
+    for compare in txn.compare { writer.field(1, always: try compare.serializedBytes() as Bytes) }
+    for (number, operations) in [(2, txn.success), (3, txn.failure)] {
+      for operation in operations {
+        var encoded = ProtobufWriter()
+        if case .requestTxn(let nested) = operation.request {
+          encoded.field(4, always: try binary(txn: nested))
+        } else {
+          encoded.raw(try operation.serializedBytes() as Bytes)
+        }
+        writer.field(number, always: encoded.bytes)
+      }
+    }
+    return writer.bytes
   }
 
   private static func token(_ text: Bytes) -> String {

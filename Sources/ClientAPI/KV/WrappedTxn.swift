@@ -28,7 +28,7 @@ struct WrappedTxn {
   }
 
   static func answer(in response: Bytes) throws -> Bytes {
-    let outer = try Etcdserverpb_TxnResponse(serializedBytes: response)
+    let outer = try Etcdserverpb_TxnResponse(response: response)
     var inner = outer.responses.first?.responseTxn ?? .init()
     inner.header = outer.header
     return try inner.serializedBytes()

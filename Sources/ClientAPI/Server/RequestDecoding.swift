@@ -1,9 +1,18 @@
 import ApusBase
+import StoreActor
 import SwiftProtobuf
 
 extension SwiftProtobuf.Message {
   /// Decodes a message that the session lends for the length of the call.
   init(copying message: UnsafeRawBufferPointer) throws {
     try self.init(serializedBytes: Bytes(message))
+  }
+
+  /// Decodes a response of this member, which may be nested as deeply as a client's transaction.
+  init(response: Bytes) throws {
+    var options = BinaryDecodingOptions()
+    // ``WrappedTxn`` adds one level.
+    options.messageDepthLimit = Txn.messageDepth(levels: Txn.requestLevelsMax + 1)
+    try self.init(serializedBytes: response, options: options)
   }
 }

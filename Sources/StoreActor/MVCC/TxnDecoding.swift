@@ -7,6 +7,13 @@ extension Txn {
   /// Transactions inside each other that can be applied: as many as protobuf for Go reads. etcd has no
   /// limit but that of the operations (`--max-txn-ops`, 128), of which each level needs one.
   public static let levelsMax = 5000
+  /// The deepest nesting that a client may send. Decoders recurse, so this limit protects their
+  /// stack. It is twice what the default `--max-txn-ops` allows.
+  public static let requestLevelsMax = 256
+
+  /// The depth of protobuf messages in a transaction or its response: two for each level, and up
+  /// to three for an operation in the innermost transaction.
+  public static func messageDepth(levels: Int) -> Int { 2 * levels + 3 }
 
   /// Decodes an etcdserverpb.TxnRequest, by hand where it consists of what nearly all consist of.
   ///
@@ -15,7 +22,7 @@ extension Txn {
   /// - Parameter levels: transactions that may lie inside each other. What clients send is looked at before
   ///   anybody has counted its operations.
   /// - Throws: `BinaryDecodingError`.
-  public init(decoding request: ArraySlice<UInt8>, levels: Int = 256) throws {
+  public init(decoding request: ArraySlice<UInt8>, levels: Int = Txn.requestLevelsMax) throws {
     let usual = request.withUnsafeBytes { try? UsualTxn(contents: request, bytes: $0).read() }
     self = try usual ?? Txn(Etcdserverpb_TxnRequest(nested: Bytes(request), levels: levels))
   }
@@ -25,8 +32,7 @@ extension Etcdserverpb_TxnRequest {
   /// Decodes a transaction in which others lie inside each other, deeper than swift-protobuf goes by itself.
   public init(nested bytes: Bytes, levels: Int = Txn.levelsMax) throws {
     var options = BinaryDecodingOptions()
-    // Two messages for each level, and two for an operation in the innermost transaction.
-    options.messageDepthLimit = 2 * min(levels, Txn.levelsMax) + 2
+    options.messageDepthLimit = Txn.messageDepth(levels: min(levels, Txn.levelsMax))
     try self.init(serializedBytes: bytes, options: options)
   }
 }
