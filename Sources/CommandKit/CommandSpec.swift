@@ -50,6 +50,9 @@ public struct CommandSpec: Sendable {
     self.action = action
   }
 
+  /// The flags of this command and of all commands below it.
+  fileprivate var flagsOfSubtree: [FlagSpec] { flags + subcommands.flatMap(\.flagsOfSubtree) }
+
   private var isAbbreviable: Bool { !isHidden && !needsWholeName }
 
   /// The subcommand with this name, or the only one that starts with it.
@@ -89,7 +92,8 @@ public struct CommandMatch: Sendable {
       let word = self.words[index]
       if word == "--" { break }
       if word.hasPrefix("-"), word.count > 1 {
-        index += Self.takesNextWord(word, command.flags + globalFlags) ? 2 : 1
+        let next = self.words.dropFirst(index + 1).first.flatMap(command.subcommand)
+        index += Self.takesNextWord(word, command.flags + globalFlags, before: next) ? 2 : 1
         continue
       }
       guard let next = command.subcommand(word) else {
@@ -102,12 +106,19 @@ public struct CommandMatch: Sendable {
     }
   }
 
-  private static func takesNextWord(_ word: String, _ flags: [FlagSpec]) -> Bool {
-    guard !word.contains("=") else { return false }
-    let flag =
-      word.hasPrefix("--")
-      ? flags.first { $0.name == word.dropFirst(2) }
-      : word.count == 2 ? flags.first { $0.shorthand == word.last } : nil
-    return flag.map { $0.kind != .bool } ?? false
+  /// Whether the word after a flag is the flag's value.
+  ///
+  /// A flag that is not known yet may belong to a subcommand, so cobra assumes that it has a value
+  /// (`stripFlags` in command.go). Unlike cobra, this also accepts a subcommand's boolean flag.
+  /// - Parameter next: the subcommand that the following word would name.
+  private static func takesNextWord(
+    _ word: String, _ flags: [FlagSpec], before next: CommandSpec?
+  ) -> Bool {
+    guard !word.contains("="), word.hasPrefix("--") || word.count == 2 else { return false }
+    let candidates = flags + [.toggle("help", short: "h", "")] + (next?.flagsOfSubtree ?? [])
+    let flag = candidates.first { flag in
+      word == "--" + flag.name || flag.shorthand.map { word == "-\($0)" } == true
+    }
+    return flag?.kind != .bool
   }
 }

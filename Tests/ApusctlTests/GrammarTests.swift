@@ -124,6 +124,17 @@ private func flagFault(_ words: String...) -> String? {
         == ["endpoint", "health", "--endpoints", "a:1", "--cluster"])
   }
 
+  @Test func flagsOfASubcommandMayPrecedeIt() {
+    #expect(path("--limit", "1", "get", "k") == ["get", "--limit", "1", "k"])
+    #expect(path("--lease", "get", "put", "k", "v") == ["put", "--lease", "get", "k", "v"])
+    #expect(
+      path("member", "--peer-urls", "u", "add", "m") == ["member", "add", "--peer-urls", "u", "m"])
+    #expect(path("--help", "get") == ["get", "--help"])
+    // `--prefix` is a boolean flag of `get`, and has a value in `make-mirror`.
+    #expect(path("--prefix", "get", "k") == ["get", "--prefix", "k"])
+    #expect(path("--prefix", "/a", "make-mirror", "b") == ["make-mirror", "--prefix", "/a", "b"])
+  }
+
   @Test func suggestions() {
     #expect(
       Commands.root(name: "etcdctl").suggestions(for: "c").sorted()
