@@ -10,9 +10,13 @@ if let answer = ShellCompletion.answer(arguments) {
   print(answer, terminator: "")
   exit(0)
 }
-let outcome = MemberConfiguration.parse(
-  arguments: arguments, environment: ProcessEnvironment.variables,
-  readFile: ProcessEnvironment.readFile, defaultHost: ProcessEnvironment.defaultHost)
+let environment = ProcessEnvironment.variables
+let outcome =
+  ContainerStart(arguments: arguments, environment: environment)?
+  .parse(readFile: ProcessEnvironment.readFile, defaultHost: ProcessEnvironment.defaultHost)
+  ?? MemberConfiguration.parse(
+    arguments: arguments, environment: environment, readFile: ProcessEnvironment.readFile,
+    defaultHost: ProcessEnvironment.defaultHost)
 
 switch outcome {
 case .exit(let message): exit(message.report())

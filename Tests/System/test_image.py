@@ -261,6 +261,27 @@ def test_a_password_for_root(image, tmp_path):
         assert container.told().count("ready to serve client requests") == 1
 
 
+def test_a_configuration_file_and_a_volume_where_bitnami_has_them(image, tmp_path):
+    """With a password, a read-only root file system, and no /tmp to write to."""
+    (tmp_path / "conf").mkdir()
+    (tmp_path / "conf" / "etcd.yaml").write_text("listen-client-urls: http://127.0.0.1:3379\n")
+    (tmp_path / "volume").mkdir()
+    os.chown(tmp_path / "volume", 1001, 0)
+    mounts = {"/opt/bitnami/etcd/conf": tmp_path / "conf", "/bitnami": tmp_path / "volume"}
+    with Container(image, tmp_path, variables={"ETCD_ROOT_PASSWORD": "pw"}, mounts=mounts, restricted=True) as container:
+        ctl = ["etcdctl", "--endpoints=127.0.0.1:3379"]
+        assert container.eventually(*ctl, "--user=root:pw", "put", "k", "v") == "OK\n"
+        assert "user name is empty" in container.run(*ctl, "get", "k").stderr
+    assert (tmp_path / "volume" / "etcd" / "data" / "member").is_dir()
+
+
+def test_a_pod_that_replaces_the_entry_point_still_gets_its_password(image, tmp_path):
+    with Container(image, tmp_path, variables={"ETCD_ROOT_PASSWORD": "pw"}).entry("etcd", "--name=a") as container:
+        assert container.eventually("etcdctl", "--user=root:pw", "put", "k", "v") == "OK\n"
+        assert "user name is empty" in container.run("etcdctl", "get", "k").stderr
+        assert "Version" in container.run("etcd", "--version").stdout
+
+
 def test_without_any_right(image, tmp_path):
     """Kubernetes' restricted profile: no rights, none to be gained, nothing to write to but a volume."""
     (tmp_path / "volume").mkdir()

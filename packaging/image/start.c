@@ -8,6 +8,7 @@
 #include <linux/securebits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -25,8 +26,26 @@ static void hand_on_access(void) {
   prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, CAP_DAC_OVERRIDE, 0, 0);
 }
 
+// A pod's `command` or a shell may start a member without the entry point. The settings of Bitnami's image must not be
+// ignored then, because the member would be open or empty.
+static int needs_entry_point(const char *path) {
+  const char *slash = strrchr(path, '/');
+  const char *name = slash ? slash + 1 : path;
+  if ((strcmp(name, "apus") != 0 && strcmp(name, "etcd") != 0) || getenv("APUS_CONTAINER")) return 0;
+  return getenv("ETCD_ROOT_PASSWORD") || getenv("ETCD_ROOT_PASSWORD_FILE") || getenv("ALLOW_NONE_AUTHENTICATION") ||
+         getenv("ALLOW_NONE_AUTHENTICATION_FILE") || access("/bitnami", F_OK) == 0 || access("/opt/bitnami", F_OK) == 0;
+}
+
 int main(int argc, char **argv) {
-  (void)argc;
+  if (argc > 0 && needs_entry_point(argv[0])) {
+    char *words[argc + 2];
+    words[0] = "/usr/local/bin/apus-entrypoint";
+    words[1] = "apus";
+    memcpy(words + 2, argv + 1, argc * sizeof *argv);  // with the null pointer at the end
+    execv(words[0], words);
+    perror(words[0]);
+    return 127;
+  }
   if (geteuid() != 0) hand_on_access();
   // As apus.service sets it; the reason stands there.
   setenv("GLIBC_TUNABLES", "glibc.malloc.tcache_count=1000", 0);
