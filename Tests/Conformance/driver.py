@@ -10,6 +10,7 @@ from typing import Any
 
 import grpc
 from differences import DIFFERENCES, Delta
+from google.protobuf import message_factory
 from harness import Cluster
 
 REFERENCES = ("etcd34", "etcd35")
@@ -124,13 +125,22 @@ class Session:
         return answer
 
     def raw(self, path, body, **options):
-        """Sends any bytes to any path; records the status, or the bytes that came back."""
+        """Sends any bytes to any path; records the status, or the decoded response."""
         call = self.channel.unary_unary(path)
         try:
-            outcome = {"bytes": bool(call(body, timeout=10, **options)) or True}
+            outcome = self._decoded(path, call(body, timeout=10, **options))
         except grpc.RpcError as error:
             outcome = failure(error)
         self.steps.append(Step(f"raw {path}", body, outcome))
+        return outcome
+
+    def _decoded(self, path, response):
+        """The response of the method at `path` in comparable form; its bytes if the API has no such method."""
+        try:
+            method = self.api.rpc.DESCRIPTOR.pool.FindMethodByName(path[1:].replace("/", "."))
+        except KeyError:
+            return {"bytes": response}
+        return plain(message_factory.GetMessageClass(method.output_type).FromString(response), self.rename)
 
     def note(self, label, value):
         """Records a fact that a scenario derives itself."""

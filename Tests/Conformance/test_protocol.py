@@ -28,20 +28,14 @@ def test_odd_but_valid_messages(same):
     """Unknown fields, repeated scalars, wrong wire types of unknown fields, long varints."""
     def scenario(s):
         s.call("KV.Put", key=b"a", value=b"v")
-        rpc = s.api.rpc
         for body in (b"\x0a\x01a\xa2\x06\x03xyz",  # an unknown bytes field
                      b"\x0a\x01b\x0a\x01a",  # the last one counts
                      b"\x0a\x01a\xa0\x06\x07",  # an unknown varint
                      b"\x0a\x01a\x48\x80\x80\x01",  # a bool that is not 0 or 1
                      b"\x0a\x01a\x18\x81\x80\x80\x80\x80\x80\x80\x80\x80\x01",
                      b"\x0a\x01a\xa3\x06\xa4\x06"):  # an unknown group
-            call = s.channel.unary_unary("/etcdserverpb.KV/Range",
-                                         response_deserializer=rpc.RangeResponse.FromString)
-            try:
-                outcome = plain(call(body, timeout=10), s.rename)
-            except grpc.RpcError as error:
-                outcome = failure(error)
-            s.steps.append(Step("raw KV.Range", body, outcome))
+            outcome = s.raw("/etcdserverpb.KV/Range", body)
+            assert outcome.get("count") == 1, outcome
     same(scenario)
 
 

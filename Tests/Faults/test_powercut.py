@@ -28,7 +28,7 @@ def shim(tmp_path_factory):
     return build_shim(tmp_path_factory.mktemp("shim"))
 
 
-def run(shim, folder, script, mode, before=lambda root: None, rule=None):
+def run(shim, folder, script, mode, before=lambda root: None, rule=None, seed=1):
     """Runs a script under the shim, cuts the power, and gives back what is left: {path: content}."""
     root = folder / "disk"
     root.mkdir()
@@ -40,7 +40,7 @@ def run(shim, folder, script, mode, before=lambda root: None, rule=None):
         environment["FAULT_RULES"] = str(folder / "rules")
     ended = subprocess.run([sys.executable, "-c", WRITER + script, str(root)], env=environment, check=False).returncode
     assert ended == (-9 if rule and "torn" in rule else 0)
-    disk.cut(random.Random(1), mode)
+    disk.cut(random.Random(seed), mode)
     return {str(each.relative_to(root)): each.read_bytes() for each in sorted(root.rglob("*")) if each.is_file()}
 
 
@@ -118,11 +118,13 @@ def test_sector_holds_all_that_came_before(shim, tmp_path):
     def before(root):
         (root / "a").write_bytes(bytes(512))
     script = 'file = write(root + "/a", b"first"); os.pwrite(file, b"second", 100)'
-    for seed in range(12):
+    outcomes = set()
+    for seed in range(30):
         folder = tmp_path / str(seed)
         folder.mkdir()
-        content = run(shim, folder, script, "sectors" if seed % 2 else "prefix", before)["a"]
-        assert b"first" in content or b"second" not in content
+        content = run(shim, folder, script, "sectors" if seed % 2 else "prefix", before, seed=seed)["a"]
+        outcomes.add(tuple(word for word in (b"first", b"second") if word in content))
+    assert outcomes == {(), (b"first",), (b"first", b"second")}
 
 
 def test_a_member_survives_from_its_first_moment_on():

@@ -124,7 +124,9 @@ def test_many_requests_at_once_on_a_connection(member):
         received = b""
         connection.settimeout(10)
         while received.count(b"HTTP/1.1 200 OK") < 500:
-            received += connection.recv(65536)
+            piece = connection.recv(65536)
+            assert piece, "the member closed the connection before it had answered every request"
+            received += piece
 
 
 def puts(api, member, key):
