@@ -17,21 +17,21 @@ def main():
                     "and checks that nothing acknowledged was lost, nothing stale read and no event missed.",
         epilog=f"scenarios:\n{listing}\n\nThe program under test is .build/release/apus, or the one in the "
                "folder that APUS_BUILD names. Exit code 1: a violation or a problem.")
-    parser.add_argument("scenario", nargs="*", help="which ones to run; all if none is named")
-    parser.add_argument("--seconds", type=float, default=20, help="of faults per scenario (20)")
-    parser.add_argument("--steps", type=int, default=None, help="so many steps of each scenario, however long they take")
+    parser.add_argument("scenario", nargs="*", help="scenarios to run (default: all)")
+    parser.add_argument("--seconds", type=float, default=20, help="seconds of fault injection per scenario (default: 20)")
+    parser.add_argument("--steps", type=int, default=None, help="run this many steps of each scenario, regardless of time")
     parser.add_argument("--matrix", action="store_true",
-                        help="all of them, also with five members and in mixed clusters; prints a table")
+                        help="run all scenarios, also with five members and in mixed clusters, and print a table")
     parser.add_argument("--measure", action="store_true",
-                        help="instead: time of failover, and what a slow or paused follower costs")
-    parser.add_argument("--members", type=int, default=3, help="members of each cluster (3)")
-    parser.add_argument("--seed", type=int, default=None, help="of the choices made; from the clock if not given")
-    parser.add_argument("--rounds", type=int, default=1, help="how often to run them all (1)")
-    parser.add_argument("--clients", type=int, default=6, help="clients that read and write (6)")
-    parser.add_argument("--pace", type=float, default=0.012, help="mean pause between two calls of a client, s")
-    parser.add_argument("--keep", default="/tmp/apus-faults", help="where histories and logs of failed runs go")
+                        help="instead of scenarios, measure the failover time and the cost of a slow or paused follower")
+    parser.add_argument("--members", type=int, default=3, help="number of members in each cluster (default: 3)")
+    parser.add_argument("--seed", type=int, default=None, help="random seed (default: derived from the clock)")
+    parser.add_argument("--rounds", type=int, default=1, help="number of times to run the scenarios (default: 1)")
+    parser.add_argument("--clients", type=int, default=6, help="number of clients that read and write (default: 6)")
+    parser.add_argument("--pace", type=float, default=0.012, help="mean pause between a client's requests, in seconds")
+    parser.add_argument("--keep", default="/tmp/apus-faults", help="directory for the histories and logs of failed runs")
     parser.add_argument("--kinds", default="apus",
-                        help="kinds of the members, repeated as needed: apus, etcd34, etcd35, with commas between")
+                        help="comma-separated server kinds (apus, etcd34, etcd35), assigned to the members in rotation")
     arguments = parser.parse_args()
     unknown = set(arguments.scenario) - set(scenarios.ALL)
     if unknown:

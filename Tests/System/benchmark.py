@@ -308,14 +308,14 @@ def version_of(program):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=int, default=3, help="of each load")
-    parser.add_argument("--peer", action="append", help="an etcd to compare with; may be given again (default: Debian's and PyPI's)")
+    parser.add_argument("--seconds", type=int, default=3, help="duration of each load")
+    parser.add_argument("--peer", action="append", help="an etcd binary to compare with; can be repeated (default: Debian's and PyPI's)")
     parser.add_argument("--only", action="append", metavar="NAME",
-                        help=f"measure only this part ({', '.join(PARTS)}) or workload again; may be given again")
+                        help=f"measure only this part ({', '.join(PARTS)}) or workload again; can be repeated")
     parser.add_argument("--add", action="store_true",
-                        help="with --only, for workloads: add the rounds to those kept before, as the machine differs by the hour")
-    parser.add_argument("--quick", action="store_true", help="the workloads alone")
-    parser.add_argument("--no-write", action="store_true", help="print the tables, and leave docs/ alone")
+                        help="with --only, for workloads: add the rounds to the earlier results, because the machine's speed varies over time")
+    parser.add_argument("--quick", action="store_true", help="run only the workloads")
+    parser.add_argument("--no-write", action="store_true", help="print the tables without updating docs/")
     options = parser.parse_args()
     if options.add and (options.quick or not options.only):
         parser.error("--add goes with --only: there is nothing to add to when all is measured anew")
