@@ -14,10 +14,10 @@ enum UsageText {
 
       apus --config-file <path>
         Start a member from a configuration file. All other flags and all ETCD_ variables are
-        ignored then.
+        then ignored.
 
       apus completion bash | zsh | fish
-        Print a script that makes the shell complete flags.
+        Print a shell completion script.
 
     """
 
@@ -44,7 +44,20 @@ enum UsageText {
       case .refused: " (not supported; only the default is accepted)"
       case .refusedWithoutData: " (not supported; ignored if the member already has data)"
       }
-    return "  --\(spec.name) \(shown)\n    \(spec.help)\(note)\n"
+    return "  --\(spec.name) \(shown)\n" + paragraph(spec.help + note)
+  }
+
+  /// The text, indented and wrapped to fit 100 columns.
+  private static func paragraph(_ text: String) -> String {
+    var lines: [String] = []
+    for word in text.split(separator: " ") {
+      if let line = lines.last, line.count + 1 + word.count <= 100 {
+        lines[lines.count - 1] += " \(word)"
+      } else {
+        lines.append("    \(word)")
+      }
+    }
+    return lines.map { $0 + "\n" }.joined()
   }
 
   private static let footer = """

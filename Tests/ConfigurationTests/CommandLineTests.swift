@@ -141,6 +141,14 @@ import Testing
     #expect(try refusal(["-h"]).standardOutput == exit.standardOutput)
   }
 
+  @Test func longDescriptionsAreWrapped() throws {
+    let help = try refusal(["--help"]).standardOutput
+    let lines = help.split(separator: "\n").filter { $0.hasPrefix("    ") }
+    #expect(lines.allSatisfy { $0.count <= 100 })
+    let text = lines.map { $0.dropFirst(4) }.joined(separator: " ")
+    for spec in FlagTable.all { #expect(text.contains(spec.help)) }
+  }
+
   @Test func versionHasEtcdsLinesAndOurs() throws {
     let exit = try refusal(["--name=x", "--version"])
     let lines = exit.standardOutput.split(separator: "\n")

@@ -1,7 +1,7 @@
 /// Who keeps a member busy. etcd has no such series.
 public struct ClientMetrics: Sendable {
   /// Clients that have a series of their own; the others share one.
-  private static let namedMax = 1000
+  static let namedMax = 1000
 
   private let heldWrites: Labelled<Counter>
   private let refusedWrites: Labelled<Counter>

@@ -24,6 +24,14 @@ public final class MetricsRegistry: Sendable {
     let source: Source
   }
 
+  /// What is known about a metric before it has any value.
+  struct Descriptor {
+    let name: String
+    let help: String
+    let kind: Kind
+    let labels: [String]
+  }
+
   private let families = Mutex<[Family]>([])
 
   public init() {}
@@ -83,17 +91,34 @@ public final class MetricsRegistry: Sendable {
     add(name, help, kind, .computed(value))
   }
 
+  private var sortedFamilies: [Family] { families.withLock { $0 }.sorted { $0.name < $1.name } }
+
+  /// All registered metrics by name, including those that have no series yet.
+  var descriptors: [Descriptor] {
+    sortedFamilies.map {
+      Descriptor(name: $0.name, help: $0.help, kind: $0.kind, labels: $0.labels)
+    }
+  }
+
   /// The body of `GET /metrics`. Families are sorted by name, series by label values. Families
   /// with labels that have no series yet are left out.
   public func render() -> [UInt8] {
-    let families = families.withLock { $0 }.sorted { $0.name < $1.name }
     var text = MetricsText()
-    for family in families { family.render(into: &text) }
+    for family in sortedFamilies { family.render(into: &text) }
     return text.bytes
   }
 }
 
 extension MetricsRegistry.Family {
+  fileprivate var labels: [String] {
+    switch source {
+    case .counter, .gauge, .histogram, .computed: []
+    case .counters(let labelled): labelled.labelNames
+    case .gauges(let labelled): labelled.labelNames
+    case .histograms(let labelled): labelled.labelNames
+    }
+  }
+
   fileprivate func render(into text: inout MetricsText) {
     switch source {
     case .counter(let metric):
