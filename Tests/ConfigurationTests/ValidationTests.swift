@@ -129,8 +129,10 @@ import Testing
     #expect(exit.standardError == "unrecognized level: \"foo\"\n")
   }
 
-  @Test func everyUnfinishedFlagAcceptsItsDefault() throws {
-    for spec in FlagTable.all where spec.support == .unfinished {
+  @Test func everyUnsupportedFlagAcceptsItsDefault() throws {
+    let unsupported = FlagTable.all.filter { $0.support != .supported }
+    #expect(unsupported.contains { $0.name == "enable-distributed-tracing" })
+    for spec in unsupported {
       _ = try parsed(["--\(spec.name)=\(spec.defaultText)"])
     }
   }

@@ -42,7 +42,8 @@ private let page = """
 
 @Test func aClockIsKnownToTheSecond() {
   let date = "Sun, 06 Nov 1994 08:49:37 GMT"
-  let lead = MemberFigures.clockLead(date: date, sent: 784_111_776.9, received: 784_111_777.1)
-  #expect(lead == (784_111_777 - 784_111_777.1)...(784_111_778 - 784_111_776.9))
+  let lead = MemberFigures.clockLead(date: date, sent: 784_111_776.5, received: 784_111_777.25)
+  // The member's clock showed 37 s at some moment between 36.5 s and 37.25 s of the local clock.
+  #expect(lead?.lowerBound == -0.25 && lead?.upperBound == 1.5)
   #expect(MemberFigures.clockLead(date: "yesterday", sent: 1, received: 2) == nil)
 }

@@ -44,12 +44,13 @@ import Testing
   @Test func shrinkingKeepsWhatMatters() {
     var request = RunRequest(seed: 9)
     request.plant = .voteTwice
+    request.members = 5
     let shrunk = request.shrunk { candidate in
       !candidate.without.contains(.crash) && (candidate.seconds ?? 8) >= 3
         && (candidate.members ?? 3) >= 2
     }
     #expect(!shrunk.without.contains(.crash) && shrunk.without.contains(.loss))
-    #expect(shrunk.members.map { $0 >= 2 } ?? true)
+    #expect(shrunk.members == 2)
     #expect(
       shrunk.command.contains("--plant voteTwice") && shrunk.command.contains("--without loss"))
     #expect(shrunk.options.loss == 0)

@@ -51,7 +51,7 @@ import Testing
     core.step(Message(kind: .vote, to: 1, from: 2, term: 1))
     core.step(Message(kind: .vote, to: 1, from: 3, term: 1))
     let effects = take(&core)
-    #expect(effects?.sendAfterSync.map(\.to) == [2, 3] || effects?.sendNow.count == 1)
+    #expect(effects?.sendAfterSync.map(\.to) == [2, 3])
     let replies = (effects?.sendNow ?? []) + (effects?.sendAfterSync ?? [])
     #expect(replies.first { $0.to == 2 }?.reject == false)
     #expect(replies.first { $0.to == 3 }?.reject == true)

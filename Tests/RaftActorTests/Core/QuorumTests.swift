@@ -18,12 +18,13 @@ import Testing
     #expect(Quorum.reached(&none) == 0)
   }
 
+  /// An election is decided once it ends the same way however the remaining members vote.
   @Test func tallyEqualsTheNaiveModel() {
     for voters in 1...9 {
       for granted in 0...voters {
         for refused in 0...(voters - granted) {
-          let expected: Quorum.Result =
-            granted * 2 > voters ? .won : (voters - refused) * 2 > voters ? .pending : .lost
+          let wins = Set((granted...(voters - refused)).map { yes in yes > voters - yes })
+          let expected: Quorum.Result = wins == [true] ? .won : wins == [false] ? .lost : .pending
           #expect(Quorum.tally(voters: voters, granted: granted, refused: refused) == expected)
         }
       }
