@@ -51,7 +51,7 @@ public enum BlockingResolver {
   ) throws(NameError) -> [Record] {
     var state = cresolver_state()
     guard cresolver_init(&state) == 0 else {
-      throw NameError("lookup \(name): the resolver cannot be set up")
+      throw NameError("lookup \(name): cannot initialize the resolver")
     }
     defer { cresolver_close(&state) }
     // The largest message there is: answers that do not fit a datagram come over a connection.

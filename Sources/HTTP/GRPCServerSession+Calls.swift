@@ -27,7 +27,9 @@ extension GRPCServerSession: MessageReceiving {
     let bytes = call.inbox.partial.count
     guard !budget.change(from: call.heldBytes, to: bytes) else { return call.heldBytes = bytes }
     refuse(
-      call, GRPCStatus(.resourceExhausted, "apus: too many unfinished requests at the same time"))
+      call,
+      GRPCStatus(
+        .resourceExhausted, "apus: too many incomplete requests are being received at once"))
   }
 
   var receiveMessageBytesMax: Int { context.configuration.receiveMessageBytesMax }

@@ -282,7 +282,7 @@ extension GRPCServerSession {
     let limit = context.configuration.headerListBytesMax
     refuse(
       stream, httpStatus: 200,
-      GRPCStatus(.resourceExhausted, "apus: the call's metadata has more than \(limit) bytes"))
+      GRPCStatus(.resourceExhausted, "apus: the request metadata exceeds \(limit) bytes"))
   }
 
   private func onGRPCRequest(stream: Int32) {

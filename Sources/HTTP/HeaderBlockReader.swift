@@ -92,7 +92,7 @@ struct HeaderBlockReader {
     left = Self.length(head[0], head[1], head[2])
     if let block {
       // Nothing may come between (RFC 9113, 6.10).
-      guard type == 9, stream == block.stream else { return .violation("header block cut short") }
+      guard type == 9, stream == block.stream else { return .violation("truncated header block") }
       self.block?.isLast = flags & Flag.endHeaders != 0
     } else if Self.beginsLongBlock(type: type, flags: flags) {
       block = Block(stream: stream, flags: flags)

@@ -6,8 +6,9 @@ import Synchronization
 
 /// The actor that holds the replicated state: applies the log, answers reads, feeds watchers.
 ///
-/// Lives on the STORE thread. Applying never waits for a disk: values go to a buffer that the
-/// BACKEND thread commits, and the log covers what is not committed yet. Long work (ranges, hashes,
+/// Lives on the STORE thread. Applying never writes to disk: values go to a buffer that the
+/// BACKEND thread commits, and the WAL covers what is not committed yet. Applying may read LMDB and
+/// so wait for a page, for example in a put with a lease or `prev_kv`. Long work (ranges, hashes,
 /// compaction, catching up watchers) is done in slices between batches.
 ///
 /// What can be understood alone is a type of its own: ``StateMachine``, ``WatchHub``, ``ReadLines``, ``LongReadTurns``, ``SpaceQuota``. This one is

@@ -133,8 +133,8 @@ private struct Forms {
     let error = #expect(throws: TLSError.self) { try TLSContext(.server, settings) }
     #expect(
       error?.description
-        == "tls: private key \(settings.keyFile) has a pass phrase, which nobody is asked for: "
-        + "store it without one")
+        == "tls: private key \(settings.keyFile) is encrypted with a pass phrase, which is not "
+        + "supported; store it unencrypted (openssl pkey -in KEY -out PLAIN)")
   }
 
   @Test(arguments: [

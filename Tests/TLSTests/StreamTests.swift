@@ -162,7 +162,7 @@ import Testing
     }
     run(loop)
     #expect(served == 5)
-    #expect(reasons.count(where: { $0 == "tls: too many handshakes" }) == 7)
+    #expect(reasons.count(where: { $0 == "tls: too many concurrent handshakes" }) == 7)
     #expect(reasons.count(where: { $0 == "tls: handshake: i/o timeout" }) == 3)
   }
 

@@ -62,10 +62,10 @@ public struct JSONWebTokens: Sendable {
     _ key: SignatureKey?, _ method: JWTMethod, _ option: String
   ) throws(AuthTokenOptions.Failure) -> SignatureKey {
     guard let key else {
-      throw .invalidOptions.because("\(option) holds no key in PEM form")
+      throw .invalidOptions.because("\(option) contains no PEM-encoded key")
     }
     guard key.fits(method) else {
-      throw .invalidOptions.because("\(option) holds no key for \(method.rawValue)")
+      throw .invalidOptions.because("\(option) contains no key for \(method.rawValue)")
     }
     return key
   }

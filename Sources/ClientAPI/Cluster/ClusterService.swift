@@ -72,8 +72,9 @@ final class ClusterService {
     if membership[id: request.id]?.isLearner == true, membership.release < Release(3, 6) {
       throw EtcdError(
         .failedPrecondition,
-        "apus: the peer URLs of a learner cannot be changed while a member of etcd 3.5 or older is "
-          + "in the cluster, which would take it for a voter; promote it first, or add it anew")
+        "apus: cannot change the peer URLs of a learner while the cluster has a member of etcd "
+          + "3.5 or older, which would then treat it as a voter; promote the learner first, or "
+          + "remove it and add it again")
     }
     let record = MemberRecord(id: request.id, peerURLs: request.peerUrls)
     submit(

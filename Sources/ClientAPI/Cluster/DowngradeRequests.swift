@@ -52,9 +52,9 @@ struct DowngradeRequests {
         throw EtcdError.downgradeInProgress
       }
       turn.log.warn(
-        "refused a downgrade: the data of this member cannot be taken up by an older etcd. To go "
-          + "back, add etcd members to the cluster one by one and remove those of Apus, or "
-          + "restore a snapshot",
+        "rejected a downgrade, because an older etcd cannot read this member's data. To go back "
+          + "to etcd, add etcd members one at a time and remove the Apus members, or restore a "
+          + "snapshot",
         ("target-version", target.description), ("cluster-version", clusterMinorVersion ?? ""))
       throw EtcdError.downgradeVersionInvalid
     }

@@ -89,5 +89,5 @@ extension EtcdError {
   static let missingLeaderField = EtcdError(.unknown, "\"leader\" field must be provided")
   static let sessionExpired = EtcdError(.unknown, "mutex: session is expired")
   /// The store answered in a form that no request of ours has.
-  static let unexpectedAnswer = EtcdError(.internal, "unexpected answer of the store")
+  static let unexpectedAnswer = EtcdError(.internal, "unexpected response from the store")
 }

@@ -84,7 +84,8 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     guard let budget, heldBytes != text.count else { return }
     guard !budget.change(from: heldBytes, to: text.count) else { return heldBytes = text.count }
     refuse(
-      GRPCStatus(.resourceExhausted, "apus: too many unfinished requests at the same time"))
+      GRPCStatus(
+        .resourceExhausted, "apus: too many incomplete requests are being received at once"))
   }
 
   private func append(_ bytes: UnsafeRawBufferPointer) {
@@ -229,7 +230,7 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     guard let json else {
       // Our own answer: nothing a client could have caused.
       if let call, call.cancelLocally() { services.cancelled(call) }
-      return end(GRPCStatus(.internal, "apus: the answer has no JSON form"))
+      return end(GRPCStatus(.internal, "apus: the response cannot be encoded as JSON"))
     }
     guard route.isStreaming else { return answer = json }
     if !exchange.hasBegun { exchange.begin(status: 200, headers: JSONStatus.answerHeaders) }

@@ -48,7 +48,8 @@ final class MaintenanceService {
       case .UNRECOGNIZED(let kind) = request.alarm
     {
       throw EtcdError(
-        .invalidArgument, "apus: members of etcd before 3.6 do not know alarms of the kind \(kind)")
+        .invalidArgument,
+        "apus: members of etcd older than 3.6 do not support alarms of type \(kind)")
     }
     try turn.propose(.alarm, message, for: call)
   }

@@ -19,7 +19,8 @@ final class CheckupPage {
   func serve(_ exchange: HTTPExchange) {
     exchange.handler = BodyReader(bytesMax: Self.figuresBytesMax) { [self] figures in
       guard let figures else {
-        return exchange.respond(PageResponse(error: 413, "apus: figures of too many members"))
+        return exchange.respond(
+          PageResponse(error: 413, "apus: the checkup request lists too many members"))
       }
       judge(figures, for: exchange)
     }
@@ -42,7 +43,7 @@ final class CheckupPage {
     guard let exchange = judging.removeValue(forKey: id) else { return false }
     exchange.respond(
       json.map { PageResponse(status: 200, contentType: "application/json", bytes: $0) }
-        ?? PageResponse(error: 400, "apus: these are not the figures of a cluster"))
+        ?? PageResponse(error: 400, "apus: the checkup request is malformed"))
     return true
   }
 }
@@ -57,7 +58,7 @@ extension ClusterFigures {
     else { return nil }
     self.init(
       members: members.map { MemberFigures(page: $0) }, alarms: .success([]),
-      keys: .failure(Unseen(page["sampleFailure"]?.text ?? "not looked at")), time: time,
+      keys: .failure(Unseen(page["sampleFailure"]?.text ?? "not sampled")), time: time,
       window: window)
     alarms = .success(
       (page["alarms"]?.elements ?? []).map {

@@ -148,20 +148,22 @@ private final class RelayedRequest {
   func answered(status: Int?, _ body: Bytes) {
     switch status {
     case nil:
-      fail(GRPCStatus(.unavailable, "apus: member \(member.hex) has not answered in time"))
+      fail(GRPCStatus(.unavailable, "apus: the request to member \(member.hex) timed out"))
     case 200:
       guard case .message(let route) = form else {
         return exchange.respond(
           PageResponse(status: 200, contentType: "text/plain; charset=utf-8", bytes: body))
       }
       guard let json = try? route.encode(body) else {
-        return fail(GRPCStatus(.internal, "apus: the answer has no JSON form"))
+        return fail(GRPCStatus(.internal, "apus: the response cannot be encoded as JSON"))
       }
       exchange.respond(PageResponse(status: 200, contentType: "application/json", bytes: json))
     case 400: fail(GRPCStatus(relayed: body))
     default:
       fail(
-        GRPCStatus(.unimplemented, "apus: member \(member.hex) is asked by its own clients only"))
+        GRPCStatus(
+          .unimplemented,
+          "apus: member \(member.hex) does not accept relayed requests; connect to it directly"))
     }
   }
 

@@ -21,7 +21,8 @@ enum ProfilePages {
     case "profile", "trace", "goroutine", "block", "mutex", "symbol":
       PageResponse(
         error: 501,
-        "apus: no \(name) profile: this is no Go program. Use perf or gdb on process \(getpid()).")
+        "apus: there is no \(name) profile, because Apus is not a Go program. Use perf or gdb on "
+          + "process \(getpid()).")
     default:
       PageResponse(error: 404, "Unknown profile", headers: [HTTPField("X-Go-Pprof", "1")])
     }
@@ -30,12 +31,12 @@ enum ProfilePages {
   private static let index = """
     /debug/pprof/
 
-    heap          memory of the allocator
+    heap          memory statistics of the allocator
     threadcreate  threads with their names and CPU time
     cmdline       the command line of this process
 
-    Go's own profiles (profile, trace, goroutine, block, mutex, symbol) do not exist here: use
-    perf or gdb.
+    Go's runtime profiles (profile, trace, goroutine, block, mutex, symbol) are not available. Use
+    perf or gdb instead.
 
     """
 

@@ -34,7 +34,8 @@ struct UIPages {
   /// operator's certificate as well.
   private func call(_ exchange: HTTPExchange, _ path: Substring) {
     guard Self.isOwnPage(exchange.headers) else {
-      return exchange.respond(PageResponse(error: 403, "apus: only the page at /ui may call this"))
+      return exchange.respond(
+        PageResponse(error: 403, "apus: only the web UI at /ui may call this endpoint"))
     }
     if path == "judgement" { return checkups.serve(exchange) }
     if path.hasPrefix("v3/") { return json.serve(exchange, path: "/\(path)", byOwnPage: true) }

@@ -125,15 +125,15 @@ final class Call {
     var status = GRPCStatus(
       .resourceExhausted,
       "grpc: trying to send message larger than max (\(bytes) vs. \(Self.answerBytesMax))")
-    status.hint = "ask for the range in pages, with a limit"
+    status.hint = "paginate the range request with a limit"
     finish(status)
   }
 
   func refuseFullQueue(of requests: String) {
     var status = GRPCStatus(.tooManyRequests)
     status.hint =
-      "too many \(requests) of this client wait for their turn: "
-      + "send fewer at a time, or raise --client-queue-bytes"
+      "too many \(requests) of this client are queued: send fewer concurrently, or raise "
+      + "--client-queue-bytes"
     finish(status)
   }
 

@@ -84,7 +84,8 @@ extension Turn {
       exchange.respond(
         PageResponse(
           error: 429,
-          "apus: too many answers wait for this connection: ask for fewer at a time, or raise --read-window"
+          "apus: too many responses are pending on this connection: send fewer concurrent "
+            + "requests, or raise --read-window"
         ))
       return false
     }

@@ -131,7 +131,7 @@ public final class LogSink: Sendable {
     var encoder = LogLineEncoder(format: format)
     encode(
       into: &encoder, format, .warn, time, "", #fileID, #line,
-      "log lines were dropped: this output did not take them in time"
+      "log lines were dropped because this output is too slow"
     ) { $0.add("dropped-lines", count) }
     return LogLine(bytes: encoder.bytes, level: .warn, time: time)
   }

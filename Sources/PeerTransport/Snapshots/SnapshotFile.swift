@@ -98,7 +98,8 @@ final class SnapshotFile: @unchecked Sendable {
     guard !isOver, openIfNeeded() else { return }
     if let expected, expected != checksum {
       discard()
-      return report(.failed("the file was changed on its way: its checksum is not the sender's"))
+      return report(
+        .failed("the file was corrupted in transit: its checksum differs from the sender's"))
     }
     let start = Instant.now
     guard fsync(descriptor) == 0 else { return fail("sync \(temporaryPath)") }

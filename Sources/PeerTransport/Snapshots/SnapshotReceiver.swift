@@ -141,7 +141,7 @@ final class SnapshotReceiver {
   func abort() {
     guard !isEnded else { return }
     if let message {
-      hub.log(.warn, "incoming database snapshot was cut off", fields(message))
+      hub.log(.warn, "incoming database snapshot was truncated", fields(message))
     }
     finish(succeeded: false)
   }

@@ -123,7 +123,7 @@ final class SnapshotSender {
     if remaining <= 0 { body = nil }
     guard connection?.isWritable == true else { return }
     read { [self] piece in
-      guard let piece else { return end("the snapshot is shorter than it was") }
+      guard let piece else { return end("the snapshot file shrank while it was being sent") }
       remaining -= piece.count
       pump()
       write(piece)

@@ -22,7 +22,9 @@ public final class TLSContext: Sendable {
     self.role = role
     self.settings = settings
     let method = role == .server ? TLS_server_method() : TLS_client_method()
-    guard let context = SSL_CTX_new(method) else { throw .fromQueue("tls: no context") }
+    guard let context = SSL_CTX_new(method) else {
+      throw .fromQueue("tls: cannot create a context")
+    }
     do throws(TLSError) {
       try Self.setProtocol(context, settings)
       certificate = try Self.setCertificate(context, settings)
@@ -61,14 +63,14 @@ public final class TLSContext: Sendable {
       SSL_CTX_ctrl(context, SSL_CTRL_SET_MAX_PROTO_VERSION, number(newest), nil)
     }
     guard SSL_CTX_set_ciphersuites(context, CipherSuite.modern) == 1 else {
-      throw .fromQueue("tls: no cipher suites of TLS 1.3")
+      throw .fromQueue("tls: no TLS 1.3 cipher suite is available")
     }
     let chosen = settings.cipherSuites.compactMap { CipherSuite.libraryName(of: $0) }
       .filter { !$0.isEmpty }
     if chosen.isEmpty, !settings.cipherSuites.isEmpty {
       // Nothing that TLS 1.2 could use was chosen: it is not spoken.
       guard settings.maxVersion != .tls12 else {
-        throw TLSError("tls: none of the cipher suites chosen is one of TLS 1.2")
+        throw TLSError("tls: none of the selected cipher suites is a TLS 1.2 suite")
       }
       SSL_CTX_ctrl(context, SSL_CTRL_SET_MIN_PROTO_VERSION, number(.tls13), nil)
       return
@@ -101,7 +103,8 @@ public final class TLSContext: Sendable {
       if String(decoding: keyBytes, as: UTF8.self).contains("ENCRYPTED") {
         ERR_clear_error()
         throw TLSError(
-          "tls: private key \(key) has a pass phrase, which nobody is asked for: store it without one"
+          "tls: private key \(key) is encrypted with a pass phrase, which is not supported; "
+            + "store it unencrypted (openssl pkey -in KEY -out PLAIN)"
         )
       }
       throw unreadable("private key", key)

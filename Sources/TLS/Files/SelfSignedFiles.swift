@@ -47,9 +47,11 @@ public struct SelfSignedFiles: Sendable, Equatable {
   }
 
   private func make() throws(TLSError) {
-    guard let key = apus_make_ec_key("P-521") else { throw .fromQueue("tls: no key") }
+    guard let key = apus_make_ec_key("P-521") else {
+      throw .fromQueue("tls: cannot generate a key")
+    }
     defer { EVP_PKEY_free(key) }
-    guard let certificate = X509_new() else { throw .fromQueue("tls: no certificate") }
+    guard let certificate = X509_new() else { throw .fromQueue("tls: cannot create a certificate") }
     defer { X509_free(certificate) }
     try fill(certificate, key)
     guard X509_sign(certificate, key, EVP_sha512()) > 0 else {

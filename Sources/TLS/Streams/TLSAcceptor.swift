@@ -171,7 +171,7 @@ public final class TLSAcceptor: StreamSecurity {
   }
 
   private func giveUp(_ id: UInt64?) {
-    if let id { end(id, TLSError("tls: too many handshakes")) }
+    if let id { end(id, TLSError("tls: too many concurrent handshakes")) }
   }
 
   private func end(_ id: UInt64, _ error: TLSError) {
@@ -203,7 +203,7 @@ public final class TLSAcceptor: StreamSecurity {
       return accept(guest)
     }
     guard addressChecks < Self.addressChecksMax else {
-      return reject(guest, TLSError("tls: too many addresses to look up"))
+      return reject(guest, TLSError("tls: too many concurrent DNS lookups"))
     }
     addressChecks += 1
     let address = guest.connection.peerAddress

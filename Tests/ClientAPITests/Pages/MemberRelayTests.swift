@@ -36,7 +36,8 @@ import Testing
 
   @Test(arguments: [
     (400, "3 etcdserver: user name is empty", 400, "etcdserver: user name is empty"),
-    (404, "404 page not found", 501, "own clients only"), (nil, "", 503, "has not answered"),
+    (404, "404 page not found", 501, "does not accept relayed requests"),
+    (nil, "", 503, "timed out"),
   ])
   func errorsAreTold(from status: Int?, body: String, as told: Int, text: String) throws {
     let server = try server()
