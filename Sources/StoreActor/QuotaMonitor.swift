@@ -56,8 +56,8 @@ public actor QuotaMonitor: InboxActor {
     case .diskFull(let alarmIsRaised, let reason):
       guard !alarmIsRaised else { return host.alarmSettled() }
       raise(
-        "the store has no room on its disk; raising alarm NOSPACE. What was acknowledged is in the log; "
-          + "reads go on. Make room, then clear the alarm (alarm disarm): \(reason)")
+        "the store's disk is full; raising alarm NOSPACE. Acknowledged writes are safe in the "
+          + "WAL, and reads are still served. Free disk space, then run alarm disarm: \(reason)")
     case .settled:
       isProposing = false
       host.alarmSettled()
@@ -77,7 +77,7 @@ public actor QuotaMonitor: InboxActor {
   private func clear() {
     guard !isProposing else { return }
     host.warn(
-      "there is room again; clearing alarm NOSPACE", usedBytes: size, quotaBytes: quota ?? 0)
+      "space is available again; clearing alarm NOSPACE", usedBytes: size, quotaBytes: quota ?? 0)
     propose(.deactivate)
   }
 
@@ -112,7 +112,7 @@ extension SpacePolicy {
   fileprivate var advice: String {
     switch self {
     case .manual: "compact and defragment"
-    case .auto: "no history is left that may go: delete keys, or raise the quota"
+    case .auto: "no more history can be compacted: delete keys, or raise the quota"
     }
   }
 }

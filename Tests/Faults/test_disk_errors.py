@@ -54,7 +54,7 @@ def test_a_log_without_room_waits_for_it(code):
         member.disk(("write", ".wal", "errno", code, -1))
         assert cluster.ctl("--command-timeout=1s", "put", "during", "1").returncode != 0
         assert member.running, member.log_text()[-1000:]
-        assert "the disk of the log has no room" in member.log_text()
+        assert "WAL disk is full" in member.log_text()
         member.disk()
         assert takes_writes(cluster)
         # It also starts on such a disk, and comes to itself when there is room.
@@ -64,7 +64,7 @@ def test_a_log_without_room_waits_for_it(code):
         time.sleep(1)
         member.disk()
         if not member.running:  # what was not on the disk could not be put there
-            assert "make room" in member.log_since_start()
+            assert "free disk space there" in member.log_since_start()
             member.start()
         assert takes_writes(cluster)
         assert "after" in keys(cluster)

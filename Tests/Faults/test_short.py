@@ -37,7 +37,7 @@ def test_full_disk_of_a_follower_stops_nobody():
         full = ("write", "store.lmdb", "errno", ENOSPC, -1)
         follower.disk(full)
         cluster.ctl("put", "k", "1", check=True)
-        follower.wait_log("disk of the data directory is full", 5)
+        follower.wait_log("data directory disk is full", 5)
         time.sleep(1)
         assert cluster.ctl("alarm", "list", check=True).stdout == ""
         for member in cluster.members:

@@ -290,7 +290,7 @@ def test_a_downgrade_that_etcd_begins(leads):
         ours.kill()
         ours.start().wait_ready()
         until(lambda: told(ours) == "true")
-        assert "told to go back to an older release" in ours.log_since_start()
+        assert "being downgraded to an older release" in ours.log_since_start()
         assert downgrade(ours, CANCEL) == "3.5"
         for member in cluster.members:
             until(lambda member=member: told(member) == "false")

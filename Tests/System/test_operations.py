@@ -323,7 +323,7 @@ def test_a_full_disk_is_called_one(tmp_path):
                 except OSError:
                     pass
             deadline = time.monotonic() + 20
-            while "the store has no room on its disk; raising alarm NOSPACE" not in member.log_text():
+            while "the store's disk is full; raising alarm NOSPACE" not in member.log_text():
                 assert time.monotonic() < deadline and member.process.poll() is None, member.log_text()[-1500:]
                 cluster.ctl("put", "k", "v" * 100_000, "--command-timeout=2s")
             assert "no space left on the file system of" in member.log_text()

@@ -224,7 +224,7 @@ def test_too_much_live_data_raises_the_alarm_and_deletes_clear_it():
             assert time.monotonic() < deadline
             time.sleep(0.2)
         assert put(cluster).returncode == 0
-        assert any("there is room again" in member.log_text() for member in cluster.members)
+        assert any("space is available again" in member.log_text() for member in cluster.members)
 
 
 def test_members_of_etcd_stay_consistent_with_those_that_make_room():

@@ -11,6 +11,6 @@ enum DescriptorMonitor {
     else { return }
     log.warn(
       "80% of file descriptors are used", ("used", used), ("limit", limit),
-      ("advice", "raise the limit: ulimit -n, or LimitNOFILE in the unit"))
+      ("advice", "raise the limit with ulimit -n, or with LimitNOFILE in the systemd unit"))
   }
 }

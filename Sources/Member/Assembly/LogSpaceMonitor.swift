@@ -49,7 +49,7 @@ actor LogSpaceMonitor: InboxActor {
     if let warnedAt, now < warnedAt + Self.warningInterval { return }
     warnedAt = now
     log.warn(
-      "the disk of the log has no room; what is to be written waits until there is",
+      "WAL disk is full; writes are buffered in memory until space is available",
       ("waiting-bytes", shortage.waitingBytes), ("error", shortage.reason))
   }
 }

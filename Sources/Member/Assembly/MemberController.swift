@@ -98,11 +98,11 @@ actor MemberController: InboxActor {
     loggedDowngrade = downgrade
     if downgrade.isEnabled {
       log.warn(
-        "the cluster is told to go back to an older release, which cannot take up the data of this "
-          + "member: put a member of etcd in its place before, or cancel the downgrade",
+        "the cluster is being downgraded to an older release, which cannot read this member's "
+          + "data; replace this member with an etcd member first, or cancel the downgrade",
         ("target-version", downgrade.targetVersion))
     } else {
-      log.info("the downgrade of the cluster has ended or was cancelled")
+      log.info("the cluster downgrade has finished or was cancelled")
     }
   }
 

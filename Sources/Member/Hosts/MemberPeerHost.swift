@@ -64,7 +64,7 @@ final class MemberPeerHost: PeerHost {
         raft.send(.messages([message]))
       } catch {
         log.warn(
-          "a received database snapshot is unusable", ("path", path), ("from", message.from.hex),
+          "a received database snapshot is invalid", ("path", path), ("from", message.from.hex),
           ("error", "\(error)"))
         ReceivedStore.remove(path)
       }

@@ -66,12 +66,13 @@ struct StoreMeasures: Sendable {
       metrics.mvcc.hashRevDuration.observe(took.inSeconds)
     case .diskFull(let bytes):
       log.warn(
-        "the disk of the data directory is full; changes wait in memory until there is room",
+        "data directory disk is full; changes are buffered in memory until space is available",
         ("waiting-bytes", bytes))
     case .givesBackSpace(let free, let size):
       metrics.space.defragmentations.increment()
       log.info(
-        "at least half of the store's file has been free for a while; giving that back",
+        "at least half of the database file has been free for a while; defragmenting to reclaim "
+          + "the space",
         ("free-bytes", free), ("current-db-size-bytes", size))
     }
   }

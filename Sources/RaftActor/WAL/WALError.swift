@@ -42,8 +42,8 @@ extension WALError: CustomStringConvertible {
   public var description: String {
     switch self {
     case .io(let operation, let file, let errno) where isLackOfSpace:
-      "\(operation) failed: \(FileFailure.shortage(of: file, errno: errno)) (errno \(errno)); make room "
-        + "there, then start the member again if it has ended"
+      "\(operation) failed: \(FileFailure.shortage(of: file, errno: errno)) (errno \(errno)); "
+        + "free disk space there, then restart the member if it has exited"
     case .io(let operation, let file, let errno):
       "\(operation) of \(file) failed: \(SystemError(code: errno))"
     case .corrupt(let file, let offset, let reason):
@@ -53,8 +53,9 @@ extension WALError: CustomStringConvertible {
     case .inUse(let directory, nil):
       "data directory \(directory) is in use by another process"
     case .endsEarly(let file, let reason):
-      "log incomplete: \(file): \(reason). If this is a copy that was made while the member ran, "
-        + "--force-new-cluster makes a cluster of what it holds; else restore what is missing, or "
+      "log incomplete: \(file): \(reason). If this directory was copied from a running member, "
+        + "--force-new-cluster starts a new cluster from its data. Otherwise restore the missing "
+        + "files, or "
         + Self.remedy
     case .notFound(let directory): "no log in \(directory)"
     case .alreadyExists(let directory): "\(directory) holds a log already"

@@ -60,7 +60,7 @@ public struct WALRecordScanner {
       let frame = offset..<end - record.padding
       if record.kind == .crc {
         guard record.data.isEmpty, !isChained || record.crc == crc else {
-          return .invalid(reason: "the segment does not continue the one before", frame: frame)
+          return .invalid(reason: "the segment does not continue the previous one", frame: frame)
         }
         crc = record.crc
       } else {
@@ -91,7 +91,7 @@ public struct WALRecordScanner {
       return .invalid(reason: "invalid length field", frame: nil)
     }
     guard length + padding <= bytes.count - offset - 8 else {
-      return .beyondFile(reason: "record of \(length) bytes reaches beyond the file")
+      return .beyondFile(reason: "record of \(length) bytes extends beyond the end of the file")
     }
     let frame = offset..<offset + 8 + length
     let body = UnsafeRawBufferPointer(rebasing: bytes[offset + 8..<offset + 8 + length])

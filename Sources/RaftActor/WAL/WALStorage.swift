@@ -80,7 +80,7 @@ struct WALStorage {
       let part = UnsafeMutableRawBufferPointer(
         rebasing: block[..<min(block.count, range.upperBound - offset)])
       guard try readAll(file, path, into: part, at: offset) == part.count else {
-        throw .corrupt(file: path, offset: offset, reason: "the file has become shorter")
+        throw .corrupt(file: path, offset: offset, reason: "the file was truncated")
       }
       try writeAll(file, path, UnsafeRawBufferPointer(part), at: offset)
       offset += part.count

@@ -35,7 +35,8 @@ extension WALTail {
     if let mark, mark.sequence > segment.sequence {
       throw .endsEarly(
         file: directory,
-        reason: "segment \(mark.sequence) was in use, the last one there is \(segment.sequence)")
+        reason:
+          "segment \(mark.sequence) was in use, but the last segment found is \(segment.sequence)")
     }
     let verdict = verdict(step, in: bytes, offset: offset, dirtyEnd: dirtyEnd)
     if let mark, mark.sequence == segment.sequence, offset < mark.offset {
@@ -76,7 +77,8 @@ extension WALTail {
     switch step {
     case .record: preconditionFailure("reading goes on after a good record")
     case .end:
-      return dirtyEnd == offset ? Verdict() : Verdict(reason: "bytes behind a zero length")
+      return dirtyEnd == offset
+        ? Verdict() : Verdict(reason: "unexpected data after a zero length field")
     case .beyondFile(let reason): return Verdict(reason: reason, isBeyondFile: true)
     case .invalid(let reason, nil):
       // The write stopped inside the length field.

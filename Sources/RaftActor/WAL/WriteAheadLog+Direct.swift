@@ -43,7 +43,7 @@ extension WriteAheadLog {
     let head = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 16)
     defer { head.deallocate() }
     guard try storage.readAll(file, path, into: head, at: start) == count else {
-      throw .corrupt(file: path, offset: start, reason: "the file has become shorter")
+      throw .corrupt(file: path, offset: start, reason: "the file was truncated")
     }
     buffer.carry(UnsafeRawBufferPointer(head))
   }

@@ -25,12 +25,13 @@ extension WireError: CustomStringConvertible {
     switch self {
     case .malformed(let message, let cause): "malformed \(message): \(cause)"
     case .unknownKind(let message, let value): "unknown kind \(value) of \(message)"
-    case .frameTooLong(let bytes, let limit): "frame of \(bytes) bytes, at most \(limit) allowed"
+    case .frameTooLong(let bytes, let limit):
+      "frame of \(bytes) bytes exceeds the limit of \(limit)"
     case .unknownFrameType(let type): "unknown msgapp frame type \(type)"
     case .entryOutOfPlace(let expected, let found):
-      "entry \(found) on the msgapp stream where \(expected) was due"
+      "entry \(found) on the msgapp stream where \(expected) was expected"
     case .jointConfiguration: "joint configuration changes are not supported"
-    case .badChecksum(let message): "\(message) does not fit its checksum"
+    case .badChecksum(let message): "\(message) does not match its checksum"
     case .noRequest: "entry data is neither an internal request nor a v2 request"
     }
   }

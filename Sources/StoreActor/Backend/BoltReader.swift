@@ -242,7 +242,7 @@ public final class BoltReader {
     defer { progress?(page.count) }
     guard overflow > 0 else { return }
     guard overflow < highWater - id, (Int(overflow) + 1) * pageBytes < Self.nodeBytesMax else {
-      throw .badPage(id: id, reason: "overflow of \(overflow) pages leaves the file")
+      throw .badPage(id: id, reason: "overflow of \(overflow) pages extends beyond the file")
     }
     guard walk.pagesLeft >= overflow else { throw .cycle(id: id) }
     walk.pagesLeft -= overflow
@@ -273,7 +273,7 @@ private struct BoltNode {
     }
     let flags = page.littleEndian(UInt16.self, at: 8)
     guard id == 0 || page.littleEndian(UInt64.self, at: 0) == id else {
-      throw .badPage(id: id, reason: "carries another page's id")
+      throw .badPage(id: id, reason: "has the ID of another page")
     }
     guard flags == BoltFormat.PageFlag.branch || flags == BoltFormat.PageFlag.leaf else {
       throw .badPage(id: id, reason: "is neither branch nor leaf")
@@ -299,7 +299,7 @@ private struct BoltNode {
     let keyEnd = keyStart + Int(page.littleEndian(UInt32.self, at: element + 8))
     let valueEnd = keyEnd + Int(page.littleEndian(UInt32.self, at: element + 12))
     guard valueEnd <= page.count else {
-      throw .badPage(id: id, reason: "element \(index) leaves the page")
+      throw .badPage(id: id, reason: "element \(index) extends beyond the page")
     }
     return (
       page.littleEndian(UInt32.self, at: element),

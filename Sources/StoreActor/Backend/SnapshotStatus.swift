@@ -41,7 +41,7 @@ public struct SnapshotStatus: Equatable, Sendable {
     _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ liveKeys: inout Set<Bytes>
   ) -> BoltProblem? {
     guard let (revision, isTombstone) = RevisionKey.parse(key) else {
-      return .badEntry(bucket: "key", reason: "a key that is no revision")
+      return .badEntry(bucket: "key", reason: "a key that is not a revision")
     }
     guard let fields = try? StoredKeyValue(parsing: value) else {
       return .badEntry(bucket: "key", reason: "the record of revision \(revision) is unreadable")

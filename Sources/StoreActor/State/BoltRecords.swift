@@ -58,7 +58,7 @@ public struct BoltRecords: RecordStore {
       failed(
         .badSnapshot(
           file: reader.path,
-          problem: .badEntry(bucket: "key", reason: "a key that is no revision")))
+          problem: .badEntry(bucket: "key", reason: "a key that is not a revision")))
     }
   }
 

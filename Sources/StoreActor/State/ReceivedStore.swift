@@ -38,7 +38,7 @@ public enum ReceivedStore {
     let says: LogIndex
 
     var description: String {
-      "the received store \(path) ends at entry \(holds), its message says \(says)"
+      "the received store \(path) ends at entry \(holds), but the snapshot message says \(says)"
     }
   }
 

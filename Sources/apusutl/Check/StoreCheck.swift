@@ -31,7 +31,7 @@ struct StoreCheck {
           {
             newest = revision.main
           } else {
-            unreadable = unreadable ?? "the record behind revision \(newest) cannot be read"
+            unreadable = unreadable ?? "the record after revision \(newest) cannot be read"
           }
         case .meta where Bytes(key) == BackendKey.consistentIndex:
           position = UInt64(bigEndianBytes: value) ?? 0

@@ -7,7 +7,7 @@ enum Commands {
   static let globalFlags = [
     FlagSpec(
       "timeout", .duration, "10s",
-      "time to wait for a store that another process has open, 0 to wait without end"),
+      "time to wait for a database that another process has open; 0 waits indefinitely"),
     FlagSpec(
       "write-out", .string, "simple", short: "w",
       "set the output format (fields, json, protobuf, simple, table)"),

@@ -11,22 +11,24 @@ import StoreActor
 
 enum DumpCommand {
   static let spec = CommandSpec(
-    "dump", "", "Prints what a member that is stopped has on disk",
+    "dump", "", "Prints the on-disk data of a stopped member",
     subcommands: [
       CommandSpec(
-        "log", "<data-dir>", "Prints the entries of the log",
-        details: "One line for each: index, term, what it does; with -w json an object for each. "
-          + "An entry\nreplaces what was printed with its index and behind. What users and roles send is "
-          + "left out.",
+        "log", "<data-dir>", "Prints the entries of the WAL",
+        details:
+          "Prints one line per entry with its index, term and operation, or with -w json one "
+          + "object.\nAn entry replaces any entries printed earlier with the same or a higher "
+          + "index.\nThe contents of user and role requests are omitted.",
         flags: [
           FlagSpec("wal-dir", .string, "", "the WAL directory (use <data-dir> if none given)"),
           FlagSpec("from", .int64, "0", "index of the first entry"),
           FlagSpec("to", .int64, "0", "index of the last entry (default: the end)"),
         ], action: log),
       CommandSpec(
-        "store", "<data-dir or snapshot>", "Prints the tables of the store",
-        details: "One line for each entry: table, key, and value; with -w json an object for each.",
-        flags: [FlagSpec("table", .string, "", "only this table, for example key or lease")],
+        "store", "<data-dir or snapshot>", "Prints the tables of the database",
+        details:
+          "Prints one line per entry with its table, key and value, or with -w json one object.",
+        flags: [FlagSpec("table", .string, "", "print only this table, for example key or lease")],
         action: store),
     ])
 
@@ -78,7 +80,7 @@ enum DumpCommand {
     let tables = BackendBucket.allCases.filter { wanted.isEmpty || "\($0.name)" == wanted }
     guard !tables.isEmpty else {
       let names = BackendBucket.allCases.map { "\($0.name)" }.joined(separator: ", ")
-      throw .badArguments("there is no table \(GoText.quote(wanted)), but \(names)")
+      throw .badArguments("there is no table \(GoText.quote(wanted)); the tables are \(names)")
     }
     var output = LineOutput(call.console)
     let location = try StoreLocation(call.positionals[0])

@@ -8,7 +8,7 @@ import StoreActor
 enum HashKVCommand {
   static let spec = CommandSpec(
     "hashkv", "<filename>", "Prints the KV history hash of a given file",
-    details: "The file is a snapshot, or the data directory of a member that is stopped.",
+    details: "The argument is a snapshot file or the data directory of a stopped member.",
     flags: [
       FlagSpec("rev", .int64, "0", "maximum revision to hash (default: latest revision)")
     ], action: run)
