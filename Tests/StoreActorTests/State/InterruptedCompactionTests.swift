@@ -1,0 +1,22 @@
+import ApusBase
+import Testing
+
+@testable import StoreActor
+
+@Suite struct InterruptedCompactionTests {
+  @Test func itsRecordsAreRemovedWithoutAMember() throws {
+    let scratch = try ScratchDirectory()
+    let backend = try Backend.open(directory: scratch.file("store"), options: testOptions)
+    var batch = WriteBatch()
+    for main in Int64(2)...5 {
+      let record = StoredKeyValue.encode(key: [1], modRevision: main, value: [UInt8(main)])
+      batch.putRecord(Revision(main: main), isTombstone: false, record)
+    }
+    batch.put(.meta, BackendKey.scheduledCompactRevision, RevisionKey.bytes(Revision(main: 4)))
+    try backend.commit(batch, consistentIndex: 7, term: 1)
+    try StoreLoader.finishCompaction(of: backend) { fatalError("\($0)") }
+    let kv = try StoreLoader.keyValues(backend: backend) { fatalError("\($0)") }
+    #expect(try contents(backend).count { $0.bucket == .key } == 2)
+    #expect(kv.finishedCompactRevision == 4 && backend.progress == (7, 1))
+  }
+}
