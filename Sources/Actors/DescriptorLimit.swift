@@ -4,6 +4,12 @@ import Glibc
 public enum DescriptorLimit {
   private static let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
 
+  /// Descriptors that no listener takes. They are left for the WAL, the store and outgoing
+  /// connections.
+  public static let reservedForFiles = 48
+  /// Descriptors that client listeners leave: those above, and as many again for peers and probes.
+  public static let reservedFromClients = 2 * reservedForFiles
+
   /// The limit that holds; nil if the system does not say.
   public static var current: UInt64? {
     var limit = rlimit()

@@ -14,10 +14,16 @@ public final class Listener: LoopResource, @unchecked Sendable {
     /// Connections that wait to be accepted; the system may allow fewer (`net.core.somaxconn`). All
     /// clients come at once when a member is back.
     var backlog: Int32 = 65_535
+    /// A connection is closed at once if it would leave the process fewer descriptors than this.
+    var reservedDescriptors: Int
 
-    public init(reusePort: Bool = false, backlog: Int32 = 65_535) {
+    public init(
+      reusePort: Bool = false, backlog: Int32 = 65_535,
+      reservedDescriptors: Int = DescriptorLimit.reservedForFiles
+    ) {
       self.reusePort = reusePort
       self.backlog = backlog
+      self.reservedDescriptors = reservedDescriptors
     }
   }
 
@@ -33,6 +39,9 @@ public final class Listener: LoopResource, @unchecked Sendable {
   public let localAddress: String
 
   private let descriptor: Int32
+  /// Connections may only have descriptors below this number. `accept` returns the lowest free one
+  /// (POSIX, 2.14), so the reserve holds for all listeners and handshakes together without a count.
+  private let descriptorCeiling: Int
   private let isTCP: Bool
   private let unlinkPath: String?
   private let poll: UnsafeMutablePointer<uv_poll_t>
@@ -67,16 +76,16 @@ public final class Listener: LoopResource, @unchecked Sendable {
     switch address {
     case .tcp(let host, let port):
       let descriptor = try openTCP(host, port, address, options)
-      return try Listener(loop, descriptor, address, unlinkPath: nil, receiver)
+      return try Listener(loop, descriptor, address, options, unlinkPath: nil, receiver)
     case .unix(let path):
       let descriptor = try openUnix(path, address, options)
-      return try Listener(loop, descriptor, address, unlinkPath: path, receiver)
+      return try Listener(loop, descriptor, address, options, unlinkPath: path, receiver)
     }
   }
 
   private init(
-    _ loop: EventLoop, _ descriptor: Int32, _ address: ListenAddress, unlinkPath: String?,
-    _ receiver: @escaping () -> StreamReceiver
+    _ loop: EventLoop, _ descriptor: Int32, _ address: ListenAddress, _ options: Options,
+    unlinkPath: String?, _ receiver: @escaping () -> StreamReceiver
   ) throws(ListenError) {
     let handle = UnsafeMutablePointer<uv_poll_t>.allocate(capacity: 1)
     let status = uv_poll_init(loop.uv, handle, descriptor)
@@ -91,6 +100,7 @@ public final class Listener: LoopResource, @unchecked Sendable {
     self.unlinkPath = unlinkPath
     self.receiver = receiver
     poll = handle
+    descriptorCeiling = Int(clamping: DescriptorLimit.current ?? .max) - options.reservedDescriptors
     isTCP = unlinkPath == nil
     boundPort = local?.port ?? 0
     localAddress = local?.text ?? ""
@@ -131,6 +141,11 @@ public final class Listener: LoopResource, @unchecked Sendable {
       guard isOpen else { return }
       let accepted = Glibc.accept(descriptor, nil, nil)
       if accepted >= 0 {
+        guard accepted < descriptorCeiling else {
+          Glibc.close(accepted)
+          receiver?().reportShortage()
+          continue
+        }
         // Children are started on this thread too, so none can inherit it in between.
         _ = fcntl(accepted, F_SETFD, FD_CLOEXEC)
         receiver?().take(accepted, isTCP: isTCP)

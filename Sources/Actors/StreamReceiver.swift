@@ -9,17 +9,20 @@ import Glibc
 public final class StreamReceiver: @unchecked Sendable {
   public let loop: EventLoop
   private let security: (any StreamSecurity)?
+  private let onShortage: () -> Void
   private let onAccept: (StreamConnection) -> Void
 
   /// - Parameters:
   ///   - security: what connections go through before they are handed over.
+  ///   - onShortage: called on `loop` when a connection was refused for lack of descriptors.
   ///   - onAccept: called on `loop` with each connection, which it then owns.
   public init(
-    loop: EventLoop, security: (any StreamSecurity)? = nil,
+    loop: EventLoop, security: (any StreamSecurity)? = nil, onShortage: @escaping () -> Void = {},
     onAccept: @escaping (StreamConnection) -> Void
   ) {
     self.loop = loop
     self.security = security
+    self.onShortage = onShortage
     self.onAccept = onAccept
   }
 
@@ -28,6 +31,9 @@ public final class StreamReceiver: @unchecked Sendable {
     if loop.isCurrent { return adopt(descriptor, isTCP: isTCP) }
     loop.execute { self.adopt(descriptor, isTCP: isTCP) }
   }
+
+  /// Any thread.
+  func reportShortage() { loop.execute { self.onShortage() } }
 
   private func adopt(_ descriptor: Int32, isTCP: Bool) {
     guard let stream = openStream(descriptor, isTCP: isTCP, loop: loop) else { return }

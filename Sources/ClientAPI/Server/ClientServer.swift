@@ -67,9 +67,9 @@ public actor ClientServer {
   ) -> [StreamReceiver] {
     addresses.map { address in
       let (endpoint, connections) = (endpoint(for: protocols), connections)
-      return StreamReceiver(loop: loop, security: address.security) { stream in
-        connections.accept(stream, at: endpoint)
-      }
+      return StreamReceiver(
+        loop: loop, security: address.security, onShortage: { connections.closeIdlest() },
+        onAccept: { connections.accept($0, at: endpoint) })
     }
   }
 
@@ -80,7 +80,9 @@ public actor ClientServer {
     let threads = turn.settings.threads
     listeners.append(
       try Listener.listen(
-        on: address, loop: loop, options: .init(reusePort: reusePort),
+        on: address, loop: loop,
+        options: .init(
+          reusePort: reusePort, reservedDescriptors: DescriptorLimit.reservedFromClients),
         receiver: { receivers[threads.nextServer()] }))
   }
 

@@ -31,8 +31,11 @@ final class ClientConnection: GRPCServerDelegate {
   private var sniffer: ProtocolSniffer? = ProtocolSniffer()
   private(set) var session: GRPCServerSession?
   private var http1: HTTP1Connection?
-  /// When it was accepted, and since when it has been without a request.
   private let acceptedAt: Instant
+  /// The last tick that found a request, or the time of acceptance.
+  private var lastUsedAt: Instant
+  /// Whether a request has begun since the last tick. Setting this costs less than a timestamp.
+  private var hasNewRequest = false
   private var sniffedBytes = 0
   // Unchecked exclusivity: these two are only ever read or changed in one step.
   @exclusivity(unchecked) private var pace = ReadPace()
@@ -50,6 +53,7 @@ final class ClientConnection: GRPCServerDelegate {
 
   init(id: UInt64, stream: StreamConnection, endpoint: ClientEndpoint, now: Instant) {
     acceptedAt = now
+    lastUsedAt = now
     self.id = id
     clientNumber = id
     self.stream = stream
@@ -180,6 +184,8 @@ final class ClientConnection: GRPCServerDelegate {
   /// Time-driven work, about once a second. May close the connection.
   func tick(now: Instant) {
     guard !isClosed else { return }
+    if idleSince == nil { lastUsedAt = now }
+    hasNewRequest = false
     if let session {
       if isLingering || !session.tick(now: now) { close() }
       if !heldReads.isEmpty { endpoint.services.pruneHeldReads(of: self) }
@@ -194,10 +200,10 @@ final class ClientConnection: GRPCServerDelegate {
     sniffer != nil ? (sniffedBytes > 0 ? acceptedAt : nil) : http1?.owingSince
   }
 
-  /// Since when nobody has asked anything on this connection: the first to go when there are too many.
+  /// Since when the connection has had no request; nil while it is in use.
   var idleSince: Instant? {
-    guard let session else { return http1?.isExpendable ?? true ? acceptedAt : nil }
-    return session.openCallCount == 0 ? acceptedAt : nil
+    let isIdle = session.map { $0.openCallCount == 0 } ?? http1?.isExpendable ?? true
+    return isIdle && !hasNewRequest ? lastUsedAt : nil
   }
 
   /// Sends what is queued, then closes.
@@ -225,6 +231,7 @@ final class ClientConnection: GRPCServerDelegate {
   // MARK: - gRPC
 
   func callStarted(_ call: ServerCall) {
+    hasNewRequest = true
     guard endpoint.protocols.servesGRPC else {
       return call.finish(APIMethod.unknown(path: call.path))
     }
@@ -269,6 +276,7 @@ final class ClientConnection: GRPCServerDelegate {
 
   /// A request has arrived.
   func begin(_ exchange: HTTPExchange) {
+    hasNewRequest = true
     pace.countMessage()
     exchange.commonHeaders = commonHeaders(exchange.headers)
     if endpoint.protocols == .metrics {

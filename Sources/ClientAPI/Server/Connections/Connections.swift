@@ -77,12 +77,19 @@ final class Connections {
     if early.count > Self.earlyMax { early.removeFirst().close() }
   }
 
-  /// Whether another connection may be served. When there are too many, those go first that have been
-  /// without a request for longest; once per tick, since finding them costs.
+  /// Whether another connection may be served.
   private func hasRoom() -> Bool {
     let limit = turn.settings.connectionsMax
-    guard threads.connections.load(ordering: .relaxed) >= limit else { return true }
-    guard evictedAt != ticks else { return false }
+    if threads.connections.load(ordering: .relaxed) >= limit { closeIdlest() }
+    return threads.connections.load(ordering: .relaxed) < limit
+  }
+
+  /// Closes the connections that have been without a request for longest. It does so at most once
+  /// per tick, because it has to look at all of them.
+  func closeIdlest() {
+    guard evictedAt != ticks else { return }
+    let limit = turn.settings.connectionsMax
+    turn.refreshTime()
     evictedAt = ticks
     let idle = open.values.compactMap { connection in
       connection.idleSince.flatMap {
@@ -98,7 +105,6 @@ final class Connections {
     turn.log.warn(
       "too many client connections; closing idle ones", ("limit", limit),
       ("closed", min(surplus, idle.count)))
-    return threads.connections.load(ordering: .relaxed) < limit
   }
 
   private func read(from connection: ClientConnection) {
