@@ -62,8 +62,11 @@ extension AuthState {
     rules: ApplyRules = .complete
   ) throws(EtcdError) {
     guard isEnabled, lease != 0, !(rules.letsRootEndLeases && isAdmin(caller)),
-      let keys = lessor?.keys(of: lease)
+      let keys = lessor?.sortedKeys(of: lease), let first = keys.first
     else { return }
-    for key in keys { try check(caller, access, .single(key)) }
+    // One key decides: the first that the user's permissions miss or, if there is none, any.
+    let rights = users[caller.name]?.rights
+    let uncovered = (access == .read ? rights?.read : rights?.write)?.firstUncovered(of: keys)
+    try check(caller, access, .single(uncovered ?? first))
   }
 }

@@ -54,6 +54,16 @@ public struct KeyIntervals: Equatable, Sendable {
     }
   }
 
+  /// The first of `keys` that is not in the set. It looks at one key per interval, however many
+  /// keys there are.
+  func firstUncovered(of keys: SortedKeys) -> Bytes? {
+    var next = keys.first
+    while let key = next, let interval = interval(at: key) {
+      next = interval.end.flatMap(keys.first(from:))
+    }
+    return next
+  }
+
   /// The interval that holds `key`.
   private func interval(at key: Bytes) -> Interval? {
     let begun = intervals.indices.partitionPoint { !key.precedes(intervals[$0].start) }

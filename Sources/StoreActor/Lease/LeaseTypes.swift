@@ -77,15 +77,15 @@ public enum RenewOutcome: Equatable, Sendable {
   case notPrimary
 }
 
-/// The first and the last of the keys that have hung on a lease since it had none.
+/// The first and the last of the keys that are attached to a lease.
 struct KeySpan: Equatable, Sendable {
-  private var first: Bytes
-  private var last: Bytes
+  private let first: Bytes
+  private let last: Bytes
 
-  init(_ key: Bytes, and others: KeySpan?) {
-    (first, last) = (others?.first ?? key, others?.last ?? key)
-    if key.precedes(first) { first = key }
-    if last.precedes(key) { last = key }
+  /// Nil if there are no keys.
+  init?(_ keys: SortedKeys) {
+    guard let first = keys.first, let last = keys.last else { return nil }
+    (self.first, self.last) = (first, last)
   }
 
   var range: KeyRange { .span(start: first, end: last + [0]) }

@@ -17,8 +17,7 @@ public struct Lessor: Sendable {
     let ttl: Int64
     var remainingTTL: Int64 = 0
     let incarnation: UInt64
-    var keys: Set<Bytes> = []
-    var span: KeySpan?
+    var keys = SortedKeys()
     /// Meaningful on the leader only.
     var deadline: Instant = .never
     /// A checkpoint was handed out and not yet seen applied.
@@ -27,11 +26,6 @@ public struct Lessor: Sendable {
     var checkpointIsScheduled = false
 
     var isCheckpointed: Bool { remainingTTL > 0 || checkpointInFlight }
-
-    mutating func add(_ key: Bytes) {
-      span = KeySpan(key, and: keys.isEmpty ? nil : span)
-      keys.insert(key)
-    }
   }
 
   /// Shortest TTL granted, in seconds.
@@ -102,10 +96,10 @@ public struct Lessor: Sendable {
   /// - Throws: `notFound`.
   public mutating func revoke(_ id: LeaseID) throws(LeaseError) -> LeaseRevocation {
     guard let lease = table.removeValue(forKey: id) else { throw .notFound }
-    for key in lease.keys { leaseByKey[key] = nil }
+    let keys = lease.keys.all
+    for key in keys { leaseByKey[key] = nil }
     pruneHeaps()
-    return LeaseRevocation(
-      keys: lease.keys.sorted { $0.precedes($1) }, effect: .delete(id))
+    return LeaseRevocation(keys: keys, effect: .delete(id))
   }
 
   /// Ties a key to a lease, and loosens it from the one it hung on before.
@@ -117,7 +111,7 @@ public struct Lessor: Sendable {
       table[before]?.keys.remove(key)
     }
     leaseByKey[key] = id
-    table[id]?.add(key)
+    table[id]?.keys.insert(key)
   }
 
   /// Ties a stored key to its lease. One that is missing, in a store of etcd that lost it, ends nothing: the
@@ -139,9 +133,10 @@ public struct Lessor: Sendable {
   public func lease(ofKey key: Bytes) -> LeaseID? { leaseByKey[key] }
 
   /// Attached keys in byte order; nil if there is no such lease.
-  public func keys(of id: LeaseID) -> [Bytes]? {
-    table[id]?.keys.sorted { $0.precedes($1) }
-  }
+  public func keys(of id: LeaseID) -> [Bytes]? { table[id]?.keys.all }
+
+  /// The attached keys without a copy; nil if there is no such lease.
+  func sortedKeys(of id: LeaseID) -> SortedKeys? { table[id]?.keys }
 
   /// Applies a checkpoint: a new leader will start from `remainingTTL` seconds, or from the full TTL
   /// if that is 0. Deadlines that are running do not change.
@@ -240,7 +235,7 @@ public struct Lessor: Sendable {
   private func summary(of lease: Lease) -> LeaseSummary {
     LeaseSummary(
       ttl: lease.ttl, deadline: isPrimary && !lease.isCheckpointed ? lease.deadline : nil,
-      keys: lease.keys.isEmpty ? nil : lease.span)
+      keys: KeySpan(lease.keys))
   }
 
   /// Takes leases whose time is up and whose revocation is to be proposed, earliest first. Each is
