@@ -1,41 +1,54 @@
-// What a client may choose.
+// The settings of a client.
 
 package import ApusTLS
 public import Logging
 
 extension EtcdClient {
-  /// Settings of a client. All have defaults.
+  /// The settings of a client. All of them have defaults.
   public struct Configuration: Sendable {
-    /// Time limit of a call, waiting for a connection included; nil waits for ever.
+    /// The timeout of a call, including the login and the wait for a connection; nil for none.
     public var requestTimeout: Duration? = .seconds(5)
-    /// Time limit of one attempt to connect, encryption included.
+    /// The timeout of one connection attempt, including the TLS handshake.
     public var connectTimeout: Duration = .seconds(5)
-    /// A quiet connection with open calls is asked for a sign of life after this; nil for never.
-    /// Less than ten seconds count as ten, because servers end connections that ask too often.
+    /// How long a connection with calls may be silent before the client sends an HTTP/2 ping; nil
+    /// disables pings. The minimum is 10 seconds, because servers disconnect clients that ping often.
     public var keepaliveInterval: Duration? = .seconds(10)
-    /// A connection that gives no sign of life for so long is given up, and its calls go elsewhere.
+    /// How long the client waits for the response to a ping before it closes the connection.
     public var keepaliveTimeout: Duration = .seconds(6)
-    /// Have members that are cut off from their leader refuse calls, so that watches move to those
-    /// that are not.
+    /// How often a member with a watch or a slow call is checked; nil disables health checks.
+    ///
+    /// Reads and watches leave a member that hangs or is cut off within about twice this time. A
+    /// check is one linearizable read. A client with a single endpoint makes none.
+    public var healthCheckInterval: Duration? = .seconds(1)
+    /// How often the client reads the member list to update its endpoints; nil keeps them fixed.
+    ///
+    /// The client then uses the advertised client URLs of all voting members. It keeps configured
+    /// endpoints that no member has advertised, such as a load balancer. If all configured
+    /// endpoints use TLS, it ignores `http://` URLs.
+    public var endpointRefreshInterval: Duration?
+    /// Whether calls and watches fail with ``EtcdClientError/Reason/noLeader`` if no member has a
+    /// leader. By default they wait for an election. Either way, they move to a member that has one.
     public var requiresLeader = false
-    /// Certificates. Nil makes plain connections, except to endpoints that begin with `https`:
-    /// those are verified with the roots of the system.
+    /// The TLS certificates. If nil, `https://` endpoints are verified with the system's roots.
     public var tls: TLS?
-    /// Who the client is, for clusters with authentication.
+    /// The client's identity, for clusters with authentication enabled.
     public var credentials: Credentials?
-    /// Hears of connections that come and go (`debug`), and of what went wrong and is tried again
-    /// (`info`). Nothing is logged without one.
+    /// Receives new connections at level `debug`, and failures that the client retries at level
+    /// `info`. By default nothing is logged.
     public var logger = Logger(label: "etcd-client") { _ in SwiftLogNoOpLogHandler() }
+    /// The largest request that the client sends, 2 MiB by default. The server has a limit of its
+    /// own, `--max-request-bytes`.
+    public var sendMessageBytesMax = 2 << 20
+    /// The largest response that the client accepts, 2 GiB by default.
+    public var receiveMessageBytesMax = Int(Int32.max)
 
-    package var sendMessageBytesMax = 2 << 20
-    package var receiveMessageBytesMax = Int(Int32.max)
     package var userAgent = "apus-client"
     /// The name that certificates of members have to bear, whatever `tls` says.
     package var serverName: String?
     /// Responses of a stream that wait for the reader before the server is slowed down.
     package var streamBufferMax = 64
 
-    /// The defaults.
+    /// Creates the default settings.
     public init() {}
 
     /// Whom the certificate at an endpoint has to name.
@@ -44,26 +57,27 @@ extension EtcdClient {
     }
   }
 
-  /// Who a client is.
+  /// The identity of a client.
   public enum Credentials: Sendable, Equatable {
-    /// The client logs in with these when a member asks for it, and again when its token runs out.
+    /// The client logs in before its first call, and again when its token expires. The password
+    /// takes precedence over the common name of a client certificate.
     case password(user: String, password: String)
-    /// A token that was made elsewhere. It is never renewed.
+    /// A token that was issued elsewhere, such as a JWT. The client never renews it.
     case token(String)
   }
 
-  /// Certificates of a client. Files are PEM, and read again when they change.
+  /// The TLS certificates of a client. The files are in PEM format, and are reloaded when they
+  /// change.
   public struct TLS: Sendable {
     package let source: TLSContextSource
     let serverName: String?
 
     /// - Parameters:
-    ///   - trustedRoots: file of the authorities that may vouch for a member; nil for those of the
-    ///     system.
-    ///   - certificate: file of the client's own certificate, for clusters that ask for one.
-    ///   - privateKey: file of the key to it.
-    ///   - serverName: the name that members' certificates have to bear; nil for the host of each
-    ///     endpoint.
+    ///   - trustedRoots: The file of trusted CA certificates; nil uses the system's.
+    ///   - certificate: The file of the client certificate, for clusters that require one.
+    ///   - privateKey: The file of the client certificate's private key.
+    ///   - serverName: The name that the members' certificates must contain; nil uses the host of
+    ///     each endpoint.
     public init(
       trustedRoots: String? = nil, certificate: String? = nil, privateKey: String? = nil,
       serverName: String? = nil
@@ -80,7 +94,9 @@ extension EtcdClient {
       self.serverName = serverName
     }
 
-    /// What settings start from: gRPC servers want to hear of HTTP/2.
+    var hasCertificate: Bool { !source.settings.certificateFile.isEmpty }
+
+    /// gRPC servers require that HTTP/2 is offered by ALPN.
     package static var defaults: TLSSettings {
       var settings = TLSSettings()
       settings.protocols = ["h2"]

@@ -4,10 +4,10 @@ import ApusBase
 import ApusHTTP
 package import EtcdAPI
 
-/// A call that did not succeed.
+/// The error of a failed call.
 ///
-/// ``code`` says what kind of failure it is, and ``reason`` which of etcd's own errors, if it is
-/// one that programs react to:
+/// ``code`` is the gRPC status code. ``reason`` identifies the etcd errors that programs commonly
+/// handle:
 ///
 /// ```swift
 /// do {
@@ -21,13 +21,14 @@ package import EtcdAPI
 /// }
 /// ```
 public struct EtcdClientError: Error, Sendable, Equatable {
-  /// The status code of gRPC.
+  /// The gRPC status code.
   public let code: Code
-  /// What the member said, or the client itself.
+  /// The error text of the server or the client.
   public let message: String
-  /// With ``Reason/compacted``, of a watch: the first revision that is still there.
+  /// For a watch that failed with ``Reason/compacted``: the oldest revision that is still
+  /// available.
   public internal(set) var compactRevision: Int64?
-  /// Why no connection could be used, where that is what the call waited for.
+  /// The last connection error, if the call timed out while it waited for a connection.
   public let connectionError: String?
 
   package init(_ code: Code, _ message: String, connectionError: String? = nil) {
@@ -44,39 +45,41 @@ public struct EtcdClientError: Error, Sendable, Equatable {
     self.init(Code(status.code.rawValue), status.message)
   }
 
-  /// Kinds of failures, as gRPC numbers them.
+  var status: GRPCStatus { GRPCStatus(StatusCode(rawValue: code.rawValue) ?? .unknown, message) }
+
+  /// The gRPC status codes.
   public enum Code: Int, Sendable {
-    /// The task was cancelled, or the client closed.
+    /// The task was cancelled, or the client was closed.
     case cancelled = 1
-    /// A failure without a kind of its own: the message tells.
+    /// An error without a specific code. See the message.
     case unknown
-    /// The request cannot be right, whatever the state of the cluster.
+    /// The request or a value is invalid.
     case invalidArgument
-    /// Time was up. A write may have happened all the same.
+    /// The call timed out. A write may still have been applied.
     case deadlineExceeded
-    /// What the call is about does not exist.
+    /// The lease, member or other object does not exist.
     case notFound
-    /// What the call would make exists.
+    /// The object to be created exists already.
     case alreadyExists
-    /// The user must not do this.
+    /// The user lacks the permission.
     case permissionDenied
-    /// A limit is reached, such as the quota of the store.
+    /// A limit was reached, such as the storage quota.
     case resourceExhausted
-    /// The cluster is not in a state for this.
+    /// The cluster's current state does not allow the call.
     case failedPrecondition
-    /// What was begun cannot be brought to its end.
+    /// The lease was lost, or a transaction kept conflicting.
     case aborted
-    /// A revision that is no longer there, or not yet.
+    /// The revision was compacted or does not exist yet.
     case outOfRange
-    /// The member does not know this call.
+    /// The server does not implement the call.
     case unimplemented
-    /// An answer that makes no sense.
+    /// The response is malformed, or the server had an internal error.
     case `internal`
-    /// No member could take the call. A write may have happened all the same.
+    /// No member could handle the call. A write may still have been applied.
     case unavailable
-    /// A member's data are damaged.
+    /// A member's data is corrupt.
     case dataLoss
-    /// The member does not believe the client's token.
+    /// The client's token is invalid.
     case unauthenticated
 
     fileprivate init(_ number: Int) { self = Code(rawValue: number) ?? .unknown }
@@ -98,30 +101,31 @@ public struct EtcdClientError: Error, Sendable, Equatable {
 }
 
 extension EtcdClientError {
-  /// Errors of etcd that programs react to.
+  /// The errors that programs commonly handle.
   public enum Reason: Sendable, CaseIterable {
-    /// The revision asked for is no longer kept. See ``EtcdClientError/compactRevision``.
+    /// The requested revision was compacted. See ``EtcdClientError/compactRevision``.
     case compacted
-    /// The revision asked for does not exist yet.
+    /// The requested revision does not exist yet.
     case futureRevision
-    /// The lease has expired, was revoked, or never was.
+    /// The lease has expired, was revoked, or never existed.
     case leaseNotFound
-    /// The lease of a closure was lost while it ran: others may own its keys.
+    /// The lease of a closure was revoked or could not be renewed in time. Another client may hold
+    /// the lock now.
     case leaseLost
-    /// The store has reached its quota: it takes no writes until space is freed and the alarm
+    /// The store has reached its quota. It refuses writes until space is freed and the alarm is
     /// disarmed.
     case noSpace
-    /// The request is larger than members take.
+    /// The request exceeds the server's `--max-request-bytes`.
     case requestTooLarge
-    /// The member cannot reach a leader.
+    /// The member has no leader.
     case noLeader
-    /// The user must not do this.
+    /// The user lacks the permission.
     case permissionDenied
-    /// User or password is wrong.
+    /// The user name or password is wrong.
     case loginFailed
   }
 
-  /// Which of etcd's errors this is; nil if it is none of those.
+  /// The specific error, or nil if it is not one of the ``Reason`` cases.
   public var reason: Reason? {
     switch message {
     case EtcdError.compacted.message: .compacted
@@ -139,8 +143,8 @@ extension EtcdClientError {
 }
 
 extension EtcdClientError: CustomStringConvertible, CustomDebugStringConvertible {
-  /// As etcd's command line prints it: its own errors by their text alone, the end of the time
-  /// limit as Go words it, anything else with the gRPC code.
+  /// The error as `etcdctl` prints it: etcd's own errors and timeouts as plain text, and other
+  /// errors with their gRPC code.
   public var description: String {
     switch code {
     case .deadlineExceeded: return "context deadline exceeded"
@@ -151,14 +155,11 @@ extension EtcdClientError: CustomStringConvertible, CustomDebugStringConvertible
     return statusDescription
   }
 
-  /// With what the connections had to say: what an uncaught error ends a program with.
+  /// The gRPC code, the message and the connection error. Swift prints this for an uncaught error.
   public var debugDescription: String {
     connectionError.map { "\(statusDescription) (\($0))" } ?? statusDescription
   }
 
   /// The full gRPC form, `rpc error: code = X desc = Y`.
-  package var statusDescription: String {
-    let code = StatusCode(rawValue: code.rawValue) ?? .unknown
-    return GRPCStatus(code, message).description
-  }
+  package var statusDescription: String { status.description }
 }

@@ -36,22 +36,44 @@ struct HeldKey: Sendable {
       try await body(
         HeldKey(key: key, lease: lease, session: session, interruption: interruption))
     } catch {
-      try? await key.release()
+      // The cluster may be unreachable, and the key of a lost lease is about to expire anyway.
+      if !lease.isLost { try? await key.release() }
       throw error
     }
     try await reporting { () async throws(EtcdClientError) in try await key.release() }
   }
 
   /// Prints the key as `get` does; whether it was there.
-  func show() async throws(CommandFailure) -> Bool {
+  ///
+  /// - Throws: `lost`, with exit code 1, if the lease is lost before the key has been read.
+  func show(lost: String) async throws(CommandFailure) -> Bool {
     var request = Etcdserverpb_RangeRequest()
     request.key = key.key
-    let range = request
-    let response = try await reporting { () async throws(EtcdClientError) in
-      try await session.client.range(range, CallOptions(timeout: .never))
+    let outcome = try? await lease.whileHeld {
+      () async -> Result<Etcdserverpb_RangeResponse, EtcdClientError> in
+      do throws(EtcdClientError) {
+        return .success(try await session.client.range(request, CallOptions(timeout: .never)))
+      } catch {
+        return .failure(error)
+      }
     }
+    guard let outcome else { throw CommandFailure(CommandFailure.Code.error, lost) }
+    let response = try await reporting { () async throws(EtcdClientError) in try outcome.get() }
     try GetCommand.show(response, session)
     return !response.kvs.isEmpty
+  }
+
+  /// Runs a command, and stops it before the lease can expire.
+  ///
+  /// - Throws: `lost`, with exit code 1, if the lease was lost.
+  func run(
+    _ command: [String], variables: [String], lost: String
+  ) throws(CommandFailure) -> Subprocess.End {
+    let end = Subprocess.run(
+      command, variables: variables, replacesInherited: false,
+      stop: Subprocess.Stop(isDue: { lease.isLost }, grace: lease.margin / 2))
+    if lease.isLost { throw CommandFailure(CommandFailure.Code.error, lost) }
+    return end
   }
 
   /// Returns when a signal comes.

@@ -32,10 +32,22 @@ enum Subprocess {
     }
   }
 
+  /// When to stop a child that is still running.
+  struct Stop {
+    /// Polled while the child runs.
+    let isDue: () -> Bool
+    /// The time between SIGTERM and SIGKILL.
+    let grace: Duration
+  }
+
+  private static let pollMicrosecondsMax: UInt32 = 10_000
+
   /// - Parameters:
   ///   - variables: `NAME=value`, besides the inherited ones.
   ///   - replacesInherited: which of two variables with one name counts.
-  static func run(_ words: [String], variables: [String], replacesInherited: Bool) -> End {
+  static func run(
+    _ words: [String], variables: [String], replacesInherited: Bool, stop: Stop? = nil
+  ) -> End {
     var arguments: [UnsafeMutablePointer<CChar>?] = words.map(copy) + [nil]
     var environment = merged(variables, replacesInherited) + [nil]
     var actions = posix_spawn_file_actions_t()
@@ -63,10 +75,25 @@ enum Subprocess {
           ? "exec: \(GoText.quote(words[0])): executable file not found in $PATH"
           : "fork/exec \(words[0]): \(SystemText.error(status))")
     }
-    var outcome: Int32 = 0
-    while waitpid(process, &outcome, 0) < 0, errno == EINTR {}
+    let outcome = wait(for: process, stop)
     let signal = outcome & 0x7f
     return signal != 0 ? .signal(signal) : .exit(outcome >> 8 & 0xff)
+  }
+
+  /// Returns the child's wait status.
+  private static func wait(for process: pid_t, _ stop: Stop?) -> Int32 {
+    var outcome: Int32 = 0
+    if let stop {
+      var pause: UInt32 = 100
+      while !stop.isDue() {
+        guard waitpid(process, &outcome, WNOHANG) == 0 else { return outcome }
+        usleep(pause)
+        pause = min(2 * pause, pollMicrosecondsMax)
+      }
+      ProcessTree.terminate(process, grace: stop.grace)
+    }
+    while waitpid(process, &outcome, 0) < 0, errno == EINTR {}
+    return outcome
   }
 
   private static func merged(

@@ -7,16 +7,23 @@ import Glibc
 @main
 enum Program {
   static func main() async throws {
-    let words = CommandLine.arguments.dropFirst()
-    guard words.count == 2, let command = words.first, let endpoints = words.last else {
-      print("usage: client-examples examples|endurance|CALLS ENDPOINT,...")
+    let words = Array(CommandLine.arguments.dropFirst())
+    guard words.count >= 2 else {
+      print("usage: client-examples COMMAND|CALLS ENDPOINT,... [LOCK...]")
       exit(2)
     }
-    let client = try EtcdClient(endpoints: endpoints.split(separator: ",").map(String.init))
+    let command = words[0]
+    let endpoints = words[1].split(separator: ",").map(String.init)
+    let client = try EtcdClient(endpoints: endpoints)
     defer { client.close() }
     switch command {
     case "examples": try await runExamples(client)
     case "endurance": try await Endurance.run(client)
+    case "data": try await Checks.data(client)
+    case "identities": try await Checks.identities(endpoints)
+    case "churn": try await Checks.churn(endpoints)
+    case "work": await Recorder.work(client, locks: Array(words[2...]))
+    case "occupy": await Recorder.occupy(words[2], client)
     default:
       // For counting what a call costs.
       for _ in 0..<(Int(command) ?? 0) { _ = try await client.get("greeting") }

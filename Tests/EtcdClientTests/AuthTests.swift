@@ -1,3 +1,4 @@
+import ApusActors
 import ApusBase
 import ApusHTTP
 import EtcdAPI
@@ -46,6 +47,20 @@ private func securedServer() throws -> FakeServer {
   }
 }
 
+/// A member whose tokens are valid for one call each.
+private func serverWithSingleUseTokens(
+  _ answer: @escaping @Sendable (ServerCall, _ isValid: Bool) -> Void
+) throws -> FakeServer {
+  let isUnused = Atomic(false)
+  return try FakeServer { _, call, _ in
+    guard call.path == "/etcdserverpb.Auth/Authenticate" else {
+      return answer(call, isUnused.exchange(false, ordering: .relaxed))
+    }
+    isUnused.store(true, ordering: .relaxed)
+    call.reply(message: bytes(Etcdserverpb_AuthenticateResponse.with { $0.token = "t" }))
+  }
+}
+
 private func failure(_ body: () async throws(EtcdClientError) -> Void) async -> EtcdClientError? {
   do throws(EtcdClientError) {
     try await body()
@@ -61,10 +76,10 @@ private func failure(_ body: () async throws(EtcdClientError) -> Void) async -> 
     defer { server.stop() }
     let client = try client(server)
     for _ in 0..<3 { _ = try await client.put(Etcdserverpb_PutRequest()) }
-    // None at first, then t1 twice, then one that is not good any more, and its successor.
+    // The client logs in first. The third use of t1 is refused.
     #expect(
       server.log.filter { $0.hasPrefix("token") }
-        == ["token -", "token t1", "token t1", "token t1", "token t3"])
+        == ["token t1", "token t1", "token t1", "token t3"])
   }
 
   @Test func callsThatFailTogetherLogInOnce() async throws {
@@ -88,11 +103,10 @@ private func failure(_ body: () async throws(EtcdClientError) -> Void) async -> 
       try await client.logIn(timeout: .seconds(5))
     }
     #expect(login?.matches(.authFailed) == true)
-    // What the call itself was told.
     let call = await failure { () async throws(EtcdClientError) in
       _ = try await client.put(Etcdserverpb_PutRequest())
     }
-    #expect(call?.matches(.userEmpty) == true)
+    #expect(call?.reason == .loginFailed)
   }
 
   @Test func withoutAuthenticationThereIsNoToken() async throws {
@@ -111,30 +125,51 @@ private func failure(_ body: () async throws(EtcdClientError) -> Void) async -> 
     #expect(server.log.filter { $0.hasPrefix("token") } == ["token -"])
   }
 
-  @Test func aRefusedWatchIsCreatedAnew() async throws {
-    let server = try FakeServer { server, call, _ in
-      if call.path == "/etcdserverpb.Auth/Authenticate" {
-        return call.reply(
-          message: bytes(Etcdserverpb_AuthenticateResponse.with { $0.token = "t" }))
-      }
+  @Test(arguments: [EtcdError.invalidAuthToken, .permissionDenied])
+  func aWatchGetsAsManyTokensAsItNeeds(_ refusal: EtcdError) async throws {
+    let server = try serverWithSingleUseTokens { call, isValid in
       var response = Etcdserverpb_WatchResponse()
       response.created = true
-      if call.metadata("token") != "t" {
+      guard isValid else {
         response.canceled = true
-        response.watchID = -1
-        response.cancelReason =
-          "rpc error: code = InvalidArgument desc = \(EtcdError.userEmpty.message)"
+        response.cancelReason = "rpc error: code = Unknown desc = \(refusal.message)"
         return call.send(message: bytes(response))
       }
       call.send(message: bytes(response))
       var event = Etcdserverpb_WatchResponse()
       event.events = [.with { $0.kv.modRevision = 5 }]
       call.send(message: bytes(event))
+      call.finish(GRPCStatus(.unavailable, EtcdError.stopped.message))
     }
     defer { server.stop() }
     let client = try client(server)
     let watch = try client.watch(Etcdserverpb_WatchCreateRequest.with { $0.key = Data("k".utf8) })
-    #expect(try await watch.next()?.events.first?.kv.modRevision == 5)
+    for _ in 0..<8 { #expect(try await watch.next()?.events.first?.kv.modRevision == 5) }
     watch.cancel()
+  }
+
+  @Test func aSnapshotGetsANewToken() async throws {
+    let server = try serverWithSingleUseTokens { call, isValid in
+      guard isValid else { return call.finish(GRPCStatus(.unknown, "auth: invalid auth token")) }
+      call.reply(message: bytes(Etcdserverpb_SnapshotResponse.with { $0.remainingBytes = 3 }))
+    }
+    defer { server.stop() }
+    let client = try client(server)
+    for _ in 0..<2 { #expect(try await client.snapshot().next()?.remainingBytes == 3) }
+  }
+
+  @Test func aCallThatTimesOutDoesNotFailTheLoginOfOthers() async throws {
+    let server = try securedServer()
+    let isReleased = Atomic(false)
+    defer { server.stop() }
+    server.hang { !isReleased.load(ordering: .relaxed) }
+    let client = try client(server)
+    async let hurried = try? client.with(timeout: .milliseconds(200)).put("k", "v")
+    try? await Task.sleep(for: .milliseconds(50))
+    async let patient = client.put("k", "v")
+    #expect(await hurried == nil)
+    isReleased.store(true, ordering: .relaxed)
+    _ = try await patient
+    #expect(server.log.count { $0.hasSuffix("Authenticate") } == 1)
   }
 }

@@ -33,6 +33,7 @@ private final class Peer: CallSessionOwner {
     session.begin(at: place, .put, &request)
   }
 
+  func cancel(_ call: Int) { session.cancel(call) }
   func pause(_ call: Int) { session.pause(call) }
   func resume(_ call: Int) { session.resume(call) }
 
@@ -97,6 +98,22 @@ private let trailers: [UInt8] = [0, 11] + Array("grpc-status".utf8) + [1, 0x30]
     peer.receive(frame(3, stream: 3, [0, 0, 0, 8]))
     #expect(peer.log.count == 2)
     #expect(peer.log.last?.hasPrefix("0 ended 1 ") == true)
+  }
+
+  @Test func callsWaitInOrderForAStreamAndMayBeCancelledMeanwhile() {
+    let peer = Peer()
+    // SETTINGS_MAX_CONCURRENT_STREAMS 1.
+    peer.receive(frame(4, [0, 3, 0, 0, 0, 1]))
+    let (first, cancelled, second) = (peer.call(), peer.call(), peer.call())
+    _ = peer.output()
+    peer.cancel(cancelled)
+    let third = peer.call()
+    for stream: UInt8 in [1, 3, 5] {
+      peer.receive(frame(1, flags: 5, stream: stream, headers + trailers))
+      _ = peer.output()
+    }
+    #expect(third == cancelled)
+    #expect(peer.log == [first, second, third].map { "\($0) ended 0 " })
   }
 
   @Test func aDepartingServerRefusesWhatItHasNotSeen() {

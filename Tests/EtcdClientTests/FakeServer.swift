@@ -3,6 +3,7 @@ import ApusBase
 import ApusHTTP
 import EtcdAPI
 import EtcdClient
+import Glibc
 import Synchronization
 
 /// A gRPC server on a loopback port whose answers a test writes. Handlers run on its loop thread.
@@ -15,10 +16,12 @@ final class FakeServer: @unchecked Sendable {
   private let seen = Mutex<[String]>([])
   // Loop thread only.
   fileprivate let handler: Handler
+  fileprivate let streamsMax: Int?
   fileprivate var connections: [FakeConnection] = []
 
   /// - Parameter handler: called with each message of each call.
-  init(port: UInt16 = 0, handler: @escaping Handler) throws {
+  init(port: UInt16 = 0, streamsMax: Int? = nil, handler: @escaping Handler) throws {
+    self.streamsMax = streamsMax
     self.handler = handler
     loop = try EventLoop()
     let box = Accepted()
@@ -46,11 +49,24 @@ final class FakeServer: @unchecked Sendable {
     connections.append(FakeConnection(self, stream))
   }
 
+  /// Sends the responses that were made outside of a handler. Loop thread only.
+  func flush() { for connection in connections { connection.flush() } }
+
   /// Cuts every connection, as a dying member does. Loop thread only.
   func dropConnections() {
     let dropped = connections
     connections = []
     for connection in dropped { connection.end() }
+  }
+
+  /// Reads and sends nothing while `condition` holds, like a process that is stopped.
+  func hang(while condition: @escaping @Sendable () -> Bool) {
+    let hasBegun = Atomic(false)
+    loop.execute {
+      hasBegun.store(true, ordering: .relaxed)
+      while condition() { usleep(1000) }
+    }
+    while !hasBegun.load(ordering: .relaxed) { usleep(100) }
   }
 
   func stop() { loop.stopAndJoin() }
@@ -64,7 +80,9 @@ private final class FakeConnection: GRPCServerDelegate {
   init(_ server: FakeServer, _ stream: StreamConnection) {
     self.server = server
     self.stream = stream
-    session = GRPCServerSession(configuration: GRPCServerConfiguration(), delegate: self)
+    var configuration = GRPCServerConfiguration()
+    configuration.concurrentStreamsMax = server.streamsMax
+    session = GRPCServerSession(configuration: configuration, delegate: self)
     stream.onWritable = { self.flush() }
     stream.startReading(
       onBytes: { bytes in
@@ -92,9 +110,7 @@ private final class FakeConnection: GRPCServerDelegate {
     guard let server else { return }
     server.note(call.path)
     server.handler(server, call, Array(message))
-    server.loop.execute { [weak server] in
-      for connection in server?.connections ?? [] { connection.flush() }
-    }
+    server.loop.execute { [weak server] in server?.flush() }
   }
   func callHalfClosed(_ call: ServerCall) {}
   func callCancelled(_ call: ServerCall) { server?.note("cancelled \(call.path)") }

@@ -41,10 +41,9 @@ private final class Queue: Sendable {
     }
     switch call.path {
     case "/etcdserverpb.Lease/LeaseGrant":
-      try reply(Etcdserverpb_LeaseGrantResponse.with { $0.id = 16 })
+      try reply(Etcdserverpb_LeaseGrantResponse.with { ($0.id, $0.ttl) = (16, 60) })
     case "/etcdserverpb.Lease/LeaseKeepAlive":
-      let response = Etcdserverpb_LeaseKeepAliveResponse.with { ($0.id, $0.ttl) = (16, 60) }
-      call.send(message: try response.serializedBytes())
+      try reply(Etcdserverpb_LeaseKeepAliveResponse.with { ($0.id, $0.ttl) = (16, 60) })
     case "/etcdserverpb.KV/Txn":
       let request = try Etcdserverpb_TxnRequest(serializedBytes: message)
       guard request.success.count == 2 else {

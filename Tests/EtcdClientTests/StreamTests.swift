@@ -151,8 +151,8 @@ private func startRevision(_ message: [UInt8]) -> Int64 {
       }
       var response = Etcdserverpb_LeaseKeepAliveResponse()
       response.id = request?.id ?? 0
-      response.ttl = number < 3 ? 1 : 0
-      call.send(message: bytes(response))
+      response.ttl = number < 3 ? 2 : 0
+      call.reply(message: bytes(response))
     }
     defer { server.stop() }
     let client = try EtcdClient(endpoints: [server.endpoint])

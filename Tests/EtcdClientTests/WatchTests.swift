@@ -75,8 +75,8 @@ private struct Notebook: LogHandler {
     #expect(try await iterator.next()?.revision == 21)
     let seen = lines.all.withLock { $0 }
     #expect(seen.filter { $0 == "debug connected" }.count == 2)
-    #expect(seen.contains("info no connection, trying again"))
-    #expect(seen.contains("info a watch has lost its member, going on at another"))
+    #expect(seen.contains("info connection failed; retrying"))
+    #expect(seen.contains("info watch interrupted; resuming"))
   }
 
   @Test func changesComeOneByOneAcrossALostConnection() async throws {

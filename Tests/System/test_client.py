@@ -7,6 +7,7 @@ import textwrap
 import time
 
 import pytest
+from certificates import Authority
 from harness import BUILD, ROOT, Cluster
 
 PAGES = ROOT / "Sources" / "EtcdClient" / "EtcdClient.docc"
@@ -39,6 +40,33 @@ m1 leads, revision N, N bytes
 a whole backup: true
 app may [EtcdClient.EtcdClient.Permission.readWrite(app/*)]
 """
+PRINTED_FOR_DATA = """\
+stored: ["shop/a/b", "shop/color", "shop0"]
+seen: ["a/b", "color"]
+watched: color
+locks: 1
+held: true
+deleted: ["a/b", "color"]
+left: ["shop0"]
+connections: 100
+json: {"connections":100}
+invalidArgument the value of shop0 is not JSON of type Int
+reserved all
+reserved none
+visits: 20
+attempts saw: ["reserved", "none", "new", "none"]
+aborted 0
+read at its revision: true
+a free lock: taken
+tokens rise: true
+"""
+
+
+def run(command, cluster, cwd=None):
+    done = subprocess.run([EXAMPLES, command, cluster.members[0].client_url], capture_output=True, text=True, timeout=60,
+                          cwd=cwd, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
 
 
 def blocks(text, language):
@@ -73,12 +101,34 @@ def test_examples_are_compiled():
 @pytest.mark.parametrize("kind", ["apus", "etcd34", "etcd35"])
 def test_examples(kind):
     with Cluster((kind,)) as cluster:
-        done = subprocess.run([EXAMPLES, "examples", cluster.members[0].client_url], capture_output=True, text=True,
-                              timeout=60, check=False)
-        assert done.returncode == 0, done.stdout + done.stderr
-        printed = re.sub(r"revision \d+, \d+ bytes", "revision N, N bytes", done.stdout)
+        printed = re.sub(r"revision \d+, \d+ bytes", "revision N, N bytes", run("examples", cluster))
         # Who leads is told while the leader works or right after.
         assert sorted(printed.splitlines()) == sorted(PRINTED.strip().splitlines())
+
+
+@pytest.mark.parametrize("kind", ["apus", "etcd34", "etcd35"])
+def test_namespaces_json_and_transactions(kind):
+    with Cluster((kind,)) as cluster:
+        assert run("data", cluster) == PRINTED_FOR_DATA
+
+
+@pytest.mark.parametrize("kind", ["apus", "etcd35"])
+def test_a_password_takes_precedence_over_a_certificate(kind, tmp_path):
+    """The certificate is root's. The first client is in use already when authentication is enabled."""
+    authority = Authority(tmp_path)
+    for name in ("server", "root"):
+        authority.sign(name)
+    flags = [*authority.server_flags("server"), "--trusted-ca-file", authority.root, "--client-cert-auth"]
+    with Cluster((kind,), flags, client_scheme="https", ctl_flags=authority.ctl_flags("root")) as cluster:
+        for words in ["user add root:secret", "user add guest:secret", "role add root", "user grant-role root root"]:
+            cluster.ctl(*words.split(), check=True)
+        assert run("identities", cluster, tmp_path).splitlines() == [
+            "authentication is disabled", "root succeeded", "guest permissionDenied", "guest permissionDenied",
+            "root loginFailed", "root succeeded"]
+
+
+def test_closed_clients_leave_no_stacks(apus):
+    assert int(run("churn", apus)) < 200
 
 
 @pytest.mark.parametrize("kind", ["apus", "etcd35"])
@@ -115,7 +165,7 @@ def test_import_from_another_package(tmp_path):
     sources.mkdir(parents=True)
     manifest = next(block for block in blocks(page, "") if "dependencies" in block)
     (package / "Package.swift").write_text(
-        "// swift-tools-version: 6.1\nimport PackageDescription\n\nlet package = Package(\n  name: \"greeter\",\n"
+        "// swift-tools-version: 6.2\nimport PackageDescription\n\nlet package = Package(\n  name: \"greeter\",\n"
         + manifest.replace("URL", repository.as_uri(), 1) + ")\n")
     (sources / "Greeter.swift").write_text(next(block for block in blocks(page, "swift") if "@main" in block))
 
@@ -128,7 +178,7 @@ def test_import_from_another_package(tmp_path):
     # Three minutes on two processors, whatever else they do.
     assert processor < 360
     built = {path.stem for path in (package / ".build" / "debug" / "Modules").glob("*.swiftmodule")}
-    assert "EtcdClient" in built and not built & {"StoreActor", "RaftActor", "Member", "apus"}
+    assert "EtcdClient" in built and not built & {"StoreActor", "RaftActor", "ApusMember", "apus"}
 
     with Cluster(("apus",)) as cluster:
         # The page's address is the one that every member has by default.

@@ -3,28 +3,29 @@
 import EtcdAPI
 
 extension EtcdClient {
-  /// Calls on users and roles.
+  /// The calls that manage users, roles and permissions (RBAC).
   public var auth: Auth { Auth(client: self) }
 
-  /// Calls on users and roles. See ``EtcdClient/auth``.
+  /// The calls that manage users, roles and permissions. See ``EtcdClient/auth``.
   public struct Auth: Sendable {
     fileprivate let client: EtcdClient
 
-    /// From now on the cluster asks who a client is. There has to be a user `root` with the role
-    /// `root`.
+    /// Enables authentication. A user `root` with the role `root` must exist.
     public func enable() async throws(EtcdClientError) { _ = try await client.authEnable() }
 
-    /// From now on everybody may do everything.
+    /// Disables authentication, which gives every client full access.
     public func disable() async throws(EtcdClientError) { _ = try await client.authDisable() }
 
     // MARK: Users
 
-    /// The names of all users.
+    /// Returns the names of all users.
     public func users() async throws(EtcdClientError) -> [String] {
       try await client.userList().users
     }
 
-    /// - Parameter password: nil for a user who is known by the common name of a certificate alone.
+    /// Adds a user.
+    ///
+    /// - Parameter password: Nil for a user who authenticates only with a client certificate.
     public func addUser(_ name: String, password: String?) async throws(EtcdClientError) {
       var request = Etcdserverpb_AuthUserAddRequest()
       request.name = name
@@ -33,7 +34,7 @@ extension EtcdClient {
       _ = try await client.userAdd(request)
     }
 
-    /// Gives a user another password.
+    /// Changes a user's password.
     public func changePassword(
       of user: String, to password: String
     ) async throws(EtcdClientError) {
@@ -43,50 +44,49 @@ extension EtcdClient {
       _ = try await client.userChangePassword(request)
     }
 
-    /// Deletes a user, and what he was granted.
+    /// Deletes a user.
     public func deleteUser(_ name: String) async throws(EtcdClientError) {
       _ = try await client.userDelete(name)
     }
 
-    /// The roles that a user has.
+    /// Returns a user's roles.
     public func roles(of user: String) async throws(EtcdClientError) -> [String] {
       try await client.userGet(user).roles
     }
 
-    /// Gives a user a role.
+    /// Grants a role to a user.
     public func grant(role: String, to user: String) async throws(EtcdClientError) {
       _ = try await client.userGrantRole(user: user, role: role)
     }
 
-    /// Takes a role from a user.
+    /// Revokes a role from a user.
     public func revoke(role: String, from user: String) async throws(EtcdClientError) {
       _ = try await client.userRevokeRole(user: user, role: role)
     }
 
     // MARK: Roles
 
-    /// The names of all roles.
+    /// Returns the names of all roles.
     public func roles() async throws(EtcdClientError) -> [String] {
       try await client.roleList().roles
     }
 
-    /// Makes a role, which may do nothing yet.
+    /// Adds a role without permissions.
     public func addRole(_ name: String) async throws(EtcdClientError) {
       _ = try await client.roleAdd(name)
     }
 
-    /// Deletes a role, and takes it from its users.
+    /// Deletes a role and revokes it from all users.
     public func deleteRole(_ name: String) async throws(EtcdClientError) {
       _ = try await client.roleDelete(name)
     }
 
-    /// What a role may do.
+    /// Returns a role's permissions.
     public func permissions(of role: String) async throws(EtcdClientError) -> [Permission] {
       try await client.roleGet(role).perm.map { Permission($0) }
     }
 
-    /// Lets everybody with a role read or write keys: `grant(.readWrite(.prefix("app/")), to:
-    /// "app")`.
+    /// Grants a permission to a role, such as `.readWrite(.prefix("app/"))`.
     public func grant(_ permission: Permission, to role: String) async throws(EtcdClientError) {
       var request = Etcdserverpb_AuthRoleGrantPermissionRequest()
       request.name = role
@@ -94,7 +94,7 @@ extension EtcdClient {
       _ = try await client.roleGrantPermission(request)
     }
 
-    /// Takes back what was granted on exactly these keys.
+    /// Revokes the permission that was granted on exactly this range of keys.
     public func revokePermission(on keys: Keys, from role: String) async throws(EtcdClientError) {
       var request = Etcdserverpb_AuthRoleRevokePermissionRequest()
       request.role = role
@@ -104,13 +104,13 @@ extension EtcdClient {
     }
   }
 
-  /// What a role may do with some keys.
+  /// A permission on a range of keys.
   public enum Permission: Hashable, Sendable {
-    /// Get and watch.
+    /// Allows reads and watches.
     case read(Keys)
-    /// Put and delete.
+    /// Allows puts and deletions.
     case write(Keys)
-    /// All of these.
+    /// Allows reads, watches, puts and deletions.
     case readWrite(Keys)
 
     init(_ message: Authpb_Permission) {

@@ -3,24 +3,24 @@
 import EtcdAPI
 
 extension EtcdClient {
-  /// Calls on the cluster's members.
+  /// The calls that manage the cluster's membership.
   public var cluster: Cluster { Cluster(client: self) }
 
-  /// Calls on the cluster's members. See ``EtcdClient/cluster``.
+  /// The calls that manage the cluster's membership. See ``EtcdClient/cluster``.
   public struct Cluster: Sendable {
     fileprivate let client: EtcdClient
 
-    /// All members, as a quorum knows them.
+    /// Returns all members, with a linearizable read.
     public func members() async throws(EtcdClientError) -> [Member] {
       try await client.memberList().members.map { Member($0) }
     }
 
-    /// Announces a member; start it afterwards, with initial cluster state `existing`.
+    /// Adds a member. Start its process afterwards, with `--initial-cluster-state existing`.
     ///
     /// - Parameters:
-    ///   - peerURLs: where the others reach it.
-    ///   - isLearner: have it catch up without a vote, until ``promote(_:)``.
-    /// - Returns: the new member, and all members with it: what its initial cluster is.
+    ///   - peerURLs: The URLs at which the other members reach it.
+    ///   - isLearner: Whether it joins without a vote, until you call ``promote(_:)``.
+    /// - Returns: The new member, and the full member list for its `--initial-cluster`.
     public func add(
       peerURLs: [String], isLearner: Bool = false
     ) async throws(EtcdClientError) -> (added: Member, members: [Member]) {
@@ -31,14 +31,14 @@ extension EtcdClient {
       return (Member(response.member), response.members.map { Member($0) })
     }
 
-    /// Gives a learner its vote. Refused until it has caught up.
+    /// Promotes a learner to a voting member. This fails until the learner has caught up.
     public func promote(_ member: Member.ID) async throws(EtcdClientError) {
       var request = Etcdserverpb_MemberPromoteRequest()
       request.id = member
       _ = try await client.memberPromote(request)
     }
 
-    /// Changes where the others reach a member. Do it before the member moves.
+    /// Changes a member's peer URLs. Call this before you move the member.
     public func update(
       _ member: Member.ID, peerURLs: [String]
     ) async throws(EtcdClientError) {
@@ -48,7 +48,7 @@ extension EtcdClient {
       _ = try await client.memberUpdate(request)
     }
 
-    /// Takes a member out of the cluster. Its process ends by itself.
+    /// Removes a member from the cluster. Its process then exits.
     public func remove(_ member: Member.ID) async throws(EtcdClientError) {
       var request = Etcdserverpb_MemberRemoveRequest()
       request.id = member
@@ -58,15 +58,15 @@ extension EtcdClient {
 
   /// A member of the cluster.
   public struct Member: Identifiable, Hashable, Sendable {
-    /// The number that the cluster has given it.
+    /// The member's ID.
     public let id: UInt64
-    /// Empty until the member has started for the first time.
+    /// The member's name. It is empty until the member has started for the first time.
     public let name: String
-    /// Where other members reach it.
+    /// The URLs at which other members reach it.
     public let peerURLs: [String]
-    /// Where clients reach it; none until it has started for the first time.
+    /// The URLs at which clients reach it. They are empty until it has started for the first time.
     public let clientURLs: [String]
-    /// Whether it has no vote yet.
+    /// Whether the member is a learner, which has no vote.
     public let isLearner: Bool
 
     init(_ message: Etcdserverpb_Member) {

@@ -4,38 +4,38 @@ import EtcdAPI
 public import FoundationEssentials
 
 extension EtcdClient {
-  /// Calls for the upkeep of a cluster.
+  /// The calls for status, compaction, backups and alarms.
   public var maintenance: Maintenance { Maintenance(client: self) }
 
-  /// Calls for the upkeep of a cluster. See ``EtcdClient/maintenance``.
+  /// The calls for status, compaction, backups and alarms. See ``EtcdClient/maintenance``.
   ///
-  /// Those that are about one member take its client URL, such as one of ``Member/clientURLs``.
+  /// Calls for one member take its client URL, such as one of ``Member/clientURLs``.
   public struct Maintenance: Sendable {
     fileprivate let client: EtcdClient
 
-    /// How a member is doing.
+    /// Returns a member's status.
     public func status(of endpoint: String) async throws(EtcdClientError) -> Status {
       Status(try await client.status(endpoint: try Endpoint(endpoint)))
     }
 
-    /// Forgets the history before `revision`. What it leaves stays readable; watches and reads of
-    /// older revisions fail.
+    /// Discards the history before `revision`. Reads and watches of older revisions fail
+    /// afterwards.
     public func compact(to revision: Int64) async throws(EtcdClientError) {
       var request = Etcdserverpb_CompactionRequest()
       request.revision = revision
       _ = try await client.compact(request)
     }
 
-    /// Gives free space in a member's file back to the file system. Real etcd serves nobody
-    /// meanwhile: one member at a time. Takes as long as it takes.
+    /// Returns the free space in a member's database to the file system. This call has no timeout.
+    /// An etcd member serves no requests meanwhile, so defragment one member at a time.
     public func defragment(_ endpoint: String) async throws(EtcdClientError) {
       _ = try await client.defragment(endpoint: try Endpoint(endpoint), timeout: .never)
     }
 
-    /// A backup of the whole store, from one member.
+    /// Streams a backup of the whole store from one member.
     ///
-    /// Written one after the other, the pieces are a file that `etcdutl snapshot restore` and
-    /// `apusutl snapshot restore` take.
+    /// Write the chunks to a file in order. `etcdutl snapshot restore` and `apusutl snapshot
+    /// restore` accept that file.
     public func snapshot(
       of endpoint: String? = nil
     ) throws(EtcdClientError) -> some AsyncSequence<Data, EtcdClientError> & Sendable {
@@ -44,12 +44,12 @@ extension EtcdClient {
       return SnapshotPieces(responses: try client.snapshot(endpoint: target))
     }
 
-    /// Alarms that members have raised.
+    /// Returns the active alarms.
     public func alarms() async throws(EtcdClientError) -> [Alarm] {
       try await client.alarm(Etcdserverpb_AlarmRequest()).alarms.compactMap { Alarm($0) }
     }
 
-    /// Ends an alarm. Do away with its reason first.
+    /// Disarms an alarm. Remove its cause first.
     public func disarm(_ alarm: Alarm) async throws(EtcdClientError) {
       var request = Etcdserverpb_AlarmRequest()
       request.action = .deactivate
@@ -58,7 +58,7 @@ extension EtcdClient {
       _ = try await client.alarm(request)
     }
 
-    /// Has `member` lead. `leader` is the client URL of the one that does now.
+    /// Transfers leadership to `member`. `leader` is the client URL of the current leader.
     public func moveLeader(
       from leader: String, to member: Member.ID
     ) async throws(EtcdClientError) {
@@ -66,23 +66,23 @@ extension EtcdClient {
     }
   }
 
-  /// How a member is doing.
+  /// The status of a member.
   public struct Status: Hashable, Sendable {
-    /// The member that answers.
+    /// The member's ID.
     public let member: Member.ID
-    /// The version of etcd that it behaves like.
+    /// The etcd version that the member reports.
     public let version: String
-    /// Nil while it knows none.
+    /// The leader's ID, or nil if the member has no leader.
     public let leader: Member.ID?
-    /// The store's revision.
+    /// The member's current revision.
     public let revision: Int64
-    /// Bytes of its file.
+    /// The size of the database in bytes.
     public let fileBytes: Int64
-    /// Those of them that are in use. Defragmentation gives back the rest.
+    /// The bytes of the database that are in use. Defragmentation reclaims the rest.
     public let usedBytes: Int64
-    /// Whether it has no vote yet.
+    /// Whether the member is a learner, which has no vote.
     public let isLearner: Bool
-    /// What is wrong with it.
+    /// The member's errors, such as active alarms.
     public let errors: [String]
 
     init(_ response: Etcdserverpb_StatusResponse) {
@@ -97,19 +97,19 @@ extension EtcdClient {
     }
   }
 
-  /// Something that a member needs an operator for.
+  /// A condition that needs an operator's attention.
   public struct Alarm: Hashable, Sendable {
-    /// What is wrong.
+    /// The kinds of alarm.
     public enum Kind: Sendable {
-      /// The store has reached its quota, and takes no writes.
+      /// The store has reached its quota and refuses writes.
       case noSpace
-      /// The member's data differ from the others'.
+      /// The member's data is corrupt, or differs from that of the other members.
       case corrupt
     }
 
-    /// Who has raised it.
+    /// The member that raised the alarm.
     public let member: Member.ID
-    /// What is wrong.
+    /// The kind of alarm.
     public let kind: Kind
 
     init?(_ message: Etcdserverpb_AlarmMember) {

@@ -1,4 +1,6 @@
-// What a single call may choose.
+// Settings of a single call.
+
+package import ApusBase
 
 /// Settings of one call.
 package struct CallOptions: Sendable {
@@ -7,6 +9,7 @@ package struct CallOptions: Sendable {
     case standard
     case never
     case after(Duration)
+    case until(Instant)
   }
 
   package var timeout = Timeout.standard
@@ -14,17 +17,17 @@ package struct CallOptions: Sendable {
   package var endpoint: Endpoint?
   /// As in the client's configuration; either of the two suffices.
   package var requireLeader = false
+  /// Retry until the timeout, however many attempts that takes. The caller guarantees that
+  /// applying the request twice is harmless.
+  package var isPersistent = false
 
   package init(
-    timeout: Timeout = .standard, endpoint: Endpoint? = nil, requireLeader: Bool = false
+    timeout: Timeout = .standard, endpoint: Endpoint? = nil, requireLeader: Bool = false,
+    isPersistent: Bool = false
   ) {
     self.timeout = timeout
     self.endpoint = endpoint
     self.requireLeader = requireLeader
+    self.isPersistent = isPersistent
   }
-}
-
-extension Duration {
-  /// For a timer that must not fire before this is over: the loop's may be a millisecond early.
-  var timerDelay: Duration { max(self, .zero) + .milliseconds(1) }
 }

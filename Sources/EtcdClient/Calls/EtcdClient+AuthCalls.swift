@@ -4,20 +4,19 @@ package import EtcdAPI
 import SwiftProtobuf
 
 extension EtcdClient {
-  /// Logs in with the client's name and password, if it has one. Calls do so by themselves when a
-  /// member asks; this tells early whether the password is right.
+  /// Logs in now if the client has a password, to report a wrong one early. Otherwise the first
+  /// call logs in.
   package func logIn(timeout: Duration) async throws(EtcdClientError) {
-    let deadline = deadline(.after(timeout))
-    let core = self.core
-    let failure: EtcdClientError? = await withCheckedContinuation { continuation in
-      let isAccepted = core.submit {
-        core.pool.tokens.logIn(with: core.pool, deadline: deadline) {
-          continuation.resume(returning: $0)
-        }
-      }
-      if !isAccepted { continuation.resume(returning: .closed) }
+    guard case .password(let user, let password) = configuration.credentials else { return }
+    let token: String?
+    do {
+      let options = CallOptions(timeout: .after(timeout))
+      token = try await authenticate(user: user, password: password, options).token
+    } catch {
+      guard error.matches(.authNotEnabled) else { throw error }
+      token = nil
     }
-    if let failure { throw failure }
+    _ = core.submit { [core] in core.pool.tokens.accept(token) }
   }
 
   /// Asks for a token, for callers that make calls of their own.

@@ -8,25 +8,27 @@ extension EtcdClient {
   package func range(
     _ request: Etcdserverpb_RangeRequest, _ options: CallOptions = CallOptions()
   ) async throws(EtcdClientError) -> Etcdserverpb_RangeResponse {
-    try await unary(.range, request, options)
+    namespace.strip(try await unary(.range, namespace.apply(to: request), options))
   }
 
   package func put(
     _ request: Etcdserverpb_PutRequest, _ options: CallOptions = CallOptions()
   ) async throws(EtcdClientError) -> Etcdserverpb_PutResponse {
-    try await unary(.put, request, options)
+    namespace.strip(try await unary(.put, namespace.apply(to: request), options))
   }
 
   package func deleteRange(
     _ request: Etcdserverpb_DeleteRangeRequest, _ options: CallOptions = CallOptions()
   ) async throws(EtcdClientError) -> Etcdserverpb_DeleteRangeResponse {
-    try await unary(.deleteRange, request, options)
+    namespace.strip(try await unary(.deleteRange, namespace.apply(to: request), options))
   }
 
   package func txn(
     _ request: Etcdserverpb_TxnRequest, _ options: CallOptions = CallOptions()
   ) async throws(EtcdClientError) -> Etcdserverpb_TxnResponse {
-    try await unary(.txn, request, options)
+    var call = try callRequest(.txn, namespace.apply(to: request), options)
+    call.isSafe = call.isSafe || request.isReadOnly
+    return namespace.strip(try await send(call))
   }
 
   package func compact(
@@ -47,6 +49,20 @@ extension EtcdClient {
     _ request: Etcdserverpb_LeaseRevokeRequest, _ options: CallOptions = CallOptions()
   ) async throws(EtcdClientError) -> Etcdserverpb_LeaseRevokeResponse {
     try await unary(.leaseRevoke, request, options)
+  }
+
+  /// Renews a lease once.
+  ///
+  /// - Throws: `etcdserver: requested lease not found` if it has expired or was revoked.
+  package func leaseKeepAliveOnce(
+    id: Int64, _ options: CallOptions = CallOptions()
+  ) async throws(EtcdClientError) -> Etcdserverpb_LeaseKeepAliveResponse {
+    var request = Etcdserverpb_LeaseKeepAliveRequest()
+    request.id = id
+    let response: Etcdserverpb_LeaseKeepAliveResponse = try await unary(
+      .leaseKeepAlive, request, options)
+    guard response.ttl > 0 else { throw EtcdClientError(EtcdError.leaseNotFound) }
+    return response
   }
 
   package func leaseTimeToLive(
@@ -146,5 +162,17 @@ extension EtcdClient {
     request.action = action
     request.version = version
     return try await unary(.downgrade, request, options)
+  }
+}
+
+extension Etcdserverpb_TxnRequest {
+  fileprivate var isReadOnly: Bool {
+    [success, failure].joined().allSatisfy { operation in
+      switch operation.request {
+      case .requestRange: true
+      case .requestTxn(let nested): nested.isReadOnly
+      case .requestPut, .requestDeleteRange, nil: false
+      }
+    }
   }
 }

@@ -35,63 +35,42 @@ package final class WatchStream: AsyncSequence, Sendable {
 }
 
 extension EtcdClient {
-  /// Starts a watch that survives lost connections: it goes on, at another member if need be,
-  /// after the last revision delivered. Creation answers are not passed on.
+  /// Starts a watch that survives lost connections and failing members: it resumes after the last
+  /// revision delivered. Responses that only confirm the creation are not passed on.
   package func watch(
-    _ request: Etcdserverpb_WatchCreateRequest, endpoint: Endpoint? = nil,
-    requireLeader: Bool = false
+    _ request: Etcdserverpb_WatchCreateRequest, requireLeader: Bool = false,
+    timeout: CallOptions.Timeout = .never
   ) throws(EtcdClientError) -> WatchStream {
     let buffer = ResponseBuffer<Etcdserverpb_WatchResponse>(capacity: configuration.streamBufferMax)
     let operation = WatchOperation(
-      pool: core.pool, request: request, endpoint: endpoint,
-      metadata: metadata(CallOptions(requireLeader: requireLeader)), buffer: buffer)
-    guard core.submit({ operation.begin() }) else { throw EtcdClientError.closed }
-    let core = self.core
-    let responses = ResponseStream(
-      buffer: buffer, resume: { _ = core.submit { operation.resume() } },
-      stop: { _ = core.submit { operation.cancel(.cancelled) } })
-    return WatchStream(responses: responses) {
+      pool: core.pool, request: request, namespace: namespace,
+      requiresLeader: requireLeader || configuration.requiresLeader, deadline: deadline(timeout),
+      buffer: buffer)
+    return WatchStream(responses: try start(operation, buffer)) { [core] in
       _ = core.submit { operation.requestProgress() }
     }
   }
 
-  /// Renews a lease every third of its TTL. The stream ends regularly when the lease is gone, or
-  /// when its time has passed without a confirmed renewal. Never waits for the reader.
+  /// Renews a lease every third of its TTL. The stream ends without an error when the lease no
+  /// longer exists, or when its TTL has passed without a confirmed renewal. Renewals do not wait
+  /// for the reader.
   package func leaseKeepAlive(
     id: Int64
   ) throws(EtcdClientError) -> ResponseStream<Etcdserverpb_LeaseKeepAliveResponse> {
-    try keepAlive(id: id, isOnce: false)
+    try keepAlive(id: id, validity: nil)
   }
 
-  /// Renews a lease once.
-  ///
-  /// - Throws: `etcdserver: requested lease not found` if it is gone.
-  package func leaseKeepAliveOnce(
-    id: Int64
-  ) async throws(EtcdClientError) -> Etcdserverpb_LeaseKeepAliveResponse {
-    let stream = try keepAlive(id: id, isOnce: true)
-    guard let response = try await stream.next() else {
-      throw EtcdClientError(.internal, "the keep-alive stream ended without an answer")
-    }
-    return response
-  }
-
-  private func keepAlive(
-    id: Int64, isOnce: Bool
+  func keepAlive(
+    id: Int64, validity: LeaseValidity?
   ) throws(EtcdClientError) -> ResponseStream<Etcdserverpb_LeaseKeepAliveResponse> {
-    var request = Etcdserverpb_LeaseKeepAliveRequest()
-    request.id = id
-    let payload = try encode(request)
+    var message = Etcdserverpb_LeaseKeepAliveRequest()
+    message.id = id
+    let request = try callRequest(.leaseKeepAlive, message, CallOptions(timeout: .never))
     let buffer = ResponseBuffer<Etcdserverpb_LeaseKeepAliveResponse>(
       capacity: configuration.streamBufferMax)
-    let operation = KeepAliveOperation(
-      pool: core.pool, payload: payload, metadata: metadata(CallOptions()), isOnce: isOnce,
-      buffer: buffer)
-    guard core.submit({ operation.begin() }) else { throw EtcdClientError.closed }
-    let core = self.core
-    return ResponseStream(
-      buffer: buffer, resume: { _ = core.submit { operation.resume() } },
-      stop: { _ = core.submit { operation.cancel(.cancelled) } })
+    return try start(
+      KeepAliveOperation(pool: core.pool, request: request, validity: validity, buffer: buffer),
+      buffer)
   }
 
   /// Streams a database image: chunks, then a last one with the SHA-256 of all before it.
@@ -105,7 +84,8 @@ extension EtcdClient {
       .snapshot, Etcdserverpb_SnapshotRequest(), CallOptions(timeout: timeout, endpoint: endpoint))
   }
 
-  /// Streams a range in parts, for results that are too large for one answer.
+  /// Streams a range in parts, for results that are too large for one response. It ignores the
+  /// client's namespace.
   package func rangeStream(
     _ request: Etcdserverpb_RangeRequest, _ options: CallOptions = CallOptions()
   ) throws(EtcdClientError) -> ResponseStream<Etcdserverpb_RangeStreamResponse> {
@@ -113,20 +93,26 @@ extension EtcdClient {
   }
 
   private func download<Response: Message & Sendable>(
-    _ method: EtcdMethod, _ request: some Message, _ call: CallOptions,
-    as: Response.Type = Response.self
+    _ method: EtcdMethod, _ request: some Message, _ options: CallOptions
   ) throws(EtcdClientError) -> ResponseStream<Response> {
-    let payload = try encode(request)
     let buffer = ResponseBuffer<Response>(capacity: configuration.streamBufferMax)
-    let operation = DownloadOperation(pool: core.pool, buffer: buffer)
-    let metadata = metadata(call)
-    let limit = limit(call.timeout)
-    let isAccepted = core.submit {
-      operation.begin(
-        method, payload: payload, endpoint: call.endpoint, metadata: metadata, timeout: limit)
-    }
-    guard isAccepted else { throw EtcdClientError.closed }
+    let operation = CallOperation(
+      pool: core.pool, request: try callRequest(method, request, options),
+      onMessage: { operation, bytes in
+        guard let response = try? Response(serializedBytes: RawSpan(_unsafeBytes: bytes)) else {
+          return operation.cancel(EtcdClientError(.internal, "a response cannot be decoded"))
+        }
+        if !buffer.push(response) { operation.pause() }
+      }, completion: { buffer.finish($0) })
+    return try start(operation, buffer)
+  }
+
+  /// Starts an operation that fills `buffer`, and returns the reader's end.
+  private func start<Response>(
+    _ operation: some StreamingOperation, _ buffer: ResponseBuffer<Response>
+  ) throws(EtcdClientError) -> ResponseStream<Response> {
     let core = self.core
+    guard core.submit({ operation.begin() }) else { throw EtcdClientError.closed }
     return ResponseStream(
       buffer: buffer, resume: { _ = core.submit { operation.resume() } },
       stop: { _ = core.submit { operation.cancel(.cancelled) } })

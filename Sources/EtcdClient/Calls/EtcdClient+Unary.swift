@@ -1,29 +1,40 @@
 // The way of a call with one request and one answer.
 
-import ApusActors
 import ApusBase
-import ApusHTTP
 import EtcdAPI
 import SwiftProtobuf
 
 extension EtcdClient {
   func deadline(_ timeout: CallOptions.Timeout) -> Instant? {
-    limit(timeout).map { Instant.now + $0 }
-  }
-
-  func limit(_ timeout: CallOptions.Timeout) -> Duration? {
     switch timeout {
-    case .standard: configuration.requestTimeout
+    case .standard: configuration.requestTimeout.flatMap { deadline(.after($0)) }
     case .never: nil
-    case .after(let duration): duration
+    case .after(let duration): duration < Self.timeoutMax ? Instant.now + duration : nil
+    case .until(let deadline): deadline
     }
   }
 
-  func metadata(_ call: CallOptions) -> [HTTPField] {
-    configuration.requiresLeader || call.requireLeader ? [HTTPField("hasleader", "true")] : []
+  /// Starts a timeout now, so that several calls together stay within it.
+  func shared(_ timeout: CallOptions.Timeout) -> CallOptions.Timeout {
+    deadline(timeout).map { .until($0) } ?? .never
   }
 
-  func encode(_ request: some Message) throws(EtcdClientError) -> [UInt8] {
+  /// Longer timeouts count as none, because the distance between two instants is limited.
+  private static let timeoutMax: Duration = .seconds(100 * 365 * 86400)
+
+  func callRequest(
+    _ method: EtcdMethod, _ message: some Message, _ options: CallOptions
+  ) throws(EtcdClientError) -> CallRequest {
+    var request = CallRequest(method, try encode(message))
+    request.endpoint = options.endpoint
+    request.deadline = deadline(options.timeout)
+    request.requiresLeader = configuration.requiresLeader || options.requireLeader
+    request.isPersistent = options.isPersistent
+    request.isSafe = request.isSafe || options.isPersistent
+    return request
+  }
+
+  private func encode(_ request: some Message) throws(EtcdClientError) -> [UInt8] {
     let bytes: [UInt8]
     do {
       bytes = try request.serializedBytes()
@@ -43,14 +54,15 @@ extension EtcdClient {
     _ method: EtcdMethod, _ request: some Message, _ call: CallOptions,
     as: Response.Type = Response.self
   ) async throws(EtcdClientError) -> Response {
-    let payload = try encode(request)
-    let deadline = deadline(call.timeout)
-    let bytes = try await core.unary(
-      method, payload, endpoint: call.endpoint, metadata: metadata(call), deadline: deadline)
+    try await send(try callRequest(method, request, call))
+  }
+
+  func send<Response: Message>(_ request: CallRequest) async throws(EtcdClientError) -> Response {
+    let bytes = try await core.unary(request)
     do {
       return try Response(serializedBytes: bytes)
     } catch {
-      throw EtcdClientError(.internal, "the answer cannot be decoded: \(error)")
+      throw EtcdClientError(.internal, "the response cannot be decoded: \(error)")
     }
   }
 }

@@ -90,6 +90,9 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
     }
   }
 
+  /// Whether the server sends a series of responses. Each lease keepalive is a call of its own.
+  var isStream: Bool { self == .watch || self == .snapshot || self == .rangeStream }
+
   /// Granting without an id may leave a lease behind that times out; etcd repeats it too.
   var isSafe: Bool {
     switch self {

@@ -84,7 +84,10 @@ private final class MetricsRequest: ClientOperation {
       onBytes: { bytes in
         self.response.append(contentsOf: bytes)
         if self.response.count > Self.responseBytesMax {
-          self.finish(.failure(EtcdClientError(.resourceExhausted, "the page is too large")))
+          self.finish(
+            .failure(
+              EtcdClientError(.resourceExhausted, "the response of /metrics is larger than 64 MiB"))
+          )
         }
       }, onEnd: { _ in self.read() })
     // With version 1.0 the end of the connection ends the page: no parts to put together.

@@ -1,4 +1,4 @@
-// The way to one endpoint: connects on demand, again after failures, with growing pauses.
+// One connection to an endpoint: connects on demand, and with exponential backoff after failures.
 
 import ApusActors
 import ApusHTTP
@@ -57,6 +57,12 @@ final class Channel: @unchecked Sendable {
     return transport
   }
 
+  /// The connections that may carry calls, including those that are draining.
+  var transports: [Transport] {
+    guard case .ready(let transport) = state else { return draining }
+    return draining + [transport]
+  }
+
   /// Starts to connect, unless that is under way, done, or pausing after a failure.
   func connectIfIdle() {
     loop.preconditionOnLoop()
@@ -86,11 +92,11 @@ final class Channel: @unchecked Sendable {
     case .connecting(let connector): connector.cancel()
     case .handshaking(let transport, let timer):
       timer.cancel()
-      transport.close("the client is closing")
-    case .ready(let transport): transport.close("the client is closing")
+      transport.close("the client closed the connection")
+    case .ready(let transport): transport.close("the client closed the connection")
     case .pausing(let timer): timer.cancel()
     }
-    for transport in open { transport.close("the client is closing") }
+    for transport in open { transport.close("the client closed the connection") }
   }
 
   // MARK: Transitions
@@ -146,13 +152,14 @@ final class Channel: @unchecked Sendable {
 
   private func pause(_ reason: String) {
     lastError = reason
-    // Once is enough at a level that people read; the next success is told, too.
+    // Only the first failure of a series is logged at a level that is usually enabled.
     configuration.logger.log(
-      level: failures == 0 ? .info : .debug, "no connection, trying again",
+      level: failures == 0 ? .info : .debug, "connection failed; retrying",
       metadata: ["endpoint": "\(endpoint)", "error": "\(reason)"])
     let base = min(Self.pauseMin * (1 << min(failures, 10)), Self.pauseMax)
     failures += 1
-    // Clients of a member that went away must not come back in step.
+    // Jitter keeps the clients of a restarted member from reconnecting at the same moment
+    // (doc/connection-backoff.md in grpc/grpc).
     let jitter = Double.random(in: 0.8...1.2)
     let timer = LoopTimer(loop: loop) {
       guard case .pausing = self.state else { return }

@@ -1,40 +1,44 @@
-// All the ways to the cluster: which connection the next attempt of a call uses.
+// The connections to all members, and the choice of one for each attempt.
 
 import ApusActors
 import ApusTLS
+import Synchronization
 
-/// A request for a connection that is to carry one attempt of a call.
-final class Pick {
-  let channel: Channel?
-  fileprivate var body: ((Transport) -> Void)?
-
-  fileprivate init(channel: Channel?, body: @escaping (Transport) -> Void) {
-    self.channel = channel
-    self.body = body
-  }
-
-  /// The body is not called any more.
-  func cancel() { body = nil }
-}
-
-/// Something under way on the loop that ends when the client closes.
+/// Work in progress on the loop that ends when the client closes.
 protocol ClientOperation: AnyObject {
   func cancel(_ error: EtcdClientError)
 }
 
-/// Round robin over the endpoints' channels. Loop thread only, checked; hence the unchecked
-/// conformance.
+/// An operation that feeds a `ResponseStream`.
+protocol StreamingOperation: ClientOperation, Sendable {
+  func begin()
+  /// The reader has made room in a buffer that was full.
+  func resume()
+}
+
+/// Distributes calls round-robin over the healthy members. Loop thread only, checked; hence the
+/// unchecked conformance.
 final class ChannelPool: @unchecked Sendable {
+  private static let waitingCountMin = 64
+
   let loop: EventLoop
   let configuration: EtcdClient.Configuration
-  /// How many endpoints the round robin goes over.
-  let endpointCount: Int
   let tokens: TokenSource
-  private var balanced: [Channel] = []
-  /// Channels to members that were named by a call and are none of the client's endpoints.
-  private var named: [Endpoint: Channel] = [:]
+  /// The endpoints of `members`, for other threads.
+  let endpoints: Mutex<[Endpoint]>
+  /// The members that calls are distributed over.
+  private(set) var members: [MemberLink] = []
+  /// Members that a call has named and that are not among the client's endpoints.
+  private var named: [Endpoint: MemberLink] = [:]
+  /// Whether endpoints without a scheme use TLS.
+  private let isSecureByDefault: Bool
+  private lazy var security = (configuration.tls ?? EtcdClient.TLS()).source
+  private var monitor: HealthMonitor?
+  private var refresher: EndpointRefresher?
   private var next = 0
-  private var waiting: [Pick] = []
+  /// Attempts without a connection. Those that have ended are removed in batches.
+  private var waiting: [CallAttempt] = []
+  private var waitingCountToPurge = waitingCountMin
   private var operations: [UInt64: any ClientOperation] = [:]
   private var lastOperation: UInt64 = 0
   private var isClosed = false
@@ -42,29 +46,23 @@ final class ChannelPool: @unchecked Sendable {
   init(endpoints: [Endpoint], configuration: EtcdClient.Configuration, loop: EventLoop) {
     self.configuration = configuration
     self.loop = loop
-    endpointCount = endpoints.count
-    tokens = TokenSource(configuration.credentials)
-    // As in etcd's client the first endpoint decides for all.
-    let isSecure = endpoints.first.map(usesTLS) ?? false
-    balanced = endpoints.map { makeChannel($0, isSecure: isSecure) }
+    self.endpoints = Mutex(endpoints)
+    tokens = TokenSource(configuration)
+    isSecureByDefault = configuration.tls != nil || endpoints.contains { $0.isSecure == true }
+    members = endpoints.map(makeLink)
+    monitor = configuration.healthCheckInterval.map { HealthMonitor(pool: self, interval: $0) }
+    refresher = configuration.endpointRefreshInterval.map {
+      EndpointRefresher(pool: self, configured: endpoints, interval: $0)
+    }
   }
 
-  private func usesTLS(_ endpoint: Endpoint) -> Bool {
-    endpoint.isSecure ?? (configuration.tls != nil)
-  }
+  // MARK: Members
 
-  private func makeChannel(_ endpoint: Endpoint, isSecure: Bool) -> Channel {
-    Channel(
-      endpoint: endpoint, configuration: configuration, loop: loop,
-      security: isSecure ? security : nil
-    ) { [weak self] in self?.serve() }
-  }
+  var hasSeveralEndpoints: Bool { members.count > 1 }
 
-  private var security: TLSContextSource {
-    (configuration.tls ?? EtcdClient.TLS()).source
-  }
+  func usesTLS(_ endpoint: Endpoint) -> Bool { endpoint.isSecure ?? isSecureByDefault }
 
-  /// TLS for a page at a client address, which is no HTTP/2; nil for a plain connection.
+  /// TLS for an HTTP/1 request to a client address; nil for a plain connection.
   func pageSecurity(_ endpoint: Endpoint) -> TLSContextSource? {
     guard usesTLS(endpoint) else { return nil }
     var settings = security.settings
@@ -72,64 +70,92 @@ final class ChannelPool: @unchecked Sendable {
     return TLSContextSource(.client, settings)
   }
 
-  /// Calls `body` with a connection, at once or when there is one.
-  func pick(_ endpoint: Endpoint?, _ body: @escaping (Transport) -> Void) -> Pick {
-    loop.preconditionOnLoop()
-    let pick = Pick(channel: endpoint.map(channel), body: body)
-    waiting.append(pick)
-    serve()
-    return pick
-  }
-
-  /// Why a call waits, for an error text: the first failed channel's reason.
+  /// Why a call has no connection, for its error: the first reason that a member has.
   func connectionError(_ endpoint: Endpoint?) -> String? {
-    let channels = endpoint.map { [channel($0)] } ?? balanced
-    return channels.lazy.compactMap(\.lastError).first
+    (endpoint.map { [member(at: $0)] } ?? members).lazy.compactMap(\.lastError).first
   }
 
-  private func channel(_ endpoint: Endpoint) -> Channel {
-    if let known = balanced.first(where: { $0.endpoint == endpoint }) { return known }
-    if let known = named[endpoint] { return known }
-    let channel = makeChannel(endpoint, isSecure: usesTLS(endpoint))
-    named[endpoint] = channel
-    return channel
-  }
-
-  private func serve() {
-    guard !isClosed, !waiting.isEmpty else { return }
-    // Bodies start calls, whose ends may pick again: those join a list of their own.
-    var picks: [Pick] = []
-    swap(&picks, &waiting)
-    var left: [Pick] = []
-    for pick in picks {
-      guard let body = pick.body else { continue }
-      if let transport = transport(for: pick) {
-        pick.body = nil
-        body(transport)
-      } else {
-        left.append(pick)
-      }
+  /// Connections to endpoints that stay are kept. Precondition: `list` is not empty.
+  func replaceEndpoints(with list: [Endpoint]) {
+    let previous = members
+    members = list.map { endpoint in
+      previous.first { $0.endpoint == endpoint } ?? named.removeValue(forKey: endpoint)
+        ?? makeLink(endpoint)
     }
-    waiting = left + waiting
-    for pick in waiting where pick.body != nil {
-      if let channel = pick.channel {
-        channel.connectIfIdle()
-      } else {
-        for channel in balanced { channel.connectIfIdle() }
-      }
+    endpoints.withLock { $0 = list }
+    for member in previous where !members.contains(where: { $0 === member }) { member.close() }
+    dispatchWaiting()
+  }
+
+  private func member(at endpoint: Endpoint) -> MemberLink {
+    if let known = members.first(where: { $0.endpoint == endpoint }) ?? named[endpoint] {
+      return known
+    }
+    let member = makeLink(endpoint)
+    named[endpoint] = member
+    return member
+  }
+
+  private func makeLink(_ endpoint: Endpoint) -> MemberLink {
+    let security = usesTLS(endpoint) ? self.security : nil
+    let onChange: () -> Void = { [weak self] in self?.dispatchWaiting() }
+    return MemberLink(endpoint: endpoint) { [configuration, loop] in
+      Channel(
+        endpoint: endpoint, configuration: configuration, loop: loop, security: security,
+        onChange: onChange)
     }
   }
 
-  private func transport(for pick: Pick) -> Transport? {
-    if let channel = pick.channel { return channel.readyTransport }
-    for offset in 0..<balanced.count {
-      let index = (next + offset) % balanced.count
-      if let transport = balanced[index].readyTransport {
-        next = (index + 1) % balanced.count
-        return transport
-      }
+  // MARK: Attempts
+
+  /// Sends an attempt now, or as soon as there is a connection for it.
+  func dispatch(_ attempt: CallAttempt) {
+    loop.preconditionOnLoop()
+    guard !isClosed else { return }
+    refresher?.start()
+    if send(attempt) { return }
+    if waiting.count >= waitingCountToPurge {
+      waiting.removeAll(where: \.isEnded)
+      waitingCountToPurge = Self.waitingCountMin + 2 * waiting.count
     }
-    return nil
+    waiting.append(attempt)
+  }
+
+  /// Tries the waiting attempts again, after a connection or a member's health has changed.
+  func dispatchWaiting() {
+    guard !isClosed else { return }
+    waiting = waiting.filter { !$0.isEnded && !send($0) }
+  }
+
+  /// Returns false if there is no connection yet. It calls back into no operation.
+  private func send(_ attempt: CallAttempt) -> Bool {
+    let request = attempt.request
+    guard let member = request.endpoint.map(member(at:)) ?? choose(avoiding: attempt.avoided)
+    else { return false }
+    member.connectIfIdle()
+    guard let transport = request.method.isStream ? member.transportForStream() : member.transport
+    else { return false }
+    if request.endpoint == nil, hasSeveralEndpoints { monitor?.noteCall() }
+    attempt.send(on: transport, to: member)
+    return true
+  }
+
+  /// Returns the next of the best connected members, and reconnects to the others.
+  private func choose(avoiding avoided: MemberLink?) -> MemberLink? {
+    var best: (index: Int, penalty: Int)?
+    for offset in members.indices {
+      let index = (next + offset) % members.count
+      let member = members[index]
+      guard member.transport != nil else {
+        member.connectIfIdle()
+        continue
+      }
+      let penalty = (member.health.isSuspect ? 2 : 0) + (member === avoided ? 1 : 0)
+      if penalty < best?.penalty ?? .max { best = (index, penalty) }
+    }
+    guard let best else { return nil }
+    next = best.index + 1
+    return members[best.index]
   }
 
   // MARK: Operations
@@ -148,14 +174,13 @@ final class ChannelPool: @unchecked Sendable {
   func close() {
     loop.preconditionOnLoop()
     isClosed = true
+    monitor.take()?.stop()
+    refresher.take()?.stop()
     for (_, operation) in operations.sorted(by: { $0.key < $1.key }) {
       operation.cancel(.closed)
     }
     operations = [:]
     waiting = []
-    for channel in balanced { channel.close() }
-    for (_, channel) in named.sorted(by: { $0.key.description < $1.key.description }) {
-      channel.close()
-    }
+    for member in members + named.values { member.close() }
   }
 }

@@ -1,8 +1,7 @@
 // What calls share, and how a task meets the loop.
 
 import ApusActors
-import ApusBase
-import ApusHTTP
+import Glibc
 import Synchronization
 
 /// What calls share: the pool, and whether it still takes any. Any thread.
@@ -14,6 +13,8 @@ final class ClientCore: Sendable {
   init(pool: ChannelPool, ownsLoop: Bool) {
     self.pool = pool
     self.ownsLoop = ownsLoop
+    // `close` does not wait for the thread. A joinable thread would keep its stack until joined.
+    if ownsLoop { pool.loop.execute { pthread_detach(pthread_self()) } }
   }
 
   /// Runs `body` on the loop; false if the client is closed.
@@ -36,18 +37,14 @@ final class ClientCore: Sendable {
     if !wasClosed && ownsLoop { pool.loop.stop() }
   }
 
-  func unary(
-    _ method: EtcdMethod, _ payload: [UInt8], endpoint: Endpoint?, metadata: [HTTPField],
-    deadline: Instant?
-  ) async throws(EtcdClientError) -> [UInt8] {
+  func unary(_ request: CallRequest) async throws(EtcdClientError) -> [UInt8] {
     let handle = CancellationHandle()
     let wasCancelled = Task.isCancelled
     let outcome = await withTaskCancellationHandler {
       await withCheckedContinuation { continuation in
-        let operation = UnaryOperation(
-          pool: pool, method: method, payload: payload, endpoint: endpoint, metadata: metadata,
-          deadline: deadline
-        ) { continuation.resume(returning: $0) }
+        let operation = CallOperation(pool: pool, unary: request) {
+          continuation.resume(returning: $0)
+        }
         let isAccepted = submit {
           operation.begin()
           // In the same turn, or it may be sent and answered first.
@@ -56,7 +53,7 @@ final class ClientCore: Sendable {
         if isAccepted {
           handle.set { [self] in _ = submit { operation.cancel(.cancelled) } }
         } else {
-          continuation.resume(returning: UnaryOperation.Outcome.failure(.closed))
+          continuation.resume(returning: CallOperation.Outcome.failure(.closed))
         }
       }
     } onCancel: {

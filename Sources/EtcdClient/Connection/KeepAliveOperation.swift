@@ -2,116 +2,119 @@
 
 import ApusActors
 import ApusBase
-import ApusHTTP
 import EtcdAPI
+import Logging
 import SwiftProtobuf
 
-/// Renews a lease every third of its TTL until it is gone. Loop thread only, checked; hence the
+/// Renews a lease every third of its TTL until it is lost. Loop thread only, checked; hence the
 /// unchecked conformance.
-final class KeepAliveOperation: ClientOperation, @unchecked Sendable {
-  private static let reopenTime: Duration = .milliseconds(500)
+///
+/// Each renewal is a call of its own, so it goes to a healthy member with a current token. If one
+/// is not answered soon, another is sent to a different member, and the first response counts.
+final class KeepAliveOperation: StreamingOperation, @unchecked Sendable {
+  /// These two apply until a response has told the TTL.
+  private static let firstRetryInterval: Duration = .seconds(1)
+  private static let firstTimeout: Duration = .seconds(5)
 
   private let pool: ChannelPool
-  private let payload: [UInt8]
-  private let metadata: [HTTPField]
-  private let isOnce: Bool
+  private let request: CallRequest
+  private let validity: LeaseValidity?
   private let buffer: ResponseBuffer<Etcdserverpb_LeaseKeepAliveResponse>
-  private var stream: MessageStream?
-  /// The next renewal, or the next attempt to open the stream.
-  private var renewal: LoopTimer?
-  /// When the lease must be taken for lost, because no renewal has been confirmed.
-  private var expiry: LoopTimer?
+  private var term: LeaseTerm?
+  /// The renewals in flight, with the moments at which they were started.
+  private var renewals: [(started: Instant, call: CallOperation)] = []
+  private var renewalTimer: LoopTimer?
+  private var lossTimer: LoopTimer?
   private var operationID: UInt64 = 0
   private var isFinished = false
-  private var refreshes = 0
+  private var hasRoom = true
 
+  /// - Parameter validity: of a lease that guards running code, which needs a safety margin.
   init(
-    pool: ChannelPool, payload: [UInt8], metadata: [HTTPField], isOnce: Bool,
+    pool: ChannelPool, request: CallRequest, validity: LeaseValidity?,
     buffer: ResponseBuffer<Etcdserverpb_LeaseKeepAliveResponse>
   ) {
     self.pool = pool
-    self.payload = payload
-    self.metadata = metadata
-    self.isOnce = isOnce
+    self.request = request
+    self.validity = validity
     self.buffer = buffer
   }
 
   func begin() {
     operationID = pool.add(self)
-    renew()
+    if let validity { begin(validity.term) } else { renew() }
   }
 
   func cancel(_ error: EtcdClientError) { finish(error) }
 
-  /// A reader that is behind needs no more answers than it has: the buffer drops none, since one
-  /// answer comes per third of a TTL.
-  private func received(_ bytes: UnsafeRawBufferPointer) {
-    guard
-      let response = try? Etcdserverpb_LeaseKeepAliveResponse(
-        serializedBytes: RawSpan(_unsafeBytes: bytes))
-    else { return finish(EtcdClientError(.internal, "a keep-alive response cannot be decoded")) }
-    guard response.ttl > 0 else {
-      return finish(isOnce ? EtcdClientError(EtcdError.leaseNotFound) : nil)
-    }
-    // A reader that never reads must not make this grow: the lease lives on all the same.
-    if hasRoom { hasRoom = buffer.push(response) }
-    if isOnce { return finish(nil) }
-    let ttl = min(response.ttl, Int64(Int32.max) / 1000)
-    schedule(after: max(.seconds(ttl) / 3, .milliseconds(100)))
-    let expiry = self.expiry ?? LoopTimer(loop: pool.loop) { self.finish(nil) }
-    expiry.schedule(after: .seconds(Int(ttl)))
-    self.expiry = expiry
-  }
-
-  private var hasRoom = true
-
   func resume() { hasRoom = true }
 
-  private func schedule(after delay: Duration) {
-    let renewal = self.renewal ?? LoopTimer(loop: pool.loop) { self.renew() }
-    renewal.schedule(after: delay)
-    self.renewal = renewal
+  /// When the lease counts as lost unless it is renewed.
+  private var deadline: Instant? { validity == nil ? term?.earliestExpiry : term?.safeUntil }
+
+  private func begin(_ term: LeaseTerm) {
+    guard validity?.extend(to: term) ?? true else { return finish(nil) }
+    self.term = term
+    lossTimer?.cancel()
+    lossTimer = deadline.map { pool.loop.timer(at: $0) { self.finish(nil) } }
+    renewalTimer?.cancel()
+    renewalTimer = pool.loop.timer(at: term.renewalTime) { self.renew() }
   }
 
   private func renew() {
-    guard !isFinished else { return }
-    if let stream { return stream.send(payload) }
-    let stream = MessageStream(pool: pool)
-    self.stream = stream
-    stream.open(
-      .leaseKeepAlive, endpoint: nil, metadata: metadata, first: payload, isHalfClosed: false,
-      onMessage: { self.received($0) }, onEnd: { self.streamEnded($0) })
+    let started = Instant.now
+    renewalTimer = pool.loop.timer(after: term?.retryInterval ?? Self.firstRetryInterval) {
+      self.renew()
+    }
+    var request = self.request
+    if term == nil { request.deadline = started + Self.firstTimeout }
+    let call = CallOperation(pool: pool, unary: request, avoiding: renewals.last?.call.member) {
+      self.renewalEnded($0, started: started)
+    }
+    renewals.append((started, call))
+    call.begin()
   }
 
-  private func streamEnded(_ status: GRPCStatus) {
-    stream = nil
-    guard !isFinished else { return }
-    if refreshes < TokenSource.refreshesMax, pool.tokens.helps(against: status.message) {
-      refreshes += 1
-      pool.tokens.logIn(with: pool, deadline: nil) { failure in
-        guard !self.isFinished else { return }
-        if let failure { self.finish(failure) } else { self.schedule(after: .milliseconds(1)) }
-      }
-      return
+  private func renewalEnded(_ outcome: CallOperation.Outcome, started: Instant) {
+    guard let index = renewals.firstIndex(where: { $0.started == started }) else { return }
+    renewals.remove(at: index)
+    switch outcome {
+    case .success(let bytes): received(bytes, started: started)
+    case .failure(let error)
+    where error.reason == .loginFailed || error.reason == .permissionDenied:
+      finish(error)
+    case .failure(let error):
+      pool.configuration.logger.info(
+        "lease keepalive failed; retrying", metadata: ["error": "\(error)"])
     }
-    let isFinal = status.message == EtcdError.noLeader.message && !metadata.isEmpty
-    if isFinal || (isOnce && status.code != .unavailable) {
-      return finish(EtcdClientError(status))
+  }
+
+  private func received(_ bytes: [UInt8], started: Instant) {
+    guard let response = try? Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: bytes) else {
+      return finish(EtcdClientError(.internal, "a lease keepalive response cannot be decoded"))
     }
-    schedule(after: Self.reopenTime)
+    guard response.ttl > 0 else { return finish(nil) }
+    // Responses are dropped if nobody reads them, because renewals must continue.
+    if hasRoom { hasRoom = buffer.push(response) }
+    cancelRenewals()
+    begin(LeaseTerm(requestedAt: started, seconds: response.ttl))
+  }
+
+  private func cancelRenewals() {
+    let open = renewals
+    renewals = []
+    for renewal in open { renewal.call.cancel(.cancelled) }
   }
 
   private func finish(_ error: EtcdClientError?) {
     pool.loop.preconditionOnLoop()
     guard !isFinished else { return }
     isFinished = true
+    validity?.end(error ?? .leaseLost)
     buffer.finish(error)
-    renewal?.cancel()
-    expiry?.cancel()
-    renewal = nil
-    expiry = nil
-    stream?.cancel()
-    stream = nil
+    renewalTimer.take()?.cancel()
+    lossTimer.take()?.cancel()
+    cancelRenewals()
     pool.remove(operationID)
   }
 }

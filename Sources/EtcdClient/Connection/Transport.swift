@@ -14,15 +14,21 @@ final class Transport: @unchecked Sendable {
   private let keepalive: (interval: Duration, timeout: Duration)?
   /// Set for life by the initialiser: a session needs its owner.
   fileprivate var session: CallSession!
-  fileprivate var calls: [Int: TransportCall] = [:]
+  private var calls: [Int: TransportCall] = [:]
   /// The server has sent its first bytes: this is no dead or foreign listener.
   private(set) var isReady = false
   private var isEnded = false
   private var isFlushScheduled = false
   private var hasAnnouncedDrain = false
   private var ticker: LoopTimer?
-  private var lastRead: Instant = .zero
-  /// When a sign of life was asked for; nil if the server owes none.
+  private(set) var lastRead: Instant = .zero
+  /// When a call was last given up without a response, or failed as `unavailable`.
+  fileprivate(set) var lastUnanswered: Instant = .zero
+  /// When the newest call that has received a message was started.
+  private(set) var newestAnswered: Instant = .zero
+  /// The number of open calls of kind `stream`.
+  private(set) var streamCount = 0
+  /// When the unanswered ping was sent; nil if there is none.
   private var pinged: Instant?
   /// Called once, when ``isReady`` turns true.
   var onReady: (() -> Void)?
@@ -37,7 +43,8 @@ final class Transport: @unchecked Sendable {
   ) {
     self.stream = stream
     loop = stream.loop
-    // Servers end connections that ask more often than every five seconds.
+    // etcd closes connections that ping more often than every 5 s. gRPC's minimum is 10 s
+    // (A8-client-side-keepalive.md in grpc/proposal).
     keepalive = configuration.keepaliveInterval.map {
       (max($0, .seconds(10)), configuration.keepaliveTimeout)
     }
@@ -60,12 +67,34 @@ final class Transport: @unchecked Sendable {
   }
 
   /// Starts a call, which may send messages from now on.
-  func startCall(_ method: EtcdMethod, metadata: [HTTPField]) -> TransportCall {
+  func startCall(
+    _ method: EtcdMethod, kind: TransportCall.Kind, metadata: [HTTPField]
+  ) -> TransportCall {
     loop.preconditionOnLoop()
     startTicking()
     let place = session.begin(method, metadata)
-    let call = TransportCall(self, place)
+    let call = TransportCall(self, place, kind)
     calls[place] = call
+    if kind == .stream { streamCount += 1 }
+    return call
+  }
+
+  /// The server's limit of concurrent calls on this connection.
+  var callsMax: Int { session.streamsMax }
+
+  /// Whether a call other than a health probe has been open since before `moment`.
+  func hasCall(startedBefore moment: Instant) -> Bool {
+    calls.values.contains { $0.kind != .probe && $0.started < moment }
+  }
+
+  /// Ends the calls that can continue at another member, with the status `moved`.
+  func moveCalls() {
+    for call in calls.values.filter(\.isMovable) { call.cancel(reporting: .moved) }
+  }
+
+  fileprivate func removeCall(at place: Int) -> TransportCall? {
+    let call = calls.removeValue(forKey: place)
+    if call?.kind == .stream { streamCount -= 1 }
     return call
   }
 
@@ -132,10 +161,10 @@ final class Transport: @unchecked Sendable {
     onEnd?(text)
   }
 
-  /// Signs of life matter while calls are open, and only then.
+  /// Pings are sent only for the sake of calls, because servers penalize pings on idle connections.
+  /// The keepalive interval counts from the last read, however long ago the previous call was.
   private func startTicking() {
     guard keepalive != nil, ticker == nil, !isEnded else { return }
-    lastRead = max(lastRead, Instant.now)
     let timer = LoopTimer(loop: loop) { [weak self] in self?.tick() }
     timer.schedule(
       after: Self.tickTime, every: Self.tickTime)
@@ -147,7 +176,7 @@ final class Transport: @unchecked Sendable {
     let now = Instant.now
     if let pinged {
       if now - pinged >= keepalive.timeout { end("keepalive timeout") }
-    } else if calls.isEmpty {
+    } else if calls.isEmpty, lastUnanswered <= lastRead {
       ticker?.cancel()
       ticker = nil
     } else if now - lastRead >= keepalive.interval {
@@ -159,12 +188,17 @@ final class Transport: @unchecked Sendable {
 
 extension Transport: CallSessionOwner {
   func session(received message: UnsafeRawBufferPointer, for call: Int) {
-    calls[call]?.onMessage?(message)
+    guard let call = calls[call] else { return }
+    call.isAnswered = true
+    newestAnswered = max(newestAnswered, call.started)
+    call.onMessage?(message)
   }
 
   func session(ended call: Int, code: Int, message: String) {
-    calls.removeValue(forKey: call)?.end(
-      GRPCStatus(StatusCode(rawValue: code) ?? .unknown, message))
+    let status = GRPCStatus(StatusCode(rawValue: code) ?? .unknown, message)
+    let call = removeCall(at: call)
+    if status.code == .unavailable, call?.kind != .probe { lastUnanswered = lastRead }
+    call?.end(status)
   }
 
   func sessionHasOutput() { scheduleFlush() }
@@ -174,13 +208,27 @@ extension Transport: CallSessionOwner {
 ///
 /// ``onEnd`` comes once and last, unless the call is cancelled. Methods do nothing after the end.
 final class TransportCall {
+  enum Kind {
+    case unary
+    /// A call that may stay open for a long time.
+    case stream
+    /// A read of the health monitor.
+    case probe
+  }
+
+  let kind: Kind
+  let started = Instant.now
+  /// Whether the call may be ended so that its owner repeats it at a healthier member.
+  var isMovable = false
+  fileprivate var isAnswered = false
   /// One whole message; its memory is valid only during the call.
   var onMessage: ((UnsafeRawBufferPointer) -> Void)?
   var onEnd: ((GRPCStatus) -> Void)?
   private var transport: Transport?
   private let place: Int
 
-  fileprivate init(_ transport: Transport, _ place: Int) {
+  fileprivate init(_ transport: Transport, _ place: Int, _ kind: Kind) {
+    self.kind = kind
     self.transport = transport
     self.place = place
   }
@@ -198,8 +246,15 @@ final class TransportCall {
   func cancel() {
     guard let transport else { return }
     close()
-    transport.calls[place] = nil
+    _ = transport.removeCall(at: place)
+    if !isAnswered { transport.lastUnanswered = Instant.now }
     transport.session.cancel(place)
+  }
+
+  fileprivate func cancel(reporting status: GRPCStatus) {
+    let onEnd = self.onEnd
+    cancel()
+    onEnd?(status)
   }
 
   fileprivate func end(_ status: GRPCStatus) {
@@ -213,4 +268,9 @@ final class TransportCall {
     onMessage = nil
     onEnd = nil
   }
+}
+
+extension GRPCStatus {
+  /// The client has ended an attempt in order to repeat it at another member.
+  static let moved = GRPCStatus(.unavailable, "the member is not responding")
 }

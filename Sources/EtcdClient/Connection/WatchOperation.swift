@@ -16,13 +16,18 @@ struct WatchCursor {
     nextRevision = startRevision
   }
 
+  /// Sets the start of a watch that has none yet.
+  mutating func observe(currentRevision: Int64) {
+    if nextRevision == 0 { nextRevision = currentRevision + 1 }
+  }
+
   /// Takes note of a response that the reader will get, or of the creation.
   mutating func observe(_ response: Etcdserverpb_WatchResponse) {
     if let last = response.events.last {
       // Catching up, the header runs ahead of what has been delivered.
       if !response.fragment { nextRevision = max(nextRevision, last.kv.modRevision + 1) }
     } else if response.created {
-      if nextRevision == 0 { nextRevision = response.header.revision + 1 }
+      observe(currentRevision: response.header.revision)
     } else if !response.canceled {
       nextRevision = max(nextRevision, response.header.revision + 1)
     }
@@ -30,116 +35,147 @@ struct WatchCursor {
 }
 
 /// One watcher on a stream of its own. Loop thread only, checked; hence the unchecked conformance.
-final class WatchOperation: ClientOperation, @unchecked Sendable {
-  private static let reopenTime: Duration = .milliseconds(100)
+final class WatchOperation: StreamingOperation, @unchecked Sendable {
+  private static let reopenDelay: Duration = .milliseconds(100)
+  /// How long a watch that requires a leader looks for a member that has one. An election takes
+  /// up to 2 s by default, and may have to be repeated.
+  private static let leaderSearchTime: Duration = .seconds(5)
 
   private let pool: ChannelPool
   private let request: Etcdserverpb_WatchCreateRequest
-  private let endpoint: Endpoint?
-  private let metadata: [HTTPField]
+  private let namespace: KeyNamespace
+  private let requiresLeader: Bool
+  private let deadline: Instant?
   private let buffer: ResponseBuffer<Etcdserverpb_WatchResponse>
   private var cursor: WatchCursor
-  private var stream: MessageStream?
-  private var pause: LoopTimer?
+  private var attempt: CallAttempt?
+  private var reopenTimer: LoopTimer?
+  private var deadlineTimer: LoopTimer?
+  private var startTimer: LoopTimer?
+  private var startQuery: CallOperation?
   private var operationID: UInt64 = 0
   private var isFinished = false
   private var isCreated = false
-  private var refreshes = 0
+  /// Both count since the watch was last created successfully.
+  private var logins = 0
+  private var leaderlessSince: Instant?
 
   init(
-    pool: ChannelPool, request: Etcdserverpb_WatchCreateRequest, endpoint: Endpoint?,
-    metadata: [HTTPField], buffer: ResponseBuffer<Etcdserverpb_WatchResponse>
+    pool: ChannelPool, request: Etcdserverpb_WatchCreateRequest, namespace: KeyNamespace,
+    requiresLeader: Bool, deadline: Instant?, buffer: ResponseBuffer<Etcdserverpb_WatchResponse>
   ) {
     self.pool = pool
-    self.request = request
-    self.endpoint = endpoint
-    self.metadata = metadata
+    self.request = namespace.apply(to: request)
+    self.namespace = namespace
+    self.requiresLeader = requiresLeader
+    self.deadline = deadline
     self.buffer = buffer
     cursor = WatchCursor(startRevision: max(request.startRevision, 0))
   }
 
   func begin() {
     operationID = pool.add(self)
-    open()
+    deadlineTimer = deadline.map { pool.loop.timer(at: $0) { self.finish(.deadlineExceeded()) } }
+    if request.startRevision == 0, pool.hasSeveralEndpoints {
+      startTimer = pool.loop.timer(after: Self.reopenDelay) { self.queryStartRevision() }
+    }
+    open(avoiding: nil)
   }
 
   func cancel(_ error: EtcdClientError) { finish(error) }
 
-  func resume() { stream?.resume() }
+  func resume() { attempt?.resume() }
 
-  /// Asks for a progress response; lost if the stream is down or not created yet.
+  /// Asks for a progress response. The request is lost if the watch is not created at the moment.
   func requestProgress() {
-    guard let stream, isCreated else { return }
-    var message = Etcdserverpb_WatchRequest()
-    message.progressRequest = Etcdserverpb_WatchProgressRequest()
-    if let bytes: [UInt8] = try? message.serializedBytes() { stream.send(bytes) }
+    guard isCreated else { return }
+    attempt?.send(Etcdserverpb_WatchRequest.with { $0.progressRequest = .init() }.payload)
   }
 
-  private func open() {
+  private func open(avoiding member: MemberLink?) {
     var create = request
-    // A negative start is refused by the server: it must see it the first time.
+    // A negative start revision is sent as it is, so that the server refuses it.
     if cursor.nextRevision > 0 { create.startRevision = cursor.nextRevision }
-    var message = Etcdserverpb_WatchRequest()
-    message.createRequest = create
-    guard let bytes: [UInt8] = try? message.serializedBytes() else {
-      return finish(EtcdClientError(.internal, "the watch request cannot be encoded"))
+    var call = CallRequest(
+      .watch, Etcdserverpb_WatchRequest.with { $0.createRequest = create }.payload)
+    call.requiresLeader = requiresLeader
+    let attempt = CallAttempt(
+      call, pool: pool, avoiding: member, isMovable: true, onMessage: { self.received($0) },
+      onEnd: { self.attemptEnded($0) })
+    self.attempt = attempt
+    attempt.start()
+  }
+
+  /// A watch without a start revision begins when a member creates it. If that member hangs, the
+  /// changes until the watch is moved would be missed, so another member is asked for the revision.
+  private func queryStartRevision() {
+    guard cursor.nextRevision == 0 else { return }
+    let query = CallRequest(.range, Etcdserverpb_RangeRequest(counting: request.key).payload)
+    let operation = CallOperation(pool: pool, unary: query, avoiding: attempt?.member) { outcome in
+      guard let bytes = try? outcome.get(),
+        let response = try? Etcdserverpb_RangeResponse(serializedBytes: bytes)
+      else { return }
+      self.cursor.observe(currentRevision: response.header.revision)
     }
-    isCreated = false
-    let stream = MessageStream(pool: pool)
-    self.stream = stream
-    stream.open(
-      .watch, endpoint: endpoint, metadata: metadata, first: bytes, isHalfClosed: false,
-      onMessage: { self.received($0) }, onEnd: { self.streamEnded($0) })
+    startQuery = operation
+    operation.begin()
   }
 
   private func received(_ bytes: UnsafeRawBufferPointer) {
     guard
       let response = try? Etcdserverpb_WatchResponse(serializedBytes: RawSpan(_unsafeBytes: bytes))
     else { return finish(EtcdClientError(.internal, "a watch response cannot be decoded")) }
-    if response.created, response.canceled, reopensWithToken(response.cancelReason) { return }
+    if response.created, response.canceled,
+      reopensWithNewToken(response.cancelReason.text(behind: " desc = "))
+    {
+      return
+    }
     if !response.canceled { cursor.observe(response) }
     if response.created, !response.canceled {
       isCreated = true
+      logins = 0
+      leaderlessSince = nil
       return
     }
-    if !buffer.push(response) { stream?.pause() }
+    if !buffer.push(namespace.strip(response)) { attempt?.pause() }
     if response.canceled { finish(nil) }
   }
 
-  /// Tries again with a new token if the creation was refused for the one it had.
-  private func reopensWithToken(_ reason: String) -> Bool {
-    let text = reason.text(behind: " desc = ")
-    guard refreshes < TokenSource.refreshesMax, pool.tokens.helps(against: text) else {
-      return false
-    }
-    refreshes += 1
-    stream?.cancel()
-    stream = nil
-    let pause = LoopTimer(loop: pool.loop) {
-      self.pool.tokens.logIn(with: self.pool, deadline: nil) { failure in
-        guard !self.isFinished else { return }
-        if let failure { self.finish(failure) } else { self.open() }
-      }
-    }
-    pause.schedule(after: .zero)
-    self.pause = pause
+  private func reopensWithNewToken(_ message: String) -> Bool {
+    // etcd 3.4 and 3.5.1 refuse a watch with an expired token as "permission denied".
+    let mayBeExpired = logins == 0 && message == EtcdError.permissionDenied.message
+    guard mayBeExpired || TokenSource.isRefusal(message), logins < TokenSource.loginsMax,
+      pool.tokens.discard(attempt?.token)
+    else { return false }
+    logins += 1
+    reopen(after: .zero, avoiding: nil)
     return true
   }
 
-  private func streamEnded(_ status: GRPCStatus) {
-    stream = nil
-    isCreated = false
-    guard !isFinished else { return }
-    let isPassing = status.code == .unavailable || status.code == .internal
-    guard isPassing, status.message != EtcdError.noLeader.message else {
-      return finish(EtcdClientError(status))
-    }
+  private func attemptEnded(_ status: GRPCStatus) {
+    if reopensWithNewToken(status.message) { return }
+    guard continues(after: status) else { return finish(EtcdClientError(status)) }
     pool.configuration.logger.info(
-      "a watch has lost its member, going on at another",
+      "watch interrupted; resuming",
       metadata: ["revision": "\(cursor.nextRevision)", "error": "\(status.message)"])
-    let pause = LoopTimer(loop: pool.loop) { self.open() }
-    pause.schedule(after: Self.reopenTime)
-    self.pause = pause
+    reopen(after: status == .moved ? .zero : Self.reopenDelay, avoiding: attempt?.member)
+  }
+
+  private func continues(after status: GRPCStatus) -> Bool {
+    switch status.message {
+    case EtcdError.learnerUnsupported.message where pool.hasSeveralEndpoints: return true
+    case EtcdError.noLeader.message:
+      let since = leaderlessSince ?? Instant.now
+      leaderlessSince = since
+      return pool.hasSeveralEndpoints && Instant.now - since < Self.leaderSearchTime
+    default: return status.code == .unavailable || status.code == .internal
+    }
+  }
+
+  private func reopen(after delay: Duration, avoiding member: MemberLink?) {
+    attempt.take()?.cancel()
+    isCreated = false
+    reopenTimer = pool.loop.timer(after: delay) { self.open(avoiding: member) }
   }
 
   private func finish(_ error: EtcdClientError?) {
@@ -147,10 +183,11 @@ final class WatchOperation: ClientOperation, @unchecked Sendable {
     guard !isFinished else { return }
     isFinished = true
     buffer.finish(error)
-    pause?.cancel()
-    pause = nil
-    stream?.cancel()
-    stream = nil
+    reopenTimer.take()?.cancel()
+    deadlineTimer.take()?.cancel()
+    startTimer.take()?.cancel()
+    startQuery.take()?.cancel(.cancelled)
+    attempt.take()?.cancel()
     pool.remove(operationID)
   }
 }

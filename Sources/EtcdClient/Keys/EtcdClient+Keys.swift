@@ -3,40 +3,41 @@
 import EtcdAPI
 
 extension EtcdClient {
-  /// How fresh a read is.
+  /// The consistency level of a read.
   public enum Consistency: Sendable {
-    /// Sees every write that was acknowledged before. The members agree on it.
+    /// The read sees every write that was acknowledged before it. It needs a quorum.
     case linearizable
-    /// What the asked member knows: quicker, works without a quorum, and may be a little old.
+    /// One member answers from its local data. This is faster and works without a quorum, but the
+    /// data may be stale.
     case serializable
   }
 
-  /// In which order keys come back.
+  /// The sort order of a range read.
   public enum Order: Sendable, Equatable {
-    /// The lowest first.
+    /// Lowest value first.
     case ascending(Field)
-    /// The highest first.
+    /// Highest value first.
     case descending(Field)
 
-    /// What keys are compared by.
+    /// The field to sort by.
     public enum Field: Sendable {
       /// The key itself.
       case key
-      /// How often it has been put.
+      /// The number of writes since the key was created.
       case version
-      /// When it was created.
+      /// The revision that created the key.
       case createRevision
-      /// When it was changed last.
+      /// The revision that last changed the key.
       case modRevision
-      /// What it holds.
+      /// The key's value.
       case value
     }
   }
 
   /// Reads one key.
   ///
-  /// - Parameter revision: the store's revision to look at; nil for the newest.
-  /// - Returns: nil if there is no such key.
+  /// - Parameter revision: The revision to read at; nil for the latest.
+  /// - Returns: Nil if the key does not exist.
   public func get(
     _ key: some BytesConvertible, at revision: Int64? = nil,
     consistency: Consistency = .linearizable
@@ -47,12 +48,12 @@ extension EtcdClient {
     return try await range(request).kvs.first.map { KeyValue($0) }
   }
 
-  /// Reads several keys, all as of one revision.
+  /// Reads a range of keys at one revision.
   ///
   /// - Parameters:
-  ///   - limit: how many at most, the first in `order`.
-  ///   - revision: the store's revision to look at; nil for the newest.
-  ///   - includesValues: false leaves the values out, which saves their way.
+  ///   - limit: The maximum number of keys, applied after sorting.
+  ///   - revision: The revision to read at; nil for the latest.
+  ///   - includesValues: Pass false to read only the keys and their metadata.
   public func get(
     _ keys: Keys, limit: Int? = nil, order: Order = .ascending(.key), at revision: Int64? = nil,
     includesValues: Bool = true, consistency: Consistency = .linearizable
@@ -63,7 +64,7 @@ extension EtcdClient {
     request.keysOnly = !includesValues
     request.serializable = consistency == .serializable
     request.sort(order)
-    return KeyValues(try await range(request))
+    return KeyValues(try await range(request), at: request.revision)
   }
 
   /// Counts keys without reading them.
@@ -79,8 +80,8 @@ extension EtcdClient {
   /// Stores a value.
   ///
   /// - Parameters:
-  ///   - lease: the key goes away with it; nil keeps the key until it is deleted.
-  ///   - returnsPrevious: whether the answer has what was there before.
+  ///   - lease: The lease to attach the key to; nil keeps the key until it is deleted.
+  ///   - returnsPrevious: Whether the result includes the previous key-value pair.
   @discardableResult
   public func put(
     _ key: some BytesConvertible, _ value: some BytesConvertible, lease: Lease? = nil,
@@ -99,7 +100,7 @@ extension EtcdClient {
     try await delete(.key(key), returnsPrevious: returnsPrevious)
   }
 
-  /// Deletes several keys in one step.
+  /// Deletes a range of keys atomically.
   @discardableResult
   public func delete(
     _ keys: Keys, returnsPrevious: Bool = false
@@ -109,7 +110,7 @@ extension EtcdClient {
     return DeleteResult(try await deleteRange(request))
   }
 
-  /// Does several things in one step, or others if a condition does not hold.
+  /// Commits a transaction: checks its conditions and applies one of its branches, atomically.
   ///
   /// ```swift
   /// let result = try await client.commit(

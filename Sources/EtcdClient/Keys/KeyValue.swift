@@ -1,21 +1,21 @@
-// What calls on keys answer.
+// The results of reads and writes.
 
 import EtcdAPI
 
 extension EtcdClient {
-  /// A key with its value and history.
+  /// A key with its value and metadata.
   public struct KeyValue: Hashable, Sendable {
     /// The key.
     public let key: Bytes
-    /// What it holds. Empty if the read left the values out.
+    /// The value. It is empty if the read excluded values.
     public let value: Bytes
-    /// The store's revision that created the key.
+    /// The revision that created the key.
     public let createRevision: Int64
-    /// The store's revision that changed it last.
+    /// The revision that last changed the key.
     public let modRevision: Int64
-    /// How often it has been put since it was created.
+    /// The number of writes since the key was created.
     public let version: Int64
-    /// The lease that the key goes away with.
+    /// The lease that the key is attached to.
     public let lease: Lease?
 
     init(_ message: Mvccpb_KeyValue) {
@@ -28,33 +28,34 @@ extension EtcdClient {
     }
   }
 
-  /// The answer to a read of several keys: a collection of them.
+  /// The result of a range read: a collection of key-value pairs.
   public struct KeyValues: RandomAccessCollection, Sendable {
     private let entries: [KeyValue]
-    /// The store's revision that was read. Watch from the next one to miss nothing.
+    /// The revision that was read. Watch from the next revision to see every later change.
     public let revision: Int64
-    /// How many keys there are, whatever the read's limit was.
+    /// The number of keys in the range, regardless of the read's limit.
     public let total: Int
 
-    init(_ response: Etcdserverpb_RangeResponse) {
+    /// - Parameter requested: the request's revision. The header has the latest one instead.
+    init(_ response: Etcdserverpb_RangeResponse, at requested: Int64 = 0) {
       entries = response.kvs.map { KeyValue($0) }
-      revision = response.header.revision
+      revision = requested > 0 ? requested : response.header.revision
       total = Int(response.count)
     }
 
     /// Always 0.
     public var startIndex: Int { 0 }
-    /// How many keys the answer has.
+    /// The number of keys returned.
     public var endIndex: Int { entries.count }
-    /// The key at this place.
+    /// The key-value pair at this position.
     public subscript(index: Int) -> KeyValue { entries[index] }
   }
 
-  /// The answer to a put.
+  /// The result of a put.
   public struct PutResult: Sendable {
-    /// The store's revision that has the new value.
+    /// The revision of the write.
     public let revision: Int64
-    /// The key before, if that was asked for and it was there.
+    /// The previous key-value pair, if it was requested and existed.
     public let previous: KeyValue?
 
     init(_ response: Etcdserverpb_PutResponse) {
@@ -63,13 +64,13 @@ extension EtcdClient {
     }
   }
 
-  /// The answer to a deletion.
+  /// The result of a deletion.
   public struct DeleteResult: Sendable {
-    /// The store's revision without the keys.
+    /// The revision after the deletion.
     public let revision: Int64
-    /// How many keys were deleted.
+    /// The number of keys deleted.
     public let count: Int
-    /// The deleted keys, if they were asked for.
+    /// The deleted key-value pairs, if they were requested.
     public let previous: [KeyValue]
 
     init(_ response: Etcdserverpb_DeleteRangeResponse) {

@@ -3,7 +3,7 @@
 import FoundationEssentials
 
 extension EtcdClient {
-  /// Several keys: `.prefix("services/")`, `.range("a"..<"k")`, `.from("k")` or `.all`.
+  /// A range of keys: `.prefix("services/")`, `.range("a"..<"k")`, `.from("k")` or `.all`.
   public struct Keys: Hashable, Sendable {
     /// As requests have it: the first key, and the first behind the last. An empty end means the
     /// first key alone, and a zero byte that there is none.
@@ -15,7 +15,7 @@ extension EtcdClient {
       self.end = end
     }
 
-    /// The key alone.
+    /// A single key.
     public static func key(_ key: some BytesConvertible) -> Keys {
       Keys(first: key.etcdBytes.data, end: Data())
     }
@@ -26,17 +26,17 @@ extension EtcdClient {
       return prefix.isEmpty ? .all : Keys(first: prefix, end: KeyRange.end(ofPrefix: prefix))
     }
 
-    /// All keys from the lower bound up to, and without, the upper one.
+    /// All keys from the lower bound up to, but not including, the upper bound.
     public static func range(_ range: Range<Bytes>) -> Keys {
       Keys(first: start(range.lowerBound.data), end: range.upperBound.data)
     }
 
-    /// `key` and all behind it.
+    /// All keys greater than or equal to `key`.
     public static func from(_ key: some BytesConvertible) -> Keys {
       Keys(first: start(key.etcdBytes.data), end: KeyRange.zero)
     }
 
-    /// Every key of the store.
+    /// Every key in the store, or in the client's namespace.
     public static let all = Keys(first: KeyRange.zero, end: KeyRange.zero)
 
     /// Requests must name a key: the lowest that there can be stands for none.
@@ -45,7 +45,7 @@ extension EtcdClient {
 }
 
 extension EtcdClient.Keys: CustomStringConvertible {
-  /// For people: `a`, `a*`, `a..<b`, `a...` or `all keys`.
+  /// A readable form: `a`, `a*`, `a..<b`, `a...` or `all keys`.
   public var description: String {
     let first = EtcdClient.Bytes(first)
     if self == .all { return "all keys" }

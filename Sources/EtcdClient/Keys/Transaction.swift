@@ -4,43 +4,54 @@ import EtcdAPI
 import FoundationEssentials
 
 extension EtcdClient {
-  /// Operations that are done together or not at all, with conditions in front.
+  /// Conditions and operations that are evaluated and applied atomically.
   ///
-  /// Begin with `.if(...)`, or with `.then(...)` if there is no condition, and hand it to
-  /// ``EtcdClient/commit(_:)``. No key may be written twice.
+  /// Start with `.if(...)`, or with `.then(...)` if there is no condition, and pass the result to
+  /// ``EtcdClient/commit(_:)``. A branch must not write the same key twice.
   public struct Transaction: Sendable {
     var request = Etcdserverpb_TxnRequest()
 
-    /// If all of `conditions` hold, what `then` says is done; otherwise what `else` says.
-    public static func `if`(_ conditions: Condition...) -> Transaction {
+    /// Starts a transaction. If all conditions are true, its `then` operations are applied;
+    /// otherwise its `else` operations are.
+    public static func `if`(_ conditions: Condition...) -> Transaction { .if(conditions) }
+
+    /// Starts a transaction from an array of conditions.
+    public static func `if`(_ conditions: [Condition]) -> Transaction {
       var transaction = Transaction()
       transaction.request.compare = conditions.map(\.message)
       return transaction
     }
 
-    /// Does all of `operations`.
-    public static func then(_ operations: Operation...) -> Transaction {
-      var transaction = Transaction()
-      transaction.request.success = operations.map(\.message)
-      return transaction
+    /// Starts a transaction without conditions.
+    public static func then(_ operations: Operation...) -> Transaction { .then(operations) }
+
+    /// Starts a transaction without conditions from an array of operations.
+    public static func then(_ operations: [Operation]) -> Transaction {
+      Transaction().then(operations)
     }
 
-    /// What is done if the conditions hold.
-    public func then(_ operations: Operation...) -> Transaction {
+    /// Adds operations that are applied if all conditions are true.
+    public func then(_ operations: Operation...) -> Transaction { then(operations) }
+
+    /// Adds an array of operations that are applied if all conditions are true.
+    public func then(_ operations: [Operation]) -> Transaction {
       var transaction = self
       transaction.request.success += operations.map(\.message)
       return transaction
     }
 
-    /// What is done if one of them does not.
-    public func `else`(_ operations: Operation...) -> Transaction {
+    /// Adds operations that are applied if a condition is false.
+    public func `else`(_ operations: Operation...) -> Transaction { self.else(operations) }
+
+    /// Adds an array of operations that are applied if a condition is false.
+    public func `else`(_ operations: [Operation]) -> Transaction {
       var transaction = self
       transaction.request.failure += operations.map(\.message)
       return transaction
     }
   }
 
-  /// One thing that a transaction does.
+  /// One operation of a transaction.
   public struct Operation: Sendable {
     let message: Etcdserverpb_RequestOp
 
@@ -50,7 +61,7 @@ extension EtcdClient {
       self.message = message
     }
 
-    /// Stores a value; without a lease it stays until it is deleted.
+    /// Stores a value. Without a lease, the key stays until it is deleted.
     public static func put(
       _ key: some BytesConvertible, _ value: some BytesConvertible, lease: Lease? = nil
     ) -> Operation {
@@ -60,7 +71,7 @@ extension EtcdClient {
     /// Reads one key.
     public static func get(_ key: some BytesConvertible) -> Operation { get(.key(key)) }
 
-    /// Reads several keys.
+    /// Reads a range of keys.
     public static func get(_ keys: Keys) -> Operation {
       Operation(.requestRange(Etcdserverpb_RangeRequest(keys)))
     }
@@ -68,28 +79,28 @@ extension EtcdClient {
     /// Deletes one key.
     public static func delete(_ key: some BytesConvertible) -> Operation { delete(.key(key)) }
 
-    /// Deletes several keys.
+    /// Deletes a range of keys.
     public static func delete(_ keys: Keys) -> Operation {
       Operation(.requestDeleteRange(Etcdserverpb_DeleteRangeRequest(keys)))
     }
 
-    /// A transaction within, with conditions of its own.
+    /// A nested transaction with its own conditions.
     public static func commit(_ transaction: Transaction) -> Operation {
       Operation(.requestTxn(transaction.request))
     }
   }
 
-  /// Something that has to be true of a key.
+  /// A condition on a key.
   public struct Condition: Sendable {
-    /// How a key's property stands to what it is compared with.
+    /// The comparison between a key's field and the given value.
     public enum Relation: Sendable {
-      /// It is the same.
+      /// The field equals the value.
       case equal
-      /// It is another.
+      /// The field differs from the value.
       case notEqual
-      /// It is lower.
+      /// The field is less than the value.
       case less
-      /// It is higher.
+      /// The field is greater than the value.
       case greater
     }
 
@@ -119,43 +130,43 @@ extension EtcdClient {
       self.message = message
     }
 
-    /// The key is there.
+    /// The key exists.
     public static func exists(_ key: some BytesConvertible) -> Condition {
       Condition(key.etcdBytes, .greater, .createRevision(0))
     }
 
-    /// The key is not there.
+    /// The key does not exist.
     public static func isMissing(_ key: some BytesConvertible) -> Condition {
       Condition(key.etcdBytes, .equal, .createRevision(0))
     }
 
-    /// Nobody has written the key since it was read.
+    /// The key has not changed since `entry` was read.
     public static func isUnchanged(_ entry: KeyValue) -> Condition {
       modRevision(of: entry.key, .equal, entry.modRevision)
     }
 
-    /// Compares the key's value. Does not hold for a key that is missing.
+    /// Compares the key's value. The condition is false if the key does not exist.
     public static func value(
       of key: some BytesConvertible, _ relation: Relation, _ value: some BytesConvertible
     ) -> Condition {
       Condition(key.etcdBytes, relation, .value(value.etcdBytes.data))
     }
 
-    /// A key that is missing has version 0.
+    /// Compares the key's version, which is 0 if the key does not exist.
     public static func version(
       of key: some BytesConvertible, _ relation: Relation, _ version: Int64
     ) -> Condition {
       Condition(key.etcdBytes, relation, .version(version))
     }
 
-    /// Compares the revision that created the key: 0 if it is missing.
+    /// Compares the revision that created the key, which is 0 if the key does not exist.
     public static func createRevision(
       of key: some BytesConvertible, _ relation: Relation, _ revision: Int64
     ) -> Condition {
       Condition(key.etcdBytes, relation, .createRevision(revision))
     }
 
-    /// Compares the revision that changed the key last: 0 if it is missing.
+    /// Compares the revision that last changed the key, which is 0 if the key does not exist.
     public static func modRevision(
       of key: some BytesConvertible, _ relation: Relation, _ revision: Int64
     ) -> Condition {
@@ -163,28 +174,28 @@ extension EtcdClient {
     }
   }
 
-  /// What a transaction did.
+  /// The result of a transaction.
   public struct TransactionResult: Sendable {
-    /// Whether the conditions held.
+    /// Whether all conditions were true.
     public let succeeded: Bool
-    /// The store's revision after it.
+    /// The revision after the transaction.
     public let revision: Int64
-    /// The answers to its operations, in their order.
+    /// The results of the applied operations, in order.
     public let responses: [Response]
 
-    /// The answer to one operation.
+    /// The result of one operation.
     public enum Response: Sendable {
-      /// To ``Operation/put(_:_:lease:)``.
+      /// The result of a put.
       case put(PutResult)
-      /// To a read.
+      /// The result of a read.
       case get(KeyValues)
-      /// To a deletion.
+      /// The result of a deletion.
       case delete(DeleteResult)
-      /// To a transaction within.
+      /// The result of a nested transaction.
       case commit(TransactionResult)
     }
 
-    /// What its reads found, one after the other.
+    /// The key-value pairs that the transaction's reads returned, in order.
     public var entries: [KeyValue] {
       responses.flatMap { response -> [KeyValue] in
         if case .get(let entries) = response { Array(entries) } else { [] }

@@ -12,12 +12,7 @@ extension EtcdClient {
     of election: Data, _ report: (Etcdserverpb_RangeResponse) async throws(EtcdClientError) -> Void
   ) async throws(EtcdClientError) {
     let prefix = election + Data("/".utf8)
-    var oldest = Etcdserverpb_RangeRequest()
-    oldest.key = prefix
-    oldest.rangeEnd = KeyRange.end(ofPrefix: prefix)
-    oldest.sortTarget = .create
-    oldest.sortOrder = .ascend
-    oldest.limit = 1
+    let oldest = Etcdserverpb_RangeRequest(firstOf: prefix, by: .ascend)
     while true {
       var response = try await range(oldest, CallOptions(timeout: .never))
       guard let leader = response.kvs.first else {

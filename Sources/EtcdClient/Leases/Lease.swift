@@ -1,19 +1,19 @@
-// Leases: keys that go away with their owner.
+// Leases: keys that are deleted when their owner stops.
 
 import ApusBase
 import EtcdAPI
 
 extension EtcdClient {
-  /// A time to live that keys can be put under.
+  /// A lease. The keys attached to it are deleted when it expires or is revoked.
   public struct Lease: Hashable, Sendable {
-    /// The number that the cluster knows it by.
+    /// The lease's ID in the cluster.
     public let id: Int64
 
-    /// For an id that was kept elsewhere.
+    /// Refers to an existing lease by its ID.
     public init(id: Int64) { self.id = id }
   }
 
-  /// Runs `body` with a lease that lives as long as it does.
+  /// Runs `body` with a lease that is kept alive until `body` ends.
   ///
   /// ```swift
   /// try await client.withLease(ttl: .seconds(10)) { lease in
@@ -22,44 +22,46 @@ extension EtcdClient {
   /// }
   /// ```
   ///
-  /// The lease is renewed while `body` runs and revoked when it ends, whichever way: its keys are
-  /// gone then. If the program dies, they are gone after `ttl`.
+  /// The lease is revoked when `body` returns or throws, which deletes its keys. If the program
+  /// crashes, the lease expires after `ttl`. If the lease cannot be renewed, `body` is cancelled
+  /// before the lease can expire: see <doc:LeasesLocksElections>.
   ///
-  /// - Parameter ttl: how long the cluster waits for a sign of life; whole seconds, rounded up.
-  /// - Throws: what `body` throws; or ``EtcdClientError/Reason/leaseLost`` if the lease could not
-  ///   be renewed in time: then `body` has been cancelled.
+  /// `body` runs on the caller's actor and may use its state.
+  ///
+  /// - Parameter ttl: The time to live, rounded up to whole seconds.
+  /// - Throws: The error of `body`; code ``EtcdClientError/Code/deadlineExceeded`` if no lease is
+  ///   granted within ``Configuration/requestTimeout``; or ``EtcdClientError/Reason/leaseLost`` if
+  ///   the lease was lost while `body` ran.
   public func withLease<Value: Sendable>(
-    ttl: Duration = .seconds(10),
-    _ body: @escaping @Sendable (Lease) async throws -> Value
+    ttl: Duration = .seconds(10), _ body: (Lease) async throws -> Value
   ) async throws -> Value {
-    try await LeaseSession(self, ttl: ttl.wholeSeconds).during { session in
-      try await body(Lease(id: session.lease))
-    }
+    let session = try await LeaseSession(self, ttl: ttl.wholeSeconds, timeout: .standard)
+    return try await session.during { try await body(Lease(id: session.lease)) }
   }
 
-  /// Makes a lease that nobody renews: its keys go away after `ttl` unless ``renew(_:)`` is called
-  /// before.
+  /// Grants a lease that is not renewed automatically. It expires after `ttl` unless you call
+  /// ``renew(_:)``.
   public func grantLease(ttl: Duration) async throws(EtcdClientError) -> Lease {
     var request = Etcdserverpb_LeaseGrantRequest()
     request.ttl = ttl.wholeSeconds
     return Lease(id: try await leaseGrant(request).id)
   }
 
-  /// Gives a lease its full time again.
+  /// Restarts a lease's time to live.
   ///
-  /// - Throws: ``EtcdClientError/Reason/leaseNotFound`` if it is gone.
+  /// - Throws: ``EtcdClientError/Reason/leaseNotFound`` if the lease has expired or was revoked.
   public func renew(_ lease: Lease) async throws(EtcdClientError) {
     _ = try await leaseKeepAliveOnce(id: lease.id)
   }
 
-  /// Ends a lease and deletes its keys.
+  /// Revokes a lease and deletes its keys.
   public func revoke(_ lease: Lease) async throws(EtcdClientError) {
     var request = Etcdserverpb_LeaseRevokeRequest()
     request.id = lease.id
     _ = try await leaseRevoke(request)
   }
 
-  /// How long a lease has to live; nil if it is gone.
+  /// Returns a lease's remaining time to live, or nil if it has expired or was revoked.
   public func timeToLive(of lease: Lease) async throws(EtcdClientError) -> Duration? {
     var request = Etcdserverpb_LeaseTimeToLiveRequest()
     request.id = lease.id
@@ -71,56 +73,4 @@ extension EtcdClient {
 extension Duration {
   /// Rounded up, and at least one.
   var wholeSeconds: Int64 { max(secondsRoundedUp, 1) }
-}
-
-extension LeaseSession {
-  private enum Outcome<Value: Sendable>: Sendable {
-    case ended(Result<Value, any Error>)
-    case leaseLost(EtcdClientError?)
-  }
-
-  /// Runs `body` while the lease lives, and revokes the lease.
-  func during<Value: Sendable>(
-    _ body: @escaping @Sendable (LeaseSession) async throws -> Value
-  ) async throws -> Value {
-    let result = await withTaskGroup(of: Outcome<Value>.self) { group -> Result<Value, any Error> in
-      group.addTask { [self] in
-        do { return .ended(.success(try await body(self))) } catch {
-          return .ended(.failure(error))
-        }
-      }
-      group.addTask { [self] in
-        do throws(EtcdClientError) {
-          try await waitUntilLost()
-          return .leaseLost(nil)
-        } catch {
-          return .leaseLost(error)
-        }
-      }
-      var loss: EtcdClientError?
-      while let outcome = await group.next() {
-        switch outcome {
-        case .ended(let result):
-          group.cancelAll()
-          return loss.map { .failure($0) } ?? result
-        case .leaseLost(let error):
-          // When the caller is cancelled both are, and `body` has the last word.
-          if Task.isCancelled, error?.code == .cancelled { continue }
-          loss = error ?? .leaseLost
-          group.cancelAll()
-        }
-      }
-      preconditionFailure("the body of a task group's child has ended without an outcome")
-    }
-    // The task may be cancelled: this one is not.
-    await Task { [self] () async -> Void in
-      var request = Etcdserverpb_LeaseRevokeRequest()
-      request.id = lease
-      _ = try? await client.leaseRevoke(request, CallOptions(timeout: .after(Self.revokeLimit)))
-    }.value
-    return try result.get()
-  }
-
-  /// A lease that cannot be revoked ends by itself: not worth a long wait.
-  private static let revokeLimit = Duration.seconds(2)
 }

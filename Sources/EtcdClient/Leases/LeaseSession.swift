@@ -1,140 +1,124 @@
-// Keys that live as long as their owner: what locks and elections stand on.
+// A lease that is kept alive, and the code that depends on it.
 
+import ApusBase
 import EtcdAPI
-package import FoundationEssentials
+import SwiftProtobuf
 
-/// A lease that is kept alive as long as this object is held.
+/// A lease that is kept alive as long as this object exists. Locks and elections are built on it.
 package final class LeaseSession: Sendable {
   package let client: EtcdClient
   package let lease: Int64
+  private let validity: LeaseValidity
   private let renewals: ResponseStream<Etcdserverpb_LeaseKeepAliveResponse>
 
-  /// Grants a lease, waiting for the cluster as long as it takes.
+  /// Grants a lease.
   ///
-  /// - Parameter ttl: how many seconds others wait once this process is gone.
-  package init(_ client: EtcdClient, ttl: Int64) async throws(EtcdClientError) {
+  /// - Parameters:
+  ///   - ttl: in seconds.
+  ///   - timeout: of the grant.
+  package init(
+    _ client: EtcdClient, ttl: Int64, timeout: CallOptions.Timeout = .never
+  ) async throws(EtcdClientError) {
+    let options = CallOptions(timeout: client.shared(timeout), isPersistent: true)
     var request = Etcdserverpb_LeaseGrantRequest()
     request.ttl = ttl
+    var requestedAt = Instant.now
+    var grant = try await client.leaseGrant(request, options)
+    // The grant may have waited for a connection or an election, which would leave too little of
+    // the term. That lease is left to expire, because it may have done so already.
+    if Instant.now > LeaseTerm(requestedAt: requestedAt, seconds: grant.ttl).renewalTime {
+      requestedAt = Instant.now
+      grant = try await client.leaseGrant(request, options)
+    }
     self.client = client
-    lease = try await client.leaseGrant(request, CallOptions(timeout: .never)).id
-    renewals = try client.leaseKeepAlive(id: lease)
+    lease = grant.id
+    validity = LeaseValidity(LeaseTerm(requestedAt: requestedAt, seconds: grant.ttl))
+    renewals = try client.keepAlive(id: grant.id, validity: validity)
   }
 
-  /// Returns when the lease is lost: revoked, or not renewed in time. For one caller.
+  /// Whether the lease was revoked, or may expire within ``margin``.
+  package var isLost: Bool { validity.loss != nil }
+
+  /// How long before its earliest expiry the lease counts as lost.
+  package var margin: Duration { validity.term.margin }
+
+  /// Returns when the lease is lost. Only one task may call this.
   package func waitUntilLost() async throws(EtcdClientError) {
     while try await renewals.next() != nil {}
   }
 
-  /// Joins the owners-to-be of `name` and waits until all who came before are gone.
+  /// Runs `body` on the caller's actor, and cancels it when the lease is lost.
   ///
-  /// The key is `name/LEASE`, as etcd's own clients have it, so that both can queue together. If
-  /// the wait fails or is cancelled, the key is removed.
-  ///
-  /// - Returns: nil if the lease was lost meanwhile.
-  package func acquire(
-    _ name: Data, value: Data = Data()
-  ) async throws(EtcdClientError) -> OwnedKey? {
-    let prefix = name + Data("/".utf8)
-    let key = prefix + Data(String(UInt64(bitPattern: lease), radix: 16).utf8)
-    let response = try await client.txn(enter(prefix, key, value), CallOptions(timeout: .never))
-    guard response.responses.count == 2 else {
-      throw EtcdClientError(.internal, "the answer to a transaction lacks parts")
+  /// - Throws: the reason for the loss, whatever `body` returns or throws after it.
+  package func whileHeld<Value: Sendable>(
+    isolation: isolated (any Actor)? = #isolation, _ body: () async throws -> Value
+  ) async throws -> Value {
+    if let loss = validity.loss { throw loss }
+    let result = await withoutActuallyEscaping(body) { body in
+      let task = BorrowedClosure(body).start(on: isolation)
+      // The loop cancels the task directly, because `body` may keep its actor busy.
+      validity.onLoss { task.cancel() }
+      return await withTaskCancellationHandler {
+        await task.result
+      } onCancel: {
+        task.cancel()
+      }
     }
-    // A session that asks again keeps its place.
-    let put = response.responses[0].responsePut
-    var owned = OwnedKey(
-      client: client, key: key,
-      createRevision: put.hasPrevKv ? put.prevKv.createRevision : response.header.revision,
-      revision: response.header.revision)
-    if response.responses[1].responseRange.kvs.first?.key == key { return owned }
-    do throws(EtcdClientError) {
-      try await waitForPredecessors(prefix, before: owned.createRevision)
-      var range = Etcdserverpb_RangeRequest()
-      range.key = key
-      let response = try await client.range(range, CallOptions(timeout: .never))
-      guard !response.kvs.isEmpty else { return nil }
-      owned.revision = response.header.revision
-      return owned
+    if let loss = validity.loss { throw loss }
+    return try result.get()
+  }
+
+  /// Runs `body` while the lease is held, and then revokes the lease.
+  func during<Value: Sendable>(_ body: () async throws -> Value) async throws -> Value {
+    do {
+      let value = try await whileHeld(body)
+      await revoke(waiting: Self.revocationWait)
+      return value
     } catch {
-      // The task may be cancelled: this one is not.
-      let stale = owned
-      await Task { () async -> Void in try? await stale.release() }.value
+      let mayBeUnreachable = isLost || (error as? EtcdClientError)?.code == .deadlineExceeded
+      await revoke(waiting: mayBeUnreachable ? Self.revocationWait / 4 : Self.revocationWait)
       throw error
     }
   }
 
-  /// Puts the session's key and asks for the oldest: without rivals one call is all.
-  private func enter(_ prefix: Data, _ key: Data, _ value: Data) -> Etcdserverpb_TxnRequest {
-    var put = Etcdserverpb_RequestOp()
-    put.requestPut.key = key
-    put.requestPut.value = value
-    put.requestPut.lease = lease
-    put.requestPut.prevKv = true
-    var oldest = Etcdserverpb_RequestOp()
-    oldest.requestRange.key = prefix
-    oldest.requestRange.rangeEnd = KeyRange.end(ofPrefix: prefix)
-    oldest.requestRange.sortTarget = .create
-    oldest.requestRange.sortOrder = .ascend
-    oldest.requestRange.limit = 1
-    var request = Etcdserverpb_TxnRequest()
-    request.success = [put, oldest]
-    return request
-  }
+  /// A lease that cannot be revoked expires by itself, so the caller does not wait for long.
+  private static let revocationWait: Duration = .seconds(2)
 
-  /// Waits for the youngest key older than `revision`, again and again until there is none: so a
-  /// change of owner wakes one waiter, not all.
-  private func waitForPredecessors(
-    _ prefix: Data, before revision: Int64
-  ) async throws(EtcdClientError) {
-    var range = Etcdserverpb_RangeRequest()
-    range.key = prefix
-    range.rangeEnd = KeyRange.end(ofPrefix: prefix)
-    range.maxCreateRevision = revision - 1
-    range.sortTarget = .create
-    range.sortOrder = .descend
-    range.limit = 1
-    while true {
-      let response = try await client.range(range, CallOptions(timeout: .never))
-      guard let predecessor = response.kvs.first else { return }
-      try await waitForDeletion(of: predecessor.key, from: response.header.revision)
+  /// Revokes the lease even if the task is cancelled. After `limit` this continues in the
+  /// background, so that the next holder of a lock does not have to wait for the TTL.
+  private func revoke(waiting limit: Duration) async {
+    renewals.cancel()
+    let request = Etcdserverpb_LeaseRevokeRequest.with { $0.id = lease }
+    let options = CallOptions(
+      timeout: .until(validity.term.earliestExpiry + limit), isPersistent: true)
+    let wait = Task { try await Task.sleep(for: limit) }
+    Task { [client] in
+      _ = try? await client.leaseRevoke(request, options)
+      wait.cancel()
     }
-  }
-
-  /// Returns too if the history is gone: then the caller has to look again.
-  private func waitForDeletion(
-    of key: Data, from revision: Int64
-  ) async throws(EtcdClientError) {
-    var create = Etcdserverpb_WatchCreateRequest()
-    create.key = key
-    create.startRevision = revision
-    create.filters = [.noput]
-    let stream = try client.watch(create)
-    while let response = try await stream.next() {
-      if !response.events.isEmpty || response.compactRevision != 0 { return }
-      if response.canceled { throw EtcdClientError(.unknown, response.cancelReason) }
-    }
+    _ = await wait.result
   }
 }
 
-/// A lock that is held, or an election that is won.
-package struct OwnedKey: Sendable {
-  let client: EtcdClient
-  package let key: Data
-  let createRevision: Int64
-  /// The store's revision when the key was found to be the oldest.
-  package internal(set) var revision: Int64
+/// Hands a closure that must not escape to a task, which releases it before it completes.
+///
+/// The conformance is unchecked, because the closure's owner is suspended until the task has
+/// completed, and the task runs on the owner's actor.
+private final class BorrowedClosure<Value: Sendable>: @unchecked Sendable {
+  private var body: (() async throws -> Value)?
 
-  /// Lets the next one have it. Without effect if the key belongs to somebody else by now.
-  package func release() async throws(EtcdClientError) {
-    var isMine = Etcdserverpb_Compare()
-    isMine.key = key
-    isMine.target = .create
-    isMine.createRevision = createRevision
-    var deletion = Etcdserverpb_RequestOp()
-    deletion.requestDeleteRange.key = key
-    var request = Etcdserverpb_TxnRequest()
-    request.compare = [isMine]
-    request.success = [deletion]
-    _ = try await client.txn(request)
+  init(_ body: @escaping () async throws -> Value) { self.body = body }
+
+  func start(on isolation: isolated (any Actor)?) -> Task<Value, any Error> {
+    Task {
+      // A task inherits an isolated parameter's actor only if it captures the parameter (SE-0420).
+      _ = isolation
+      return try await self.run()
+    }
+  }
+
+  private func run() async throws -> Value {
+    guard let body = body.take() else { preconditionFailure("the closure has run already") }
+    return try await body()
   }
 }

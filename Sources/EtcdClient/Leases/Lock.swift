@@ -1,10 +1,10 @@
-// One at a time: locks and leaders.
+// Locks and leader elections.
 
 import EtcdAPI
 import FoundationEssentials
 
 extension EtcdClient {
-  /// Runs `body` while no other client holds the lock `name`.
+  /// Runs `body` while holding the lock `name`.
   ///
   /// ```swift
   /// try await client.withLock("jobs/nightly") { lock in
@@ -12,26 +12,27 @@ extension EtcdClient {
   /// }
   /// ```
   ///
-  /// Waits for its turn, in the order of asking; cancel the task to give up. Locks of other etcd
-  /// clients under the same name count, too.
+  /// Clients get the lock in the order in which they requested it, including other etcd clients
+  /// that use the same name. Cancel the task to stop waiting.
   ///
-  /// No lock can stop a program that was paused and does not know yet that its time is over. Make
-  /// writes that must not happen then with the condition ``HeldKey/isHeld``.
+  /// If the lock's lease cannot be renewed, `body` is cancelled before the lease can expire. That
+  /// cannot stop a process that is paused, so guard important writes with ``HeldKey/isHeld`` or
+  /// ``HeldKey/fencingToken``. `body` runs on the caller's actor and may use its state.
   ///
   /// - Parameters:
-  ///   - ttl: how long others wait once this program has died; whole seconds, rounded up.
-  ///   - patience: how long to wait for the lock; nil for as long as it takes.
-  /// - Throws: what `body` throws; code ``EtcdClientError/Code/deadlineExceeded`` if others have
-  ///   held the lock all the time; or ``EtcdClientError/Reason/leaseLost`` if it was lost: then
-  ///   `body` has been cancelled.
+  ///   - ttl: How long other clients wait if this program crashes, rounded up to whole seconds.
+  ///   - patience: The timeout for acquiring the lock; nil waits indefinitely. The cluster gets at
+  ///     least one second to respond, so `.zero` takes a free lock and does not wait for a held one.
+  /// - Throws: The error of `body`; code ``EtcdClientError/Code/deadlineExceeded`` if the lock was
+  ///   not acquired within `patience`; or ``EtcdClientError/Reason/leaseLost`` if it was lost.
   public func withLock<Value: Sendable>(
     _ name: some BytesConvertible, ttl: Duration = .seconds(10), patience: Duration? = nil,
-    _ body: @escaping @Sendable (HeldKey) async throws -> Value
+    _ body: (HeldKey) async throws -> Value
   ) async throws -> Value {
     try await holding(name.etcdBytes, value: Bytes(Data()), ttl: ttl, patience: patience, body)
   }
 
-  /// Runs `body` while this client leads the election `name`.
+  /// Runs `body` while this client is the leader of the election `name`.
   ///
   /// ```swift
   /// try await client.withLeadership(of: "scheduler", as: "node-1") { leadership in
@@ -39,20 +40,20 @@ extension EtcdClient {
   /// }
   /// ```
   ///
-  /// Waits until all who stood before are gone; cancel the task to give up. Other clients see the
-  /// leader with ``leaders(of:)``. Everything else is as with ``withLock(_:ttl:patience:_:)``.
+  /// This works like ``withLock(_:ttl:patience:_:)``. In addition, other clients can observe the
+  /// leader with ``leaders(of:)``.
   ///
-  /// - Parameter candidate: what others see of this one, such as its address.
+  /// - Parameter candidate: The value that observers see, such as this program's address.
   public func withLeadership<Value: Sendable>(
     of name: some BytesConvertible, as candidate: some BytesConvertible,
     ttl: Duration = .seconds(10), patience: Duration? = nil,
-    _ body: @escaping @Sendable (HeldKey) async throws -> Value
+    _ body: (HeldKey) async throws -> Value
   ) async throws -> Value {
     try await holding(
       name.etcdBytes, value: candidate.etcdBytes, ttl: ttl, patience: patience, body)
   }
 
-  /// Who leads an election: the leader of now, and each later one.
+  /// Returns the current leader of an election, and then each later leader.
   ///
   /// ```swift
   /// for try await leader in client.leaders(of: "scheduler") {
@@ -60,7 +61,7 @@ extension EtcdClient {
   /// }
   /// ```
   ///
-  /// A reader that is slow gets the newest one.
+  /// A slow reader skips to the newest leader.
   public func leaders(
     of name: some BytesConvertible
   ) -> some AsyncSequence<KeyValue, any Error> & Sendable {
@@ -79,47 +80,40 @@ extension EtcdClient {
     }
   }
 
-  /// A lock that is held, or an election that is won.
+  /// A held lock or a won election.
   public struct HeldKey: Sendable {
-    /// The key in the store that stands for it.
+    /// The key that represents the holder in the store.
     public let key: Bytes
-    /// Goes away with the lock: keys put under it do, too.
+    /// The lock's lease. Keys attached to it are deleted when the lock is released or lost.
     public let lease: Lease
-    fileprivate let createRevision: Int64
+    /// A number that is higher for each later holder of the same lock.
+    ///
+    /// Send it with writes to other systems, and have them reject a token that is lower than the
+    /// highest one they have seen. It is the revision that created ``key``.
+    public let fencingToken: Int64
 
-    /// True in a transaction as long as nobody else can have the lock.
-    public var isHeld: Condition { .createRevision(of: key, .equal, createRevision) }
+    /// A transaction condition that is true only while the lock is held.
+    ///
+    /// Use it with the client that took the lock, or with one that has the same namespace.
+    public var isHeld: Condition { .createRevision(of: key, .equal, fencingToken) }
   }
 
   private func holding<Value: Sendable>(
     _ name: Bytes, value: Bytes, ttl: Duration, patience: Duration?,
-    _ body: @escaping @Sendable (HeldKey) async throws -> Value
+    _ body: (HeldKey) async throws -> Value
   ) async throws -> Value {
-    try await LeaseSession(self, ttl: ttl.wholeSeconds).during { session in
-      let acquired = try await limited(to: patience) {
-        try await session.acquire(name.data, value: value.data)
+    let entering = shared(patience.map { .after(max($0, .seconds(1))) } ?? .never)
+    let waiting = shared(patience.map { .after($0) } ?? .never)
+    let session = try await LeaseSession(self, ttl: ttl.wholeSeconds, timeout: entering)
+    // Revoking the lease deletes the key, whether or not the lock was acquired.
+    return try await session.during {
+      let entry = try await session.enqueue(name.data, value: value.data, timeout: entering)
+      guard let owned = try await session.waitUntilFirst(entry, timeout: waiting) else {
+        throw EtcdClientError.leaseLost
       }
-      guard let owned = acquired else { throw EtcdClientError.leaseLost }
       let lease = Lease(id: session.lease)
       return try await body(
-        HeldKey(key: Bytes(owned.key), lease: lease, createRevision: owned.createRevision))
+        HeldKey(key: Bytes(owned.key), lease: lease, fencingToken: owned.createRevision))
     }
-  }
-}
-
-/// Cancels `body` when time is up, and throws code `deadlineExceeded` then.
-private func limited<Value: Sendable>(
-  to limit: Duration?, _ body: @escaping @Sendable () async throws -> Value
-) async throws -> Value {
-  guard let limit else { return try await body() }
-  return try await withThrowingTaskGroup(of: Value.self) { group in
-    group.addTask { try await body() }
-    group.addTask {
-      try await Task.sleep(for: limit)
-      throw EtcdClientError.deadlineExceeded()
-    }
-    defer { group.cancelAll() }
-    guard let value = try await group.next() else { throw EtcdClientError.cancelled }
-    return value
   }
 }

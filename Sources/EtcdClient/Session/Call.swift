@@ -32,6 +32,8 @@ extension CallSession {
     var hasSentEnd = false
     /// It is in one of the session's lists of calls with something to send.
     var isQueued = false
+    /// Counts the calls that have ended at this place.
+    private(set) var generation: UInt32 = 0
     var isPaused = false
     var isDelivering = false
     var hasRemoteEnded = false
@@ -59,6 +61,7 @@ extension CallSession {
     mutating func end(keepingBytes bytesMax: Int) {
       isOpen = false
       isQueued = false
+      generation &+= 1
       guard takesMessages else { return }
       if body.capacity > bytesMax { body = [] } else { body.removeAll(keepingCapacity: true) }
       fields = []

@@ -182,9 +182,7 @@ extension CallSession {
   /// The answer is complete, and delivered.
   func finish(_ stream: UInt32, _ call: Int) {
     if calls[call].isSent {
-      streams.end(stream)
-      // Another may begin now.
-      wakeStalled()
+      endStream(stream)
     } else {
       // The server need not wait for the rest of the request.
       reset(stream, .noError)
@@ -203,8 +201,7 @@ extension CallSession {
     guard let call = streams[stream] else { return }
     // A reset behind a complete answer means that the server does not want the rest of the request.
     if calls[call].hasRemoteEnded { return }
-    streams.end(stream)
-    wakeStalled()
+    endStream(stream)
     end(call, Self.status(ofReset: code))
   }
 

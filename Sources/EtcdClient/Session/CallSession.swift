@@ -35,6 +35,13 @@ package final class CallSession {
     package init(fields: RequestFields) { self.fields = fields }
   }
 
+  /// A call in a queue. It is skipped if the call has ended meanwhile, because removing it from
+  /// the queue would take linear time.
+  private struct Queued {
+    let call: Int32
+    let generation: UInt32
+  }
+
   /// Bytes that are put together for one write, about.
   package static let writeBytes = 1 << 20
   private static let bodyBytesKept = 64 << 10
@@ -52,9 +59,13 @@ package final class CallSession {
   var requests = RequestHeaders()
   /// Frames that belong to no call.
   var control: [UInt8] = []
-  /// Calls with something to send, and those that wait for the server's leave.
-  private var unsent: [Int] = []
-  private var stalled: [Int] = []
+  /// Calls with something to send.
+  private var unsent: [Queued] = []
+  /// Calls that have a stream and wait for its flow control window, or for the connection's.
+  private var stalled: [Queued] = []
+  /// Calls that wait until the server accepts another stream.
+  private var unopened = FirstInFirstOut<Queued>()
+  private var openCallCount = 0
   private var hasAnnouncedOutput = false
 
   /// What the server takes, on all streams and on a new one.
@@ -84,7 +95,8 @@ package final class CallSession {
   }
 
   package var acceptsCalls: Bool { !isDraining && endReason == nil }
-  private var isIdle: Bool { streams.openCount == 0 && unsent.isEmpty && stalled.isEmpty }
+  private var isIdle: Bool { openCallCount == 0 }
+  private var canOpenStream: Bool { streams.openCount < streamsMax && window > 0 }
 
   // MARK: Calls
 
@@ -94,6 +106,7 @@ package final class CallSession {
     if call == calls.count { calls.append(Call()) }
     calls[call].begin(method, isHalfClosed: false, takesMessages: true)
     calls[call].fields = fields
+    openCallCount += 1
     return call
   }
 
@@ -107,6 +120,7 @@ package final class CallSession {
   ) {
     calls[call].begin(method, isHalfClosed: true, takesMessages: takesMessages)
     calls[call].take(&request)
+    openCallCount += 1
     enqueue(call)
   }
 
@@ -172,19 +186,15 @@ package final class CallSession {
   }
 
   func reset(_ stream: UInt32, _ code: ResetCode) {
-    streams.end(stream)
+    endStream(stream)
     control.appendFrame(.reset, count: 4, stream: stream)
     control.appendNumber(code.rawValue)
-    wakeStalled()
     announceOutput()
   }
 
   /// Frees a call's place. Its stream must have ended.
   func release(_ call: Int) {
-    if calls[call].isQueued {
-      unsent.removeAll { $0 == call }
-      stalled.removeAll { $0 == call }
-    }
+    openCallCount -= 1
     calls[call].end(keepingBytes: Self.bodyBytesKept)
     if call >= reserved { free.append(call) }
   }
@@ -208,7 +218,7 @@ package final class CallSession {
   private func enqueue(_ call: Int) {
     guard !calls[call].isQueued else { return }
     calls[call].isQueued = true
-    unsent.append(call)
+    unsent.append(Queued(call: Int32(call), generation: calls[call].generation))
     announceOutput()
   }
 
@@ -218,15 +228,22 @@ package final class CallSession {
     owner.sessionHasOutput()
   }
 
-  /// The server takes more than before.
+  /// The server has enlarged a flow control window or changed its settings.
   func wakeStalled() {
-    guard !stalled.isEmpty else { return }
     unsent += stalled
     stalled = []
-    announceOutput()
+    if wantsWrite { announceOutput() }
   }
 
-  package var wantsWrite: Bool { !control.isEmpty || !unsent.isEmpty }
+  /// Forgets a stream, which may allow a waiting call to open one.
+  func endStream(_ stream: UInt32) {
+    streams.end(stream)
+    if unopened.count > 0 { announceOutput() }
+  }
+
+  package var wantsWrite: Bool {
+    !control.isEmpty || !unsent.isEmpty || unopened.count > 0 && canOpenStream
+  }
 
   /// Appends what there is to send, up to about ``writeBytes``.
   package func appendOutput(to output: inout [UInt8]) {
@@ -235,12 +252,7 @@ package final class CallSession {
     control.removeAll(keepingCapacity: true)
     var done = 0
     while done < unsent.count, output.count < Self.writeBytes {
-      let call = unsent[done]
-      if write(call, into: &output) {
-        calls[call].isQueued = false
-      } else {
-        stalled.append(call)
-      }
+      write(unsent[done], mayOpen: unopened.count == 0, into: &output)
       done += 1
     }
     if done == unsent.count {
@@ -248,11 +260,28 @@ package final class CallSession {
     } else {
       unsent.removeFirst(done)
     }
+    while canOpenStream, output.count < Self.writeBytes, let next = unopened.popFirst() {
+      write(next, mayOpen: true, into: &output)
+    }
+  }
+
+  /// Writes a queued call, or moves it to the queue in which it has to wait.
+  private func write(_ queued: Queued, mayOpen: Bool, into output: inout [UInt8]) {
+    let call = Int(queued.call)
+    guard calls[call].generation == queued.generation else { return }
+    if calls[call].stream == 0 {
+      guard mayOpen, canOpenStream else { return unopened.append(queued) }
+      open(call, into: &output)
+    }
+    if writeBody(call, into: &output) {
+      calls[call].isQueued = false
+    } else {
+      stalled.append(queued)
+    }
   }
 
   /// Writes as much of a call as the server takes now; false if something is left.
-  private func write(_ call: Int, into output: inout [UInt8]) -> Bool {
-    if calls[call].stream == 0, !open(call, into: &output) { return false }
+  private func writeBody(_ call: Int, into output: inout [UInt8]) -> Bool {
     let stream = calls[call].stream
     let total = calls[call].body.count
     while calls[call].sent < total {
@@ -275,8 +304,7 @@ package final class CallSession {
     return true
   }
 
-  private func open(_ call: Int, into output: inout [UInt8]) -> Bool {
-    guard streams.openCount < streamsMax else { return false }
+  private func open(_ call: Int, into output: inout [UInt8]) {
     let id = streams.begin(call)
     if streams.isNearlyUsedUp { isDraining = true }
     calls[call].stream = id
@@ -290,6 +318,5 @@ package final class CallSession {
     } else {
       output.splitHeaders(at: start, stream: id)
     }
-    return true
   }
 }

@@ -3,14 +3,14 @@
 import EtcdAPI
 
 extension EtcdClient {
-  /// Follows the changes of a key. See ``watch(_:from:returnsPrevious:)-(Keys,_,_)``.
+  /// Watches one key. See ``watch(_:from:returnsPrevious:)-(Keys,_,_)``.
   public func watch(
     _ key: some BytesConvertible, from revision: Int64? = nil, returnsPrevious: Bool = false
   ) -> Watch {
     watch(.key(key), from: revision, returnsPrevious: returnsPrevious)
   }
 
-  /// Follows the changes of keys.
+  /// Watches a range of keys.
   ///
   /// ```swift
   /// for try await change in client.watch(.prefix("services/")) {
@@ -21,19 +21,18 @@ extension EtcdClient {
   /// }
   /// ```
   ///
-  /// The watch begins when it is iterated, and every iteration is one of its own. When a connection
-  /// or a member is lost, it goes on behind the last change that it has delivered, at another
-  /// member if need be: no change is left out, none comes twice. A reader that is slow makes the
-  /// member wait.
+  /// Each iteration of the sequence starts a separate watch. If the connection is lost, or the
+  /// member hangs or is cut off, the watch resumes at another member after the last change it
+  /// delivered. No change is skipped or repeated. A slow reader causes backpressure on the server.
   ///
-  /// The sequence has no regular end. It throws ``EtcdClientError/Reason/compacted`` if changes
-  /// that it has to deliver are no longer kept, and code ``EtcdClientError/Code/cancelled`` when
-  /// the reading task is cancelled.
+  /// The sequence never ends normally. It throws ``EtcdClientError/Reason/compacted`` if the
+  /// changes to be delivered were compacted, and code ``EtcdClientError/Code/cancelled`` if the
+  /// reading task is cancelled.
   ///
   /// - Parameters:
-  ///   - revision: the first revision whose changes are wanted, mostly the one behind a read; nil
-  ///     begins now.
-  ///   - returnsPrevious: whether changes have the key as it was before.
+  ///   - revision: The first revision to deliver, usually one more than that of a read; nil starts
+  ///     at the current revision.
+  ///   - returnsPrevious: Whether each change includes the previous key-value pair.
   public func watch(
     _ keys: Keys, from revision: Int64? = nil, returnsPrevious: Bool = false
   ) -> Watch {
@@ -48,20 +47,20 @@ extension EtcdClient {
     return Watch(client: self, request: request)
   }
 
-  /// The changes of keys, without an end.
+  /// An endless sequence of changes to keys.
   public struct Watch: AsyncSequence, Sendable {
-    /// One change at a time.
+    /// A single change.
     public typealias Element = Change
-    /// What ends a watch.
+    /// The error that ends a watch.
     public typealias Failure = EtcdClientError
 
     fileprivate let client: EtcdClient
     fileprivate let request: Etcdserverpb_WatchCreateRequest
 
-    /// Begins a watch.
+    /// Starts a watch.
     public func makeAsyncIterator() -> Iterator { Iterator(self) }
 
-    /// A running watch. It ends when this is gone.
+    /// A running watch. It is cancelled when the iterator is released.
     public struct Iterator: AsyncIteratorProtocol {
       private let stream: Result<WatchStream, EtcdClientError>
       private var changes: ArraySlice<Mvccpb_Event> = []
@@ -86,26 +85,26 @@ extension EtcdClient {
 
   /// One change of one key.
   public struct Change: Hashable, Sendable {
-    /// What can happen to a key.
+    /// The kinds of change.
     public enum Kind: Sendable {
-      /// It was created or has got a value.
+      /// The key was created or updated.
       case put
-      /// It was deleted, or its lease has ended.
+      /// The key was deleted, directly or with its lease.
       case delete
     }
 
-    /// What has happened to the key.
+    /// The kind of change.
     public let kind: Kind
-    /// The key as it is now. Of a deletion, key and `modRevision` alone mean something.
+    /// The key-value pair after the change. For a deletion, only `key` and `modRevision` are set.
     public let entry: KeyValue
-    /// The key as it was before, if that was asked for and is still kept.
+    /// The previous key-value pair, if it was requested and has not been compacted.
     public let previous: KeyValue?
 
-    /// Whose change it is.
+    /// The key that changed.
     public var key: Bytes { entry.key }
-    /// Empty for a deletion.
+    /// The new value. It is empty for a deletion.
     public var value: Bytes { entry.value }
-    /// The store's revision that made the change. Changes made in one step have the same.
+    /// The revision of the change. All changes of one transaction have the same revision.
     public var revision: Int64 { entry.modRevision }
 
     init(_ event: Mvccpb_Event) {
@@ -129,7 +128,7 @@ extension EtcdClientError {
     if let error = known.first(where: { $0.message == text }) {
       self.init(error)
     } else {
-      self.init(.unknown, text.isEmpty ? "the member has ended the watch" : text)
+      self.init(.unknown, text.isEmpty ? "the server cancelled the watch" : text)
     }
   }
 }

@@ -38,7 +38,7 @@ enum ElectCommand {
     try await HeldKey.during(
       election, value: call.positionals[1], ttl: sessionTTL, lost: lost, session
     ) { held async throws(CommandFailure) in
-      _ = try await held.show()
+      _ = try await held.show(lost: lost)
       try await held.waitForSignal(lost: lost)
     }
   }

@@ -110,7 +110,8 @@ enum LeaseCommand {
     if call.flags.bool("once") {
       let response = try await reporting(code: CommandFailure.Code.badConnection) {
         () async throws(EtcdClientError) in
-        try await session.client.leaseKeepAliveOnce(id: id)
+        try await session.client.leaseKeepAliveOnce(
+          id: id, CallOptions(timeout: .never, isPersistent: true))
       }
       return try show(response, session)
     }

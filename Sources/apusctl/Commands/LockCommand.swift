@@ -13,9 +13,14 @@ enum LockCommand {
       Without a command, the lock is held until SIGINT or SIGTERM. A command runs with ETCD_LOCK_KEY
       and ETCD_LOCK_REV in its environment, and lock exits with the command's exit code. Insert '--'
       before a command with flags: lock <lockname> -- <command> -x.
+
+      If the lock's lease is revoked or cannot be renewed, the command and its child processes
+      receive SIGTERM, then SIGKILL before the lease can expire, and lock exits with code 1.
       """,
     group: .concurrency,
     flags: [FlagSpec("ttl", .int64, "10", "timeout for session")], action: run)
+
+  private static let expired = "session expired"
 
   @Sendable
   private static func run(_ call: Invocation) async throws(CommandFailure) {
@@ -27,20 +32,21 @@ enum LockCommand {
     try await HeldKey.during(
       name, ttl: call.flags.int64("ttl"), lost: "mutex: session is expired", session
     ) { held async throws(CommandFailure) in
-      guard command.isEmpty else { return try execute(command, held.key) }
-      guard try await held.show() else {
+      guard command.isEmpty else { return try execute(command, held) }
+      guard try await held.show(lost: expired) else {
         throw CommandFailure(CommandFailure.Code.error, "lock lost on init")
       }
-      try await held.waitForSignal(lost: "session expired")
+      try await held.waitForSignal(lost: expired)
     }
   }
 
   /// As in etcdctl, variables of these names that are there already win: those of an outer lock.
-  private static func execute(_ command: [String], _ lock: OwnedKey) throws(CommandFailure) {
+  private static func execute(_ command: [String], _ held: HeldKey) throws(CommandFailure) {
+    let lock = held.key
     let variables = [
       "ETCD_LOCK_KEY=" + RawText.string(lock.key), "ETCD_LOCK_REV=\(lock.revision)",
     ]
-    let end = Subprocess.run(command, variables: variables, replacesInherited: false)
+    let end = try held.run(command, variables: variables, lost: expired)
     guard let reason = end.failure else { return }
     throw CommandFailure(end.exitCode, reason)
   }

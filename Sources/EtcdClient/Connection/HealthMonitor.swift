@@ -1,0 +1,150 @@
+// Detects members that hang or are cut off from their peers, and moves calls away from them.
+
+import ApusActors
+import ApusBase
+import ApusHTTP
+import EtcdAPI
+import FoundationEssentials
+import Logging
+
+/// What the probes have shown about one member.
+struct MemberHealth {
+  /// When the member began to fail its probes; nil while it counts as healthy.
+  fileprivate var suspectSince: Instant?
+  /// When the member last changed from suspect to healthy.
+  fileprivate var recoveredAt = Instant.zero
+  fileprivate var lastSuccess = Instant.zero
+  fileprivate var lastProbe = Instant.zero
+  /// The connection of the probe that is in flight.
+  fileprivate weak var probed: Transport?
+  fileprivate var fastestProbe: Duration?
+
+  var isSuspect: Bool { suspectSince != nil }
+}
+
+/// Probes members with linearizable reads. Loop thread only.
+///
+/// HTTP/2 pings cannot do this job: etcd allows one every 5 s, and a member that is cut off from
+/// its peers still answers them. A linearizable read succeeds only if the member runs, reaches a
+/// quorum and applies entries.
+///
+/// A member is probed only while a call to it is slow or long-lived, or after one got no response.
+/// A member that fails is *suspect*, and receives new calls only if all members are. Its calls are
+/// moved only once another member has passed a probe, so an election or a slow network, which
+/// affect all members, interrupt nothing.
+final class HealthMonitor {
+  /// After this long, a suspect member no longer causes a probe of all members with every tick.
+  private static let searchTime: Duration = .seconds(5)
+  /// After an election the members recover at slightly different moments.
+  private static let recoveryGrace: Duration = .milliseconds(100)
+  /// The key that `etcdctl endpoint health` reads.
+  private static let probe = Etcdserverpb_RangeRequest(counting: Data("health".utf8)).payload
+
+  private unowned let pool: ChannelPool
+  private let interval: Duration
+  private var timer: LoopTimer?
+  private var hasNewCalls = false
+
+  init(pool: ChannelPool, interval: Duration) {
+    self.pool = pool
+    self.interval = min(max(interval, .milliseconds(100)), .seconds(3600))
+  }
+
+  private var tickTime: Duration { interval / 4 }
+
+  /// Starts the monitor, which stops by itself when the client is idle.
+  func noteCall() {
+    hasNewCalls = true
+    guard timer == nil else { return }
+    timer = LoopTimer(loop: pool.loop) { [weak self] in self?.tick() }
+    timer?.schedule(after: tickTime, every: tickTime)
+  }
+
+  func stop() { timer.take()?.cancel() }
+
+  private func tick() {
+    let now = Instant.now
+    let members = pool.members
+    for member in members {
+      member.connectIfIdle()
+      if member.lastError != nil || isOverdue(member.health, now) { didFail(member) }
+    }
+    let doubtful = members.filter { isInDoubt($0, now) }
+    let stranded = doubtful.compactMap(\.health.suspectSince).max()
+    let isSearching = stranded.map { now - $0 < Self.searchTime } ?? false
+    let isActive = hasNewCalls || !doubtful.isEmpty
+    for member in members {
+      // Half a tick of tolerance, because ticks are not exact.
+      let isDue = isSearching || now - member.health.lastProbe > interval - tickTime / 2
+      let isWanted =
+        stranded != nil || isActive && member.health.isSuspect
+        || doubtful.contains { $0 === member }
+      if isDue, isWanted { sendProbe(to: member) }
+    }
+    hasNewCalls = false
+    if !isActive, members.allSatisfy({ $0.health.probed == nil }) { stop() }
+  }
+
+  private func isInDoubt(_ member: MemberLink, _ now: Instant) -> Bool {
+    member.transports.contains { transport in
+      transport.hasCall(startedBefore: now - tickTime)
+        || transport.lastUnanswered > member.health.lastProbe && !member.health.isSuspect
+    }
+  }
+
+  private func isOverdue(_ health: MemberHealth, _ now: Instant) -> Bool {
+    guard let transport = health.probed else { return false }
+    // While data arrives and no later call has overtaken the probe, it is queued behind that data.
+    if now - transport.lastRead < tickTime, transport.newestAnswered < health.lastProbe {
+      return false
+    }
+    return now - health.lastProbe > tickTime * 2.5 + (health.fastestProbe ?? .zero) * 2
+  }
+
+  private func sendProbe(to member: MemberLink) {
+    guard member.health.probed == nil, let transport = member.transport else { return }
+    let call = transport.startCall(
+      .range, kind: .probe, metadata: [.requiresLeader] + pool.tokens.fields)
+    member.health.probed = transport
+    member.health.lastProbe = call.started
+    call.onEnd = { [weak self] status in
+      member.health.probed = nil
+      // Any other error, such as "permission denied", comes from a working member.
+      if status.isTransient || status.message == EtcdError.learnerUnsupported.message {
+        self?.didFail(member)
+      } else {
+        self?.didPass(member)
+      }
+    }
+    call.send(Self.probe)
+    call.halfClose()
+  }
+
+  private func didPass(_ member: MemberLink) {
+    let now = Instant.now
+    let latency = now - member.health.lastProbe
+    member.health.fastestProbe = min(member.health.fastestProbe ?? latency, latency)
+    member.health.lastSuccess = now
+    guard member.health.suspectSince.take() != nil else { return }
+    member.health.recoveredAt = now
+    log("member passes health checks again", member)
+  }
+
+  private func didFail(_ member: MemberLink) {
+    let now = Instant.now
+    guard let since = member.health.suspectSince else {
+      member.health.suspectSince = now
+      log("member fails health checks; preferring other members", member)
+      return pool.dispatchWaiting()
+    }
+    let hasAlternative = pool.members.contains { other in
+      !other.health.isSuspect && other.transport != nil && other.health.lastSuccess > since
+        && now - other.health.recoveredAt > Self.recoveryGrace
+    }
+    if hasAlternative { member.moveCalls() }
+  }
+
+  private func log(_ message: Logger.Message, _ member: MemberLink) {
+    pool.configuration.logger.info(message, metadata: ["endpoint": "\(member.endpoint)"])
+  }
+}

@@ -1,0 +1,59 @@
+// The connections to one member.
+
+/// The connections to one endpoint, and the health of the member behind it. Loop thread only.
+///
+/// One connection is enough unless the server limits the concurrent streams of a connection. Then
+/// long-lived streams may use half of the first connection, so that they never block unary calls,
+/// and further connections are opened for the rest.
+final class MemberLink {
+  let endpoint: Endpoint
+  var health = MemberHealth()
+  private let makeChannel: () -> Channel
+  private let primary: Channel
+  private var overflow: [Channel] = []
+
+  init(endpoint: Endpoint, makeChannel: @escaping () -> Channel) {
+    self.endpoint = endpoint
+    self.makeChannel = makeChannel
+    primary = makeChannel()
+  }
+
+  /// The connection for unary calls, if it is ready.
+  var transport: Transport? { primary.readyTransport }
+
+  /// All connections that may carry calls.
+  var transports: [Transport] { primary.transports + overflow.flatMap(\.transports) }
+
+  /// Why the member cannot be reached; nil unless the last connection or attempt has failed.
+  var lastError: String? { primary.lastError }
+
+  func connectIfIdle() { primary.connectIfIdle() }
+
+  /// Returns a connection with room for a long-lived stream, or starts to open one and returns nil.
+  func transportForStream() -> Transport? {
+    guard let transport else { return nil }
+    if transport.streamCount < transport.callsMax / 2 { return transport }
+    var unconnected: Channel?
+    for channel in overflow {
+      guard let transport = channel.readyTransport else {
+        unconnected = unconnected ?? channel
+        continue
+      }
+      if transport.streamCount < max(transport.callsMax, 1) { return transport }
+    }
+    if unconnected == nil { overflow.append(makeChannel()) }
+    (unconnected ?? overflow.last)?.connectIfIdle()
+    return nil
+  }
+
+  /// Ends the calls that can continue at another member.
+  func moveCalls() {
+    for transport in transports { transport.moveCalls() }
+  }
+
+  /// Ends all connections and their calls.
+  func close() {
+    primary.close()
+    for channel in overflow { channel.close() }
+  }
+}

@@ -1,0 +1,57 @@
+"""A package that imports EtcdClient together with other libraries. It is resolved and planned, but not compiled."""
+
+import re
+import subprocess
+
+import pytest
+from harness import ROOT
+
+# Names that an application or one of its dependencies may well give to a target.
+COMMON = ["Base", "HTTP", "TLS", "YAML", "Actors", "Observability", "Member", "Simulation", "TestSupport", "CZlib",
+          "COpenSSL", "CLibUV", "CLMDB", "fuzz", "simulate"]
+MANIFEST = """// swift-tools-version: 6.2
+import PackageDescription
+
+let package = Package(
+  name: "server",
+  dependencies: [
+    .package(name: "apus", path: "{root}"),
+    .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.0.0"),
+  ],
+  targets: [
+    .executableTarget(
+      name: "server",
+      dependencies: [
+        .product(name: "EtcdClient", package: "apus"), .product(name: "Hummingbird", package: "hummingbird"),
+      ]),
+    {targets}
+  ])
+"""
+
+
+def plan(package, names):
+    """Plans the build of a package that has targets with these names."""
+    for name in ["server", *names]:
+        (package / "Sources" / name).mkdir(parents=True, exist_ok=True)
+        (package / "Sources" / name / "Code.swift").write_text("import EtcdClient\nimport Hummingbird\n" * (name == "server"))
+    targets = ", ".join(f'.target(name: "{name}")' for name in names)
+    (package / "Package.swift").write_text(MANIFEST.format(root=ROOT, targets=targets))
+    return subprocess.run(["swift", "build", "--print-manifest-job-graph"], cwd=package, capture_output=True, text=True,
+                          timeout=600, check=False)
+
+
+@pytest.mark.long
+def test_a_package_imports_the_client_and_hummingbird(tmp_path):
+    done = plan(tmp_path, COMMON)
+    assert done.returncode == 0, done.stderr[-3000:]
+    assert "EtcdClient" in done.stdout and "Hummingbird" in done.stdout
+    assert not list(tmp_path.glob(".build/*/debug/Modules/*.swiftmodule")), "planning has compiled something"
+
+    # Planning does notice a collision.
+    done = plan(tmp_path, ["EtcdAPI"])
+    assert done.returncode != 0 and "EtcdAPI" in done.stderr, done.stderr[-3000:]
+
+
+def test_importers_inherit_no_exact_version():
+    requirements = re.findall(r'\.package\(\s*url: "[^"]+",\s*([^ ]+)', (ROOT / "Package.swift").read_text())
+    assert requirements and set(requirements) == {"from:"}
