@@ -88,7 +88,7 @@ extension KVStore {
         machine.alarms.alarms.hasNoSpace(of: machine.settings.member), "\(error)")
       retryCommitsAtTick = ticks + 10
     case _ where error.mayPass: retryCommitsAtTick = ticks + 10
-    default: host.failed("\(error)")
+    default: stop(after: error)
     }
   }
 
@@ -120,7 +120,7 @@ extension KVStore {
   }
 
   func reading(_ body: () throws(BackendError) -> Void) {
-    do throws(BackendError) { try body() } catch { host.failed("\(error)") }
+    do throws(BackendError) { try body() } catch { stop(after: error) }
   }
 
   // MARK: - Snapshots out
@@ -196,9 +196,8 @@ extension KVStore {
       machine = try StoreLoader.load(
         backend: backend, settings: machine.settings, lessor: machine.lessor,
         legacyMembership: snapshot.data, term: snapshot.metadata.term,
-        failed: { [host] error in
-          host.failed("\(error)")
-        })
+        failed: machine.kv.store.failed)
+      forgetDamagedValues()
       machine.assume(oldestRelease: oldestRelease)
     } catch {
       host.failed("the received store cannot be used: \(error)")

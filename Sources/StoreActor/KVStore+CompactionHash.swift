@@ -58,7 +58,10 @@ extension KVStore {
     do throws(KVError) {
       _ = try machine.kv.advance(&cursor, records: Self.hashedPerSlice)
     } catch {
-      preconditionFailure("the hash of a compaction cannot fall behind one: \(error)")
+      precondition(error == .damagedValue, "the hash of a compaction cannot fall behind one")
+      // The compaction goes on without a hash, and may well remove the damaged value.
+      compactionHashes.underWay = nil
+      return releaseHashReads()
     }
     compactionHashes.underWay = cursor
     guard let result = cursor.result else { return }

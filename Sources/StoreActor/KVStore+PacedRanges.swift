@@ -63,9 +63,12 @@ extension KVStore {
   func sendSlice(of read: PacedRange) -> Bool {
     // Each slice is two hand-overs between threads; longer ones hold up nobody while nobody else asks.
     let count = read.isPastFirstSlice && !othersAreServed ? 2 : 1
-    machine.kv.run(
-      &read.cursor, visits: count * Self.pacedVisits,
-      bytes: count * EncodedRows.pieceBytes - Self.pacedSpareBytes)
+    let isIntact = readsIntactValues(for: read) {
+      machine.kv.run(
+        &read.cursor, visits: count * Self.pacedVisits,
+        bytes: count * EncodedRows.pieceBytes - Self.pacedSpareBytes)
+    }
+    guard isIntact else { return true }
     let isLast = read.cursor.isDone
     let pieces = read.cursor.takeRows().pieces + (isLast ? [read.ending] : [])
     guard !pieces.isEmpty else { return false }

@@ -36,7 +36,10 @@ extension KVStore {
     switch read {
     case let read as PacedRange: return sendSlice(of: read)
     case let read as LongWrite:
-      machine.kv.run(&read.reply.txn.reads, visits: Self.sliceVisits, bytes: Self.sliceBytes)
+      let isIntact = readsIntactValues(for: read) {
+        machine.kv.run(&read.reply.txn.reads, visits: Self.sliceVisits, bytes: Self.sliceBytes)
+      }
+      guard isIntact else { return true }
       guard read.reply.txn.reads.isDone else { return false }
       answer(read.id, read.reply.encoder.pieces(read.reply.txn.answer))
       return true

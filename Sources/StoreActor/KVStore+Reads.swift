@@ -131,7 +131,7 @@ extension KVStore {
     switch read.kind {
     case .key(let key):
       machine.counts.ranges += 1
-      return Self.read(key, &machine)
+      return try Self.read(key, &machine)
     case .range(let request, let takesPieces):
       machine.counts.ranges += 1
       return try range(request, read, takesPieces: takesPieces)
@@ -187,14 +187,18 @@ extension KVStore {
 
   // Through `inout`, for they would be handed a copy of the whole state.
 
-  private static func read(_ key: ShortKey, _ machine: inout StateMachine<DiskRecords>) -> Bytes {
+  private static func read(_ key: ShortKey, _ machine: inout StateMachine<DiskRecords>)
+    throws(KVError) -> Bytes
+  {
     let (encoder, revision) = (machine.responseEncoder, machine.kv.currentRevision)
     guard let state = key.withBytes({ machine.kv.index.state(at: machine.kv.index.find($0)) })
     else { return encoder.encode(RangeResult(revision: revision)) }
     var response: Bytes = []
+    let damagedReads = machine.kv.store.damagedReads
     machine.kv.store.withParts(at: state.revision) {
       response = encoder.range(of: $0, revision: revision)
     }
+    guard machine.kv.store.damagedReads == damagedReads else { throw .damagedValue }
     return response
   }
 

@@ -122,6 +122,8 @@ public actor KVStore {
   /// Defragmentations to be begun after the compaction under way.
   var waitingDefragments: [UInt64] = []
 
+  var damage = DamageWatch()
+
   var quota: SpaceQuota
   var freeSpace = FreeSpace()
   /// A defragmentation that nobody has asked for is under way.
@@ -268,9 +270,10 @@ public actor KVStore {
 
   /// Sends the answers and events that there are so far.
   private func deliverOutput() {
-    let events = hub.hasOutput ? hub.takeOutput() : []
+    let events = hub.hasOutput ? takeIntactEvents() : []
     // Whoever gets a reply and asks for the status finds there what the reply says.
-    let status = Self.status(&machine, backend, &hub, compactionHashes.taken, quota)
+    var status = Self.status(&machine, backend, &hub, compactionHashes.taken, quota)
+    status.valueDamage = damage.values
     sharedStatus.withLock { $0 = status }
     if !replies.isEmpty {
       host.reply(replies)
@@ -397,6 +400,7 @@ public actor KVStore {
   private func tick() {
     ticks += 1
     reportIsDue = true
+    checkForDamage()
     retryCommits()
     let isWorthIt =
       committing.isEmpty && machine.kv.store.buffers.pendingBytes > Self.earlyCommitBytes

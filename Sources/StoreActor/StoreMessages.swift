@@ -148,6 +148,8 @@ public struct StoreStatus: Sendable {
   public var watch: WatchStatistics
   /// Of the last compactions, oldest first; empty unless they are to be compared.
   public var compactionHashes: [KeyValueHash]
+  /// Nil unless damaged values were found, and are still in the store.
+  public var valueDamage: ValueDamage?
 }
 
 /// Facts for the metrics.

@@ -25,7 +25,7 @@ enum FuzzTargets {
   static var all: [any FuzzTarget.Type] {
     [
       WALTarget.self, PeerStreamTarget.self, HTTP2Target.self, HTTP1Target.self,
-      RequestTarget.self, ConfigurationTarget.self, SnapshotTarget.self,
+      RequestTarget.self, ConfigurationTarget.self, SnapshotTarget.self, StoreTarget.self,
     ]
   }
 }

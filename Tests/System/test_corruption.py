@@ -4,24 +4,22 @@ import json
 import re
 import time
 
-import lmdb
 import pytest
 from harness import Cluster
+from store_files import key_table, sealed
 
 CORRUPT = "etcdserver: corrupt cluster"
 
 
 def damage(member, what=b"precious", becomes=b"pretious"):
-    """Changes bytes of a stored value, as a bad disk would, in a stopped member's store."""
-    file = member.store_tree
-    with (lmdb.open(str(file), subdir=False, max_dbs=16, lock=False) as environment,
-          environment.begin(write=True) as transaction):
-        table = environment.open_db(b"key", transaction, create=False)
-        with transaction.cursor(table) as cursor:
-            for key, value in list(cursor):
-                if what in value:
-                    transaction.put(key, value.replace(what, becomes), db=table)
-                    return
+    """Changes a value in a stopped member's store, checksums included: only its peers can tell."""
+    with key_table(member) as (transaction, table):
+        for key, value in list(transaction.cursor(table)):
+            if what in value:
+                start = value.index(what)
+                record = value[:-8].replace(what, becomes)
+                transaction.put(key, sealed(key, record, value_start=start), db=table)
+                return
     raise AssertionError("there is no such value")
 
 

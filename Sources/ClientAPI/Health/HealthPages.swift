@@ -28,12 +28,16 @@ struct HealthPages {
 
   // MARK: - /health
 
-  /// Alarms, then the leader, then a read that needs a quorum.
+  /// Alarms, then damaged values, then the leader, then a read that needs a quorum.
   func health(_ exchange: HTTPExchange) {
     let excluded = exchange.queryValues(of: "exclude")
     let isSerializable = exchange.queryValues(of: "serializable").first == "true"
     if let alarm = turn.storeStatus.alarms.first(where: { !excluded.contains($0.kind.name) }) {
       return exchange.respond(healthAnswer("ALARM \(alarm.kind.name)"))
+    }
+    // The serializable form is used as a liveness probe, and a restart repairs no value.
+    if !isSerializable, let damage = turn.storeStatus.valueDamage {
+      return exchange.respond(healthAnswer(damage.healthReason))
     }
     if !isSerializable, turn.leader == 0 {
       return exchange.respond(healthAnswer("RAFT NO LEADER"))
@@ -122,7 +126,7 @@ struct HealthPages {
     switch check {
     case .dataCorruption:
       let isCorrupt = turn.storeStatus.alarms.contains { $0.kind == .corrupt }
-      done(isCorrupt ? "alarm activated: CORRUPT" : nil)
+      done(isCorrupt ? "alarm activated: CORRUPT" : turn.storeStatus.valueDamage?.healthReason)
     case .serializableRead, .linearizableRead:
       readOnce(serializable: check == .serializableRead) { error in
         done(error.map { "range error: \($0.message)" })

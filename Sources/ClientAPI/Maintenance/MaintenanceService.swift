@@ -38,6 +38,7 @@ final class MaintenanceService {
         }
         if turn.leader == 0 { $0.errors.append(EtcdError.noLeader.message) }
         $0.errors += store.alarms.map { "memberID:\($0.member) alarm:\($0.kind.name) " }
+        if let damage = store.valueDamage { $0.errors.append(damage.healthReason) }
       })
   }
 

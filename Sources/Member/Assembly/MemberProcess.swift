@@ -40,7 +40,7 @@ final class MemberProcess {
     let initialCluster = InitialClusterSource(configuration: configuration, log: log)
     let loader = StorageLoader(
       configuration: configuration, initialCluster: initialCluster, log: log,
-      failed: { fatal.end("\($0)") })
+      failed: { fatal.end($0) })
     try loader.prepare()
     let storage = try open(loader, security)
     log.info(

@@ -3,6 +3,7 @@ import ApusBase
 public import ApusConfiguration
 public import ApusObservability
 import Glibc
+import StoreActor
 
 /// The process around a member: logging, the exit code, the last words.
 public enum MemberProgram {
@@ -24,9 +25,17 @@ public enum MemberProgram {
       log.fatal("the member cannot start", ("error", reason))
       return 1
     }
+    MappedFaults.onUnguardedFault { FatalExit(log: log).end($0) }
     do {
-      let signal = try MemberProcess(configuration: configuration, log: log).run()
+      let signal =
+        if let reason = DamageStandby.reason {
+          try DamageStandby(configuration: configuration, log: log, reason: reason).run()
+        } else {
+          try MemberProcess(configuration: configuration, log: log).run()
+        }
       return signal == 0 ? 0 : end(bySignal: signal, log)
+    } catch let error as BackendError where error.isDamage && !configuration.forceNewCluster {
+      FatalExit(log: log).end(error)
     } catch {
       log.fatal("the member cannot start", ("error", "\(error)"))
       return 1

@@ -311,6 +311,7 @@ struct StorageLoader {
     isNew: Bool, joins: [PeerMember] = [], oldestRelease: Release? = nil
   ) throws -> MemberStorage {
     log.places = backend.entryPlaces
+    try backend.upgradeFormat(log: self.log)
     try defragmentAtStart(backend)
     let electionTimeout = configuration.electionTimeout
     let lessor = Lessor(
@@ -360,7 +361,8 @@ struct StorageLoader {
     let revision = machine.kv.currentRevision
     let membership = machine.membership
     let isChecked = !isNew && configuration.featureGates.isEnabled(.initialCorruptCheck)
-    let hash = isChecked ? try machine.kv.hashKV(0) : nil
+    // A store with a damaged value has no hash, and reports that once it runs.
+    let hash = isChecked ? try? machine.kv.hashKV(0) : nil
     return MemberStorage(
       member: member, cluster: cluster, log: Handover(log), backend: backend,
       machine: Handover(machine), applied: applied, revision: revision, membership: membership,

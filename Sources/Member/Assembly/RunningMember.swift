@@ -27,6 +27,7 @@ final class RunningMember: SupervisedMember {
   private let log: EtcdLogger
   private let heartbeatInterval: Duration
   private let heap: HeapTrimmer
+  private let damage: DamageMonitor
   private let endedBy = Atomic<Int32>(0)
 
   init(
@@ -49,6 +50,7 @@ final class RunningMember: SupervisedMember {
     log = wiring.log
     heartbeatInterval = wiring.configuration.heartbeatInterval
     heap = HeapTrimmer(executor: wiring.exportThread)
+    damage = DamageMonitor(wiring, raft)
   }
 
   /// The signal that ended the member, 0 if the cluster did.
@@ -80,6 +82,7 @@ final class RunningMember: SupervisedMember {
 
   private func tickStore(_ count: Int) {
     let status = store.status
+    damage.tick(status.valueDamage)
     let kind: ErrandKind? = KVStore.ticksAreBrief(status) ? .brief : nil
     store.inbox.send(.tick, asErrandOf: loop, kind)
     compactor.inbox.send(

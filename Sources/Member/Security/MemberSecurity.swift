@@ -15,7 +15,7 @@ struct MemberSecurity: Sendable {
   /// Reads all files that will be needed, and makes the certificates that are to be made: a mistake
   /// is found before the member has told anybody that it is there.
   /// - Throws: `TLSError` in etcd's words.
-  init(configuration: MemberConfiguration, log: EtcdLogger) throws {
+  init(configuration: MemberConfiguration, log: EtcdLogger, offersHTTP2: Bool = true) throws {
     self.configuration = configuration
     self.log = log
     let clientURLs =
@@ -27,7 +27,7 @@ struct MemberSecurity: Sendable {
       configuration.peerSecurity, "peer", configuration.listenPeerURLs, configuration)
     var clients = Self.serving(configuration.clientSecurity, clientFiles)
     // Whoever is not asked for a protocol speaks HTTP/1.1.
-    clients.protocols = ["h2"]
+    clients.protocols = offersHTTP2 ? ["h2"] : []
     self.clients =
       clientURLs.contains(where: \.usesTLS)
       ? TLSContextSource(.server, clients, selfSigned: clientFiles) : nil

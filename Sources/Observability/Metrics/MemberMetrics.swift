@@ -15,6 +15,7 @@ public struct MemberMetrics: Sendable {
   public let watch: WatchMetrics
   public let lease: LeaseMetrics
   public let space: SpaceMetrics
+  public let damage: DamageMetrics
   public let clients: ClientMetrics
   public let network: NetworkMetrics
   public let grpc: GRPCMetrics
@@ -32,6 +33,7 @@ public struct MemberMetrics: Sendable {
     watch = WatchMetrics(registry)
     lease = LeaseMetrics(registry)
     space = SpaceMetrics(registry)
+    damage = DamageMetrics(registry)
     clients = ClientMetrics(registry)
     network = NetworkMetrics(registry)
     grpc = GRPCMetrics(registry, extensive: extensive)

@@ -49,7 +49,7 @@ final class DefragmentCopy {
     var entry = try lastKey.withBuffer { (raw) throws(BackendError) in try cursor.seek(raw) }
     if !lastKey.isEmpty, entry != nil { entry = try cursor.next() }
     while let (key, value) = entry {
-      try target.putStored(txn, bucket, key, value, append: true)
+      try target.copyStored(txn, bucket, (key, value), from: source.environment)
       budget -= key.count + value.count + 16
       if budget <= 0 {
         lastKey = Bytes(key)
@@ -57,6 +57,7 @@ final class DefragmentCopy {
       }
       entry = try cursor.next()
     }
+    try target.requireCopied(bucket, of: source)
     return budget
   }
 }

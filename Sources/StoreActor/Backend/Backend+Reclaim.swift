@@ -12,7 +12,8 @@ extension Backend {
       do throws(BackendError) {
         if try collectValues(maxBytes: Self.gentleSliceBytes, &state) { return .goesOn }
       } catch {
-        if !error.mayPass { throw error }
+        // Damage to the database itself is reported through `Environment.damage`.
+        if !error.mayPass, !error.isDamage { throw error }
       }
       let progress = state.replaced.reclaim(maxBytes: maxBytes)
       try publish(state)

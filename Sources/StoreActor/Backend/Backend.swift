@@ -18,6 +18,10 @@ public struct BackendOptions: Sendable {
   public var sharesFiles = true
   /// Opens a store that lacks values, for ``Backend/firstUncopiedRevision()``.
   public var isCopy = false
+  /// Opens a store without creating, changing or deleting any file, as on a read-only volume.
+  public var isReadOnly = false
+  /// Of the files that are created. Only tests ask for an older one.
+  var format = StoreFormat.current
 
   public init(mapBytes: Int = 1 << 40, noSync: Bool = false) {
     self.mapBytes = mapBytes
@@ -46,6 +50,7 @@ public final class Backend: Sendable {
   /// Where the WAL reports the positions of large entries; nil if its files are not shared.
   public let entryPlaces: EntryPlaces?
   let values: ValueDirectory
+  let damagedValues = DamagedValues()
   let options: BackendOptions
   let owner: DirectoryLock
 
@@ -74,10 +79,16 @@ public final class Backend: Sendable {
 
   /// Opens the store in `directory` (created with mode 0700 if absent), or creates an empty one.
   ///
-  /// Removes what a crash during defragmentation or a snapshot install left behind.
+  /// Removes what a crash during defragmentation or a snapshot install left behind. Checks the
+  /// structure of all pages first, and reports what it reads to `progress`.
   public static func open(
-    directory: String, options: BackendOptions = BackendOptions()
+    directory: String, options: BackendOptions = BackendOptions(), progress: ReadProgress? = nil
   ) throws(BackendError) -> Backend {
+    if options.isReadOnly {
+      let owner = try DirectoryLock(directory: directory, isShared: true)
+      return try Backend(
+        directory, options, owner, openExisting(directory, options, owner, progress))
+    }
     try FileSystem.makeDirectory(directory)
     let owner = try DirectoryLock(directory: directory)
     try removeTemporaries(directory)
@@ -85,7 +96,7 @@ public final class Backend: Sendable {
     if FileSystem.exists(directory + "/" + StoreFile.data) {
       // The process that put it in place may have ended before its name was durable.
       try FileSystem.syncDirectory(directory)
-      environment = try openExisting(directory, options, owner)
+      environment = try openExisting(directory, options, owner, progress)
     } else {
       environment = try makeTemporary(directory, options, owner)
       try environment.sealAfterBulkLoad(syncEachCommit: !options.noSync)
@@ -94,17 +105,20 @@ public final class Backend: Sendable {
     return try Backend(directory, options, owner, environment)
   }
 
+  /// The same as ``open(directory:options:progress:)``, which checks all pages.
+  public static func openChecked(
+    directory: String, progress: ReadProgress? = nil
+  ) throws(BackendError) -> Backend {
+    try open(directory: directory, progress: progress)
+  }
+
   private static func openExisting(
-    _ directory: String, _ options: BackendOptions, _ owner: DirectoryLock
+    _ directory: String, _ options: BackendOptions, _ owner: DirectoryLock,
+    _ progress: ReadProgress?
   ) throws(BackendError) -> Environment {
-    let path = directory + "/" + StoreFile.data
-    // LMDB would make a new store of it.
-    guard try OwnedFile(path: path, flags: O_RDONLY).byteCount() > 0 else {
-      throw .cutShort(file: path, byteCount: 0, expected: 2 * Int(getpagesize()))
-    }
+    try TableWalk.check(path: directory + "/" + StoreFile.data, progress: progress)
     let environment = try Environment(
-      directory: directory, file: StoreFile.data, mapBytes: options.mapBytes,
-      noSync: options.noSync, owner: owner)
+      directory: directory, isNew: false, options: options, owner: owner)
     do throws(BackendError) { try environment.proveMetas() } catch {
       // On a full disk the next commit does it, which has to find room anyway.
       if !error.mayPass { throw error }
@@ -201,13 +215,11 @@ public final class Backend: Sendable {
     let txn = try environment.beginRead()
     defer { mdb_txn_abort(txn) }
     func number(_ key: Bytes) throws(BackendError) -> UInt64 {
-      var value = MDB_val()
-      let code = key.withUnsafeBytes { raw in
-        withLMDBValue(raw) { mdb_get(txn, environment.table(.meta), &$0, &value) }
+      let value = try key.withBuffer { (key) throws(BackendError) in
+        try environment.get(txn, .meta, key)
       }
-      if code == MDB_NOTFOUND { return 0 }
-      try environment.check(code, "read")
-      guard let number = UInt64(bigEndianBytes: value.buffer) else {
+      guard let value else { return 0 }
+      guard let number = UInt64(bigEndianBytes: value) else {
         let name = String(decoding: key, as: UTF8.self)
         throw .corrupted(file: environment.path, detail: "meta \(name)")
       }
@@ -289,8 +301,7 @@ public final class Backend: Sendable {
   ) throws(BackendError) -> Environment {
     try removeTemporaries(directory)
     return try Environment(
-      directory: directory, file: StoreFile.temporary, mapBytes: options.mapBytes, noSync: true,
-      owner: owner)
+      directory: directory, isNew: true, options: options, owner: owner)
   }
 
   /// Renames the temporary file, which must be durable, over the live one.

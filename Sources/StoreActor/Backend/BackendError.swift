@@ -17,6 +17,8 @@ public enum BackendError: Error, Equatable, Sendable {
   case refused(file: String, operation: String, reason: String)
   /// The content is not what a store wrote.
   case corrupted(file: String, detail: String)
+  /// A later release has written the store.
+  case newerFormat(file: String, format: UInt32)
   /// Records refer to a file that is not there.
   case missing(file: String)
   /// The file ends before pages that it should hold.
@@ -56,6 +58,16 @@ extension BackendError {
     FileFailure(errno: code) == .noRoom
       ? .diskFull(file: path, errno: code)
       : .ioFailure(file: path, operation: operation, errno: code)
+  }
+
+  /// A read error, or a file that has shrunk while it was open.
+  static func unreadable(file: String, offset: Int) -> BackendError {
+    .corrupted(file: file, detail: "the bytes at offset \(offset) cannot be read")
+  }
+
+  /// Whether the store's files have other content than was written, which no restart will change.
+  public var isDamage: Bool {
+    if case .corrupted = self { true } else { false }
   }
 
   /// Whether a commit that ended so has left everything as it was, and may succeed later.
@@ -101,7 +113,11 @@ extension BackendError: CustomStringConvertible {
       "\(file) is missing, and values of the store with it. Put it back, or replace this member's data "
         + "from a snapshot or rejoin it"
     case .corrupted(let file, let detail):
-      "\(file) is damaged (\(detail)); replace this member's data from a snapshot or rejoin it"
+      "\(file) is damaged (\(detail)). If other members are intact, replace this one (member remove, "
+        + "member add); otherwise restore a backup, or save what is readable with apusutl salvage"
+    case .newerFormat(let file, let format):
+      "\(file) has store format \(format), and this release reads formats up to "
+        + "\(StoreFormat.current.rawValue); start the release that wrote it"
     case .unusable(let file):
       "\(file) accepts no more writes since an earlier write failed; restart this member"
     case .badKey(let bucket, let byteCount):

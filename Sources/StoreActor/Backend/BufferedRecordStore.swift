@@ -17,6 +17,8 @@ public final class BufferedRecordStore {
   /// Most records that are read are in the file: these two tell without a look at the buffers.
   @exclusivity(unchecked) private var firstBuffered: Revision?
   @exclusivity(unchecked) private var hasRemovals = false
+  /// See ``RecordStore/damagedReads``.
+  @exclusivity(unchecked) var damagedReads = 0
 
   public init(backend: Backend) throws(BackendError) {
     self.backend = backend
@@ -129,6 +131,18 @@ public final class BufferedRecordStore {
     return try view.parts(at: revision).map(body)
   }
 
+  /// The record at `revision` with or without its value, which may be damaged.
+  func fields(at revision: Revision) throws(BackendError) -> Bytes? {
+    if hasRemovals, isRemoved(revision) { return nil }
+    if let firstBuffered, revision >= firstBuffered { return try record(at: revision) }
+    return try view.fields(at: revision)
+  }
+
+  /// The error for a record that the key index knows and the file does not have.
+  func missing(_ revision: Revision) -> BackendError {
+    view.environment.damaged("the record of revision \(revision.main) is missing")
+  }
+
   func prefetch(_ revisions: [Revision]) { view.prefetch(revisions) }
 
   func prefetch(behind position: Int, of revisions: UnsafeBufferPointer<Revision>) {
@@ -136,8 +150,11 @@ public final class BufferedRecordStore {
   }
 
   /// Visits records from `first` on, in order of revision, until `body` returns false.
+  ///
+  /// - Parameter damagedValue: see ``ReadView/scanRecords(from:reading:damagedValue:_:)``.
   public func scan(
     from first: Revision = Revision(main: 0), reading part: RecordPart = .whole,
+    damagedValue: ((Revision) -> Void)? = nil,
     _ body: (_ revision: Revision, _ isTombstone: Bool, _ record: UnsafeRawBufferPointer) -> Bool
   ) throws(BackendError) {
     let mayHide = hasRemovals
@@ -145,7 +162,8 @@ public final class BufferedRecordStore {
     // The view may already show what a buffer holds, when it was renewed before `didCommit`.
     let buffered = firstBuffered
     var goesOn = true
-    try view.scanRecords(from: first, reading: part) { revision, isTombstone, record in
+    try view.scanRecords(from: first, reading: part, damagedValue: damagedValue) {
+      revision, isTombstone, record in
       if let buffered, revision >= buffered { return false }
       if mayHide, isRemoved(revision) { return true }
       goesOn = body(revision, isTombstone, record)

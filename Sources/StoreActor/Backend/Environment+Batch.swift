@@ -38,7 +38,7 @@ extension Environment {
       }
       let isNewest = last.map { $0 < revision } ?? true
       if !isNewest, let old = try TableCursor(self, txn, .key).find(key) {
-        usage.remove(old.value, isMoved: true)
+        usage.remove(unverifiedPayload(of: old), isMoved: true)
       }
       try putStored(txn, .key, key, value, append: isNewest)
       usage.add(value, at: revision)
@@ -48,7 +48,8 @@ extension Environment {
       let ordinary = UnsafeRawBufferPointer(rebasing: key[..<RevisionKey.byteCount])
       let cursor = try TableCursor(self, txn, .key)
       guard let old = try cursor.find(ordinary) else { return try deleteStored(txn, .key, key) }
-      usage.remove(old.value, isMoved: false)
+      usage.remove(unverifiedPayload(of: old), isMoved: false)
+      try uncount(old, in: .key)
       try cursor.delete()
     }
   }
@@ -91,25 +92,7 @@ extension Environment {
     }
   }
 
-  func putStored(
-    _ txn: OpaquePointer, _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer,
-    _ value: UnsafeRawBufferPointer, append: Bool = false
-  ) throws(BackendError) {
-    var key = MDB_val(key)
-    var value = MDB_val(value)
-    try check(
-      mdb_put(txn, table(bucket), &key, &value, append ? UInt32(MDB_APPEND) : 0), "write")
-  }
-
-  private func deleteStored(
-    _ txn: OpaquePointer, _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer
-  ) throws(BackendError) {
-    var key = MDB_val(key)
-    let code = mdb_del(txn, table(bucket), &key, nil)
-    if code != MDB_NOTFOUND { try check(code, "delete") }
-  }
-
-  private func putNumber(
+  func putNumber(
     _ txn: OpaquePointer, _ key: Bytes, _ number: UInt64
   ) throws(BackendError) {
     let value = number.bigEndianBytes

@@ -9,7 +9,11 @@ extension Environment {
   /// After an error nothing that the last durable state needs was overwritten: pages that this commit
   /// has set free are used again two commits later at the earliest, and `proveMetas` comes before.
   func commit(_ txn: OpaquePointer) throws(BackendError) {
-    let code = mdb_txn_commit(txn)
+    do throws(BackendError) { try writeSummary(txn) } catch {
+      mdb_txn_abort(txn)
+      throw error
+    }
+    let code = apus_guarded_commit(MappedFaults.slot, txn)
     guard code == 0 else { throw commitFailure(code) }
     guard syncsEachCommit else { return }
     hasProvenMetas.store(false, ordering: .relaxed)
@@ -19,6 +23,7 @@ extension Environment {
 
   /// Makes everything durable and returns to syncing each commit (if `syncEachCommit`).
   func sealAfterBulkLoad(syncEachCommit: Bool) throws(BackendError) {
+    try keepOlderReleasesOut()
     try sync()
     if syncEachCommit { try check(mdb_env_set_flags(handle, UInt32(MDB_NOSYNC), 0), "set flags") }
   }

@@ -13,6 +13,7 @@ extension Environment {
     case MDB_MAP_FULL: .mapFull(file: path, mapBytes: mapBytes)
     // What LMDB says of a write that ended early, too.
     case EIO: .system(path, operation, reasonOfShortWrite() ?? EIO)
+    case _ where Self.isDamage(code): damaged("\(operation): \(Self.text(of: code))")
     default: Self.failure(code, operation, path)
     }
   }
@@ -55,13 +56,24 @@ extension Environment {
   }
 
   static func failure(_ code: Int32, _ operation: String, _ path: String) -> BackendError {
-    let text = mdb_strerror(code).map { String(cString: $0) } ?? "error \(code)"
     switch code {
-    case 1...: return .system(path, operation, code)
-    case MDB_READERS_FULL: return .tooManyReaders(file: path)
-    case MDB_PAGE_NOTFOUND, MDB_CORRUPTED, MDB_INVALID, MDB_VERSION_MISMATCH, MDB_CURSOR_FULL:
-      return .corrupted(file: path, detail: "\(operation): \(text)")
-    default: return .refused(file: path, operation: operation, reason: text)
+    case 1...: .system(path, operation, code)
+    case MDB_READERS_FULL: .tooManyReaders(file: path)
+    case _ where isDamage(code): .corrupted(file: path, detail: "\(operation): \(text(of: code))")
+    default: .refused(file: path, operation: operation, reason: text(of: code))
     }
+  }
+
+  /// An append finds its key in use (MDB_KEYEXIST) only where keys are out of order.
+  private static func isDamage(_ code: Int32) -> Bool {
+    [
+      APUS_FAULT, MDB_PAGE_NOTFOUND, MDB_CORRUPTED, MDB_INVALID, MDB_VERSION_MISMATCH,
+      MDB_CURSOR_FULL, MDB_PAGE_FULL, MDB_INCOMPATIBLE, MDB_BAD_TXN, MDB_KEYEXIST,
+    ].contains(code)
+  }
+
+  private static func text(of code: Int32) -> String {
+    guard code != APUS_FAULT else { return "a page is invalid or cannot be read" }
+    return mdb_strerror(code).map { String(cString: $0) } ?? "error \(code)"
   }
 }

@@ -16,9 +16,14 @@ final class Environment: Sendable {
   let path: String
   let mapBytes: Int
   let pageBytes: Int
+  let format: StoreFormat
   /// Keeps the directory ours as long as any file of it is open.
   private let owner: DirectoryLock
-  private let readers: ReaderTable
+  /// Nil for a file that is opened read-only.
+  private let readers: ReaderTable?
+  /// As of the write transaction under way. LMDB admits one writer at a time.
+  nonisolated(unsafe) var writtenSummary = StoreSummary()
+  private let firstDamage = Mutex<BackendError?>(nil)
   /// Whether the disk is known to have the meta pages as they can be read.
   let hasProvenMetas: Atomic<Bool>
   /// The last transaction that did more to the `key` table than to append. Set before its commit.
@@ -29,17 +34,28 @@ final class Environment: Sendable {
   /// LMDB takes 64 bytes per reader and a header; a larger file only admits more readers.
   private static let lockFileBytes = 64 * Int(readersMax) + 4_096
 
-  /// Opens or creates `directory/file`. If the kernel refuses a map of `mapBytes`, tries halves.
+  /// Opens the store's file, which has passed ``TableWalk/check(path:progress:)``, or creates the
+  /// temporary one. If the kernel refuses a map of `options.mapBytes`, tries halves.
   init(
-    directory: String, file: String, mapBytes: Int, noSync: Bool, owner: DirectoryLock
+    directory: String, isNew: Bool, options: BackendOptions, owner: DirectoryLock
   ) throws(BackendError) {
     let path = directory + "/" + StoreFile.data
-    readers = try ReaderTable(
-      path: directory + "/" + file + "-lock", byteCount: Self.lockFileBytes)
-    var room = max(mapBytes, Self.mapBytesMin)
+    let file = directory + "/" + (isNew ? StoreFile.temporary : StoreFile.data)
+    let noSync = isNew || options.noSync
+    // LMDB would write its meta pages through a descriptor of their own, to which Linux reports an old
+    // error of the other once more (errseq_t); `write` syncs them instead.
+    var flags = MDB_NOSUBDIR | MDB_NOTLS | MDB_NOMETASYNC | (noSync ? MDB_NOSYNC : 0)
+    if options.isReadOnly {
+      // The directory's lock keeps writers away, so LMDB's own is not needed.
+      flags |= MDB_RDONLY | MDB_NOLOCK
+      readers = nil
+    } else {
+      readers = try ReaderTable(path: file + "-lock", byteCount: Self.lockFileBytes)
+    }
+    var room = max(options.mapBytes, Self.mapBytesMin)
     while true {
       do {
-        handle = try Self.openHandle(directory + "/" + file, path, room, noSync)
+        handle = try Self.openHandle(file, path, room, flags)
         break
       } catch .ioFailure(_, _, let code)
         where (code == ENOMEM || code == EINVAL) && room / 2 >= Self.mapBytesMin
@@ -49,10 +65,9 @@ final class Environment: Sendable {
     }
     self.path = path
     self.owner = owner
-    hasProvenMetas = Atomic(noSync)
+    hasProvenMetas = Atomic(noSync || options.isReadOnly)
     do {
-      try Self.requireWholeFile(handle, path)
-      tables = try Self.openTables(handle, path)
+      (tables, format) = try Self.openTables(handle, path, creating: isNew ? options.format : nil)
     } catch {
       mdb_env_close(handle)
       throw error
@@ -67,11 +82,11 @@ final class Environment: Sendable {
 
   deinit {
     mdb_env_close(handle)
-    readers.remove()
+    readers?.remove()
   }
 
   private static func openHandle(
-    _ file: String, _ path: String, _ mapBytes: Int, _ noSync: Bool
+    _ file: String, _ path: String, _ mapBytes: Int, _ flags: Int32
   ) throws(BackendError) -> OpaquePointer {
     var created: OpaquePointer?
     try check(mdb_env_create(&created), "create environment", path)
@@ -82,9 +97,7 @@ final class Environment: Sendable {
       try check(mdb_env_set_mapsize(handle, mapBytes), "set map size", path)
       try check(mdb_env_set_maxdbs(handle, UInt32(BackendBucket.allCases.count)), "tables", path)
       try check(mdb_env_set_maxreaders(handle, readersMax), "set readers", path)
-      // LMDB would write its meta pages through a descriptor of their own, to which Linux tells an old
-      // error of the other once more (errseq_t); `write` syncs them instead.
-      let flags = MDB_NOSUBDIR | MDB_NOTLS | MDB_NOMETASYNC | (noSync ? MDB_NOSYNC : 0)
+      MappedFaults.catchAssertions(of: handle)
       try check(mdb_env_open(handle, file, UInt32(flags), 0o600), "open", path)
     } catch {
       mdb_env_close(handle)
@@ -93,11 +106,13 @@ final class Environment: Sendable {
     return handle
   }
 
+  /// - Parameter creating: the format of a new file; nil for one that exists.
   private static func openTables(
-    _ handle: OpaquePointer, _ path: String
-  ) throws(BackendError) -> [MDB_dbi] {
+    _ handle: OpaquePointer, _ path: String, creating: StoreFormat?
+  ) throws(BackendError) -> ([MDB_dbi], StoreFormat) {
     var begun: OpaquePointer?
-    try check(mdb_txn_begin(handle, nil, 0, &begun), "begin", path)
+    let flags = UInt32(creating == nil ? MDB_RDONLY : 0)
+    try check(mdb_txn_begin(handle, nil, flags, &begun), "begin", path)
     guard let txn = begun else { throw .corrupted(file: path, detail: "no transaction") }
     var tables: [MDB_dbi] = []
     for bucket in BackendBucket.allCases {
@@ -105,7 +120,7 @@ final class Environment: Sendable {
       let code = bucket.name.withUTF8Buffer {
         mdb_dbi_open(
           txn, UnsafeRawPointer($0.baseAddress!).assumingMemoryBound(to: CChar.self),
-          UInt32(MDB_CREATE), &table)
+          creating == nil ? 0 : UInt32(MDB_CREATE), &table)
       }
       guard code == 0 else {
         mdb_txn_abort(txn)
@@ -113,8 +128,25 @@ final class Environment: Sendable {
       }
       tables.append(table)
     }
+    var summary = MDB_val()
+    let code =
+      creating == .withChecksums ? putSummary(StoreSummary(), txn) : getSummary(&summary, txn)
+    guard code == 0 || code == MDB_NOTFOUND else {
+      mdb_txn_abort(txn)
+      throw failure(code, "open", path)
+    }
     try check(mdb_txn_commit(txn), "commit", path)
-    return tables
+    return (tables, code == 0 ? .withChecksums : .withoutChecksums)
+  }
+
+  /// The first damage to pages or records that any thread has met. Damaged values are no part of it.
+  var damage: BackendError? { firstDamage.withLock { $0 } }
+
+  /// The error for damage to this file, which is remembered.
+  func damaged(_ detail: String) -> BackendError {
+    let error = BackendError.corrupted(file: path, detail: detail)
+    firstDamage.withLock { $0 = $0 ?? error }
+    return error
   }
 
   func table(_ bucket: BackendBucket) -> MDB_dbi { tables[Int(bucket.rawValue)] }
@@ -124,7 +156,7 @@ final class Environment: Sendable {
     of key: UnsafeRawBufferPointer
   ) throws(BackendError) -> (revision: Revision, isTombstone: Bool) {
     guard let parsed = RevisionKey.parse(key) else {
-      throw .corrupted(file: path, detail: "a key of the key table")
+      throw damaged("a key of the key table is not a revision")
     }
     return parsed
   }
@@ -149,6 +181,10 @@ final class Environment: Sendable {
     var txn: OpaquePointer?
     try check(mdb_txn_begin(handle, nil, 0, &txn), "begin")
     guard let txn else { throw .corrupted(file: path, detail: "no transaction") }
+    do throws(BackendError) { writtenSummary = try summary(txn) ?? StoreSummary() } catch {
+      mdb_txn_abort(txn)
+      throw error
+    }
     return txn
   }
 
@@ -193,22 +229,17 @@ final class Environment: Sendable {
     var pages = 2
     for table in [0, 1] + tables {
       var statistics = MDB_stat()
-      try check(mdb_stat(txn, table, &statistics), "statistics")
-      pages += Int(
-        statistics.ms_branch_pages + statistics.ms_leaf_pages + statistics.ms_overflow_pages)
+      try check(apus_guarded_stat(MappedFaults.slot, txn, table, &statistics), "statistics")
+      pages &+= statistics.ms_branch_pages &+ statistics.ms_leaf_pages
+      pages &+= statistics.ms_overflow_pages
     }
-    let allocated = (Int(info.me_last_pgno) + 1) * pageBytes
-    return (allocated, min(pages * pageBytes, allocated))
+    guard (1..<mapBytes / pageBytes).contains(info.me_last_pgno) else {
+      throw damaged("the meta page has an invalid count of pages")
+    }
+    // LMDB's counts have no checksum, and nothing but these sizes depends on them.
+    let allocated = info.me_last_pgno + 1
+    return (allocated * pageBytes, max(0, min(pages, allocated)) * pageBytes)
   }
-}
-
-/// Calls `body` with an LMDB value that borrows `bytes`.
-func withLMDBValue<Result>(_ bytes: UnsafeRawBufferPointer, _ body: (inout MDB_val) -> Result)
-  -> Result
-{
-  var value = MDB_val(
-    mv_size: bytes.count, mv_data: UnsafeMutableRawPointer(mutating: bytes.baseAddress))
-  return body(&value)
 }
 
 extension MDB_val {
@@ -220,7 +251,7 @@ extension MDB_val {
   var buffer: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: mv_data, count: mv_size) }
 }
 
-/// A position in one table, in stored keys.
+/// A position in one table. Keys and values are as they are stored, and are not verified.
 struct TableCursor: ~Copyable {
   private let cursor: OpaquePointer
   private let environment: Environment
@@ -230,7 +261,8 @@ struct TableCursor: ~Copyable {
   {
     var opened: OpaquePointer?
     try environment.check(
-      mdb_cursor_open(txn, environment.table(bucket), &opened), "open cursor")
+      apus_guarded_cursor_open(MappedFaults.slot, txn, environment.table(bucket), &opened),
+      "open cursor")
     guard let opened else { throw .corrupted(file: environment.path, detail: "no cursor") }
     cursor = opened
     self.environment = environment
@@ -262,7 +294,7 @@ struct TableCursor: ~Copyable {
 
   /// Goes on in another read transaction, or in this one once it was renewed.
   func renew(_ txn: OpaquePointer) throws(BackendError) {
-    try environment.check(mdb_cursor_renew(txn, cursor), "renew cursor")
+    try environment.check(apus_guarded_cursor_renew(MappedFaults.slot, txn, cursor), "renew cursor")
   }
 
   /// The first entry at or after `key`; an empty `key` is the table's beginning.
@@ -276,12 +308,14 @@ struct TableCursor: ~Copyable {
   }
 
   /// Removes the entry at which it stands.
-  func delete() throws(BackendError) { try environment.check(mdb_cursor_del(cursor, 0), "delete") }
+  func delete() throws(BackendError) {
+    try environment.check(apus_guarded_cursor_del(MappedFaults.slot, cursor), "delete")
+  }
 
   private func move(_ operation: MDB_cursor_op, _ from: MDB_val) throws(BackendError) -> Entry? {
     var key = from
     var value = MDB_val()
-    let code = mdb_cursor_get(cursor, &key, &value, operation)
+    let code = apus_guarded_cursor_get(MappedFaults.slot, cursor, &key, &value, operation)
     if code == MDB_NOTFOUND { return nil }
     try environment.check(code, "read")
     return (key.buffer, value.buffer)

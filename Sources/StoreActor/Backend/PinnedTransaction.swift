@@ -13,14 +13,17 @@ final class PinnedTransaction {
 
   deinit { mdb_txn_abort(txn) }
 
-  /// Visits what the `key` table holds from `first` on, until `body` returns false.
+  /// Visits what the `key` table holds from `first` on, until `body` returns false. The fields of each
+  /// record are verified; a value within it may be damaged.
   func scanStored(
     from first: Revision, _ body: (Revision, UnsafeRawBufferPointer) throws(BackendError) -> Bool
   ) throws(BackendError) {
     defer { withExtendedLifetime(self) {} }
     let cursor = try TableCursor(environment, txn, .key)
     var entry = try cursor.seek(first)
-    while let (key, stored) = entry, try body(environment.revision(of: key).revision, stored) {
+    while let current = entry {
+      let stored = try environment.record(current, readsValue: false).payload
+      guard try body(environment.revision(of: current.key).revision, stored) else { return }
       entry = try cursor.nextOfMany()
     }
   }

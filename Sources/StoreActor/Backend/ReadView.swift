@@ -87,14 +87,14 @@ public final class ReadView {
     _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer
   ) throws(BackendError) -> UnsafeRawBufferPointer? {
     guard !key.isEmpty else { return nil }
-    guard LongKey.needsLongForm(key) else { return try stored(bucket, key) }
+    guard LongKey.needsLongForm(key) else { return try environment.get(txn, bucket, key) }
     let storedKey = LongKey.storedKey(key)
     let found = try storedKey.withBuffer { (raw) throws(BackendError) in
-      try stored(bucket, raw)
+      try environment.get(txn, bucket, raw)
     }
     guard let found else { return nil }
     guard let (whole, value) = LongKey.split(found), whole.compare(key) == 0 else {
-      throw .corrupted(file: environment.path, detail: "long key in \(bucket.name)")
+      throw environment.damaged("long key in \(bucket.name)")
     }
     return value
   }
@@ -114,24 +114,46 @@ public final class ReadView {
 
   @inline(__always)
   func parts(at revision: Revision) throws(BackendError) -> RecordParts? {
-    var found = cache.record(at: revision)
-    if found == nil { found = try find(revision) }
-    guard let (stored, value) = found else { return nil }
-    guard let value, let record = SeparatedRecord(stored) else { return RecordParts(head: stored) }
-    return record.parts(value: UnsafeRawBufferPointer(start: value, count: record.place.byteCount))
+    if let found = cache.record(at: revision), let parts = verified(found, at: revision) {
+      return parts
+    }
+    return try find(revision)
   }
 
-  private func find(_ revision: Revision) throws(BackendError) -> RecordCache.Found? {
+  /// The kernel may have read the pages from the disk again since the record was found.
+  ///
+  /// - Returns: nil if it is damaged, which a search then reports.
+  @inline(__always)
+  private func verified(_ found: RecordCache.Found, at revision: Revision) -> RecordParts? {
+    var stored = found.stored
+    if environment.format == .withChecksums {
+      let checksum = RecordChecksum(revision)
+      guard checksum.isIntact(stored) else { return nil }
+      stored = checksum.payload(of: stored)
+    }
+    guard let start = found.value, let record = SeparatedRecord(stored) else {
+      return RecordParts(head: stored)
+    }
+    let value = UnsafeRawBufferPointer(start: start, count: record.place.byteCount)
+    return record.place.matches(value) ? record.parts(value: value) : nil
+  }
+
+  private func find(_ revision: Revision) throws(BackendError) -> RecordParts? {
     if lastKey == nil { lastKey = try records.last()?.key.baseAddress }
-    guard let (key, stored) = try search(revision) else { return nil }
-    var found: RecordCache.Found = (stored, nil)
-    if let place = SeparatedRecord(stored)?.place {
-      found.value = try files.value(at: place).baseAddress
+    guard let entry = try search(revision) else { return nil }
+    let parts = try read(.whole, of: entry).get()
+    if let lastKey, let start = entry.key.baseAddress, entry.key.count == RevisionKey.byteCount,
+      abs(start - lastKey) >= environment.pageBytes
+    {
+      cache.insert((entry.value, parts.value.baseAddress), at: revision)
     }
-    if let lastKey, let start = key.baseAddress, abs(start - lastKey) >= environment.pageBytes {
-      cache.insert(found, at: revision)
-    }
-    return found
+    return parts
+  }
+
+  /// The record at `revision` without its value, which may be damaged.
+  func fields(at revision: Revision) throws(BackendError) -> Bytes? {
+    guard let entry = try search(revision) else { return nil }
+    return try fields(of: entry)
   }
 
   func prefetch(_ revisions: [Revision]) { cache.prefetch(revisions) }
@@ -140,16 +162,33 @@ public final class ReadView {
     cache.prefetch(behind: position, of: revisions)
   }
 
+  /// Verifies and reads a record of the `key` table.
+  ///
+  /// - Returns: a failure if only the value is damaged.
+  /// - Throws: for any other damage.
   private func read(
-    _ part: RecordPart, of stored: UnsafeRawBufferPointer, _ joined: inout JoinedRecord
-  ) throws(BackendError) -> UnsafeRawBufferPointer {
-    guard let record = SeparatedRecord(stored) else { return stored }
-    switch part {
-    case .whole: return joined.join(record.parts(value: try files.value(at: record.place)))
-    case .edges, .length:
-      let unread = try files.file(of: record.place).uncheckedValue(at: record.place)
-      return joined.joinEdges(record.parts(value: unread))
+    _ part: RecordPart, of entry: TableCursor.Entry
+  ) throws(BackendError) -> Result<RecordParts, BackendError> {
+    let (stored, isValueDamaged) = try environment.record(entry, readsValue: part == .whole)
+    guard let record = SeparatedRecord(stored) else {
+      guard isValueDamaged else { return .success(RecordParts(head: stored)) }
+      let error = BackendError.corrupted(
+        file: environment.path, detail: "wrong checksum of the value of \(entry.key.recordName)")
+      backend.damagedValues.note(try environment.revision(of: entry.key).revision, error)
+      return part == .whole ? .failure(error) : .success(RecordParts(head: stored))
     }
+    let file = try files.file(of: record.place)
+    let value = try file.uncheckedValue(at: record.place)
+    guard part == .whole, let error = file.damage(of: value, at: record.place) else {
+      return .success(record.parts(value: value))
+    }
+    backend.damagedValues.note(try environment.revision(of: entry.key).revision, error)
+    return .failure(error)
+  }
+
+  private func fields(of entry: TableCursor.Entry) throws(BackendError) -> Bytes {
+    let stored = try environment.record(entry, readsValue: false).payload
+    return SeparatedRecord.fields(ofStored: stored)
   }
 
   private func search(_ revision: Revision) throws(BackendError) -> TableCursor.Entry? {
@@ -166,15 +205,13 @@ public final class ReadView {
     }
   }
 
-  private func stored(
-    _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer
-  ) throws(BackendError) -> UnsafeRawBufferPointer? {
-    var wanted = MDB_val(key)
-    var value = MDB_val()
-    let code = mdb_get(txn, environment.table(bucket), &wanted, &value)
-    if code == MDB_NOTFOUND { return nil }
-    try environment.check(code, "read")
-    return value.buffer
+  /// Throws unless a scan of a whole table has found as many records as were written to it.
+  func requireComplete(_ bucket: BackendBucket, found: Int) throws(BackendError) {
+    guard let written = try environment.summary(txn)?[bucket].count, written != found else {
+      return
+    }
+    throw environment.damaged(
+      "table \(bucket.name) has \(found) records, but \(written) were written")
   }
 
   /// Visits entries with `from <= key < to` in byte order until `body` returns false.
@@ -193,11 +230,14 @@ public final class ReadView {
     var run: [TableCursor.Entry] = []
     var joined = JoinedRecord()
     while let (key, stored) = entry {
-      let value = bucket == .key ? try read(part, of: stored, &joined) : stored
+      let value =
+        bucket == .key
+        ? joined.join(try read(part, of: (key, stored)).get(), reading: part)
+        : try environment.payload(of: (key, stored), in: bucket)
       entry = try cursor.nextOfMany()
       if LongKey.isLongForm(key) {
         guard let whole = LongKey.split(value) else {
-          throw .corrupted(file: environment.path, detail: "long key in \(bucket.name)")
+          throw environment.damaged("long key in \(bucket.name)")
         }
         run.append(whole)
         if let following = entry, Self.sameRun(key, following.key) { continue }
@@ -230,8 +270,11 @@ public final class ReadView {
   /// Visits records of the `key` table from `first` on, in order, until `body` returns false.
   ///
   /// - Parameter part: what `body` will read of a record.
+  /// - Parameter damagedValue: if given, a damaged value does not end the scan. This is called with
+  ///   its revision, and then `body` with the record's other fields.
   public func scanRecords(
     from first: Revision, reading part: RecordPart = .whole,
+    damagedValue: ((Revision) -> Void)? = nil,
     _ body: (_ revision: Revision, _ isTombstone: Bool, _ record: UnsafeRawBufferPointer) -> Bool
   ) throws(BackendError) {
     let cursor = try TableCursor(environment, txn, .key)
@@ -241,7 +284,15 @@ public final class ReadView {
     while let (key, stored) = entry {
       try readAhead?.visit((key, stored))
       let (revision, isTombstone) = try environment.revision(of: key)
-      guard body(revision, isTombstone, try read(part, of: stored, &joined)) else { return }
+      switch try read(part, of: (key, stored)) {
+      case .success(let parts):
+        guard body(revision, isTombstone, joined.join(parts, reading: part)) else { return }
+      case .failure(let error):
+        guard let damagedValue else { throw error }
+        damagedValue(revision)
+        let fields = try fields(of: (key, stored))
+        guard fields.withUnsafeBytes({ body(revision, isTombstone, $0) }) else { return }
+      }
       entry = try cursor.nextOfMany()
     }
   }

@@ -7,7 +7,7 @@ import Glibc
 /// caches several times. A direct-mapped table of 16 MiB, whose pages take memory only once they are used.
 /// ``ReadView`` says for how long a place holds.
 struct RecordCache: ~Copyable {
-  /// What the tree holds, and the value if that lies apart. Its checksum was right.
+  /// What the tree holds, checksums included, and the value if that lies apart.
   typealias Found = (stored: UnsafeRawBufferPointer, value: UnsafeRawPointer?)
 
   private struct Slot {

@@ -11,6 +11,8 @@ struct SnapshotPass {
   private var merger: SnapshotOverrides.Merger?
   /// Where the last step stopped in `bucket`; empty at its beginning.
   private var start: Bytes = []
+  /// Entries of `bucket` that the view has shown so far.
+  private var found = 0
   /// Known once the last bucket is done.
   private(set) var layout: BoltLayout?
 
@@ -49,6 +51,7 @@ struct SnapshotPass {
       var last: Bytes?
       try view.scan(bucket, from: start, reading: part) { (key, value) throws(BackendError) in
         try merger.pass(key, value) { writer.put($0, $1) }
+        found += 1
         budget -= key.count + value.count + 16
         if budget <= 0 { last = Bytes(key) }
         return budget > 0
@@ -59,11 +62,12 @@ struct SnapshotPass {
         self.merger = merger
         return budget
       }
+      try view.requireComplete(bucket, found: found)
     }
     try merger.finish { writer.put($0, $1) }
     writer.endBucket()
     self.merger = nil
-    start = []
+    (start, found) = ([], 0)
     return budget
   }
 }

@@ -124,13 +124,19 @@ enum FileSystem {
 ///
 /// `flock` excludes other processes and a second handle in this one; LMDB needs both.
 final class DirectoryLock: Sendable {
-  private let descriptor: Int32
+  private let descriptor: Int32?
 
-  init(directory: String) throws(BackendError) {
+  /// - Parameter isShared: only excludes a writer, and writes nothing itself.
+  init(directory: String, isShared: Bool = false) throws(BackendError) {
     let path = directory + "/" + StoreFile.owner
-    let opened = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-    guard opened >= 0 else { throw .system(path, "open", errno) }
-    while flock(opened, LOCK_EX | LOCK_NB) != 0 {
+    let opened = open(path, (isShared ? O_RDONLY : O_RDWR | O_CREAT) | O_CLOEXEC, 0o600)
+    guard opened >= 0 else {
+      // Without the file there is no owner.
+      guard isShared, errno == ENOENT else { throw .system(path, "open", errno) }
+      descriptor = nil
+      return
+    }
+    while flock(opened, (isShared ? LOCK_SH : LOCK_EX) | LOCK_NB) != 0 {
       let code = errno
       if code == EINTR { continue }
       let pid = code == EWOULDBLOCK ? Self.ownerPID(opened) : nil
@@ -139,13 +145,14 @@ final class DirectoryLock: Sendable {
         ? .directoryInUse(directory: directory, ownerPID: pid) : .system(path, "flock", code)
     }
     descriptor = opened
+    guard !isShared else { return }
     let text = Bytes("\(getpid())\n".utf8)
     // Only informs a second process: the lock itself does not depend on this write.
     _ = ftruncate(opened, 0)
     _ = text.withUnsafeBytes { pwrite(opened, $0.baseAddress, $0.count, 0) }
   }
 
-  deinit { close(descriptor) }
+  deinit { if let descriptor { close(descriptor) } }
 
   private static func ownerPID(_ descriptor: Int32) -> Int32? {
     var text = Bytes(repeating: 0, count: 16)

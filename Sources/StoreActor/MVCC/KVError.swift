@@ -20,4 +20,7 @@ public enum KVError: Error, Equatable, Sendable {
   case duplicateKey
   /// The sort order or target of a range is not a known number.
   case invalidSortOption
+  /// The response needs a value that is damaged on this member. Unlike the other cases this is not an
+  /// error of etcd, and a write that ends with it has been applied.
+  case damagedValue
 }

@@ -76,7 +76,7 @@ extension KeyValueMachine {
       // A compaction keeps a tombstone at its own limit, which counts as something kept.
       let last = Revision(main: cursor.revision, sub: .max)
       var keepsTombstone = false
-      store.forEachRecord(from: Revision(main: cursor.revision), through: last) {
+      store.forEachRecord(from: Revision(main: cursor.revision), through: last, reading: .length) {
         _, isTombstone, _ in
         keepsTombstone = keepsTombstone || isTombstone
         return !keepsTombstone
@@ -89,13 +89,14 @@ extension KeyValueMachine {
   /// Hashes on for about `records` records; a long one counts once more for each 2 KiB. Starts over if the store was compacted meanwhile.
   ///
   /// - Returns: whether the hash is complete.
-  /// - Throws: `compacted` when compaction has passed the revision.
+  /// - Throws: `compacted` when compaction has passed the revision; `damagedValue`.
   public func advance(_ cursor: inout HashCursor, records: Int) throws(KVError) -> Bool {
     if cursor.compactRevision != compactRevision, !cursor.isOfCompaction {
       if cursor.revision < compactRevision { throw .compacted }
       cursor = startedHash(cursor.revision)
     }
     guard let first = cursor.next else { return true }
+    let damagedReads = store.damagedReads
     var crc = cursor.crc
     var left = records
     var next: Revision?
@@ -111,6 +112,7 @@ extension KeyValueMachine {
       }
       return true
     }
+    guard store.damagedReads == damagedReads else { throw .damagedValue }
     cursor.crc = crc
     cursor.next = next
     return next == nil

@@ -9,7 +9,7 @@ extension KeyValueMachine {
   ///     one revision is read.
   ///   - bytesMax: likewise, for the size of the records.
   ///   - matches: whether anybody wants changes of this key; the buffer is valid only in the call.
-  ///   - changes: where matching changes are appended.
+  ///   - changes: where matching changes are appended. One with a damaged value has no key-value.
   /// - Returns: the revision to go on with; `currentRevision + 1` when all has been read.
   /// - Throws: `compacted` when `first` is below the compact revision.
   public func changes(
@@ -22,6 +22,7 @@ extension KeyValueMachine {
     var main: Int64 = 0
     var next = currentRevision + 1
     var found: [Change] = []
+    var damagedReads = store.damagedReads
     let last = Revision(main: currentRevision, sub: .max)
     store.forEachRecord(from: Revision(main: first), through: last) {
       revision, isTombstone, record in
@@ -34,7 +35,12 @@ extension KeyValueMachine {
       bytes += record.count
       let fields = StoredKeyValue(trusted: record)
       let key = UnsafeRawBufferPointer(rebasing: record[fields.key])
-      if matches(key) {
+      if store.damagedReads != damagedReads {
+        damagedReads = store.damagedReads
+        if matches(key) {
+          found.append(Change(kind: .put, key: Bytes(key), revision: revision, keyValue: []))
+        }
+      } else if matches(key) {
         found.append(Self.change(revision, isTombstone, key: Bytes(key), record))
       }
       return true
@@ -53,11 +59,11 @@ extension KeyValueMachine {
   }
 
   /// The key-value that a change at `revision` replaced, encoded; nil if there was none, or if that
-  /// revision is compacted.
+  /// revision is compacted. Empty if its value is damaged.
   public func previousKeyValue(of key: Bytes, before revision: Int64) -> Bytes? {
     guard revision - 1 >= compactRevision,
       let stored = index.revision(of: key, at: revision - 1)
     else { return nil }
-    return store.record(at: stored)
+    return (try? intact { store.copy(at: stored) }) ?? []
   }
 }

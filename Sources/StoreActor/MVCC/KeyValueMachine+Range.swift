@@ -9,7 +9,7 @@ extension KeyValueMachine {
   /// - Throws: `compacted` or `futureRevision`.
   public func range(_ request: RangeOperation) throws(KVError) -> RangeResult {
     let revision = try readRevision(request.revision)
-    return executeRange(request, at: revision, newest: currentRevision)
+    return try intact { executeRange(request, at: revision, newest: currentRevision) }
   }
 
   /// The revision to read at; zero and less mean the current one.
@@ -108,7 +108,7 @@ extension KeyValueMachine {
   ) throws(KVError) -> Bool {
     if cursor.isDone { return true }
     if cursor.revision < compactRevision { throw .compacted }
-    run(&cursor, visits: visits, bytes: bytes)
+    try intact { run(&cursor, visits: visits, bytes: bytes) }
     return cursor.isDone
   }
 
@@ -130,6 +130,10 @@ extension KeyValueMachine {
   func measure(_ cursor: inout RangeCursor, visits: Int, records: Int) throws(KVError) -> Bool {
     if cursor.isDone { return true }
     if cursor.revision < compactRevision { throw .compacted }
+    return try intact { addLengths(&cursor, visits: visits, records: records) }
+  }
+
+  private func addLengths(_ cursor: inout RangeCursor, visits: Int, records: Int) -> Bool {
     for revision in cursor.unread {
       store.withParts(at: revision) { cursor.addLength($0.byteCount) }
     }

@@ -44,7 +44,7 @@ extension KeyValueMachine {
 
   /// Which branch each transaction on the taken path takes, outer before inner, in order.
   private func decide(_ request: Txn) -> [Bool] {
-    let succeeded = holds(request.compares)
+    let succeeded = holds(request.compares, decidesEntry: true)
     var path = [succeeded]
     for operation in succeeded ? request.success : request.failure {
       if case .txn(let nested) = operation { path += decide(nested) }
@@ -52,32 +52,33 @@ extension KeyValueMachine {
     return path
   }
 
-  func holds(_ compares: [Txn.Comparison]) -> Bool {
+  /// - Parameter decidesEntry: see ``RecordStore/record(at:)``.
+  func holds(_ compares: [Txn.Comparison], decidesEntry: Bool) -> Bool {
     // Not a closure: that would copy the machine, with a reference count for each of its parts.
-    for compare in compares where !holds(compare) { return false }
+    for compare in compares where !holds(compare, decidesEntry) { return false }
     return true
   }
 
-  private func holds(_ compare: Txn.Comparison) -> Bool {
+  private func holds(_ compare: Txn.Comparison, _ decidesEntry: Bool) -> Bool {
     let absent = {
       compare.target == .value ? false : Self.outcome(compare, order: Self.order(0, to: compare))
     }
     if compare.rangeEnd.isEmpty {
       let location = index.find(compare.key)
       guard let state = index.state(at: location) else { return absent() }
-      return holds(compare, for: state)
+      return holds(compare, for: state, decidesEntry)
     }
     var isEmpty = true
     var holdsForAll = true
     _ = index.scan(KeyBounds(compare.range), at: .max, visitsMax: .max) { visible in
       isEmpty = false
-      holdsForAll = holds(compare, for: KeyState(visible.entry))
+      holdsForAll = holds(compare, for: KeyState(visible.entry), decidesEntry)
       return holdsForAll
     }
     return isEmpty ? absent() : holdsForAll
   }
 
-  private func holds(_ compare: Txn.Comparison, for state: KeyState) -> Bool {
+  private func holds(_ compare: Txn.Comparison, for state: KeyState, _ decidesEntry: Bool) -> Bool {
     let order: Int
     switch compare.target {
     case .version: order = Self.order(state.version, to: compare)
@@ -86,7 +87,7 @@ extension KeyValueMachine {
     case .lease:
       order = Self.order(state.isLeased ? lease(at: state.revision) : 0, to: compare)
     case .value:
-      let record = store.record(at: state.revision)
+      let record = decidesEntry ? store.record(at: state.revision) : store.copy(at: state.revision)
       order = Bytes(record[StoredKeyValue(record).value]).compare(Bytes(compare.value))
     case .UNRECOGNIZED: order = 0
     }

@@ -60,7 +60,10 @@ extension KeyValueMachine {
     var oldLease: LeaseID = 0
     let before = index.state(at: location)
     if let state = before, state.isLeased || put.prevKv || put.ignoreValue {
-      let record = store.record(at: state.revision)
+      let record =
+        put.ignoreValue
+        ? store.record(at: state.revision)
+        : put.prevKv ? store.copy(at: state.revision) : store.fields(at: state.revision)
       if state.isLeased { oldLease = StoredKeyValue(record).lease }
       old = record
     }
@@ -105,7 +108,7 @@ extension KeyValueMachine {
     }
     var previous: [Bytes] = []
     for (key, mark) in victims {
-      if request.prevKv { previous.append(store.record(at: mark.revision)) }
+      if request.prevKv { previous.append(store.copy(at: mark.revision)) }
       if mark.isLeased {
         effects.leases.append(.detach(lease(at: mark.revision), key: key))
       }

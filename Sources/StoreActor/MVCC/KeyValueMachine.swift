@@ -85,7 +85,16 @@ public struct KeyValueMachine<Store: RecordStore> {
   }
 
   func lease(at revision: Revision) -> LeaseID {
-    StoredKeyValue(store.record(at: revision)).lease
+    StoredKeyValue(store.fields(at: revision)).lease
+  }
+
+  /// Runs a read, and refuses its result if it has met a damaged value.
+  @inline(__always)
+  func intact<Result>(_ read: () -> Result) throws(KVError) -> Result {
+    let before = store.damagedReads
+    let result = read()
+    guard store.damagedReads == before else { throw .damagedValue }
+    return result
   }
 }
 

@@ -28,7 +28,7 @@ extension KeyValueMachine {
   /// - Throws: `futureRevision` or `compacted`.
   public func openReadOnlyTxn(_ request: Txn) throws(KVError) -> ReadOnlyTxnCursor {
     precondition(TxnRules.isReadOnly(request), "a transaction that writes goes through the log")
-    let succeeded = holds(request.compares)
+    let succeeded = try intact { holds(request.compares, decidesEntry: false) }
     let ranges = (succeeded ? request.success : request.failure).compactMap { operation in
       if case .range(let range) = operation { range } else { nil }
     }
@@ -46,7 +46,7 @@ extension KeyValueMachine {
     _ cursor: inout ReadOnlyTxnCursor, visits: Int, bytes: Int = .max
   ) throws(KVError) -> Bool {
     if cursor.oldestRevision < compactRevision { throw .compacted }
-    run(&cursor, visits: visits, bytes: bytes)
+    try intact { run(&cursor, visits: visits, bytes: bytes) }
     return cursor.isDone
   }
 

@@ -13,7 +13,16 @@ public protocol RecordStore {
   mutating func append(_ revision: Revision, isTombstone: Bool, record: Bytes)
 
   /// The record of the put at `revision`, which exists: the index knows it.
+  ///
+  /// For reads that decide what an entry does. If the value is damaged, the member cannot go on.
   func record(at revision: Revision) -> Bytes
+
+  /// The same record, with or without its value. Damage to the value does not matter.
+  func fields(at revision: Revision) -> Bytes
+
+  /// How often one of the functions below has met a damaged value, and passed on the record without
+  /// it. A result during which this has changed must not leave the member.
+  var damagedReads: Int { get }
 
   /// Calls `body` with the same record in place; the buffer is valid only during the call.
   func withRecord<Result>(
@@ -46,6 +55,13 @@ public protocol RecordStore {
 }
 
 extension RecordStore {
+  public func fields(at revision: Revision) -> Bytes { record(at: revision) }
+
+  public var damagedReads: Int { 0 }
+
+  /// A copy of a record for a response; see ``damagedReads``.
+  func copy(at revision: Revision) -> Bytes { withRecord(at: revision) { Bytes($0) } }
+
   public func withParts(at revision: Revision, _ body: (RecordParts) -> Void) {
     withRecord(at: revision) { body(RecordParts(head: $0)) }
   }

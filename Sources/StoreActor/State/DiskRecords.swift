@@ -2,10 +2,11 @@ public import ApusBase
 
 /// The production ``RecordStore``: LMDB under the buffers that are on their way into it.
 ///
-/// A file that cannot be read ends the process: an answer made up without it would be a lie.
+/// A damaged value is counted in ``damagedReads``. Any other damage goes to `failed`, because nothing
+/// that the store does afterwards could be trusted.
 public struct DiskRecords: RecordStore {
   public let buffers: BufferedRecordStore
-  private let failed: @Sendable (BackendError) -> Never
+  let failed: @Sendable (BackendError) -> Never
 
   public init(buffers: BufferedRecordStore, failed: @escaping @Sendable (BackendError) -> Never) {
     self.buffers = buffers
@@ -16,41 +17,56 @@ public struct DiskRecords: RecordStore {
     buffers.append(revision, isTombstone: isTombstone, record)
   }
 
-  public func record(at revision: Revision) -> Bytes { withRecord(at: revision) { Bytes($0) } }
+  public var damagedReads: Int { buffers.damagedReads }
+
+  public func record(at revision: Revision) -> Bytes {
+    known(revision) { () throws(BackendError) in try buffers.record(at: revision) }
+  }
+
+  public func fields(at revision: Revision) -> Bytes {
+    known(revision) { () throws(BackendError) in try buffers.fields(at: revision) }
+  }
 
   public func withRecord<Result>(
     at revision: Revision, _ body: (UnsafeRawBufferPointer) -> Result
   ) -> Result {
-    known(revision) { () throws(BackendError) in try buffers.withRecord(at: revision, body) }
+    if let result = try? buffers.withRecord(at: revision, body) { return result }
+    return withoutValue(at: revision).withUnsafeBytes(body)
   }
 
   public func withParts(at revision: Revision, _ body: (RecordParts) -> Void) {
-    known(revision) { () throws(BackendError) in try buffers.withParts(at: revision, body) }
+    read(revision, body)
   }
 
   public func withParts(at revisions: ArraySlice<Revision>, _ body: (RecordParts) -> Bool) -> Int {
     revisions.withUnsafeBufferPointer { revisions in
       for (position, revision) in revisions.enumerated() {
         buffers.prefetch(behind: position, of: revisions)
-        let goesOn = known(revision) { () throws(BackendError) in
-          try buffers.withParts(at: revision, body)
-        }
-        guard goesOn else { return position + 1 }
+        guard read(revision, body) else { return position + 1 }
       }
       return revisions.count
     }
   }
 
   @inline(__always)
-  private func known<Result>(
-    _ revision: Revision, _ read: () throws(BackendError) -> Result?
-  ) -> Result {
+  private func read<Result>(_ revision: Revision, _ body: (RecordParts) -> Result) -> Result {
+    if let result = try? buffers.withParts(at: revision, body) { return result }
+    return withoutValue(at: revision).withUnsafeBytes { body(RecordParts(head: $0)) }
+  }
+
+  /// After a read has failed. If more than the value is damaged, this fails too.
+  private func withoutValue(at revision: Revision) -> Bytes {
+    buffers.damagedReads += 1
+    return fields(at: revision)
+  }
+
+  private func known(_ revision: Revision, _ read: () throws(BackendError) -> Bytes?) -> Bytes {
     do throws(BackendError) {
-      if let result = try read() { return result }
+      guard let record = try read() else { throw buffers.missing(revision) }
+      return record
     } catch {
       failed(error)
     }
-    preconditionFailure("the index knows \(revision), the store does not")
   }
 
   public func prefetch(_ revisions: [Revision]) { buffers.prefetch(revisions) }
@@ -59,9 +75,13 @@ public struct DiskRecords: RecordStore {
     from first: Revision, through last: Revision, reading part: RecordPart,
     _ body: (Revision, Bool, UnsafeRawBufferPointer) -> Bool
   ) {
+    var damaged: Revision?
     do throws(BackendError) {
-      try buffers.scan(from: first, reading: part) { revision, isTombstone, record in
-        revision <= last && body(revision, isTombstone, record)
+      try buffers.scan(from: first, reading: part, damagedValue: { damaged = $0 }) {
+        revision, isTombstone, record in
+        guard revision <= last else { return false }
+        if revision == damaged { buffers.damagedReads += 1 }
+        return body(revision, isTombstone, record)
       }
     } catch {
       failed(error)

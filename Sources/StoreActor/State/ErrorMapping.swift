@@ -28,6 +28,12 @@ extension EtcdError {
       case .tooManyOps: .tooManyOperations
       case .duplicateKey: .duplicateKey
       case .invalidSortOption: .invalidSortOption
+      // With this code etcd's clients repeat a read at their next endpoint.
+      case .damagedValue:
+        EtcdError(
+          .unavailable,
+          "apus: the response needs a value that is damaged in this member's store; use another member"
+        )
       }
   }
 

@@ -13,6 +13,18 @@ extension StateMachine {
     _ kind: InternalRequestEnvelope.Kind, _ payload: ArraySlice<UInt8>, _ caller: AuthCaller,
     isOwn: Bool, hasSpace: (Int64) -> Bool, output: inout ApplyOutput
   ) throws -> Bytes {
+    let damagedReads = kv.store.damagedReads
+    let response = try run(kind, payload, caller, isOwn: isOwn, hasSpace: hasSpace, output: &output)
+    // The request has had the same effect as on every member. Only its response is lost.
+    guard kv.store.damagedReads == damagedReads else { throw KVError.damagedValue }
+    return response
+  }
+
+  @inline(__always)
+  private mutating func run(
+    _ kind: InternalRequestEnvelope.Kind, _ payload: ArraySlice<UInt8>, _ caller: AuthCaller,
+    isOwn: Bool, hasSpace: (Int64) -> Bool, output: inout ApplyOutput
+  ) throws -> Bytes {
     if kind == .put {
       return try applyPut(
         try PutOperation(decoding: payload), caller, isOwn: isOwn, hasSpace: hasSpace,

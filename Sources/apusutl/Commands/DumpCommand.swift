@@ -84,15 +84,32 @@ enum DumpCommand {
     }
     var output = LineOutput(call.console)
     let location = try StoreLocation(call.positionals[0])
+    let timeout = call.flags.duration("timeout")
+    var losses = 0
+    func print(
+      _ table: BackendBucket, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer
+    ) {
+      let line = RecordLine(table: table, key: key, value: value)
+      output.line(isJSON ? line.json : line.text)
+    }
+    func report(_ loss: StoreLoss) {
+      losses += 1
+      call.console.printError(loss.line)
+    }
+    defer { output.flush() }
     do throws(BackendError) {
-      try location.scan(tables, timeout: call.flags.duration("timeout")) { table, key, value in
-        let line = RecordLine(table: table, key: key, value: value)
-        output.line(isJSON ? line.json : line.text)
+      if case .apus(let directory) = location {
+        try StoreLocation.readable(directory, timeout: timeout).scan(tables, lost: report, print)
+      } else {
+        try location.scan(tables, timeout: timeout, print)
       }
     } catch {
       throw CommandFailure(error)
     }
-    output.flush()
+    guard losses == 0 else {
+      throw CommandFailure(
+        CommandFailure.Code.error, "\(location.path) is damaged; everything readable was printed")
+    }
   }
 }
 

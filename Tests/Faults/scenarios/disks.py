@@ -1,6 +1,5 @@
 """Disks that fail, fill up, are slow, and change what they hold."""
 
-import re
 import shutil
 import time
 
@@ -270,7 +269,7 @@ def flipped_field(ctx):
 
 @scenario("F20", exits=True, flags=("--feature-gates", "InitialCorruptCheck=true"))
 def flipped_store(ctx):
-    """a bit of a value flips in a killed member's store: the check of hashes at its start finds it"""
+    """a bit of a value flips in a killed member's store: it never serves that value, and is repaired"""
     member = ctx.any()
     ctx.wait(0.7)
     calls = ctx.calls(member)
@@ -278,29 +277,24 @@ def flipped_store(ctx):
     ctx.wait(0.3)  # committed to the file by then
     member.kill()
     store = member.store_tree
-    data = bytearray(store.read_bytes())
-    kv = ctx.random.choice(list(rows)) if rows else None
-    pattern = b"*" + bytes([len(kv.value)]) + kv.value if kv else b""  # its value's field, in a stored record
-    places = [each.start() + 2 for each in re.finditer(re.escape(pattern), data)] if kv else []
-    keep_copy(member)
-    for at in places:  # pages that are no longer in use hold it as well
-        data[at] ^= 1
-    store.write_bytes(data)
-    if places:
-        ctx.fault(f"bit flipped at {places} of the store of {member.name}")
+    value = ctx.random.choice(list(rows)).value if rows else b""
+    # The value's field in a stored record. Values are ASCII, so no other value looks like the damaged one.
+    good = b"*" + bytes([len(value)]) + value
+    bad = good[:-1] + bytes([good[-1] ^ 0x80])
+    if value:
+        store.write_bytes(store.read_bytes().replace(good, bad))
+        ctx.fault(f"bit flipped in the value {value!r} in the store of {member.name}")
     member.start()
-    deadline = time.monotonic() + 10
-    while member.running and "ready to serve" not in member.log_since_start() and time.monotonic() < deadline:
-        time.sleep(0.05)
+    ctx.wait(2)
+    if not member.running:
+        ctx.problems.append(f"{member.name} exits over a damaged value: {member.log_since_start()[-1500:]}")
     # Overwritten and compacted meanwhile, the value may be in no page that counts.
-    ctx.counts["found at start"] += not member.running
-    ctx.counts["not found"] += member.running
-    if member.running:
-        shutil.rmtree(copy_of(member))
-        ctx.wait(0.5)
-    else:
-        member.stopped_on_purpose = True
-        give_back(ctx, member)
+    ctx.counts["found" if "is damaged" in member.log_since_start() else "not found"] += 1
+    member.kill()
+    if value:
+        store.write_bytes(store.read_bytes().replace(bad, good))
+    ctx.start(member)
+    ctx.wait(0.5, 1)
 
 
 @scenario("F21", exits=True)

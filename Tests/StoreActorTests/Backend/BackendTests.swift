@@ -16,7 +16,7 @@ import Testing
   @Test func emptyStoreHasNothingAndReopens() throws {
     for _ in 0..<2 {
       let backend = try open()
-      #expect(try contents(backend).isEmpty)
+      #expect(try contents(backend).map(\.key) == [BackendKey.consistentIndex])
       #expect(backend.progress == (0, 0))
       #expect(backend.sizeBytes >= backend.sizeInUseBytes && backend.sizeInUseBytes > 0)
     }
@@ -152,7 +152,7 @@ import Testing
       }
     }
     #expect(backend.progress == (0, 0))
-    #expect(try contents(backend).isEmpty)
+    #expect(try contents(backend).map(\.key) == [BackendKey.consistentIndex])
     try backend.commit(WriteBatch(), consistentIndex: 5, term: 1)
     #expect(backend.progress == (5, 1))
   }

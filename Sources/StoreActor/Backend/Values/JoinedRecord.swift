@@ -15,8 +15,12 @@ struct JoinedRecord: ~Copyable {
     return UnsafeRawBufferPointer(whole)
   }
 
+  mutating func join(_ parts: RecordParts, reading part: RecordPart) -> UnsafeRawBufferPointer {
+    part == .whole ? join(parts) : joinEdges(parts)
+  }
+
   /// The same with any bytes in the value's place.
-  mutating func joinEdges(_ parts: RecordParts) -> UnsafeRawBufferPointer {
+  private mutating func joinEdges(_ parts: RecordParts) -> UnsafeRawBufferPointer {
     guard !parts.value.isEmpty else { return parts.head }
     let whole = room(for: parts)
     var output = FieldOutput(whole)

@@ -9,6 +9,12 @@ struct ValuePlace: Equatable, Sendable {
   var byteCount: Int
   /// CRC-32C of the value.
   var checksum: UInt32
+
+  /// Whether these mapped bytes can be read, and are the value.
+  @inline(__always)
+  func matches(_ value: UnsafeRawBufferPointer) -> Bool {
+    MappedFaults.isReadable(value) && CRC32C.extend(0, value) == checksum
+  }
 }
 
 /// What the `key` table holds of a record whose value lies in a value file: its place, and the other fields.
@@ -54,6 +60,16 @@ struct SeparatedRecord {
 
   func encoded() -> Bytes {
     Self.encode(place, head: fields[..<headCount], tail: fields[headCount...])
+  }
+
+  /// An mvccpb.KeyValue without its value, from a record that is stored in either way.
+  static func fields(ofStored stored: UnsafeRawBufferPointer) -> Bytes {
+    if let record = SeparatedRecord(stored) { return Bytes(record.fields) }
+    guard let fields = try? StoredKeyValue(parsing: stored) else { return Bytes(stored) }
+    return StoredKeyValue.encode(
+      key: UnsafeRawBufferPointer(rebasing: stored[fields.key]),
+      createRevision: fields.createRevision, modRevision: fields.modRevision,
+      version: fields.version, lease: fields.lease)
   }
 
   // MARK: - From a whole record

@@ -59,9 +59,16 @@ final class ValueFile: Sendable {
 
   func value(at place: ValuePlace) throws(BackendError) -> UnsafeRawBufferPointer {
     let value = try uncheckedValue(at: place)
-    guard CRC32C.extend(0, value) == place.checksum else {
-      throw .corrupted(file: path, detail: "wrong checksum of the value at offset \(place.offset)")
-    }
+    if let error = damage(of: value, at: place) { throw error }
     return value
+  }
+
+  /// - Parameter value: what ``uncheckedValue(at:)`` has returned.
+  func damage(of value: UnsafeRawBufferPointer, at place: ValuePlace) -> BackendError? {
+    if place.matches(value) { return nil }
+    guard MappedFaults.isReadable(value) else {
+      return .unreadable(file: path, offset: place.offset)
+    }
+    return .corrupted(file: path, detail: "wrong checksum of the value at offset \(place.offset)")
   }
 }

@@ -129,6 +129,11 @@ extension ValueLog {
         guard var record = SeparatedRecord(stored), record.place.file == file else { return true }
         // Damage moves along, and shows when the value is read.
         let value = try files.file(of: record.place).uncheckedValue(at: record.place)
+        // A read error may be transient, so the file stays until the value can be read or is removed.
+        guard MappedFaults.isReadable(value) else {
+          throw .unreadable(
+            file: try files.file(of: record.place).path, offset: record.place.offset)
+        }
         record.place = try append(value, checksum: record.place.checksum)
         moved.putRecord(revision, isTombstone: false, record.encoded())
         budget -= value.count

@@ -35,10 +35,18 @@ final class ValueLog {
     }
   }
 
-  /// Looks at the last value of each file: to read behind a file's end later would be a bus error.
+  /// Refuses an incomplete copy: a file that ends before its last value, or still has the zeros of a
+  /// preallocated segment there. Any other damage to a value is dealt with when the value is read.
   func requireWholeFiles() throws(BackendError) {
     let files = directory.files
-    for used in usage.files.values { _ = try files.value(at: used.last) }
+    for place in usage.files.values.map(\.last) {
+      let file = try files.file(of: place)
+      let value = try file.uncheckedValue(at: place)
+      if !place.matches(value), MappedFaults.isReadable(value), value.allSatisfy({ $0 == 0 }) {
+        throw .cutShort(
+          file: file.path, byteCount: place.offset, expected: place.offset + place.byteCount)
+      }
+    }
   }
 
   // MARK: - Writing

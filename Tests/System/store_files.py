@@ -1,0 +1,66 @@
+"""The LMDB file of a stopped member, read and written as docs/formats/store.md describes it."""
+
+import contextlib
+import struct
+
+import lmdb
+
+TABLES = [b"alarm", b"auth", b"authRoles", b"authUsers", b"cluster", b"key", b"lease", b"members",
+          b"members_removed", b"meta"]
+
+
+def crc32c(crc, data):
+    crc ^= 0xFFFFFFFF
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ 0x82F63B78 * (crc & 1)
+    return crc ^ 0xFFFFFFFF
+
+
+def sealed(key, record, value_start):
+    """A record of the key table with its checksums. Its value must be its last field."""
+    seed = crc32c(TABLES.index(b"key") + 1, key)
+    return record + struct.pack("<II", crc32c(seed, record[:value_start]), crc32c(seed, record))
+
+
+@contextlib.contextmanager
+def writing(member):
+    with (lmdb.open(str(member.store_tree), subdir=False, max_dbs=16, lock=False, map_size=1 << 30) as environment,
+          environment.begin(write=True) as transaction):
+        yield environment, transaction
+
+
+@contextlib.contextmanager
+def key_table(member):
+    with writing(member) as (environment, transaction):
+        yield transaction, environment.open_db(b"key", transaction, create=False)
+
+
+def has_checksums(member):
+    with writing(member) as (_, transaction):
+        return transaction.get(b"summary") is not None
+
+
+def remove_checksums(member):
+    """Makes it a store of format 2."""
+    with writing(member) as (environment, transaction):
+        for name in TABLES:
+            table = environment.open_db(name, transaction, create=False)
+            for key, value in list(transaction.cursor(table)):
+                transaction.put(key, value[:-8 if name == b"key" else -4], db=table)
+        transaction.delete(b"summary")
+
+
+def flip(member, text):
+    """Flips a bit wherever the store's files have this text, in place."""
+    count = 0
+    for path in [member.store_tree, *member.store_tree.parent.glob("values-*.packed")]:
+        content = path.read_bytes()
+        with open(path, "r+b") as file:
+            at = -1
+            while (at := content.find(text.encode(), at + 1)) >= 0:
+                file.seek(at)
+                file.write(bytes([content[at] ^ 1]))
+                count += 1
+    assert count, f"the store does not have {text}"
