@@ -249,7 +249,10 @@ final class Services {
     let now = turn.now
     turn.tick()
     // Clients watch their deadlines themselves; this is for those that do not.
-    if ticks % 5 == 0 { turn.endOverdue() }
+    if ticks % 5 == 0 {
+      turn.endOverdue()
+      turn.releaseWindowOfLostWrites()
+    }
     watch.endOverdue()
     leaderlessTicks = turn.leader == 0 ? leaderlessTicks + 1 : 0
     if leaderlessTicks >= 3 * turn.settings.electionTicks {

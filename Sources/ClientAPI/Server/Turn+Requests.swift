@@ -53,8 +53,8 @@ extension Turn {
       metrics.clients.countHeldWrite(of: call.clientName(caller))
     }
     waiting.add(
-      id, .call(call), bytes: entry.count, isWrite: true, share: goesAtOnce ? share : nil, now: now,
-      deadline: deadline)
+      id, .call(call), bytes: entry.count, isWrite: true, isHeld: !goesAtOnce, share: share,
+      now: now, deadline: deadline)
   }
 
   func propose(
@@ -117,8 +117,15 @@ extension Turn {
   }
 
   /// Whether more of clients' writes may be on their way through the log.
-  private var windowHasRoom: Bool {
-    waiting.writeBytes - heldWrites.bytes < settings.writeWindowBytes
+  private var windowHasRoom: Bool { waiting.windowBytes < settings.writeWindowBytes }
+
+  /// A proposal can be lost without a change of leader: with a broken connection, or when the
+  /// leader refuses it, which Raft does not report to a follower. So a write that has had no answer
+  /// for an election timeout no longer holds up the queued ones. If commits merely take that long,
+  /// another window is admitted each time, up to the limits in `refuseBacklog`.
+  func releaseWindowOfLostWrites() {
+    guard !heldWrites.isEmpty else { return }
+    waiting.releaseWindow(proposedThrough: now - settings.electionTimeout)
   }
 
   /// Lets as many into the log as there is room for.
@@ -130,7 +137,7 @@ extension Turn {
     {
       // Whoever has gone, or was told that it took too long, does not expect it any more.
       if waiting[write.id]?.call?.isOver == false {
-        waiting.charge(write.id, to: shares.share(of: client))
+        waiting.charge(write.id, to: shares.share(of: client), now: now)
         propose(write.entry, write.id)
       } else {
         _ = waiting.take(write.id)

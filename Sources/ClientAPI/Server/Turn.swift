@@ -109,12 +109,18 @@ final class Turn {
     wasLearner = storeStatus.membership.isLearner(settings.member)
   }
 
+  /// The leader, the term or this member's role has changed. Requests that were sent to the
+  /// previous leader may never be answered, so they must not hold up new ones.
+  ///
   /// - Returns: whether another member leads than before, or none.
   func leaderChanged(to leader: MemberID) -> Bool {
-    guard leader != self.leader else { return false }
-    self.leader = leader
-    electedAt = isLeader ? now : nil
-    return true
+    let isAnother = leader != self.leader
+    if isAnother {
+      self.leader = leader
+      electedAt = isLeader ? now : nil
+    }
+    if leader != 0 { waiting.releaseWindow(proposedThrough: now) }
+    return isAnother
   }
 
   func header() -> Etcdserverpb_ResponseHeader {

@@ -35,6 +35,8 @@ struct WaitingCalls {
     var startedAt: Instant
     /// Of a client's write, once it is on its way through the log.
     var share: WriteShares.Share?
+    /// When the write began to count against the write window; `.never` while it does not count.
+    var inWindowSince = Instant.never
   }
 
   private var entries = RequestTable<Entry>()
@@ -43,40 +45,66 @@ struct WaitingCalls {
   private var head = 0
   private(set) var writes = 0
   private(set) var writeBytes = 0
+  /// The part of `writeBytes` that counts against the write window.
+  private(set) var windowBytes = 0
 
   var count: Int { entries.count }
 
-  /// - Parameter deadline: when to give up; nil = never.
+  /// - Parameters:
+  ///   - isHeld: the write is queued, and counts against the window only from `charge` on.
+  ///   - deadline: when to give up; nil = never.
   mutating func add(
-    _ id: UInt64, _ waiter: Waiter, bytes: Int = 0, isWrite: Bool = false,
+    _ id: UInt64, _ waiter: Waiter, bytes: Int = 0, isWrite: Bool = false, isHeld: Bool = false,
     share: WriteShares.Share? = nil, now: Instant, deadline: Instant?
   ) {
-    entries.insert(
-      Entry(waiter: waiter, bytes: bytes, isWrite: isWrite, startedAt: now, share: share), at: id)
-    share?.add(bytes: bytes)
+    var entry = Entry(waiter: waiter, bytes: bytes, isWrite: isWrite, startedAt: now)
     if isWrite {
       writes += 1
       writeBytes += bytes
+      if !isHeld { enterWindow(&entry, share: share, now: now) }
     }
+    entries.insert(consume entry, at: id)
     if let deadline { order.append((id, deadline)) }
   }
 
   mutating func take(_ id: UInt64) -> Entry? {
-    guard let entry = entries.remove(id) else { return nil }
+    guard var entry = entries.remove(id) else { return nil }
     if entry.isWrite {
       writes -= 1
       writeBytes -= entry.bytes
-      entry.share?.remove(bytes: entry.bytes)
+      leaveWindow(&entry)
     }
     return entry
   }
 
   /// A write that was held goes into the log.
-  mutating func charge(_ id: UInt64, to share: WriteShares.Share) {
+  mutating func charge(_ id: UInt64, to share: WriteShares.Share, now: Instant) {
     guard var entry = entries[id] else { return }
-    entry.share = share
-    share.add(bytes: entry.bytes)
+    enterWindow(&entry, share: share, now: now)
     entries.insert(entry, at: id)
+  }
+
+  /// Returns the window of all writes that were proposed at or before `time`, because they may be
+  /// lost. Their callers keep waiting: such a write may still be committed.
+  mutating func releaseWindow(proposedThrough time: Instant) {
+    for (id, var entry) in entries.filter({ $0.inWindowSince <= time }) {
+      leaveWindow(&entry)
+      entries.insert(entry, at: id)
+    }
+  }
+
+  private mutating func enterWindow(_ entry: inout Entry, share: WriteShares.Share?, now: Instant) {
+    entry.inWindowSince = now
+    entry.share = share
+    windowBytes += entry.bytes
+    share?.add(bytes: entry.bytes)
+  }
+
+  private mutating func leaveWindow(_ entry: inout Entry) {
+    guard entry.inWindowSince != .never else { return }
+    entry.inWindowSince = .never
+    windowBytes -= entry.bytes
+    entry.share.take()?.remove(bytes: entry.bytes)
   }
 
   /// What waits under `id` is under way for as long as it takes.

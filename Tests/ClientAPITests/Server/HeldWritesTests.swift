@@ -141,6 +141,38 @@ import Testing
     #expect(try nextKeys() == ["root1"])
   }
 
+  @Test(arguments: [2, 3] as [MemberID])
+  func writesLostWithALeaderGiveTheirWindowBack(next: MemberID) throws {
+    server.follow(2)
+    let clients = try (0..<12).map { try put("key\($0)", of: "root") }
+    let lost = try server.takeProposals().map(\.id)
+    #expect(lost.count == 4)
+    server.receive(.softState(.init(role: .follower, leader: next, term: 4)))
+    #expect(try server.takeProposals().count == 4)
+    // One was committed after all. It must not return its window a second time.
+    try server.answer(lost[0], Etcdserverpb_PutResponse())
+    #expect(clients[0].status?.isOK == true)
+    #expect(try server.takeProposals().isEmpty)
+  }
+
+  @Test func aClientsShareComesBackWithANewLeader() throws {
+    let test = try Self(windowBytes: 2 << 20)
+    try test.puts(1, of: "ann")
+    try test.puts(200, of: "root")
+    #expect(try test.server.takeProposals().count == 129)
+    test.server.follow(2)
+    #expect(try test.server.takeProposals().count == 72)
+  }
+
+  @Test func writesLostUnderOneLeaderGiveTheirWindowBack() throws {
+    for number in 0..<6 { _ = try put("key\(number)", of: "root") }
+    #expect(try server.takeProposals().count == 4)
+    server.wait(.milliseconds(900))
+    #expect(try server.takeProposals().isEmpty)
+    server.wait(.milliseconds(100))
+    #expect(try nextKeys() == ["key4", "key5"])
+  }
+
   @Test func whatHasTakenTooLongDoesNotGetIntoTheLog() throws {
     let clients = try (0..<6).map { try put("key\($0)", of: "root") }
     #expect(try server.takeProposals().count == 4)
