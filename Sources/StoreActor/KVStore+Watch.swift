@@ -2,9 +2,7 @@ import ApusBase
 import RaftActor
 
 extension KVStore {
-  /// History read per catch-up pass. A stream with many watchers is full after few revisions, and what
-  /// was read beyond them is read again.
-  private static let catchUpRecords = 500
+  /// History read per catch-up pass.
   private static let catchUpBytes = 1 << 20
 
   func handle(_ command: WatchCommand) {
@@ -34,18 +32,24 @@ extension KVStore {
     hubHasWork = true
   }
 
-  /// One pass over history for watchers that are behind; they take turns.
+  /// One pass over history for watchers that are behind, and more if the writes require it.
   func catchUpWatchers() {
     guard hub.hasUnsynced else { return }
-    guard let request = hub.nextCatchUp() else {
-      hubHasWork = false
-      return
-    }
+    repeat {
+      guard let request = hub.nextCatchUp() else {
+        hubHasWork = false
+        return
+      }
+      readHistory(for: request)
+    } while hub.isCatchUpOverdue
+  }
+
+  private func readHistory(for request: CatchUpRequest) {
     var changes: [Change] = []
     let next: Int64
     do throws(KVError) {
       next = try machine.kv.changes(
-        from: request.from, recordsMax: Self.catchUpRecords, bytesMax: Self.catchUpBytes,
+        from: request.from, recordsMax: request.recordsMax, bytesMax: Self.catchUpBytes,
         matching: { _ in true }, into: &changes)
     } catch {
       preconditionFailure("watchers behind the compaction were cancelled: \(error)")

@@ -4,42 +4,27 @@ extension WatchHub {
   /// Whether any watcher is behind, blocked ones included.
   public var hasUnsynced: Bool { laggingCount > 0 }
 
+  /// Whether the owner should make another pass at once, to stay ahead of the writes.
+  public var isCatchUpOverdue: Bool { laggingCount > 0 && sweep.isOverdue }
+
   /// The next slice of history to read, or nil if no watcher that is behind can take events now.
   ///
-  /// Watchers take turns: the first in line sets the slice, others that need revisions from it ride
-  /// along, and all of them go to the end of the line. So one that starts far back cannot hold up
-  /// one that is nearly there.
-  ///
-  /// A pass costs up to watchers x changes; the arguments keep it short where others wait.
-  /// - Parameters:
-  ///   - limit: most watchers in one pass; at most `WatchLimits.watchersPerPassMax`.
-  ///   - revisionLimit: most revisions; at most `WatchLimits.revisionsPerPassMax`.
-  public mutating func nextCatchUp(
-    limit: Int = .max, revisionLimit: Int64 = .max
-  ) -> CatchUpRequest? {
+  /// ``HistorySweep`` chooses the slice. All watchers that need revisions from it share it.
+  /// - Parameter revisionLimit: most revisions, if there should be fewer than usual.
+  public mutating func nextCatchUp(revisionLimit: Int64 = .max) -> CatchUpRequest? {
     guard laggingCount > 0 else { return nil }
-    let revisionsMax = max(1, min(revisionLimit, limits.revisionsPerPassMax))
-    let watchersMax = max(1, min(limit, limits.watchersPerPassMax))
-    var chosen: [WatcherReference] = []
-    var others: [WatcherReference] = []
-    others.reserveCapacity(lagging.count)
-    var window: ClosedRange<Int64>?
-    for reference in lagging where isLive(reference) {
-      let watcher = reference.slot
-      let next = watchers[watcher].next
-      if chosen.count < watchersMax, window?.contains(next) ?? true,
-        takesEvents(watchers[watcher].stream)
-      {
-        let last = min(next.addingClamped(revisionsMax - 1), currentRevision)
-        window = window ?? next...max(next, last)
-        chosen.append(reference)
-      } else {
-        others.append(reference)
-      }
-    }
-    lagging = others + chosen
-    guard let window else { return nil }
-    return CatchUpRequest(from: window.lowerBound, through: window.upperBound, watchers: chosen)
+    if lagging.count > laggingCount { lagging = lagging.filter { isLive($0) } }
+    let size = max(1, min(revisionLimit, Int64(max(limits.passSize, laggingCount))))
+    let ready = lagging.filter { takesEvents(watchers[$0.slot].stream) }
+    let needed = ready.map { watchers[$0.slot].next }
+    guard
+      let pass = sweep.nextPass(needed: needed, currentRevision: currentRevision, passSize: size)
+    else { return nil }
+    let slice = pass.from...max(pass.from, min(pass.from + size - 1, currentRevision))
+    return CatchUpRequest(
+      from: slice.lowerBound, through: slice.upperBound, recordsMax: Int(size),
+      watchers: zip(ready, needed).compactMap { slice.contains($1) ? $0 : nil },
+      isSweep: pass.isSweep)
   }
 
   /// Queues a slice of history for the watchers that asked for it. One that has everything up to
@@ -57,60 +42,67 @@ extension WatchHub {
     previous: (Change) -> Bytes?
   ) {
     precondition(through <= request.through, "history beyond the slice")
-    var pass = WatcherIndex()
-    var members: [Int] = []
-    for reference in request.watchers
-    where isLive(reference) && !watchers[reference.slot].isSynced {
-      pass.insert(members.count, range: watchers[reference.slot].range)
-      members.append(reference.slot)
-    }
-    guard !members.isEmpty else { return }
-    var isStopped = [Bool](repeating: false, count: members.count)
-    var stopped = 0
-    var found: [Int] = []
-    for change in changes where stopped < members.count {
-      precondition(
-        request.from <= change.revision.main && change.revision.main <= through,
-        "change outside the slice")
-      found.removeAll(keepingCapacity: true)
-      pass.match(change.key, into: &found)
-      guard !found.isEmpty else { continue }
-      var prepared = PreparedChange(change)
-      for member in found where !isStopped[member] && wants(change, members[member]) {
-        let slot = members[member]
-        guard accepts(change.revision.main, for: slot) else {
-          isStopped[member] = true
-          stopped += 1
-          watchers[slot].next = change.revision.main
-          continue
-        }
-        if watchers[slot].wantsPrevious { prepared.findPrevious(previous) }
-        queue(&prepared, for: slot, headerRevision: storeRevision)
+    var slice = MatchedChanges(changes, in: request.from..<through + 1, index)
+    var bytesLeft = limits.bytesPerStreamMax
+    var lowestNext = through + 1
+    let laggingBefore = laggingCount
+    // Watcher by watcher, so that each gets few large responses even if the pass ends early.
+    for reference in request.watchers where isLive(reference) {
+      let slot = reference.slot
+      guard !watchers[slot].isSynced, watchers[slot].next <= through else { continue }
+      let positions = slice.positions[index.group(of: slot)] ?? []
+      if positions.isEmpty {
+        watchers[slot].next = through + 1
+      } else if bytesLeft > 0 {
+        let stream = watchers[slot].stream
+        let bytesBefore = streams[stream].queuedBytes
+        let refused = queue(positions, of: &slice, for: slot, storeRevision, previous)
+        watchers[slot].next = refused ?? through + 1
+        bytesLeft -= streams[stream].queuedBytes - bytesBefore
       }
+      lowestNext = min(lowestNext, watchers[slot].next)
+      if watchers[slot].next > currentRevision { markSynced(slot) }
     }
-    finishPass(members.indices.filter { !isStopped[$0] }.map { members[$0] }, through: through)
-  }
-
-  /// Moves watchers that took the whole slice behind it.
-  private mutating func finishPass(_ slots: [Int], through: Int64) {
-    var someSynced = false
-    for slot in slots {
-      watchers[slot].next = max(watchers[slot].next, through + 1)
-      if watchers[slot].next > currentRevision {
-        markSynced(slot)
-        someSynced = true
-      }
-    }
-    if someSynced {
+    if laggingCount < laggingBefore {
       lagging = lagging.filter { isLive($0) && !watchers[$0.slot].isSynced }
     }
+    if request.isSweep {
+      sweep.advance(from: request.from, to: lowestNext, currentRevision: currentRevision)
+    }
+    if bytesLeft <= 0 { sweep.rest() }
+  }
+
+  /// Queues the changes at `positions` that a watcher wants.
+  /// - Returns: the revision at which its stream took no more; nil if it took all.
+  private mutating func queue(
+    _ positions: [Int], of slice: inout MatchedChanges, for slot: Int, _ storeRevision: Int64,
+    _ previous: (Change) -> Bytes?
+  ) -> Int64? {
+    for position in positions where wants(slice.changes[position].change, slot) {
+      let revision = slice.changes[position].change.revision.main
+      guard accepts(revision, for: slot) else { return revision }
+      if watchers[slot].wantsPrevious { slice.changes[position].findPrevious(previous) }
+      queue(&slice.changes[position], for: slot, headerRevision: storeRevision)
+    }
+    return nil
   }
 }
 
-extension Int64 {
-  /// `self + other`, at most `Int64.max`. `other` is not negative.
-  fileprivate func addingClamped(_ other: Int64) -> Int64 {
-    let (sum, overflow) = addingReportingOverflow(other)
-    return overflow ? .max : sum
+/// The changes of a slice of history that lie in the range of some watcher.
+private struct MatchedChanges {
+  var changes: [PreparedChange] = []
+  /// Ascending positions in `changes`, for each group of the watcher index that has any.
+  var positions: [Int: [Int]] = [:]
+
+  init(_ all: [Change], in revisions: Range<Int64>, _ index: borrowing WatcherIndex) {
+    var groups: [Int] = []
+    for change in all {
+      precondition(revisions.contains(change.revision.main), "change outside the slice")
+      groups.removeAll(keepingCapacity: true)
+      index.matchGroups(change.key, into: &groups)
+      guard !groups.isEmpty else { continue }
+      for group in groups { positions[group, default: []].append(changes.count) }
+      changes.append(PreparedChange(change))
+    }
   }
 }

@@ -55,6 +55,7 @@ extension WatchHub {
     }
     currentRevision = revision
     guard index.count > 0 else { return }
+    if laggingCount > 0 { sweep.revisionWritten() }
     // Taken out so that the loop may change the hub.
     var found: [Int] = []
     swap(&found, &matched)
@@ -124,7 +125,6 @@ extension WatchHub {
             watchID: watchers[slot].id, headerRevision: headerRevision, events: event,
             bytes: bytes, fragment: watchers[slot].fragment)),
         on: stream)
-      streams[stream].queuedBatches += 1
     }
     if !continues { watchers[slot].batch.revisionCount += 1 }
     watchers[slot].batch.bytes += bytes
@@ -137,8 +137,7 @@ extension WatchHub {
 
   /// Whether events of one more revision may be queued on the stream.
   func takesEvents(_ stream: Int) -> Bool {
-    !streams[stream].isBlocked && streams[stream].queuedBatches < limits.batchesPerStreamMax
-      && streams[stream].queuedBytes < limits.bytesPerStreamMax
+    !streams[stream].isBlocked && streams[stream].queuedBytes < limits.bytesPerStreamMax
   }
 
   /// Whether the watcher's last batch is still queued, open and small enough.

@@ -21,7 +21,6 @@ public struct WatchHub: Sendable {
     var watchers: [Int64: Int] = [:]
     var nextID: Int64 = 0
     var queue: [WatchOutput] = []
-    var queuedBatches = 0
     var queuedBytes = 0
     /// Counts `takeOutput` calls, from 1: tells whether a remembered position is still queued.
     var epoch: UInt64 = 1
@@ -86,9 +85,10 @@ public struct WatchHub: Sendable {
   var index = WatcherIndex()
   /// Streams that have output, in the order of their first one.
   private var streamsWithOutput: [Int] = []
-  /// Lagging watchers in order of their turn; entries of ended watchers are dropped on the way.
+  /// Lagging watchers, oldest first; entries of ended watchers are dropped on the way.
   var lagging: [WatcherReference] = []
   var laggingCount = 0
+  var sweep = HistorySweep()
   var pendingEvents = 0
   var eventsDelivered: UInt64 = 0
   /// Reused by `notify`.
@@ -217,7 +217,6 @@ public struct WatchHub: Sendable {
         WatchDelivery(
           stream: streams[position].id, outputs: outputs,
           eventBytes: streams[position].queuedBytes))
-      streams[position].queuedBatches = 0
       streams[position].queuedBytes = 0
       streams[position].mergeFrom = 0
       streams[position].epoch += 1
@@ -251,6 +250,7 @@ public struct WatchHub: Sendable {
   }
 
   mutating func markLagging(_ slot: Int, next: Int64) {
+    if laggingCount == 0 { sweep = HistorySweep() }
     watchers[slot].isSynced = false
     watchers[slot].next = next
     lagging.append(WatcherReference(slot: slot, generation: watchers[slot].generation))

@@ -108,8 +108,12 @@ public struct CatchUpRequest: Sendable {
   public let from: Int64
   /// Last revision useful in this pass, inclusive. The owner may read less, in whole revisions.
   public let through: Int64
+  /// The owner should stop reading after the revision in which it reaches this many records.
+  public let recordsMax: Int
   public var watcherCount: Int { watchers.count }
   let watchers: [WatcherReference]
+  /// Whether the pass advances the ``HistorySweep``.
+  let isSweep: Bool
 }
 
 /// A watcher's slot, valid as long as the slot's generation is the same.
@@ -120,16 +124,16 @@ struct WatcherReference: Sendable {
 
 /// Bounds of the hub's queues and passes.
 public struct WatchLimits: Sendable {
-  /// Event batches queued per stream between two `takeOutput` calls.
-  public var batchesPerStreamMax = 128
-  /// Encoded event bytes queued per stream; passed by at most one batch.
+  /// Encoded event bytes queued per stream between two `takeOutput` calls; exceeded by at most one
+  /// batch. Also the output after which a catch-up pass turns to no further watcher.
   public var bytesPerStreamMax = 4 << 20
   /// Distinct revisions merged into one response.
   public var revisionsPerBatchMax = 1000
   /// Merging stops at this size. A single revision may be larger: it is never split here.
   public var bytesPerBatchMax = 1 << 20
-  public var watchersPerPassMax = 512
-  public var revisionsPerPassMax: Int64 = 1000
+  /// Revisions and records in one catch-up pass. A pass looks at every lagging watcher, so where
+  /// there are more watchers than this, it may read as many records as there are watchers.
+  public var passSize = 500
 
   public init() {}
 }

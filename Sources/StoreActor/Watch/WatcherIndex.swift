@@ -58,6 +58,14 @@ struct WatcherIndex: Sendable {
     for group in matching { found.append(contentsOf: groups[group].members) }
   }
 
+  /// Appends the groups whose range contains `key`. Members with the same range form a group.
+  func matchGroups(_ key: Bytes, into found: inout [Int]) {
+    if !singles.isEmpty, let group = singles[key] { found.append(group) }
+    tree.search(key, into: &found)
+  }
+
+  func group(of member: Int) -> Int { places[member].group }
+
   private mutating func group(for range: KeyRange) -> Int {
     if case .single(let key) = range {
       if let known = singles[key] { return known }

@@ -85,7 +85,7 @@ import Testing
 
   @Test func historyCarriesTheStoreRevisionAndGoesLiveWithoutAGap() {
     var store = watching(
-      .init("a", from: 3), limits: tight { $0.revisionsPerPassMax = 2 }, after: 5)
+      .init("a", from: 3), limits: tight { $0.passSize = 2 }, after: 5)
     #expect(store.hub.hasUnsynced)
     store.catchUpOnce()
     #expect(store.take().lines == ["events 0 @6: +a/3 +a/4"])
@@ -136,7 +136,7 @@ import Testing
 
   @Test func aFullQueueMakesWatchersLagAtAWholeRevision() {
     let limits = tight {
-      $0.batchesPerStreamMax = 2
+      $0.bytesPerStreamMax = 30
       $0.revisionsPerBatchMax = 1
     }
     var store = watching(.init("a"), limits: limits)
@@ -187,20 +187,12 @@ import Testing
 
   @Test func oneLaggardDoesNotHoldUpTheNextInLine() {
     var store = watching(
-      .init("a", from: 2), limits: tight { $0.revisionsPerPassMax = 2 }, after: 9)
+      .init("a", from: 2), limits: tight { $0.passSize = 2 }, after: 9)
     store.hub.create(stream: 1, request: .init("a", from: 9))
     _ = store.take()
     store.catchUpOnce()
     store.catchUpOnce()
     #expect(store.take().lines == ["events 0 @10: +a/2 +a/3", "events 1 @10: +a/9 +a/10"])
-  }
-
-  @Test func aPassTakesNoMoreWatchersThanAllowed() {
-    var store = watching(.init("a", from: 2), limits: tight { $0.watchersPerPassMax = 2 }, after: 3)
-    for _ in 0..<4 { store.hub.create(stream: 1, request: .init("a", from: 2)) }
-    #expect(store.hub.nextCatchUp()?.watcherCount == 2)
-    #expect(store.hub.nextCatchUp(limit: 1)?.watcherCount == 1)
-    #expect(store.hub.nextCatchUp(limit: 1, revisionLimit: 2)?.through == 3)
   }
 
   @Test func aRestoreReplaysNothingAndSkipsNothing() {

@@ -38,12 +38,10 @@ import Testing
     init(seed: UInt64) {
       generator = SeededGenerator(seed: seed)
       var limits = WatchLimits()
-      limits.batchesPerStreamMax = 4
       limits.bytesPerStreamMax = 200
       limits.revisionsPerBatchMax = 3
       limits.bytesPerBatchMax = 80
-      limits.watchersPerPassMax = 3
-      limits.revisionsPerPassMax = 6
+      limits.passSize = 6
       store = WatchedStore(limits: limits)
     }
 

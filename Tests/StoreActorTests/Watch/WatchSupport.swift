@@ -9,6 +9,8 @@ struct WatchedStore {
   private(set) var compactRevision: Int64 = 0
   /// How often a previous key-value was looked up.
   private(set) var lookups = 0
+  /// Read from history, in all passes together.
+  private(set) var revisionsRead: Int64 = 0
 
   init(limits: WatchLimits = .init()) {
     hub = WatchHub(currentRevision: 1, compactRevision: 0, limits: limits)
@@ -68,8 +70,8 @@ struct WatchedStore {
 
   /// One pass of catching up, read in one go. False if there was nothing to do.
   @discardableResult
-  mutating func catchUpOnce(limit: Int = .max) -> Bool {
-    guard let request = hub.nextCatchUp(limit: limit) else { return false }
+  mutating func catchUpOnce() -> Bool {
+    guard let request = hub.nextCatchUp() else { return false }
     serve(request, through: request.through)
     return true
   }
@@ -78,6 +80,7 @@ struct WatchedStore {
     let history = self.history
     // A compacted store no longer has what lies below.
     let from = max(request.from, compactRevision, 2)
+    revisionsRead += through + 1 - from
     hub.catchUp(
       request, changes: changes(from, through), through: through,
       storeRevision: storeRevision ?? revision

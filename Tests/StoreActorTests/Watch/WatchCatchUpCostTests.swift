@@ -1,0 +1,81 @@
+import ApusBase
+import StoreActor
+import Testing
+
+/// The cost of catching up, counted in revisions read, passes and responses.
+@Suite struct WatchCatchUpCostTests {
+  /// A history in which the keys "0", "1", ... change in turn.
+  private func store(revisions: Int, keys: Int, _ change: (inout WatchLimits) -> Void = { _ in })
+    -> WatchedStore
+  {
+    var limits = WatchLimits()
+    limits.passSize = 20
+    change(&limits)
+    var store = WatchedStore(limits: limits)
+    store.restore((0..<revisions).map { [WatchedStore.put("\($0 % keys)")] })
+    store.hub.openStream(id: 1)
+    return store
+  }
+
+  private func catchUp(_ store: inout WatchedStore) -> (passes: Int, batches: [WatchBatch]) {
+    var (passes, batches) = (0, [WatchBatch]())
+    while store.catchUpOnce() {
+      passes += 1
+      for case .events(let batch) in store.take() { batches.append(batch) }
+    }
+    return (passes, batches)
+  }
+
+  @Test func watchersAtDifferentRevisionsShareOneScan() {
+    var store = store(revisions: 10_000, keys: 50)
+    for number in (0..<50).reversed() {
+      store.hub.create(stream: 1, request: .init("\(number)", from: Int64(2 + number * 200)))
+    }
+    let events = catchUp(&store).batches.reduce(0) { $0 + $1.events.count }
+    #expect(events == (1...50).reduce(0) { $0 + $1 * 4 })
+    #expect(!store.hub.hasUnsynced)
+    #expect(store.revisionsRead <= 13_000)
+  }
+
+  @Test func manyWatchersOnOneStreamNeedFewPasses() {
+    var store = store(revisions: 10_000, keys: 5_000)
+    for number in 0..<5_000 { store.hub.create(stream: 1, request: .init("\(number)", from: 2)) }
+    let (passes, batches) = catchUp(&store)
+    #expect(passes == 2)
+    #expect(batches.count == 10_000)
+  }
+
+  @Test func watchersOfOneKeyGetFewResponsesInBoundedPasses() {
+    var store = store(revisions: 100, keys: 1) { $0.bytesPerStreamMax = 20_000 }
+    for stream in UInt64(2)...201 {
+      store.hub.openStream(id: stream)
+      store.hub.create(stream: stream, request: .init("0", from: 2))
+    }
+    let (passes, batches) = catchUp(&store)
+    #expect(passes > 10)
+    #expect(batches.map(\.events.count).reduce(0, +) == 20_000)
+    // Five passes of the smallest size cover the history.
+    #expect(batches.count <= 200 * 5)
+  }
+
+  @Test func newWatchersFromTheBeginningDoNotStarveOneUnderWay() {
+    var store = store(revisions: 2_000, keys: 2_000)
+    store.hub.create(stream: 1, request: .init("1999", from: 2))
+    for _ in 0..<100 {
+      store.catchUpOnce()
+      store.hub.create(stream: 1, request: .init("none", from: 2))
+    }
+    #expect(store.take().lines.contains("events 0 @2001: +1999/2001"))
+  }
+
+  @Test func catchingUpOutrunsWritesThatAreLargerThanAPass() {
+    var store = store(revisions: 1_000, keys: 1)
+    store.hub.create(stream: 1, request: .init("0", from: 2))
+    for _ in 0..<10 {
+      store.writeMany(100, key: "0")
+      while store.catchUpOnce(), store.hub.isCatchUpOverdue {}
+      _ = store.take()
+    }
+    #expect(!store.hub.hasUnsynced)
+  }
+}
