@@ -66,6 +66,8 @@ public struct MemberConfiguration: Sendable {
   public var snapshotCount: UInt64
   /// Entries kept behind a snapshot for slow followers. Never 0.
   public var snapshotCatchupEntries: UInt64
+  /// `--snapshot-catchup-entries` was given, so older entries are not read from the WAL either.
+  public var limitsCatchUp: Bool
   /// Log segments kept; 0 keeps all.
   public var maxWALs: Int
   public var unsafeNoFsync: Bool
@@ -189,6 +191,7 @@ extension MemberConfiguration {
     preVote = values.bool("pre-vote")
     snapshotCount = values.unsigned("snapshot-count").orDefault(10_000)
     snapshotCatchupEntries = values.unsigned("snapshot-catchup-entries").orDefault(5_000)
+    limitsCatchUp = values.isGiven("snapshot-catchup-entries")
     maxWALs = Int(clamping: values.unsigned("max-wals"))
     unsafeNoFsync = values.bool("unsafe-no-fsync")
     sharesFiles = values.bool("share-wal-files")

@@ -7,6 +7,10 @@ public protocol LogHost: AnyObject, Sendable {
   /// The disk has no room for the log: soon, or for so many bytes that wait already. Then
   /// ``LogWriter/retry()`` is to be called in a while.
   func lacksRoom(waiting: Int, _ error: WALError)
+  /// Answers ``LogWriter/read(_:)``. No entries means that their segment has been removed.
+  func entriesRead(_ result: Result<[Entry], WALError>, for request: EntryRequest)
+  /// Whether this much disk space may be used beyond `--max-wals`, for a follower that catches up.
+  func mayRetain(bytes: Int) -> Bool
   func measured(_ measure: LogMeasure)
 }
 

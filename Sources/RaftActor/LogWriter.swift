@@ -24,7 +24,7 @@ public actor LogWriter {
   private struct Due {
     var sequence: UInt64 = 0
     var mustSync = false
-    var released: LogIndex?
+    var released: (through: LogIndex, retainAfter: LogIndex?)?
     var markEncoding: Duration?
   }
 
@@ -46,6 +46,8 @@ public actor LogWriter {
   private var diskCheckedAt: Instant = .zero
   private var isPreparing = false
   private var isClosed = false
+  /// Where the last read for each follower ended.
+  private var cursors: [MemberID: WriteAheadLog.Cursor] = [:]
 
   /// - Parameter segmentsKept: released segments beyond this number are removed; 0 keeps all.
   public init(
@@ -85,7 +87,7 @@ public actor LogWriter {
       log.append(hardState: batch.hardState, entries: batch.entries)
       due.sequence = batch.sequence
       due.mustSync = due.mustSync || batch.mustSync
-      due.released = batch.releaseThrough ?? due.released
+      if let index = batch.releaseThrough { due.released = (index, batch.retainAfter) }
     }
     complete()
   }
@@ -106,8 +108,8 @@ public actor LogWriter {
       if done.mustSync { host.persisted(done.sequence) }
       try markSynced(isIdle: !done.mustSync)
       if let released = done.released {
-        log.release(through: released)
-        if segmentsKept > 0 { _ = try log.purge(keep: segmentsKept) }
+        log.release(through: released.through)
+        if segmentsKept > 0 { _ = try log.purge(keep: segmentsToKeep(after: released.retainAfter)) }
       }
     } catch {
       guard error.isRefusalForSpace, log.pendingBytes < Self.waitingBytesMax else {
@@ -117,6 +119,43 @@ public actor LogWriter {
     }
     freeNearlyFullDisk()
     prepareRoom()
+  }
+
+  private func segmentsToKeep(after retained: LogIndex?) -> Int {
+    guard let retained else { return segmentsKept }
+    let needed = log.segmentCount(neededAfter: retained)
+    guard needed > segmentsKept,
+      host.mayRetain(bytes: (needed - segmentsKept) * log.options.segmentBytes)
+    else { return segmentsKept }
+    return needed
+  }
+
+  /// Reads entries back for a follower. Answered by ``LogHost/entriesRead(_:for:)``.
+  public nonisolated func read(_ request: EntryRequest) { readBlockSoon(for: request, from: nil) }
+
+  /// One block at a time, so that writes need not wait for a search through a whole segment.
+  private nonisolated func readBlockSoon(
+    for request: EntryRequest, from cursor: WriteAheadLog.Cursor?
+  ) {
+    executor.execute { [weak self] in
+      self?.assumeIsolated { $0.readBlock(for: request, from: cursor) }
+    }
+  }
+
+  private func readBlock(for request: EntryRequest, from searching: WriteAheadLog.Cursor?) {
+    guard !isClosed else { return }
+    let first = request.indexes.lowerBound
+    let last = cursors.removeValue(forKey: request.member).flatMap { $0.index == first ? $0 : nil }
+    do throws(WALError) {
+      guard var cursor = searching ?? last ?? log.cursor(before: first),
+        let entries = try log.readBlock(for: request, at: &cursor)
+      else { return host.entriesRead(.success([]), for: request) }
+      guard !entries.isEmpty else { return readBlockSoon(for: request, from: cursor) }
+      cursors[request.member] = cursor
+      host.entriesRead(.success(entries), for: request)
+    } catch {
+      host.entriesRead(.failure(error), for: request)
+    }
   }
 
   private func flush(sync: Bool, markEncoding: Duration?) throws(WALError) {

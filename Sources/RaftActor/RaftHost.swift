@@ -13,7 +13,10 @@ public protocol RaftHost: AnyObject, Sendable {
   func softStateChanged(_ state: RaftCore.SoftState)
   /// Nobody will hear of these again.
   func proposalsDropped(_ ids: [UInt64], _ reason: RaftCore.DropReason)
-  /// A member has fallen behind the log. Answered by ``RaftInput/snapshotMade(for:_:)``.
+  /// A member has fallen behind the entries in memory. Answered by
+  /// ``RaftInput/entriesRead(_:for:)``.
+  func readEntries(_ request: EntryRequest)
+  /// A member has fallen behind the WAL. Answered by ``RaftInput/snapshotMade(for:_:)``.
   func makeSnapshot(for member: MemberID)
   /// Answered by ``RaftInput/snapshotInstalled(_:)``.
   func installSnapshot(_ snapshot: Snapshot)

@@ -35,6 +35,8 @@ public enum RaftInput: Sendable {
   case stored(LogIndex)
   case transferLeader(to: MemberID)
   case unreachable(MemberID)
+  /// Entries from the WAL for a lagging member; none if the WAL cannot supply them.
+  indirect case entriesRead([Entry], for: EntryRequest)
   /// The store for a lagging member is ready to be sent; nil = it could not be made.
   case snapshotMade(for: MemberID, Snapshot?)
   case snapshotSent(to: MemberID, succeeded: Bool)
@@ -52,6 +54,8 @@ public struct LogBatch: Sendable {
   public var mustSync = false
   /// Segments that hold nothing above this entry may go.
   public var releaseThrough: LogIndex?
+  /// With `releaseThrough`: a follower that is catching up needs the entries after this one.
+  public var retainAfter: LogIndex?
 }
 
 /// The actor around ``RaftCore``: feeds it batches, sees to its effects, trims the log.
@@ -69,10 +73,16 @@ public actor RaftNode {
     public var entriesBetween: UInt64
     /// Entries kept behind such a point for slow members (`--snapshot-catchup-entries`).
     public var catchUpEntries: UInt64
+    /// Whether a member that lacks older entries gets a snapshot even if the WAL still has them.
+    public var limitsCatchUp: Bool
     /// Ticks after which a proposal that found no leader is given up.
     public var parkedTicksMax: Int
 
-    public init(entriesBetween: UInt64, catchUpEntries: UInt64, parkedTicksMax: Int) {
+    public init(
+      entriesBetween: UInt64, catchUpEntries: UInt64, limitsCatchUp: Bool = false,
+      parkedTicksMax: Int
+    ) {
+      self.limitsCatchUp = limitsCatchUp
       self.entriesBetween = entriesBetween
       self.catchUpEntries = catchUpEntries
       self.parkedTicksMax = parkedTicksMax
@@ -111,6 +121,8 @@ public actor RaftNode {
   private var stall = LogStall()
   private var trimmedThrough: LogIndex
   private var bytesAtTrim: UInt64 = 0
+  /// The last trim point, if the WAL was asked to retain older segments for a follower then.
+  private var retainingRelease: LogIndex?
   private var configurationChangedAt: LogIndex = 0
   /// Proposals that wait for a leader, oldest first: an election is no reason to refuse them.
   private var parked: [(ids: [UInt64], payloads: [Bytes], tick: Int)] = []
@@ -164,6 +176,7 @@ public actor RaftNode {
       core.tick()
       giveWayIfStalled()
       proposeParked()
+      releaseRetainedSegments()
     case .advance(let ticks): for _ in 0..<ticks where core.role == .follower { core.tick() }
     case .announceCommit: core.announceCommit()
     case .announcementDue: announcementDue()
@@ -196,6 +209,7 @@ public actor RaftNode {
     case .unreachable(let member):
       if member == core.leader { silentLeader = member }
       core.reportUnreachable(member)
+    case .entriesRead(let entries, let request): core.entriesRead(entries, for: request)
     case .snapshotMade(let member, let snapshot):
       if let snapshot {
         // If it is not wanted any more, the next one made for that member replaces its file.
@@ -288,7 +302,7 @@ public actor RaftNode {
       host.fail(
         "the leader knows that this member has acknowledged entry \(index), but its log ends at "
           + "\(core.log.lastIndex): its data directory is older than its promises (put back from a copy?), "
-          + "and it must not vote. Remove the data directory and replace the member (member remove, "
+          + "and it must not vote. Move the data directory aside and replace the member (member remove, "
           + "member add)")
     }
     releasePromises(to: host)
@@ -304,6 +318,7 @@ public actor RaftNode {
         host.softStateChanged(soft)
         proposeParked()
       }
+      for request in effects.entriesWanted { host.readEntries(request) }
       for member in effects.snapshotWanted { host.makeSnapshot(for: member) }
       releasePromises(to: host)
     }
@@ -351,10 +366,24 @@ public actor RaftNode {
       // A snapshot record counts only up to the commit index before it.
       writeState()
       let metadata = SnapshotMetadata(index: point, term: term, confState: core.confState)
+      let needed = core.walNeededAfter
+      retainingRelease = needed == nil ? nil : point
       host?.persist(
-        LogBatch(sequence: asked, snapshot: metadata, mustSync: true, releaseThrough: point))
+        LogBatch(
+          sequence: asked, snapshot: metadata, mustSync: true, releaseThrough: point,
+          retainAfter: needed))
     }
-    let expired = trimmedThrough - min(trimmedThrough, policy.catchUpEntries)
-    core.compact(through: core.lastUnneeded(stored: point, expired: expired))
+    let expired = core.lastExpired(
+      byCount: trimmedThrough - min(trimmedThrough, policy.catchUpEntries))
+    core.compact(
+      through: core.lastUnneeded(stored: point, expired: expired),
+      readableAfter: policy.limitsCatchUp ? expired : 0)
+  }
+
+  /// Frees the disk space once followers have caught up, even if nothing more is written.
+  private func releaseRetainedSegments() {
+    guard let point = retainingRelease, core.walNeededAfter == nil else { return }
+    retainingRelease = nil
+    host?.persist(LogBatch(sequence: asked, releaseThrough: point))
   }
 }

@@ -26,6 +26,7 @@ private final class NodeHarness {
     func confirmReads(_ reads: [RaftCore.ReadState]) {}
     func softStateChanged(_ state: RaftCore.SoftState) {}
     func givesWay(to successor: MemberID) {}
+    func readEntries(_ request: EntryRequest) {}
     func makeSnapshot(for member: MemberID) {}
     func installSnapshot(_ snapshot: Snapshot) {}
   }

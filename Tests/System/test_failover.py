@@ -198,7 +198,7 @@ def test_paused_leader_serves_nothing_stale(api):
 
 @pytest.mark.parametrize("count", [50_000])
 def test_member_far_behind_comes_back_through_a_snapshot(api, count):
-    with Cluster(flags=["--snapshot-count", "5000"]) as cluster:
+    with Cluster(flags=["--snapshot-count", "5000", "--snapshot-catchup-entries", "5000"]) as cluster:
         behind = cluster.followers()[0]
         behind.stop()
         others = [m for m in cluster.members if m is not behind]

@@ -69,8 +69,12 @@ def test_mixed_cluster(apus_leads):
 @pytest.mark.parametrize("behind", ["apus", "etcd35"])
 def test_snapshot_between_kinds(behind):
     """A member that fell behind gets the other kind's store, and restarts on it."""
-    with Cluster(("apus", "apus", "etcd35") if behind == "etcd35" else ("apus", "etcd35", "etcd35"),
-                 flags=["--snapshot-count", "200"]) as cluster:
+    cluster = Cluster(("apus", "apus", "etcd35") if behind == "etcd35" else ("apus", "etcd35", "etcd35"),
+                      flags=["--snapshot-count", "200"])
+    for member in cluster.members:
+        # Without this flag, Apus would send the missing entries from its WAL.
+        member.flags = ["--snapshot-catchup-entries=5000"] if member.kind == "apus" else []
+    with cluster:
         lagging = next(m for m in cluster.members if m.kind == behind)
         lagging.stop()
         others = [m for m in cluster.members if m is not lagging]

@@ -20,6 +20,7 @@ extension MemberWiring {
       policy: .init(
         entriesBetween: configuration.snapshotCount,
         catchUpEntries: configuration.snapshotCatchupEntries,
+        limitsCatchUp: configuration.limitsCatchUp,
         parkedTicksMax: Int(
           configuration.requestTimeout.wholeNanoseconds
             / configuration.heartbeatInterval.wholeNanoseconds)),

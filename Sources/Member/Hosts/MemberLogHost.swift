@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusConfiguration
 import ApusObservability
 import RaftActor
 
@@ -7,7 +8,12 @@ import RaftActor
 final class MemberLogHost: LogHost {
   /// A sync that takes longer is told, as in etcd.
   private static let slowSync: Duration = .seconds(1)
+  /// A follower that can catch up at all lacks less than the store's size when its snapshot has
+  /// arrived. A multiple of the quota leaves it time to install the snapshot too.
+  private static let retainedQuotas: Int64 = 4
 
+  private let walDirectory: String
+  private let quotaBytes: Int64?
   private let raft: Inbox<RaftInput>
   private let shortage: Inbox<LogShortage>
   private let disk: DiskMetrics
@@ -16,6 +22,8 @@ final class MemberLogHost: LogHost {
 
   init(_ wiring: MemberWiring, _ raft: Inbox<RaftInput>) {
     self.raft = raft
+    walDirectory = wiring.configuration.walDirectoryPath
+    quotaBytes = wiring.quotaBytes
     shortage = wiring.logShortageInbox
     disk = wiring.metrics.disk
     log = wiring.log
@@ -28,6 +36,26 @@ final class MemberLogHost: LogHost {
 
   func lacksRoom(waiting: Int, _ error: WALError) {
     shortage.send(LogShortage(waitingBytes: waiting, reason: "\(error)"))
+  }
+
+  func entriesRead(_ result: Result<[Entry], WALError>, for request: EntryRequest) {
+    if case .failure(let error) = result {
+      log.warn(
+        "failed to read WAL entries for a slow follower; sending a snapshot instead",
+        ("remote-peer-id", request.member.hex), ("index", request.indexes.lowerBound),
+        ("error", "\(error)"))
+    }
+    raft.send(.entriesRead((try? result.get()) ?? [], for: request))
+  }
+
+  /// Retained segments take at most half of the disk space that would be free without them.
+  func mayRetain(bytes: Int) -> Bool {
+    let freeBytes = Directory.freeBytes(at: walDirectory) ?? 0
+    if bytes <= freeBytes, Int64(bytes) / Self.retainedQuotas <= quotaBytes ?? .max { return true }
+    log.warn(
+      "removing WAL segments that a slow follower still needs; it will need a snapshot",
+      ("retained-bytes", Int64(bytes)), ("free-bytes", freeBytes))
+    return false
   }
 
   func measured(_ measure: LogMeasure) {

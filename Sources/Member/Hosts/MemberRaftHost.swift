@@ -46,7 +46,9 @@ final class MemberRaftHost: RaftHost {
   }
 
   func persist(_ batch: LogBatch) {
-    if let index = batch.releaseThrough { log.info("saved snapshot", ("snapshot-index", index)) }
+    if batch.snapshot != nil, let index = batch.releaseThrough {
+      log.info("saved snapshot", ("snapshot-index", index))
+    }
     logWriter.submit(batch, from: loop)
   }
 
@@ -70,6 +72,8 @@ final class MemberRaftHost: RaftHost {
   func proposalsDropped(_ ids: [UInt64], _ reason: RaftCore.DropReason) {
     servers.send(.proposalsDropped(ids, reason))
   }
+
+  func readEntries(_ request: EntryRequest) { logWriter.read(request) }
 
   func makeSnapshot(for member: MemberID) { store.inbox.send(.makeSnapshot(for: member)) }
 

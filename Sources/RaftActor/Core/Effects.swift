@@ -33,6 +33,8 @@ extension RaftCore {
     /// Members that need a snapshot: answer with ``RaftCore/snapshotReadyToSend(to:_:)``, or with
     /// ``RaftCore/reportSnapshot(_:succeeded:)`` (false) if none can be made.
     public var snapshotWanted: [MemberID] = []
+    /// Answer each with ``RaftCore/entriesRead(_:for:)``.
+    public var entriesWanted: [EntryRequest] = []
 
     init(sequence: UInt64) { self.sequence = sequence }
   }

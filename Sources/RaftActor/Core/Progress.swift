@@ -15,6 +15,10 @@ struct Progress: Sendable {
   var pendingSnapshot: LogIndex = 0
   /// The owner was asked for a snapshot and has not answered.
   var snapshotRequested = false
+  /// The owner was asked for entries from the WAL and has not answered.
+  var entriesRequested = false
+  /// Quorum checks without a sign of life after which the member no longer counts as catching up.
+  private var catchUpChecksLeft = 0
   /// Anything was heard since the last quorum check.
   var recentActive: Bool
   /// It has forwarded a write or a read since the last quorum check: clients wait for what it applies.
@@ -54,6 +58,8 @@ struct Progress: Sendable {
     forwards = false
     isObserved = false
     snapshotRequested = false
+    entriesRequested = false
+    endCatchUp()
     appendDue = false
     sentCommit = 0
     readRound = 0
@@ -91,11 +97,29 @@ struct Progress: Sendable {
 
   var isPaused: Bool { paused || state == .snapshot }
 
+  /// Longer than the transport needs to replace a broken connection: a short interruption of a long
+  /// catch-up must not cost another snapshot.
+  private static let catchUpChecks = 10
+
+  /// The member is receiving a snapshot, or entries that have left the leader's memory.
+  var isCatchingUp: Bool { state == .snapshot || catchUpChecksLeft > 0 }
+
+  mutating func beginCatchUp() { catchUpChecksLeft = Self.catchUpChecks }
+
+  mutating func endCatchUp() { catchUpChecksLeft = 0 }
+
+  mutating func quorumChecked(wasHeard: Bool) {
+    guard catchUpChecksLeft > 0 else { return }
+    catchUpChecksLeft = wasHeard ? Self.catchUpChecks : catchUpChecksLeft - 1
+  }
+
   /// The entry behind which the member will go on from the log, unless it is silent or lost.
   var resumesAfter: LogIndex? {
     if snapshotRequested { return match }
     switch state {
     case .snapshot: return pendingSnapshot
+    case .replicate where isCatchingUp: return match
+    case .probe where isCatchingUp: return next - 1
     case .replicate: return recentActive ? next - 1 : nil
     // Only behind a snapshot, or an election, is a probe ahead of what was acknowledged.
     case .probe: return recentActive && next > match + 1 ? next - 1 : nil

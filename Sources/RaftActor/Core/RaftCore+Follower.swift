@@ -22,15 +22,21 @@ extension RaftCore {
   private mutating func onAppend(_ message: Message) {
     guard isContiguous(message) else { return }
     if message.index < commit {
-      acceptAppend(of: message, index: commit)
+      if !isBacklogged { acceptAppend(of: message, index: commit) }
     } else if log.matches(index: message.index, term: message.logTerm) {
       let last = message.index + LogIndex(message.entries.count)
       appendMissing(message.entries)
       raiseCommit(to: min(message.commit, last))
-      acceptAppend(of: message, index: last)
+      if !isBacklogged { acceptAppend(of: message, index: last) }
     } else {
       rejectAppend(of: message)
     }
+  }
+
+  /// An acknowledgement that is left out need not be remembered: after each heartbeat, a leader
+  /// sends another append to a follower that has not acknowledged everything.
+  private var isBacklogged: Bool {
+    log.bytes(after: applied) - log.bytes(after: commit) > configuration.maxUnappliedBytes
   }
 
   private func isContiguous(_ message: Message) -> Bool {

@@ -58,17 +58,10 @@ extension RaftCore {
 
   private mutating func forward(_ entries: [Entry], from: MemberID = 0) -> ProposalOutcome {
     guard role == .follower, leader != 0 else { return .dropped(.noLeader) }
-    var start = 0
-    while start < entries.count {
-      var end = start
-      var bytes = 0
-      repeat {
-        bytes += RaftLog.bytes(of: entries[end])
-        end += 1
-      } while end < entries.count && bytes < configuration.maxMessageBytes
-      let chunk = start == 0 && end == entries.count ? entries : Array(entries[start..<end])
+    var rest = entries[...]
+    while !rest.isEmpty {
+      let chunk = takeMessage(from: &rest)
       send(Message(kind: .proposal, to: leader, from: from, entries: chunk))
-      start = end
     }
     return .forwarded(to: leader)
   }
@@ -133,6 +126,7 @@ extension RaftCore {
       let isActive = members[slot].recentActive || members[slot].id == id
       members[slot].recentActive = members[slot].id == id
       members[slot].forwards = false
+      members[slot].quorumChecked(wasHeard: isActive)
       if members[slot].isLearner { continue }
       voters += 1
       if isActive { active += 1 }
@@ -172,15 +166,17 @@ extension RaftCore {
       || (announcesToForwarders && members[slot].forwards)
     let mustTell = isAwaited && members[slot].canRaiseCommit(to: commit)
     guard hasNews || members[slot].appendDue || mustTell else { return }
-    let previous = next - 1
-    guard let previousTerm = log.term(at: previous) else {
-      wantSnapshot(slot)
-      return
-    }
+    guard let previousTerm = log.term(at: next - 1) else { return catchUp(slot) }
     // A throttled follower gets an empty append: its answer releases the window even if everything
     // in flight was lost.
     let entries =
       hasNews ? log.entries(from: next, maxBytes: configuration.maxMessageBytes) : []
+    sendAppend(entries, previousTerm: previousTerm, to: slot)
+  }
+
+  /// - Parameter entries: from the member's next index on.
+  mutating func sendAppend(_ entries: [Entry], previousTerm: Term, to slot: Int) {
+    let previous = members[slot].next - 1
     let bytes = entries.reduce(0) { $0 + RaftLog.bytes(of: $1) }
     send(
       Message(
@@ -201,6 +197,7 @@ extension RaftCore {
     let isNews = members[slot].acknowledge(message.index)
     let probe = members[slot].state == .probe && members[slot].match == message.index
     guard isNews || probe else { return }
+    if message.index >= log.baseIndex { members[slot].endCatchUp() }
     switch members[slot].state {
     case .probe:
       members[slot].becomeReplicate()
@@ -217,6 +214,9 @@ extension RaftCore {
     var hint = message.rejectHint
     if message.logTerm > 0 {
       hint = log.lastPosition(atOrBelow: hint, termAtMost: message.logTerm).0
+      if hint < log.baseIndex {
+        hint = log.droppedTerms.lastIndex(atOrBelow: hint, termAtMost: message.logTerm)
+      }
     }
     if members[slot].reject(message.index, hint: hint) { members[slot].appendDue = true }
   }
@@ -243,12 +243,13 @@ extension RaftCore {
 
   // MARK: - Snapshots
 
-  private mutating func wantSnapshot(_ slot: Int) {
+  mutating func wantSnapshot(_ slot: Int) {
     // Making a snapshot for a dead member is wasted.
     guard members[slot].recentActive, !members[slot].snapshotRequested else { return }
     // What was in flight optimistically is no longer here to be sent again.
     if members[slot].state == .replicate { members[slot].becomeProbe() }
     members[slot].snapshotRequested = true
+    members[slot].beginCatchUp()
     outSnapshotWanted.append(members[slot].id)
   }
 
@@ -278,6 +279,7 @@ extension RaftCore {
     } else if !members[slot].snapshotRequested {
       return
     }
+    if succeeded { members[slot].beginCatchUp() } else { members[slot].endCatchUp() }
     members[slot].snapshotRequested = false
     // Wait for a sign of life before the next attempt.
     members[slot].paused = true

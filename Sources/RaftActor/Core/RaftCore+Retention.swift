@@ -1,26 +1,33 @@
 import ApusBase
 
-// Which entries stay in memory once they are in the store: they are of use to slow members alone.
+// Which entries are kept once they are in the store. Only slow followers need them.
 
 extension RaftCore {
-  /// Kept by every member, since it may be the next leader.
+  /// Kept in memory by every member, since it may be the next leader. Older entries are read from
+  /// the WAL.
   static let retainedBytes = 16 << 20
-  /// Kept by a leader for a member that lacks them.
-  static let retainedBytesMax = 256 << 20
+
+  /// The last entry that is too old by count. A follower that is catching up keeps its entries from
+  /// expiring, or under load it would need the next snapshot when the last one has arrived.
+  ///
+  /// - Parameter byCount: the last entry beyond `--snapshot-catchup-entries`.
+  func lastExpired(byCount: LogIndex) -> LogIndex {
+    followers.compactMap(\.resumesAfter).reduce(byCount, min)
+  }
 
   /// The entry up to which the log in memory can go.
   ///
   /// - Parameters:
   ///   - stored: the last entry that the store's file holds; not below the base.
-  ///   - expired: the last entry that is too old by count (`--snapshot-catchup-entries`). A member that is catching up
-  ///     holds these, too: under load it would else need the next snapshot when the last has arrived.
+  ///   - expired: see ``lastExpired(byCount:)``.
   func lastUnneeded(stored: LogIndex, expired: LogIndex) -> LogIndex {
-    var byCount = min(expired, stored)
-    var byBytes = log.base(keeping: Self.retainedBytes, through: stored)
-    for member in members where role == .leader && member.id != id {
-      byCount = min(byCount, member.resumesAfter ?? .max)
-      byBytes = min(byBytes, member.match)
-    }
-    return max(byCount, byBytes, log.base(keeping: Self.retainedBytesMax, through: stored))
+    max(min(expired, stored), log.base(keeping: Self.retainedBytes, through: stored))
   }
+
+  /// The WAL should keep the entries after this one, for followers that are catching up.
+  var walNeededAfter: LogIndex? {
+    followers.filter(\.isCatchingUp).compactMap(\.resumesAfter).min()
+  }
+
+  private var followers: [Progress] { role == .leader ? members.filter { $0.id != id } : [] }
 }

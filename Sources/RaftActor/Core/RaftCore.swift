@@ -26,6 +26,9 @@ public struct RaftCore: Sendable {
     public var maxUncommittedBytes: Int
     /// Committed entry bytes in one effects batch.
     public var maxApplyBytes: Int
+    /// Committed entry bytes that may wait to be applied on a follower. Beyond this it acknowledges
+    /// no appends, so the leader's window bounds its memory while it catches up.
+    public var maxUnappliedBytes = 64 << 20
     public var preVote: Bool
     /// A commit without entries to go with it is told to followers only when the owner calls
     /// ``RaftCore/announceCommit()``, with a read round, or with the next tick; at once if a client
@@ -115,6 +118,7 @@ public struct RaftCore: Sendable {
   var outReadStates: [ReadState] = []
   var outDroppedReads: [Bytes] = []
   var outSnapshotWanted: [MemberID] = []
+  var outEntriesWanted: [EntryRequest] = []
   var lastHardState: HardState
   var lastSoftState: SoftState
   var sequence: UInt64 = 0
@@ -238,10 +242,14 @@ public struct RaftCore: Sendable {
     if index >= pendingSnapshot { pendingSnapshot = 0 }
   }
 
-  /// Drops entries up to `index` from memory; the owner keeps enough for slow followers.
-  public mutating func compact(through index: LogIndex) {
+  /// Drops entries up to `index` from memory.
+  ///
+  /// - Parameter readableAfter: of the dropped entries, those after this one are requested from the
+  ///   owner when a follower needs them. Without it, such a follower gets a snapshot.
+  public mutating func compact(through index: LogIndex, readableAfter: LogIndex = .max) {
     precondition(index <= applied, "compaction of entries that are not applied")
     log.dropPrefix(through: index)
+    log.droppedTerms.forget(before: readableAfter)
   }
 
   // MARK: - Output
@@ -269,6 +277,7 @@ public struct RaftCore: Sendable {
     swap(&effects.readStates, &outReadStates)
     swap(&effects.droppedReads, &outDroppedReads)
     swap(&effects.snapshotWanted, &outSnapshotWanted)
+    swap(&effects.entriesWanted, &outEntriesWanted)
     if soft != lastSoftState {
       lastSoftState = soft
       effects.softState = soft
@@ -280,7 +289,7 @@ public struct RaftCore: Sendable {
     if written < log.lastIndex || hard != lastHardState || soft != lastSoftState { return true }
     if hasCommitted || outSnapshot != nil || !outSnapshotWanted.isEmpty { return true }
     return !outNow.isEmpty || !outAfterSync.isEmpty || !outReadStates.isEmpty
-      || !outDroppedReads.isEmpty
+      || !outDroppedReads.isEmpty || !outEntriesWanted.isEmpty
   }
 
   private mutating func takeWrites(_ hard: HardState, into effects: inout Effects) {

@@ -8,6 +8,8 @@ public struct RaftLog: Sendable {
   /// The position before the first entry held.
   public private(set) var baseIndex: LogIndex
   public private(set) var baseTerm: Term
+  /// Up to and including the base.
+  var droppedTerms: TermHistory
   /// Slots below `head` were dropped and hold no data.
   private var storage: [Entry] = []
   private var head = 0
@@ -20,6 +22,7 @@ public struct RaftLog: Sendable {
   public init(baseIndex: LogIndex, baseTerm: Term) {
     self.baseIndex = baseIndex
     self.baseTerm = baseTerm
+    droppedTerms = TermHistory(index: baseIndex, term: baseTerm)
   }
 
   public var firstIndex: LogIndex { baseIndex + 1 }
@@ -180,6 +183,7 @@ public struct RaftLog: Sendable {
       // They have long left the processor's caches.
       storage[min(slot + 8, end - 1)].data.prefetch(0..<1)
       storage[slot].data = []
+      droppedTerms.append(term: storage[slot].term)
     }
     head = end
     baseIndex = index

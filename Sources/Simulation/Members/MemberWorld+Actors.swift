@@ -25,11 +25,13 @@ extension MemberWorld {
       core: core,
       policy: .init(
         entriesBetween: UInt64(options.entriesBetween),
-        catchUpEntries: UInt64(options.catchUpEntries), parkedTicksMax: 20),
+        catchUpEntries: UInt64(options.catchUpEntries),
+        // With the limit, slow members mostly get snapshots; without it, entries from the WAL.
+        limitsCatchUp: options.catchUpEntries.isMultiple(of: 2), parkedTicksMax: 20),
       executor: loop)
     let logWriter = LogWriter(
       log: log, segmentsKept: options.hasLongValues ? 1 : 5, executor: logThread,
-      host: SimulatedLogHost(outbox))
+      host: SimulatedLogHost(raft.inbox, outbox))
     let writer = BackendWriter(
       backend: backend, inbox: backendInbox, executor: backendThread,
       host: SimulatedBackendHost(writer: backendInbox, store: storeInbox, outbox: outbox))
@@ -52,7 +54,7 @@ extension MemberWorld {
     store.start()
     raft.start(
       SimulatedRaftHost(
-        raft.inbox, logWriter.inbox, storeInbox, toServer, outbox, folder: node.folder))
+        raft.inbox, logWriter, storeInbox, toServer, outbox, folder: node.folder))
     return MemberActors(
       loop: loop, logThread: logThread, storeThread: storeThread, backendThread: backendThread,
       raft: raft, log: logWriter, store: store, backend: writer,

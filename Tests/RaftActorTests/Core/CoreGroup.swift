@@ -15,6 +15,7 @@ struct CoreGroup {
   var readStates: [MemberID: [RaftCore.ReadState]] = [:]
   var droppedReads: [MemberID: [Bytes]] = [:]
   var snapshotsWanted: [MemberID] = []
+  var entriesWanted: [EntryRequest] = []
 
   init(_ ids: [MemberID], configure: (inout RaftCore.Configuration) -> Void = { _ in }) {
     for id in ids { add(id, members: ids, configure: configure) }
@@ -75,6 +76,7 @@ struct CoreGroup {
       readStates[id, default: []] += effects.readStates
       droppedReads[id, default: []] += effects.droppedReads
       snapshotsWanted += effects.snapshotWanted
+      entriesWanted += effects.entriesWanted
     }
   }
 

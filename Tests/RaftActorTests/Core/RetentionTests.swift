@@ -24,11 +24,11 @@ import Testing
     }
   }
 
-  @Test func aLeaderKeepsWhatAnAbsentMemberLacksWithinBounds() {
+  @Test func anAbsentMemberCostsNeitherMemoryNorDisk() {
     let leader = group(entries: 300, without: 3).core(1)
-    #expect(leader.lastUnneeded(stored: 200, expired: 0) == 1)
-    #expect(leader.lastUnneeded(stored: 200, expired: 30) == 30)
-    #expect(leader.lastUnneeded(stored: 301, expired: 0) == 45)
+    #expect(leader.lastExpired(byCount: 30) == 30)
+    #expect(leader.lastUnneeded(stored: 200, expired: 0) == 184)
+    #expect(leader.walNeededAfter == nil)
   }
 
   @Test func whatFollowsASnapshotStaysUntilItHasArrived() {
@@ -38,14 +38,14 @@ import Testing
     group.tick(1)
     #expect(group.snapshotsWanted == [3])
     var leader = group.core(1)
-    #expect(leader.lastUnneeded(stored: 41, expired: 35) == 10)
+    #expect(leader.lastExpired(byCount: 35) == 1)
     let metadata = SnapshotMetadata(index: 20, term: 1, confState: leader.confState)
     _ = leader.snapshotReadyToSend(to: 3, Snapshot(metadata: metadata, data: []))
-    #expect(leader.lastUnneeded(stored: 41, expired: 35) == 20)
+    #expect(leader.lastExpired(byCount: 35) == 20)
     var failed = leader
     leader.reportSnapshot(3, succeeded: true)
-    #expect(leader.lastUnneeded(stored: 41, expired: 35) == 20)
+    #expect(leader.lastExpired(byCount: 35) == 20)
     failed.reportSnapshot(3, succeeded: false)
-    #expect(failed.lastUnneeded(stored: 41, expired: 35) == 35)
+    #expect(failed.lastExpired(byCount: 35) == 35)
   }
 }

@@ -7,7 +7,7 @@ import StoreActor
 /// The member around a simulated ``RaftNode``: messages and news go out to the simulation.
 final class SimulatedRaftHost: RaftHost {
   private let raft: Inbox<RaftInput>
-  private let log: Inbox<LogBatch>
+  private let log: LogWriter
   private let store: Inbox<StoreInput>
   private let server: ServerLink
   private let outbox: MemberOutbox
@@ -15,7 +15,7 @@ final class SimulatedRaftHost: RaftHost {
   private let folder: String
 
   init(
-    _ raft: Inbox<RaftInput>, _ log: Inbox<LogBatch>, _ store: Inbox<StoreInput>,
+    _ raft: Inbox<RaftInput>, _ log: LogWriter, _ store: Inbox<StoreInput>,
     _ server: ServerLink, _ outbox: MemberOutbox, folder: String
   ) {
     self.raft = raft
@@ -26,7 +26,7 @@ final class SimulatedRaftHost: RaftHost {
     self.folder = folder
   }
 
-  func persist(_ batch: LogBatch) { log.send(batch) }
+  func persist(_ batch: LogBatch) { log.inbox.send(batch) }
 
   func send(_ messages: [Message]) { outbox.add(.send(messages)) }
 
@@ -48,6 +48,8 @@ final class SimulatedRaftHost: RaftHost {
     server.send(.proposalsDropped(ids, reason))
   }
 
+  func readEntries(_ request: EntryRequest) { log.read(request) }
+
   func makeSnapshot(for member: MemberID) { store.send(.makeSnapshot(for: member)) }
 
   func installSnapshot(_ snapshot: Snapshot) {
@@ -64,9 +66,13 @@ final class SimulatedRaftHost: RaftHost {
 
 /// The member around a simulated ``LogWriter``.
 final class SimulatedLogHost: LogHost {
+  private let raft: Inbox<RaftInput>
   private let outbox: MemberOutbox
 
-  init(_ outbox: MemberOutbox) { self.outbox = outbox }
+  init(_ raft: Inbox<RaftInput>, _ outbox: MemberOutbox) {
+    self.raft = raft
+    self.outbox = outbox
+  }
 
   func persisted(_ sequence: UInt64) { outbox.add(.persisted(sequence)) }
 
@@ -76,6 +82,12 @@ final class SimulatedLogHost: LogHost {
   func lacksRoom(waiting: Int, _ error: WALError) {
     if waiting > 0 { outbox.add(.logFailed("\(error)")) }
   }
+
+  func entriesRead(_ result: Result<[Entry], WALError>, for request: EntryRequest) {
+    raft.send(.entriesRead((try? result.get()) ?? [], for: request))
+  }
+
+  func mayRetain(bytes: Int) -> Bool { true }
 
   func measured(_ measure: LogMeasure) {}
 }
