@@ -8,7 +8,13 @@ public enum DescriptorLimit {
   /// connections.
   public static let reservedForFiles = 48
   /// Descriptors that client listeners leave: those above, and as many again for peers and probes.
-  public static let reservedFromClients = 2 * reservedForFiles
+  public static var reservedFromClients: Int { 2 * reservedForFiles + reservedForLeases }
+  /// Connections on which a follower forwards keepalives to a leader that takes no batches. All
+  /// followers together must stay below the 1,024 connections that an Apus leader accepts.
+  public static var leaseConnectionsMax: Int { min(128, Int(clamping: current ?? 1024) / 32) }
+  /// The reserve for peers covers the 32 lease connections of the usual limit of 1,024. These are
+  /// the further ones of a higher limit.
+  public static var reservedForLeases: Int { max(0, leaseConnectionsMax - 32) }
 
   /// The limit that holds; nil if the system does not say.
   public static var current: UInt64? {

@@ -60,14 +60,18 @@ public actor PeerTransport {
 
   /// Posts something small to a member's peer port. Any thread.
   ///
-  /// - Parameter completion: called exactly once, on the loop, or before this returns if too much waits.
+  /// - Parameters:
+  ///   - isPipelined: the request may share a connection with unanswered ones (HTTP/1.1
+  ///     pipelining). For frequent requests that are answered quickly and are safe to repeat.
+  ///   - completion: called exactly once, on the loop, or before this returns if too much waits.
   public nonisolated func post(
     to member: MemberID, path: String, body: Bytes, contentType: String,
-    headers: [HTTPField] = [], completion: @escaping PeerQuestion.Completion
+    headers: [HTTPField] = [], isPipelined: Bool = false,
+    completion: @escaping PeerQuestion.Completion
   ) {
     let question = PeerQuestion(
       path: path, headers: [HTTPField("Content-Type", contentType)] + headers, body: body,
-      completion: completion)
+      isPipelined: isPipelined, completion: completion)
     if !submit(.post(to: member, question)) { completion(.failure(.overloaded)) }
   }
 

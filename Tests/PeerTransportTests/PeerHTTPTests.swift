@@ -50,6 +50,29 @@ extension PeerTransportTests {
       }
     }
 
+    @Test func pipelinedPostsShareConnectionsAndKeepTheirAnswers() throws {
+      let twoConnections = { (configuration: inout PeerConfiguration) in
+        configuration.pipelinedConnectionsMax = 2
+      }
+      try withPeers(2, adjust: twoConnections) { peers in
+        for id in 0..<40 as Range<UInt64> {
+          peers[0].post(id, to: 2, [UInt8(id)], isPipelined: true)
+        }
+        for range in [0..<32, 32..<40] {
+          peers[1].wait("requests") { $0.requests.count == range.upperBound }
+          for request in peers[1].news.requests.dropFirst(range.lowerBound).reversed() {
+            peers[1].transport.respond(id: request.id, status: 200, headers: [], body: request.body)
+          }
+        }
+        peers[0].wait("responses") { $0.responses.count == 40 }
+        #expect(Set(peers[1].news.requests.map(\.remote)).count == 2)
+        for (id, response) in peers[0].news.responses {
+          let body = try response.get().body
+          #expect(body == [UInt8(id)])
+        }
+      }
+    }
+
     @Test func anUnreachableURLFails() throws {
       let peer = try TestPeer(1)
       defer { peer.stop() }

@@ -4,28 +4,57 @@ import ApusHTTP
 import EtcdAPI
 import StoreActor
 
-/// A client's keepalive stream: renewals are answered one after the other, in order.
+/// A client's keepalive stream. Its renewals run concurrently and are answered in order.
+///
+/// etcd's Go client renews all its leases on one stream. One at a time, a follower could serve
+/// only one of them per round trip to the leader.
 final class KeepAliveStream: CallObserver {
-  /// Renewals that may wait before the next are not read.
+  /// Counts the renewals under way on all streams of a client server, to bound their memory.
+  final class Budget {
+    /// Enough to fill all batches that a follower has in flight.
+    static let renewalsMax = ForwardedRenewals.batchesMax * LeaseForwarding.batchLeasesMax
+
+    fileprivate(set) var renewals = 0
+  }
+
+  /// Renewals that may wait for the budget before the stream stops reading.
   private static let queuedMax = 1000
   private static let retryInterval: Duration = .milliseconds(50)
 
-  private struct Renewal {
+  /// Holds one unit of the budget for as long as it exists.
+  private final class Renewal {
     let lease: LeaseID
     let since: Instant
     /// Of the moment before the renewal, as in etcd.
     let revision: Int64
     let term: Term
+    var result: RenewalResult?
+    private let budget: Budget
+
+    init(_ lease: LeaseID, _ turn: Turn, _ budget: Budget) {
+      self.lease = lease
+      self.budget = budget
+      since = turn.now
+      revision = turn.storeStatus.revision
+      term = turn.storeStatus.appliedTerm
+      budget.renewals += 1
+    }
+
+    deinit { budget.renewals -= 1 }
   }
 
   let id: UInt64
   let call: Call
   private let turn: Turn
   private unowned let service: LeaseService
+  private let budget: Budget
   private var queue = FirstInFirstOut<LeaseID>()
-  private var current: Renewal?
-  /// When to ask the leader again: there is none, or it did not answer.
-  private var retryAt: Instant?
+  /// Begun and not answered yet, in the client's order.
+  private var open = FirstInFirstOut<Renewal>()
+  /// To be repeated at `retryAt`: there is no leader, or it did not answer.
+  private var retries: [Renewal] = []
+  private var retryAt = Instant.never
+  private var isPaused = false
   private var hasClientFinished = false
 
   init(id: UInt64, _ call: Call, _ service: LeaseService) {
@@ -33,108 +62,125 @@ final class KeepAliveStream: CallObserver {
     self.call = call
     self.service = service
     turn = call.turn
+    budget = service.renewalBudget
   }
 
   func renew(_ lease: LeaseID) {
-    if current == nil, queue.count == 0 { return begin(lease) }
     queue.append(lease)
-    if queue.count > Self.queuedMax { call.pauseReceiving() }
-    next()
+    beginQueued()
+    guard queue.count > Self.queuedMax else { return }
+    isPaused = true
+    call.pauseReceiving()
   }
 
   /// The stream ends after the answers that are due.
   func clientFinished() {
     hasClientFinished = true
-    next()
+    finishIfDone()
   }
 
   func ended() {
-    current = nil
+    open = FirstInFirstOut()
+    retries = []
     service.ended(self)
   }
 
-  private func next() {
-    guard current == nil, !call.isOver else { return }
-    guard let lease = queue.popFirst() else {
-      if hasClientFinished { call.finish(.ok) }
-      return
+  private func finishIfDone() {
+    if hasClientFinished, open.count == 0, queue.count == 0 { call.finish(.ok) }
+  }
+
+  /// A stream may always have one renewal under way, so that other streams cannot starve it.
+  private func beginQueued() {
+    while open.count == 0 || budget.renewals < Budget.renewalsMax, !call.isOver,
+      let lease = queue.popFirst()
+    {
+      let renewal = Renewal(lease, turn, budget)
+      open.append(renewal)
+      ask(renewal)
     }
-    begin(lease)
-    if queue.count < Self.queuedMax / 2 { call.resumeReceiving() }
   }
 
-  private func begin(_ lease: LeaseID) {
-    current = Renewal(
-      lease: lease, since: turn.now, revision: turn.storeStatus.revision,
-      term: turn.storeStatus.appliedTerm)
-    ask()
-  }
-
-  /// The leader renews; a follower asks it, and asks again until the request has taken too long.
-  private func ask() {
-    guard let current else { return }
-    retryAt = nil
+  /// The leader renews; a follower forwards to it, and repeats that until the request times out.
+  private func ask(_ renewal: Renewal) {
     do {
       let caller = try turn.caller(of: call)
       if turn.storeStatus.auth.isEnabled, caller == .anonymous { throw EtcdError.userEmpty }
       guard !turn.isLeader else {
-        return turn.readAsLeader(.leaseKeepAlive(current.lease), caller: caller, then: answered)
+        return turn.readAsLeader(.leaseKeepAlive(renewal.lease), caller: caller) {
+          self.answered(renewal, $0.asRenewal)
+        }
       }
-      guard turn.storeStatus.auth.isEnabled else { return askLeader() }
-      // Rights are checked here, where the caller is known; the leader knows only members.
-      turn.askForRenewal(.leaseAccess(current.lease, .write), .leases, caller: caller) { outcome in
-        if case .failure(let error) = outcome { self.call.fail(error) } else { self.askLeader() }
+      guard turn.storeStatus.auth.isEnabled else { return askLeader(renewal) }
+      // Permissions are checked here, where the caller is known; the leader knows only members.
+      turn.askForRenewal(.leaseAccess(renewal.lease, .write), .leases, caller: caller) { outcome in
+        guard case .failure(let error) = outcome else { return self.askLeader(renewal) }
+        self.complete(renewal, .failure(error))
       }
     } catch let error as EtcdError {
-      call.fail(error)
+      complete(renewal, .failure(error))
     } catch {
       // The token is on its way to this member.
-      retryAt = turn.now + Self.retryInterval
+      retryLater(renewal)
     }
   }
 
-  private func askLeader() {
-    guard let current else { return }
-    guard turn.leader != 0, !turn.isLeader else {
-      retryAt = turn.now + (turn.isLeader ? .zero : Self.retryInterval)
-      return
-    }
-    var request = ProtobufWriter()
-    request.field(1, signed: current.lease)
-    turn.askLeader("/leases", request.bytes) { outcome in
-      // A lease that the leader does not know is answered like one that has no time left.
-      if case .failure(.leaseNotFound) = outcome { return self.answered(.message([])) }
-      self.answered(outcome)
-    }
+  private func askLeader(_ renewal: Renewal) {
+    guard turn.leader != 0, !turn.isLeader else { return retryLater(renewal) }
+    turn.forwardRenewal(of: renewal.lease, for: call) { self.answered(renewal, $0) }
   }
 
-  var waitsForRetry: Bool { retryAt != nil }
+  private func retryLater(_ renewal: Renewal) {
+    guard !call.isOver else { return }
+    if retries.isEmpty { retryAt = turn.now + Self.retryInterval }
+    retries.append(renewal)
+  }
+
+  var waitsForRetry: Bool { !retries.isEmpty }
 
   func retry(leaderChanged: Bool) {
-    guard let current, let retryAt, leaderChanged || retryAt <= turn.now else { return }
-    if turn.now - current.since > turn.settings.requestTimeout {
-      call.fail(turn.leader == 0 ? .noLeader : .timeout)
-    } else {
-      ask()
+    guard leaderChanged || retryAt <= turn.now else { return }
+    let due = retries
+    retries = []
+    for renewal in due where !call.isOver {
+      if turn.now - renewal.since > turn.settings.requestTimeout {
+        complete(renewal, .failure(turn.leader == 0 ? .noLeader : .timeout))
+      } else {
+        ask(renewal)
+      }
     }
   }
 
-  private func answered(_ outcome: StoreReply.Outcome) {
-    guard let current else { return }
-    switch outcome {
-    case .failure(.notPrimaryLessor)
-    where turn.now - current.since < turn.settings.requestTimeout:
-      // The leader has changed under the request: ask the new one.
-      retryAt = turn.now + Self.retryInterval
-    case .failure(let error): call.fail(error)
-    case .message(let message):
-      guard let ttl = message.withUnsafeBytes({ try? ProtobufReader.int64(3, in: $0) }) else {
-        return call.fail(.unreadableAnswer)
+  private func answered(_ renewal: Renewal, _ result: RenewalResult) {
+    if case .failure(.notPrimaryLessor) = result,
+      turn.now - renewal.since < turn.settings.requestTimeout
+    {
+      // The leader has changed under the request, so the new one is asked.
+      return retryLater(renewal)
+    }
+    complete(renewal, result)
+  }
+
+  private func complete(_ renewal: Renewal, _ result: RenewalResult) {
+    renewal.result = result
+    sendResults()
+    beginQueued()
+    if isPaused, queue.count < Self.queuedMax / 2 {
+      isPaused = false
+      call.resumeReceiving()
+    }
+    finishIfDone()
+  }
+
+  /// Sends the results that no earlier renewal holds up. An error ends the stream in its turn.
+  private func sendResults() {
+    while !call.isOver, let first = open.popFirst() {
+      switch first.result {
+      case nil: return open.prepend(first)
+      case .failure(let error): call.fail(error)
+      case .success(let ttl):
+        let encoder = turn.encoder(term: first.term)
+        call.send(encoder.renewal(of: first.lease, ttl: ttl, revision: first.revision))
       }
-      let encoder = turn.encoder(term: current.term)
-      call.send(encoder.renewal(of: current.lease, ttl: ttl, revision: current.revision))
-      self.current = nil
-      next()
     }
   }
 }

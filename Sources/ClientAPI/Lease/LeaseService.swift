@@ -9,6 +9,7 @@ import SwiftProtobuf
 /// etcd's Lease service. Leases live and expire at the leader: others ask it.
 final class LeaseService {
   private let turn: Turn
+  let renewalBudget = KeepAliveStream.Budget()
   private var keepAlives = RequestTable<KeepAliveStream>()
 
   init(_ turn: Turn) { self.turn = turn }
@@ -73,7 +74,8 @@ final class LeaseService {
 
   private func askLeader(_ call: Call, _ request: Etcdserverpb_LeaseTimeToLiveRequest) throws {
     let question = Etcdserverpb_LeaseInternalRequest.with { $0.leaseTimeToLiveRequest = request }
-    turn.askLeader("/leases/internal", try question.serializedBytes()) { outcome in
+    let body: Bytes = try question.serializedBytes()
+    turn.askLeader(LeaseForwarding.timeToLivePath, body, id: turn.ids.next()) { outcome in
       call.attempt { call.reply(try self.timeToLive(of: request.id, outcome)) }
     }
   }

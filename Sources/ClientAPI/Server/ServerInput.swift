@@ -23,6 +23,8 @@ public enum ServerInput: Sendable {
   case peerResponse(id: UInt64, status: Int?, body: Bytes)
   /// A read that another member asks for.
   case forwarded(ForwardedRead)
+  /// A batch of keepalives that a follower forwards; see ``LeaseForwarding``.
+  case renewals(request: UInt64, [LeaseID])
   /// The promotion of a learner that another member asks the leader for.
   case promote(request: UInt64, MemberID)
   /// A call that a client of another member makes of this one.

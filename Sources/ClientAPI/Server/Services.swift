@@ -184,6 +184,7 @@ final class Services {
     case .rendered(_, let metrics): metricsPage.rendered(metrics)
     case .peerResponse(let id, let status, let body): answeredByPeer(id, status, body)
     case .forwarded(let request): turn.serve(request)
+    case .renewals(let request, let leases): turn.serveBatch(request, renewing: leases)
     case .relayed(let call): relay.serve(call)
     case .promote(let request, let member): cluster.promote(member, forPeer: request)
     case .linkChanged(let member, let isActive):

@@ -9,8 +9,9 @@ import SwiftProtobuf
 /// What members ask each other on behalf of their clients.
 extension Turn {
   /// Asks the leader about a lease, by the pages that etcd has for that on its peer port.
-  func askLeader(_ path: String, _ body: Bytes, then step: @escaping (StoreReply.Outcome) -> Void) {
-    let id = ids.next()
+  func askLeader(
+    _ path: String, _ body: Bytes, id: UInt64, then step: @escaping (StoreReply.Outcome) -> Void
+  ) {
     waiting.add(id, .step(nil, step), now: now, deadline: deadline)
     host.post(id: id, to: leader, path: path, body: body, headers: [])
   }

@@ -31,7 +31,7 @@ extension Turn {
   ) {
     let slowAt = now + renewals.slowAfter
     let waiter = Waiter.step(nil) { outcome in
-      // A stream's renewals go one after the other: each waiting as long, they would fall behind.
+      // The renewals that follow a slow one would wait as long.
       if self.now > slowAt, self.settings.renewsWithoutStore { self.noteHeldUpStore() }
       step(outcome)
     }

@@ -304,6 +304,7 @@ extension Turn {
         ("sent-request-id", readRounds.lastID), ("retry-timeout", ReadCoordinator.retryInterval))
     }
     answerOverdueRenewals()
+    answerOverdueBatches()
     expire()
     shares.prune()
     if hasReadLocally || storeStatus.watch.watchers > 0 { raft.send(.observed) }

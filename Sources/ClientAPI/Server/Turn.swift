@@ -49,6 +49,9 @@ final class Turn {
   /// Since the last tick.
   @exclusivity(unchecked) var hasReadLocally = false
   @exclusivity(unchecked) var renewals: OpenRenewals
+  var forwarded = ForwardedRenewals()
+  /// Batches of keepalives from followers, as long as they may be unanswered.
+  var servedBatches: [ServedBatch] = []
   var stall: StallGuard
   var applyLag = ApplyLag()
   @exclusivity(unchecked) var heldWrites = HeldWrites()
@@ -120,6 +123,7 @@ final class Turn {
       electedAt = isLeader ? now : nil
     }
     if leader != 0 { waiting.releaseWindow(proposedThrough: now) }
+    recallForwardedRenewals()
     return isAnother
   }
 
@@ -148,6 +152,7 @@ final class Turn {
   /// Sends on what has collected.
   func end() {
     if renewals.hasUnsent { answerUnsentRenewals() }
+    if forwarded.hasUnsent { sendRenewalsToLeader() }
     if !heldWrites.isEmpty { admitHeldWrites() }
     if !proposals.ids.isEmpty {
       raft.send(.propose(ids: proposals.ids, payloads: proposals.payloads))

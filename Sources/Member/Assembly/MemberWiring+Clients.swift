@@ -60,7 +60,8 @@ extension MemberWiring {
   /// What the process may open, less some for files and peers, as in etcd.
   private static var connectionsMax: Int {
     guard let limit = DescriptorLimit.current else { return 1024 }
-    return max(64, Int(clamping: limit) - MemberProgram.descriptorsReserved)
+    let reserved = MemberProgram.descriptorsReserved + DescriptorLimit.reservedForLeases
+    return max(64, Int(clamping: limit) - reserved)
   }
 
   private var httpSettings: HTTPSettings {

@@ -16,7 +16,7 @@ enum PeerServiceInput: Sendable {
 
 /// The actor behind the peer port's pages: what members ask each other beside Raft's messages.
 actor PeerServices: InboxActor {
-  enum Pending { case renewal, timeToLive, hash, promotion, downgrade, relayed }
+  enum Pending { case renewal, renewals, timeToLive, hash, promotion, downgrade, relayed }
 
   nonisolated let executor: any ActorExecutor
   nonisolated let inbox: Inbox<PeerServiceInput>
@@ -52,11 +52,13 @@ actor PeerServices: InboxActor {
       pending[request.id] = .downgrade
       read(
         ForwardedRead(request: request.id, read: .nothing, demand: .linearizability))
-    case ("/leases", "POST"): renew(request)
-    case ("/leases/internal", "POST"): timeToLive(request)
+    case (LeaseForwarding.renewalPath, "POST"): renew(request)
+    case (LeaseForwarding.batchPath, "POST"): renewBatch(request)
+    case (LeaseForwarding.timeToLivePath, "POST"): timeToLive(request)
     case ("/members/hashkv", "GET"): hash(request)
-    case ("/members", _), ("/version", _), ("/downgrade/enabled", _), ("/leases", _),
-      ("/leases/internal", _), ("/members/hashkv", _):
+    case ("/members", _), ("/version", _), ("/downgrade/enabled", _), ("/members/hashkv", _),
+      (LeaseForwarding.renewalPath, _), (LeaseForwarding.batchPath, _),
+      (LeaseForwarding.timeToLivePath, _):
       respond(request.id, 405, "Method Not Allowed\n")
     case (let path, "POST") where RelayedCall.covers(path): relay(request)
     case (let path, let method) where path.hasPrefix(Self.promotionPath):
@@ -118,6 +120,14 @@ actor PeerServices: InboxActor {
         request: request.id, read: .leaseKeepAlive(renewal.id), demand: .leadership))
   }
 
+  private func renewBatch(_ request: PeerRequest) {
+    guard let leases = LeaseForwarding.decodeBatch(request.body) else {
+      return respond(request.id, 400, "error unmarshalling request\n")
+    }
+    pending[request.id] = .renewals
+    servers.send(.renewals(request: request.id, leases))
+  }
+
   private func timeToLive(_ request: PeerRequest) {
     guard let asked = try? Etcdserverpb_LeaseInternalRequest(serializedBytes: request.body) else {
       return respond(request.id, 400, "error unmarshalling request\n")
@@ -171,7 +181,7 @@ actor PeerServices: InboxActor {
   private func answer(_ id: UInt64, _ kind: Pending, _ message: Bytes) throws {
     switch kind {
     case .promotion: promoted(id)
-    case .relayed: respond(id, 200, "application/protobuf", message)
+    case .relayed, .renewals: respond(id, 200, "application/protobuf", message)
     case .downgrade:
       respond(id, 200, "\(store.status.membership.downgrade?.isEnabled ?? false)")
     case .renewal:

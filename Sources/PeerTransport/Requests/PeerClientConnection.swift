@@ -13,7 +13,7 @@ struct PeerCall {
   var completion: (Result<PeerResponse, PeerError>) -> Void
 }
 
-/// A connection to a peer's port that carries one request at a time.
+/// A connection to a peer's port. Responses arrive in the order of the requests.
 final class PeerClientConnection {
   /// Largest body of an answer.
   private static let responseBytesMax = 8 << 20
@@ -32,12 +32,14 @@ final class PeerClientConnection {
   private let onChange: (PeerClientConnection) -> Void
   private var phase = Phase.closed
   private let codec = HTTP1ClientCodec()
-  private var call: PeerCall?
-  private var deadline: Instant = .zero
+  /// Unanswered, oldest first. All have been sent once the connection is open.
+  private var calls: [(call: PeerCall, deadline: Instant)] = []
   private var idleSince: Instant = .zero
   private var head: HTTP1ResponseHead?
   private var body: Bytes = []
-  private var isComplete = false
+  /// Complete, and not handed to their calls yet.
+  private var responses: [PeerResponse] = []
+  private var keepsAlive = true
   private var isTooLarge = false
   /// The connection could not be made: the URL is at fault, not the request.
   private(set) var didNotConnect = false
@@ -49,11 +51,12 @@ final class PeerClientConnection {
   }
 
   var isClosed: Bool { if case .closed = phase { true } else { false } }
-  var isIdle: Bool { call == nil && !isClosed }
+  var isIdle: Bool { calls.isEmpty && !isClosed }
+  var callCount: Int { calls.count }
 
   /// Connects, then performs `call`.
   func open(with call: PeerCall) {
-    begin(call)
+    perform(call)
     let connector = Connector.connect(
       to: url.address, timeout: hub.configuration.dialTimeout,
       loop: hub.loop, security: hub.security(for: url)
@@ -63,16 +66,10 @@ final class PeerClientConnection {
     phase = .connecting(connector)
   }
 
-  /// Performs `call` on an idle connection.
+  /// Sends `call` behind those that are unanswered.
   func perform(_ call: PeerCall) {
-    begin(call)
-    sendRequest()
-  }
-
-  private func begin(_ call: PeerCall) {
-    precondition(self.call == nil, "a peer connection carries one request at a time")
-    self.call = call
-    deadline = hub.now + call.timeout
+    calls.append((call, hub.now + call.timeout))
+    send(call)
   }
 
   private func didConnect(_ result: Result<StreamConnection, StreamError>) {
@@ -85,16 +82,12 @@ final class PeerClientConnection {
       connection.startReading(
         onBytes: { self.receive($0) },
         onEnd: { self.didEnd($0) })
-      sendRequest()
+      for (call, _) in calls { send(call) }
     }
   }
 
-  private func sendRequest() {
-    guard let call, case .open(let connection) = phase else { return }
-    head = nil
-    body = []
-    isComplete = false
-    isTooLarge = false
+  private func send(_ call: PeerCall) {
+    guard case .open(let connection) = phase else { return }
     var bytes: Bytes = []
     bytes.reserveCapacity(call.body.count + 512)
     let framing: HTTP1Encoder.Body =
@@ -107,15 +100,19 @@ final class PeerClientConnection {
   }
 
   private func receive(_ bytes: UnsafeRawBufferPointer) {
-    guard call != nil else { return end(.badResponse("unsolicited bytes")) }
+    guard !calls.isEmpty else { return end(.badResponse("unsolicited bytes")) }
+    var fault: PeerError?
     do throws(HTTP1Error) {
       try codec.receive(bytes) { note($0) }
     } catch {
-      // What follows a complete last answer does not matter.
-      if !isComplete { return end(.badResponse("\(error)")) }
+      fault = .badResponse("\(error)")
     }
     if isTooLarge { return end(.badResponse("body too large")) }
-    if isComplete { finishCall() }
+    if responses.count > calls.count { fault = .badResponse("unsolicited bytes") }
+    if let fault = fault ?? (keepsAlive ? nil : .connection("EOF")) { return end(fault) }
+    guard !responses.isEmpty else { return }
+    finishCalls()
+    onChange(self)
   }
 
   private func note(_ event: HTTP1ClientEvent) {
@@ -127,39 +124,35 @@ final class PeerClientConnection {
       } else {
         body.append(contentsOf: bytes)
       }
-    case .end: isComplete = true
+    case .end:
+      guard let head = head.take(), !isTooLarge else { return }
+      responses.append(PeerResponse(status: head.status, headers: head.headers, body: body))
+      body = []
+      keepsAlive = keepsAlive && head.keepAlive
     }
   }
 
   private func didEnd(_ error: StreamError?) {
-    if call != nil, error == nil {
-      try? codec.receiveEnd { note($0) }
-      if isComplete {
-        finishCall()
-        if !isClosed { end(.connection("EOF")) }
-        return
-      }
-    }
+    if !calls.isEmpty, error == nil { try? codec.receiveEnd { note($0) } }
     end(.connection(error?.description ?? "EOF"))
   }
 
-  private func finishCall() {
-    guard let head, let call else { return }
-    self.call = nil
+  /// Hands the complete responses to their calls.
+  private func finishCalls() {
+    let finished = Array(zip(calls, responses))
+    calls.removeFirst(finished.count)
+    responses = []
     idleSince = hub.now
-    let response = PeerResponse(status: head.status, headers: head.headers, body: body)
-    body = []
-    if !head.keepAlive { close() }
-    call.completion(.success(response))
-    onChange(self)
+    for (sent, response) in finished { sent.call.completion(.success(response)) }
   }
 
+  /// Calls whose response is complete still get it; the others fail.
   private func end(_ error: PeerError) {
     close()
-    if let call {
-      self.call = nil
-      call.completion(.failure(error))
-    }
+    finishCalls()
+    let failed = calls
+    calls = []
+    for (call, _) in failed { call.completion(.failure(error)) }
     onChange(self)
   }
 
@@ -172,13 +165,13 @@ final class PeerClientConnection {
     phase = .closed
   }
 
-  /// Ends the connection and fails its call.
+  /// Ends the connection and fails its calls.
   func abort(_ error: PeerError) {
     if !isClosed { end(error) }
   }
 
   func tick(now: Instant) {
-    if call != nil {
+    if let deadline = calls.first?.deadline {
       if now >= deadline { abort(.timeout) }
     } else if now >= idleSince + Self.idleTime {
       abort(.connection("idle"))

@@ -5,12 +5,16 @@ final class PeerClientPool {
   private let hub: PeerHub
   private let addresses: PeerAddresses
   private let connectionsMax: Int
+  private let depth: Int
   private let queueMax: Int
   private var connections: [PeerClientConnection] = []
-  private var queue: [PeerCall] = []
+  private var queue = FirstInFirstOut<PeerCall>()
   private var isStopped = false
 
-  init(hub: PeerHub, addresses: PeerAddresses, connectionsMax: Int, queueMax: Int) {
+  /// - Parameter depth: unanswered calls per connection. Calls are pipelined only when no further
+  ///   connection may be opened, because a slow call delays those behind it.
+  init(hub: PeerHub, addresses: PeerAddresses, connectionsMax: Int, depth: Int = 1, queueMax: Int) {
+    self.depth = depth
     self.hub = hub
     self.addresses = addresses
     self.connectionsMax = connectionsMax
@@ -26,21 +30,31 @@ final class PeerClientPool {
   }
 
   private func startNext() {
-    while !queue.isEmpty, !isStopped {
-      if let idle = connections.first(where: { $0.isIdle && $0.url == addresses.current }) {
-        idle.perform(queue.removeFirst())
-      } else if let url = addresses.current, makeRoom() {
-        let connection = PeerClientConnection(url: url, hub: hub) { [weak self] in
-          self?.didChange($0)
-        }
-        connections.append(connection)
-        connection.open(with: queue.removeFirst())
-      } else if addresses.current == nil {
-        queue.removeFirst().completion(.failure(.badURL("")))
-      } else {
-        return
-      }
+    while !isStopped, let call = queue.popFirst() {
+      guard start(call) else { return queue.prepend(call) }
     }
+  }
+
+  /// - Returns: false if the call has to wait.
+  private func start(_ call: PeerCall) -> Bool {
+    guard let url = addresses.current else {
+      call.completion(.failure(.badURL("")))
+      return true
+    }
+    if let idle = connections.first(where: { $0.isIdle && $0.url == url }) {
+      idle.perform(call)
+    } else if makeRoom() {
+      let connection = PeerClientConnection(url: url, hub: hub) { [weak self] in
+        self?.didChange($0)
+      }
+      connections.append(connection)
+      connection.open(with: call)
+    } else {
+      let usable = connections.lazy.filter { $0.callCount < self.depth && !$0.isClosed }
+      guard let least = usable.min(by: { $0.callCount < $1.callCount }) else { return false }
+      least.perform(call)
+    }
+    return true
   }
 
   /// Connections to a URL that is out of use give way.
@@ -67,9 +81,7 @@ final class PeerClientPool {
   /// Fails everything and closes all connections.
   func stop() {
     isStopped = true
-    let waiting = queue
-    queue = []
-    for call in waiting { call.completion(.failure(.stopped)) }
+    while let call = queue.popFirst() { call.completion(.failure(.stopped)) }
     for connection in connections { connection.abort(.stopped) }
     connections = []
   }

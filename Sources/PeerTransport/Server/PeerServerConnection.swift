@@ -11,8 +11,6 @@ final class PeerServerConnection {
   private static let stallTime: Duration = .seconds(10)
   /// Time for the client to read a last answer.
   private static let drainTime: Duration = .seconds(2)
-  /// Requests that may be sent ahead on one connection.
-  private static let pipelinedMax = 16
 
   private enum Phase {
     case serving
@@ -94,7 +92,7 @@ final class PeerServerConnection {
   }
 
   private func begin(_ head: HTTP1RequestHead) {
-    guard slots.count < Self.pipelinedMax else { return connection.close() }
+    guard slots.count < PeerConfiguration.pipelineDepth else { return connection.close() }
     let decision = hub.decide(head)
     slotCount += 1
     slots.append(

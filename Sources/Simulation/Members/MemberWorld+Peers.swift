@@ -18,8 +18,8 @@ extension MemberWorld {
 
   func ask(_ content: PeerQuestion, from node: MemberNode) {
     let question = Question(content: content, from: node.slot, incarnation: node.incarnation)
-    if plant == .renewalWithoutLeader, let lease = Self.lease(in: content) {
-      return answer(question, .message(Self.renewal(of: lease, ttl: 60)))
+    if plant == .renewalWithoutLeader, let leases = Self.batch(in: content) {
+      return answer(question, .message(LeaseForwarding.encodeBatch(leases.map { _ in 60 })))
     }
     guard let to = slot(of: content.member), !blocked[node.slot][to],
       !chance(options.loss, of: 1000)
@@ -28,16 +28,24 @@ extension MemberWorld {
   }
 
   func deliver(_ question: Question, to slot: Int, _ event: Event) {
-    guard nodes[slot].actors != nil, let lease = Self.lease(in: question.content) else {
+    guard nodes[slot].actors != nil, let input = input(for: question.content) else {
       return answer(question, status: nil, [], after: World.millisecond)
     }
     guard let node = live(slot, nodes[slot].incarnation, event) else { return }
+    // Now and then the leader is one that takes no batches, like etcd.
+    if case .renewals = input, chance(1, of: 50) { return answer(question, status: 404, []) }
     questions.append(question)
-    node.actors?.server.inbox.send(
-      .forwarded(
-        ForwardedRead(
-          request: UInt64(questions.count - 1), read: .leaseKeepAlive(lease), demand: .leadership)))
+    node.actors?.server.inbox.send(input)
     collect(node)
+  }
+
+  /// What the peer port makes of a question that is the next in `questions`.
+  private func input(for question: PeerQuestion) -> ServerInput? {
+    let request = UInt64(questions.count)
+    if let leases = Self.batch(in: question) { return .renewals(request: request, leases) }
+    return Self.lease(in: question).map {
+      .forwarded(ForwardedRead(request: request, read: .leaseKeepAlive($0), demand: .leadership))
+    }
   }
 
   /// The other member's answer, as its peer port gives it.
@@ -45,6 +53,8 @@ extension MemberWorld {
     switch outcome {
     case .failure(.leaseNotFound): answer(question, status: 404, [])
     case .failure: answer(question, status: 400, [])
+    case .message(let message) where question.content.path == LeaseForwarding.batchPath:
+      answer(question, status: 200, message)
     case .message(let message):
       let renewed = try? Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: message)
       answer(question, status: (renewed?.ttl ?? 0) > 0 ? 200 : 404, message)
@@ -58,15 +68,11 @@ extension MemberWorld {
   }
 
   private static func lease(in question: PeerQuestion) -> LeaseID? {
-    guard question.path == "/leases" else { return nil }
+    guard question.path == LeaseForwarding.renewalPath else { return nil }
     return try? Etcdserverpb_LeaseKeepAliveRequest(serializedBytes: question.body).id
   }
 
-  private static func renewal(of lease: LeaseID, ttl: Int64) -> Bytes {
-    let answer = Etcdserverpb_LeaseKeepAliveResponse.with {
-      $0.id = lease
-      $0.ttl = ttl
-    }
-    return (try? answer.serializedBytes()) ?? []
+  private static func batch(in question: PeerQuestion) -> [LeaseID]? {
+    question.path == LeaseForwarding.batchPath ? LeaseForwarding.decodeBatch(question.body) : nil
   }
 }

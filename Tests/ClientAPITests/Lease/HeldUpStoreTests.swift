@@ -33,11 +33,11 @@ import Testing
   @Test func oneWaitsForAWholeTickAndNoOtherUntilTheStoreHasCaughtUp() throws {
     let server = try server()
     let (client, rpc) = try server.call(.leaseKeepAlive, request(4))
-    for _ in 1..<900 { try server.send(request(4), to: rpc) }
     let late = try #require(server.takeReads().first)
     server.receive(.tick)
     #expect(client.messages.isEmpty)
     server.receive(.tick)
+    for _ in 1..<900 { try server.send(request(4), to: rpc) }
     let reads = server.takeReads()
     #expect(try times(client) == Array(repeating: 9, count: 900))
     // The store counts the first.
@@ -55,10 +55,10 @@ import Testing
   func thoseBehindASlowOneDoNotWait(milliseconds: Int, gate: Bool, answered: Int) throws {
     let server = try server { $0.renewsWithoutStore = gate }
     let (client, rpc) = try server.call(.leaseKeepAlive, request(4))
-    for _ in 0..<2 { try server.send(request(4), to: rpc) }
     let first = try #require(server.takeReads().first)
     server.member.now = server.member.now + .milliseconds(milliseconds)
     try server.answer(first.read.id, Etcdserverpb_LeaseKeepAliveResponse.with { $0.ttl = 9 })
+    for _ in 0..<2 { try server.send(request(4), to: rpc) }
     server.turn.end()
     #expect(client.messages.count == answered)
   }

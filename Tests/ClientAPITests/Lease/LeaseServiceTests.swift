@@ -34,22 +34,18 @@ import Testing
     #expect(request.ttl == 5)
   }
 
-  @Test func keepAlivesAreAnsweredOneAfterTheOther() throws {
+  @Test func keepAlivesRunTogetherAndAreAnsweredInOrder() throws {
     let server = try TestServer()
     // Without a tick the leader cannot know whether it stood still.
     server.receive(.tick)
     let (client, rpc) = try server.call(.leaseKeepAlive, keepAlive(4))
     try server.send(keepAlive(5), to: rpc)
-    for lease in [4, 5] as [Int64] {
-      let reads = server.takeReads()
-      try #require(reads.count == 1)
-      guard case .leaseKeepAlive(lease) = reads[0].read.kind else {
-        Issue.record("\(reads[0].read.kind)")
-        return
-      }
-      // Everything that is committed: the lease may have been granted by another member.
-      #expect(reads[0].atLeast == 10)
-      try server.answer(reads[0].read.id, Etcdserverpb_LeaseKeepAliveResponse.with { $0.ttl = 9 })
+    let reads = server.takeReads()
+    // Everything that is committed: the lease may have been granted by another member.
+    #expect(reads.map(\.atLeast) == [10, 10])
+    for (read, _) in reads.reversed() {
+      #expect(client.messages.isEmpty)
+      try server.answer(read.id, Etcdserverpb_LeaseKeepAliveResponse.with { $0.ttl = 9 })
     }
     #expect(try renewed(client).map(\.id) == [4, 5])
     #expect(try renewed(client).map(\.ttl) == [9, 9])
@@ -80,39 +76,6 @@ import Testing
     other.member.storeStatus.appliedTerm = 3
     try other.call(.leaseTimeToLive, Etcdserverpb_LeaseTimeToLiveRequest.with { $0.id = 4 })
     #expect(other.takeReadIndexes().isEmpty)
-  }
-
-  @Test func followerAsksTheLeader() throws {
-    let server = try follower()
-    let client = try server.call(.leaseKeepAlive, keepAlive(4)).client
-    let post = try #require(server.member.posts.first)
-    #expect(post.member == 2)
-    #expect(post.path == "/leases")
-    let answer: Bytes = try Etcdserverpb_LeaseKeepAliveResponse.with { $0.ttl = 3 }
-      .serializedBytes()
-    server.receive(.peerResponse(id: post.id, status: 200, body: answer))
-    #expect(try renewed(client).map(\.ttl) == [3])
-  }
-
-  @Test func leaseThatTheLeaderDoesNotKnowHasNoTimeLeft() throws {
-    let server = try follower()
-    let client = try server.call(.leaseKeepAlive, keepAlive(4)).client
-    let post = try #require(server.member.posts.first)
-    server.receive(.peerResponse(id: post.id, status: 404, body: []))
-    #expect(try renewed(client).map(\.ttl) == [0])
-    #expect(client.status == nil)
-  }
-
-  @Test func keepAliveGoesToTheNextLeader() throws {
-    let server = try follower()
-    let client = try server.call(.leaseKeepAlive, keepAlive(4)).client
-    let post = try #require(server.member.posts.first)
-    server.receive(.peerResponse(id: post.id, status: nil, body: []))
-    #expect(server.member.posts.count == 1)
-    server.receive(.softState(RaftCore.SoftState(role: .follower, leader: 3, term: 4)))
-    #expect(server.member.posts.map(\.member) == [2, 3])
-    server.wait(.seconds(8))
-    #expect(client.error == "etcdserver: request timed out, possibly due to connection lost")
   }
 
   @Test func timeToLiveOfAnUnknownLeaseIsNegative() throws {
