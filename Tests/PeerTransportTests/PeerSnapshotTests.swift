@@ -170,7 +170,7 @@ extension PeerTransportTests {
           usleep(50_000)
           #expect((try? Directory.names(peers[0].directory))?.count == 1)
         }
-        peers[0].wait("the end") { $0.logged("incoming database snapshot was cut off") == 1 }
+        peers[0].wait("the end") { $0.logged("incoming database snapshot was truncated") == 1 }
         usleep(50_000)
         #expect((try? Directory.names(peers[0].directory)) == [])
         #expect(peers[0].news.snapshots.isEmpty)
