@@ -35,8 +35,14 @@ enum Recorder {
         record("wrote \(try await client.with(timeout: .seconds(1)).put("counter", "").revision)")
       }
       repeating("watch") {
-        for try await change in client.watch("counter", from: 1) {
-          record("change \(change.revision) \(change.entry.version)")
+        // A new watch now and then, because watches would otherwise gather at the members that
+        // have not failed yet.
+        var next: Int64 = 1
+        while true {
+          for try await change in client.watch("counter", from: next).prefix(50) {
+            record("change \(change.revision) \(change.entry.version)")
+            next = change.revision + 1
+          }
         }
       }
       repeating("lease") {
