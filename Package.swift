@@ -110,6 +110,13 @@ let package = Package(
         "ApusBase", "ApusActors", "ApusObservability", "ApusTLS", "ApusYAML", "CApusOpenSSL",
       ],
       path: "Sources/Configuration", swiftSettings: settings),
+    // Says what a data directory is and what may be done with it, for apus and apusutl.
+    .target(
+      name: "ApusDataDirectory",
+      dependencies: [
+        "ApusBase", "ApusObservability", "ApusConfiguration", "RaftActor", "StoreActor",
+      ],
+      path: "Sources/DataDirectory", swiftSettings: settings),
     .target(
       name: "ApusPeerTransport",
       dependencies: [
@@ -136,7 +143,8 @@ let package = Package(
       dependencies: [
         "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusObservability",
         "ApusConfiguration", "RaftActor",
-        "StoreActor", "ApusPeerTransport", "ApusClientAPI", "CApusIntrinsics", protobuf,
+        "StoreActor", "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "CApusIntrinsics",
+        protobuf,
       ],
       path: "Sources/Member", swiftSettings: settings),
     .target(
@@ -153,7 +161,11 @@ let package = Package(
       swiftSettings: settings),
     // Commands on snapshot files that more than one of them has.
     .target(
-      name: "ApusSnapshotCommands", dependencies: ["ApusBase", "ApusCommandKit", "StoreActor"],
+      name: "ApusSnapshotCommands",
+      dependencies: [
+        "ApusBase", "ApusCommandKit", "ApusObservability", "ApusConfiguration", "RaftActor",
+        "StoreActor", "ApusDataDirectory",
+      ],
       path: "Sources/SnapshotCommands", swiftSettings: settings),
 
     .target(
@@ -181,7 +193,7 @@ let package = Package(
     .executableTarget(
       name: "apusutl",
       dependencies: [
-        "ApusCommandKit", "ApusSnapshotCommands", "ApusMember", "ApusConfiguration",
+        "ApusCommandKit", "ApusSnapshotCommands", "ApusDataDirectory", "ApusConfiguration",
         "ApusObservability", "RaftActor",
         "StoreActor", "EtcdAPI", "ApusBase", protobuf,
       ],
@@ -257,6 +269,10 @@ let package = Package(
       dependencies: ["ApusConfiguration", "ApusObservability", "ApusBase", "ApusTLS"],
       swiftSettings: settings),
     .testTarget(
+      name: "DataDirectoryTests",
+      dependencies: ["ApusDataDirectory", "ApusConfiguration", "ApusBase", "RaftActor"],
+      swiftSettings: settings),
+    .testTarget(
       name: "PeerTransportTests",
       dependencies: [
         "ApusPeerTransport", "ApusObservability", "ApusBase", "ApusActors", "ApusTLS", "ApusHTTP",
@@ -275,6 +291,7 @@ let package = Package(
       name: "MemberTests",
       dependencies: [
         "ApusMember", "ApusClientAPI", "ApusPeerTransport", "ApusConfiguration",
+        "ApusDataDirectory",
         "ApusObservability", "ApusBase", "ApusActors",
         "ApusHTTP", "RaftActor", "StoreActor", "EtcdAPI", "ApusTestSupport", protobuf,
       ],
@@ -296,7 +313,7 @@ let package = Package(
     .testTarget(
       name: "ApusutlTests",
       dependencies: [
-        "apusutl", "ApusCommandKit", "ApusSnapshotCommands", "ApusMember", "RaftActor",
+        "apusutl", "ApusCommandKit", "ApusSnapshotCommands", "ApusConfiguration", "RaftActor",
         "StoreActor", "ApusBase",
       ],
       swiftSettings: settings),

@@ -1,22 +1,40 @@
-/// Where things are in a member's data directory.
+public import ApusBase
+
+/// The paths in a member's data directory.
 public struct MemberDirectory: Sendable {
   /// `--data-dir`.
   public let path: String
-  /// `--wal-dir`, if the log has a place of its own.
+  /// `--wal-dir`, if it was given.
   public let walDirectory: String?
 
+  /// - Parameter walDirectory: nil or empty for the default.
   public init(_ path: String, walDirectory: String? = nil) {
-    self.path = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
-    self.walDirectory = walDirectory
+    self.path = Self.withoutTrailingSlashes(path)
+    self.walDirectory = walDirectory.flatMap { $0.isEmpty ? nil : Self.withoutTrailingSlashes($0) }
   }
 
-  /// Everything but a log that was given a place of its own.
+  /// Holds everything except a WAL that has its own directory.
   public var member: String { path + "/member" }
   public var wal: String { walDirectory ?? member + "/wal" }
   public var store: String { member + "/store" }
   public var snapshots: String { member + "/snap" }
   /// The store of a member of etcd.
   public var etcdStore: String { snapshots + "/db" }
-  /// What a restore has not finished. It takes the name of ``member`` when it is whole.
+  /// Where a restore builds ``member`` before it renames it.
   public var unfinished: String { path + "/restore.tmp" }
+
+  /// Where the peer transport puts the snapshot that a leader sent for this entry.
+  public func receivedSnapshot(_ index: LogIndex) -> String {
+    Self.receivedSnapshot(index, in: snapshots)
+  }
+
+  public static func receivedSnapshot(_ index: LogIndex, in snapshots: String) -> String {
+    "\(snapshots)/\(index.paddedHex).snap.db"
+  }
+
+  private static func withoutTrailingSlashes(_ path: String) -> String {
+    var trimmed = path[...]
+    while trimmed.count > 1, trimmed.hasSuffix("/") { trimmed.removeLast() }
+    return String(trimmed)
+  }
 }

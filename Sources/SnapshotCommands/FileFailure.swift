@@ -24,6 +24,20 @@ extension CommandFailure {
   }
 }
 
+extension CommandFailure {
+  /// Runs `body`, and reports whatever it throws as a failure of the command.
+  public static func translating<Value>(_ body: () throws -> Value) throws(CommandFailure) -> Value
+  {
+    do { return try body() } catch let error as CommandFailure {
+      throw error
+    } catch let error as BackendError {
+      throw CommandFailure(error)
+    } catch {
+      throw CommandFailure(Code.error, "\(error)")
+    }
+  }
+}
+
 /// Throws what `stat` says of a file that is not there or not to be seen.
 public func requireFile(_ path: String) throws(CommandFailure) {
   var status = stat()

@@ -1,10 +1,9 @@
 import ApusCommandKit
-import ApusMember
+import ApusSnapshotCommands
 import Foundation
 import Testing
 
 @testable import ApusConfiguration
-@testable import apusutl
 
 /// A folder that is gone after the test.
 private final class Folder {
@@ -75,6 +74,24 @@ private func touch(_ path: String) {
       touch(place.wal)
     }
     #expect(folder.names() == ["d", "d/member", "d/member/new", "log"])
+  }
+
+  @Test(arguments: [
+    ("d/member/wal", "d/member/wal"), ("d/./member//log/", "d/member/log"), ("d/wal", "d/wal"),
+    ("log/", "log"), ("far/log", "far/log"),
+  ])
+  func theWALArrivesWhereverItIsWanted(given: String, place: String) throws {
+    let folder = try Folder()
+    let builder = DirectoryBuilder(
+      MemberDirectory(folder.path + "/d/", walDirectory: folder.path + "/" + given))
+    try builder.checkPlace()
+    try builder.build { unfinished in
+      try? FileManager.default.createDirectory(
+        atPath: unfinished.wal, withIntermediateDirectories: true)
+      touch(unfinished.wal + "/segment")
+    }
+    #expect(folder.names(in: place) == ["segment"])
+    #expect(!folder.names().contains { $0.contains("restore") })
   }
 
   @Test func whatIsThereStays() throws {

@@ -2,7 +2,7 @@
 
 import shutil
 
-from harness import Cluster
+from harness import Cluster, until
 
 PACKED, SHARED = "p" * 2_000, "s" * 50_000
 
@@ -25,19 +25,27 @@ def test_a_copy_goes_on(tmp_path):
             assert contents(cluster) == expected
 
 
-def test_a_copy_whose_values_are_older_than_its_tree_makes_a_cluster():
+def test_a_copy_whose_wal_and_values_are_older_than_its_tree_makes_a_cluster(tmp_path):
     with Cluster(("apus",)) as cluster:
         member = cluster.members[0]
-        for key, value in (("copied", PACKED), ("too-late", PACKED), ("later", "short")):
-            cluster.ctl("put", key, value, check=True)
+        wal = member.data / "member" / "wal"
+        lease = cluster.ctl("lease", "grant", "600", check=True).stdout.split()[1]
+        cluster.ctl("put", "lock", "held", "--lease", lease, check=True)
+        cluster.ctl("put", "copied", PACKED, check=True)
+        shutil.copytree(wal, tmp_path / "wal")
+        cluster.ctl("put", "too-late", PACKED, check=True)
+        cluster.ctl("lease", "revoke", lease, check=True)
         member.stop()
+        shutil.rmtree(wal)
+        shutil.move(tmp_path / "wal", wal)
         file, = member.data.glob("member/store/values-*")
         file.write_bytes(file.read_bytes()[:len(PACKED)])
         member.start()
         assert member.process.wait(20) == 1
-        assert f"{file} is cut short" in member.log_since_start()
+        assert "--force-new-cluster makes" in member.log_since_start()
         for member.flags in (["--force-new-cluster"], []):
             member.start().wait_ready()
-            assert contents(cluster) == {"copied": PACKED}
+            # The lock returns with the older revision, but only until its lease has expired again.
+            until(lambda: contents(cluster) == {"copied": PACKED})
             member.stop()
         assert "the newest values are not in this copy" in member.log_text()

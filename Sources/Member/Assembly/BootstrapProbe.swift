@@ -1,5 +1,6 @@
 import ApusBase
 import ApusConfiguration
+import ApusDataDirectory
 import ApusObservability
 import ApusPeerTransport
 import ApusTLS
@@ -40,8 +41,8 @@ struct BootstrapProbe {
   }
 
   static func secondLife(of member: MemberID) -> String {
-    "member \(member.hex) has already been bootstrapped: the running cluster knows it, and its data "
-      + "directory is empty here. Put its data back, or replace it by a new member (member remove, "
-      + "member add)"
+    "member \(member.hex) has already been bootstrapped: the running cluster knows it, but its data "
+      + "directory is empty or freshly restored. Put its data back, or replace it (member remove, member "
+      + "add). To restore a snapshot, stop all members first and restore it for each"
   }
 }

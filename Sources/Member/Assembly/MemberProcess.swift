@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusClientAPI
 import ApusConfiguration
+import ApusDataDirectory
 import ApusHTTP
 import ApusObservability
 import EtcdAPI
@@ -10,10 +11,8 @@ import RaftActor
 import StoreActor
 import Synchronization
 
-/// One member from start to end: opens its data, places its actors on their threads, joins them by
-/// their inboxes, and runs the loop until it is told to stop.
-///
-/// This is the one file that says which actor lives on which thread.
+/// One member from start to end: opens its data, creates its threads, and runs the event loop until
+/// it is asked to stop. ``MemberWiring`` places the actors on those threads and connects them.
 final class MemberProcess {
   private let configuration: MemberConfiguration
   private let log: EtcdLogger
@@ -41,7 +40,6 @@ final class MemberProcess {
     let loader = StorageLoader(
       configuration: configuration, initialCluster: initialCluster, log: log,
       failed: { fatal.end($0) })
-    try loader.prepare()
     let storage = try open(loader, security)
     log.info(
       storage.isNew ? "starting local member" : "restarting local member",
@@ -139,9 +137,10 @@ final class MemberProcess {
   private func open(
     _ loader: StorageLoader, _ security: MemberSecurity
   ) throws -> MemberStorage {
-    if loader.hasLog {
+    let directory = try loader.prepare()
+    if !directory.isEmpty {
       log.info("server has already been initialized")
-      return try loader.restart()
+      return try loader.restart(directory)
     }
     if configuration.initialClusterState == .existing {
       let cluster = try ExistingClusterProbe(
@@ -150,12 +149,12 @@ final class MemberProcess {
       log.info(
         "joining a running cluster", ("cluster-id", cluster.id.hex),
         ("members", cluster.members.map { $0.id.hex }))
-      return try loader.join(cluster)
+      return try loader.join(cluster, in: directory)
     }
     let identities = try loader.initialCluster.newCluster()
     try BootstrapProbe(log: log, dialing: security.dialing).refuseSecondLife(of: identities)
     log.info("bootstrapping cluster", ("members", identities.members.map { $0.id.hex }))
-    return try loader.bootstrap(identities)
+    return try loader.bootstrap(identities, in: directory)
   }
 }
 

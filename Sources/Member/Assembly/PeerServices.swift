@@ -24,10 +24,12 @@ actor PeerServices: InboxActor {
   private let peers: PeerTransport
   private let store: KVStore
   private let cluster: ClusterID
+  private let originHeaders: [HTTPField]
   private var pending: [UInt64: Pending] = [:]
 
   init(_ wiring: MemberWiring, _ store: KVStore, _ peers: PeerTransport) {
     cluster = wiring.storage.cluster
+    originHeaders = wiring.storage.origin.map { [HTTPField(FoundingData.header, $0.hex)] } ?? []
     inbox = wiring.servicesInbox
     executor = wiring.loop
     servers = wiring.servers
@@ -93,7 +95,7 @@ actor PeerServices: InboxActor {
       id: id, status: status,
       headers: [
         HTTPField("Content-Type", contentType), HTTPField("X-Etcd-Cluster-Id", cluster.hex),
-      ], body: body)
+      ] + originHeaders, body: body)
   }
 
   private func read(_ read: ForwardedRead) { servers.send(.forwarded(read)) }

@@ -1,121 +1,202 @@
 import ApusActors
 import ApusBase
+import ApusDataDirectory
+import ApusHTTP
+import ApusObservability
 import ApusPeerTransport
 import RaftActor
+import StoreActor
 import Synchronization
 
-/// Keeps a member that began without data from voting in a cluster that has known it with data.
+/// Keeps a founder that has not run yet out of a cluster that it does not belong to.
 ///
-/// It would vote for candidates that lack what it has acknowledged before, and the cluster would lose that.
-/// ``BootstrapProbe`` asks whoever answers before the member begins; when all start at once, nobody does. So
-/// every member is asked as soon as it is connected, and vote requests of a cluster that has had leaders wait
-/// for the answer. Any thread.
+/// Its directory is new or freshly restored. If the cluster has known the member before, its votes could
+/// lose committed writes. If the other founders began with other data (``FoundingData``), the members
+/// would diverge. ``BootstrapProbe`` only reaches peers that are already running, so this guard asks each
+/// peer as soon as it is connected, and holds its Raft messages until it has answered. Any thread.
 final class SecondLifeGuard: Sendable {
-  private enum Candidate {
-    case asked(waiting: [Message])
-    case cleared
+  private enum Finding {
+    case compatible
+    case knowsThisMember
+    /// `isGuarded`: the peer makes the same comparison, and so ignores this member too.
+    case otherData(isGuarded: Bool)
+    case noAnswer
   }
 
-  /// What the first entries, which every member writes itself, have for a term. Leaders have later ones.
-  private static let bootstrapTerm: Term = 1
+  private struct Peer {
+    enum State { case unknown, asked, cleared, foreign }
+
+    var state = State.unknown
+    var held: [Message] = []
+    var failures = 0
+  }
+
+  /// Raft repeats what is dropped beyond this.
+  private static let heldMessagesMax = 16
+  /// After so many questions without an answer only vote requests wait, because a peer's address may
+  /// have changed since the cluster was founded.
+  private static let failuresMax = 5
 
   private let member: MemberID
+  private let cluster: ClusterID
+  private let data: FoundingData
+  private let voterCount: Int
   /// Of the members that are known at the start.
   private let urls: [MemberID: [String]]
   private let raft: Inbox<RaftInput>
   private let fatal: FatalExit
-  private let peers = Mutex<PeerTransport?>(nil)
+  private let log: EtcdLogger
+  private let transport = Mutex<PeerTransport?>(nil)
   private let isOver = Atomic(false)
-  private let candidates = Mutex<[MemberID: Candidate]>([:])
+  private let peers = Mutex<[MemberID: Peer]>([:])
   private let publishes = Atomic(false)
 
-  /// Nil for a member that has data, or is alone.
+  /// Nil for a member that has run before, joins, or is alone.
   init?(_ wiring: MemberWiring, _ raft: Inbox<RaftInput>) {
     let storage = wiring.storage
-    guard storage.isNew, storage.joins.isEmpty, storage.confState.voters.count > 1 else {
-      return nil
-    }
+    guard let data = storage.founding else { return nil }
+    self.data = data
     member = storage.member
+    cluster = storage.cluster
+    voterCount = storage.confState.voters.count
     urls = Dictionary(
       storage.membership.peers(beside: storage).map { ($0.id, $0.urls) },
       uniquingKeysWith: { first, _ in first })
     self.raft = raft
     fatal = wiring.fatal
+    log = wiring.log
   }
 
-  /// Before anybody is connected.
-  func start(asking peers: PeerTransport) { self.peers.withLock { $0 = peers } }
+  /// Called before any peer is connected.
+  func start(asking peers: PeerTransport) { transport.withLock { $0 = peers } }
 
-  /// A connection to a member stands.
-  func connected(_ member: MemberID) {
+  /// A connection to a member was established. A foreign peer may have been given other data since.
+  func connected(_ other: MemberID) {
     guard !isOver.load(ordering: .relaxed) else { return }
-    let isNew = candidates.withLock { candidates in
-      guard candidates[member] == nil else { return false }
-      candidates[member] = .asked(waiting: [])
-      return true
-    }
-    if isNew { ask(member) }
+    ask(other, ifIn: [.unknown, .foreign])
   }
 
-  /// What may go on to Raft at once.
+  /// Returns the messages that may go to Raft at once.
   func pass(_ messages: [Message]) -> [Message] {
-    guard !isOver.load(ordering: .relaxed), messages.contains(where: Self.asksForOldClustersVote)
-    else { return messages }
-    return messages.filter { !Self.asksForOldClustersVote($0) || !waits($0) }
-  }
-
-  private static func asksForOldClustersVote(_ message: Message) -> Bool {
-    (message.kind == .vote || message.kind == .preVote) && message.logTerm > bootstrapTerm
-  }
-
-  private func waits(_ request: Message) -> Bool {
-    let (waits, isNew) = candidates.withLock { candidates in
-      switch candidates[request.from] {
-      case .cleared: return (false, false)
-      case .asked:
-        // The newest counts: a candidate repeats itself.
-        candidates[request.from] = .asked(waiting: [request])
-        return (true, false)
-      case nil:
-        candidates[request.from] = .asked(waiting: [request])
-        return (true, true)
+    guard !isOver.load(ordering: .relaxed) else { return messages }
+    return messages.filter { message in
+      let passes = peers.withLock { peers in
+        var peer = peers[message.from] ?? Peer()
+        let isVote = message.kind == .vote || message.kind == .preVote
+        let isUnreachable = peer.state != .foreign && peer.failures >= Self.failuresMax
+        if peer.state == .cleared { return true }
+        if isUnreachable, !isVote || message.logTerm <= Term.founding { return true }
+        peer.held = Array((peer.held + [message]).suffix(Self.heldMessagesMax))
+        peers[message.from] = peer
+        return false
       }
-    }
-    if isNew { ask(request.from) }
-    return waits
-  }
-
-  private func ask(_ other: MemberID) {
-    // One that came later has an address that this member does not know yet.
-    guard let url = urls[other]?.first else { return answered(other, knowsUs: false) }
-    guard let peers = peers.withLock({ $0 }) else { return answered(other, knowsUs: nil) }
-    peers.get(url, path: "/members") { [self] result in
-      let answer = try? result.get()
-      answered(
-        other,
-        knowsUs: answer?.status == 200 ? BootstrapProbe.knows(member, in: answer?.body ?? []) : nil)
+      if !passes { ask(message.from, ifIn: [.unknown]) }
+      return passes
     }
   }
 
-  /// - Parameter knowsUs: whether the other's list has this member with addresses for clients, which only a
-  ///   member that has served makes known; nil if there was no answer.
-  private func answered(_ other: MemberID, knowsUs: Bool?) {
-    // From the moment on at which it makes itself known, being known says nothing about a former life.
-    if knowsUs == true, !publishes.load(ordering: .relaxed) {
-      fatal.end(BootstrapProbe.secondLife(of: member))
-    }
-    let waiting = candidates.withLock { candidates -> [Message] in
-      guard case .asked(let waiting) = candidates[other] else { return [] }
-      // Without an answer the next request asks again.
-      candidates[other] = knowsUs == nil ? nil : .cleared
-      return knowsUs == nil ? [] : waiting
-    }
-    if !waiting.isEmpty { raft.send(.messages(waiting)) }
-  }
-
-  /// This member is about to make itself known.
+  /// This member is about to publish its client URLs.
   func willPublish() { publishes.store(true, ordering: .relaxed) }
 
-  /// The member has everything that the cluster had when it made itself known.
+  /// The member has applied everything that the cluster had when it published.
   func joined() { isOver.store(true, ordering: .relaxed) }
+
+  // MARK: - Questions
+
+  private func ask(_ other: MemberID, ifIn states: [Peer.State]) {
+    let failures = peers.withLock { peers -> Int? in
+      let peer = peers[other] ?? Peer()
+      guard states.contains(peer.state) else { return nil }
+      peers[other, default: Peer()].state = .asked
+      return peer.failures
+    }
+    guard let failures else { return }
+    // A member that was added later has an address that this member does not know yet.
+    guard let urls = urls[other], !urls.isEmpty else { return conclude(other, .compatible) }
+    let url = urls[failures % urls.count]
+    askMembers(other, url) { [self] answer in
+      guard let origin = answer.headers.first(FoundingData.header) else {
+        return askHash(other, url)
+      }
+      conclude(other, origin == data.fingerprint.hex ? .compatible : .otherData(isGuarded: true))
+    }
+  }
+
+  /// Calls `next` unless the member list already decides.
+  private func askMembers(
+    _ other: MemberID, _ url: String, next: @escaping @Sendable (PeerResponse) -> Void
+  ) {
+    guard let transport = transport.withLock({ $0 }) else { return conclude(other, .noAnswer) }
+    transport.get(url, path: "/members") { [self] result in
+      guard let answer = try? result.get(), answer.status == 200,
+        answer.headers.first("X-Etcd-Cluster-ID") ?? cluster.hex == cluster.hex
+      else { return conclude(other, .noAnswer) }
+      // Once this member publishes, being known says nothing about an earlier run.
+      if BootstrapProbe.knows(member, in: answer.body), !publishes.load(ordering: .relaxed) {
+        return conclude(other, .knowsThisMember)
+      }
+      next(answer)
+    }
+  }
+
+  private func askHash(_ other: MemberID, _ url: String) {
+    guard let transport = transport.withLock({ $0 }) else { return conclude(other, .noAnswer) }
+    let question = PeerHashAnswer.question(data.hash.revision, isComputed: true)
+    transport.get(url, path: "/members/hashkv", body: question) { [self] result in
+      switch data.compare(with: PeerHashAnswer(result, cluster: cluster)) {
+      case .differs: conclude(other, .otherData(isGuarded: false))
+      case .noEvidence: conclude(other, .compatible)
+      case .differsUnlessClusterHasServed:
+        // The list must be newer than the hash. A member publishes before it serves.
+        askMembers(other, url) { [self] answer in
+          let hasServed = MemberRecord.list(decodingJSON: answer.body)?.contains {
+            !$0.clientURLs.isEmpty
+          }
+          conclude(other, hasServed == false ? .otherData(isGuarded: false) : .compatible)
+        }
+      }
+    }
+  }
+
+  // MARK: - Answers
+
+  private func conclude(_ other: MemberID, _ finding: Finding) {
+    switch finding {
+    case .knowsThisMember: fatal.end(BootstrapProbe.secondLife(of: member))
+    case .compatible:
+      let held = settle(other, .cleared)
+      if !held.isEmpty { raft.send(.messages(held)) }
+    case .noAnswer:
+      // The peer's next message asks again.
+      _ = settle(other, .unknown)
+      peers.withLock { $0[other]?.failures += 1 }
+    case .otherData(let isGuarded):
+      _ = settle(other, .foreign)
+      let foreign = peers.withLock { $0.values.count { $0.state == .foreign } }
+      let canFormQuorum = voterCount - foreign > voterCount / 2
+      // A member that has published is part of a quorum with equal data.
+      if !publishes.load(ordering: .relaxed), !isGuarded || !canFormQuorum {
+        fatal.end(Self.otherData(member, other))
+      }
+      log.error(
+        "ignoring a member that began with other data", ("remote-peer-id", other.hex),
+        ("error", Self.otherData(member, other)))
+    }
+  }
+
+  /// - Returns: the messages that were held.
+  private func settle(_ other: MemberID, _ state: Peer.State) -> [Message] {
+    peers.withLock { peers in
+      let peer = peers[other] ?? Peer()
+      peers[other] = Peer(state: state, failures: peer.failures)
+      return peer.held
+    }
+  }
+
+  private static func otherData(_ member: MemberID, _ other: MemberID) -> String {
+    "members \(member.hex) and \(other.hex) began with different data: only one of them was restored, "
+      + "or they were restored from different snapshots. Stop all members, move their data directories "
+      + "aside, and restore the same snapshot for each. To repair a single member, replace it instead "
+      + "(member remove, member add)"
+  }
 }

@@ -1,5 +1,6 @@
 import ApusBase
 import ApusConfiguration
+import ApusDataDirectory
 import ApusHTTP
 import ApusObservability
 import ApusPeerTransport

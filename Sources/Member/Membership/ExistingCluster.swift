@@ -54,13 +54,10 @@ struct ExistingCluster: Equatable {
     guard members.count(where: \.isLearner) <= maxLearners else {
       throw ConfigurationError("membership: too many learner members in cluster")
     }
-    // A member without its log would break promises that it has made. etcd lets it in, and stops in
-    // the middle of work when the leader speaks of entries that it has acknowledged.
-    guard members.first(where: { $0.id == local })?.isStarted == false else {
-      throw ConfigurationError(
-        "member \(local.hex) has already been bootstrapped: the running cluster knows it, and its "
-          + "data directory is empty here. Put its data back, or replace it by a new member "
-          + "(member remove, member add)")
+    // A member that has lost its WAL has forgotten what it acknowledged. Founders have a name from the
+    // beginning; only a member that has run has published client URLs.
+    guard members.first(where: { $0.id == local })?.clientURLs.isEmpty == true else {
+      throw ConfigurationError(BootstrapProbe.secondLife(of: local))
     }
     self.id = id
     self.local = local

@@ -241,22 +241,64 @@ extension WALReader {
     try storage.withContent(of: path(name), upTo: limit) { (bytes) throws(WALError) in
       var scanner = WALRecordScanner(bytes, crc: crc)
       let step = try scan(&scanner) { (record) throws(WALError) in
-        if record.kind == .snapshot {
-          collector.add((try decode(record, in: name) as WALSnapshotRecord).metadata)
-        }
-        if record.kind == .state, let run = WALRunMark.run(in: record.data) {
-          collector.runs.insert(run)
-        }
-        guard record.kind == .entry else { return }
-        let entry: Entry = try decode(record, in: name)
-        if !collector.add(entry) {
-          throw .corrupt(
-            file: path(name), offset: record.offset,
-            reason: "entry \(entry.index) leaves a hole behind \(collector.lastIndex)")
-        }
+        try add(record, name, to: &collector)
       }
       try requireComplete(step, name, bytes, scanner.offset)
       return scanner.crc
     }
+  }
+
+  private func add(
+    _ record: WALRecord, _ name: WALSegmentName, to collector: inout EntryCollector
+  ) throws(WALError) {
+    switch record.kind {
+    case .snapshot: collector.add((try decode(record, in: name) as WALSnapshotRecord).metadata)
+    case .state: if let run = WALRunMark.run(in: record.data) { collector.runs.insert(run) }
+    case .entry:
+      let entry: Entry = try decode(record, in: name)
+      guard collector.add(entry) else {
+        throw .corrupt(
+          file: path(name), offset: record.offset,
+          reason: "entry \(entry.index) leaves a hole behind \(collector.lastIndex)")
+      }
+    case .metadata, .crc: break
+    }
+  }
+}
+
+extension WALReader {
+  /// Reads the entries after a store's last one, up to the first damage or gap: for a WAL that
+  /// ``recover(from:isCopy:)`` refuses.
+  public func readablePrefix(after index: LogIndex, term: Term) throws(WALError) -> WALRecovered {
+    let names = try segments()
+    let base = SnapshotMetadata(index: index, term: term)
+    var collector = EntryCollector(after: base)
+    var summary = SegmentSummary()
+    // Any error ends the reading, so that nothing after the damage is used.
+    let stop = WALError.notFound(directory: directory)
+    func take(_ record: WALRecord, _ name: WALSegmentName) throws(WALError) {
+      try summarise(record, name, into: &summary)
+      if record.kind == .snapshot, let snapshot = summary.snapshots.last, snapshot.index > index {
+        // A snapshot from a leader voids the uncommitted entries before it.
+        let held = collector.entries.dropFirst(Int(clamping: snapshot.index - index - 1)).first
+        guard held?.term == snapshot.term else { throw stop }
+      }
+      try add(record, name, to: &collector)
+    }
+    var crc: UInt32?
+    for name in names[(names.lastIndex { $0.firstIndex <= index } ?? 0)...] {
+      let end = try? storage.withContent(of: path(name)) { (bytes) throws(WALError) in
+        var scanner = WALRecordScanner(bytes, crc: crc)
+        let step = try scan(&scanner) { (record) throws(WALError) in try take(record, name) }
+        try requireComplete(step, name, bytes, scanner.offset)
+        return scanner.crc
+      }
+      guard let end else { break }
+      crc = end
+    }
+    guard let metadata = summary.metadata else { throw stop }
+    return WALRecovered(
+      metadata: metadata, hardState: summary.hardState ?? HardState(), snapshot: base,
+      entries: collector.entries, runs: collector.runs)
   }
 }

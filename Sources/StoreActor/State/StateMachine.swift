@@ -111,7 +111,7 @@ public struct StateMachine<Records: RecordStore> {
     }
   }
 
-  public let settings: Settings
+  public internal(set) var settings: Settings
   public var kv: KeyValueMachine<Records>
   public var lessor: Lessor
   public internal(set) var alarms: AlarmSet

@@ -158,3 +158,11 @@ public enum StoreLoader {
     return values
   }
 }
+
+extension StateMachine where Records == DiskRecords {
+  /// Has the next commit store `tie`, and the first commit after each installed snapshot too.
+  public mutating func setWALTie(_ tie: Bytes?) {
+    settings.walTie = tie
+    if let tie { kv.store.buffers.put(.meta, BackendKey.walTie, tie) }
+  }
+}

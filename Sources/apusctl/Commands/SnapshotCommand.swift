@@ -15,6 +15,7 @@ enum SnapshotCommand {
       CommandSpec(
         "save", "<filename>", "Stores an etcd node backend snapshot to a given file", action: save),
       SnapshotStatusCommand.spec,
+      RestoreCommand.spec,
     ])
 
   /// The image is followed by a SHA-256, and pages are multiples of a sector.

@@ -2,7 +2,7 @@
 
 import ApusCommandKit
 import ApusConfiguration
-import ApusMember
+import ApusDataDirectory
 import Glibc
 import RaftActor
 
@@ -29,7 +29,10 @@ enum CheckCommand {
       for line in advice(store, log, directory) { call.console.print(line) }
       throw CommandFailure(CommandFailure.Code.error, "\(directory.path) is damaged")
     }
-    try checkTogether(store, log)
+    let member = StoppedMember(layout: directory, timeout: call.flags.duration("timeout"))
+    if let problem = try member.examine().problem {
+      throw CommandFailure(CommandFailure.Code.error, problem)
+    }
     call.console.print("\(directory.path) is whole")
   }
 
@@ -70,8 +73,8 @@ enum CheckCommand {
     _ store: StoreCheck, _ log: LogCheck, _ directory: MemberDirectory
   ) -> [String] {
     var lines = [
-      "If other members are whole: remove this one (member remove), and add it again with an empty "
-        + "directory."
+      "If other members are intact: move this data directory aside and replace the member (member "
+        + "remove, member add)."
     ]
     if store.damage == nil {
       lines.append(
@@ -87,18 +90,5 @@ enum CheckCommand {
       lines.append(line)
     }
     return lines
-  }
-
-  /// The same rules as at a start.
-  private static func checkTogether(_ store: StoreCheck, _ log: LogCheck) throws(CommandFailure) {
-    guard let recovered = log.recovered else { return }
-    let last = recovered.entries.last?.index ?? recovered.snapshot.index
-    guard (recovered.snapshot.index...max(last, recovered.snapshot.index)).contains(store.index)
-    else {
-      throw CommandFailure(
-        CommandFailure.Code.error,
-        "store and log do not belong together: the store ends at entry \(store.index), the log covers "
-          + "\(recovered.snapshot.index) to \(last)")
-    }
   }
 }

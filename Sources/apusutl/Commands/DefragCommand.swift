@@ -3,7 +3,7 @@
 import ApusBase
 import ApusCommandKit
 import ApusConfiguration
-import ApusMember
+import ApusDataDirectory
 import ApusSnapshotCommands
 import StoreActor
 
@@ -23,7 +23,7 @@ enum DefragCommand {
       let log = ConsoleLog(console: call.console)
       log.info("defragmenting", ("path", directory))
       let (before, after) = try defragment(
-        try StoreLocation(of: MemberDirectory(directory)), timeout: call.flags.duration("timeout"))
+        MemberDirectory(directory), timeout: call.flags.duration("timeout"))
       log.info(
         "finished defragmenting directory", ("path", directory),
         ("size-before", NumberText.size(Int64(before))),
@@ -38,12 +38,14 @@ enum DefragCommand {
 
   /// - Returns: the size of the store before and after.
   private static func defragment(
-    _ location: StoreLocation, timeout: Duration
+    _ layout: MemberDirectory, timeout: Duration
   ) throws(CommandFailure) -> (Int, Int) {
+    let location = try StoreLocation(of: layout)
     switch location {
     case .apus(let directory):
-      do throws(BackendError) {
-        let backend = try StoreLocation.open(directory, timeout: timeout)
+      return try CommandFailure.translating {
+        let backend = try StoreLocation.open(directory, timeout: timeout, isWritable: true)
+        try StoreLoader.finishCompaction(of: backend) { Console.standard.exit(with: $0) }
         let before = backend.sizeBytes
         let bar = ProgressBar("defragmenting \(directory)", total: backend.sizeInUseBytes)
         defer { bar.clear() }
@@ -52,16 +54,19 @@ enum DefragCommand {
           bar.advance(Backend.copySliceBytes)
         }
         try backend.finishDefragment()
+        ReceivedStore.removeOvertaken(
+          in: layout.snapshots, stored: backend.progress.consistentIndex)
         while try backend.reclaim(maxBytes: .max) == .goesOn {}
         return (before, backend.sizeBytes)
-      } catch {
-        throw CommandFailure(error)
       }
     case .etcd(let file):
-      throw CommandFailure(
-        CommandFailure.Code.error,
-        "\(file) is a store of etcd: a member of Apus that is started on it leaves its free space behind"
-      )
+      let lock = try CommandFailure.translating {
+        try EtcdStoreLock(file, isExclusive: true, timeout: timeout)
+      }
+      defer { withExtendedLifetime(lock) {} }
+      let before = location.byteCount
+      try rewriteEtcdStore(file, title: "defragmenting")
+      return (before, location.byteCount)
     }
   }
 }

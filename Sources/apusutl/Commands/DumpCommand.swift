@@ -3,7 +3,6 @@
 import ApusBase
 import ApusCommandKit
 import ApusConfiguration
-import ApusMember
 import ApusSnapshotCommands
 import Glibc
 import RaftActor

@@ -2,7 +2,7 @@
 
 import ApusCommandKit
 import ApusConfiguration
-import ApusMember
+import ApusSnapshotCommands
 
 enum ExportCommand {
   static let spec = CommandSpec(
@@ -21,8 +21,7 @@ enum ExportCommand {
   @Sendable
   private static func run(_ call: Invocation) async throws(CommandFailure) {
     func directory(_ data: String, _ wal: String) -> MemberDirectory {
-      let wal = call.flags.string(wal)
-      return MemberDirectory(call.flags.string(data), walDirectory: wal.isEmpty ? nil : wal)
+      MemberDirectory(call.flags.string(data), walDirectory: call.flags.string(wal))
     }
     let export = EtcdExport(
       source: directory("data-dir", "wal-dir"), target: directory("output-dir", "output-wal-dir"),

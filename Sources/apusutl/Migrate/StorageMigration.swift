@@ -3,9 +3,9 @@
 import ApusBase
 import ApusCommandKit
 import ApusConfiguration
+import ApusDataDirectory
 import ApusSnapshotCommands
 import EtcdAPI
-import Glibc
 import RaftActor
 import StoreActor
 import SwiftProtobuf
@@ -23,8 +23,10 @@ struct StorageMigration {
   let log: ConsoleLog
 
   func run() throws(CommandFailure) {
-    let lock = try EtcdStoreLock(file, timeout: timeout)
-    defer { lock.release() }
+    let lock = try CommandFailure.translating {
+      try EtcdStoreLock(file, isExclusive: true, timeout: timeout)
+    }
+    defer { withExtendedLifetime(lock) {} }
     let current = try currentVersion()
     guard current != target else {
       return log.info("storage version up-to-date", ("storage-version", target.description))
@@ -89,50 +91,12 @@ struct StorageMigration {
   }
 
   private func rewrite() throws(CommandFailure) {
-    let scratch = directory.snapshots + "/migrate.tmp"
-    defer { try? Directory.removeAll(scratch) }
     var overrides = SnapshotOverrides()
     if target < .firstStored {
       overrides.remove(.meta, BackendKey.storageVersion)
     } else {
       overrides.set(.meta, BackendKey.storageVersion, Bytes(target.stored.utf8))
     }
-    let bar = ProgressBar("migrating \(file)", total: bytesToRead(of: file))
-    defer { bar.clear() }
-    do throws(BackendError) {
-      _ = try Backend.importSnapshot(
-        path: file, into: scratch, overrides: overrides, checksHash: false, progress: bar.advance)
-      let backend = try Backend.openChecked(directory: scratch, progress: nil)
-      _ = try SnapshotFile.export(from: try backend.makeReadView(), to: scratch + "/db")
-    } catch {
-      throw CommandFailure(error)
-    }
-    do throws(SystemError) {
-      try PosixFileSystem().move(scratch + "/db", to: file)
-    } catch {
-      throw .system("rename", scratch + "/db", error.code)
-    }
+    try rewriteEtcdStore(file, overrides: overrides, title: "migrating")
   }
-}
-
-/// The lock that etcd holds on its store while it runs (`flock` in bbolt's bolt_unix.go).
-private struct EtcdStoreLock {
-  private let descriptor: Int32
-
-  init(_ path: String, timeout: Duration) throws(CommandFailure) {
-    descriptor = open(path, O_RDWR | O_CLOEXEC)
-    guard descriptor >= 0 else { throw .system("open", path, errno) }
-    let deadline = ContinuousClock.now + timeout
-    while flock(descriptor, LOCK_EX | LOCK_NB) != 0 {
-      guard errno == EWOULDBLOCK, timeout == .zero || ContinuousClock.now < deadline else {
-        let code = errno
-        close(descriptor)
-        guard code == EWOULDBLOCK else { throw .system("flock", path, code) }
-        throw CommandFailure(CommandFailure.Code.error, "\(path) is in use by another process")
-      }
-      usleep(100_000)
-    }
-  }
-
-  func release() { close(descriptor) }
 }

@@ -3,7 +3,7 @@
 import ApusBase
 import ApusCommandKit
 import ApusConfiguration
-import ApusMember
+import ApusDataDirectory
 import ApusSnapshotCommands
 import Glibc
 import RaftActor
@@ -30,9 +30,13 @@ enum StoreLocation: Equatable {
     }
   }
 
-  /// The store of a member. One that Apus has taken over from etcd is in its own store.
+  /// The store that holds a member's current data.
   init(of member: MemberDirectory) throws(CommandFailure) {
-    if Backend.exists(directory: member.store) {
+    let hasBoth = Backend.exists(directory: member.store) && Path.exists(member.etcdStore)
+    let stopped = StoppedMember(layout: member, timeout: .milliseconds(1))
+    if hasBoth, (try? stopped.examine())?.isEtcds == true {
+      self = .etcd(member.etcdStore)
+    } else if Backend.exists(directory: member.store) {
       self = .apus(member.store)
     } else {
       try requireFile(member.etcdStore)
@@ -55,19 +59,18 @@ enum StoreLocation: Equatable {
 
   /// Opens a member's store if all its pages are whole. Waits for a process that has it open.
   ///
-  /// - Parameter timeout: zero to wait without end.
+  /// - Parameters:
+  ///   - timeout: zero waits without limit.
+  ///   - isCopy: accepts missing values.
   static func open(
-    _ directory: String, timeout: Duration, progress: ReadProgress? = nil
+    _ directory: String, timeout: Duration, isWritable: Bool = false, isCopy: Bool = false,
+    progress: ReadProgress? = nil
   ) throws(BackendError) -> Backend {
-    let deadline = ContinuousClock.now + timeout
-    while true {
-      do throws(BackendError) {
-        return try Backend.openChecked(directory: directory, progress: progress)
-      } catch {
-        guard case .directoryInUse = error, timeout == .zero || ContinuousClock.now < deadline
-        else { throw error }
-        usleep(100_000)
-      }
+    var options = BackendOptions()
+    options.isCopy = isCopy
+    options.isReadOnly = !isWritable
+    return try whenUnused(timeout: timeout) { () throws(BackendError) in
+      try Backend.open(directory: directory, options: options, progress: progress)
     }
   }
 }

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusDataDirectory
 import RaftActor
 import StoreActor
 import Testing

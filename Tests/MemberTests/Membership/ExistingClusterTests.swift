@@ -17,7 +17,8 @@ import Testing
   }
 
   private let told = [
-    MemberRecord(id: 7, peerURLs: ["http://a:1", "http://a:2"], name: "a"),
+    MemberRecord(
+      id: 7, peerURLs: ["http://a:1", "http://a:2"], name: "a", clientURLs: ["http://a:3"]),
     MemberRecord(id: 3, peerURLs: ["http://b:1"]),
   ]
 
@@ -81,6 +82,13 @@ import Testing
       try cluster([("a", ["http://a:1", "http://a:2"]), ("x", ["http://b:1"])], name: "a")
     }
     #expect(text.hasPrefix("member 7 has already been bootstrapped"))
+  }
+
+  @Test func aFounderThatHasNeverRunJoins() throws {
+    let late = [told[0], MemberRecord(id: 3, peerURLs: ["http://b:1"], name: "b")]
+    let joined = try cluster(
+      [("a", ["http://a:1", "http://a:2"]), ("b", ["http://b:1"])], told: late)
+    #expect(joined.local == 3)
   }
 
   @Test func membersAreReadFromThePage() {

@@ -49,15 +49,54 @@ extension Backend {
   /// - Returns: how many changes are gone.
   public func removeRecords(from revision: Int64) throws(BackendError) -> Int {
     var batch = WriteBatch()
-    try PinnedTransaction(environment).scanStored(from: Revision(main: revision)) { revision, _ in
+    var leases: [Bytes: LeaseID] = [:]
+    try forEachKey(from: revision) { revision, key, _ in
       batch.removeRecord(revision)
-      return true
+      leases[key] = 0
     }
+    let count = batch.count
+    try forEachKey(from: 0) { found, key, lease in
+      if found.main < revision, leases[key] != nil { leases[key] = lease }
+    }
+    // A key that returns although its lease was revoked would stay for ever. Its lease returns with
+    // the shortest TTL, so that it expires at once.
+    let view = try makeReadView()
+    for lease in Set(leases.values) where lease != 0 {
+      let key = UInt64(bitPattern: lease).bigEndianBytes
+      guard try view.get(.lease, key) == nil else { continue }
+      batch.put(.lease, key, LeaseRecord(id: lease, ttl: 1).encoded)
+    }
+    try repair(batch)
+    return count
+  }
+
+  /// Throws if a value file is missing or cut short, which `BackendOptions.isCopy` has deferred.
+  public func requireValues() throws(BackendError) {
+    try writer.withLock { (state) throws(BackendError) in try state.values.requireWholeFiles() }
+  }
+
+  /// Changes records without advancing the applied index.
+  func repair(_ batch: WriteBatch) throws(BackendError) {
+    try writer.withLock { (state) throws(BackendError) in try write(batch, progress: nil, &state) }
+    try recountValues()
+  }
+
+  func recountValues() throws(BackendError) {
     try writer.withLock { (state) throws(BackendError) in
-      try write(batch, progress: nil, &state)
       state.values.adopt(try ValueUsage(counting: environment))
       try publish(state)
     }
-    return batch.count
+  }
+
+  /// Visits the key and lease of each record without reading its value.
+  private func forEachKey(
+    from first: Int64, _ body: (Revision, Bytes, LeaseID) -> Void
+  ) throws(BackendError) {
+    try PinnedTransaction(environment).scanStored(from: Revision(main: first)) { revision, stored in
+      let record = SeparatedRecord(stored)?.fields ?? stored
+      let fields = try? StoredKeyValue(parsing: record)
+      body(revision, fields.map { Bytes(record[$0.key]) } ?? [], fields?.lease ?? 0)
+      return true
+    }
   }
 }

@@ -3,9 +3,8 @@
 import ApusBase
 import ApusCommandKit
 import ApusConfiguration
-import ApusMember
+import ApusDataDirectory
 import ApusSnapshotCommands
-import Glibc
 import RaftActor
 import StoreActor
 
@@ -23,33 +22,24 @@ struct EtcdExport {
   func run() throws(CommandFailure) {
     let builder = DirectoryBuilder(target)
     try builder.checkPlace()
-    guard case .apus(let store) = try StoreLocation(of: source) else {
-      throw CommandFailure(
-        CommandFailure.Code.error, "\(source.path) holds a store of etcd already")
-    }
-    // Whoever has the store open has the log, too.
-    let backend: Backend
-    do throws(BackendError) {
-      backend = try StoreLocation.open(store, timeout: timeout)
-    } catch {
-      throw CommandFailure(error)
-    }
-    let recovered: WALRecovered
-    do throws(WALError) {
-      recovered = try WALReader(directory: source.wal).recover()
-    } catch {
-      throw CommandFailure(CommandFailure.Code.error, error.description)
-    }
-    let snapshot = try snapshot(backend, recovered)
     log.info("exporting", ("data-dir", source.path), ("output-dir", target.path))
+    var exported: (owner: WALMetadata, index: LogIndex)?
     try builder.build { (place) throws(CommandFailure) in
-      try buildStore(backend, snapshot, in: place.snapshots)
-      try buildLog(recovered, behind: snapshot.metadata, in: place.wal)
+      let member = StoppedMember(layout: source, timeout: timeout)
+      try member.withStore(scratch: place.path + "/store.tmp") { directory, backend in
+        if let problem = directory.problem { throw StorageError(problem) }
+        let recovered = try WALReader(directory: source.wal)
+          .recover(from: backend.progress.consistentIndex, isCopy: directory.isEtcds)
+        let snapshot = try self.snapshot(backend, recovered)
+        try buildStore(backend, snapshot, in: place)
+        try buildLog(recovered, behind: snapshot.metadata, in: place.wal)
+        exported = (recovered.metadata, snapshot.metadata.index)
+      }
     }
+    guard let (owner, index) = exported else { return }
     log.info(
-      "exported", ("output-dir", target.path), ("member-id", recovered.metadata.nodeID.hex),
-      ("cluster-id", recovered.metadata.clusterID.hex),
-      ("consistent-index", "\(snapshot.metadata.index)"))
+      "exported", ("output-dir", target.path), ("member-id", owner.nodeID.hex),
+      ("cluster-id", owner.clusterID.hex), ("consistent-index", "\(index)"))
   }
 
   /// Raft's position in the store, and the members as etcd up to 3.5 looks them up.
@@ -57,12 +47,11 @@ struct EtcdExport {
     _ backend: Backend, _ recovered: WALRecovered
   ) throws(CommandFailure) -> Snapshot {
     let (index, term) = backend.progress
-    let last = recovered.entries.last?.index ?? recovered.snapshot.index
-    guard index > 0, (recovered.snapshot.index...last).contains(index) else {
+    guard index > 0 else {
       throw CommandFailure(
         CommandFailure.Code.error,
-        "the store ends at entry \(index), the log covers \(recovered.snapshot.index) to \(last): "
-          + "start the member once and stop it, so that they belong together")
+        "the store has not applied any entry yet. Start the member once and stop it, then export again"
+      )
     }
     var membership: Membership
     do {
@@ -78,28 +67,16 @@ struct EtcdExport {
   }
 
   private func buildStore(
-    _ backend: Backend, _ snapshot: Snapshot, in directory: String
+    _ backend: Backend, _ snapshot: Snapshot, in place: MemberDirectory
   ) throws(CommandFailure) {
     var overrides = SnapshotOverrides()
     overrides.setConfState(snapshot.metadata.confState)
     overrides.setPortableVersion()
-    guard mkdir(directory, 0o700) == 0 else { throw .system("mkdir", directory, errno) }
     let progress = GrowingFile(
-      "exporting \(source.path)", path: directory + "/db", total: backend.sizeInUseBytes)
+      "exporting \(source.path)", path: place.etcdStore, total: backend.sizeInUseBytes)
     defer { progress.stop() }
-    do throws(BackendError) {
-      _ = try SnapshotFile.export(
-        from: try backend.makeReadView(), to: directory + "/db", overrides: overrides)
-    } catch {
-      throw CommandFailure(error)
-    }
-    let path = directory + "/" + RaftSnapshotFile.name(snapshot.metadata)
-    let files = PosixFileSystem()
-    do throws(SystemError) {
-      try files.write(RaftSnapshotFile(snapshot).encoded(), to: path)
-      try files.syncDirectory(directory)
-    } catch {
-      throw .system("write", path, error.code)
+    try place.writeEtcdFiles(snapshot) {
+      _ = try SnapshotFile.export(from: try backend.makeReadView(), to: $0, overrides: overrides)
     }
   }
 

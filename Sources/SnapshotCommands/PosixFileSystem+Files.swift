@@ -1,6 +1,6 @@
 import ApusBase
 import Glibc
-import RaftActor
+public import RaftActor
 
 extension PosixFileSystem {
   /// Makes a file durable; its name is not yet.
@@ -17,7 +17,7 @@ extension PosixFileSystem {
   }
 
   /// Renames a file or directory, and makes the new name durable.
-  func move(_ path: String, to place: String) throws(SystemError) {
+  public func move(_ path: String, to place: String) throws(SystemError) {
     try rename(path, to: place)
     try syncDirectory(Path.directory(of: place))
   }

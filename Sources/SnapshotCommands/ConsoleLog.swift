@@ -1,13 +1,15 @@
 // Log lines in the form that etcdutl has for people.
 
-import ApusCommandKit
+public import ApusCommandKit
 import FoundationEssentials
 
 /// Writes `time TAB level TAB message TAB {fields}` to standard error.
-struct ConsoleLog: Sendable {
-  let console: Console
+public struct ConsoleLog: Sendable {
+  private let console: Console
 
-  func info(_ message: String, _ fields: (String, String)...) {
+  public init(console: Console) { self.console = console }
+
+  public func info(_ message: String, _ fields: (String, String)...) {
     let shown = fields.map { "\(JSON.string($0.0)): \(JSON.string($0.1))" }
     console.printError(
       "\(Date.now.formatted(.iso8601))\tinfo\t\(message)\t{\(shown.joined(separator: ", "))}")

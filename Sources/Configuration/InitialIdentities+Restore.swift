@@ -1,4 +1,3 @@
-public import ApusConfiguration
 public import ApusObservability
 
 extension InitialIdentities {

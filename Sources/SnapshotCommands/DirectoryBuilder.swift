@@ -1,30 +1,51 @@
 // Data directories come into being whole, or not at all.
 
 import ApusBase
-import ApusCommandKit
-import ApusConfiguration
-import ApusMember
-import ApusSnapshotCommands
+public import ApusCommandKit
+public import ApusConfiguration
 import Glibc
 import RaftActor
 
 /// Has a member's data directory built beside its place, and puts it there in one step.
 ///
 /// A crash leaves a directory in which no member starts, and which can be built again.
-struct DirectoryBuilder {
-  let target: MemberDirectory
+public struct DirectoryBuilder {
+  private let target: MemberDirectory
   private let files = PosixFileSystem()
-
-  init(_ target: MemberDirectory) { self.target = target }
-
   /// Where things are while they are built.
-  private var unfinished: MemberDirectory {
-    MemberDirectory(
-      target.unfinished, walDirectory: target.walDirectory.map { $0 + ".restore" })
+  private let unfinished: MemberDirectory
+  /// The WAL's final place, unless it is inside `member` and arrives with that.
+  private let separateWAL: String?
+
+  public init(_ target: MemberDirectory) {
+    self.target = target
+    let wal = Self.resolved(target.wal)
+    let data = Self.resolved(target.path) + "/"
+    let isInside = wal.hasPrefix(data)
+    unfinished = MemberDirectory(
+      target.unfinished,
+      walDirectory: isInside
+        ? target.unfinished + "/" + wal.dropFirst(data.count) : wal + ".restore")
+    separateWAL = wal.hasPrefix(data + "member/") ? nil : wal
+  }
+
+  /// The absolute form of a path whose last components may not exist yet.
+  private static func resolved(_ path: String) -> String {
+    if let real = realpath(path, nil) {
+      defer { free(real) }
+      return String(cString: real)
+    }
+    let parent = Path.directory(of: path)
+    guard parent != path else { return path }
+    switch Path.name(of: path) {
+    case "", ".": return resolved(parent)
+    case "..": return Path.directory(of: resolved(parent))
+    case let name: return Path.join(resolved(parent), name)
+    }
   }
 
   /// Refuses a place where something is already.
-  func checkPlace() throws(CommandFailure) {
+  public func checkPlace() throws(CommandFailure) {
     let leftover = target.unfinished.dropFirst(target.path.count + 1)
     if files.exists(target.path) {
       let names = try? files.list(target.path)
@@ -43,7 +64,7 @@ struct DirectoryBuilder {
   ///
   /// What `body` makes has to be durable but for the names in that directory. If it throws, nothing is
   /// left.
-  func build(
+  public func build(
     _ body: (MemberDirectory) throws(CommandFailure) -> Void
   ) throws(CommandFailure) {
     let isNew = !files.exists(target.path)
@@ -66,7 +87,12 @@ struct DirectoryBuilder {
 
   /// The log goes first if it has a place of its own: without a store beside it no member starts.
   private func putInPlace() throws(CommandFailure) {
-    if let wal = target.walDirectory { try move(unfinished.wal, to: wal) }
+    if let wal = separateWAL {
+      try attempt("mkdir", wal) { () throws(SystemError) in
+        try files.makeDirectory(Path.directory(of: wal))
+      }
+      try move(unfinished.wal, to: wal)
+    }
     try attempt("sync", unfinished.member) { () throws(SystemError) in
       try files.syncDirectory(unfinished.member)
     }

@@ -1,13 +1,11 @@
 // snapshot restore
 
-import ApusCommandKit
+public import ApusCommandKit
 import ApusConfiguration
-import ApusMember
 import ApusObservability
-import ApusSnapshotCommands
 
-enum RestoreCommand {
-  static let spec = CommandSpec(
+public enum RestoreCommand {
+  public static let spec = CommandSpec(
     "restore", "<filename> --data-dir {output dir} [options]",
     "Restores an etcd member snapshot to an etcd directory", flags: flags, action: run)
 
@@ -63,11 +61,10 @@ enum RestoreCommand {
       throw CommandFailure(CommandFailure.Code.error, error.description)
     }
     let data = call.flags.string("data-dir")
-    let wal = call.flags.string("wal-dir")
     let restore = SnapshotRestore(
       snapshot: call.positionals[0],
       directory: MemberDirectory(
-        data.isEmpty ? name + ".etcd" : data, walDirectory: wal.isEmpty ? nil : wal),
+        data.isEmpty ? name + ".etcd" : data, walDirectory: call.flags.string("wal-dir")),
       identities: identities, checksHash: !call.flags.bool("skip-hash-check"),
       revisionBump: bump, log: ConsoleLog(console: call.console))
     try restore.run()

@@ -3,13 +3,14 @@
 import ApusBase
 import ApusCommandKit
 import ApusConfiguration
-import ApusMember
-import ApusSnapshotCommands
+import ApusDataDirectory
 import Glibc
 import RaftActor
 import StoreActor
 
 /// Makes a member of a new cluster whose store is that of a backup.
+///
+/// The directory has etcd's layout, so etcd can start on it. Apus takes it over at its first start.
 struct SnapshotRestore {
   let snapshot: String
   let directory: MemberDirectory
@@ -22,7 +23,7 @@ struct SnapshotRestore {
   /// What the log begins with: the members of the new cluster, all in one term.
   private var position: SnapshotMetadata {
     SnapshotMetadata(
-      index: LogIndex(identities.members.count), term: 1,
+      index: LogIndex(identities.members.count), term: Term.founding,
       confState: ConfState(voters: identities.members.map(\.id)))
   }
 
@@ -36,7 +37,7 @@ struct SnapshotRestore {
     defer { bar.clear() }
     try checkHash(bar.advance)
     try builder.build { (place) throws(CommandFailure) in
-      try buildStore(in: place.store, bar.advance)
+      try buildStore(in: place, bar.advance)
       try buildLog(in: place.wal)
     }
     bar.clear()
@@ -77,15 +78,15 @@ struct SnapshotRestore {
 
   // MARK: Building
 
+  private var membership: Membership {
+    Membership(members: identities.records, removed: [], clusterVersion: nil)
+  }
+
   private func buildStore(
-    in directory: String, _ progress: @escaping ReadProgress
+    in place: MemberDirectory, _ progress: @escaping ReadProgress
   ) throws(CommandFailure) {
-    do throws(BackendError) {
-      _ = try Backend.importSnapshot(
-        path: snapshot, into: directory, overrides: try overrides(), checksHash: false,
-        progress: progress)
-    } catch {
-      throw CommandFailure(error)
+    try place.writeEtcdFiles(Snapshot(metadata: position, data: membership.v2StoreJSON())) {
+      try SnapshotFile.rewrite(snapshot, to: $0, overrides: try overrides(), progress: progress)
     }
   }
 
@@ -93,11 +94,11 @@ struct SnapshotRestore {
   private func overrides() throws(BackendError) -> SnapshotOverrides {
     var overrides = SnapshotOverrides()
     overrides.setProgress(consistentIndex: position.index, term: position.term)
-    overrides.remove(.meta, BackendKey.confState)
+    overrides.setConfState(position.confState)
+    overrides.setPortableVersion()
     // Its members agree on a version anew, as those of any new cluster do.
     overrides.clear(.cluster)
-    overrides.replaceMembership(
-      Membership(members: identities.records, removed: [], clusterVersion: nil))
+    overrides.replaceMembership(membership)
     if revisionBump > 0 {
       let newest = try SnapshotFile.inspect(snapshot, checksHash: false).lastRevision?.main ?? 0
       let raised = Revision(main: newest + revisionBump)

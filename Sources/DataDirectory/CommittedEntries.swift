@@ -1,0 +1,61 @@
+public import ApusBase
+public import RaftActor
+public import StoreActor
+
+/// The committed entries that a stopped member's WAL holds and its store has not applied.
+public struct CommittedEntries {
+  public private(set) var entries: [Entry] = []
+  /// Later entries that are not known to be committed.
+  public private(set) var uncommittedCount = 0
+  /// Why the WAL could not be used, or not to its end.
+  public private(set) var problem: String?
+
+  /// Reads the WAL as far as it is readable and continues the store. Writes nothing.
+  public init(walDirectory: String, after backend: Backend) {
+    do { try read(WALReader(directory: walDirectory), backend) } catch { problem = "\(error)" }
+  }
+
+  private mutating func read(_ reader: WALReader, _ backend: Backend) throws {
+    let store = try DirectoryFacts.Store(backend)
+    let recovered = try recover(reader, store)
+    switch Pairing(store, DirectoryFacts.WAL(recovered)) {
+    case .together: break
+    case .gap, .storeAhead: return
+    case .foreign(let reason):
+      problem = problem ?? "the WAL does not belong to the store: \(reason)"
+      return
+    }
+    let membership = try StoreLoader.membership(backend: backend, position: recovered.snapshot)
+    let commit = recovered.lastCommitted(after: store.index, membership)
+    entries = recovered.entries.filter { $0.index > store.index && $0.index <= commit }
+    uncommittedCount = recovered.entries.count { $0.index > commit }
+  }
+
+  private mutating func recover(
+    _ reader: WALReader, _ store: DirectoryFacts.Store
+  ) throws(WALError) -> WALRecovered {
+    do throws(WALError) { return try reader.recover(from: store.index, isCopy: true) } catch {
+      problem = error.description
+      return try reader.readablePrefix(after: store.index, term: store.term)
+    }
+  }
+}
+
+extension WALRecovered {
+  /// The last entry that is known to be committed.
+  ///
+  /// The stored commit index lags, because it is not synced before a write is acknowledged. But a sole
+  /// voter is its own quorum, so its entries are committed up to the next membership change.
+  /// - Parameter membership: as of `applied`.
+  public func lastCommitted(after applied: LogIndex, _ membership: Membership) -> LogIndex {
+    let commit = max(hardState.commit, applied)
+    var membership = membership
+    for entry in entries
+    where entry.kind == .configurationChange && entry.index > applied && entry.index <= commit {
+      membership.follow(entry, maxLearners: .max)
+    }
+    guard membership.confState.voters == [metadata.nodeID] else { return commit }
+    let change = entries.first { $0.index > commit && $0.kind == .configurationChange }
+    return max(commit, change?.index ?? lastIndex)
+  }
+}

@@ -1,0 +1,203 @@
+import ApusBase
+public import ApusConfiguration
+public import ApusObservability
+import Glibc
+public import RaftActor
+public import StoreActor
+
+// What a starting member does with its directory. Each step is atomic and durable, and after a crash
+// the next start reaches a verdict that continues with the remaining steps.
+
+extension DataDirectory {
+  /// Examines the directory of a starting member, and creates the subdirectories that it lacks.
+  ///
+  /// - Parameter isForced: `--force-new-cluster`, which accepts an incomplete copy.
+  /// - Throws: ``StorageError`` if the member must not start.
+  public static func prepare(
+    _ layout: MemberDirectory, options: BackendOptions, isForced: Bool
+  ) throws -> DataDirectory {
+    try make(layout.path, what: "data directory")
+    if Path.exists(layout.member) { try make(layout.member, what: "member directory") }
+    let directory = try DataDirectory(layout) { try openStore($0, options) }
+    if let problem = directory.problem {
+      guard isForced, case .incompleteCopy = directory.verdict else { throw StorageError(problem) }
+    }
+    try make(layout.member, what: "member directory")
+    try make(layout.snapshots, what: "snapshot directory")
+    // Before the WAL, so that an interrupted first start never leaves a WAL without a store.
+    if !directory.isEtcds { try make(layout.store, what: "store directory") }
+    directory.removeTransfers { name in
+      ["send-", "client-", "tmp", "db.tmp"].contains { name.hasPrefix($0) }
+    }
+    return directory
+  }
+
+  /// The store of a directory that is not etcd's. It is created if it does not exist yet.
+  public func store(options: BackendOptions) throws(BackendError) -> Backend {
+    if let backend { return backend }
+    return try Self.openStore(layout.store, options)
+  }
+
+  /// Opens the WAL and the store of a directory that is not empty. It takes over etcd's store, completes
+  /// the installation of a received snapshot, and repairs a copy.
+  ///
+  /// - Returns: a store whose last entry is `recovered.snapshot` or one of `recovered.entries`.
+  public func open(
+    options: BackendOptions, isForced: Bool, maxLearners: Int, log: EtcdLogger
+  ) throws -> sending (wal: WriteAheadLog, recovered: WALRecovered, backend: Backend) {
+    // First, because its lock keeps etcd and other members out.
+    let opened = try WriteAheadLog.open(
+      directory: layout.wal, from: isEtcds ? .max : facts.wal?.base.index ?? .max,
+      isCopy: facts.wal?.shortfall != nil)
+    var recovered = opened.recovered
+    if let torn = recovered.tornTail {
+      log.warn(
+        "cut off the end of the log, which was written but never synced",
+        ("file", torn.file), ("offset", torn.offset), ("bytes", torn.bytes),
+        ("copy", torn.copy ?? ""))
+    }
+    if isEtcds { try takeOver(recovered, maxLearners: maxLearners, options: options, log: log) }
+    if facts.etcd != nil { try retireEtcdStore(recovered, log: log) }
+    let backend = try store(options: options)
+    if backend.progress.consistentIndex < recovered.snapshot.index {
+      let path = layout.receivedSnapshot(recovered.snapshot.index)
+      log.info(
+        "installing a received snapshot", ("path", path), ("index", recovered.snapshot.index))
+      try installReceived(recovered.snapshot.index, into: backend)
+    }
+    removeTransfers { $0.contains(".snap.db") }
+    if isForced { try restoreLostValues(backend, log: log) }
+    if verdict == .incompleteCopy(isStoreAhead: true) {
+      try dropUncopiedRevisions(backend, log: log)
+      let (index, term) = backend.progress
+      let membership = try StoreLoader.membership(backend: backend, position: SnapshotMetadata())
+      recovered.snapshot = SnapshotMetadata(
+        index: index, term: term, confState: membership.confState)
+      recovered.entries = []
+      opened.log.append(snapshot: recovered.snapshot)
+    }
+    try backend.requireValues()
+    return (opened.log, recovered, backend)
+  }
+
+  /// Missing values are checked later, when the directory is known to be this store's.
+  private static func openStore(
+    _ path: String, _ options: BackendOptions
+  ) throws(BackendError) -> Backend {
+    var options = options
+    options.isCopy = true
+    return try Backend.open(directory: path, options: options)
+  }
+
+  // MARK: - etcd's store
+
+  private func takeOver(
+    _ recovered: WALRecovered, maxLearners: Int, options: BackendOptions, log: EtcdLogger
+  ) throws {
+    if facts.store != nil {
+      let moved = try Self.moveAside(layout.store)
+      log.warn(
+        "etcd's files were put back over this directory, so the store of Apus is obsolete and was "
+          + "moved aside",
+        ("path", layout.store), ("moved-to", moved))
+    }
+    log.info(
+      "taking over a data directory of etcd", ("path", layout.etcdStore),
+      ("consistent-index", facts.etcd?.index ?? 0))
+    let contents = try EtcdStore(layout).importStore(
+      into: layout.store, recovered, maxLearners: maxLearners, options: options)
+    log.info(
+      "took over a data directory of etcd", ("path", layout.etcdStore),
+      ("last-revision", contents.lastRevision?.main ?? 0), ("records", contents.recordCount))
+  }
+
+  /// Frees the name `snap/db`, so that a backup job that copies the file fails instead of saving old data.
+  private func retireEtcdStore(_ recovered: WALRecovered, log: EtcdLogger) throws {
+    let file = layout.etcdStore
+    if recovered.snapshot.index > 0, recovered.isAtFounding, facts.etcd?.index != nil {
+      // No member has run on it, so it only duplicates the backup that it was restored from.
+      try Directory.removeAll(file)
+      return try DurableDirectory.syncName(of: file)
+    }
+    let moved = try Self.moveAside(file)
+    log.warn(
+      "etcd's store is no longer updated and was renamed. It still holds the data of the takeover, "
+        + "including keys deleted since. Make backups with \"snapshot save\"",
+      ("path", file), ("moved-to", moved))
+  }
+
+  // MARK: - Repairs
+
+  /// Installs the snapshot that the member had received, but not installed, when it exited.
+  func installReceived(_ index: LogIndex, into backend: Backend) throws {
+    let path = layout.receivedSnapshot(index)
+    do { try ReceivedStore.check(path, endsAt: index) } catch {
+      throw StorageError(
+        "\(error). Move \(layout.path) aside and replace the member (member remove, member add)")
+    }
+    _ = try ReceivedStore.install(path, into: backend)
+  }
+
+  private func restoreLostValues(_ backend: Backend, log: EtcdLogger) throws {
+    var lost = try LostValues(of: backend)
+    guard !lost.isEmpty else { return }
+    let reader = WALReader(directory: layout.wal)
+    for segment in try reader.segments() {
+      _ = try reader.forEachRecord(in: segment) { (record) throws(WALError) in
+        if record.kind == .entry, let entry = try? Entry(decoding: record.data) { lost.take(entry) }
+      }
+      try lost.commit()
+    }
+    log.warn("restored lost values from the WAL", ("values", lost.restoredCount))
+  }
+
+  /// Takes a copy whose LMDB file is newer than its value files back to its last complete revision.
+  private func dropUncopiedRevisions(_ backend: Backend, log: EtcdLogger) throws {
+    guard let revision = try backend.firstUncopiedRevision() else { return }
+    let count = try backend.removeRecords(from: revision)
+    log.warn(
+      "the newest values are not in this copy: its keys go back to the revision before them",
+      ("revision", revision - 1), ("discarded-changes", count))
+  }
+
+  // MARK: - Files
+
+  private static func make(_ path: String, what: String) throws(StorageError) {
+    do throws(PathError) { try DurableDirectory.make(path) } catch {
+      throw StorageError("cannot access \(what): \(error)")
+    }
+    guard access(path, W_OK | X_OK) == 0 else {
+      throw StorageError("cannot write to \(what): \(path): \(SystemText.error(errno))")
+    }
+  }
+
+  /// Renames a file or directory to the first free name of `path.obsolete`, `path.obsolete-2`, and so on.
+  private static func moveAside(_ path: String) throws -> String {
+    var (target, number) = (path + ".obsolete", 1)
+    while Path.exists(target) {
+      number += 1
+      target = "\(path).obsolete-\(number)"
+    }
+    guard rename(path, target) == 0 else {
+      throw StorageError("cannot rename \(path) to \(target): \(SystemText.error(errno))")
+    }
+    try DurableDirectory.syncName(of: target)
+    return target
+  }
+
+  /// Removes snapshot files that were being sent or received when the process exited.
+  private func removeTransfers(where matches: (String) -> Bool) {
+    for name in (try? Directory.names(layout.snapshots)) ?? [] where matches(name) {
+      unlink(layout.snapshots + "/" + name)
+    }
+  }
+}
+
+extension WALRecovered {
+  /// Whether the WAL holds a bootstrap or a restore, and the member has neither followed a leader nor
+  /// voted for another member since.
+  public var isAtFounding: Bool {
+    (entries.last?.term ?? snapshot.term) == Term.founding
+      && (hardState.term == Term.founding || hardState.vote == metadata.nodeID)
+  }
+}

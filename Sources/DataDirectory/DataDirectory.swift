@@ -1,0 +1,34 @@
+import ApusBase
+public import ApusConfiguration
+public import StoreActor
+
+/// A member's data directory, examined: the one place that says what a directory is and what may be
+/// done with it. Examining changes no data.
+public struct DataDirectory: Sendable {
+  public let layout: MemberDirectory
+  /// Apus's store, unless there is none or it is obsolete.
+  public let backend: Backend?
+  let facts: DirectoryFacts
+  let verdict: Verdict
+
+  /// - Parameter openStore: opens the store in the given directory. It must accept missing values
+  ///   (`BackendOptions.isCopy`), because a rollback overwrites those that the store shares with the WAL.
+  public init(_ layout: MemberDirectory, openStore: (String) throws -> Backend) throws {
+    let backend = Backend.exists(directory: layout.store) ? try openStore(layout.store) : nil
+    self.layout = layout
+    facts = try DirectoryFacts(reading: layout, backend: backend)
+    verdict = Verdict(facts)
+    self.backend = verdict == .etcd ? nil : backend
+  }
+
+  /// Whether no member has run in the directory.
+  public var isEmpty: Bool { verdict == .empty }
+
+  /// Whether the current data is in etcd's store.
+  public var isEtcds: Bool { verdict == .etcd }
+
+  /// Why a member cannot continue normally from the directory, and what to do. Nil if it can.
+  public var problem: String? { verdict.problem(facts, layout) }
+
+  public var tie: WALTie? { facts.store?.index == 0 || isEtcds ? nil : facts.store?.tie }
+}

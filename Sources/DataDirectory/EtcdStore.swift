@@ -1,0 +1,121 @@
+import ApusBase
+import ApusConfiguration
+import RaftActor
+import StoreActor
+
+/// The bbolt file that etcd or a restore has left in a data directory.
+struct EtcdStore {
+  private let layout: MemberDirectory
+
+  init(_ layout: MemberDirectory) { self.layout = layout }
+
+  private var file: String { layout.etcdStore }
+
+  // MARK: - Facts
+
+  /// - Throws: if etcd is running on the file, or if the system refuses to read it.
+  func facts(comparingWith backend: Backend?) throws -> DirectoryFacts.Etcd {
+    let lock = try EtcdStoreLock(file, isExclusive: false, timeout: nil)
+    defer { withExtendedLifetime(lock) {} }
+    let contents: SnapshotContents
+    do throws(BackendError) { contents = try SnapshotFile.inspect(file) } catch {
+      guard case .badSnapshot(_, let problem) = error else { throw error }
+      if case .io = problem { throw error }
+      return DirectoryFacts.Etcd(index: nil)
+    }
+    return DirectoryFacts.Etcd(
+      index: contents.consistentIndex, hasKeys: contents.recordCount > 0,
+      precedesStore: backend.map { (try? precedes($0, contents)) ?? false } ?? false)
+  }
+
+  /// Why the file cannot be read, if it cannot.
+  var damage: String? {
+    do throws(BackendError) { _ = try SnapshotFile.inspect(file) } catch {
+      return error.description
+    }
+    return nil
+  }
+
+  /// Whether `backend` has the same record at this file's newest revision, or has compacted it.
+  private func precedes(_ backend: Backend, _ contents: SnapshotContents) throws -> Bool {
+    guard let newest = contents.lastRevision else { return true }
+    let view = try backend.makeReadView()
+    defer { withExtendedLifetime(view) {} }
+    guard let own = try view.record(at: newest) else {
+      let compacted = try view.get(.meta, BackendKey.scheduledCompactRevision)
+      return newest.main <= compacted.flatMap(RevisionKey.parse)?.revision.main ?? 0
+    }
+    let reader = try BoltReader(path: file)
+    var isEqual = false
+    for (name, bucket) in try reader.buckets(in: reader.root)
+    where name == BackendBucket.key.nameBytes {
+      try reader.scan(bucket) { key, record in
+        if RevisionKey.parse(key)?.revision == newest { isEqual = record.compare(own) == 0 }
+        return true
+      }
+    }
+    return isEqual
+  }
+
+  // MARK: - Import
+
+  /// Creates a store of Apus from the file, with the membership that the WAL describes. The store
+  /// appears in one step, and the file is not changed.
+  ///
+  /// - Parameter recovered: the WAL from its newest snapshot record on.
+  func importStore(
+    into directory: String, _ recovered: WALRecovered, maxLearners: Int, options: BackendOptions
+  ) throws -> SnapshotContents {
+    let start = recovered.snapshot
+    var path = file
+    var contents = try SnapshotFile.inspect(path)
+    if contents.consistentIndex < start.index {
+      // etcd exited between receiving a snapshot and installing it.
+      path = layout.receivedSnapshot(start.index)
+      contents = try SnapshotFile.inspect(path)
+    }
+    let end = contents.consistentIndex
+    guard (start.index...recovered.lastIndex).contains(end) else {
+      throw StorageError(
+        "etcd's store \(path) ends at entry \(end), but its WAL covers entries \(start.index) to "
+          + "\(recovered.lastIndex): they do not belong together. \(Self.remedy)")
+    }
+    let term =
+      end == start.index ? start.term : recovered.entries[Int(end - start.index) - 1].term
+    var overrides = SnapshotOverrides()
+    overrides.setProgress(consistentIndex: end, term: term)
+    // From 3.6 on, the store's own tables hold the authoritative membership.
+    let version = contents.storageVersion.flatMap { Release(String(decoding: $0, as: UTF8.self)) }
+    if version.map({ $0 < Release(3, 6) }) ?? true {
+      overrides.replaceMembership(
+        try membership(recovered, through: end, maxLearners: maxLearners))
+    }
+    return try Backend.importSnapshot(
+      path: path, into: directory, options: options, overrides: overrides)
+  }
+
+  /// Before 3.6 the authoritative membership is in the newest `.snap` file and in the WAL.
+  private func membership(
+    _ recovered: WALRecovered, through end: LogIndex, maxLearners: Int
+  ) throws -> Membership {
+    var membership = Membership()
+    if recovered.snapshot.index > 0 {
+      let path = layout.snapshots + "/" + RaftSnapshotFile.name(recovered.snapshot)
+      do {
+        let snapshot = try RaftSnapshotFile(try WholeFile.read(path)).snapshot
+        membership = try Membership(decodingV2Store: snapshot.data)
+      } catch {
+        throw StorageError(
+          "\(path), which lists the members, cannot be used: \(error). \(Self.remedy)")
+      }
+    }
+    for entry in recovered.entries where entry.index <= end {
+      membership.follow(entry, maxLearners: maxLearners)
+    }
+    return membership
+  }
+
+  private static let remedy =
+    "Move the data directory aside, then restore a snapshot or replace the member (member remove, "
+    + "member add)"
+}

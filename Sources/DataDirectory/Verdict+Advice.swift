@@ -1,0 +1,86 @@
+import ApusBase
+import ApusConfiguration
+import RaftActor
+
+// What an operator is told about a directory. No advice destroys data.
+
+extension Verdict {
+  /// Why the member cannot continue normally from the directory, or nil if it can.
+  func problem(_ facts: DirectoryFacts, _ layout: MemberDirectory) -> String? {
+    let texts = Texts(facts: facts, layout: layout)
+    switch self {
+    case .empty, .etcd, .own: return nil
+    case .incompleteCopy(let isStoreAhead):
+      return isStoreAhead ? texts.storeAhead : facts.wal?.shortfall?.description
+    case .refused(let refusal): return texts.text(of: refusal)
+    }
+  }
+}
+
+private struct Texts {
+  let facts: DirectoryFacts
+  let layout: MemberDirectory
+
+  private var replaceMember: String {
+    "move \(layout.path) aside, then restore a snapshot or replace the member (member remove, "
+      + "member add)"
+  }
+
+  private var storeIndex: LogIndex { facts.store?.index ?? 0 }
+  private var walBase: LogIndex { facts.wal?.newestSnapshot ?? 0 }
+  private var walEnd: LogIndex { facts.wal?.lastIndex ?? 0 }
+
+  var storeAhead: String {
+    "the store holds entry \(storeIndex), which the WAL lacks: entries that this member has "
+      + "acknowledged are lost, so it must not vote. If this is a copy that was made while the member "
+      + "ran, --force-new-cluster makes a new cluster from it. Otherwise \(replaceMember)"
+  }
+
+  func text(of refusal: Verdict.Refusal) -> String {
+    switch refusal {
+    case .interruptedRestore:
+      "a restore into \(layout.path) was interrupted. Restore it again; a start now would create an "
+        + "empty member"
+    case .walMissing: missing(layout.wal)
+    case .storeMissing: missing(layout.store)
+    case .etcdStoreWithoutWAL:
+      "\(layout.path) holds a store of etcd, but \(layout.wal) holds no log that goes with it. Nothing "
+        + "was changed. Put the WAL back (--wal-dir says where it is), or create a new data directory "
+        + "with \"apusutl snapshot restore \(layout.etcdStore) --skip-hash-check\""
+    case .etcdStoreUnreadable:
+      "\(EtcdStore(layout).damage ?? layout.etcdStore + " cannot be read"). Nothing was changed. Put "
+        + "back an intact file, or \(replaceMember)"
+    case .etcdStoreMismatch:
+      "etcd's store \(layout.etcdStore) ends at entry \(facts.etcd?.index ?? 0), but its WAL covers "
+        + "entries \(walBase) to \(walEnd): they do not belong together. Nothing was changed. Put back "
+        + "matching files, or \(replaceMember)"
+    case .walUnreadable: facts.walError?.description ?? "\(layout.wal) cannot be read"
+    case .gap:
+      "the store ends at entry \(storeIndex), the WAL begins after \(walBase), and the entries "
+        + "between them are missing. Put back a store and a WAL that belong together, or \(replaceMember)"
+    case .foreignWAL(let reason):
+      "the store \(layout.store) and the WAL \(layout.wal) do not belong together: \(reason). Nothing "
+        + "was changed. Put back a store and a WAL from the same directory, or \(replaceMember). "
+        + "\"apusutl snapshot save FILE --data-dir \(layout.path)\" saves what the store holds"
+    case .twoStores: twoStores
+    }
+  }
+
+  private func missing(_ path: String) -> String {
+    "\(path) is missing while the rest of the member's data is there. Starting without it could lose "
+      + "acknowledged writes. Put it back, or \(replaceMember)"
+  }
+
+  private var twoStores: String {
+    let isWALMixed = facts.walError != nil || facts.wal?.isSpliced == true
+    let preferEtcd =
+      isWALMixed
+      ? "The WAL is not one intact log either, so to use the copied files, move \(layout.member) aside "
+        + "and copy them into an empty directory"
+      : "To use etcd's store, move \(layout.store) aside"
+    return
+      "\(layout.path) holds two stores that do not belong together: etcd's \(layout.etcdStore) and "
+      + "Apus's \(layout.store). A backup or a rollback was probably copied over the directory. "
+      + "Nothing was changed. \(preferEtcd). To use Apus's store, move \(layout.etcdStore) aside"
+  }
+}

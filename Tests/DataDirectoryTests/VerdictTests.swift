@@ -1,0 +1,150 @@
+import ApusBase
+import ApusConfiguration
+import RaftActor
+import Testing
+
+@testable import ApusDataDirectory
+
+@Suite struct VerdictTests {
+  private static let owner = WALMetadata(nodeID: 1, clusterID: 9)
+
+  /// A healthy member whose store has applied 8 of 10 entries.
+  private var facts = DirectoryFacts(
+    store: .init(index: 8, term: 2, tie: WALTie(owner: owner, run: 77), members: [1, 2, 3]),
+    wal: .init(
+      owner: owner, hardState: HardState(term: 2, vote: 1, commit: 10),
+      terms: [1, 1, 1, 2, 2, 2, 2, 2, 2, 2], runs: [76, 77], firstMembers: [1, 2, 3]))
+
+  private func verdict(_ change: (inout DirectoryFacts) -> Void) -> Verdict {
+    var facts = facts
+    change(&facts)
+    let verdict = Verdict(facts)
+    let advice = verdict.problem(facts, MemberDirectory("/none"))?.lowercased() ?? ""
+    #expect(!advice.contains("delete") && !advice.contains("remove /"))
+    if case .refused = verdict { #expect(!advice.isEmpty && !advice.contains("--force")) }
+    return verdict
+  }
+
+  private func isForeign(_ change: (inout DirectoryFacts) -> Void) -> Bool {
+    if case .refused(.foreignWAL) = verdict(change) { true } else { false }
+  }
+
+  private static func restoreWAL(_ facts: inout DirectoryFacts) {
+    facts.wal = .init(
+      owner: owner, hardState: HardState(term: 1, vote: 0, commit: 3),
+      base: SnapshotMetadata(index: 3, term: 1), newestSnapshot: 3, firstMembers: [1, 2, 3])
+  }
+
+  private static func purgeWAL(_ facts: inout DirectoryFacts) {
+    facts.wal = .init(
+      owner: owner, hardState: HardState(term: 2, vote: 0, commit: 50),
+      base: SnapshotMetadata(index: 50, term: 2), newestSnapshot: 50, runs: [78])
+  }
+
+  @Test func ordinaryDirectories() {
+    #expect(verdict { _ in } == .own)
+    #expect(verdict { $0.store?.tie = nil } == .own)
+    #expect(verdict { $0.store = .init() } == .own)
+    #expect(verdict { $0 = DirectoryFacts() } == .empty)
+    #expect(verdict { $0 = DirectoryFacts(store: .init()) } == .empty)
+    #expect(verdict { ($0.store, $0.etcd) = (nil, .init(index: 7)) } == .etcd)
+  }
+
+  @Test func missingPartsAreRefused() {
+    #expect(verdict { $0.wal = nil } == .refused(.walMissing))
+    #expect(verdict { $0.store = nil } == .refused(.storeMissing))
+    #expect(
+      verdict { $0 = DirectoryFacts(etcd: .init(index: 7)) } == .refused(.etcdStoreWithoutWAL))
+    #expect(
+      verdict { ($0.store, $0.hasUnfinishedRestore) = (nil, true) } == .refused(.interruptedRestore)
+    )
+    #expect(
+      verdict { ($0.store, $0.etcd) = (nil, .init(index: 11)) } == .refused(.etcdStoreMismatch))
+  }
+
+  @Test func aTiedStoreRecognisesAnotherWAL() {
+    #expect(isForeign { $0.wal?.owner.nodeID = 2 })
+    #expect(isForeign { $0.wal?.owner.clusterID = 8 })
+    #expect(isForeign { $0.wal?.runs = [76, 99] })
+    #expect(isForeign { $0.store?.term = 3 })
+    #expect(isForeign(Self.restoreWAL))
+  }
+
+  @Test func aStoreWithoutATieIsCheckedByTermAndMembers() {
+    let changes: [(inout DirectoryFacts) -> Void] = [
+      { $0.store?.term = 3 }, { $0.store?.members = [4, 5] }, Self.restoreWAL,
+    ]
+    for change in changes {
+      #expect(
+        isForeign {
+          $0.store?.tie = nil
+          change(&$0)
+        })
+    }
+  }
+
+  @Test func anOldStoreNeedsTheEntriesAfterItOrAReceivedSnapshot() {
+    #expect(verdict(Self.purgeWAL) == .refused(.gap))
+    let received = verdict {
+      Self.purgeWAL(&$0)
+      $0.wal?.hasReceivedSnapshot = true
+    }
+    #expect(received == .own)
+  }
+
+  @Test func aCopyOfARunningMemberIsIncomplete() {
+    #expect(verdict { $0.store?.index = 11 } == .incompleteCopy(isStoreAhead: true))
+    #expect(
+      verdict { $0.wal?.shortfall = .endsEarly(file: "f", reason: "r") }
+        == .incompleteCopy(isStoreAhead: false))
+    let replacedTail = verdict {
+      $0.wal?.hardState.commit = 6
+      $0.store?.term = 3
+    }
+    #expect(replacedTail == .incompleteCopy(isStoreAhead: true))
+  }
+
+  @Test func etcdsFilesCopiedOverATiedStoreWin() {
+    #expect(
+      verdict {
+        $0.etcd = .init(index: 10)
+        $0.wal?.runs = []
+      } == .etcd)
+    #expect(
+      verdict {
+        $0.etcd = .init(index: 3)
+        Self.restoreWAL(&$0)
+      } == .etcd)
+  }
+
+  @Test func aFrozenStoreOfEtcdIsALeftover() {
+    #expect(
+      verdict {
+        $0.store?.tie = nil
+        $0.etcd = .init(index: 5, precedesStore: true)
+      } == .own)
+    #expect(verdict { $0.etcd = .init(index: 0, hasKeys: false) } == .own)
+    #expect(verdict { $0.etcd = .init(index: 10) } == .own)
+  }
+
+  @Test func twoStoresAreRefusedUnlessOneIsProvedObsolete() {
+    #expect(verdict { $0.etcd = .init(index: 3) } == .refused(.twoStores))
+    let changes: [(inout DirectoryFacts) -> Void] = [
+      { $0.etcd?.precedesStore = false }, { $0.etcd?.index = 10 }, { $0.wal?.isSpliced = true },
+      Self.restoreWAL,
+    ]
+    for change in changes {
+      let untied = verdict {
+        $0.store?.tie = nil
+        $0.etcd = .init(index: 3, precedesStore: true)
+        change(&$0)
+      }
+      #expect(untied == .refused(.twoStores))
+    }
+  }
+
+  @Test(arguments: [nil, UInt64.max]) func aTieSurvivesEncoding(origin: UInt64?) {
+    let tie = WALTie(owner: Self.owner, run: 1 << 63, origin: origin)
+    #expect(WALTie(decoding: tie.encoded) == tie)
+  }
+}
