@@ -75,6 +75,11 @@ def test_files_are_not_shared_on_fuse(api, tmp_path):
         check_that_nothing_is_linked(*started)
 
 
+def test_sharing_can_be_turned_off(api, tmp_path):
+    with running(api, tmp_path / "data", "--share-wal-files=false") as started:
+        check_that_nothing_is_linked(*started)
+
+
 def test_a_copy_from_btrfs_has_its_own_lock_table(api, tmp_path):
     image = tmp_path / "image"
     subprocess.run(["truncate", "-s", "600M", image], check=True)
@@ -100,8 +105,8 @@ def test_a_defragmentation_erases_compacted_values(api, tmp_path, mode):
         client.put(b"kept", kept)
         client.put(b"secret", secret)
         client.compact(client.delete(b"secret"))
-        if mode == "online":  # A snapshot that arrived too late to be installed.
-            (member.data / f"member/snap/{1:016x}.snap.db").write_bytes(secret)
+        # A snapshot that arrived too late to be installed.
+        (member.data / f"member/snap/{1:016x}.snap.db").write_bytes(secret)
 
         def holders():
             files = [*member.data.glob("member/store/*"), *member.data.glob("member/snap/*")]
