@@ -47,7 +47,12 @@ extension KVStore {
   func takeIntactEvents() -> [WatchDelivery] {
     let deliveries = hub.takeOutput()
     guard machine.kv.store.damagedReads > 0 else { return deliveries }
-    return deliveries.map(withoutDamagedEvents) + hub.takeOutput()
+    let intact = deliveries.map(withoutDamagedEvents)
+    var cancellations = hub.takeOutput()
+    for index in cancellations.indices {
+      cancellations[index].cancelReason = EtcdError(KVError.damagedValue).message
+    }
+    return intact + cancellations
   }
 
   private func withoutDamagedEvents(_ delivery: WatchDelivery) -> WatchDelivery {

@@ -3,11 +3,12 @@
 import base64
 import json
 import os
+import subprocess
 import urllib.error
 import urllib.request
 
 import pytest
-from harness import Cluster, until
+from harness import APUSUTL, Cluster, until
 from store_files import flip, has_checksums, key_table, remove_checksums
 
 SHORT, LONG = "short-secret", "long-secret" + "x" * 2000
@@ -67,6 +68,7 @@ def test_a_damaged_value_fails_only_what_needs_it_and_is_compacted_away():
         with urllib.request.urlopen(member.client_url + "/v3/watch", watch, timeout=10) as stream:
             created, canceled = (json.loads(stream.readline())["result"] for _ in range(2))
         assert created["created"] and canceled["canceled"] and "events" not in canceled
+        assert "damaged" in canceled["cancel_reason"]
 
         # The write is applied as on every member; only its response cannot be made.
         put = {"key": encoded("short"), "value": encoded("new"), "prev_kv": True}
@@ -143,3 +145,33 @@ def test_a_store_without_checksums_gets_them_at_the_start():
         assert [get(member, key) for key in ("short", "long")] == [SHORT, LONG]
         member.stop()
         assert has_checksums(member)
+
+
+def apusutl(*arguments):
+    return subprocess.run([APUSUTL, *map(str, arguments)], capture_output=True, text=True, timeout=60, check=False)
+
+
+def test_salvage_and_dump_go_on_past_damage(tmp_path):
+    with Cluster(("apus",), flags=["--backend-batch-interval=1h"]) as cluster:
+        cluster.ctl("put", "long", "outdated", check=True)
+        member = stop_with_keys(cluster)
+        member.start().wait_ready()
+        cluster.ctl("put", "only-in-the-wal", "late", check=True)
+        member.kill()
+        flip(member, "long-secret")
+
+        dump = apusutl("dump", "store", member.data, "--table", "key")
+        assert dump.returncode == 1 and 'lost: the value of "long"' in dump.stderr
+        assert '"intact"' in dump.stdout and "only-in-the-wal" not in dump.stdout
+
+        salvage = apusutl("salvage", tmp_path / "saved.db", "--data-dir", member.data)
+        assert salvage.returncode == 0 and 'lost: the value of "long"' in salvage.stdout, salvage
+        assert [each.name for each in tmp_path.iterdir()] == ["saved.db"]
+        member.data.rename(tmp_path / "damaged")
+        restore = apusutl("snapshot", "restore", tmp_path / "saved.db", "--data-dir", member.data,
+                          "--name", member.name, "--initial-cluster", f"{member.name}={member.peer_url}",
+                          "--initial-advertise-peer-urls", member.peer_url)
+        assert restore.returncode == 0, restore
+        member.start().wait_ready()
+        assert cluster.ctl("get", "", "--from-key", check=True).stdout.split() == [
+            "only-in-the-wal", "late", "other", "intact", "short", SHORT]

@@ -30,14 +30,17 @@ public struct WatchResponseEncoder: Sendable {
   public mutating func framed(_ delivery: WatchDelivery, term: Term) -> FramedMessages {
     var messages = FramedMessages(
       expected: delivery.eventBytes + delivery.outputs.count * headBytesMax)
-    for output in delivery.outputs { frame(output, term: term, into: &messages) }
+    for output in delivery.outputs {
+      frame(output, term: term, cancelReason: delivery.cancelReason, into: &messages)
+    }
     return messages
   }
 
   /// Appends the messages of one output: one, or several if it is a batch to be cut.
   /// - Parameter term: the Raft term for the header.
   public mutating func frame(
-    _ output: WatchOutput, term: Term, into messages: inout FramedMessages
+    _ output: WatchOutput, term: Term, cancelReason: String? = nil,
+    into messages: inout FramedMessages
   ) {
     if output.headerRevision != headerRevision || term != encoder.raftTerm {
       headerRevision = output.headerRevision
@@ -45,7 +48,7 @@ public struct WatchResponseEncoder: Sendable {
       header = encoder.headerField(revision: headerRevision)
     }
     guard case .events(let batch) = output else {
-      return messages.append { appendControl(output, to: &$0) }
+      return messages.append { appendControl(output, cancelReason, to: &$0) }
     }
     guard mayBeCut(batch) else {
       return messages.append { append(batch, batch.events.indices, to: &$0) }
@@ -63,7 +66,9 @@ public struct WatchResponseEncoder: Sendable {
     for position in piece { writer.raw(batch.events[position].encoded) }
   }
 
-  private func appendControl(_ output: WatchOutput, to writer: inout ProtobufWriter) {
+  private func appendControl(
+    _ output: WatchOutput, _ cancelReason: String?, to writer: inout ProtobufWriter
+  ) {
     writer.raw(header)
     switch output {
     case .created(let watchID, _):
@@ -77,6 +82,7 @@ public struct WatchResponseEncoder: Sendable {
     case .canceled(let watchID, _):
       writer.field(2, signed: watchID)
       writer.field(4, true)
+      if let cancelReason { writer.field(6, cancelReason.utf8) }
     case .compacted(let watchID, let compactRevision):
       writer.field(2, signed: watchID)
       writer.field(4, true)

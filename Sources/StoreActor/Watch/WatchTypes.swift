@@ -100,6 +100,8 @@ public struct WatchDelivery: Sendable {
   public let outputs: [WatchOutput]
   /// Sum of the encoded events' sizes.
   public let eventBytes: Int
+  /// Why the watchers in `outputs` are cancelled, unless their client asked for it.
+  var cancelReason: String?
 }
 
 /// A slice of history that lagging watchers need. The owner reads it and calls `catchUp`.

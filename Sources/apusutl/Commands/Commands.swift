@@ -24,6 +24,7 @@ enum Commands {
         CheckCommand.spec, CompletionCommand.spec(others: [Apusutl.contractName]),
         CompletionCommand.candidates, DefragCommand.spec, DumpCommand.spec, ExportCommand.spec,
         HashKVCommand.spec, HelpCommand.spec(), ManualPage.command, MigrateCommand.spec,
+        SalvageCommand.spec,
         CommandSpec("version", "", "Prints the version of etcdutl", action: version),
       ])
     root.listedGlobalFlags = globalFlags

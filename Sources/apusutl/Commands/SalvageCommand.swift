@@ -1,0 +1,62 @@
+// salvage
+
+import ApusBase
+import ApusCommandKit
+import ApusConfiguration
+import ApusSnapshotCommands
+import StoreActor
+
+enum SalvageCommand {
+  static let spec = CommandSpec(
+    "salvage", "<filename> --data-dir {dir}",
+    "Saves everything that is readable in a damaged member as a snapshot",
+    details:
+      "Reads the store of a stopped member past any damage, adds the committed entries of its\n"
+      + "WAL, and lists what cannot be read. A key whose value is lost is deleted in the\n"
+      + "snapshot. The data directory is not changed. Use the file with snapshot restore.",
+    flags: [
+      FlagSpec("data-dir", .string, "", "Required. Data directory of the member").required,
+      FlagSpec("wal-dir", .string, "", "Its WAL directory (use --data-dir if none given)"),
+    ],
+    action: run)
+
+  @Sendable
+  private static func run(_ call: Invocation) async throws(CommandFailure) {
+    guard call.positionals.count == 1 else {
+      throw .badArguments("salvage requires exactly one argument")
+    }
+    let (path, console) = (call.positionals[0], call.console)
+    let layout = MemberDirectory(
+      call.flags.string("data-dir"), walDirectory: call.flags.string("wal-dir"))
+    guard case .apus(let store) = try StoreLocation(of: layout) else {
+      throw CommandFailure(
+        CommandFailure.Code.error, "\(layout.path) holds a store of etcd, which salvage cannot read"
+      )
+    }
+    let scratch = path + ".store.part"
+    try? Directory.removeAll(scratch)
+    defer { try? Directory.removeAll(scratch) }
+    var (values, others) = (0, 0)
+    try CommandFailure.translating {
+      let damaged = try StoreLocation.readable(store, timeout: call.flags.duration("timeout"))
+      let backend = try Backend.salvage(damaged, into: scratch) { loss in
+        if case .value = loss { values += 1 } else { others += 1 }
+        console.print(loss.line)
+      }
+      // Without the index of the last applied entry, entries would be applied twice.
+      let isPositionLost =
+        try backend.progress.consistentIndex == 0 && backend.makeReadView().lastRevision() != nil
+      if isPositionLost { console.print("lost: the store's position in the WAL, and so the WAL") }
+      try OfflineSnapshot(
+        backend: backend, walDirectory: isPositionLost ? nil : layout.wal, console: console
+      ).save(to: path)
+    }
+    if others > 0 {
+      console.print(
+        "Where records are lost, unknown keys may be missing, have an earlier value, or exist "
+          + "although they were deleted. Check leases, users and roles too.")
+    }
+    console.print(
+      "Snapshot saved at \(path); lost values: \(values), other damaged places: \(others)")
+  }
+}
