@@ -105,13 +105,6 @@ public final class Backend: Sendable {
     return try Backend(directory, options, owner, environment)
   }
 
-  /// The same as ``open(directory:options:progress:)``, which checks all pages.
-  public static func openChecked(
-    directory: String, progress: ReadProgress? = nil
-  ) throws(BackendError) -> Backend {
-    try open(directory: directory, progress: progress)
-  }
-
   private static func openExisting(
     _ directory: String, _ options: BackendOptions, _ owner: DirectoryLock,
     _ progress: ReadProgress?
