@@ -81,7 +81,9 @@ enum CheckCommand {
         "If not: all up to entry \(store.index) (revision \(store.revision)) can be saved with "
           + "\"snapshot save FILE --data-dir \(directory.path)\" and \"snapshot restore FILE\".")
     } else {
-      var line = "If not: restore a backup."
+      var line =
+        "If not: restore a backup, or save what is readable with "
+        + "\"salvage FILE --data-dir \(directory.path)\"."
       if log.damage == nil, let first = log.entries?.lowerBound {
         line +=
           " The log is whole: \"dump log \(directory.path)\" prints what was written, from entry "
