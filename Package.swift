@@ -32,7 +32,7 @@ let package = Package(
     .executable(name: "apus", targets: ["apus"]),
     .executable(name: "apusctl", targets: ["apusctl"]),
     .executable(name: "apusutl", targets: ["apusutl"]),
-    .executable(name: "launcher", targets: ["launcher"]),
+    .executable(name: "launcher", targets: ["ApusLauncher"]),
     .executable(name: "apus-bench", targets: ["apus-bench"]),
   ],
   dependencies: [
@@ -199,13 +199,13 @@ let package = Package(
       ],
       swiftSettings: settings),
     .executableTarget(
-      name: "launcher",
+      name: "ApusLauncher",
       dependencies: [
         "ApusActors", "ApusBase", "ApusTLS", "EtcdAPI", "EtcdClient", "ApusConfiguration",
         arguments,
         protobuf,
       ],
-      swiftSettings: settings + unoptimised),
+      path: "Sources/launcher", swiftSettings: settings + unoptimised),
     .executableTarget(
       name: "apus-bench",
       dependencies: [
@@ -324,7 +324,7 @@ let package = Package(
     .testTarget(
       name: "launcherTests",
       dependencies: [
-        "launcher", "ApusConfiguration", "ApusActors", "ApusBase", "ApusTestSupport", arguments,
+        "ApusLauncher", "ApusConfiguration", "ApusActors", "ApusBase", "ApusTestSupport", arguments,
       ],
       swiftSettings: settings),
   ]

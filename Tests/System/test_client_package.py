@@ -8,7 +8,7 @@ from harness import ROOT
 
 # Names that an application or one of its dependencies may well give to a target.
 COMMON = ["Base", "HTTP", "TLS", "YAML", "Actors", "Observability", "Member", "Simulation", "TestSupport", "CZlib",
-          "COpenSSL", "CLibUV", "CLMDB", "fuzz", "simulate"]
+          "COpenSSL", "CLibUV", "CLMDB", "fuzz", "simulate", "launcher"]
 MANIFEST = """// swift-tools-version: 6.2
 import PackageDescription
 

@@ -2,7 +2,7 @@ import ApusBase
 import ArgumentParser
 import Testing
 
-@testable import launcher
+@testable import ApusLauncher
 
 private let report = ClusterReport(
   launcherPID: 7,

@@ -2,7 +2,7 @@ import ApusActors
 import Testing
 
 @testable import ApusConfiguration
-@testable import launcher
+@testable import ApusLauncher
 
 private func plan(_ name: String, _ port: UInt16, flags: [MemberFlag] = []) -> MemberPlan {
   MemberPlan(

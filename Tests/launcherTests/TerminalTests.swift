@@ -1,6 +1,6 @@
 import Testing
 
-@testable import launcher
+@testable import ApusLauncher
 
 private let plain = Palette(isEnabled: false)
 private let colored = Palette(isEnabled: true)

@@ -2,7 +2,7 @@ import ApusBase
 import ApusTestSupport
 import Testing
 
-@testable import launcher
+@testable import ApusLauncher
 
 private let plain = Palette(isEnabled: false)
 private let coloured = Palette(isEnabled: true)
