@@ -162,7 +162,9 @@ def test_one_restored_member_does_not_rejoin_its_old_cluster(tmp_path):
         restore(tmp_path / "backup", restored)
         for member in cluster.members:
             member.start()
-        assert "freshly restored" in last_words(restored)
+        # Either reason holds; which comes first depends on how far the others have replayed their WAL.
+        reason = last_words(restored)
+        assert "freshly restored" in reason or "began with different data" in reason
         for member in rest:
             member.wait_ready()
 

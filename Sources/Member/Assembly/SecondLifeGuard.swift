@@ -90,7 +90,7 @@ final class SecondLifeGuard: Sendable {
         peers[message.from] = peer
         return false
       }
-      if !passes { ask(message.from, ifIn: [.unknown]) }
+      ask(message.from, ifIn: [.unknown])
       return passes
     }
   }
@@ -131,6 +131,10 @@ final class SecondLifeGuard: Sendable {
       guard let answer = try? result.get(), answer.status == 200,
         answer.headers.first("X-Etcd-Cluster-ID") ?? cluster.hex == cluster.hex
       else { return conclude(other, .noAnswer) }
+      // A peer that is still replaying its WAL, or waiting for a snapshot, knows no members yet.
+      if MemberRecord.list(decodingJSON: answer.body)?.isEmpty == true {
+        return conclude(other, .noAnswer)
+      }
       // Once this member publishes, being known says nothing about an earlier run.
       if BootstrapProbe.knows(member, in: answer.body), !publishes.load(ordering: .relaxed) {
         return conclude(other, .knowsThisMember)
@@ -145,7 +149,9 @@ final class SecondLifeGuard: Sendable {
     transport.get(url, path: "/members/hashkv", body: question) { [self] result in
       switch data.compare(with: PeerHashAnswer(result, cluster: cluster)) {
       case .differs: conclude(other, .otherData(isGuarded: false))
-      case .noEvidence: conclude(other, .compatible)
+      case .noEvidence:
+        // A peer that has just restarted may have replayed this member's earlier run since it sent its list.
+        askMembers(other, url) { [self] _ in conclude(other, .compatible) }
       case .differsUnlessClusterHasServed:
         // The list must be newer than the hash. A member publishes before it serves.
         askMembers(other, url) { [self] answer in
