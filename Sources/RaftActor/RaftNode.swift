@@ -300,10 +300,10 @@ public actor RaftNode {
     guard let host else { return }
     if let index = core.lostEntry {
       host.fail(
-        "the leader knows that this member has acknowledged entry \(index), but its log ends at "
-          + "\(core.log.lastIndex): its data directory is older than its promises (put back from a copy?), "
-          + "and it must not vote. Move the data directory aside and replace the member (member remove, "
-          + "member add)")
+        "data loss detected: this member acknowledged Raft entry \(index), but its WAL ends at "
+          + "entry \(core.log.lastIndex). Was the data directory restored from an older copy? "
+          + "Exiting, because a vote from this member could lose committed writes. Move the data "
+          + "directory aside and replace the member (member remove, member add)")
     }
     releasePromises(to: host)
     while let effects = core.takeEffects() {

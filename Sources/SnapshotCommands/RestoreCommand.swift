@@ -28,7 +28,7 @@ public enum RestoreCommand {
       "Ignore snapshot integrity hash value (required if copied from data directory)"),
     FlagSpec(
       "initial-memory-map-size", .int64, "10737418240",
-      "Accepted for etcd's sake: the store takes the address space that it needs"),
+      "Accepted for compatibility with etcd; the database sizes its memory map automatically"),
     FlagSpec(
       "bump-revision", .int64, "0", "How much to increase the latest revision after restore"),
     FlagSpec.toggle(

@@ -103,15 +103,16 @@ extension BackendError: CustomStringConvertible {
       "\(operation) failed on \(file): \(String(cString: strerror(code))) (errno \(code)); "
         + "check the device, then restart this member"
     case .tooManyReaders(let file):
-      "too many read \(file) at once; try again when some of them have ended"
+      "too many concurrent readers of \(file); try again later"
     case .refused(let file, let operation, let reason):
       "\(operation) failed on \(file): \(reason); restart this member"
     case .cutShort(let file, let byteCount, let expected):
-      "\(file) is cut short: it has \(byteCount) of \(expected) bytes, as after a copy that broke off. "
-        + "Copy it again, or replace this member's data from a snapshot or rejoin it"
+      "\(file) is cut short: it has \(byteCount) of \(expected) bytes, perhaps after an "
+        + "interrupted copy. Copy it again, replace the member (member remove, member add), or "
+        + "restore a backup"
     case .missing(let file):
-      "\(file) is missing, and values of the store with it. Put it back, or replace this member's data "
-        + "from a snapshot or rejoin it"
+      "\(file) is missing, and the store needs the values in it. Put it back, replace the member "
+        + "(member remove, member add), or restore a backup"
     case .corrupted(let file, let detail):
       "\(file) is damaged (\(detail)). If other members are intact, replace this one (member remove, "
         + "member add); otherwise restore a backup, or save what is readable with apusutl salvage"
@@ -125,7 +126,7 @@ extension BackendError: CustomStringConvertible {
     case .badSnapshot(let file, let problem):
       "\(file) is not a usable snapshot: \(problem)"
     case .snapshotHashMismatch(let file):
-      "the SHA-256 at the end of \(file) does not fit its content; fetch the snapshot again"
+      "the SHA-256 at the end of \(file) does not match its content; fetch the snapshot again"
     case .snapshotTooOld(let file, let index, let current):
       "\(file) ends at index \(index), but the store is already at \(current)"
     }

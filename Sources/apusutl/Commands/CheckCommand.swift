@@ -8,9 +8,9 @@ import RaftActor
 
 enum CheckCommand {
   static let spec = CommandSpec(
-    "check", "<data-dir>", "Reads all that a stopped member has on disk, and says what is damaged",
-    details: "Reads log and store to their ends, and changes nothing. Fails if anything is "
-      + "damaged,\nand says where the damage begins and what can be saved.",
+    "check", "<data-dir>", "Checks the data directory of a stopped member for corruption",
+    details: "Reads the whole WAL and database without changing them. If it finds corruption, it "
+      + "fails\nand reports where the damage begins and what can be saved.",
     flags: [FlagSpec("wal-dir", .string, "", "the WAL directory (use <data-dir> if none given)")],
     action: run)
 

@@ -7,15 +7,15 @@ import ApusSnapshotCommands
 enum ExportCommand {
   static let spec = CommandSpec(
     "export", "--data-dir {dir} --output-dir {dir}",
-    "Makes a data directory for etcd of one of Apus",
-    details: "Writes the data of a member that is stopped into a new directory, from which etcd\n"
-      + "goes on as the same member of the same cluster. The member's own data stays as it is.",
+    "Converts an Apus data directory into one for etcd",
+    details: "Writes a stopped member's data to a new directory, on which etcd continues as the "
+      + "same\nmember of the same cluster. The original data directory is not changed.",
     flags: [
       FlagSpec("data-dir", .string, "", "Required. Data directory of the member").required,
-      FlagSpec("wal-dir", .string, "", "Its WAL directory (use --data-dir if none given)"),
-      FlagSpec("output-dir", .string, "", "Required. The directory to be made").required,
+      FlagSpec("wal-dir", .string, "", "WAL directory of the member (default: inside --data-dir)"),
+      FlagSpec("output-dir", .string, "", "Required. Data directory to create").required,
       FlagSpec(
-        "output-wal-dir", .string, "", "Its WAL directory (use --output-dir if none given)"),
+        "output-wal-dir", .string, "", "WAL directory to create (default: inside --output-dir)"),
     ], action: run)
 
   @Sendable

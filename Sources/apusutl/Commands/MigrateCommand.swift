@@ -11,9 +11,9 @@ enum MigrateCommand {
     "migrate", "",
     "Migrates schema of etcd data dir files to make them compatible with different etcd version",
     details: """
-      Makes the data directory of a stopped member of etcd one for another release.
+      Migrates the data directory of a stopped etcd member to another etcd release.
 
-      The store of a member of Apus needs no migration: "export" makes a data directory for etcd of it.
+      An Apus member needs no migration. Use "export" to convert its data directory for etcd.
       """,
     flags: [
       FlagSpec("data-dir", .string, "", "Path to the etcd data dir").required,

@@ -5,13 +5,13 @@ import ApusConfiguration
 
 enum SaveCommand {
   static let spec = CommandSpec(
-    "save", "<filename> --data-dir {dir}", "Stores a snapshot of a member that is stopped",
+    "save", "<filename> --data-dir {dir}", "Saves a snapshot of a stopped member",
     details:
       "The file is like one that a client saves. It includes the committed entries that are\n"
       + "only in the member's WAL. The data directory is not changed.",
     flags: [
       FlagSpec("data-dir", .string, "", "Required. Data directory of the member").required,
-      FlagSpec("wal-dir", .string, "", "Its WAL directory (use --data-dir if none given)"),
+      FlagSpec("wal-dir", .string, "", "WAL directory of the member (default: inside --data-dir)"),
     ],
     action: run)
 
