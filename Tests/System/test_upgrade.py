@@ -1,0 +1,61 @@
+"""A rolling upgrade under load from an earlier release, whose programs are in the folder APUS_PREVIOUS."""
+
+import itertools
+import json
+import os
+import pathlib
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from harness import PROGRAMS, Cluster, until
+
+PREVIOUS = os.environ.get("APUS_PREVIOUS")
+# Stored in the LMDB file, in a packed value file, and in a WAL segment.
+SIZES = (10, 2_000, 20_000)
+
+
+def write(cluster, acknowledged, stop):
+    for number in itertools.count():
+        if stop.is_set():
+            return
+        key, value = f"k{number:05}", str(number % 10) * SIZES[number % len(SIZES)]
+        endpoint = cluster.endpoints[number // len(SIZES) % len(cluster.endpoints)]
+        done = cluster.ctl("--dial-timeout=1s", "--command-timeout=1s", "put", key, value, endpoints=[endpoint])
+        if done.returncode == 0:
+            acknowledged[key] = value
+
+
+@pytest.mark.skipif(not PREVIOUS, reason="needs APUS_PREVIOUS")
+def test_a_rolling_upgrade_loses_nothing(monkeypatch):
+    current = PROGRAMS["apus"]
+    monkeypatch.setitem(PROGRAMS, "apus", pathlib.Path(PREVIOUS) / "apus")
+    acknowledged, stop = {}, threading.Event()
+
+    def wait_for_writes():
+        count = len(acknowledged)
+        until(lambda: len(acknowledged) >= count + 20, 60, "writes")
+
+    with Cluster(flags=["--snapshot-count", "20"]) as cluster, ThreadPoolExecutor(1) as pool:
+        monkeypatch.setitem(PROGRAMS, "apus", current)
+        writer = pool.submit(write, cluster, acknowledged, stop)
+        try:
+            # The second round restarts each member on the directory that the new release has written.
+            for number, member in enumerate(cluster.members * 2):
+                wait_for_writes()
+                member.kill() if number % 2 else member.stop()
+                wait_for_writes()
+                member.start().wait_ready()
+        finally:
+            stop.set()
+        writer.result()
+        for endpoint in cluster.endpoints:
+            words = cluster.ctl("get", "k", "--prefix", endpoints=[endpoint], check=True).stdout.split()
+            stored = dict(zip(words[::2], words[1::2], strict=True))
+            assert [key for key, value in acknowledged.items() if stored.get(key) != value] == []
+
+        def hashes():
+            rows = json.loads(cluster.ctl("endpoint", "hashkv", "-w", "json", check=True).stdout)
+            return {row["HashKV"]["hash"] for row in rows}
+
+        until(lambda: len(hashes()) == 1, what="equal hashes")
