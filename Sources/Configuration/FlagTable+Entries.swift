@@ -37,7 +37,9 @@ extension FlagTable {
       "Maximum number of snapshot files to keep. Deprecated.",
       support: .accepted),
     FlagSpec(
-      "max-wals", .unsigned, default: "5", "Maximum number of WAL segments to keep. 0 keeps all."),
+      "max-wals", .unsigned, default: "5",
+      "Number of WAL segments to keep. 0 keeps all. A leader temporarily keeps more while a "
+        + "follower catches up."),
     FlagSpec(
       "quota-backend-bytes", .signed, default: "0",
       "Space quota of the database in bytes. 0 means 2 GiB; a negative value disables the quota."),
@@ -375,7 +377,9 @@ extension FlagTable {
     FlagSpec("max-learners", .signed, default: "1", "Maximum number of learners in the cluster."),
     FlagSpec(
       "snapshot-catchup-entries", .unsigned, default: "5000",
-      "Number of Raft entries kept after a snapshot so that slow followers can catch up."),
+      "Number of Raft entries kept in memory after a snapshot for slow followers. Unless this "
+        + "flag is set, older entries are read from the WAL. If it is set, a follower that needs "
+        + "older entries receives a snapshot."),
     FlagSpec("feature-gates", .gates, "Feature gates to enable or disable, as Name=true,..."),
   ]
 
