@@ -381,6 +381,12 @@ def test_a_damaged_store_is_told(stopped, tmp_path, damage):
     assert (code, error) == (1, f"Error: {data} is damaged")
     finding = "is cut short" if damage == "cut short" else "is damaged (page "
     assert f"{store} {finding}" in out and "restore a backup" in out.lower()
+    told = out.split(f"{store} {finding}")[1]
+    if damage == "cut short":
+        assert told.startswith(f": it has {store.stat().st_size} of ")
+    else:
+        page, offset = int(told.split()[0]), int(told.split("offset ")[1].split(":")[0])
+        assert page >= 3 and offset == page * 4096
     for words in (["hashkv", data], ["defrag", "--data-dir", data], ["dump", "store", data]):
         code, _, error = run(APUSUTL, *words)
         assert code == 1 and ("is damaged" in error or finding in error), (words, error)
