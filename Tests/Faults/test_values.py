@@ -79,14 +79,18 @@ def cluster():
 
 
 @pytest.mark.parametrize("call, path", CALLS)
-def test_power_cut_at_each_call(cluster, call, path):
-    member, = cluster.members
-    writer = Writer(member)
-    for action, passed, mode in (("killed", 0, "sectors"), ("kill", 1, "none"), ("killed", 3, "mixed")):
-        member.stopped_on_purpose = True
-        member.disk((call, path, action, passed, 1))
-        writer.until_hit()
-        writer.check_after_power_cut(mode)
+def test_power_cut_at_each_call(call, path):
+    cuts = [("killed", 0, "sectors"), ("kill", 1, "none"), ("killed", 3, "mixed")]
+    # A restarted member links nothing before its next WAL segment, so each cut at a link needs a new member.
+    for series in [[cut] for cut in cuts] if path == ".segment" else [cuts]:
+        with FaultCluster(1, powered=True, flags=FLAGS) as cluster:
+            member, = cluster.members
+            writer = Writer(member)
+            for action, passed, mode in series:
+                member.stopped_on_purpose = True
+                member.disk((call, path, action, passed, 1))
+                writer.until_hit()
+                writer.check_after_power_cut(mode)
 
 
 @pytest.mark.parametrize("call, path, code", [

@@ -70,7 +70,7 @@ def test_a_rollback_to_etcd_and_a_second_takeover(tmp_path):
         shutil.copytree(files, tmp_path / "saved")
         start_as(member, "apus")
         assert not (files / "snap" / "db").exists(), "a backup job would copy stale data"
-        put(cluster, "rolled-back")
+        put(cluster, "rolled-back", value="v" * 30_000)  # large enough to be shared with the store
         member.stop()
         copy_over(tmp_path / "saved", files)
         start_as(member, "etcd35")

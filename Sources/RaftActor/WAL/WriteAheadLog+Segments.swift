@@ -55,7 +55,7 @@ extension WriteAheadLog {
     try syncTail()
     try writeDueMark()
     closeDirectTail()
-    (isTailShared, isTailExcluded) = (false, false)
+    isTailShared = false
     let name = WALSegmentName(sequence: old.name.sequence + 1, firstIndex: lastIndex + 1)
     let start = try writeSegmentStart(to: next.file, next.path)
     let segment = Segment(name, in: directory, file: next.file)

@@ -15,23 +15,21 @@ extension WriteAheadLog {
   func sharePlaces() {
     unsharedWrites += 1
     guard !pendingPlaces.isEmpty else { return }
-    if sharesPending, let places {
-      if places.add(pendingPlaces) {
-        isTailShared = true
-        unsharedWrites = 0
-      } else {
-        isTailExcluded = true
-      }
+    if sharesPending, let places, places.add(pendingPlaces) {
+      isTailShared = true
+      unsharedWrites = 0
     }
     pendingPlaces.removeAll(keepingCapacity: true)
     pendingLongBytes = 0
   }
 
-  /// Whether to start the next segment early: for large values, if the store will not link this
-  /// one; for small writes, which are 10 % faster with O_DIRECT, if the store has linked it.
+  /// Whether to start the next segment early, because small writes are 10 % faster with O_DIRECT,
+  /// which a linked segment cannot use.
+  ///
+  /// A segment that the store refuses to link is no reason. After a takeover, an extra segment would
+  /// survive a rollback that copies etcd's old files over the directory, and etcd would not start.
   var wantsNewSegment: Bool {
-    (isTailExcluded || (isTailShared && unsharedWrites >= options.unsharedWritesMax))
-      && isNextSegmentReady
+    isTailShared && unsharedWrites >= options.unsharedWritesMax && isNextSegmentReady
   }
 
   var sharesPending: Bool { pendingLongBytes >= options.sharedBytesMin }

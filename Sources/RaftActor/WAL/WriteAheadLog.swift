@@ -85,8 +85,6 @@ public final class WriteAheadLog {
   var pendingLongBytes = 0
   /// The store may read the tail.
   var isTailShared = false
-  /// The store has refused places in the tail: see ``EntryPlaces/excludeExistingSegments()``.
-  var isTailExcluded = false
   var unsharedWrites = 0
   var unsyncedBytes = 0
   /// How far the log was synced, as far as its owner file does not say so yet.

@@ -213,10 +213,11 @@ private final class Fixture {
     }
     // The WAL's tail still has the value, so the store must not link it again. It links the next.
     if interlude == .restart { try store.reopen() }
-    for _ in 0..<2 {
-      while try !store.log.prepareRoom(sliceBytes: 1 << 20) {}
-      try store.put(1, bytes: 20_000)
-    }
+    while try !store.log.prepareRoom(sliceBytes: 1 << 20) {}
+    try store.put(1, bytes: 20_000)
+    #expect(store.log.segmentCount == 1)
+    #expect(try store.files(.segment).isEmpty)
+    for _ in 0..<9 { try store.put(1, bytes: 20_000) }
     #expect(try store.files(.segment).count == 1)
     #expect(try !store.holds(secret))
     #expect(try store.isWhole())
