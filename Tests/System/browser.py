@@ -4,7 +4,6 @@ It resolves no names and reaches nothing but the loopback.
 """
 
 import base64
-import fcntl
 import json
 import os
 import shutil
@@ -27,16 +26,16 @@ class Browser:
     def __enter__(self):
         to_browser, self.commands = os.pipe()
         self.answers, from_browser = os.pipe()
-        # The browser takes commands from 3 and answers to 4.
-        ends = [fcntl.fcntl(end, fcntl.F_DUPFD, 20) for end in (to_browser, from_browser)]
+        # The browser takes commands from 3 and answers to 4. A shell moves them there, because `preexec_fn` would run
+        # Python in a forked copy of a process with threads, which is unsafe.
         self.process = subprocess.Popen(
-            [PROGRAM, "--headless=new", "--no-sandbox", "--remote-debugging-pipe", f"--user-data-dir={self.folder}",
+            ["sh", "-c", 'exec "$@" 3<&0 4>&1 </dev/null >/dev/null', "sh",
+             PROGRAM, "--headless=new", "--no-sandbox", "--remote-debugging-pipe", f"--user-data-dir={self.folder}",
              "--no-first-run", "--no-proxy-server", "--disable-background-networking", "--disable-component-update",
              "--disable-sync", "--disable-dev-shm-usage", "--disable-gpu", "--hide-scrollbars", "--ignore-certificate-errors",
              "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost", "about:blank"],
-            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, pass_fds=(3, 4),
-            preexec_fn=lambda: [os.dup2(end, number) for number, end in enumerate(ends, 3)])
-        for end in [to_browser, from_browser, *ends]:
+            stdin=to_browser, stdout=from_browser, stderr=subprocess.DEVNULL)
+        for end in (to_browser, from_browser):
             os.close(end)
         threading.Thread(target=self._listen, daemon=True).start()
         self.session = None
