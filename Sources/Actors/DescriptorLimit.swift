@@ -11,7 +11,7 @@ public enum DescriptorLimit {
   public static var reservedFromClients: Int { 2 * reservedForFiles + reservedForLeases }
   /// Connections on which a follower forwards keepalives to a leader that takes no batches. All
   /// followers together must stay below the 1,024 connections that an Apus leader accepts.
-  public static var leaseConnectionsMax: Int { min(128, Int(clamping: current ?? 1024) / 32) }
+  public static var leaseConnectionsMax: Int { min(240, Int(clamping: current ?? 1024) / 32) }
   /// The reserve for peers covers the 32 lease connections of the usual limit of 1,024. These are
   /// the further ones of a higher limit.
   public static var reservedForLeases: Int { max(0, leaseConnectionsMax - 32) }

@@ -259,7 +259,7 @@ final class PeerHub {
     guard let peer = peer(member) else {
       return question.completion(.failure(.unknownMember(member)))
     }
-    peer.request(call("POST", question), isPipelined: question.isPipelined)
+    peer.request(call("POST", question), isFrequent: question.isFrequent)
   }
 
   private func get(_ question: PeerQuestion, from url: String) {

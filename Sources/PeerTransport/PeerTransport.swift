@@ -61,17 +61,16 @@ public actor PeerTransport {
   /// Posts something small to a member's peer port. Any thread.
   ///
   /// - Parameters:
-  ///   - isPipelined: the request may share a connection with unanswered ones (HTTP/1.1
-  ///     pipelining). For frequent requests that are answered quickly and are safe to repeat.
+  ///   - isFrequent: the request uses a larger pool of connections, where it delays no others.
   ///   - completion: called exactly once, on the loop, or before this returns if too much waits.
   public nonisolated func post(
     to member: MemberID, path: String, body: Bytes, contentType: String,
-    headers: [HTTPField] = [], isPipelined: Bool = false,
+    headers: [HTTPField] = [], isFrequent: Bool = false,
     completion: @escaping PeerQuestion.Completion
   ) {
     let question = PeerQuestion(
       path: path, headers: [HTTPField("Content-Type", contentType)] + headers, body: body,
-      isPipelined: isPipelined, completion: completion)
+      isFrequent: isFrequent, completion: completion)
     if !submit(.post(to: member, question)) { completion(.failure(.overloaded)) }
   }
 

@@ -14,7 +14,7 @@ public enum PeerCommand: Sendable {
   case snapshotBody(to: MemberID, any SnapshotBody)
   /// The whole membership as it is now (the own id may be in it), and every id ever removed.
   case members([PeerMember], removed: [MemberID])
-  /// See ``PeerTransport/post(to:path:body:contentType:headers:isPipelined:completion:)``.
+  /// See ``PeerTransport/post(to:path:body:contentType:headers:isFrequent:completion:)``.
   case post(to: MemberID, PeerQuestion)
   /// See ``PeerTransport/get(_:path:body:headers:completion:)``.
   case get(url: String, PeerQuestion)
@@ -29,7 +29,7 @@ public struct PeerQuestion: Sendable {
   let path: String
   let headers: [HTTPField]
   let body: Bytes
-  var isPipelined = false
+  var isFrequent = false
   /// Called exactly once.
   let completion: Completion
 }
@@ -123,8 +123,8 @@ public struct PeerConfiguration: Sendable {
   var streamQueueBytesMax = 64 << 20
   /// Connections accepted at the same time.
   public var connectionsMax = 1024
-  /// Connections to one member for pipelined requests. They are opened when the others are busy.
-  public var pipelinedConnectionsMax = 32
+  /// Connections to one member for frequent requests. They are opened when the others are busy.
+  public var frequentConnectionsMax = 32
   /// Unanswered requests on one connection. Every release of Apus closes a connection that has more.
   static let pipelineDepth = 16
   /// Silence after which a stream is given up; etcd's own limit.

@@ -19,7 +19,7 @@ final class RemotePeer {
   private let messageWriter: PeerStreamWriter
   private let pipeline: PeerPipeline
   private let requests: PeerClientPool
-  private let pipelinedRequests: PeerClientPool
+  private let frequentRequests: PeerClientPool
   private var readers: [PeerStreamReader] = []
   /// Announced for the next snapshot message.
   private var announced: (body: any SnapshotBody, until: Instant)?
@@ -41,9 +41,9 @@ final class RemotePeer {
     messageWriter = PeerStreamWriter(kind: .message, configuration: hub.configuration)
     pipeline = PeerPipeline(hub: hub, id: member.id, addresses: addresses)
     requests = PeerClientPool(hub: hub, addresses: addresses, connectionsMax: 16, queueMax: 256)
-    pipelinedRequests = PeerClientPool(
-      hub: hub, addresses: addresses, connectionsMax: hub.configuration.pipelinedConnectionsMax,
-      depth: PeerConfiguration.pipelineDepth, queueMax: PeerTransport.inboxLimit)
+    frequentRequests = PeerClientPool(
+      hub: hub, addresses: addresses, connectionsMax: hub.configuration.frequentConnectionsMax,
+      queueMax: PeerTransport.inboxLimit)
     probeDue = hub.now + Self.probeInterval
     readers = PeerStreamKind.allCases.map { PeerStreamReader(kind: $0, peer: self) }
     pipeline.onOutcome = { [weak self] in self?.didPost($0) }
@@ -96,8 +96,8 @@ final class RemotePeer {
     if messageWriter.isDirty { hub.countSent(messageWriter.flush(), to: id) }
   }
 
-  func request(_ call: PeerCall, isPipelined: Bool = false) {
-    (isPipelined ? pipelinedRequests : requests).submit(call)
+  func request(_ call: PeerCall, isFrequent: Bool = false) {
+    (isFrequent ? frequentRequests : requests).submit(call)
   }
 
   // MARK: Snapshots
@@ -286,7 +286,7 @@ final class RemotePeer {
     }
     pipeline.tick(now: now)
     requests.tick(now: now)
-    pipelinedRequests.tick(now: now)
+    frequentRequests.tick(now: now)
     if let until = announced?.until, now >= until { announced = nil }
     for sender in snapshotSenders { sender.tick(now: now) }
     probe(now: now)
@@ -304,7 +304,7 @@ final class RemotePeer {
     messageWriter.detach()
     pipeline.stop()
     requests.stop()
-    pipelinedRequests.stop()
+    frequentRequests.stop()
     for sender in snapshotSenders { sender.abort() }
     snapshotSenders = []
     announced = nil

@@ -50,13 +50,13 @@ extension PeerTransportTests {
       }
     }
 
-    @Test func pipelinedPostsShareConnectionsAndKeepTheirAnswers() throws {
-      let twoConnections = { (configuration: inout PeerConfiguration) in
-        configuration.pipelinedConnectionsMax = 2
+    @Test func frequentPostsGetAConnectionEachUpToALimit() throws {
+      let limit = { (configuration: inout PeerConfiguration) in
+        configuration.frequentConnectionsMax = 32
       }
-      try withPeers(2, adjust: twoConnections) { peers in
+      try withPeers(2, adjust: limit) { peers in
         for id in 0..<40 as Range<UInt64> {
-          peers[0].post(id, to: 2, [UInt8(id)], isPipelined: true)
+          peers[0].post(id, to: 2, [UInt8(id)], isFrequent: true)
         }
         for range in [0..<32, 32..<40] {
           peers[1].wait("requests") { $0.requests.count == range.upperBound }
@@ -65,7 +65,7 @@ extension PeerTransportTests {
           }
         }
         peers[0].wait("responses") { $0.responses.count == 40 }
-        #expect(Set(peers[1].news.requests.map(\.remote)).count == 2)
+        #expect(Set(peers[1].news.requests.map(\.remote)).count == 32)
         for (id, response) in peers[0].news.responses {
           let body = try response.get().body
           #expect(body == [UInt8(id)])

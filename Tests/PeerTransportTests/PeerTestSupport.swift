@@ -111,10 +111,10 @@ final class TestPeer: Sendable {
     transport.get(url, path: path, completion: note(id))
   }
 
-  func post(_ id: UInt64, to member: MemberID, _ body: Bytes, isPipelined: Bool = false) {
+  func post(_ id: UInt64, to member: MemberID, _ body: Bytes, isFrequent: Bool = false) {
     transport.post(
       to: member, path: "/leases", body: body, contentType: "application/protobuf",
-      headers: [HTTPField("Authorization", "t")], isPipelined: isPipelined, completion: note(id))
+      headers: [HTTPField("Authorization", "t")], isFrequent: isFrequent, completion: note(id))
   }
 
   private func note(_ id: UInt64) -> PeerQuestion.Completion {

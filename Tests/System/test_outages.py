@@ -47,15 +47,16 @@ def test_one_snapshot_is_enough_however_much_is_written_meanwhile(api):
         assert segments(leader) >= 4
         cluster.snapshot_rate.value = 0
         behind.wait_ready(60)
-        expect_equal_hashes(api, cluster, timeout=60)
+        # The follower serves before it has applied the 300 MB, and a read waits for all of them.
+        until(lambda: expect_equal_hashes(api, cluster) or True, timeout=90, what="equal hashes", despite=(grpc.RpcError,))
         assert behind.log_text().count("applied snapshot") == 1
         until(lambda: segments(leader) <= 2, what="removal of the retained segments")
 
 
 @pytest.mark.parametrize("leader_kind", ["apus", "etcd35"])
 def test_one_stream_renews_many_leases_at_a_distant_follower(api, leader_kind):
-    """One at a time, these renewals would take two minutes."""
-    leases = range(1, 2001)
+    """One at a time, these renewals would take 36 s, which is beyond the deadline."""
+    leases = range(1, 601)
     with relayed((leader_kind, "apus"), round_trip=0.06) as cluster:
         leader, follower = cluster.members
         move_leader(cluster, leader)

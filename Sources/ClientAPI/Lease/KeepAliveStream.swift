@@ -151,12 +151,8 @@ final class KeepAliveStream: CallObserver {
   }
 
   private func answered(_ renewal: Renewal, _ result: RenewalResult) {
-    if case .failure(.notPrimaryLessor) = result,
-      turn.now - renewal.since < turn.settings.requestTimeout
-    {
-      // The leader has changed under the request, so the new one is asked.
-      return retryLater(renewal)
-    }
+    // The leader has changed or did not answer. `retry` reports a timeout when the time is up.
+    if case .failure(.notPrimaryLessor) = result { return retryLater(renewal) }
     complete(renewal, result)
   }
 

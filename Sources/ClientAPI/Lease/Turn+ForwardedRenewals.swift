@@ -36,7 +36,7 @@ struct ForwardedRenewals {
 
   /// More than one, so that a batch need not wait a round trip for the previous one.
   static let batchesMax = 4
-  /// As many as the transport pipelines to one member at most.
+  /// More than the transport has connections, so that none of them is idle.
   static let singlesMax = 2048
 
   fileprivate var batches = Lane(requestsMax: batchesMax)

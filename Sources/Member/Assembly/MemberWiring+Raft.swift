@@ -44,7 +44,7 @@ extension MemberWiring {
       snapshotDirectory: snapshotDirectory)
     peers.serverVersion = ProductVersion.etcd
     peers.electionTimeout = configuration.electionTimeout
-    peers.pipelinedConnectionsMax = DescriptorLimit.leaseConnectionsMax
+    peers.frequentConnectionsMax = DescriptorLimit.leaseConnectionsMax
     let (security, loop) = (security, loop)
     peers.secureListeners = { security.peerListeners(loop: loop) }
     return PeerTransport(

@@ -32,7 +32,7 @@ struct MemberServerHost: ServerHost {
   func post(id: UInt64, to member: MemberID, path: String, body: Bytes, headers: [HTTPField]) {
     peers.post(
       to: member, path: path, body: body, contentType: "application/protobuf", headers: headers,
-      isPipelined: path == LeaseForwarding.renewalPath || path == LeaseForwarding.timeToLivePath
+      isFrequent: path == LeaseForwarding.renewalPath || path == LeaseForwarding.timeToLivePath
     ) { [servers] result in
       let response = try? result.get()
       servers.send(.peerResponse(id: id, status: response?.status, body: response?.body ?? []))

@@ -13,7 +13,7 @@ struct PeerCall {
   var completion: (Result<PeerResponse, PeerError>) -> Void
 }
 
-/// A connection to a peer's port. Responses arrive in the order of the requests.
+/// A connection to a peer's port that carries one request at a time.
 final class PeerClientConnection {
   /// Largest body of an answer.
   private static let responseBytesMax = 8 << 20
@@ -32,14 +32,12 @@ final class PeerClientConnection {
   private let onChange: (PeerClientConnection) -> Void
   private var phase = Phase.closed
   private let codec = HTTP1ClientCodec()
-  /// Unanswered, oldest first. All have been sent once the connection is open.
-  private var calls: [(call: PeerCall, deadline: Instant)] = []
+  private var call: PeerCall?
+  private var deadline: Instant = .zero
   private var idleSince: Instant = .zero
   private var head: HTTP1ResponseHead?
   private var body: Bytes = []
-  /// Complete, and not handed to their calls yet.
-  private var responses: [PeerResponse] = []
-  private var keepsAlive = true
+  private var isComplete = false
   private var isTooLarge = false
   /// The connection could not be made: the URL is at fault, not the request.
   private(set) var didNotConnect = false
@@ -51,12 +49,11 @@ final class PeerClientConnection {
   }
 
   var isClosed: Bool { if case .closed = phase { true } else { false } }
-  var isIdle: Bool { calls.isEmpty && !isClosed }
-  var callCount: Int { calls.count }
+  var isIdle: Bool { call == nil && !isClosed }
 
   /// Connects, then performs `call`.
   func open(with call: PeerCall) {
-    perform(call)
+    begin(call)
     let connector = Connector.connect(
       to: url.address, timeout: hub.configuration.dialTimeout,
       loop: hub.loop, security: hub.security(for: url)
@@ -66,10 +63,16 @@ final class PeerClientConnection {
     phase = .connecting(connector)
   }
 
-  /// Sends `call` behind those that are unanswered.
+  /// Performs `call` on an idle connection.
   func perform(_ call: PeerCall) {
-    calls.append((call, hub.now + call.timeout))
-    send(call)
+    begin(call)
+    sendRequest()
+  }
+
+  private func begin(_ call: PeerCall) {
+    precondition(self.call == nil, "a peer connection carries one request at a time")
+    self.call = call
+    deadline = hub.now + call.timeout
   }
 
   private func didConnect(_ result: Result<StreamConnection, StreamError>) {
@@ -82,12 +85,16 @@ final class PeerClientConnection {
       connection.startReading(
         onBytes: { self.receive($0) },
         onEnd: { self.didEnd($0) })
-      for (call, _) in calls { send(call) }
+      sendRequest()
     }
   }
 
-  private func send(_ call: PeerCall) {
-    guard case .open(let connection) = phase else { return }
+  private func sendRequest() {
+    guard let call, case .open(let connection) = phase else { return }
+    head = nil
+    body = []
+    isComplete = false
+    isTooLarge = false
     var bytes: Bytes = []
     bytes.reserveCapacity(call.body.count + 512)
     let framing: HTTP1Encoder.Body =
@@ -100,19 +107,15 @@ final class PeerClientConnection {
   }
 
   private func receive(_ bytes: UnsafeRawBufferPointer) {
-    guard !calls.isEmpty else { return end(.badResponse("unsolicited bytes")) }
-    var fault: PeerError?
+    guard call != nil else { return end(.badResponse("unsolicited bytes")) }
     do throws(HTTP1Error) {
       try codec.receive(bytes) { note($0) }
     } catch {
-      fault = .badResponse("\(error)")
+      // What follows a complete last answer does not matter.
+      if !isComplete { return end(.badResponse("\(error)")) }
     }
     if isTooLarge { return end(.badResponse("body too large")) }
-    if responses.count > calls.count { fault = .badResponse("unsolicited bytes") }
-    if let fault = fault ?? (keepsAlive ? nil : .connection("EOF")) { return end(fault) }
-    guard !responses.isEmpty else { return }
-    finishCalls()
-    onChange(self)
+    if isComplete { finishCall() }
   }
 
   private func note(_ event: HTTP1ClientEvent) {
@@ -124,35 +127,39 @@ final class PeerClientConnection {
       } else {
         body.append(contentsOf: bytes)
       }
-    case .end:
-      guard let head = head.take(), !isTooLarge else { return }
-      responses.append(PeerResponse(status: head.status, headers: head.headers, body: body))
-      body = []
-      keepsAlive = keepsAlive && head.keepAlive
+    case .end: isComplete = true
     }
   }
 
   private func didEnd(_ error: StreamError?) {
-    if !calls.isEmpty, error == nil { try? codec.receiveEnd { note($0) } }
+    if call != nil, error == nil {
+      try? codec.receiveEnd { note($0) }
+      if isComplete {
+        finishCall()
+        if !isClosed { end(.connection("EOF")) }
+        return
+      }
+    }
     end(.connection(error?.description ?? "EOF"))
   }
 
-  /// Hands the complete responses to their calls.
-  private func finishCalls() {
-    let finished = Array(zip(calls, responses))
-    calls.removeFirst(finished.count)
-    responses = []
+  private func finishCall() {
+    guard let head, let call else { return }
+    self.call = nil
     idleSince = hub.now
-    for (sent, response) in finished { sent.call.completion(.success(response)) }
+    let response = PeerResponse(status: head.status, headers: head.headers, body: body)
+    body = []
+    if !head.keepAlive { close() }
+    call.completion(.success(response))
+    onChange(self)
   }
 
-  /// Calls whose response is complete still get it; the others fail.
   private func end(_ error: PeerError) {
     close()
-    finishCalls()
-    let failed = calls
-    calls = []
-    for (call, _) in failed { call.completion(.failure(error)) }
+    if let call {
+      self.call = nil
+      call.completion(.failure(error))
+    }
     onChange(self)
   }
 
@@ -165,13 +172,13 @@ final class PeerClientConnection {
     phase = .closed
   }
 
-  /// Ends the connection and fails its calls.
+  /// Ends the connection and fails its call.
   func abort(_ error: PeerError) {
     if !isClosed { end(error) }
   }
 
   func tick(now: Instant) {
-    if let deadline = calls.first?.deadline {
+    if call != nil {
       if now >= deadline { abort(.timeout) }
     } else if now >= idleSince + Self.idleTime {
       abort(.connection("idle"))

@@ -1,20 +1,18 @@
 import ApusBase
 
 /// A bounded set of connections to one member, and a bounded queue in front of them.
+///
+/// Requests are not pipelined, because etcd leaves pipelined requests unanswered for seconds.
 final class PeerClientPool {
   private let hub: PeerHub
   private let addresses: PeerAddresses
   private let connectionsMax: Int
-  private let depth: Int
   private let queueMax: Int
   private var connections: [PeerClientConnection] = []
   private var queue = FirstInFirstOut<PeerCall>()
   private var isStopped = false
 
-  /// - Parameter depth: unanswered calls per connection. Calls are pipelined only when no further
-  ///   connection may be opened, because a slow call delays those behind it.
-  init(hub: PeerHub, addresses: PeerAddresses, connectionsMax: Int, depth: Int = 1, queueMax: Int) {
-    self.depth = depth
+  init(hub: PeerHub, addresses: PeerAddresses, connectionsMax: Int, queueMax: Int) {
     self.hub = hub
     self.addresses = addresses
     self.connectionsMax = connectionsMax
@@ -50,9 +48,7 @@ final class PeerClientPool {
       connections.append(connection)
       connection.open(with: call)
     } else {
-      let usable = connections.lazy.filter { $0.callCount < self.depth && !$0.isClosed }
-      guard let least = usable.min(by: { $0.callCount < $1.callCount }) else { return false }
-      least.perform(call)
+      return false
     }
     return true
   }
