@@ -27,13 +27,13 @@ def test_flags_of_a_put_survive_the_optimiser(tmp_path):
     def compile(*words):
         subprocess.run(["swiftc", "-O", "-swift-version", "6", "-I", tmp_path, *words], cwd=tmp_path, check=True)
 
-    for module, files in (("Base", BASE), ("StoreActor", STORE)):
+    for module, files in (("ApusBase", BASE), ("StoreActor", STORE)):
         compile(
             *("-wmo", "-parse-as-library", "-emit-library", "-static", "-emit-module"),
             *("-module-name", module, "-o", f"lib{module}.a", *(SOURCES / file for file in files)),
         )
     (tmp_path / "main.swift").write_text(PROGRAM)
-    compile("main.swift", "-L", tmp_path, "-lStoreActor", "-lBase", "-lm", "-o", "decode")
+    compile("main.swift", "-L", tmp_path, "-lStoreActor", "-lApusBase", "-lm", "-o", "decode")
     output = subprocess.run([tmp_path / "decode"], capture_output=True, text=True, check=True).stdout
     assert output.splitlines() == [
         "true false false",
