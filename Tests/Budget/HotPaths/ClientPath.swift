@@ -30,6 +30,9 @@ final class ClientPath: CallSessionOwner {
     let message = GRPCMessageFramer.frame(try answer.serializedBytes())
     var output: [UInt8] = []
     var input: [UInt8] = []
+    // One WINDOW_UPDATE for the whole run, because the client opens no stream while the window is 0.
+    appendFrame(kind: 8, flags: 0, stream: 0, [0x40, 0, 0, 0], to: &input)
+    _ = input.withUnsafeBytes { session.receive($0) }
     for first in stride(from: 0, to: count, by: Self.batch) {
       input.removeAll(keepingCapacity: true)
       for number in first..<first + Self.batch {
