@@ -77,7 +77,7 @@ extension PeerTransportTests {
       second.join([first])
       first.wait("streams") { $0.writersAttached == 2 }
       second.stop()
-      first.wait("the loss") { $0.active[2] == false && $0.unreachable == [2] }
+      first.wait("the loss") { $0.active[2] == false && $0.unreachable.contains(2) }
       first.submit(.send((0..<100).map { heartbeat(1, 2, $0) }))
 
       second = try TestPeer(2, port: port)

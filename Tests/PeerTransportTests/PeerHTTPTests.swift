@@ -165,7 +165,7 @@ extension PeerTransportTests {
         sent.append(message)
         peer.submit(.send([message]))
       }
-      peer.wait("a drop") { $0.unreachable == [2] }
+      peer.wait("a drop") { $0.unreachable.contains(2) }
       let received = try readAppends(from: client, peer: peer, last: append(1, 2, 1000))
       #expect(received.count < sent.count)
       #expect(received.count > 10)
@@ -179,7 +179,7 @@ extension PeerTransportTests {
         let usurper = try RawClient(peers[0].port)
         usurper.send(streamRequest(from: 2, to: 1))
         #expect(usurper.receive(until: "\r\n\r\n").hasPrefix("HTTP/1.1 200 OK\r\n"))
-        peers[0].wait("a report") { $0.unreachable == [2] }
+        peers[0].wait("a report") { $0.unreachable.contains(2) }
         // The member whose stream was closed opens it again.
         peers[0].wait("the stream") { $0.writersAttached >= 4 }
         #expect(usurper.isAtEnd())

@@ -153,7 +153,7 @@ def test_watch_and_lease_outlive_members(kind):
         assert "owner left: false" in output
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_import_from_another_package(tmp_path):
     """As the first page says: a package that names this repository builds without the server, and its program runs."""
     page = (PAGES / "GettingStarted.md").read_text()

@@ -1,5 +1,6 @@
 """What operators do, as the pages in docs/operate describe it, and what they read when it cannot be done."""
 
+import contextlib
 import gzip
 import json
 import os
@@ -314,18 +315,15 @@ def test_a_full_disk_is_called_one(tmp_path):
             member.data = pathlib.Path(mount) / "data"
             member.start().wait_ready()
             cluster.ctl("put", "a", "b", check=True)
-            (mount / "ballast").touch()
-            with open(mount / "ballast", "ab") as ballast:
-                try:
-                    while True:
-                        ballast.write(b"x" * (1 << 20))
-                        ballast.flush()
-                except OSError:
-                    pass
-            deadline = time.monotonic() + 20
+            with open(mount / "ballast", "wb", buffering=0) as ballast, contextlib.suppress(OSError):
+                while True:
+                    ballast.write(b"x" * (1 << 20))
+            # The WAL has preallocated room that must be used up first. The bound is the disk's size, not a time.
+            megabytes = 0
             while "the store's disk is full; raising alarm NOSPACE" not in member.log_text():
-                assert time.monotonic() < deadline and member.process.poll() is None, member.log_text()[-1500:]
-                cluster.ctl("put", "k", "v" * 100_000, "--command-timeout=2s")
+                assert megabytes < 200 and member.process.poll() is None, member.log_text()[-1500:]
+                cluster.ctl("put", "k", "--command-timeout=2s", stdin="v" * 1_000_000)
+                megabytes += 1
             assert "no space left on the file system of" in member.log_text()
             assert "message exceeded backend quota" not in member.log_text()
             assert cluster.ctl("get", "a", check=True).stdout == "a\nb\n"
