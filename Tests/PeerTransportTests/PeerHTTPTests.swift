@@ -165,7 +165,7 @@ extension PeerTransportTests {
         sent.append(message)
         peer.submit(.send([message]))
       }
-      peer.wait("a drop") { $0.unreachable.contains(2) }
+      peer.wait("a drop") { $0.unreachable == [2] }
       let received = try readAppends(from: client, peer: peer, last: append(1, 2, 1000))
       #expect(received.count < sent.count)
       #expect(received.count > 10)
