@@ -1,5 +1,6 @@
 """Clusters of real processes, Apus and etcd alike, on loopback ports of their own."""
 
+import contextlib
 import json
 import os
 import pathlib
@@ -32,6 +33,13 @@ RELEASES = {folder.name: folder for folder in map(pathlib.Path, filter(None, os.
 PROGRAMS |= {kind: folder / "etcd" for kind, folder in RELEASES.items()}
 APUSCTL = BUILD / "apusctl"
 APUSUTL = BUILD / "apusutl"
+
+
+def fill_disk(disk):
+    """Uses up all free space of the file system at `disk`, with a file named `ballast`."""
+    with contextlib.suppress(OSError), open(disk / "ballast", "ab", buffering=0) as ballast:
+        while True:
+            ballast.write(bytes(1 << 20))
 
 
 def until(condition, timeout=15, what="condition", despite=()):

@@ -9,7 +9,7 @@ import sys
 import time
 
 import pytest
-from harness import Cluster
+from harness import Cluster, fill_disk
 from load import bench
 
 MEBIBYTE = "v" * (1 << 20)
@@ -38,15 +38,6 @@ def disk(tmp_path):
     subprocess.run(["umount", "-l", mount], check=False)
 
 
-def fill(disk):
-    try:
-        with open(disk / "ballast", "ab", buffering=0) as ballast:
-            while True:
-                ballast.write(bytes(1 << 20))
-    except OSError:
-        pass
-
-
 def log_bytes(member):
     """What is written in the log, without the room that it keeps."""
     return sum(len(file.read_bytes().rstrip(b"\0")) for file in (member.data / "member" / "wal").glob("*.wal"))
@@ -69,7 +60,7 @@ def test_a_full_disk_stops_writes_and_nothing_else(disk, tmp_path):
         member.start().wait_ready()
         for number in range(5):
             cluster.ctl("put", f"k{number}", stdin=MEBIBYTE, check=True)
-        fill(disk)
+        fill_disk(disk)
         # The log has reserved room for a hundred more; how long they take is the machine's matter.
         puts = 0
         while "NOSPACE" not in cluster.ctl("alarm", "list").stdout:

@@ -1,6 +1,5 @@
 """What operators do, as the pages in docs/operate describe it, and what they read when it cannot be done."""
 
-import contextlib
 import gzip
 import json
 import os
@@ -13,7 +12,7 @@ import time
 import urllib.request
 
 import pytest
-from harness import PROGRAMS, Cluster, free_ports
+from harness import PROGRAMS, Cluster, fill_disk, free_ports
 
 APUS = str(PROGRAMS["apus"])
 ENVIRONMENT = {"PATH": "/usr/bin:/bin"}
@@ -315,9 +314,7 @@ def test_a_full_disk_is_called_one(tmp_path):
             member.data = pathlib.Path(mount) / "data"
             member.start().wait_ready()
             cluster.ctl("put", "a", "b", check=True)
-            with open(mount / "ballast", "wb", buffering=0) as ballast, contextlib.suppress(OSError):
-                while True:
-                    ballast.write(b"x" * (1 << 20))
+            fill_disk(mount)
             # The WAL has preallocated room that must be used up first. The bound is the disk's size, not a time.
             megabytes = 0
             while "the store's disk is full; raising alarm NOSPACE" not in member.log_text():

@@ -7,7 +7,7 @@ import subprocess
 
 import grpc
 import pytest
-from harness import APUSUTL, Cluster, until
+from harness import APUSUTL, Cluster, fill_disk, until
 
 MIB = 1 << 20
 
@@ -52,12 +52,6 @@ class Client:
 
 def value_files(member, kind="*"):
     return list(member.data.glob(f"member/store/values-*.{kind}"))
-
-
-def fill(disk):
-    with contextlib.suppress(OSError), open(disk / "ballast", "ab", buffering=0) as ballast:
-        while True:
-            ballast.write(bytes(MIB))
 
 
 def check_that_nothing_is_linked(member, client):
@@ -132,7 +126,7 @@ def test_deleting_keys_frees_a_full_disk(api, tmp_path):
         for number in range(200):
             client.put(b"%d/%d" % (number % 10, number), value)
         client.compact(client.delete(b"none"))
-        fill(disk)
+        fill_disk(disk)
         client.compact(client.delete(b"1", b"9~"))
         until(lambda: shutil.disk_usage(disk).free > 100 * MIB, 30, "free space")
         assert all(client.get(b"0/%d" % number) == value for number in range(0, 200, 10))
