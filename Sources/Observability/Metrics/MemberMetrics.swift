@@ -16,6 +16,7 @@ public struct MemberMetrics: Sendable {
   public let lease: LeaseMetrics
   public let space: SpaceMetrics
   public let damage: DamageMetrics
+  public let certificates: CertificateMetrics
   public let clients: ClientMetrics
   public let network: NetworkMetrics
   public let grpc: GRPCMetrics
@@ -34,6 +35,7 @@ public struct MemberMetrics: Sendable {
     lease = LeaseMetrics(registry)
     space = SpaceMetrics(registry)
     damage = DamageMetrics(registry)
+    certificates = CertificateMetrics(registry)
     clients = ClientMetrics(registry)
     network = NetworkMetrics(registry)
     grpc = GRPCMetrics(registry, extensive: extensive)

@@ -15,6 +15,8 @@ public final class MetricsRegistry: Sendable {
     case histograms(Labelled<Histogram>)
     /// Computed when rendered; nil leaves the metric out.
     case computed(@Sendable () -> Double?)
+    /// Computed when rendered: the value of each series by its label values.
+    case computedSeries(labels: [String], @Sendable () -> [[String]: Double])
   }
 
   fileprivate struct Family: Sendable {
@@ -91,6 +93,16 @@ public final class MetricsRegistry: Sendable {
     add(name, help, kind, .computed(value))
   }
 
+  /// Gauges that come and go. They are computed at each ``render()``, on its thread.
+  ///
+  /// - Parameter series: returns the value of each series by its label values.
+  public func computedGauges(
+    _ name: String, _ help: String, labels: [String],
+    _ series: @escaping @Sendable () -> [[String]: Double]
+  ) {
+    add(name, help, .gauge, .computedSeries(labels: labels, series))
+  }
+
   private var sortedFamilies: [Family] { families.withLock { $0 }.sorted { $0.name < $1.name } }
 
   /// All registered metrics by name, including those that have no series yet.
@@ -113,6 +125,7 @@ extension MetricsRegistry.Family {
   fileprivate var labels: [String] {
     switch source {
     case .counter, .gauge, .histogram, .computed: []
+    case .computedSeries(let labels, _): labels
     case .counters(let labelled): labelled.labelNames
     case .gauges(let labelled): labelled.labelNames
     case .histograms(let labelled): labelled.labelNames
@@ -134,31 +147,33 @@ extension MetricsRegistry.Family {
       guard let value = value() else { return }
       text.header(name, help, kind.rawValue)
       text.sample(name, [], value)
+    case .computedSeries(_, let series):
+      let sorted = series().sorted { $0.key.lexicographicallyPrecedes($1.key) }
+      render(sorted, into: &text) { text, labels, value in text.sample(name, labels, value) }
     case .counters(let labelled):
-      render(labelled, into: &text) { text, labels, metric in
+      render(labelled.sorted(), into: &text) { text, labels, metric in
         text.sample(name, labels, Double(metric.value))
       }
     case .gauges(let labelled):
-      render(labelled, into: &text) { text, labels, metric in
+      render(labelled.sorted(), into: &text) { text, labels, metric in
         text.sample(name, labels, Double(metric.value))
       }
     case .histograms(let labelled):
-      render(labelled, into: &text) { text, labels, metric in
+      render(labelled.sorted(), into: &text) { text, labels, metric in
         text.histogram(name, labels, metric.bounds, metric.snapshot())
       }
     }
   }
 
   private func render<Metric>(
-    _ labelled: Labelled<Metric>, into text: inout MetricsText,
+    _ series: [([String], Metric)], into text: inout MetricsText,
     _ write: (inout MetricsText, [MetricsText.Label], Metric) -> Void
   ) {
-    let series = labelled.sorted()
     if series.isEmpty { return }
     text.header(name, help, kind.rawValue)
     for (values, metric) in series {
-      let labels = zip(labelled.labelNames, values).map { MetricsText.Label(name: $0, value: $1) }
-      write(&text, labels.sorted { $0.name < $1.name }, metric)
+      let pairs = zip(labels, values).map { MetricsText.Label(name: $0, value: $1) }
+      write(&text, pairs.sorted { $0.name < $1.name }, metric)
     }
   }
 }
