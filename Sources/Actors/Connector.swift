@@ -18,6 +18,7 @@ public final class Connector: LoopResource, @unchecked Sendable {
 
   private let loop: EventLoop
   private let address: ConnectAddress
+  private let source: SocketAddress?
   private let security: (any StreamSecurity)?
   private var completion: Completion?
   /// Connected, but not secure yet.
@@ -37,16 +38,18 @@ public final class Connector: LoopResource, @unchecked Sendable {
   /// `localhost` means 127.0.0.1, then ::1; other names are looked up. Their addresses are tried in the
   /// system's order, IPv6 and IPv4 in turns, and the first connection is taken (RFC 8305).
   /// - Parameters:
+  ///   - source: the local IP address of connections to addresses of its family. With nil, the
+  ///     kernel chooses it.
   ///   - timeout: for everything together; nil leaves it to the system.
   ///   - security: what the connection goes through before it is handed over.
   ///   - completion: called once on the loop, never from within this call; not called after
   ///     ``cancel()`` or once the loop stops. A connection that it gets belongs to it.
   @discardableResult
   public static func connect(
-    to address: ConnectAddress, timeout: Duration?, loop: EventLoop,
+    to address: ConnectAddress, from source: String? = nil, timeout: Duration?, loop: EventLoop,
     security: (any StreamSecurity)? = nil, completion: @escaping Completion
   ) -> Connector {
-    let connector = Connector(loop, address, security, completion)
+    let connector = Connector(loop, address, source, security, completion)
     if let timeout {
       let timer = LoopTimer(loop: loop) { connector.timeOut() }
       timer.schedule(after: timeout)
@@ -57,11 +60,13 @@ public final class Connector: LoopResource, @unchecked Sendable {
   }
 
   private init(
-    _ loop: EventLoop, _ address: ConnectAddress, _ security: (any StreamSecurity)?,
+    _ loop: EventLoop, _ address: ConnectAddress, _ source: String?,
+    _ security: (any StreamSecurity)?,
     _ completion: @escaping Completion
   ) {
     self.loop = loop
     self.address = address
+    self.source = source.flatMap { SocketAddress(ip: $0, port: 0) }
     self.security = security
     self.completion = completion
     resourceID = loop.register(self)
@@ -131,9 +136,9 @@ public final class Connector: LoopResource, @unchecked Sendable {
     finish(.failure(firstError ?? StreamError("dial \(address.network)", errno: EDESTADDRREQ)))
   }
 
-  private func note(_ status: Int32, _ target: String) {
+  private func note(_ status: Int32, _ target: String, call: String = "connect") {
     if firstError == nil {
-      firstError = StreamError("dial \(address.network) \(target): connect", errno: -status)
+      firstError = StreamError("dial \(address.network) \(target): \(call)", errno: -status)
     }
   }
 
@@ -143,6 +148,7 @@ public final class Connector: LoopResource, @unchecked Sendable {
     request.pointee.data = Unmanaged.passUnretained(self).toOpaque()
     let opened: UnsafeMutablePointer<uv_stream_t>
     var status: Int32 = 0
+    var call = "connect"
     if case .unix(let path) = address {
       let pipe = allocateStream(uv_pipe_t.self)
       uv_pipe_init(loop.uv, pipe, 0)
@@ -151,15 +157,22 @@ public final class Connector: LoopResource, @unchecked Sendable {
     } else {
       let tcp = allocateStream(uv_tcp_t.self)
       uv_tcp_init(loop.uv, tcp)
-      status = target.withSystemAddress { system, _ in
-        uv_tcp_connect(request, tcp, system, connectorConnected)
+      if let source, source.family == target.family {
+        status = source.withSystemAddress { system, _ in uv_tcp_bind(tcp, system, 0) }
+      }
+      if status == 0 {
+        status = target.withSystemAddress { system, _ in
+          uv_tcp_connect(request, tcp, system, connectorConnected)
+        }
+      } else {
+        call = "bind from \(source?.host ?? "")"
       }
       opened = asStream(tcp)
     }
     guard status == 0 else {
       request.deallocate()
       uv_close(asHandle(opened), freeClosedHandle)
-      note(status, target.text)
+      note(status, target.text, call: call)
       return false
     }
     attempts.append(Attempt(stream: opened, target: target.text))

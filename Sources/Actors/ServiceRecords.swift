@@ -9,8 +9,8 @@ public struct ServiceRecord: Equatable, Sendable {
   /// Fully qualified, with the dot at its end.
   public var host: String
   public var port: UInt16
-  var priority: UInt16
-  var weight: UInt16
+  public var priority: UInt16
+  public var weight: UInt16
 
   public init(host: String, port: UInt16, priority: UInt16 = 0, weight: UInt16 = 0) {
     self.host = host

@@ -104,7 +104,7 @@ struct ConfigurationDraft {
     try checkTLSRules()
     let autoCompaction = try parseRetention()
     let initialCluster = try parseInitialCluster()
-    try refuseUnfinished()
+    try checkSupport()
     try checkRanges()
     noteAdjustments()
     return MemberConfiguration(
@@ -402,24 +402,24 @@ extension MemberConfiguration.InitialMember {
 // MARK: - What this version does not do, and what it adjusts
 
 extension ConfigurationDraft {
-  private mutating func refuseUnfinished() throws(Failure) {
-    for spec in FlagTable.all where spec.support == .unfinished && values.isChanged(spec.name) {
-      throw Self.refused(
-        "--\(spec.name) is known but not implemented yet in this version; remove it to start")
-    }
+  private mutating func checkSupport() throws(Failure) {
     for spec in FlagTable.all where values.isChanged(spec.name) {
       let text = "--\(spec.name) is not supported: "
       switch spec.support {
       case .refused(let advice): throw Self.refused(text + advice)
       case .refusedWithoutData(let advice):
         bootstrapObstacle = bootstrapObstacle ?? ConfigurationError(text + advice)
-      case .supported, .accepted, .unfinished: break
+      case .missing(let reason):
+        records.append(
+          LogRecord(.warn, "flag has no effect", ("flag", spec.name), ("reason", reason)))
+      case .supported, .accepted: break
       }
     }
-    if let gate = FeatureGates(values.gates("feature-gates")).unfinished {
-      throw Self.refused(
-        "feature gate \(gate.rawValue) is known but not implemented yet in this version; "
-          + "remove it to start")
+    let gates = FeatureGates(values.gates("feature-gates"))
+    for gate in FeatureGates.Gate.allCases where gates.isEnabled(gate) {
+      guard case .missing(let reason) = gate.support else { continue }
+      records.append(
+        LogRecord(.warn, "feature gate has no effect", ("gate", gate.rawValue), ("reason", reason)))
     }
   }
 

@@ -5,6 +5,11 @@ extension EtcdURL {
   public var listenAddress: ListenAddress {
     if let socketPath { .unix(path: socketPath) } else { .tcp(host: host, port: port) }
   }
+
+  /// Whether the host is an IP address, and neither a loopback nor the unspecified one.
+  public var hasExternalAddress: Bool {
+    !isUnix && IPLiteral.scope(of: host) == .external
+  }
 }
 
 extension [EtcdURL] {

@@ -34,9 +34,11 @@ public struct FeatureGates: Sendable, Equatable {
       case .txnModeWriteWithSharedBuffer, .priorityRequest,
         .leaseCheckpointPersist, .allAlpha, .allBeta:
         .accepted
-      case .initialCorruptCheck, .compactHashCheck, .leaseCheckpoint, .fastLeaseKeepAlive:
+      case .initialCorruptCheck, .compactHashCheck, .leaseCheckpoint, .fastLeaseKeepAlive,
+        .setMemberLocalAddr:
         .supported
-      case .stopGRPCServiceOnDefrag, .setMemberLocalAddr: .unfinished
+      case .stopGRPCServiceOnDefrag:
+        .missing("a member keeps serving clients during a defragmentation")
       }
     }
   }
@@ -71,11 +73,6 @@ public struct FeatureGates: Sendable, Equatable {
   }
 
   public func isEnabled(_ gate: Gate) -> Bool { enabled.contains(gate) }
-
-  /// The first gate that is on and has nothing behind it yet.
-  public var unfinished: Gate? {
-    Gate.allCases.first { isEnabled($0) && $0.support == .unfinished }
-  }
 
   /// Parses `Name=bool,...`.
   public static func parse(_ text: String) throws(FlagValueError) -> [Assignment] {

@@ -40,7 +40,6 @@ public enum FlagReference {
     - *works*: the flag behaves as in etcd.
     - *ignored*: the value is validated and has no effect. A non-default value is logged once.
     - *refused*: with a non-default value, the member does not start and reports why.
-    - *not yet*: the feature is not implemented yet, and a non-default value is refused.
 
     """
 
@@ -56,7 +55,7 @@ public enum FlagReference {
     case .refused(let advice): "refused: \(advice)"
     case .refusedWithoutData(let advice):
       "ignored if the member already has data; otherwise refused: \(advice)"
-    case .unfinished: "not yet"
+    case .missing(let reason): "ignored with a warning: \(reason)"
     }
   }
 

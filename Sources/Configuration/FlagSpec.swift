@@ -23,8 +23,9 @@ public struct FlagSpec: Sendable {
     case supported
     /// Parsed and checked, then ignored; said once in the log when set to another value.
     case accepted
-    /// Known, but a value other than the default would promise what is not there: refused.
-    case unfinished
+    /// A feature that Apus lacks and that a member can do without. Turning it on logs a warning
+    /// with this explanation.
+    case missing(String)
     /// Left out for good; another value than the default is refused with this advice.
     case refused(String)
     /// The same, but for a member that has data: it says how a new one finds the others.

@@ -2,8 +2,8 @@
 extension FlagTable {
   private static let noDiscovery = FlagSpec.Support.refusedWithoutData(
     "v3 discovery is not implemented; use --initial-cluster or --discovery-srv instead")
-  private static let noTracing = FlagSpec.Support.refused(
-    "spans are not exported; remove the flag, and use /metrics and the \"request stats\" log lines")
+  private static let noTracing = FlagSpec.Support.missing(
+    "spans are not exported; use /metrics and the \"request stats\" log lines")
 
   private static let urls = FlagSpec.Kind.urls(allowing: nil)
   private static let urlsOrNone = FlagSpec.Kind.urls(allowing: "")

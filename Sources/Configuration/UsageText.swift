@@ -39,8 +39,7 @@ enum UsageText {
     let note =
       switch spec.support {
       case .supported: ""
-      case .accepted: " (accepted, has no effect)"
-      case .unfinished: " (not implemented yet; only the default is accepted)"
+      case .accepted, .missing: " (accepted, has no effect)"
       case .refused: " (not supported; only the default is accepted)"
       case .refusedWithoutData: " (not supported; ignored if the member already has data)"
       }

@@ -101,10 +101,10 @@ final class PeerHub {
   /// Of the monotonic clock.
   var now: Instant { .now }
 
-  /// What a connection to `url` goes through; nil for a plain one.
-  func security(for url: PeerURL) -> TLSDialer? {
-    guard url.isSecure else { return nil }
-    return TLSDialer(source: configuration.dialing, serverName: url.host, scratch: scratch)
+  func connect(to url: PeerURL, completion: @escaping Connector.Completion) -> Connector {
+    configuration.dialing.connect(
+      to: url.address, serverName: url.isSecure ? url.host : nil,
+      timeout: configuration.dialTimeout, loop: loop, scratch: scratch, completion: completion)
   }
 
   /// Fields in their order.

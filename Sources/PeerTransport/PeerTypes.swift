@@ -108,8 +108,7 @@ public struct PeerConfiguration: Sendable {
   public var listen: [ListenAddress]
   /// The same addresses with what connections go through; nil for plain ones. Called on the loop.
   public var secureListeners: (@Sendable () -> [SecuredAddress])?
-  /// The certificate and the roots for `https` URLs of other members.
-  public var dialing: TLSContextSource
+  public var dialing: PeerDialer
   /// An existing folder; received store files are put there.
   public var snapshotDirectory: String
   /// Strict `X.Y.Z`: etcd breaks off when it meets anything else.
@@ -132,7 +131,7 @@ public struct PeerConfiguration: Sendable {
 
   public init(
     id: MemberID, clusterID: ClusterID, advertisedURLs: [String], listen: [ListenAddress],
-    dialing: TLSContextSource = TLSContextSource(.client, TLSSettings()), snapshotDirectory: String
+    dialing: PeerDialer = PeerDialer(), snapshotDirectory: String
   ) {
     self.id = id
     self.clusterID = clusterID

@@ -25,24 +25,18 @@ struct Discovery {
   ///
   /// - Throws: exit code 1 if there is a record neither with TLS nor without.
   func endpoints(_ console: Console) throws(CommandFailure) -> [String] {
-    var urls: [String] = []
-    var errors: [String] = []
-    for (service, scheme) in [("etcd-client-ssl", "https"), ("etcd-client", "http")] {
-      let name = "_\(service)\(suffix.isEmpty ? "" : "-" + suffix)._tcp.\(domain)"
-      do throws(NameError) {
-        urls += try services(name).map { "\(scheme)://\($0.host):\($0.port)" }
-      } catch {
-        errors.append(error.description)
-      }
+    let found: ClientServices
+    do throws(NameError) {
+      found = try ClientServices(domain: domain, suffix: suffix, lookUp: services)
+    } catch {
+      throw CommandFailure(CommandFailure.Code.error, error.description)
     }
-    guard errors.count < 2 else {
-      throw CommandFailure(
-        CommandFailure.Code.error, "dns lookup errors: \(errors.joined(separator: " and "))")
-    }
-    guard !acceptsInsecure else { return urls }
-    for url in urls where url.hasPrefix("http://") {
+    let secure = found.secure.map { "https://\($0.host):\($0.port)" }
+    let plain = found.plain.map { "http://\($0.host):\($0.port)" }
+    guard !acceptsInsecure else { return secure + plain }
+    for url in plain {
       console.printError("ignoring discovered insecure endpoint \(GoText.quote(url))")
     }
-    return urls.filter { !$0.hasPrefix("http://") }
+    return secure
   }
 }

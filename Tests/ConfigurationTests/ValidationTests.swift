@@ -91,16 +91,6 @@ import Testing
     (["--write-window-bytes=0"], "--write-window-bytes must be >0"),
     (["--io-threads=8"], "--io-threads must be at most 7"),
     (
-      ["--feature-gates=AllAlpha=true"],
-      "feature gate StopGRPCServiceOnDefrag is known but not implemented yet in this version; "
-        + "remove it to start"
-    ),
-    (
-      ["--experimental-stop-grpc-service-on-defrag"],
-      "feature gate StopGRPCServiceOnDefrag is known but not implemented yet in this version; "
-        + "remove it to start"
-    ),
-    (
       ["--initial-cluster=default"],
       "error setting up initial cluster: URL scheme must be http, https, unix, or unixs: "
     ),
@@ -135,6 +125,27 @@ import Testing
     for spec in unsupported {
       _ = try parsed(["--\(spec.name)=\(spec.defaultText)"])
     }
+  }
+
+  @Test(arguments: [
+    ("--feature-gates=AllAlpha=true", "gate", "StopGRPCServiceOnDefrag"),
+    ("--experimental-stop-grpc-service-on-defrag", "gate", "StopGRPCServiceOnDefrag"),
+    ("--enable-distributed-tracing", "flag", "enable-distributed-tracing"),
+    ("--experimental-enable-distributed-tracing", "flag", "enable-distributed-tracing"),
+  ])
+  func missingFeaturesOnlyWarn(argument: String, field: String, name: String) throws {
+    let (_, records) = try configuration([argument])
+    let warnings = records.filter { $0.level == .warn && $0.message.hasSuffix("has no effect") }
+    #expect(warnings.map { $0.text(field) } == [name])
+  }
+
+  @Test(arguments: [
+    ("10.0.0.1", true), ("[2001:db8::1]", true), ("[::ffff:10.0.0.1]", true), ("n1", false),
+    ("127.0.0.2", false), ("0.0.0.0", false), ("[::]", false), ("[0::1]", false),
+    ("[::ffff:127.0.0.1]", false),
+  ])
+  func externalAddresses(host: String, isExternal: Bool) throws {
+    #expect(try EtcdURL("http://\(host):2380").hasExternalAddress == isExternal)
   }
 
   @Test func acceptedFlagsAreSaidOnce() throws {

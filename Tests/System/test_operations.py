@@ -225,7 +225,6 @@ def test_version_and_help():
     (["--config-file=/nonexistent"], 1, "open /nonexistent: no such file or directory"),
     (["--discovery-endpoints=http://a:1", "--discovery-token=t", "--initial-cluster="], 1,
      "--discovery-endpoints is not supported"),
-    (["--enable-distributed-tracing"], 1, "--enable-distributed-tracing is not supported"),
     (["--name=x", "--initial-cluster=y=http://127.0.0.1:2380"], 1,
      'couldn\'t find local name "x" in the initial cluster configuration'),
     (["--data-dir=/proc/x"], 1, "cannot access data directory: mkdir /proc/x:"),

@@ -3,7 +3,6 @@ import ApusConfiguration
 import ApusDataDirectory
 import ApusObservability
 import ApusPeerTransport
-import ApusTLS
 import FoundationEssentials
 
 /// Asks the other members of a new cluster whether this one has lived before.
@@ -14,7 +13,7 @@ struct BootstrapProbe {
   private static let timeout: Duration = .seconds(1)
 
   let log: EtcdLogger
-  let dialing: TLSContextSource
+  let dialing: PeerDialer
 
   /// - Throws: `StorageError` if a running member knows this one's client addresses already.
   func refuseSecondLife(of identities: InitialIdentities) throws {

@@ -3,7 +3,6 @@ import ApusBase
 import ApusConfiguration
 import ApusHTTP
 import ApusPeerTransport
-import ApusTLS
 
 /// Pages of other members' peer ports, read before this member's own actors run.
 enum PeerPages {
@@ -15,22 +14,19 @@ enum PeerPages {
     var body: Bytes = []
   }
 
-  /// - Parameter dialing: certificates for `https` URLs.
-  ///
   /// Blocks until all are answered or the time is over.
   ///
   /// - Returns: one answer per page, in the same order; nil if there was none.
   static func get(
-    _ pages: [Page], dialing: TLSContextSource, timeout: Duration
+    _ pages: [Page], dialing: PeerDialer, timeout: Duration
   ) throws -> [PeerResponse?] {
     guard !pages.isEmpty else { return [] }
     let loop = try EventLoop()
     let collected = Collected(count: pages.count, loop: loop)
     for (index, page) in pages.enumerated() {
-      Connector.connect(
-        to: page.url.listenAddress, timeout: timeout, loop: loop,
-        security: page.url.usesTLS
-          ? TLSDialer(source: dialing, serverName: page.url.host) : nil
+      dialing.connect(
+        to: page.url.listenAddress, serverName: page.url.usesTLS ? page.url.host : nil,
+        timeout: timeout, loop: loop
       ) { result in
         guard case .success(let connection) = result else { return collected.finish(index, nil) }
         ask(page, connection) { collected.finish(index, $0) }

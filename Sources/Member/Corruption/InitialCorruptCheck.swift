@@ -4,7 +4,6 @@ import ApusDataDirectory
 import ApusHTTP
 import ApusObservability
 import ApusPeerTransport
-import ApusTLS
 import RaftActor
 import StoreActor
 
@@ -16,7 +15,7 @@ struct InitialCorruptCheck {
   /// The member's own hash at its newest revision.
   let hash: KeyValueHash
   let log: EtcdLogger
-  let dialing: TLSContextSource
+  let dialing: PeerDialer
 
   /// Blocks for the answers. Peers that do not answer, or hold another part of history, are passed
   /// over.

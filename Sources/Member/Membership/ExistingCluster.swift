@@ -4,7 +4,6 @@ import ApusConfiguration
 import ApusHTTP
 import ApusObservability
 import ApusPeerTransport
-import ApusTLS
 import EtcdAPI
 import FoundationEssentials
 import StoreActor
@@ -82,7 +81,7 @@ struct ExistingClusterProbe {
 
   let configuration: MemberConfiguration
   let log: EtcdLogger
-  let dialing: TLSContextSource
+  let dialing: PeerDialer
 
   /// - Throws: what keeps this member from joining, in etcd's words.
   func find() throws -> ExistingCluster {

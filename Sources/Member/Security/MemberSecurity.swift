@@ -1,6 +1,7 @@
 import ApusActors
 import ApusConfiguration
 import ApusObservability
+import ApusPeerTransport
 import ApusTLS
 
 /// The certificates of a member's ports, and of its connections to other members.
@@ -10,7 +11,7 @@ struct MemberSecurity: Sendable {
   /// Nil: no URL of this kind needs one.
   private let clients: TLSContextSource?
   private let peers: TLSContextSource?
-  let dialing: TLSContextSource
+  let dialing: PeerDialer
 
   /// Reads all files that will be needed, and makes the certificates that are to be made: a mistake
   /// is found before the member has told anybody that it is there.
@@ -36,8 +37,10 @@ struct MemberSecurity: Sendable {
       ? TLSContextSource(
         .server, Self.serving(configuration.peerSecurity, peerFiles), selfSigned: peerFiles)
       : nil
-    dialing = TLSContextSource(
-      .client, Self.dialing(configuration.peerSecurity, peerFiles), selfSigned: peerFiles)
+    dialing = PeerDialer(
+      certificates: TLSContextSource(
+        .client, Self.dialing(configuration.peerSecurity, peerFiles), selfSigned: peerFiles),
+      localAddress: Self.localAddress(configuration, log))
     for files in [clientFiles, peerFiles] {
       if let files, try files.renewIfDue() {
         log.info("automatically generate certificates", ("directory", files.directory))
@@ -45,12 +48,28 @@ struct MemberSecurity: Sendable {
     }
     // Roots of the system are not looked at for nothing.
     let dials = !configuration.peerSecurity.isEmpty || peers != nil
-    for source in [self.clients, peers, dials ? dialing : nil].compactMap({ $0 }) {
+    for source in [self.clients, peers, dials ? dialing.certificates : nil].compactMap({ $0 }) {
       guard let weakness = try source.current().certificate?.weakness else { continue }
       log.warn(
         "certificate is weak; replace it", ("path", source.settings.certificateFile),
         ("reason", weakness))
     }
+  }
+
+  /// The source address of peer connections under the feature gate SetMemberLocalAddr.
+  private static func localAddress(
+    _ configuration: MemberConfiguration, _ log: EtcdLogger
+  ) -> String? {
+    guard configuration.featureGates.isEnabled(.setMemberLocalAddr) else { return nil }
+    guard let url = configuration.advertisePeerURLs.first(where: \.hasExternalAddress) else {
+      log.warn(
+        "unable to set a member local address due to lack of suitable local addresses",
+        ("advertise-peer-urls", configuration.advertisePeerURLs),
+        ("advice", "advertise a peer URL with an IP address that is not a loopback address"))
+      return nil
+    }
+    log.info("setting member local address", ("LocalAddr", url.host))
+    return url.host
   }
 
   private static func selfSigned(

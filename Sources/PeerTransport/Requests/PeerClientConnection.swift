@@ -54,10 +54,7 @@ final class PeerClientConnection {
   /// Connects, then performs `call`.
   func open(with call: PeerCall) {
     begin(call)
-    let connector = Connector.connect(
-      to: url.address, timeout: hub.configuration.dialTimeout,
-      loop: hub.loop, security: hub.security(for: url)
-    ) { result in
+    let connector = hub.connect(to: url) { result in
       self.didConnect(result)
     }
     phase = .connecting(connector)

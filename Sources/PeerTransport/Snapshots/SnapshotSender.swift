@@ -75,10 +75,7 @@ final class SnapshotSender {
   }
 
   private func connect() {
-    connector = Connector.connect(
-      to: url.address, timeout: hub.configuration.dialTimeout,
-      loop: hub.loop, security: hub.security(for: url)
-    ) { result in
+    connector = hub.connect(to: url) { result in
       self.connector = nil
       switch result {
       case .success(let connection): self.didConnect(connection)

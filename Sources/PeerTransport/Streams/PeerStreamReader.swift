@@ -81,10 +81,7 @@ final class PeerStreamReader {
     dialDue = now + Self.redialInterval
     guard !peer.isRemoved, let url = peer.addresses.current else { return }
     self.url = url
-    let connector = Connector.connect(
-      to: url.address, timeout: hub.configuration.dialTimeout,
-      loop: hub.loop, security: hub.security(for: url)
-    ) { result in
+    let connector = hub.connect(to: url) { result in
       self.didConnect(result, url)
     }
     phase = .connecting(connector)

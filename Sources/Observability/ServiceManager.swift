@@ -2,11 +2,11 @@ import ApusBase
 import Glibc
 
 /// The service manager that started this process, if there is one to be told about it (sd_notify).
-struct ServiceManager: Sendable {
+public struct ServiceManager: Sendable {
   private let path: String
 
   /// The one named by `$NOTIFY_SOCKET`.
-  static var current: ServiceManager? {
+  public static var current: ServiceManager? {
     guard let value = getenv("NOTIFY_SOCKET") else { return nil }
     return ServiceManager(path: String(cString: value))
   }
@@ -21,7 +21,7 @@ struct ServiceManager: Sendable {
 
   /// Sends one datagram. Never waits; a manager that does not listen is not told.
   @discardableResult
-  func notify(_ state: String) -> Bool {
+  public func notify(_ state: String) -> Bool {
     let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
     guard descriptor >= 0 else { return false }
     defer { close(descriptor) }

@@ -1,7 +1,7 @@
 import Glibc
 import Testing
 
-@testable import ApusMember
+@testable import ApusObservability
 
 @Suite struct ServiceManagerTests {
   @Test func onlySocketsAreTold() throws {
