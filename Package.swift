@@ -67,6 +67,9 @@ let package = Package(
     .systemLibrary(
       name: "CApusLibYAML", path: "Sources/CLibYAML", pkgConfig: "yaml-0.1",
       providers: [.apt(["libyaml-dev"])]),
+    .systemLibrary(
+      name: "CApusZstd", path: "Sources/CZstd", pkgConfig: "libzstd",
+      providers: [.apt(["libzstd-dev"])]),
     .systemLibrary(name: "CApusResolver", path: "Sources/CResolver"),
     .systemLibrary(name: "CApusIntrinsics", path: "Sources/CIntrinsics"),
 
@@ -101,6 +104,11 @@ let package = Package(
         protobuf,
       ],
       swiftSettings: settings + inlining),
+    // Continuous backup: the archive's format, its targets, the archiver and the replay.
+    .target(
+      name: "ApusBackup",
+      dependencies: ["ApusBase", "ApusActors", "RaftActor", "StoreActor", "CApusZstd"],
+      path: "Sources/Backup", swiftSettings: settings),
     .target(
       name: "ApusObservability", dependencies: ["ApusBase", "ApusActors", "ApusHTTP"],
       path: "Sources/Observability", swiftSettings: settings + inlining),

@@ -1,0 +1,97 @@
+/// What can be restored from an archive, as the names of its files show.
+public struct Catalog: Sendable {
+  /// Ordered by cluster ID, and the histories of one cluster from the oldest to the newest.
+  public let histories: [History]
+
+  /// To find a way around a damaged file, make another catalog without its name.
+  public init(_ names: some Sequence<ArchiveName>) {
+    var files: [HistoryID: (snapshots: [SnapshotName], segments: [SegmentName])] = [:]
+    for name in names {
+      switch name {
+      case .snapshot(let name): files[name.history, default: ([], [])].snapshots.append(name)
+      case .segment(let name): files[name.history, default: ([], [])].segments.append(name)
+      }
+    }
+    histories = files.sorted { $0.key < $1.key }.map {
+      History(id: $0.key, snapshots: $0.value.snapshots, segments: $0.value.segments)
+    }
+  }
+
+  /// Ignores foreign files.
+  public init(paths: some Sequence<String>) { self.init(paths.lazy.compactMap(ArchiveName.init)) }
+}
+
+extension Catalog {
+  public struct History: Sendable {
+    public let id: HistoryID
+    /// Oldest first, with a gap between any two. Empty until the first snapshot is complete.
+    public let ranges: [RestorableRange]
+    /// The newest archived entry, whether it can be restored or not.
+    public let end: LogPosition
+
+    /// The points that cannot be restored, between the ranges and after the last one.
+    public var gaps: [Gap] {
+      var gaps = zip(ranges, ranges.dropFirst()).map { Gap(after: $0.last, before: $1.first) }
+      if let last = ranges.last?.last, last.index < end.index {
+        gaps.append(Gap(after: last, before: nil))
+      }
+      return gaps
+    }
+
+    /// - Precondition: there is at least one file.
+    fileprivate init(id: HistoryID, snapshots: [SnapshotName], segments: [SegmentName]) {
+      self.id = id
+      var snapshots = snapshots.sorted(by: SnapshotName.precedes)[...]
+      var segments = segments.sorted {
+        ($0.first, $0.last.index, $0.writer) < ($1.first, $1.last.index, $1.writer)
+      }[...]
+      let positions = [snapshots.last?.position, segments.max(by: SegmentName.endsBefore)?.last]
+      end = positions.compactMap(\.self).sorted { $0.index > $1.index }[0]
+      var ranges: [RestorableRange] = []
+      while let base = snapshots.first {
+        let chain = Self.takeChain(after: base.position, from: &segments)
+        let last = chain.last?.last ?? base.position
+        let covered = snapshots.prefix { $0.position.index <= last.index }
+        snapshots = snapshots.dropFirst(covered.count)
+        ranges.append(RestorableRange(snapshots: Array(covered), segments: chain))
+      }
+      self.ranges = ranges
+    }
+
+    /// The fewest segments that continue `start` as far as possible.
+    private static func takeChain(
+      after start: LogPosition, from segments: inout ArraySlice<SegmentName>
+    ) -> [SegmentName] {
+      var (chain, reached) = ([SegmentName](), start.index)
+      while true {
+        let adjacent = segments.prefix { $0.first <= reached + 1 }
+        segments = segments.dropFirst(adjacent.count)
+        guard let best = adjacent.max(by: SegmentName.endsBefore), best.last.index > reached else {
+          return chain
+        }
+        chain.append(best)
+        reached = best.last.index
+      }
+    }
+  }
+
+  /// Entries that are missing from a history.
+  public struct Gap: Equatable, Sendable {
+    /// The last point that can be restored before the gap.
+    public let after: LogPosition
+    /// The first point that can be restored after it; nil while no snapshot has followed.
+    public let before: LogPosition?
+  }
+}
+
+extension SnapshotName {
+  static func precedes(_ left: Self, _ right: Self) -> Bool {
+    (left.position.index, left.writer) < (right.position.index, right.writer)
+  }
+}
+
+extension SegmentName {
+  static func endsBefore(_ left: Self, _ right: Self) -> Bool {
+    (left.last.index, left.writer) < (right.last.index, right.writer)
+  }
+}

@@ -1,0 +1,3 @@
+// Zstandard: compression and checksums of backup files.
+#pragma once
+#include <zstd.h>
