@@ -1,4 +1,4 @@
-public import ApusBase
+import ApusBase
 public import RaftActor
 public import StoreActor
 
