@@ -106,6 +106,7 @@ struct ConfigurationDraft {
     let initialCluster = try parseInitialCluster()
     try checkSupport()
     try checkRanges()
+    if let problem = BackupConfiguration(values)?.problem { throw Self.refused(problem) }
     noteAdjustments()
     return MemberConfiguration(
       values, draft: self, initialCluster: initialCluster, autoCompaction: autoCompaction,

@@ -90,6 +90,8 @@ public struct MemberConfiguration: Sendable {
   public var compactionBatchLimit: Int
   public var compactionSleepInterval: Duration
   public var watchProgressNotifyInterval: Duration
+  /// Nil without `--backup-to`.
+  public var backup: BackupConfiguration?
 
   // Requests and connections
   public var maxTxnOps: Int
@@ -241,6 +243,7 @@ extension MemberConfiguration {
     authToken = values.text("auth-token")
     bcryptCost = Int(clamping: values.unsigned("bcrypt-cost"))
     authTokenTTL = .seconds(Int64(clamping: values.unsigned("auth-token-ttl").orDefault(300)))
+    backup = BackupConfiguration(values)
     self.logging = logging
     warningApplyDuration = values.duration("warning-apply-duration")
     warningUnaryRequestDuration =

@@ -17,6 +17,7 @@ public struct MemberMetrics: Sendable {
   public let space: SpaceMetrics
   public let damage: DamageMetrics
   public let certificates: CertificateMetrics
+  public let backup: BackupMetrics
   public let clients: ClientMetrics
   public let network: NetworkMetrics
   public let grpc: GRPCMetrics
@@ -36,6 +37,7 @@ public struct MemberMetrics: Sendable {
     space = SpaceMetrics(registry)
     damage = DamageMetrics(registry)
     certificates = CertificateMetrics(registry)
+    backup = BackupMetrics(registry)
     clients = ClientMetrics(registry)
     network = NetworkMetrics(registry)
     grpc = GRPCMetrics(registry, extensive: extensive)

@@ -1,0 +1,43 @@
+/// Continuous backup, as this member knows it. etcd has no such series.
+public struct BackupMetrics: Sendable {
+  public let isEnabled: Gauge
+  public let isWriter: Gauge
+  public let isRestorable: Gauge
+  public let lag: Gauge
+  public let lastEntryTime: Gauge
+  public let lastRevision: Gauge
+  public let lastSnapshotTime: Gauge
+  public let bufferedBytes: Gauge
+  public let gaps: Counter
+  public let failures: Counter
+  public let writtenBytes: Counter
+
+  init(_ registry: MetricsRegistry) {
+    isEnabled = registry.gauge(
+      "apus_backup_enabled", "1 if this member runs with --backup-to, otherwise 0.")
+    isWriter = registry.gauge(
+      "apus_backup_writer", "1 while this member is the one that writes the backup, otherwise 0.")
+    isRestorable = registry.gauge(
+      "apus_backup_restorable",
+      "1 if the newest archived entry can be restored, or 0 while it lacks a full snapshot.")
+    lag = registry.gauge(
+      "apus_backup_lag_seconds",
+      "Age of the oldest applied entry that this member does not know to be archived, or 0.")
+    lastEntryTime = registry.gauge(
+      "apus_backup_last_entry_timestamp_seconds",
+      "Unix time of the newest archived entry, or 0. It stands still while the cluster is idle.")
+    lastRevision = registry.gauge(
+      "apus_backup_last_revision", "Revision after the newest archived entry, or 0.")
+    lastSnapshotTime = registry.gauge(
+      "apus_backup_last_snapshot_timestamp_seconds",
+      "Unix time of the last entry in the backup's newest full snapshot, or 0.")
+    bufferedBytes = registry.gauge(
+      "apus_backup_buffered_bytes", "Memory of the entries that wait to be archived.")
+    gaps = registry.counter(
+      "apus_backup_gaps_total", "Times that this member continued the backup after a gap.")
+    failures = registry.counter(
+      "apus_backup_failures_total", "Listings, uploads and deletions that failed.")
+    writtenBytes = registry.counter(
+      "apus_backup_written_bytes_total", "Compressed bytes that this member has archived.")
+  }
+}
