@@ -290,6 +290,10 @@ extension FlagTable {
     FlagSpec(
       "auth-token-ttl", .unsigned, default: "300",
       "Time in seconds after which an unused simple token expires."),
+    FlagSpec(
+      "auth-file", .path,
+      "YAML file with users and roles. At each start, the member applies it and enables "
+        + "authentication before it serves clients."),
   ]
 
   static let monitoring: [FlagSpec] = [

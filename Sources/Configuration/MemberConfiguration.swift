@@ -133,6 +133,8 @@ public struct MemberConfiguration: Sendable {
   /// Out of range: the default is used.
   public var bcryptCost: Int
   public var authTokenTTL: Duration
+  /// The path of an ``AuthFile``; empty if there is none.
+  public var authFile: String
 
   // Logging, metrics, features
   public var logging: LogOptions
@@ -240,6 +242,7 @@ extension MemberConfiguration {
       peerSecurity.dialServerName = domain
     }
     selfSignedYears = max(1, Int(clamping: min(values.unsigned("self-signed-cert-validity"), 1000)))
+    authFile = values.text("auth-file")
     authToken = values.text("auth-token")
     bcryptCost = Int(clamping: values.unsigned("bcrypt-cost"))
     authTokenTTL = .seconds(Int64(clamping: values.unsigned("auth-token-ttl").orDefault(300)))

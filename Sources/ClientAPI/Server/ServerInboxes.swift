@@ -31,7 +31,7 @@ public struct ServerInboxes: Sendable {
       .worked(let id, _, _):
       inboxes[owner(of: id)].send(input)
     case .pieces(let answer): inboxes[owner(of: answer.id)].send(input)
-    case .forwarded, .renewals, .relayed, .promote, .propose, .proposeLegacy, .read:
+    case .forwarded, .renewals, .relayed, .promote, .propose, .proposeAsRoot, .proposeLegacy, .read:
       inboxes[0].send(input)
     case .tick: for inbox in inboxes.prefix(threads.usedCount) { inbox.send(input) }
     case .softState, .linkChanged, .spaceAlarmSettled, .tokensCountFromEntry, .serve, .shutdown:

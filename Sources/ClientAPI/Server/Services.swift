@@ -192,16 +192,25 @@ final class Services {
     case .spaceAlarmSettled: turn.spaceAlarmSettled()
     case .worked(let id, let worker, let result): passwords.finished(id, by: worker, result)
     case .tokensCountFromEntry(let areThere): logins.countsFromEntry = areThere
-    case .propose(let kind, let payload, let done):
-      do throws(EtcdError) { try turn.propose(kind, payload, then: done) } catch {
-        done(.failure(error))
-      }
+    case .propose(let kind, let payload, let done): propose(kind, payload, as: .anonymous, done)
+    case .proposeAsRoot(let kind, let payload, let done):
+      let root = AuthCaller(username: "root", revision: turn.storeStatus.auth.revision)
+      propose(kind, payload, as: root, done)
     case .proposeLegacy(let request, let done): turn.propose(request, then: done)
     case .read(let kind, let linearizable, let done):
       turn.read(kind, linearizable ? .linearizable : .local, then: done)
     case .tick: tick()
     case .serve: break
     case .shutdown: shutDown()
+    }
+  }
+
+  private func propose(
+    _ kind: InternalRequestEnvelope.Kind, _ payload: Bytes, as caller: AuthCaller,
+    _ done: @escaping (StoreReply.Outcome) -> Void
+  ) {
+    do throws(EtcdError) { try turn.propose(kind, payload, caller: caller, then: done) } catch {
+      done(.failure(error))
     }
   }
 

@@ -17,6 +17,8 @@ enum ControllerInput: Sendable {
   /// The body of a member's `/version`, or nil if it could not be asked; in answer to that round.
   case version(MemberID, String?, round: UInt64)
   case published(Bool)
+  /// Whether the cluster now has the users and roles of `--auth-file`.
+  case authFileApplied(Bool)
   /// The oldest member's release was proposed, whatever came of it.
   case releaseTold
   case versionSet(Bool)
@@ -37,6 +39,7 @@ actor MemberController: InboxActor {
   private let servers: ServerInboxes
   private let peers: PeerTransport
   private let secondLife: SecondLifeGuard?
+  private let authFile: AuthFileApplier?
   private let log: EtcdLogger
   private var membership: Membership
   private var softState = RaftCore.SoftState(role: .follower, leader: 0, term: 0)
@@ -49,9 +52,13 @@ actor MemberController: InboxActor {
   private var ticks = 0
   private var isPublishing = false
   private var isPublished = false
+  private var retriesAuthFile = false
   private var isSettingVersion = false
 
-  init(_ wiring: MemberWiring, _ peers: PeerTransport, _ secondLife: SecondLifeGuard?) {
+  init(
+    _ wiring: MemberWiring, _ peers: PeerTransport, _ secondLife: SecondLifeGuard?,
+    _ authFile: AuthFileApplier?
+  ) {
     member = wiring.storage.member
     configuration = wiring.configuration
     membership = wiring.storage.membership
@@ -60,6 +67,7 @@ actor MemberController: InboxActor {
     servers = wiring.servers
     self.peers = peers
     self.secondLife = secondLife
+    self.authFile = authFile
     log = wiring.log
   }
 
@@ -85,6 +93,8 @@ actor MemberController: InboxActor {
     case .version(let id, let body, let number):
       if number == round { answered(id, body) }
     case .published(let succeeded): published(succeeded)
+    case .authFileApplied(true): serve()
+    case .authFileApplied(false): retriesAuthFile = true
     case .releaseTold: isTellingRelease = false
     case .versionSet: isSettingVersion = false
     }
@@ -109,6 +119,7 @@ actor MemberController: InboxActor {
   private func tick() {
     ticks += 1
     if !isPublished, ticks % 5 == 0 { publish() }
+    if retriesAuthFile, ticks % 5 == 0 { applyAuthFile() }
     guard ticks % Self.urgentTicks == 0 || ticks % Self.versionTicks == 0 else { return }
     let asks = softState.role == .leader || !isPublished || hasOlderMembers
     // Answers to an older round say nothing: slow members are given their time.
@@ -213,12 +224,17 @@ actor MemberController: InboxActor {
     log.info(
       "published local member to cluster through raft", ("local-member-id", member.hex),
       ("local-member-attributes", "{Name:\(configuration.name) ClientURLs:[\(urls)]}"))
-    joined()
+    secondLife?.joined()
+    applyAuthFile()
   }
 
-  /// This member has joined and may serve.
-  private func joined() {
-    secondLife?.joined()
+  /// Clients wait for this step, so that none is served before authentication is enabled.
+  private func applyAuthFile() {
+    retriesAuthFile = false
+    if let authFile { authFile.inbox.send(.start) } else { serve() }
+  }
+
+  private func serve() {
     servers.send(.serve)
     log.info("ready to serve client requests")
     ServiceManager.current?.notify("READY=1")

@@ -55,7 +55,8 @@ struct MemberWiring {
     let servers = makeServers(raft, store, peers, streamer)
     let compactor = makeCompactor()
     let quota = makeQuotaMonitor()
-    let controller = MemberController(self, peers, secondLife)
+    let authFile = try AuthFileApplier(self, store)
+    let controller = MemberController(self, peers, secondLife, authFile)
     let services = PeerServices(self, store, peers)
     let logSpace = LogSpaceMonitor(self, raft, store, logWriter)
 
@@ -72,6 +73,7 @@ struct MemberWiring {
     for server in servers { server.start() }
     compactor.start()
     quota.start()
+    authFile?.start()
     controller.start()
     services.start()
     corruption.start()

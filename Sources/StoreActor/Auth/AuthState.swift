@@ -100,6 +100,8 @@ public struct AuthState: Sendable {
     users[name].map { !$0.record.hasNoPassword } ?? false
   }
 
+  public func user(_ name: AuthName) -> UserRecord? { users[name]?.record }
+
   /// In byte order.
   public var userNames: [String] { users.keys.sorted().map(\.text) }
   public var roleNames: [String] { roles.keys.sorted().map(\.text) }
