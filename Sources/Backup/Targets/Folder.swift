@@ -1,0 +1,100 @@
+import ApusBase
+import Glibc
+
+/// The system calls behind ``FolderTarget``. Several processes may use one folder at once.
+struct Folder: Sendable {
+  /// An incomplete file that was not written for this long belongs to a process that has died.
+  private static let abandonedAfterSeconds = 24 * 3600
+
+  let root: String
+
+  private var incomplete: String { Path.join(root, ".incomplete") }
+
+  func createIncompleteFile() throws(TargetError) -> FolderFile {
+    do {
+      if !Path.exists(incomplete) { try DurableDirectory.make(incomplete) }
+      for name in try Directory.names(incomplete) { deleteIfAbandoned(Path.join(incomplete, name)) }
+    } catch {
+      throw TargetError(error)
+    }
+    let name = NumberText.padded(UInt64.random(in: 0 ... .max), 16, radix: 16)
+    return try FolderFile(Path.join(incomplete, name), flags: O_WRONLY | O_CREAT | O_EXCL)
+  }
+
+  private func deleteIfAbandoned(_ path: String) {
+    var status = stat()
+    guard lstat(path, &status) == 0 else { return }
+    if status.st_mtim.tv_sec < Int(WallClock.seconds) - Self.abandonedAfterSeconds { unlink(path) }
+  }
+
+  /// Gives a file its name, unless the name is taken, and makes both durable.
+  func publish(_ file: FolderFile, as name: String) throws(TargetError) {
+    try file.sync()
+    let path = Path.join(root, name)
+    let directory = Path.directory(of: path)
+    do { try DurableDirectory.make(directory) } catch { throw TargetError(error) }
+    // Unlike rename(2), link(2) never replaces a file.
+    if link(file.path, path) != 0, errno != EEXIST {
+      // Some SMB and FUSE file systems have no hard links.
+      guard [EPERM, EOPNOTSUPP, ENOSYS].contains(errno) else {
+        throw TargetError(call: "link", path)
+      }
+      guard Path.exists(path) || rename(file.path, path) == 0 else {
+        throw TargetError(call: "rename", path)
+      }
+    }
+    do { try DurableDirectory.sync(directory) } catch { throw TargetError(error) }
+  }
+
+  func open(_ name: String) throws(TargetError) -> FolderFile {
+    try FolderFile(Path.join(root, name), flags: O_RDONLY)
+  }
+
+  /// Also deletes the directories that this leaves empty.
+  func delete(_ name: String) throws(TargetError) {
+    let path = Path.join(root, name)
+    guard unlink(path) == 0 || errno == ENOENT else { throw TargetError(call: "remove", path) }
+    var directory = Path.directory(of: name)
+    while directory != ".", rmdir(Path.join(root, directory)) == 0 {
+      directory = Path.directory(of: directory)
+    }
+  }
+
+  func list(prefix: String, recursive: Bool) throws(TargetError) -> TargetListing {
+    var listing = TargetListing()
+    try collect(below: "", prefix: prefix, recursive: recursive, into: &listing)
+    return listing.sorted()
+  }
+
+  /// - Parameter directory: empty, or a name that ends with a slash.
+  private func collect(
+    below directory: String, prefix: String, recursive: Bool, into listing: inout TargetListing
+  ) throws(TargetError) {
+    let entries: [String]
+    do { entries = try Directory.names(Path.join(root, directory)) } catch {
+      if error.errno == ENOENT { return }
+      throw TargetError(error)
+    }
+    // The root of an ext4 volume has `lost+found`, which only root may read.
+    for entry in entries where ObjectName.isValid(entry) && directory + entry != "lost+found" {
+      let name = directory + entry
+      let matches = name.utf8.starts(with: prefix.utf8)
+      guard matches || prefix.utf8.starts(with: (name + "/").utf8) else { continue }
+      let path = Path.join(root, name)
+      var status = stat()
+      guard stat(path, &status) == 0 else {
+        if errno == ENOENT { continue }
+        throw TargetError(call: "stat", path)
+      }
+      if status.st_mode & S_IFMT == S_IFDIR {
+        if matches, !recursive {
+          listing.folders.append(name + "/")
+        } else {
+          try collect(below: name + "/", prefix: prefix, recursive: recursive, into: &listing)
+        }
+      } else if matches, status.st_mode & S_IFMT == S_IFREG {
+        listing.objects.append(StoredObject(name: name, byteCount: Int64(status.st_size)))
+      }
+    }
+  }
+}
