@@ -146,6 +146,7 @@ public struct MemberConfiguration: Sendable {
   public var corruptCheckTime: Duration
   /// Between two comparisons of what members hashed at compactions; needs the gate. Never zero.
   public var compactHashCheckTime: Duration
+  public var repair: RepairConfiguration
   public var featureGates: FeatureGates
 
   /// Ticks of ``heartbeatInterval`` in an election timeout. At least 5.
@@ -254,6 +255,7 @@ extension MemberConfiguration {
     extensiveMetrics = values.text("metrics") == "extensive"
     corruptCheckTime = values.duration("corrupt-check-time")
     compactHashCheckTime = values.duration("compact-hash-check-time")
+    repair = RepairConfiguration(values)
     featureGates = FeatureGates(values.gates("feature-gates"))
   }
 
