@@ -66,6 +66,7 @@ final class MemberProcess {
     let exportThread = try ThreadExecutor(name: "apus-export")
     let jsonThread = try ThreadExecutor(name: "apus-json")
     let metricsThread = try ThreadExecutor(name: "apus-metrics")
+    security.monitor.start(metrics.certificates, loop: loop, worker: metricsThread)
     let wiring = MemberWiring(
       configuration: configuration, storage: storage, snapshotDirectory: loader.snapshotDirectory,
       loop: loop, clientLoops: clientLoops, logThread: logThread, storeThread: storeThread,

@@ -12,6 +12,7 @@ struct MemberSecurity: Sendable {
   private let clients: TLSContextSource?
   private let peers: TLSContextSource?
   let dialing: PeerDialer
+  let monitor: CertificateMonitor
 
   /// Reads all files that will be needed, and makes the certificates that are to be made: a mistake
   /// is found before the member has told anybody that it is there.
@@ -48,7 +49,17 @@ struct MemberSecurity: Sendable {
     }
     // Roots of the system are not looked at for nothing.
     let dials = !configuration.peerSecurity.isEmpty || peers != nil
-    for source in [self.clients, peers, dials ? dialing.certificates : nil].compactMap({ $0 }) {
+    let dialed = dials ? dialing.certificates : nil
+    let servesClients = (configuration.listenClientURLs + configuration.listenClientHTTPURLs)
+      .contains(where: \.usesTLS)
+    let servesMetrics = configuration.listenMetricsURLs.contains(where: \.usesTLS)
+    let uses = [
+      ("client", servesClients ? self.clients : nil),
+      ("metrics", servesMetrics ? self.clients : nil), ("peer", peers), ("peer", dialed),
+    ]
+    monitor = CertificateMonitor(
+      uses.compactMap { use, source in source.map { (use, $0) } }, log: log)
+    for source in [self.clients, peers, dialed].compactMap({ $0 }) {
       guard let weakness = try source.current().certificate?.weakness else { continue }
       log.warn(
         "certificate is weak; replace it", ("path", source.settings.certificateFile),

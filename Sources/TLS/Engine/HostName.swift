@@ -2,9 +2,9 @@ import ApusActors
 import CApusOpenSSL
 
 /// Whom a certificate was made out for, by the rules of Go's x509 package.
-enum HostName {
+public enum HostName {
   /// The usual text of an IP address; nil for a name.
-  static func address(_ host: String) -> String? {
+  public static func address(_ host: String) -> String? {
     guard let octets = a2i_IPADDRESS(host) else { return nil }
     defer { ASN1_OCTET_STRING_free(octets) }
     return ipText(octets)

@@ -3,13 +3,30 @@ import CApusOpenSSL
 
 /// What a certificate says about its owner.
 public struct TLSCertificate: Sendable, Equatable {
+  /// The raw values complete a sentence about a certificate.
+  public enum Validity: String, Sendable {
+    case valid = "is valid"
+    case expiring = "expires soon"
+    case expired = "has expired"
+    case notYetValid = "is not valid yet"
+  }
+
+  /// A certificate expires soon if it has less than this left: 30 days.
+  public static let warningSeconds: Int64 = 30 * 86_400
+
+  /// In the form of RFC 2253: `CN=n1,O=example`.
+  public let subject: String
+  public let issuer: String
   public let commonName: String
+  /// The DNS names and IP addresses together, in the certificate's order.
+  public let hosts: [String]
   public let dnsNames: [String]
   /// In their text form.
   public let ipAddresses: [String]
   /// Hexadecimal, as Go prints it.
   public let serial: String
   /// Seconds since 1970.
+  public let notBefore: Int64
   public let notAfter: Int64
   /// Why it should be replaced soon: `it is signed with SHA-1`. Nil if there is no reason.
   public let weakness: String?
@@ -17,7 +34,13 @@ public struct TLSCertificate: Sendable, Equatable {
   /// - Parameter certificate: an `X509`; not kept.
   init(_ certificate: OpaquePointer) {
     commonName = Self.commonName(of: certificate)
-    (dnsNames, ipAddresses) = Self.alternativeNames(of: certificate)
+    subject = Self.text(ofName: X509_get_subject_name(certificate))
+    issuer = Self.text(ofName: X509_get_issuer_name(certificate))
+    let names = Self.alternativeNames(of: certificate)
+    hosts = names.map(\.text)
+    dnsNames = names.filter { !$0.isAddress }.map(\.text)
+    ipAddresses = names.filter(\.isAddress).map(\.text)
+    notBefore = Self.seconds(X509_get0_notBefore(certificate))
     serial = Self.serial(of: certificate)
     notAfter = Self.seconds(X509_get0_notAfter(certificate))
     weakness = CertificateStrength.weakness(of: certificate)
@@ -31,6 +54,43 @@ public struct TLSCertificate: Sendable, Equatable {
     self.init(found)
   }
 
+  /// All certificates of a PEM or DER file; none if it holds something else, such as a key.
+  public static func all(inFile path: String) throws(TLSError) -> [TLSCertificate] {
+    let bytes = try PEMFile.read(path)
+    guard !bytes.starts(with: [0xff, 0xfe]), !bytes.starts(with: [0xfe, 0xff]) else {
+      throw TLSError("\(path) is encoded as UTF-16; convert it to UTF-8")
+    }
+    let (found, isComplete) = all(inPEM: bytes)
+    guard isComplete else { throw TLSError("certificate \(found.count + 1) in \(path) is damaged") }
+    guard found.isEmpty, let binary = withPEM(bytes, { d2i_X509_bio($0, nil) }) else {
+      return found
+    }
+    defer { X509_free(binary) }
+    return [TLSCertificate(binary)]
+  }
+
+  /// The certificates of a PEM text, up to the first one that is damaged.
+  static func all(inPEM bytes: Bytes) -> (certificates: [TLSCertificate], isComplete: Bool) {
+    withPEM(bytes) { bio in
+      var found: [TLSCertificate] = []
+      while let certificate = PEM_read_bio_X509_AUX(bio, nil, asksNobody, nil) {
+        found.append(TLSCertificate(certificate))
+        X509_free(certificate)
+      }
+      return (found, ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE)
+    } ?? ([], true)
+  }
+
+  /// - Parameter now: seconds since 1970.
+  public func validity(at now: Int64) -> Validity {
+    if now < notBefore { return .notYetValid }
+    if now > notAfter { return .expired }
+    return notAfter - now < Self.warningSeconds ? .expiring : .valid
+  }
+
+  /// `2006-01-02T15:04:05Z`.
+  public var notAfterText: String { CalendarTime(notAfter).text + "Z" }
+
   /// Whether the certificate was made out for `host`, an address or a name. As everywhere today the
   /// common name does not count.
   public func isValid(forHost host: String) -> Bool {
@@ -39,6 +99,15 @@ public struct TLSCertificate: Sendable, Equatable {
   }
 
   // MARK: Fields
+
+  private static func text(ofName name: OpaquePointer?) -> String {
+    // XN_FLAG_RFC2253 without its escapes for characters outside ASCII.
+    let flags =
+      ASN1_STRFLGS_ESC_2253 | ASN1_STRFLGS_ESC_CTRL | ASN1_STRFLGS_UTF8_CONVERT
+      | XN_FLAG_SEP_COMMA_PLUS | XN_FLAG_DN_REV
+    let bytes = try? PEMFile.encode { X509_NAME_print_ex($0, name, 0, UInt(flags)) >= 0 ? 1 : 0 }
+    return String(decoding: bytes ?? [], as: UTF8.self)
+  }
 
   private static func commonName(of certificate: OpaquePointer) -> String {
     let name = X509_get_subject_name(certificate)
@@ -61,11 +130,12 @@ public struct TLSCertificate: Sendable, Equatable {
     return String(decoding: UnsafeBufferPointer(start: utf8, count: Int(count)), as: UTF8.self)
   }
 
-  private static func alternativeNames(of certificate: OpaquePointer) -> ([String], [String]) {
-    var names: [String] = []
-    var addresses: [String] = []
+  private static func alternativeNames(of certificate: OpaquePointer) -> [(
+    text: String, isAddress: Bool
+  )] {
+    var names: [(text: String, isAddress: Bool)] = []
     guard let found = X509_get_ext_d2i(certificate, NID_subject_alt_name, nil, nil) else {
-      return ([], [])
+      return []
     }
     let list = OpaquePointer(found)
     defer { GENERAL_NAMES_free(list) }
@@ -73,12 +143,12 @@ public struct TLSCertificate: Sendable, Equatable {
       guard let entry = OPENSSL_sk_value(list, index) else { continue }
       let name = entry.assumingMemoryBound(to: GENERAL_NAME.self).pointee
       switch name.type {
-      case GEN_DNS: names.append(text(name.d.dNSName))
-      case GEN_IPADD: addresses.append(ipText(name.d.iPAddress))
+      case GEN_DNS: names.append((text(name.d.dNSName), false))
+      case GEN_IPADD: names.append((ipText(name.d.iPAddress), true))
       default: break
       }
     }
-    return (names, addresses)
+    return names
   }
 
   static func serial(of certificate: OpaquePointer) -> String {

@@ -9,7 +9,9 @@ public final class TLSContext: Sendable {
   public let role: Role
   public let settings: TLSSettings
   /// The own certificate; nil if none is shown.
-  public let certificate: TLSCertificate?
+  public var certificate: TLSCertificate? { certificates.first(where: \.isOwn)?.certificate }
+  /// The own certificate, its intermediates and the trusted CAs, except those of the system.
+  public let certificates: [(path: String, isOwn: Bool, certificate: TLSCertificate)]
   // The library's contexts count their references and may be used by all threads once they are set
   // up, which they are when `init` returns.
   nonisolated(unsafe) let pointer: OpaquePointer
@@ -27,8 +29,11 @@ public final class TLSContext: Sendable {
     }
     do throws(TLSError) {
       try Self.setProtocol(context, settings)
-      certificate = try Self.setCertificate(context, settings)
-      try Self.setRoots(context, role, settings)
+      let chain = try Self.setCertificate(context, settings)
+      let roots = try Self.setRoots(context, role, settings)
+      certificates =
+        chain.enumerated().map { (settings.certificateFile, $0.offset == 0, $0.element) }
+        + roots.map { (settings.trustedCAFile, false, $0) }
       revocations = try Self.readRevocations(settings.revocationFile)
     } catch {
       SSL_CTX_free(context)
@@ -87,14 +92,14 @@ public final class TLSContext: Sendable {
 
   private static func setCertificate(
     _ context: OpaquePointer, _ settings: TLSSettings
-  ) throws(TLSError) -> TLSCertificate? {
+  ) throws(TLSError) -> [TLSCertificate] {
     let (file, key) = (settings.certificateFile, settings.keyFile)
-    if file.isEmpty && key.isEmpty { return nil }
+    if file.isEmpty && key.isEmpty { return [] }
     guard !file.isEmpty, !key.isEmpty else {
       throw TLSError("KeyFile and CertFile must both be present[key: \(key), cert: \(file)]")
     }
-    let bytes = try readFile(file)
-    let keyBytes = try readFile(key)
+    let bytes = try PEMFile.read(file)
+    let keyBytes = try PEMFile.read(key)
     guard SSL_CTX_use_certificate_chain_file(context, file) == 1 else {
       throw unreadable("certificate", file)
     }
@@ -113,7 +118,7 @@ public final class TLSContext: Sendable {
       ERR_clear_error()
       throw TLSError("tls: private key does not match public key")
     }
-    return TLSCertificate(pem: bytes)
+    return TLSCertificate.all(inPEM: bytes).certificates
   }
 
   private static func unreadable(_ what: String, _ path: String) -> TLSError {
@@ -128,19 +133,20 @@ public final class TLSContext: Sendable {
 
   private static func setRoots(
     _ context: OpaquePointer, _ role: Role, _ settings: TLSSettings
-  ) throws(TLSError) {
-    guard settings.verifiesPeer else { return }
+  ) throws(TLSError) -> [TLSCertificate] {
+    guard settings.verifiesPeer else { return [] }
+    defer { ERR_clear_error() }
     let file = settings.trustedCAFile
-    if file.isEmpty {
-      SSL_CTX_set_default_verify_paths(context)
-    } else {
-      _ = try readFile(file)
-      guard SSL_CTX_load_verify_file(context, file) == 1 else {
-        throw unreadable("certificate authority", file)
-      }
-      if role == .server { nameRoots(context) }
+    guard !file.isEmpty else {
+      SystemAuthorities.load(into: context)
+      return []
     }
-    ERR_clear_error()
+    let bytes = try PEMFile.read(file)
+    guard SSL_CTX_load_verify_file(context, file) == 1 else {
+      throw unreadable("certificate authority", file)
+    }
+    if role == .server { nameRoots(context) }
+    return TLSCertificate.all(inPEM: bytes).certificates
   }
 
   /// Clients with several certificates choose by this list.
@@ -165,7 +171,7 @@ public final class TLSContext: Sendable {
 
   private static func readRevocations(_ path: String) throws(TLSError) -> OpaquePointer? {
     guard !path.isEmpty else { return nil }
-    let bytes = try readFile(path)
+    let bytes = try PEMFile.read(path)
     if let list = withPEM(bytes, { PEM_read_bio_X509_CRL($0, nil, asksNobody, nil) }) {
       return list
     }
@@ -175,10 +181,6 @@ public final class TLSContext: Sendable {
     }
     guard let list else { throw unreadable("revocation list", path) }
     return list
-  }
-
-  private static func readFile(_ path: String) throws(TLSError) -> Bytes {
-    do { return try WholeFile.read(path) } catch { throw TLSError(error.description) }
   }
 
   // MARK: Rules
