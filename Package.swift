@@ -167,6 +167,17 @@ let package = Package(
     .target(
       name: "ApusCommandKit", dependencies: ["ApusBase"], path: "Sources/CommandKit",
       swiftSettings: settings),
+    // A certificate authority for one cluster, for apusutl and the launcher.
+    .target(
+      name: "ApusCertificates", dependencies: ["ApusBase", "ApusTLS", "ApusConfiguration"],
+      path: "Sources/Certificates", swiftSettings: settings + unoptimised),
+    // The TCP proxy `apus gateway`. ApusActors does the work for each byte.
+    .target(
+      name: "ApusGateway",
+      dependencies: [
+        "ApusBase", "ApusActors", "ApusObservability", "ApusConfiguration", "ApusCommandKit",
+      ],
+      path: "Sources/Gateway", swiftSettings: settings + unoptimised),
     // Commands on snapshot files that more than one of them has.
     .target(
       name: "ApusSnapshotCommands",
@@ -188,7 +199,9 @@ let package = Package(
     // Programs.
     .executableTarget(
       name: "apus",
-      dependencies: ["ApusBase", "ApusMember", "ApusConfiguration", "ApusCommandKit"],
+      dependencies: [
+        "ApusBase", "ApusMember", "ApusConfiguration", "ApusCommandKit", "ApusGateway",
+      ],
       swiftSettings: settings),
     .executableTarget(
       name: "apusctl",
@@ -202,6 +215,7 @@ let package = Package(
       name: "apusutl",
       dependencies: [
         "ApusCommandKit", "ApusSnapshotCommands", "ApusDataDirectory", "ApusConfiguration",
+        "ApusCertificates", "ApusTLS",
         "ApusObservability", "RaftActor",
         "StoreActor", "EtcdAPI", "ApusBase", protobuf,
       ],
@@ -210,7 +224,7 @@ let package = Package(
       name: "ApusLauncher",
       dependencies: [
         "ApusActors", "ApusBase", "ApusTLS", "EtcdAPI", "EtcdClient", "ApusConfiguration",
-        arguments,
+        "ApusCertificates", arguments,
         protobuf,
       ],
       path: "Sources/launcher", swiftSettings: settings + unoptimised),
@@ -276,6 +290,8 @@ let package = Package(
       name: "ConfigurationTests",
       dependencies: ["ApusConfiguration", "ApusObservability", "ApusBase", "ApusTLS"],
       swiftSettings: settings),
+    .testTarget(
+      name: "GatewayTests", dependencies: ["ApusGateway", "ApusActors"], swiftSettings: settings),
     .testTarget(
       name: "DataDirectoryTests",
       dependencies: ["ApusDataDirectory", "ApusConfiguration", "ApusBase", "RaftActor"],

@@ -26,9 +26,8 @@ extension MemberConfiguration {
     _ arguments: [String], _ environment: [String: String],
     _ readFile: (String) throws -> String, _ defaultHost: () -> String?
   ) throws(ConfigurationExit) -> ParseOutcome {
-    if let mode = arguments.first, mode == "gateway" || mode == "grpc-proxy" {
-      throw ConfigurationExit(
-        standardError: "\(mode) mode is not supported\n", exitCode: 1)
+    if arguments.first == "grpc-proxy" {
+      throw ConfigurationExit(standardError: "grpc-proxy mode is not supported\n", exitCode: 1)
     }
     var scanner = CommandLineScanner()
     try scanner.scan(arguments)

@@ -16,6 +16,9 @@ enum UsageText {
         Start a member from a configuration file. All other flags and all ETCD_ variables are
         then ignored.
 
+      apus gateway start [flags]
+        Forward client connections to the members of a cluster.
+
       apus completion bash | zsh | fish
         Print a shell completion script.
 

@@ -1,5 +1,6 @@
 import ApusCommandKit
 import ApusConfiguration
+import ApusGateway
 
 /// `apus completion SHELL`, and the question that its script asks, in the form of the other tools.
 enum ShellCompletion {
@@ -23,7 +24,8 @@ enum ShellCompletion {
     subcommands: [
       CommandSpec(
         "completion", "", "Print a completion script",
-        subcommands: shells.map { CommandSpec($0, "", "") })
+        subcommands: shells.map { CommandSpec($0, "", "") }),
+      GatewayProgram.command,
     ])
 
   private static let flags = FlagTable.all.map { flag in

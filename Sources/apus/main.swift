@@ -1,5 +1,6 @@
 import ApusBase
 import ApusConfiguration
+import ApusGateway
 import ApusMember
 import Glibc
 
@@ -10,6 +11,7 @@ if let answer = ShellCompletion.answer(arguments) {
   print(answer, terminator: "")
   exit(0)
 }
+if arguments.first == "gateway" { exit(GatewayProgram.run(arguments)) }
 let environment = ProcessEnvironment.variables
 let outcome =
   ContainerStart(arguments: arguments, environment: environment)?

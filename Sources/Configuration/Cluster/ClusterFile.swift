@@ -40,6 +40,8 @@ public struct ClusterFile: Equatable, Sendable {
   public let dataDirectoryLine: Int
   public let restart: RestartPolicy
   public let members: [MemberPlan]
+  /// Where the launcher keeps the certificates; nil without `tls: auto`.
+  public var certificateDirectory: String?
 
   /// The token that keeps clusters apart; etcd's default if the file names none.
   public var token: String {

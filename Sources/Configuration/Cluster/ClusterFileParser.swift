@@ -20,6 +20,7 @@ public struct ClusterFileParser {
   private var meant: [String] = []
   private var dataDirectory: (path: String, line: Int)?
   private var restart = RestartPolicy.never
+  private var hasAutomaticTLS = false
   private var defaults: [MemberFlag] = []
   private var members: [MemberPlan] = []
 
@@ -42,7 +43,8 @@ public struct ClusterFileParser {
     let file = ClusterFile(
       path: path, dataDirectory: Path.join(Path.directory(of: path), dataDirectory.path),
       dataDirectoryLine: dataDirectory.line, restart: restart, members: members)
-    return ClusterFileOutcome(file: file, problems: sorted)
+    return ClusterFileOutcome(
+      file: hasAutomaticTLS ? AutomaticTLS.applied(to: file) : file, problems: sorted)
   }
 
   private mutating func report(_ node: YAMLNode?, _ text: String, instead: String? = nil) {
@@ -73,6 +75,7 @@ public struct ClusterFileParser {
       switch ClusterKey(rawValue: key.text ?? "") {
       case .dataDirectory: readDataDirectory(value)
       case .restart: readRestart(value)
+      case .tls: readTLS(value)
       case .defaults: readDefaults(value)
       case .members: break
       case nil: reportUnknownTopKey(key, key.text ?? "")
@@ -85,6 +88,7 @@ public struct ClusterFileParser {
     guard let list = root[ClusterKey.members.rawValue] else { return }
     readMembers(list)
     problems += AddressCheck(members).problems
+    if hasAutomaticTLS { problems += AutomaticTLS.conflicts(members) }
   }
 
   private static let example =
@@ -117,6 +121,13 @@ public struct ClusterFileParser {
         node, "`restart` cannot be\(text)", instead: ClusterKey.restart.example)
     }
     restart = policy
+  }
+
+  private mutating func readTLS(_ node: YAMLNode) {
+    guard let mode = scalar(node), ["auto", "manual"].contains(mode) else {
+      return report(node, "`tls` must be auto or manual", instead: "tls: auto")
+    }
+    hasAutomaticTLS = mode == "auto"
   }
 
   private mutating func readDefaults(_ node: YAMLNode) {

@@ -4,7 +4,7 @@
 /// At the top of the file.
 enum ClusterKey: String, CaseIterable {
   case dataDirectory = "data-dir"
-  case defaults, restart, members
+  case defaults, restart, tls, members
 
   var help: String {
     switch self {
@@ -12,6 +12,9 @@ enum ClusterKey: String, CaseIterable {
       "Directory for the members' data and log files, relative to the directory of this file."
     case .defaults: "Flags for all members, without the leading dashes."
     case .restart: "When to restart a member that exited by itself. The default is `never`."
+    case .tls:
+      "With `auto`, the launcher creates and renews certificates, and all members use mutual TLS. "
+        + "The default is `manual`."
     case .members: "The list of members. Each has the keys below and may have its own flags."
     }
   }
@@ -21,6 +24,7 @@ enum ClusterKey: String, CaseIterable {
     case .dataDirectory: "data-dir: apus-data"
     case .defaults: "defaults: {log-level: info}"
     case .restart: "restart: never, on-failure or always"
+    case .tls: "tls: auto or manual"
     case .members:
       "members: [{name: m1, client-url: \"http://127.0.0.1:2379\","
         + " peer-url: \"http://127.0.0.1:2380\"}]"

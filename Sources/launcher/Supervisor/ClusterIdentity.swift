@@ -82,7 +82,9 @@ struct ClusterIdentity: Equatable, Sendable {
           ClusterFileProblem(
             plan.peerURLLine,
             "peer-url of \(plan.name) was \(before.peerURL), now it is \(plan.peerURL.description)",
-            instead: "peer-url: \(before.peerURL)"))
+            instead: "peer-url: \(before.peerURL)"
+              + (cluster.certificateDirectory != nil && before.peerURL.hasPrefix("http:")
+                ? ", without `tls: auto`, which is for new clusters" : "")))
       }
     }
     for before in members where !cluster.members.contains(where: { $0.name == before.name }) {

@@ -83,6 +83,7 @@ struct MembershipChange {
     _ plan: MemberPlan, as entry: Entry, in file: ClusterFile, _ supervisor: isolated Supervisor,
     announced: () throws(ControlError) -> Void
   ) async throws(ControlError) {
+    try supervisor.maintainCertificates(of: file)
     let client = try clusterClient(supervisor)
     defer { client.close() }
     try await client.logIn()

@@ -97,6 +97,7 @@ actor Supervisor {
       "Starting \(count(members.count, "member")) of \(cluster.path),"
         + " data in \(cluster.dataDirectory)")
     for index in members.indices where !endIsRequested { spawn(index) }
+    scheduleCertificateRenewal()
     await waitUntilServing()
     if !endIsRequested && members.indices.allSatisfy({ isDown($0) }) {
       console.print("No member is running: the cluster could not be started.")
@@ -116,6 +117,7 @@ actor Supervisor {
   }
 
   private func open() throws(ControlError) {
+    try maintainCertificates(of: cluster)
     let kept = ClusterIdentity.kept(cluster)
     let known = kept?.members
     makesRoom = Preflight.holdsData(cluster) ? kept?.makesRoom ?? false : true
@@ -184,7 +186,8 @@ actor Supervisor {
       return supervisor.knowsAllRoles || supervisor.endIsRequested
     }
     let wait = Clock.wait(Instant.now - startedAt)
-    console.print(lines: [""] + report().startLines(console.palette) + [""])
+    console.print(
+      lines: [""] + report().startLines(console.palette) + [""] + clientCertificateAdvice)
     let config = cluster.path == "cluster.conf" ? "" : " --config \(cluster.path)"
     console.print(
       console.palette.paint(
