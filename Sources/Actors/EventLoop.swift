@@ -15,16 +15,13 @@ public struct EventLoopError: Error, Sendable, Equatable, CustomStringConvertibl
 ///
 /// **One turn**, in order: (1) the wait for I/O, which does not block if work is left over; (2) I/O, wake-up,
 /// signal, child, close and timer callbacks; (3) the end of the turn: queued work in FIFO order up to a budget,
-/// then every ``onTurnEnd(_:)`` hook, then the ``Errand``s, and all again (at most four rounds) while new work is
+/// then every ``onTurnEnd(_:)`` hook, and both again (at most four rounds) while new work is
 /// left behind. So the hooks run after all callbacks and the work that these have queued, just before the loop blocks.
 /// Where thousands of sockets are ready at once, or much has come, work and hooks run in between, too:
 /// what the first have brought does not wait for the last.
 ///
 /// Work queued on the loop thread costs no system call: the loop drains before it blocks. Work from
 /// other threads wakes the loop only if it may be blocked, once.
-///
-/// The end of a turn lies outside of `uv_run`, which must not be entered twice: so a ``StandIn`` can take the turns
-/// while an errand lasts, and is the loop thread for that time.
 ///
 /// Work that arrives after ``run()`` has returned is dropped. Whoever opens something on a loop must
 /// run it, if only to close it.
@@ -80,10 +77,6 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   // fiftieth of its put to check, and no access to one of these spans a call of work or hooks.
   @exclusivity(unchecked) private var batch: ContiguousArray<WorkItem> = []
   @exclusivity(unchecked) private var batchHead = 0
-  @exclusivity(unchecked) private var errands = Errands()
-  private var standIn: StandIn?
-  /// Of the thread that runs the loop; its stand-in has another.
-  private var processorClock = CLOCK_THREAD_CPUTIME_ID
   @exclusivity(unchecked) private var hooks: ContiguousArray<() -> Void> = []
   /// Sockets read before what they brought is seen to. Fewer cost a sync of the log, and messages to
   /// followers, more often.
@@ -138,20 +131,17 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   /// Runs on the calling thread until ``stop()``, then closes whatever is still open. Call once.
   public func run() {
     owner.store(currentThreadID(), ordering: .relaxed)
-    pthread_getcpuclockid(pthread_self(), &processorClock)
     var next = Next()
     while !next.mustStop {
-      next = endTurn(runsErrands: true)
+      next = endTurn()
       poll(blocking: next.mayBlock && !next.mustStop)
     }
-    standIn.take()?.end()
     // The farewell work may open something again, though not for ever.
     for _ in 0..<Self.farewellRoundsMax {
       closeResources()
       var budget = Budget(
         items: .max, deadline: Instant.now + Self.farewellTimeMax)
       _ = drain(&budget)
-      errands.handOver()
       if resources.isEmpty { break }
     }
     hooks.removeAll()
@@ -169,19 +159,8 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     for (_, resource) in resources.sorted(by: { $0.key < $1.key }) { resource.loopWillClose() }
     // Close callbacks run here, and the work that they leave behind.
     while !resources.isEmpty {
-      let next = endTurn(runsErrands: false)
+      let next = endTurn()
       poll(blocking: next.mayBlock && !resources.isEmpty)
-    }
-  }
-
-  /// Runs the loop in the place of its own thread, which is away.
-  func takeTurns(while isAway: () -> Bool) {
-    owner.store(currentThreadID(), ordering: .relaxed)
-    defer { owner.store(0, ordering: .relaxed) }
-    while true {
-      let next = endTurn(runsErrands: false)
-      guard isAway(), !next.mustStop else { return }
-      poll(blocking: next.mayBlock)
     }
   }
 
@@ -238,14 +217,9 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     hooks.append(hook)
   }
 
-  public func add(_ errand: any Errand, _ kind: ErrandKind) {
-    preconditionOnLoop()
-    errands.add(errand, kind)
-  }
-
   public var processorTime: Duration {
     var time = timespec()
-    clock_gettime(processorClock, &time)
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
     return .nanoseconds(time.tv_sec * 1_000_000_000 + time.tv_nsec)
   }
 
@@ -267,35 +241,19 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
 
   // MARK: End of a turn
 
-  private func endTurn(runsErrands: Bool) -> Next {
+  private func endTurn() -> Next {
     var budget = Budget(deadline: Instant.now + Self.workTimePerTurnMax)
     var next = Next()
     for _ in 0..<Self.roundsPerTurnMax {
       let emptied = drain(&budget)
       runHooks()
-      if !errands.isEmpty {
-        if runsErrands, emptied, runErrands() { continue }
-        errands.handOver()
-      }
       next = shared.withLock { shared in
         shared.asleep = emptied && shared.items.isEmpty
         return Next(mayBlock: shared.asleep, mustStop: shared.stopRequested)
       }
       if next.mayBlock || !emptied { break }
     }
-    errands.handOver()
     return next
-  }
-
-  /// False if nobody could stand in.
-  private func runErrands() -> Bool {
-    if standIn == nil { standIn = StandIn(for: self) }
-    guard let standIn else { return false }
-    let next = errands.takeNext()
-    owner.store(0, ordering: .relaxed)
-    standIn.cover(next)
-    owner.store(currentThreadID(), ordering: .relaxed)
-    return true
   }
 
   private func runHooks() {
@@ -319,7 +277,6 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     for _ in 0..<2 {
       _ = drain(&budget)
       runHooks()
-      errands.handOver()
     }
   }
 

@@ -12,7 +12,10 @@ import Synchronization
 ///     }
 ///
 /// Two buffers are swapped and reused, so a steady flow of messages allocates nothing here.
-public final class Inbox<Message: Sendable>: InboxDrain, Errand, Sendable {
+///
+/// No message is ever dropped, because a lost one could be a committed entry. Senders that act for clients apply
+/// backpressure long before the limit (``isBacklogged``). If the limit is reached all the same, the process stops.
+public final class Inbox<Message: Sendable>: InboxDrain, Sendable {
   /// Receives a batch on the executor. What it leaves in the batch is discarded.
   public typealias Handler = @Sendable (inout ContiguousArray<Message>) -> Void
 
@@ -43,7 +46,7 @@ public final class Inbox<Message: Sendable>: InboxDrain, Errand, Sendable {
   private let body: @Sendable (Inbox<Message>) -> Void
   private let state = Mutex(State())
 
-  public init(name: String, limit: Int) {
+  public init(name: String, limit: Int = 1 << 20) {
     precondition(limit > 0, "inbox \(name) needs room for a message")
     self.name = name
     self.limit = limit
@@ -52,6 +55,9 @@ public final class Inbox<Message: Sendable>: InboxDrain, Errand, Sendable {
 
   /// Messages that wait for the next drain. Any thread.
   public var count: Int { state.withLock { $0.pending.count } }
+
+  /// Whether new work should be refused, so that the rest of the inbox remains for work that is under way. Any thread.
+  public var isBacklogged: Bool { count > limit / 8 }
 
   /// Sets the receiver, once. Messages sent before are delivered in the first batch.
   ///
@@ -66,67 +72,31 @@ public final class Inbox<Message: Sendable>: InboxDrain, Errand, Sendable {
   }
 
   /// Appends one message. Any thread.
-  ///
-  /// - Returns: false if the inbox is full; then nothing was enqueued.
-  @discardableResult
-  public func send(_ message: consuming Message) -> Bool {
+  public func send(_ message: consuming Message) {
     let message = message
-    let (accepted, due) = state.withLock { state -> (Bool, (any ActorExecutor)?) in
-      guard state.pending.count < limit else { return (false, nil) }
+    let due = state.withLock { state in
+      if state.pending.count >= limit { overflow() }
       state.pending.append(message)
-      return (true, state.claimDrain())
+      return state.claimDrain()
     }
     due?.schedule(self)
-    return accepted
   }
 
-  /// Like ``send(_:)``, but if the receiver's thread sleeps at the end of the sender's turn, the sender's thread handles
-  /// the message. That saves two hand-overs between threads, each worth more than the handling of a brief message.
-  /// What others send meanwhile takes it along to the receiver's thread.
-  ///
-  /// - Parameters:
-  ///   - loop: on which this is called.
-  ///   - kind: nil if the message is too much for an errand; then this is `send`.
-  public func send(
-    _ message: consuming Message, asErrandOf loop: any TurnExecutor, _ kind: ErrandKind?
-  ) {
-    let message = message
-    guard let kind else {
-      send(message)
-      return
-    }
-    let isUnattended = state.withLock { state in
-      guard state.pending.count < limit else { return false }
-      state.pending.append(message)
-      return !state.drainDue
-    }
-    if isUnattended { loop.add(self, kind) }
-  }
-
-  public func run() {
-    guard let due = claimDrainOfWaiting() else { return }
-    if !due.runInline(self) { due.schedule(self) }
-  }
-
-  public func handOver() { claimDrainOfWaiting()?.schedule(self) }
-
-  private func claimDrainOfWaiting() -> (any ActorExecutor)? {
-    state.withLock { $0.pending.isEmpty ? nil : $0.claimDrain() }
-  }
-
-  /// Appends all messages, next to each other, or none. Any thread.
-  ///
-  /// - Returns: false if they do not all fit; then nothing was enqueued.
-  @discardableResult
-  public func send(contentsOf messages: some Collection<Message>) -> Bool {
-    let (accepted, due) = state.withLock { state -> (Bool, (any ActorExecutor)?) in
-      guard messages.count <= limit - state.pending.count else { return (false, nil) }
-      if messages.isEmpty { return (true, nil) }
+  /// Appends all messages, next to each other. Any thread.
+  public func send(contentsOf messages: some Collection<Message>) {
+    guard !messages.isEmpty else { return }
+    let due = state.withLock { state in
+      if messages.count > limit - state.pending.count { overflow() }
       state.pending.append(contentsOf: messages)
-      return (true, state.claimDrain())
+      return state.claimDrain()
     }
     due?.schedule(self)
-    return accepted
+  }
+
+  private func overflow() -> Never {
+    fatalError(
+      "the actor \"\(name)\" has \(limit) unhandled messages, so the process stops rather than lose "
+        + "one. Check whether the disk hangs, then start it again")
   }
 
   /// Hands everything that waits to the handler. Called by the executor.

@@ -14,23 +14,8 @@ public final class ThreadExecutor: ActorExecutor, @unchecked Sendable {
     var asleep = false
     var stopping = false
     var finished = false
-    /// Another thread runs work in the place of the sleeping one.
-    var hasGuest = false
-
-    mutating func admitGuest() -> Bool {
-      guard asleep, items.isEmpty, !stopping, !hasGuest else { return false }
-      hasGuest = true
-      return true
-    }
-
-    /// Returns whether the thread must be woken for what came meanwhile.
-    mutating func dismissGuest() -> Bool {
-      hasGuest = false
-      return items.isEmpty && !stopping ? false : claimWake()
-    }
 
     mutating func claimWake() -> Bool {
-      if hasGuest { return false }
       let wasAsleep = asleep
       asleep = false
       return wasAsleep
@@ -86,17 +71,6 @@ public final class ThreadExecutor: ActorExecutor, @unchecked Sendable {
   public var isCurrent: Bool { owner.load(ordering: .relaxed) == currentThreadID() }
 
   public func schedule(_ drain: any InboxDrain) { append(.drain(drain)) }
-
-  /// Runs the drain on the calling thread if the executor's own sleeps. That is one thread at a time
-  /// still, and the lock orders what they see.
-  public func runInline(_ drain: any InboxDrain) -> Bool {
-    guard shared.withLock({ $0.admitGuest() }) else { return false }
-    let thread = owner.exchange(currentThreadID(), ordering: .relaxed)
-    drain.drain()
-    owner.store(thread, ordering: .relaxed)
-    if shared.withLock({ $0.dismissGuest() }) { sem_post(wake) }
-    return true
-  }
 
   public func execute(_ body: @escaping @Sendable () -> Void) { append(.closure(body)) }
 

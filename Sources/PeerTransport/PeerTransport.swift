@@ -9,8 +9,8 @@ public import ApusObservability
 /// It lives on the loop of its sockets. What is encoded in one turn of the loop leaves at the end
 /// of that turn; nothing on that path waits for a timer.
 public actor PeerTransport {
-  /// Commands that may wait; beyond that messages are dropped as a network would drop them.
-  static let inboxLimit = 1 << 16
+  /// Small requests that may wait for one member.
+  static let queuedRequestsMax = 1 << 16
 
   private nonisolated let executor: EventLoop
   public nonisolated var unownedExecutor: UnownedSerialExecutor {
@@ -24,7 +24,7 @@ public actor PeerTransport {
     configuration: PeerConfiguration, host: any PeerHost, metrics: PeerMetrics, log: EtcdLogger,
     loop: EventLoop
   ) {
-    let inbox = Inbox<PeerInput>(name: "peers", limit: Self.inboxLimit)
+    let inbox = Inbox<PeerInput>(name: "peers")
     self.inbox = inbox
     executor = loop
     hub = PeerHub(
@@ -51,10 +51,7 @@ public actor PeerTransport {
   }
 
   /// Asks for something. Any thread; from the loop thread it is done before the turn ends.
-  ///
-  /// - Returns: false if too much waits already; then the command is lost.
-  @discardableResult
-  public nonisolated func submit(_ command: PeerCommand) -> Bool {
+  public nonisolated func submit(_ command: PeerCommand) {
     inbox.send(.command(command))
   }
 
@@ -71,7 +68,8 @@ public actor PeerTransport {
     let question = PeerQuestion(
       path: path, headers: [HTTPField("Content-Type", contentType)] + headers, body: body,
       isFrequent: isFrequent, completion: completion)
-    if !submit(.post(to: member, question)) { completion(.failure(.overloaded)) }
+    guard !inbox.isBacklogged else { return completion(.failure(.overloaded)) }
+    submit(.post(to: member, question))
   }
 
   /// Asks any base URL, for example `http://10.0.0.7:2380`, for a page. A body is sent if there is one.
@@ -82,16 +80,16 @@ public actor PeerTransport {
     completion: @escaping PeerQuestion.Completion
   ) {
     let question = PeerQuestion(path: path, headers: headers, body: body, completion: completion)
-    if !submit(.get(url: url, question)) { completion(.failure(.overloaded)) }
+    guard !inbox.isBacklogged else { return completion(.failure(.overloaded)) }
+    submit(.get(url: url, question))
   }
 
   /// Answers a ``PeerRequest``, once. Any thread. Answers to vanished clients are dropped.
   ///
   /// - Parameter headers: without framing fields; `Content-Length` is added.
-  @discardableResult
   public nonisolated func respond(
     id: UInt64, status: Int, headers: [HTTPField], body: Bytes
-  ) -> Bool {
+  ) {
     inbox.send(.respond(id: id, status: status, headers: headers, body: body))
   }
 

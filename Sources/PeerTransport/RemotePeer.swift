@@ -43,7 +43,7 @@ final class RemotePeer {
     requests = PeerClientPool(hub: hub, addresses: addresses, connectionsMax: 16, queueMax: 256)
     frequentRequests = PeerClientPool(
       hub: hub, addresses: addresses, connectionsMax: hub.configuration.frequentConnectionsMax,
-      queueMax: PeerTransport.inboxLimit)
+      queueMax: PeerTransport.queuedRequestsMax)
     probeDue = hub.now + Self.probeInterval
     readers = PeerStreamKind.allCases.map { PeerStreamReader(kind: $0, peer: self) }
     pipeline.onOutcome = { [weak self] in self?.didPost($0) }

@@ -1,6 +1,5 @@
 public import ApusActors
 import ApusBase
-import Synchronization
 
 /// The actor that owns the write-ahead log: everything that queued up while it was syncing becomes
 /// durable with one write and one sync.
@@ -8,7 +7,6 @@ import Synchronization
 /// Lives on the LOG thread and blocks it. An error ends the member: what the disk holds is unknown. Only
 /// for want of room what was appended waits, up to a bound.
 public actor LogWriter {
-  public static let inboxLimit = 1 << 20
   /// Zeros written ahead between two batches: the next one waits for them.
   private static let sliceBytes = 256 << 10
   /// Between two marks of how far the log is synced, while it is written all the time.
@@ -33,10 +31,9 @@ public actor LogWriter {
     executor.asUnownedSerialExecutor()
   }
 
-  public nonisolated let inbox = Inbox<LogBatch>(name: "log", limit: inboxLimit)
+  public nonisolated let inbox = Inbox<LogBatch>(name: "log")
   private let log: WriteAheadLog
   private let host: any LogHost
-  private nonisolated let syncPolicy = Mutex(LogSyncPolicy())
   private let segmentsKept: Int
   /// False with `--unsafe-no-fsync`: a power cut may then lose what was acknowledged.
   private let syncs: Bool
@@ -65,15 +62,6 @@ public actor LogWriter {
     inbox.connect(to: executor) { [weak self] batch in
       self?.assumeIsolated { $0.write(&batch) }
     }
-  }
-
-  /// Writes a batch: on the LOG thread at once, or as an errand of the loop on which this is called, when
-  /// everything that the turn has for others has been sent.
-  public nonisolated func submit(_ batch: LogBatch, from loop: any TurnExecutor) {
-    let isForLoop = syncPolicy.withLock {
-      $0.isForLoop(batch, now: .now, processorTime: { loop.processorTime })
-    }
-    inbox.send(batch, asErrandOf: loop, isForLoop ? .waiting : nil)
   }
 
   private func write(_ batches: inout ContiguousArray<LogBatch>) {
@@ -170,7 +158,6 @@ public actor LogWriter {
     let synced = Instant.now
     // The disk's time for the data counts as the sync's, wherever it was waited for.
     let took = synced - (isOnDisk ? start : written)
-    syncPolicy.withLock { $0.synced(took: took, now: synced) }
     host.measured(.synced(took: took))
     if let markEncoding {
       host.measured(.marked(encoding: markEncoding, saving: synced - start))

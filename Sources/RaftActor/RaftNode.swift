@@ -90,14 +90,13 @@ public actor RaftNode {
   }
 
   /// Batches that may wait; a loop that is this far behind has lost.
-  public static let inboxLimit = 1 << 20
 
   private nonisolated let executor: any ActorExecutor
   public nonisolated var unownedExecutor: UnownedSerialExecutor {
     executor.asUnownedSerialExecutor()
   }
 
-  public nonisolated let inbox = Inbox<RaftInput>(name: "raft", limit: inboxLimit)
+  public nonisolated let inbox = Inbox<RaftInput>(name: "raft")
 
   private nonisolated let latestStatus: Mutex<RaftCore.Status>
   /// As of the last batch. Any thread.

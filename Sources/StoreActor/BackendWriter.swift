@@ -44,7 +44,6 @@ public protocol BackendHost: Sendable {
 ///
 /// Lives on the BACKEND thread and blocks it; nobody waits for it but callers of these operations.
 public actor BackendWriter: InboxActor {
-  public static let inboxLimit = 1 << 16
   private static let restMax: Duration = .milliseconds(50)
   /// Commits beyond this that the copy has yet to repeat are reason to hurry.
   private static let journalBytesAtRest = 128 << 20
@@ -72,7 +71,7 @@ public actor BackendWriter: InboxActor {
 
   /// For whoever has to know the inbox before there is a writer.
   public static func makeInbox() -> Inbox<BackendInput> {
-    Inbox(name: "backend", limit: inboxLimit)
+    Inbox(name: "backend")
   }
 
   public func handle(_ input: BackendInput) {

@@ -155,7 +155,7 @@ public actor Compactor: InboxActor {
 
   /// For whoever has to know the inbox before there is a compactor.
   public static func makeInbox() -> Inbox<CompactorInput> {
-    Inbox(name: "compactor", limit: 1 << 16)
+    Inbox(name: "compactor")
   }
 
   public func handle(_ input: CompactorInput) {

@@ -44,7 +44,6 @@ public actor KVStore {
     }
   }
 
-  public static let inboxLimit = 1 << 20
   /// A buffer of this size is committed without waiting for the next tick.
   static let commitBytes = 8 << 20
   /// One of this size is committed with the next tick: the log's syncs wait for as long as a commit keeps the disk busy.
@@ -187,7 +186,7 @@ public actor KVStore {
   }
 
   /// For whoever has to know the inbox before there is a store.
-  public static func makeInbox() -> Inbox<StoreInput> { Inbox(name: "store", limit: inboxLimit) }
+  public static func makeInbox() -> Inbox<StoreInput> { Inbox(name: "store") }
 
   public nonisolated func start() {
     inbox.connect(to: executor) { [weak self] batch in
@@ -274,6 +273,7 @@ public actor KVStore {
     // Whoever gets a reply and asks for the status finds there what the reply says.
     var status = Self.status(&machine, backend, &hub, compactionHashes.taken, quota)
     status.valueDamage = damage.values
+    status.isBackendBacklogged = backendInbox.isBacklogged
     sharedStatus.withLock { $0 = status }
     if !replies.isEmpty {
       host.reply(replies)

@@ -29,7 +29,7 @@ public actor SnapshotStreamer: InboxActor {
   private static let layoutBytes = 64 << 20
 
   public nonisolated let executor: any ActorExecutor
-  public nonisolated let inbox = Inbox<StreamerInput>(name: "snapshots", limit: 1 << 16)
+  public nonisolated let inbox = Inbox<StreamerInput>(name: "snapshots")
   private let version: String
   private let host: any StreamerHost
   private var open: [UInt64: SnapshotChunks] = [:]

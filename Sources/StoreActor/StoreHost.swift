@@ -4,8 +4,7 @@ public import RaftActor
 
 /// The member around a ``KVStore``, which hears what comes of its inputs.
 ///
-/// Called on the STORE thread, or on one that runs an errand for it (`Errand`), at most a few times per
-/// batch if not said otherwise.
+/// Called on the STORE thread, at most a few times per batch if not said otherwise.
 public protocol StoreHost: AnyObject, Sendable {
   /// Answers, by the ids of their requests.
   func reply(_ replies: StoreReplies)

@@ -150,6 +150,8 @@ public struct StoreStatus: Sendable {
   public var compactionHashes: [KeyValueHash]
   /// Nil unless damaged values were found, and are still in the store.
   public var valueDamage: ValueDamage?
+  /// Whether so many requests wait for the backend writer that new calls must be refused.
+  public var isBackendBacklogged = false
 }
 
 /// Facts for the metrics.

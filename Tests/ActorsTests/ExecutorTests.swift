@@ -27,15 +27,6 @@ private actor Counter {
   func isOnExecutor() -> Bool { executor.isIsolatingCurrentContext() == true }
 }
 
-/// Any thread as a loop whose turns end with each errand.
-private final class ErrandsAtOnce: TurnExecutor {
-  func add(_ errand: any Errand, _ kind: ErrandKind) { errand.run() }
-  func onTurnEnd(_ hook: @escaping () -> Void) {}
-  func schedule(_ drain: any InboxDrain) {}
-  func execute(_ body: @escaping @Sendable () -> Void) {}
-  func enqueue(_ job: consuming ExecutorJob) {}
-}
-
 /// An actor whose stream callbacks call it without a hop.
 private actor EchoServer {
   nonisolated let loop: EventLoop
@@ -91,48 +82,11 @@ extension ActorsSuite {
       inbox.connect(to: executor) { [weak counter] batch in
         counter?.assumeIsolated { $0.receive(&batch) }
       }
-      for value in 0..<5000 { #expect(inbox.send(value)) }
+      for value in 0..<5000 { inbox.send(value) }
       await counter.wait(for: 5000)
       #expect(await counter.values == Array(0..<5000))
       #expect(await counter.isOnExecutor())
       #expect(executor.isIsolatingCurrentContext() == false)
-    }
-
-    /// Guests and the thread itself, several at a time: never two in the actor, nothing lost.
-    @Test func callersRunBriefWorkInThePlaceOfASleepingThread() async throws {
-      let thread = try ThreadExecutor(name: "thread")
-      let counter = Counter(on: thread)
-      let inbox = Inbox<Int>(name: "test", limit: 100_000)
-      let inside = Atomic<Int>(0)
-      let onCaller = Atomic<Int>(0)
-      let caller = Atomic<UInt>(0)
-      inbox.connect(to: thread) { [weak counter] batch in
-        #expect(inside.add(1, ordering: .relaxed).newValue == 1)
-        if UInt(pthread_self()) == caller.load(ordering: .relaxed) {
-          onCaller.add(1, ordering: .relaxed)
-        }
-        counter?.assumeIsolated { $0.receive(&batch) }
-        inside.subtract(1, ordering: .relaxed)
-      }
-      let atOnce = ErrandsAtOnce()
-      let others = try (0..<2).map { try ThreadExecutor(name: "sender\($0)") }
-      for (number, other) in others.enumerated() {
-        other.execute {
-          if number == 0 { caller.store(UInt(pthread_self()), ordering: .relaxed) }
-          for value in 0..<2000 {
-            inbox.send(value, asErrandOf: atOnce, value % 3 == 0 ? nil : .brief)
-            if value % 50 == 0 { usleep(200) }
-          }
-        }
-      }
-      await counter.wait(for: 4000)
-      for other in others { other.stop() }
-      #expect(await counter.values.count == 4000)
-      #expect(onCaller.load(ordering: .relaxed) > 0)
-      thread.stop()
-      // A thread that has stopped takes no guests.
-      inbox.send(1, asErrandOf: atOnce, .brief)
-      #expect(inside.load(ordering: .relaxed) == 0)
     }
 
     @Test func streamCallbacksEnterActorOnLoop() async throws {

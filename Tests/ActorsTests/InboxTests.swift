@@ -21,7 +21,7 @@ extension ActorsSuite {
       }
       for (index, sender) in senders.enumerated() {
         sender.execute {
-          for number in 0..<20_000 { #expect(inbox.send((index, number))) }
+          for number in 0..<20_000 { inbox.send((index, number)) }
         }
       }
       for sender in senders { sender.stop() }
@@ -31,14 +31,24 @@ extension ActorsSuite {
       #expect(batches.load(ordering: .relaxed) < 40_000)
     }
 
-    @Test func refusesWhatDoesNotFit() {
-      let inbox = Inbox<Int>(name: "test", limit: 3)
-      #expect(inbox.send(1))
-      #expect(!inbox.send(contentsOf: [2, 3, 4]))
-      #expect(inbox.send(contentsOf: [2, 3]))
-      #expect(!inbox.send(4))
-      #expect(inbox.send(contentsOf: []))
-      #expect(inbox.count == 3)
+    @Test func reportsABacklogLongBeforeItIsFull() {
+      let inbox = Inbox<Int>(name: "test", limit: 16)
+      inbox.send(contentsOf: [1, 2])
+      #expect(!inbox.isBacklogged)
+      inbox.send(3)
+      #expect(inbox.isBacklogged)
+      inbox.send(contentsOf: 4...16)
+      #expect(inbox.count == 16)
+    }
+
+    @Test func stopsTheProcessRatherThanDropAMessage() async {
+      let result = await #expect(processExitsWith: .failure, observing: [\.standardErrorContent]) {
+        let inbox = Inbox<Int>(name: "full", limit: 1)
+        inbox.send(1)
+        inbox.send(2)
+      }
+      let message = String(decoding: result?.standardErrorContent ?? [], as: UTF8.self)
+      #expect(message.contains("the actor \"full\" has 1 unhandled messages"))
     }
 
     @Test func deliversEarlyMessagesOnConnectInOneBatch() throws {

@@ -11,7 +11,6 @@ import StoreActor
 /// Lives on a loop. What arrives in one turn leaves in one batch to Raft and one to the store; what is answered in
 /// one turn leaves with one write per connection.
 public actor ClientServer {
-  static let inboxLimit = 1 << 20
 
   nonisolated let executor: any TurnExecutor
   public nonisolated var unownedExecutor: UnownedSerialExecutor {

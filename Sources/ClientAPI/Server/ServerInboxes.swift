@@ -15,7 +15,7 @@ public struct ServerInboxes: Sendable {
   public init(_ threads: ClientThreads) {
     self.threads = threads
     inboxes = (0...threads.extraCount).map {
-      Inbox(name: "client server \($0)", limit: ClientServer.inboxLimit)
+      Inbox(name: "client server \($0)")
     }
   }
 

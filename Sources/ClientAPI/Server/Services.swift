@@ -105,6 +105,7 @@ final class Services {
     }
     if !client.hasValidVersion { return GRPCStatus(.invalidClientAPIVersion) }
     if client.requiresLeader, turn.leader == 0 { return GRPCStatus(.noLeader) }
+    if turn.isBacklogged { return GRPCStatus(.tooManyRequests) }
     return nil
   }
 

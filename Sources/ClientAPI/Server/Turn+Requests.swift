@@ -212,13 +212,7 @@ extension Turn {
     let id = state.requestID
     stall.confirmed(id: id)
     let ready = readRounds.confirmed(id: id)
-    if !ready.isEmpty { serve(ready, atLeast: state.index) }
-  }
-
-  /// A few reads of one key each are served on this thread if the store is idle.
-  func serve(_ reads: [StoreRead], atLeast index: LogIndex) {
-    let isBrief = reads.count <= Self.readsServedHereMax && reads.allSatisfy(\.isBrief)
-    store.send(.read(reads, atLeast: index), asErrandOf: loop, isBrief ? .brief : nil)
+    if !ready.isEmpty { store.send(.read(ready, atLeast: state.index)) }
   }
 
   /// Nobody waits for the answer any more.

@@ -12,9 +12,6 @@ import SwiftProtobuf
 ///
 /// There is one object for all turns, which also knows who waits for which answer. It belongs to the server's thread.
 final class Turn {
-  /// Brief reads of one turn that are served on this thread if the store's sleeps.
-  static let readsServedHereMax = 4
-
   let settings: ServerSettings
   let session: GRPCServerConfiguration
   let loop: any TurnExecutor
@@ -34,6 +31,8 @@ final class Turn {
   @exclusivity(unchecked) private(set) var raftStatus: RaftCore.Status
   @exclusivity(unchecked) private(set) var storeStatus: StoreStatus
   @exclusivity(unchecked) private var wasLearner: Bool
+  /// Whether an actor is so far behind, for example on a disk that hangs, that new calls are refused.
+  private(set) var isBacklogged = false
   /// 0 if there is none.
   private(set) var leader: MemberID = 0
   /// When this member became leader, if it is.
@@ -110,6 +109,7 @@ final class Turn {
     raftStatus = host.raftStatus
     storeStatus = host.storeStatus
     wasLearner = storeStatus.membership.isLearner(settings.member)
+    isBacklogged = store.isBacklogged || streamer.isBacklogged || storeStatus.isBackendBacklogged
   }
 
   /// The leader, the term or this member's role has changed. Requests that were sent to the
@@ -164,7 +164,7 @@ final class Turn {
       raft.send(.readIndex(id: id))
     }
     if !reads.local.isEmpty {
-      serve(reads.local, atLeast: 0)
+      store.send(.read(reads.local, atLeast: 0))
       reads.local = []
       hasReadLocally = true
     }

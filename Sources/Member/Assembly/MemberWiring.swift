@@ -32,12 +32,12 @@ struct MemberWiring {
   // Inboxes exist before the actors behind them, which refer to each other.
   let servers: ServerInboxes
   let storeInbox = KVStore.makeInbox()
-  let quotaInbox = Inbox<QuotaInput>(name: "quota", limit: 1 << 16)
-  let controllerInbox = Inbox<ControllerInput>(name: "controller", limit: 1 << 16)
-  let servicesInbox = Inbox<PeerServiceInput>(name: "peer services", limit: 1 << 16)
-  let supervisorInbox = Inbox<SupervisorInput>(name: "supervisor", limit: 1 << 10)
-  let corruptionInbox = Inbox<CorruptionInput>(name: "corruption", limit: 1 << 12)
-  let logShortageInbox = Inbox<LogShortage>(name: "log space", limit: 1 << 10)
+  let quotaInbox = Inbox<QuotaInput>(name: "quota")
+  let controllerInbox = Inbox<ControllerInput>(name: "controller")
+  let servicesInbox = Inbox<PeerServiceInput>(name: "peer services")
+  let supervisorInbox = Inbox<SupervisorInput>(name: "supervisor")
+  let corruptionInbox = Inbox<CorruptionInput>(name: "corruption")
+  let logShortageInbox = Inbox<LogShortage>(name: "log space")
 
   /// Starts everything; what the loop runs from here on is events.
   func start() throws -> RunningMember {

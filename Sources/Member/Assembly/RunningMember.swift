@@ -83,12 +83,10 @@ final class RunningMember: SupervisedMember {
   private func tickStore(_ count: Int) {
     let status = store.status
     damage.tick(status.valueDamage)
-    let kind: ErrandKind? = KVStore.ticksAreBrief(status) ? .brief : nil
-    store.inbox.send(.tick, asErrandOf: loop, kind)
+    store.inbox.send(.tick)
     compactor.inbox.send(
-      .tick(revision: status.revision, isLeader: raft.status.role == .leader, status.space),
-      asErrandOf: loop, kind)
-    if count % 10 == 0 { quota.send(.space(status.space), asErrandOf: loop, kind) }
+      .tick(revision: status.revision, isLeader: raft.status.role == .leader, status.space))
+    if count % 10 == 0 { quota.send(.space(status.space)) }
   }
 
   func heartbeatsLate(by excess: Duration) {

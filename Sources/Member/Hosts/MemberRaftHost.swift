@@ -12,7 +12,6 @@ final class MemberRaftHost: RaftHost {
   /// After which followers hear of a commit that no entries have told them of.
   private static let announcementDelay: Duration = .milliseconds(2)
 
-  private let loop: EventLoop
   private let logWriter: LogWriter
   private let store: KVStore
   private let peers: PeerTransport
@@ -33,7 +32,6 @@ final class MemberRaftHost: RaftHost {
     self.logWriter = logWriter
     self.store = store
     self.peers = peers
-    loop = wiring.loop
     servers = wiring.servers
     controller = wiring.controllerInbox
     supervisor = wiring.supervisorInbox
@@ -49,12 +47,12 @@ final class MemberRaftHost: RaftHost {
     if batch.snapshot != nil, let index = batch.releaseThrough {
       log.info("saved snapshot", ("snapshot-index", index))
     }
-    logWriter.submit(batch, from: loop)
+    logWriter.inbox.send(batch)
   }
 
   func send(_ messages: [Message]) { peers.submit(.send(messages)) }
 
-  func apply(_ entries: [Entry]) { store.submit(entries, from: loop) }
+  func apply(_ entries: [Entry]) { store.inbox.send(.apply(entries)) }
 
   func confirmReads(_ reads: [RaftCore.ReadState]) { servers.send(.reads(reads)) }
 

@@ -35,13 +35,6 @@ public struct InternalRequestEnvelope: Equatable, Sendable {
   public var kind: Kind? { Kind(rawValue: field) }
 
   private static let headerField = 100
-  private static let putTag = UInt8(Kind.put.rawValue << 3 | 2)
-
-  /// Whether an entry is a short put or empty: what is applied in microseconds whatever it says.
-  public static func isBrief(_ entry: Entry) -> Bool {
-    entry.kind == .normal && entry.data.count <= 32 << 10
-      && (entry.data.first.map { $0 == putTag } ?? true)
-  }
 
   /// Whether an entry is known by its first byte to be a put, a delete or a transaction.
   static func changesOnlyKeys(_ entry: Entry) -> Bool {

@@ -5,7 +5,10 @@ import Glibc
 ///
 /// The keys of a range lie all over a store that has lived, and each search of LMDB's tree misses the processor's
 /// caches several times. A direct-mapped table of 16 MiB, whose pages take memory only once they are used.
-/// ``ReadView`` says for how long a place holds.
+///
+/// LMDB promises a pointer only until its transaction ends. ``ReadView`` says why a place holds for longer, and
+/// `RecordCacheTests` tests that against the installed LMDB. Each use of a place also verifies the record's checksum,
+/// which covers the revision, so a place that no longer holds costs a search and never yields another record.
 struct RecordCache: ~Copyable {
   /// What the tree holds, checksums included, and the value if that lies apart.
   typealias Found = (stored: UnsafeRawBufferPointer, value: UnsafeRawPointer?)
