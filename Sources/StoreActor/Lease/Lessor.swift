@@ -29,7 +29,7 @@ public struct Lessor: Sendable {
   }
 
   /// Shortest TTL granted, in seconds.
-  public let ttlMin: Int64
+  public internal(set) var ttlMin: Int64
   /// An expired lease is reported again after this time.
   private let retryPeriod: Duration
   private let checkpointInterval: Duration?
