@@ -1,0 +1,120 @@
+import ApusBase
+
+/// The files of one history, and the way to a point past those that have proved unusable.
+public struct HistoryFiles {
+  public let id: HistoryID
+  /// The newest archived entry, even if its file is unusable.
+  public let end: LogPosition
+  /// What the usable files can restore.
+  public private(set) var ranges: [RestorableRange]
+  /// The files that are not known to be unusable.
+  private(set) var listing: HistoryListing
+  /// The unusable files. Each reason names its file.
+  private(set) var discarded: [(name: ArchiveName, reason: String)] = []
+
+  /// Returns nil if there is no file.
+  init?(_ listing: HistoryListing) {
+    guard let history = listing.catalog else { return nil }
+    (id, end, ranges) = (history.id, history.end, history.ranges)
+    self.listing = listing
+  }
+
+  public var snapshotCount: Int { listing.snapshots.count }
+  public var segmentCount: Int { listing.segments.count }
+  public var byteCount: Int64 { listing.byteCount }
+
+  /// Whether `point` lies within the history, be it in a gap or not.
+  public func spans(_ point: RestorePoint) -> Bool {
+    guard let first = ranges.first?.first, !point.precedes(first) else { return false }
+    if case .revision(let revision) = point { return revision <= end.revision }
+    return true
+  }
+
+  mutating func discard(_ name: ArchiveName, reason: String) {
+    listing.remove(name)
+    discarded.append((name, reason))
+    ranges = listing.catalog?.ranges ?? []
+  }
+
+  /// The segment that continues the log after an entry.
+  func segment(after index: LogIndex) -> SegmentName? {
+    guard let segments = range(containing: index)?.segments else { return nil }
+    return segments[segments.indices.partitionPoint { segments[$0].last.index <= index }...].first
+  }
+
+  func range(containing index: LogIndex) -> RestorableRange? {
+    ranges.first { ($0.first.index...$0.last.index).contains(index) }
+  }
+
+  /// The newest snapshot from which the usable files lead to `point`.
+  ///
+  /// - Throws: why there is none, and which points can be restored instead.
+  func snapshot(for point: RestorePoint) throws(ReplayError) -> SnapshotName {
+    func refusal(_ reason: String) -> ReplayError {
+      ReplayError("cannot restore \(point): \(reason)")
+    }
+    if case .revision(let revision) = point, revision > end.revision {
+      throw refusal("the backup ends at \(end.text)")
+    }
+    guard let range = ranges.last(where: { !point.precedes($0.first) }),
+      let snapshot = range.snapshots.last(where: { !point.precedes($0.position) })
+    else { throw refusal(lackOfSnapshot(for: point)) }
+    // A cluster archives nothing while it is idle, so its last state also holds for later times.
+    guard point.follows(range.last), let gap = gap(after: range) else { return snapshot }
+    let later = gap.before.map { ". The backup resumes at \($0.text)" } ?? ""
+    throw refusal(
+      "\(gap.cause). The latest point that can be reached is \(range.last.text): use --to-revision "
+        + "\(range.last.revision)\(later)")
+  }
+
+  private func lackOfSnapshot(for point: RestorePoint) -> String {
+    let reasons = discarded.compactMap { name, reason -> String? in
+      guard case .snapshot(let name) = name, !point.precedes(name.position) else { return nil }
+      return reason
+    }
+    let beginning =
+      ranges.first.map { "the earliest point that can be reached is \($0.first.text)" }
+      ?? "the history has no usable full snapshot"
+    return (reasons.prefix(1) + [beginning]).joined(separator: "; ")
+  }
+}
+
+extension HistoryFiles {
+  /// Entries that cannot be restored.
+  public struct Gap {
+    /// The last point that can be restored before the gap.
+    public let after: LogPosition
+    /// The first point that can be restored after it; nil if there is none.
+    public let before: LogPosition?
+    /// Whether the entries were archived once. Otherwise the cluster had to skip them.
+    public let isLoss: Bool
+    public let cause: String
+  }
+
+  /// Nil if `range` reaches the end of the history.
+  public func gap(after range: RestorableRange) -> Gap? {
+    let (last, needed) = (range.last, range.last.index + 1)
+    guard needed <= end.index else { return nil }
+    let before = ranges.first { $0.first.index >= needed }?.first
+    func gap(isLoss: Bool, _ cause: String) -> Gap {
+      Gap(after: last, before: before, isLoss: isLoss, cause: cause)
+    }
+    for case (.segment(let name), let reason) in discarded
+    where (name.first...name.last.index).contains(needed) {
+      return gap(isLoss: true, reason)
+    }
+    let next = listing.segments.lazy.filter { $0.first > needed }.min { $0.first < $1.first }
+    if let next, next.folder.since <= needed {
+      let previous = range.segments.last?.path ?? range.snapshots[0].path
+      return gap(
+        isLoss: true,
+        "the file with Raft entries \(needed) to \(next.first - 1) is missing, between \(previous) "
+          + "and \(next.path)")
+    }
+    for case (.snapshot(let name), let reason) in discarded
+    where (needed..<(before?.index ?? .max)).contains(name.position.index) {
+      return gap(isLoss: true, reason)
+    }
+    return gap(isLoss: false, "the entries after \(last.text) were not archived")
+  }
+}

@@ -1,0 +1,190 @@
+import ApusBase
+import Glibc
+import RaftActor
+public import StoreActor
+
+/// Replays the files of one history. It works around unusable files where other files allow that.
+///
+/// The store is kept on disk, so memory holds its key index and one segment.
+public final class HistoryReader {
+  public private(set) var files: HistoryFiles
+  let observer: any ReplayObserver
+  let failed: @Sendable (BackendError) -> Never
+  private let target: any BackupTarget
+  private let directory: String
+  private var storeCount = 0
+
+  /// - Parameters:
+  ///   - directory: an existing directory with space for two copies of the store. The caller
+  ///     removes it.
+  ///   - failed: ends the process if the store in `directory` cannot be read.
+  public init(
+    _ files: HistoryFiles, in target: any BackupTarget, directory: String,
+    observer: any ReplayObserver, failed: @escaping @Sendable (BackendError) -> Never
+  ) {
+    self.files = files
+    self.target = target
+    self.directory = directory
+    self.observer = observer
+    self.failed = failed
+  }
+
+  /// Builds the store as it was at `point`.
+  ///
+  /// - Parameter checksHash: compares the result with the newest hash that the cluster recorded.
+  /// - Throws: ``ReplayError`` if the usable files do not lead there.
+  public func restore(to point: RestorePoint, checksHash: Bool = true) throws -> RestoredStore {
+    let store = try loadSnapshot(for: point)
+    // The log may have ended early at a file that proved unusable. The search then throws as well.
+    if try !advance(store, to: point) { _ = try files.snapshot(for: point) }
+    try store.replay.finish()
+    if checksHash { try store.replay.compareHash() }
+    if case .time = point, point.follows(files.end) {
+      observer.warn(
+        "the backup ends earlier, at \(files.end.text). Either the cluster was idle from then on, "
+          + "or its later writes were not archived")
+    }
+    return store
+  }
+
+  private func loadSnapshot(for point: RestorePoint) throws -> RestoredStore {
+    // Each failure discards a snapshot, until the search for another one throws.
+    while true {
+      if let store = try load(try files.snapshot(for: point)) { return store }
+    }
+  }
+
+  /// Makes a store of a snapshot. Returns nil if the file is unusable.
+  func load(_ name: SnapshotName, checksEveryCompaction: Bool = false) throws -> RestoredStore? {
+    storeCount += 1
+    let place = Path.join(directory, "\(files.id)-\(storeCount)")
+    let options = BackendOptions(noSync: true)
+    return try withUnpacked(name) { path, progress in
+      let contents = try Backend.importSnapshot(
+        path: path, into: place, options: options, checksHash: false, progress: progress)
+      let backend = try Backend.open(directory: place, options: options)
+      let store = try OfflineStore(backend: backend, failed: failed)
+      let replay = LogReplay(
+        store: store, at: name.position, checksEveryCompaction: checksEveryCompaction)
+      let restored = RestoredStore(history: files.id, backend: backend, replay: replay)
+      try name.check(index: contents.consistentIndex, revision: store.revision)
+      return restored
+    }
+  }
+
+  /// Replays segments up to `point`. Returns false if the usable log ends first.
+  func advance(
+    _ store: RestoredStore, to point: RestorePoint,
+    didApply: (Entry, ArchiveTime) -> Void = { _, _ in },
+    didReplay: (SegmentName) -> Void = { _ in }
+  ) throws -> Bool {
+    observer.begin("replaying the log", total: entryCount(from: store.position.index, to: point))
+    while let name = files.segment(after: store.position.index) {
+      let before = store.position.index
+      let hasStopped = try unlessUnusable(.segment(name)) {
+        try store.replay.replay(try read(name), to: point, didApply: didApply)
+      }
+      guard let hasStopped else { continue }
+      didReplay(name)
+      observer.advance(Int(store.position.index - before))
+      if hasStopped { return true }
+    }
+    return false
+  }
+
+  func read(_ name: SegmentName) throws -> Segment {
+    try Segment(decoding: try target.contents(of: name.path), name: name)
+  }
+
+  /// Calls `body` with a local bbolt file whose SHA-256 is correct, and a function for the progress
+  /// of one pass over it. Returns nil if the snapshot is unusable.
+  func withUnpacked<Result>(
+    _ name: SnapshotName, _ body: (String, @escaping ReadProgress) throws -> Result
+  ) throws -> Result? {
+    let path = Path.join(directory, "unpacked.db")
+    defer { unlink(path) }
+    return try unlessUnusable(.snapshot(name)) {
+      let byteCount = try unpack(name, to: path)
+      observer.begin("loading the snapshot", total: 2 * byteCount)
+      do {
+        guard try SnapshotFile.verifyHash(path, progress: observer.advance) else {
+          throw ArchiveError.damaged(path: name.path, reason: "it has no SHA-256 at its end")
+        }
+        return try body(path, observer.advance)
+      } catch BackendError.snapshotHashMismatch {
+        throw ArchiveError.damaged(path: name.path, reason: "its SHA-256 is wrong")
+      } catch BackendError.badSnapshot(_, let problem) where !problem.isOfTheDisk {
+        throw ArchiveError.damaged(path: name.path, reason: "its content is malformed (\(problem))")
+      }
+    }
+  }
+
+  /// Runs `body`. If it fails because of the file, the file is discarded and the result is nil.
+  func unlessUnusable<Result>(_ name: ArchiveName, _ body: () throws -> Result) throws -> Result? {
+    do {
+      return try body()
+    } catch let error where error.concernsOneFile {
+      files.discard(name, reason: "\(error)")
+      observer.warn("\(error)")
+      return nil
+    }
+  }
+
+  /// Returns the size of the content.
+  private func unpack(_ name: SnapshotName, to path: String) throws -> Int {
+    observer.begin("reading the snapshot", total: Int(files.listing.snapshots[name] ?? 0))
+    let (reader, decoder) = (try target.open(name.path), ArchiveDecoder(path: name.path))
+    let disk = PosixFileSystem()
+    var offset = 0
+    do {
+      let file = try disk.open(path, create: true)
+      defer { disk.close(file) }
+      while let piece = try reader.read() {
+        try decoder.decode(piece) { content in
+          var rest = content[...]
+          while !rest.isEmpty {
+            let count = try disk.write(file, UnsafeRawBufferPointer(rebasing: rest), at: offset)
+            (rest, offset) = (rest.dropFirst(count), offset + count)
+          }
+        }
+        observer.advance(piece.count)
+      }
+    } catch let error as SystemError {
+      throw ReplayError("write \(path): \(error)")
+    }
+    try decoder.finish()
+    return offset
+  }
+
+  /// An upper bound, for the progress bar.
+  private func entryCount(from index: LogIndex, to point: RestorePoint) -> Int {
+    guard let range = files.range(containing: index) else { return 0 }
+    let last = range.segments.first { point.precedes($0.last) }?.last ?? range.last
+    return Int(max(last.index, index) - index)
+  }
+}
+
+extension SnapshotName {
+  /// Checks that the content is the state that the name announces.
+  func check(index: LogIndex, revision: Int64) throws(ArchiveError) {
+    guard index == position.index, revision == position.revision else {
+      throw .damaged(
+        path: path,
+        reason:
+          "it holds revision \(revision) at Raft entry \(index), which is not what its name says")
+    }
+  }
+}
+
+extension Error {
+  /// Whether the error says that one file of the archive is unusable. It then names the file.
+  var concernsOneFile: Bool {
+    // A flipped bit in the header of an encrypted file looks like another key.
+    let kinds: [TargetError.Kind?] = [.missing, .damaged, .wrongKey]
+    return self is ArchiveError || kinds.contains((self as? TargetError)?.kind)
+  }
+}
+
+extension BoltProblem {
+  fileprivate var isOfTheDisk: Bool { if case .io = self { true } else { false } }
+}

@@ -1,0 +1,188 @@
+import ApusBase
+import Glibc
+
+/// Times as people type and read them.
+public enum TimeText {
+  public struct Invalid: Error, Equatable, CustomStringConvertible {
+    public let text: String
+    public let reason: String
+
+    public var description: String { "the time \(GoText.quote(text)) \(reason)" }
+  }
+
+  /// For the help of a flag.
+  public static let forms =
+    "2026-03-01T14:30:00Z, a local '2026-03-01 14:30' or 14:30, or 10m (ago)"
+
+  /// RFC 3339 in UTC, with milliseconds.
+  public static func precise(_ time: ArchiveTime) -> String {
+    CalendarTime(time / 1000).text + "." + NumberText.padded(time % 1000, 3) + "Z"
+  }
+
+  /// RFC 3339 in UTC, rounded down to the second.
+  public static func seconds(_ time: ArchiveTime) -> String { CalendarTime(time / 1000).text + "Z" }
+
+  /// Reads a moment in the past. A text that could mean two moments is refused.
+  public static func parse(_ text: String) throws(Invalid) -> ArchiveTime {
+    try parse(text, now: WallClock.now.wholeMilliseconds, zoneOffset: WallClock.zoneOffset)
+  }
+
+  /// - Parameter zoneOffset: by how many seconds local time is ahead of UTC at a Unix time.
+  static func parse(
+    _ text: String, now: ArchiveTime, zoneOffset: @escaping (Int64) -> Int
+  ) throws(Invalid) -> ArchiveTime {
+    var parser = TimeParser(text, now: now, zoneOffset: zoneOffset)
+    let time = try parser.moment()
+    guard time >= 0 else { throw Invalid(text: text, reason: "is before 1970") }
+    guard time <= now else {
+      throw Invalid(
+        text: text,
+        reason: "is in the future: it means \(precise(time)), and now is \(precise(now))")
+    }
+    return time
+  }
+}
+
+private struct TimeParser {
+  private static let day: Int64 = 86_400
+  private static let units: [(names: [Substring], seconds: Int64)] = [
+    (["s", "sec", "secs", "second", "seconds"], 1),
+    (["m", "min", "mins", "minute", "minutes"], 60),
+    (["h", "hr", "hrs", "hour", "hours"], 3600), (["d", "day", "days"], day),
+    (["w", "week", "weeks"], 7 * day),
+  ]
+
+  private let text: String
+  private let now: ArchiveTime
+  private let zoneOffset: (Int64) -> Int
+  private var rest: Substring
+
+  init(_ text: String, now: ArchiveTime, zoneOffset: @escaping (Int64) -> Int) {
+    self.text = text
+    self.now = now
+    self.zoneOffset = zoneOffset
+    rest = text.lowercased().split(whereSeparator: \.isWhitespace).joined(separator: " ")[...]
+  }
+
+  mutating func moment() throws(TimeText.Invalid) -> ArchiveTime {
+    if rest == "now" { return now }
+    if !rest.isEmpty, rest.allSatisfy(\.isASCIIDigit) {
+      throw invalid("is ambiguous. Add a unit, as in \(rest)m, or write @\(rest) for a Unix time")
+    }
+    let time: ArchiveTime
+    if take("@") {
+      time = try number(digits: 1...12) * 1000 + fraction()
+    } else if rest.contains(":") || rest.dropFirst().contains("-") {
+      time = try calendarTime()
+    } else {
+      time = try now - age()
+    }
+    guard rest.isEmpty else { throw malformed }
+    return time
+  }
+
+  /// Reads `1h30m`, `-10m` or `2 days ago`, and returns milliseconds.
+  private mutating func age() throws(TimeText.Invalid) -> Int64 {
+    _ = take("-")
+    var age: Int64 = 0
+    repeat {
+      let thousandths = try number(digits: 1...9) * 1000 + fraction()
+      _ = take(" ")
+      let name = take(while: \.isLetter)
+      guard let unit = Self.units.first(where: { $0.names.contains(name) }) else { throw malformed }
+      age = min(age + thousandths * unit.seconds, now + 1)
+      _ = take(" ")
+    } while !rest.isEmpty && !take("ago")
+    return age
+  }
+
+  private mutating func calendarTime() throws(TimeText.Invalid) -> ArchiveTime {
+    let midnight = try date()
+    let hour = try number(digits: 1...2)
+    guard take(":") else { throw malformed }
+    let minute = try number(digits: 2...2)
+    let (second, milliseconds) = take(":") ? (try number(digits: 2...2), fraction()) : (0, 0)
+    guard hour < 24, minute < 60, second < 60 else { throw invalid("is not a time of day") }
+    let zone = try zone()
+    let today = (now / 1000 + (zone ?? Int64(zoneOffset(now / 1000)))) / Self.day * Self.day
+    let wall = (midnight ?? today) + hour * 3600 + minute * 60 + second
+    let offset = if let zone { zone } else { try localOffset(at: wall) }
+    return (wall - offset) * 1000 + milliseconds
+  }
+
+  /// The start of the day as if it were in UTC; nil if the text begins with the time of day.
+  private mutating func date() throws(TimeText.Invalid) -> Int64? {
+    guard rest.drop(while: \.isASCIIDigit).first == "-" else { return nil }
+    let year = try number(digits: 4...4)
+    guard take("-") else { throw malformed }
+    let month = try number(digits: 1...2)
+    guard take("-") else { throw malformed }
+    let day = try number(digits: 1...2)
+    var fields = tm()
+    (fields.tm_year, fields.tm_mon, fields.tm_mday) = (
+      Int32(year - 1900), Int32(month - 1), Int32(day)
+    )
+    let midnight = Int64(timegm(&fields))
+    // timegm(3) turns 30 February into a day of March.
+    let found = CalendarTime(midnight)
+    guard found.month == month, found.day == day else { throw invalid("is not in the calendar") }
+    guard !rest.isEmpty else { throw invalid("is ambiguous. Add the time of day, such as 00:00") }
+    guard take("t") || take(" ") else { throw malformed }
+    return midnight
+  }
+
+  /// Seconds ahead of UTC; nil if the text names no zone.
+  private mutating func zone() throws(TimeText.Invalid) -> Int64? {
+    _ = take(" ")
+    if rest.isEmpty { return nil }
+    if take("z") || take("utc") || take("gmt") { return 0 }
+    guard let sign: Int64 = take("+") ? 1 : take("-") ? -1 : nil else {
+      throw invalid("must end in Z or an offset such as +01:00, or have no zone for local time")
+    }
+    let hours = try number(digits: 2...2)
+    _ = take(":")
+    let minutes = rest.isEmpty ? 0 : try number(digits: 2...2)
+    guard hours < 24, minutes < 60 else { throw malformed }
+    return sign * (hours * 3600 + minutes * 60)
+  }
+
+  /// A local time occurs twice when clocks are set back, and never when they are set forward.
+  private func localOffset(at wall: Int64) throws(TimeText.Invalid) -> Int64 {
+    let nearby = Set([wall - Self.day, wall + Self.day].map(zoneOffset))
+    let fitting = nearby.filter { zoneOffset(wall - Int64($0)) == $0 }.sorted(by: >)
+    if fitting.count == 1 { return Int64(fitting[0]) }
+    if fitting.isEmpty { throw invalid("does not exist here, because the clocks were set forward") }
+    let meanings = fitting.map { TimeText.seconds((wall - Int64($0)) * 1000) }
+    throw invalid(
+      "is ambiguous, because the clocks were set back. Write \(meanings.joined(separator: " or "))")
+  }
+
+  private mutating func number(digits: ClosedRange<Int>) throws(TimeText.Invalid) -> Int64 {
+    let found = rest.prefix(digits.upperBound).prefix(while: \.isASCIIDigit)
+    guard digits.contains(found.count), let number = Int64(found) else { throw malformed }
+    rest = rest.dropFirst(found.count)
+    return number
+  }
+
+  /// Thousandths, rounded down.
+  private mutating func fraction() -> Int64 {
+    guard take(".") || take(",") else { return 0 }
+    return Int64((take(while: \.isASCIIDigit) + "000").prefix(3)) ?? 0
+  }
+
+  private mutating func take(_ word: String) -> Bool {
+    guard rest.hasPrefix(word) else { return false }
+    rest = rest.dropFirst(word.count)
+    return true
+  }
+
+  private mutating func take(while matches: (Character) -> Bool) -> Substring {
+    let taken = rest.prefix(while: matches)
+    rest = rest[taken.endIndex...]
+    return taken
+  }
+
+  private var malformed: TimeText.Invalid { invalid("is not understood. Write \(TimeText.forms)") }
+
+  private func invalid(_ reason: String) -> TimeText.Invalid { .init(text: text, reason: reason) }
+}
