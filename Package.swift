@@ -182,8 +182,8 @@ let package = Package(
     .target(
       name: "ApusSnapshotCommands",
       dependencies: [
-        "ApusBase", "ApusCommandKit", "ApusObservability", "ApusConfiguration", "RaftActor",
-        "StoreActor", "ApusDataDirectory",
+        "ApusBase", "ApusActors", "ApusCommandKit", "ApusObservability", "ApusConfiguration",
+        "RaftActor", "StoreActor", "ApusDataDirectory", "ApusBackup",
       ],
       path: "Sources/SnapshotCommands", swiftSettings: settings),
 
@@ -216,7 +216,7 @@ let package = Package(
       dependencies: [
         "ApusCommandKit", "ApusSnapshotCommands", "ApusDataDirectory", "ApusConfiguration",
         "ApusCertificates", "ApusTLS",
-        "ApusObservability", "RaftActor",
+        "ApusObservability", "ApusBackup", "RaftActor",
         "StoreActor", "EtcdAPI", "ApusBase", protobuf,
       ],
       swiftSettings: settings),

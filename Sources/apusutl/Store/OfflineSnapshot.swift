@@ -47,11 +47,3 @@ struct OfflineSnapshot {
     }
   }
 }
-
-extension Console {
-  /// Ends the program after a read of the store has failed in the middle of an operation.
-  func exit(with error: BackendError) -> Never {
-    printFailure("\(error)")
-    Glibc.exit(CommandFailure.Code.error)
-  }
-}

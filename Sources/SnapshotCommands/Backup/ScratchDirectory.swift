@@ -1,0 +1,64 @@
+import ApusActors
+import ApusBase
+public import ApusCommandKit
+import Glibc
+import Synchronization
+
+/// A private directory that is removed when it is released, when the program exits, and on SIGINT,
+/// SIGTERM and SIGHUP. It may hold gigabytes of decrypted data, so it must not be left behind.
+public final class ScratchDirectory: Sendable {
+  private static let paths = Mutex<Set<String>>([])
+
+  public let path: String
+
+  /// From the first call on, the three signals end the process even if it has other handlers.
+  public init(in parent: String) throws(CommandFailure) {
+    _ = Self.cleanup
+    path = try Self.paths.withLock { (paths) throws(CommandFailure) in
+      var name = Array(Path.join(parent, "apus-replay-XXXXXX").utf8) + [0]
+      guard mkdtemp(&name) != nil else { throw .system("create a directory in", parent, errno) }
+      return paths.insert(String(decoding: name.dropLast(), as: UTF8.self)).memberAfterInsert
+    }
+  }
+
+  deinit {
+    Self.remove(path)
+    Self.paths.withLock { _ = $0.remove(path) }
+  }
+
+  private static let cleanup: Void = {
+    atexit { ScratchDirectory.removeAll(then: {}) }
+    guard let loop = try? EventLoop(), (try? loop.start(name: "signals")) != nil else { return }
+    loop.execute {
+      for number in [SIGINT, SIGTERM, SIGHUP] where !isIgnored(number) {
+        _ = try? SignalSource(number, loop: loop) {
+          removeAll {
+            signal(number, SIG_DFL)
+            kill(getpid(), number)
+          }
+        }
+      }
+    }
+  }()
+
+  /// `nohup` starts a program with SIGHUP ignored, and that must stay so.
+  private static func isIgnored(_ number: Int32) -> Bool {
+    var action = sigaction()
+    sigaction(number, nil, &action)
+    return unsafeBitCast(action.__sigaction_handler.sa_handler, to: Int.self)
+      == unsafeBitCast(SIG_IGN, to: Int.self)
+  }
+
+  /// No new directory is made before `finish` has returned.
+  private static func removeAll(then finish: () -> Void) {
+    paths.withLock { paths in
+      paths.forEach(remove)
+      finish()
+    }
+  }
+
+  private static func remove(_ path: String) {
+    // After a signal the replay still runs, and a file that it creates fails the first attempt.
+    for _ in 0..<3 where Path.exists(path) { try? Directory.removeAll(path) }
+  }
+}
