@@ -24,6 +24,8 @@ final class MemberProcess {
     self.log = log
     metrics = MemberMetrics(extensive: configuration.extensiveMetrics)
     metrics.server.quotaBackendBytes.set(configuration.quotaBackendBytes)
+    metrics.setup.setDirectories(
+      data: configuration.directory.store, wal: configuration.directory.wal)
     for gate in FeatureGates.Gate.allCases {
       metrics.info.setFeature(
         gate.rawValue, stage: gate.stage, isEnabled: configuration.featureGates.isEnabled(gate))

@@ -28,6 +28,7 @@ final class RunningMember: SupervisedMember {
   private let heartbeatInterval: Duration
   private let heap: HeapTrimmer
   private let damage: DamageMonitor
+  private let initialCluster: InitialClusterMonitor?
   private let endedBy = Atomic<Int32>(0)
 
   init(
@@ -51,6 +52,7 @@ final class RunningMember: SupervisedMember {
     heartbeatInterval = wiring.configuration.heartbeatInterval
     heap = HeapTrimmer(executor: wiring.exportThread)
     damage = DamageMonitor(wiring, raft)
+    initialCluster = InitialClusterMonitor(wiring)
   }
 
   /// The signal that ended the member, 0 if the cluster did.
@@ -83,6 +85,7 @@ final class RunningMember: SupervisedMember {
   private func tickStore(_ count: Int) {
     let status = store.status
     damage.tick(status.valueDamage)
+    initialCluster?.tick(status)
     store.inbox.send(.tick)
     compactor.inbox.send(
       .tick(revision: status.revision, isLeader: raft.status.role == .leader, status.space))

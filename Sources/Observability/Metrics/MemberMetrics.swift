@@ -9,6 +9,7 @@ public struct MemberMetrics: Sendable {
   public let registry: MetricsRegistry
   public let server: ServerMetrics
   public let info: InfoMetrics
+  public let setup: SetupMetrics
   public let health: HealthMetrics
   public let disk: DiskMetrics
   public let mvcc: MVCCMetrics
@@ -29,6 +30,7 @@ public struct MemberMetrics: Sendable {
     self.registry = registry
     server = ServerMetrics(registry)
     info = InfoMetrics(registry)
+    setup = SetupMetrics(registry)
     health = HealthMetrics(registry)
     disk = DiskMetrics(registry)
     mvcc = MVCCMetrics(registry)

@@ -1,0 +1,34 @@
+import ApusBase
+import Synchronization
+
+/// The program, disks and flags with which a member runs. etcd has no such series.
+public struct SetupMetrics: Sendable {
+  public let unknownInitialMembers: Gauge
+  private let directories: Directories
+
+  init(_ registry: MetricsRegistry) {
+    registry.gauges("apus_build_info", "Version of Apus, as a label.", labels: ["version"])
+      .series(ProductVersion.apus).set(1)
+    unknownInitialMembers = registry.gauge(
+      "apus_initial_cluster_unknown_members",
+      "Members in --initial-cluster that have never belonged to this member's cluster.")
+    let directories = Directories()
+    self.directories = directories
+    registry.computedGauges(
+      "apus_disk_free_bytes", "Free space on the file system of the store (data) or the WAL (wal).",
+      labels: ["use"]
+    ) {
+      directories.byLabel.withLock { $0 }
+        .compactMapValues { Directory.freeBytes(at: $0).map(Double.init) }
+    }
+  }
+
+  /// Names the directories whose free space each scrape measures.
+  public func setDirectories(data: String, wal: String) {
+    directories.byLabel.withLock { $0 = [["data"]: data, ["wal"]: wal] }
+  }
+}
+
+private final class Directories: Sendable {
+  let byLabel = Mutex<[[String]: String]>([:])
+}
