@@ -70,6 +70,10 @@ let package = Package(
     .systemLibrary(
       name: "CApusZstd", path: "Sources/CZstd", pkgConfig: "libzstd",
       providers: [.apt(["libzstd-dev"])]),
+    .systemLibrary(
+      name: "CApusExpat", path: "Sources/CExpat", providers: [.apt(["libexpat1-dev"])]),
+    .systemLibrary(
+      name: "CApusCurl", path: "Sources/CCurl", providers: [.apt(["libcurl4-openssl-dev"])]),
     .systemLibrary(name: "CApusResolver", path: "Sources/CResolver"),
     .systemLibrary(name: "CApusIntrinsics", path: "Sources/CIntrinsics"),
 
@@ -107,7 +111,10 @@ let package = Package(
     // Continuous backup: the archive's format, its targets, the archiver and the replay.
     .target(
       name: "ApusBackup",
-      dependencies: ["ApusBase", "ApusActors", "RaftActor", "StoreActor", "CApusZstd"],
+      dependencies: [
+        "ApusBase", "ApusActors", "ApusYAML", "RaftActor", "StoreActor", "CApusCurl", "CApusExpat",
+        "CApusOpenSSL", "CApusZstd",
+      ],
       path: "Sources/Backup", swiftSettings: settings),
     .target(
       name: "ApusObservability", dependencies: ["ApusBase", "ApusActors", "ApusHTTP"],
@@ -207,7 +214,7 @@ let package = Package(
       name: "apusctl",
       dependencies: [
         "ApusCommandKit", "ApusDiagnosis", "ApusSnapshotCommands", "EtcdClient", "EtcdAPI",
-        "ApusBase", "ApusActors",
+        "ApusBase", "ApusActors", "ApusBackup",
         "ApusTLS", protobuf,
       ],
       swiftSettings: settings),
@@ -282,6 +289,8 @@ let package = Package(
         "StoreActor", "ApusActors", "ApusBase", "EtcdAPI", "ApusTestSupport", protobuf,
       ],
       swiftSettings: settings),
+    .testTarget(
+      name: "BackupTests", dependencies: ["ApusBackup", "ApusBase"], swiftSettings: settings),
     .testTarget(
       name: "ObservabilityTests",
       dependencies: ["ApusObservability", "ApusConfiguration", "ApusBase", "ApusActors"],

@@ -9,7 +9,7 @@ final class Cancellation: Sendable {
     var waiting: [Semaphore] = []
   }
 
-  typealias Completion<Value> = @Sendable (Result<Value, TargetError>) -> Void
+  private typealias Completion<Value> = @Sendable (Result<Value, TargetError>) -> Void
 
   private let state = Mutex(State())
 
@@ -25,7 +25,7 @@ final class Cancellation: Sendable {
   /// Calls `start`, and waits until the completion that it was given is called.
   ///
   /// - Returns: nil if the timeout passes first.
-  func wait<Value: Sendable>(
+  private func wait<Value: Sendable>(
     timeout: Duration? = nil, for start: (@escaping Completion<Value>) -> Void
   ) throws(TargetError) -> Value? {
     let semaphore = Semaphore()
@@ -46,7 +46,9 @@ final class Cancellation: Sendable {
   }
 
   func sleep(_ duration: Duration) throws(TargetError) {
-    _ = try wait(timeout: duration) { (_: Completion<Void>) in }
+    let end = Instant.now + duration
+    while !isCancelled, Instant.now < end { usleep(20_000) }
+    guard !isCancelled else { throw .cancelled }
   }
 
   /// Runs blocking system calls on a new thread, because nothing interrupts a call on a network

@@ -2,7 +2,7 @@ public import ApusBase
 
 /// Where the name of the bucket stands in a request.
 public enum S3Addressing: String, CaseIterable, Sendable {
-  /// `virtual` for Amazon's endpoints if the name of the bucket allows it; otherwise `path`.
+  /// `virtual` if no endpoint is given and the name of the bucket allows it; otherwise `path`.
   case auto
   /// `https://HOST/BUCKET/KEY`.
   case path
@@ -33,8 +33,28 @@ public struct TargetOptions: Sendable, Equatable {
 public func openBackupTarget(
   _ url: String, options: TargetOptions = TargetOptions()
 ) throws(TargetError) -> any BackupTarget {
-  guard url.hasPrefix("file:///"), options.keyFile.isEmpty else {
-    throw TargetError(.invalid, "the backup URL must begin with file:///, without a key file")
+  let keys = options.keyFile.isEmpty ? KeyRing.none : try KeyRing(file: options.keyFile)
+  return EncryptedTarget(base: try openPlainTarget(url, options: options), keys: keys)
+}
+
+/// Errors do not quote the URL, as it may contain a password.
+private func openPlainTarget(
+  _ url: String, options: TargetOptions
+) throws(TargetError) -> any BackupTarget {
+  switch URLText.split(url.withoutOuterBlanks) {
+  case ("file", let rest)? where rest.hasPrefix("/") || rest.hasPrefix("localhost/"):
+    return FolderTarget(path: PercentCoding.decode(rest.drop { $0 != "/" }.utf8))
+  case ("s3", let rest)?:
+    let location = try S3Location(rest, options: options)
+    let cancellation = Cancellation()
+    let transport = try CurlTransport(caFile: location.caFile, cancellation: cancellation)
+    return S3Target(
+      client: S3Client(
+        location, environment: options.environment, transport: transport,
+        cancellation: cancellation))
+  default:
+    throw TargetError(
+      .invalid,
+      "a backup URL must have the form file:///DIR, with three slashes, or s3://BUCKET/PREFIX")
   }
-  return FolderTarget(path: PercentCoding.decode(url.utf8.dropFirst("file://".count)))
 }

@@ -28,4 +28,13 @@ public struct TargetError: Error, Equatable, CustomStringConvertible {
   }
 
   static let cancelled = TargetError(.cancelled, "the operation was cancelled")
+
+  static func closed(_ name: String) -> TargetError {
+    TargetError(.invalid, "\(name) is no longer open for writing")
+  }
+
+  /// The same error, with the operation that failed.
+  func prefixed(_ operation: String) -> TargetError {
+    TargetError(kind, "\(operation): \(description)")
+  }
 }

@@ -32,18 +32,23 @@ struct Folder: Sendable {
     try file.sync()
     let path = Path.join(root, name)
     let directory = Path.directory(of: path)
-    do { try DurableDirectory.make(directory) } catch { throw TargetError(error) }
-    // Unlike rename(2), link(2) never replaces a file.
-    if link(file.path, path) != 0, errno != EEXIST {
-      // Some SMB and FUSE file systems have no hard links.
-      guard [EPERM, EOPNOTSUPP, ENOSYS].contains(errno) else {
-        throw TargetError(call: "link", path)
-      }
-      guard Path.exists(path) || rename(file.path, path) == 0 else {
-        throw TargetError(call: "rename", path)
-      }
+    do { try link(file, to: path) } catch {
+      // `delete` on another thread or member may have removed the directory while it was empty.
+      guard !Path.exists(directory) else { throw error }
+      try link(file, to: path)
     }
     do { try DurableDirectory.sync(directory) } catch { throw TargetError(error) }
+  }
+
+  private func link(_ file: FolderFile, to path: String) throws(TargetError) {
+    do { try DurableDirectory.make(Path.directory(of: path)) } catch { throw TargetError(error) }
+    // Unlike rename(2), link(2) never replaces a file.
+    if Glibc.link(file.path, path) == 0 || errno == EEXIST { return }
+    // Some SMB and FUSE file systems have no hard links.
+    guard [EPERM, EOPNOTSUPP, ENOSYS].contains(errno) else { throw TargetError(call: "link", path) }
+    guard Path.exists(path) || rename(file.path, path) == 0 else {
+      throw TargetError(call: "rename", path)
+    }
   }
 
   func open(_ name: String) throws(TargetError) -> FolderFile {

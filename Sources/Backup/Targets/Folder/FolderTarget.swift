@@ -77,7 +77,7 @@ private final class FileWriter: ObjectWriter {
   private func flush<Value: Sendable>(
     then next: @escaping @Sendable (FolderFile) throws(TargetError) -> Value
   ) throws(TargetError) -> Value {
-    guard let file else { throw TargetError(.invalid, "\(name) is no longer open for writing") }
+    guard let file else { throw .closed(name) }
     defer { buffer = [] }
     do {
       return try cancellation.run { [buffer] () throws(TargetError) in

@@ -1,0 +1,114 @@
+import ApusBase
+import Synchronization
+
+struct S3Request {
+  let method: String
+  /// The object; nil for the bucket.
+  let name: String?
+  var query: [String: String] = [:]
+  var headers: [String: String] = [:]
+  var body: Bytes?
+  /// Statuses that the caller handles, besides those of success.
+  var expectedStatuses: [Int] = []
+}
+
+/// Signs and sends requests to one bucket, and repeats those that fail for a transient reason.
+final class S3Client: Sendable {
+  /// The delays before the second and later attempts, before jitter.
+  static let backoff: [Duration] = [200, 400, 800, 1600].map { .milliseconds($0) }
+
+  let location: S3Location
+  let cancellation: Cancellation
+  private let transport: any HTTPTransport
+  private let credentials: CredentialSource
+  private let delays: [Duration]
+  private let hasConditionalWrites = Atomic(true)
+
+  init(
+    _ location: S3Location, environment: [String: String], transport: any HTTPTransport,
+    cancellation: Cancellation, delays: [Duration] = S3Client.backoff
+  ) {
+    self.location = location
+    self.cancellation = cancellation
+    self.transport = transport
+    self.delays = delays
+    credentials = CredentialSource(
+      environment: environment, tokenService: location.tokenService, transport: transport)
+  }
+
+  func send(_ request: S3Request, retries: Bool = true) throws(TargetError) -> HTTPResponse {
+    var delays = retries ? delays[...] : []
+    while true {
+      do { return try attempt(request) } catch {
+        guard error.kind == .unreachable, let delay = delays.popFirst() else {
+          throw error.prefixed(describe(request))
+        }
+        try cancellation.sleep(delay * Double.random(in: 0.75...1.25))
+      }
+    }
+  }
+
+  /// Sends a request whose response is a document with the given root element.
+  func document(_ root: String, for request: S3Request) throws(TargetError) -> XMLElement {
+    guard let document = XMLElement.root(of: try send(request).body), document.name == root else {
+      throw malformedResponse(to: request)
+    }
+    return document
+  }
+
+  /// Sends a request that creates an object, unless the object exists.
+  ///
+  /// - Returns: the response, which has status 412 if the object exists.
+  func create(_ request: S3Request) throws(TargetError) -> HTTPResponse {
+    if hasConditionalWrites.load(ordering: .relaxed) {
+      var conditional = request
+      conditional.headers["if-none-match"] = "*"
+      conditional.expectedStatuses += [412, 501]
+      let response = try send(conditional)
+      guard response.status == 501 else { return response }
+      // Replacing an object is harmless, because its name determines its content.
+      hasConditionalWrites.store(false, ordering: .relaxed)
+    }
+    return try send(request)
+  }
+
+  func malformedResponse(to request: S3Request) -> TargetError {
+    TargetError(.refused, "the response is not that of an S3 server. Check the S3 endpoint")
+      .prefixed(describe(request))
+  }
+
+  private func describe(_ request: S3Request) -> String {
+    "\(request.method) \(location)\(request.name ?? "") at \(location.address.origin)"
+  }
+
+  private func attempt(_ request: S3Request, renews: Bool = true) throws(TargetError)
+    -> HTTPResponse
+  {
+    let used = try credentials.current()
+    let response = try transport.send(signed(request, with: used))
+    if request.expectedStatuses.contains(response.status) { return response }
+    // The completion of an upload can fail after its status 200 was sent.
+    let failedLate = request.method == "POST" && XMLElement.root(of: response.body)?.name == "Error"
+    if (200..<300).contains(response.status), !failedLate { return response }
+    let failure = ServiceFailure(response)
+    let error = failure.error(hiding: used.secrets, region: location.region)
+    guard renews, failure.mayConcernCredentials else { throw error }
+    // The credentials may have been rotated since they were read.
+    credentials.forget()
+    guard try credentials.current() != used else { throw error }
+    return try attempt(request, renews: false)
+  }
+
+  private func signed(_ request: S3Request, with credentials: Credentials) -> HTTPRequest {
+    let (path, query) = (location.path(of: request.name), PercentCoding.encode(request.query))
+    var signed = HTTPRequest(
+      method: request.method,
+      url: location.address.origin + path + (query.isEmpty ? "" : "?" + query),
+      headers: request.headers, body: request.body)
+    signed.headers["host"] = location.address.host
+    if request.body != nil { signed.headers["content-type"] = "application/octet-stream" }
+    SignatureV4(credentials: credentials, region: location.region)
+      .sign(&signed, path: path, query: query, at: WallClock.seconds)
+    return signed
+  }
+}

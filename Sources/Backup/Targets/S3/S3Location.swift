@@ -1,0 +1,76 @@
+import ApusBase
+
+/// The bucket, prefix and servers of an `s3://` URL, after options, variables and files are merged.
+struct S3Location: CustomStringConvertible {
+  let bucket: String
+  /// Empty, or a path that ends with a slash.
+  let prefix: String
+  let region: String
+  /// Includes the bucket, in the host or in the path.
+  let address: ServiceAddress
+  let tokenService: ServiceAddress
+  let caFile: String?
+
+  /// - Parameter text: what follows `s3://`. As in AWS's tools, it is not percent-encoded. Errors do
+  ///   not quote it, as it may contain a password.
+  init(_ text: Substring, options: TargetOptions) throws(TargetError) {
+    let parts = text.split(separator: "/")
+    guard let bucket = parts.first, !text.hasPrefix("/"), bucket.isAlphanumeric(or: "-._"),
+      !text.contains("?"), !parts.contains("."), !parts.contains("..")
+    else {
+      throw TargetError(
+        .invalid,
+        "an S3 URL must have the form s3://BUCKET/PREFIX. Give the endpoint and the region with "
+          + "their flags, and credentials with AWS_* variables")
+    }
+    self.bucket = String(bucket)
+    prefix = parts.dropFirst().map { $0 + "/" }.joined()
+
+    let settings = try AWSSettings(environment: options.environment)
+    func setting(_ option: String, _ variable: String?, _ key: String) -> String? {
+      option.isEmpty ? variable ?? settings.profile[key] : option
+    }
+    region =
+      setting(options.s3Region, settings.variable("AWS_REGION", "AWS_DEFAULT_REGION"), "region")?
+      .lowercased() ?? "us-east-1"
+    guard region.isAlphanumeric(or: "-_") else {
+      throw TargetError(.invalid, "\(region.goQuoted) is not the name of an S3 region")
+    }
+    caFile = setting(options.s3CAFile, settings.variable("AWS_CA_BUNDLE"), "ca_bundle")
+    if let caFile {
+      do { _ = try WholeFile.read(caFile, bytesMax: 1) } catch {
+        throw TargetError(.invalid, "cannot read the S3 CA file: \(error)")
+      }
+    }
+
+    let endpoint = setting(
+      options.s3Endpoint, settings.variable("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"),
+      "endpoint_url")
+    var address = ServiceAddress(service: "s3", region: region)
+    if let endpoint { address = try ServiceAddress(endpoint, service: "S3") }
+    // A wildcard certificate does not cover a name with dots.
+    let fitsHost = bucket.isAlphanumeric(or: "-") && !bucket.contains(where: \.isUppercase)
+    let prefersHost = options.s3Addressing == .auto && endpoint == nil && fitsHost
+    if options.s3Addressing == .virtual || prefersHost {
+      address.host = "\(bucket).\(address.host)"
+    } else {
+      address.path += "/\(bucket)"
+    }
+    self.address = address
+
+    let tokenEndpoint = settings.variable("AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL")
+    if let tokenEndpoint = tokenEndpoint ?? settings.profile["endpoint_url"] {
+      tokenService = try ServiceAddress(tokenEndpoint, service: "STS")
+    } else {
+      tokenService = ServiceAddress(service: "sts", region: region)
+    }
+  }
+
+  var description: String { "s3://\(bucket)/\(prefix)" }
+
+  /// The encoded path of an object, or of the bucket for nil.
+  func path(of name: String?) -> String {
+    guard let name else { return address.path.isEmpty ? "/" : address.path }
+    return address.path + "/" + PercentCoding.encode(prefix + name, keepingSlashes: true)
+  }
+}

@@ -1,0 +1,56 @@
+import ApusBase
+
+/// A response of S3 or STS that reports an error.
+struct ServiceFailure {
+  private static let transientCodes = [
+    "ConditionalRequestConflict", "IDPCommunicationError", "IncompleteBody", "InternalError",
+    "OperationAborted", "RequestTimeout", "ServiceUnavailable", "SlowDown", "Throttling",
+  ]
+  private static let fullCodes = [
+    "QuotaExceeded", "XMinioAdminBucketQuotaExceeded", "XMinioStorageFull",
+  ]
+  private static let credentialCodes = ["ExpiredToken", "InvalidToken", "TokenRefreshRequired"]
+
+  let status: Int
+  /// Empty if the body is not an error document, such as a page of a proxy.
+  let code: String
+  private let message: String
+  private let bucketRegion: String?
+
+  init(_ response: HTTPResponse) {
+    let root = XMLElement.root(of: response.body)
+    // STS wraps the element in an `ErrorResponse`.
+    let error = root?["Error"] ?? root
+    status = response.status
+    code = error?["Code"]?.text ?? ""
+    // Other elements are never shown, because they may repeat the request with its session token.
+    message = error?["Message"]?.text ?? ""
+    bucketRegion = response.headers["x-amz-bucket-region"] ?? error?["Region"]?.text
+  }
+
+  var mayConcernCredentials: Bool { status == 403 || Self.credentialCodes.contains(code) }
+
+  var kind: TargetError.Kind {
+    if code == "NoSuchKey" { return .missing }
+    if status == 507 || Self.fullCodes.contains(code) { return .full }
+    let isTransient = [408, 429, 500, 502, 503, 504].contains(status)
+    return isTransient || Self.transientCodes.contains(code) ? .unreachable : .refused
+  }
+
+  /// - Parameters:
+  ///   - secrets: what the server must not bring into a log by repeating it.
+  ///   - region: the region for which the request was signed.
+  func error(hiding secrets: [String], region: String? = nil) -> TargetError {
+    var text = "HTTP status \(status)"
+    if !code.isEmpty {
+      let reason = secrets.filter { !$0.isEmpty }.reduce("\(code): \(message)") {
+        $0.replacing($1, with: "(hidden)")
+      }
+      text += ", " + String(reason.prefix(400)).goQuoted
+    }
+    if let region, let bucketRegion, bucketRegion != region, bucketRegion.isAlphanumeric(or: "-_") {
+      text += ". Set the S3 region to \(bucketRegion) instead of \(region)"
+    }
+    return TargetError(kind, text)
+  }
+}

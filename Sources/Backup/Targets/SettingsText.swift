@@ -1,0 +1,53 @@
+import ApusBase
+import ApusYAML
+
+/// The text of a file that holds secrets. Errors never quote it.
+enum SettingsText {
+  private static let bytesMax = 1 << 20
+
+  static func read(_ path: String) throws(PathError) -> Bytes {
+    try WholeFile.read(path, bytesMax: bytesMax)
+  }
+
+  /// Accepts UTF-8, and UTF-16 or UTF-32 with a byte-order mark. Settings are ASCII, so an 8-bit
+  /// encoding in a comment does no harm.
+  static func lines(_ bytes: Bytes, of path: String) throws(TargetError) -> [Substring] {
+    let decoded = try? YAMLText.decode(bytes)
+    guard decoded != nil || !bytes.contains(0) else {
+      throw TargetError(.invalid, "\(path) is not a text file. Save it as UTF-8")
+    }
+    return (decoded ?? String(decoding: bytes, as: UTF8.self))
+      .split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+  }
+}
+
+extension StringProtocol {
+  var withoutOuterBlanks: String {
+    var rest = drop(while: \.isWhitespace)
+    while rest.last?.isWhitespace == true { rest = rest.dropLast() }
+    return String(rest)
+  }
+
+  /// Without outer blanks, and without a pair of quotes inside them.
+  var unquoted: String {
+    let text = withoutOuterBlanks
+    let isQuoted = text.count > 1 && text.first == text.last && ["\"", "'"].contains(text.first)
+    return isQuoted ? String(text.dropFirst().dropLast()) : text
+  }
+
+  /// The texts before and after the first separator, without their outer blanks.
+  func cut(at separator: Character) -> (String, String)? {
+    firstIndex(of: separator).map {
+      (self[..<$0].withoutOuterBlanks, self[index(after: $0)...].withoutOuterBlanks)
+    }
+  }
+
+  /// Whether the text is not empty and has only ASCII letters, digits and the given characters.
+  func isAlphanumeric(or others: String) -> Bool {
+    !isEmpty && allSatisfy { $0.isASCIIAlphanumeric || others.contains($0) }
+  }
+}
+
+extension Character {
+  var isASCIIAlphanumeric: Bool { isASCII && (isLetter || isNumber) }
+}

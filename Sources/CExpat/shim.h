@@ -1,0 +1,3 @@
+// Expat: the XML in responses of S3.
+#pragma once
+#include <expat.h>
