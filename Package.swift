@@ -158,7 +158,8 @@ let package = Package(
       dependencies: [
         "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusObservability",
         "ApusConfiguration", "RaftActor",
-        "StoreActor", "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "CApusIntrinsics",
+        "StoreActor", "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup",
+        "CApusIntrinsics",
         protobuf,
       ],
       path: "Sources/Member", swiftSettings: settings),
@@ -199,7 +200,7 @@ let package = Package(
       dependencies: [
         "ApusBase", "EtcdAPI", "ApusActors", "ApusHTTP", "ApusObservability", "RaftActor",
         "StoreActor",
-        "ApusClientAPI", protobuf,
+        "ApusClientAPI", "ApusBackup", protobuf,
       ],
       path: "Sources/Simulation", swiftSettings: settings),
 

@@ -142,11 +142,14 @@ extension KVStore {
     backendInbox.send(.pin(id: nextExport, overrides: overrides, waiting: committing))
   }
 
-  func exportSnapshot(id: UInt64) {
+  /// No call has this ID, and `nextExport` begins above it.
+  public static let backupExport: UInt64 = 0
+
+  func exportSnapshot(id: UInt64, isPortable: Bool) {
     if machine.applied > sealedIndex || !machine.kv.store.buffers.isActiveEmpty { seal() }
     var overrides = SnapshotOverrides()
     overrides.setConfState(machine.membership.confState)
-    overrides.setPortableVersion()
+    if isPortable { overrides.setPortableVersion() }
     backendInbox.send(.pin(id: id, overrides: overrides, waiting: committing))
   }
 

@@ -219,7 +219,8 @@ public actor KVStore {
     case .role(let state): roleChanged(state)
     case .backend(let report): handle(report)
     case .makeSnapshot(let member): makeSnapshot(for: member)
-    case .exportSnapshot(let id): exportSnapshot(id: id)
+    case .exportSnapshot(let id): exportSnapshot(id: id, isPortable: true)
+    case .exportForBackup: exportSnapshot(id: Self.backupExport, isPortable: false)
     case .defragment(let id): defragment(id)
     case .hash(let id):
       seal()
@@ -306,8 +307,8 @@ public actor KVStore {
       preconditionFailure("entries handed out while a snapshot is being installed")
     }
     hasServed = true
-    var before = clock()
-    var repliedAt = before
+    let began = clock()
+    var (before, repliedAt) = (began, began)
     for (position, entry) in entries.enumerated() {
       if position % Self.prefetchGroup == 0 {
         prefetch(entries[position...].prefix(Self.prefetchGroup))
@@ -332,6 +333,7 @@ public actor KVStore {
       before = after
       deliverOutput(since: &repliedAt, now: after)
     }
+    host.applied(entries, revision: machine.kv.currentRevision, began: began)
     host.measured(.applied(takeCounts()))
   }
 

@@ -43,8 +43,7 @@ public actor SnapshotStreamer: InboxActor {
 
   public func handle(_ input: StreamerInput) {
     switch input {
-    case .open(let id, let source):
-      open[id] = SnapshotChunks(view: source.takeView(), overrides: source.overrides)
+    case .open(let id, let source): open[id] = source.makeChunks()
     case .next(let id): next(id)
     case .close(let id): open[id] = nil
     }

@@ -18,13 +18,15 @@ public protocol StoreHost: AnyObject, Sendable {
   func deferred(_ id: UInt64)
 
   func applied(_ index: LogIndex)
+  /// One batch has been applied and has led to `revision`. Its first entry was begun at `began`.
+  func applied(_ entries: [Entry], revision: Int64, began: Instant)
   func configurationApplied(_ change: ConfChange, _ index: LogIndex)
   /// The file holds everything up to this entry.
   func stored(_ index: LogIndex)
   /// The answer to ``StoreInput/makeSnapshot(for:)``; nil = there is none.
   func snapshotMade(_ member: MemberID, _ made: (snapshot: Snapshot, body: any SnapshotBody)?)
   func snapshotInstalled(_ index: LogIndex)
-  /// What a client's snapshot is made of.
+  /// What a client's snapshot is made of, or the backup's if `id` is ``KVStore/backupExport``.
   func exported(_ id: UInt64, _ result: Result<SnapshotSource, BackendError>)
   /// Requests that only the leader of this term may put into the log.
   func proposeAsLeader(

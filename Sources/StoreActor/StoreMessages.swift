@@ -111,6 +111,9 @@ public enum StoreInput: Sendable {
   case makeSnapshot(for: MemberID)
   /// A client wants the whole store as a snapshot file.
   case exportSnapshot(id: UInt64)
+  /// The same for the continuous backup. That snapshot keeps the cluster's version, because the
+  /// version decides how the entries after it are applied.
+  case exportForBackup
   case defragment(id: UInt64)
   case hash(id: UInt64)
   /// The store that the leader sent lies in a file and shall take the place of ours.

@@ -80,9 +80,6 @@ public struct SegmentName: Hashable, Sendable {
 
 /// A folder of segments. Members find the end of a history by listing only its last folder.
 public struct LogFolder: Hashable, Sendable {
-  /// The number of names in one page of an S3 listing.
-  static let segmentsMax = 1000
-
   public let history: HistoryID
   /// The first entry of the folder's first segment.
   public let first: LogIndex

@@ -29,15 +29,6 @@ extension Catalog {
     /// The newest archived entry, whether it can be restored or not.
     public let end: LogPosition
 
-    /// The points that cannot be restored, between the ranges and after the last one.
-    public var gaps: [Gap] {
-      var gaps = zip(ranges, ranges.dropFirst()).map { Gap(after: $0.last, before: $1.first) }
-      if let last = ranges.last?.last, last.index < end.index {
-        gaps.append(Gap(after: last, before: nil))
-      }
-      return gaps
-    }
-
     /// - Precondition: there is at least one file.
     fileprivate init(id: HistoryID, snapshots: [SnapshotName], segments: [SegmentName]) {
       self.id = id
@@ -73,14 +64,6 @@ extension Catalog {
         reached = best.last.index
       }
     }
-  }
-
-  /// Entries that are missing from a history.
-  public struct Gap: Equatable, Sendable {
-    /// The last point that can be restored before the gap.
-    public let after: LogPosition
-    /// The first point that can be restored after it; nil while no snapshot has followed.
-    public let before: LogPosition?
   }
 }
 

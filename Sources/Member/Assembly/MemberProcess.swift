@@ -38,6 +38,7 @@ final class MemberProcess {
     let auth = try makeAuth()
     let fatal = FatalExit(log: log)
     let security = try MemberSecurity(configuration: configuration, log: log)
+    let backup = try configuration.backup.map { try MemberBackup($0, log: log) }
     let initialCluster = InitialClusterSource(configuration: configuration, log: log)
     let loader = StorageLoader(
       configuration: configuration, initialCluster: initialCluster, log: log,
@@ -74,7 +75,7 @@ final class MemberProcess {
       loop: loop, clientLoops: clientLoops, logThread: logThread, storeThread: storeThread,
       backendThread: backendThread,
       exportThread: exportThread, jsonThread: jsonThread, metricsThread: metricsThread,
-      log: log, metrics: metrics, security: security, fatal: fatal, auth: auth,
+      log: log, metrics: metrics, security: security, fatal: fatal, auth: auth, backup: backup,
       servers: ServerInboxes(threads))
     let member = try wiring.start()
     for (index, loop) in clientLoops.enumerated() { try loop.start(name: "apus-io-\(index + 1)") }
@@ -83,6 +84,7 @@ final class MemberProcess {
     storeThread.stop()
     backendThread.stop()
     logThread.stop()
+    backup?.finish()
     return member.signal
   }
 

@@ -28,6 +28,8 @@ struct MemberWiring {
   let security: MemberSecurity
   let fatal: FatalExit
   let auth: ServerAuth
+  /// Nil without `--backup-to`.
+  let backup: MemberBackup?
 
   // Inboxes exist before the actors behind them, which refer to each other.
   let servers: ServerInboxes
@@ -66,6 +68,7 @@ struct MemberWiring {
     if membership.removed.contains(storage.member) { supervisorInbox.send(.removalApplied) }
     try listen(servers)
     try peers.start()
+    try backup?.start(self)
     logWriter.start()
     backendWriter.start()
     store.start()

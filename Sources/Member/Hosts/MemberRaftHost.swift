@@ -1,4 +1,5 @@
 import ApusActors
+import ApusBackup
 import ApusBase
 import ApusClientAPI
 import ApusObservability
@@ -18,6 +19,7 @@ final class MemberRaftHost: RaftHost {
   private let servers: ServerInboxes
   private let controller: Inbox<ControllerInput>
   private let supervisor: Inbox<SupervisorInput>
+  private let backup: ArchiveFeed?
   private let snapshotDirectory: String
   private let metrics: MemberMetrics
   private let log: EtcdLogger
@@ -35,6 +37,7 @@ final class MemberRaftHost: RaftHost {
     servers = wiring.servers
     controller = wiring.controllerInbox
     supervisor = wiring.supervisorInbox
+    backup = wiring.backup?.feed
     snapshotDirectory = wiring.snapshotDirectory
     metrics = wiring.metrics
     log = wiring.log.named("raft")
@@ -65,6 +68,7 @@ final class MemberRaftHost: RaftHost {
     servers.send(.softState(state))
     controller.send(.softState(state))
     supervisor.send(.softState(state))
+    backup?.inbox.send(.step(.leader(state.leader)))
   }
 
   func proposalsDropped(_ ids: [UInt64], _ reason: RaftCore.DropReason) {

@@ -1,4 +1,5 @@
 import ApusActors
+import ApusBackup
 import ApusBase
 import ApusClientAPI
 import ApusConfiguration
@@ -19,6 +20,7 @@ final class MemberStoreHost: StoreHost {
   private let controller: Inbox<ControllerInput>
   private let supervisor: Inbox<SupervisorInput>
   private let quota: Inbox<QuotaInput>
+  private let backup: ArchiveFeed?
   private let joining: JoiningPeers
   private let loop: EventLoop
   private let compactionPause: LoopTimer
@@ -30,6 +32,7 @@ final class MemberStoreHost: StoreHost {
   private let storedIndex: Atomic<LogIndex>
   private let snapshotDirectory: String
   /// Nobody waits for what the store proposes, so its ids carry no member's bits that anybody looks for.
+  /// They do carry the time, because the backup tells clusters apart by their requests (`EntryMark`).
   private let ids: Mutex<RequestIDGenerator>
 
   init(
@@ -43,6 +46,7 @@ final class MemberStoreHost: StoreHost {
     controller = wiring.controllerInbox
     supervisor = wiring.supervisorInbox
     quota = wiring.quotaInbox
+    backup = wiring.backup?.feed
     joining = JoiningPeers(local: wiring.storage.member, told: wiring.storage.joins)
     loop = wiring.loop
     let store = wiring.storeInbox
@@ -55,7 +59,7 @@ final class MemberStoreHost: StoreHost {
     fatal = wiring.fatal
     storedIndex = Atomic(wiring.storage.applied)
     snapshotDirectory = wiring.snapshotDirectory
-    ids = Mutex(RequestIDGenerator(member: ~wiring.storage.member, startedAt: .zero))
+    ids = Mutex(RequestIDGenerator(member: ~wiring.storage.member, startedAt: WallClock.now))
   }
 
   // MARK: - Clients
@@ -70,12 +74,20 @@ final class MemberStoreHost: StoreHost {
   func deferred(_ id: UInt64) { servers.send(.deferred(id: id)) }
 
   func exported(_ id: UInt64, _ result: Result<SnapshotSource, BackendError>) {
-    servers.send(.exported(id: id, result))
+    if id == KVStore.backupExport {
+      backup?.inbox.send(.pinned(result))
+    } else {
+      servers.send(.exported(id: id, result))
+    }
   }
 
   // MARK: - Raft
 
   func applied(_ index: LogIndex) { raft.send(.applied(index)) }
+
+  func applied(_ entries: [Entry], revision: Int64, began: Instant) {
+    backup?.applied(entries, revision: revision, began: began)
+  }
 
   func configurationApplied(_ change: ConfChange, _ index: LogIndex) {
     raft.send(.configurationApplied(change, index: index))
@@ -95,6 +107,7 @@ final class MemberStoreHost: StoreHost {
     measures.snapshotInstalled()
     log.info("applySnapshot: opened snapshot backend")
     log.info("applied snapshot", ("snapshot-index", index))
+    backup?.installed(index)
     raft.send(.snapshotInstalled(index))
   }
 

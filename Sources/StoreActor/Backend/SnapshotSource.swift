@@ -1,4 +1,4 @@
-import ApusBase
+public import ApusBase
 import Synchronization
 
 /// What a snapshot file is made of: a view of the store, on its way to the thread that will read it.
@@ -8,13 +8,18 @@ import Synchronization
 public final class SnapshotSource: Sendable {
   let overrides: SnapshotOverrides
   /// Of the last entry in it.
-  let index: LogIndex
+  public let index: LogIndex
   private let slot: Mutex<ReadView?>
 
   init(_ view: sending ReadView, _ overrides: SnapshotOverrides, index: LogIndex) {
     self.index = index
     slot = Mutex(view)
     self.overrides = overrides
+  }
+
+  /// The file's bytes. This takes the view, so it can be called only once.
+  public func makeChunks() -> sending SnapshotChunks {
+    SnapshotChunks(view: takeView(), overrides: overrides)
   }
 
   func takeView() -> sending ReadView {

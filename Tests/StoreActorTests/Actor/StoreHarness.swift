@@ -264,6 +264,7 @@ private final class RecordingHost: StoreHost {
 
   func deliver(_ deliveries: [StreamDelivery]) {}
   func applied(_ index: LogIndex) {}
+  func applied(_ entries: [Entry], revision: Int64, began: Instant) {}
   func configurationApplied(_ change: ConfChange, _ index: LogIndex) {}
   func stored(_ index: LogIndex) {}
   func snapshotMade(_ member: MemberID, _ made: (snapshot: Snapshot, body: any SnapshotBody)?) {}

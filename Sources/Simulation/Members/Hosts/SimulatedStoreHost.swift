@@ -30,6 +30,7 @@ final class SimulatedStoreHost: StoreHost {
   // MARK: - Raft
 
   func applied(_ index: LogIndex) { raft.send(.applied(index)) }
+  func applied(_ entries: [Entry], revision: Int64, began: Instant) {}
   func configurationApplied(_ change: ConfChange, _ index: LogIndex) {
     raft.send(.configurationApplied(change, index: index))
   }

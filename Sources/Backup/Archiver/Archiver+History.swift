@@ -1,0 +1,136 @@
+// Which history a member's entries belong to, and whether this member writes them.
+//
+// A member continues a history only if it can prove that the last archived entry is in its own Raft
+// log (`EntryMark`). Otherwise it begins a new one, which costs a snapshot but is never wrong.
+
+import ApusBase
+
+extension Archiver {
+  /// The leader surveys this many times less often. It only looks for deleted or foreign files.
+  private static let leaderSurveyFactor = 12
+
+  // MARK: - Roles
+
+  /// A former leader keeps writing until it sees files of its successor, which may be an etcd.
+  mutating func leaderChanged(to new: MemberID, now: Instant) {
+    guard new != leader else { return }
+    leader = new
+    nextSurvey = min(nextSurvey, now + settings.surveyInterval)
+    if isLeader {
+      // Even a writer must learn where the previous leader stopped.
+      (isWriter, needsSurvey) = (true, true)
+    } else if progress == nil {
+      isWriter = false
+    }
+  }
+
+  mutating func startWriting() {
+    if !isWriter { (isWriter, needsSurvey) = (true, true) }
+  }
+
+  /// Whether a member with a better claim has written since this member's previous survey.
+  private func hasOtherWriter(_ history: HistorySurvey) -> Bool {
+    history.tail.contains { segment in
+      segment.last.index > surveyedIndex && segment.writer != settings.member
+        && (segment.writer == leader || segment.writer < settings.member)
+    }
+  }
+
+  /// Whether the archive has not grown for a whole interval although entries were pending.
+  private mutating func hasStalled(_ histories: [HistorySurvey], now: Instant) -> Bool {
+    let ends = histories.map(\.end).filter { backlog.relation(to: $0) != .differs }
+    guard pendingSince != nil else {
+      stall = nil
+      return false
+    }
+    if let stall, stall.ends == ends { return now - stall.since >= settings.surveyInterval }
+    stall = (ends, now)
+    return false
+  }
+
+  // MARK: - Surveys
+
+  func isSurveyDue(now: Instant) -> Bool {
+    guard canFindHistory else { return false }
+    let isUnsettled =
+      pendingSince != nil || hasWrittenSinceSurvey || progress?.isRestorable != true
+    return needsSurvey || (isUnsettled && now >= nextSurvey)
+  }
+
+  mutating func surveyed(_ histories: [HistorySurvey]?, now: Instant) {
+    guard case .survey(let missed) = logJob else { preconditionFailure("no survey was begun") }
+    logJob = nil
+    guard let histories else { return logJobFailed(now: now) }
+    (needsSurvey, hasWrittenSinceSurvey) = (false, false)
+    // The random part keeps two followers from stepping in at the same moment.
+    let interval = settings.surveyInterval * (isLeader ? Self.leaderSurveyFactor : 1)
+    nextSurvey = now + interval * Double.random(in: 1..<1.25, using: &random)
+    let own = histories.last { isOwn($0, isCurrent: false) }
+    guard adopt(own) else { return }
+    if let missed { noteSnapshot(missed) }
+    let mustWrite = hasStalled(histories, now: now) || isLeader || isStopping
+    isWriter = mustWrite || (isWriter && progress != nil && !(own.map(hasOtherWriter) ?? false))
+    surveyedIndex = archivedIndex
+    // A history that is ahead is either this cluster's, if this member lags, or another one's.
+    if isWriter, progress == nil || archivedIndex > backlog.end.index {
+      logJob = .confirm(histories)
+      actions.append(.confirm)
+    } else if !isWriter || pendingSince == nil {
+      logRetry = Backoff()
+    }
+  }
+
+  /// The member has now applied everything that its cluster had committed before the survey.
+  mutating func confirmed(_ succeeded: Bool, now: Instant) {
+    guard case .confirm(let histories) = logJob else { preconditionFailure("no read was begun") }
+    logJob = nil
+    guard succeeded else { return logJobFailed(now: now) }
+    logRetry = Backoff()
+    guard adopt(histories.last { isOwn($0, isCurrent: true) }), progress == nil, isWriter else {
+      return
+    }
+    guard canFindHistory else { return forgetHistory() }
+    let highest = histories.map(\.id.number).max() ?? 0
+    let history = HistoryID(
+      cluster: settings.cluster, number: min(highest, .max - 1) + 1,
+      nonce: .random(in: 0...UInt32.max, using: &random))
+    progress = Progress(history: history)
+    actions.append(.report(.historyBegun(history)))
+  }
+
+  mutating func logJobFailed(now: Instant) {
+    needsSurvey = true
+    logRetry.fail(now: now, delayMax: settings.surveyInterval)
+  }
+
+  /// - Parameter isCurrent: whether the member has applied all entries that can be in its history.
+  private func isOwn(_ history: HistorySurvey, isCurrent: Bool) -> Bool {
+    let isProven = history.id == progress?.history
+    return switch backlog.relation(to: history.end) {
+    case .same: isProven || history.end.index > settings.forcedAt
+    case .unknown: isProven
+    case .ahead: isProven && !isCurrent
+    case .differs: false
+    }
+  }
+
+  /// Takes the target's word for the progress. Returns false if the history has been lost.
+  private mutating func adopt(_ history: HistorySurvey?) -> Bool {
+    guard let history else {
+      guard progress?.hasFiles == true else { return true }
+      loseHistory()
+      return false
+    }
+    if history.id != progress?.history { actions.append(.report(.historyFound(history.id))) }
+    progress = Progress(
+      history: history.id, end: history.end, folder: history.tail.last?.folder,
+      segmentsInFolder: history.tail.count, snapshot: history.snapshots.last?.position)
+    trimBacklog()
+    return true
+  }
+
+  mutating func loseHistory() {
+    if let progress { actions.append(.report(.historyLost(progress.history))) }
+    forgetHistory()
+  }
+}

@@ -1,0 +1,68 @@
+import ApusBase
+
+extension Archiver {
+  /// How long an entry waits for others to share its file. The rest of one second is left for the
+  /// timer and the upload.
+  private static let segmentDelay = Duration.milliseconds(600)
+  /// A backlog of this size is written without waiting.
+  private static let earlySegmentBytes = 4 << 20
+  private static let segmentBytesMax = 16 << 20
+
+  func isSegmentDue(now: Instant) -> Bool {
+    guard isWriter, let progress, let pendingSince,
+      backlog.end.index > max(archivedIndex, backlog.base.index)
+    else { return false }
+    // Other members need the first segment to find the history. And until the log has reached a
+    // snapshot, the catalog shows a gap before that snapshot.
+    let isUrgent = isStopping || progress.end == nil || archivedIndex < snapshotIndex
+    return isUrgent || now - pendingSince >= Self.segmentDelay
+      || backlog.bytes >= min(Self.earlySegmentBytes, settings.bufferBytes / 4)
+  }
+
+  private var snapshotIndex: LogIndex {
+    if case .write(let name, _) = snapshotJob { name.position.index } else { 0 }
+  }
+
+  mutating func beginSegment() {
+    guard let progress else { return }
+    if let end = progress.end, backlog.relation(to: end) == .differs { return loseHistory() }
+    let previous = max(archivedIndex, backlog.base.index)
+    let (batches, last) = backlog.batches(after: previous, limit: Self.segmentBytesMax)
+    let name = SegmentName(
+      folder: folder(for: previous + 1, progress), first: previous + 1, last: last,
+      writer: settings.member)
+    logJob = .write(name)
+    actions.append(
+      .writeSegment(
+        Segment(
+          name: name, previousMark: backlog.mark(at: previous), settings: settings.apply,
+          hashes: hashes.results(through: last.revision), batches: batches)))
+  }
+
+  /// A gap begins a new folder, whose name tells every later writer that a snapshot is needed.
+  private func folder(for first: LogIndex, _ progress: Progress) -> LogFolder {
+    guard let folder = progress.folder, first == archivedIndex + 1 else {
+      return LogFolder(history: progress.history, first: first, since: first)
+    }
+    if progress.segmentsInFolder < settings.segmentsPerFolder { return folder }
+    return LogFolder(history: progress.history, first: first, since: folder.since)
+  }
+
+  mutating func segmentWritten(_ succeeded: Bool, now: Instant) {
+    guard case .write(let name) = logJob else { preconditionFailure("no segment was begun") }
+    logJob = nil
+    guard succeeded else { return logJobFailed(now: now) }
+    logRetry = Backoff()
+    guard var progress, progress.history == name.history else { return }
+    if let end = progress.end, name.first > end.index + 1 {
+      actions.append(.report(.gap(missing: end.index + 1...name.first - 1)))
+    }
+    progress.segmentsInFolder = progress.folder == name.folder ? progress.segmentsInFolder + 1 : 1
+    progress.folder = name.folder
+    progress.end = name.last
+    self.progress = progress
+    hasWrittenSinceSurvey = true
+    hashes.remove(through: name.last.revision)
+    trimBacklog()
+  }
+}

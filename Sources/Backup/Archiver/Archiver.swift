@@ -1,0 +1,205 @@
+public import ApusBase
+public import RaftActor
+import StoreActor
+
+/// Decides what one member writes to the archive, and when. A value without I/O.
+///
+/// Every member keeps the entries that it has applied until it knows them to be archived. The leader
+/// writes them. Another member steps in if the archive stops growing, for example because etcd leads.
+/// Members coordinate only through the target, and need no lock: committed entries are the same
+/// everywhere, so two writers merely write overlapping files.
+public struct Archiver {
+  /// What this member knows of the history that its Raft log belongs to.
+  struct Progress {
+    let history: HistoryID
+    /// The last archived entry; nil while a new history has no segment.
+    var end: LogPosition?
+    var folder: LogFolder?
+    var segmentsInFolder = 0
+    /// The newest snapshot.
+    var snapshot: LogPosition?
+
+    var hasFiles: Bool { end != nil || snapshot != nil }
+
+    var isRestorable: Bool { snapshot.map { $0.index + 1 >= folder?.since ?? 0 } ?? false }
+  }
+
+  /// Surveys and segments take turns, so that a survey sees all segments of this member.
+  enum LogJob {
+    /// A snapshot that is completed during the survey may be missing from its result.
+    case survey(missed: SnapshotName?)
+    case confirm([HistorySurvey])
+    case write(SegmentName)
+  }
+
+  /// Slow work, which runs concurrently with the ``LogJob``.
+  enum SnapshotJob {
+    case pin
+    case write(SnapshotName, began: Instant)
+    case prune
+  }
+
+  /// A batch cannot be split among segments, because the revisions within it are not known.
+  private static let recoveredBytesMax = 64 << 20
+
+  let settings: Settings
+  var random: SeededGenerator
+  var backlog: Backlog
+  var progress: Progress?
+  var leader: MemberID = 0
+  var isWriter = false
+  var isStopping = false
+  /// When the oldest entry arrived that is not known to be archived.
+  var pendingSince: Instant?
+  var actions: [Action] = []
+
+  var logJob: LogJob?
+  var logRetry = Backoff()
+  /// Nothing may be written before the next survey.
+  var needsSurvey = true
+  var hasWrittenSinceSurvey = false
+  var nextSurvey = Instant.zero
+  /// The last archived entry as of the previous survey.
+  var surveyedIndex: LogIndex = 0
+  /// The ends of the archive, since a survey found them while entries were pending.
+  var stall: (ends: [LogPosition], since: Instant)?
+
+  var snapshotJob: SnapshotJob?
+  var snapshotRetry = Backoff()
+  var nextPrune = Instant.zero
+
+  var hashes = HashSchedule()
+
+  public init(settings: Settings, generator: SeededGenerator) {
+    self.settings = settings
+    random = generator
+    backlog = Backlog(bytesMax: settings.bufferBytes)
+  }
+
+  var isLeader: Bool { leader == settings.member }
+
+  /// Whether a member that is shutting down has nothing more to wait for.
+  public var isFinished: Bool {
+    isStopping && (progress == nil || pendingSince == nil || logRetry.hasFailed)
+  }
+
+  public func status(now: Instant) -> Status {
+    Status(
+      isWriter: isWriter, isRestorable: progress?.isRestorable ?? false,
+      lag: canFindHistory ? now - (pendingSince ?? now) : .zero, end: progress?.end,
+      snapshot: progress?.snapshot, bufferedBytes: backlog.bytes)
+  }
+
+  /// The entries of a restarted member's WAL that it passes in first, as one batch.
+  ///
+  /// - Parameter applied: the last entry that the store holds.
+  public static func recoverable(from log: [Entry], applied: LogIndex) -> [Entry] {
+    var size = 0
+    let newest = log.prefix { $0.index <= applied }.reversed().prefix { entry in
+      defer { size += entry.data.count }
+      return size < recoveredBytesMax
+    }
+    return newest.first?.index == applied ? newest.reversed() : []
+  }
+
+  // MARK: - Inputs
+
+  public mutating func step(_ input: Input, now: Instant) {
+    switch input {
+    case .applied(let batch, let instant): append(batch, appliedAt: instant)
+    case .installed(let index): skip(to: index, now: now)
+    case .leader(let leader): leaderChanged(to: leader, now: now)
+    case .surveyed(let histories): surveyed(histories, now: now)
+    case .confirmed(let succeeded): confirmed(succeeded, now: now)
+    case .segmentWritten(let succeeded): segmentWritten(succeeded, now: now)
+    case .pinned(let index): pinned(index, now: now)
+    case .snapshotWritten(let succeeded): snapshotWritten(succeeded, now: now)
+    case .hashed(let hash): hashes.finish(hash, now: now)
+    case .pruned(let isComplete): pruned(isComplete, now: now)
+    case .stop:
+      // If all members stop together, none of them can rely on another.
+      isStopping = true
+      logRetry = Backoff()
+      startWriting()
+    }
+  }
+
+  /// Begins the work that is due. Call it after inputs, and about ten times a second.
+  public mutating func takeActions(now: Instant) -> [Action] {
+    if logJob == nil, logRetry.allows(now) { beginLogJob(now: now) }
+    if isWriter, !isStopping, !logRetry.hasFailed, let progress {
+      if snapshotJob == nil { beginSnapshotJob(progress, now: now) }
+      if pendingSince != nil, hashes.begin(now: now) { actions.append(.hash) }
+    }
+    defer { actions = [] }
+    return actions
+  }
+
+  private mutating func append(_ batch: AppliedBatch, appliedAt: Instant) {
+    var batch = batch
+    if let last = batch.entries.lastIndex(where: \.foundsCluster) {
+      // The cluster that follows such an entry must not continue the history before it.
+      backlog.restart(after: batch.entries[last].index)
+      forgetHistory()
+      batch.entries.removeFirst(last + 1)
+      if batch.entries.isEmpty { return }
+    }
+    backlog.append(batch, at: appliedAt)
+    if pendingSince == nil, batch.lastIndex > archivedIndex { pendingSince = appliedAt }
+  }
+
+  /// Other members have the skipped entries, and may still archive them.
+  private mutating func skip(to index: LogIndex, now: Instant) {
+    backlog.restart(after: index)
+    if pendingSince == nil, index > archivedIndex { pendingSince = now }
+  }
+
+  private mutating func beginLogJob(now: Instant) {
+    if !needsSurvey, isSegmentDue(now: now) {
+      beginSegment()
+    } else if isSurveyDue(now: now) {
+      logJob = .survey(missed: nil)
+      actions.append(.survey(from: progress?.history))
+    }
+  }
+
+  // MARK: - Progress
+
+  var archivedIndex: LogIndex { progress?.end?.index ?? 0 }
+
+  /// Without a mark, a member can neither recognise a history nor begin one.
+  var canFindHistory: Bool { progress != nil || backlog.end.mark != .unknown }
+
+  /// Releases the entries that are archived.
+  mutating func trimBacklog() {
+    let archived = archivedIndex
+    if archived >= backlog.base.index { pendingSince = backlog.arrival(after: archived) }
+    // The position of the view that is being opened must remain known.
+    if case .pin = snapshotJob { return }
+    backlog.remove(through: archived)
+  }
+
+  mutating func forgetHistory() {
+    progress = nil
+    stall = nil
+    needsSurvey = true
+    pendingSince = backlog.arrival(after: 0)
+  }
+}
+
+/// Delays the next attempt after failures, for twice as long each time.
+struct Backoff {
+  private var delay = Duration.zero
+  private var next = Instant.zero
+
+  var hasFailed: Bool { delay > .zero }
+
+  init(notBefore next: Instant = .zero) { self.next = next }
+
+  func allows(_ now: Instant) -> Bool { now >= next }
+
+  mutating func fail(now: Instant, delayMax: Duration) {
+    delay = min(max(delay * 2, .milliseconds(200)), delayMax)
+    next = now + delay
+  }
+}

@@ -1,0 +1,129 @@
+public import ApusActors
+import ApusBase
+public import StoreActor
+import Synchronization
+
+/// The member around an ``ArchiverActor``. No call may block.
+public protocol ArchiverHost: Sendable {
+  /// See ``Archiver/Action/confirm``.
+  func confirm(_ done: @escaping @Sendable (Bool) -> Void)
+  func hash(_ done: @escaping @Sendable (KeyValueHash?) -> Void)
+  /// Asks the store for a view, which arrives as ``ArchiverActor/Input/pinned(_:)``.
+  func pin()
+
+  func report(_ event: Archiver.Event)
+  func publish(_ status: Archiver.Status)
+  /// These two are called on any of the archiver's threads.
+  func wrote(bytes: Int)
+  func failed(to operation: String, _ error: any Error)
+}
+
+/// Steps an ``Archiver`` and carries out its actions.
+///
+/// The actor never blocks. Two further threads wait for the target: one for surveys and segments,
+/// and one for snapshots and retention. So memory stays bounded while the target hangs.
+public actor ArchiverActor: InboxActor {
+  public enum Input: Sendable {
+    case tick
+    case step(Archiver.Input)
+    case pinned(Result<SnapshotSource, BackendError>)
+  }
+
+  public static let tickInterval = Duration.milliseconds(100)
+
+  public nonisolated let executor: any ActorExecutor
+  public nonisolated let inbox: Inbox<Input>
+  private let feed: ArchiveFeed
+  private let target: any BackupTarget
+  private let scratchDirectory: String
+  private let host: any ArchiverHost
+  private let logThread: any ActorExecutor
+  private let snapshotThread: any ActorExecutor
+  private var archiver: Archiver
+  private nonisolated let finished = Atomic(false)
+
+  /// - Parameter scratchDirectory: holds a snapshot while it is uploaded.
+  public init(
+    settings: Archiver.Settings, feed: ArchiveFeed, target: any BackupTarget,
+    scratchDirectory: String, host: any ArchiverHost
+  ) throws(ThreadError) {
+    executor = try ThreadExecutor(name: "apus-backup")
+    logThread = try ThreadExecutor(name: "apus-backup-log")
+    snapshotThread = try ThreadExecutor(name: "apus-backup-db")
+    inbox = feed.inbox
+    self.feed = feed
+    self.target = target
+    self.scratchDirectory = scratchDirectory
+    self.host = host
+    archiver = Archiver(
+      settings: settings, generator: SeededGenerator(seed: .random(in: 0...UInt64.max)))
+  }
+
+  /// Whether the last entries are archived, or cannot be, after ``Archiver/Input/stop``. Any thread.
+  public nonisolated var isFinished: Bool { finished.load(ordering: .acquiring) }
+
+  public func handle(_ input: Input) {
+    // Entries first, because the store applied them before it answered a read or opened a view.
+    let (applied, now) = (feed.take(), Instant.now)
+    for input in applied { archiver.step(input, now: now) }
+    var source: SnapshotSource?
+    switch input {
+    case .tick: break
+    case .step(let input): archiver.step(input, now: now)
+    case .pinned(let result):
+      do { source = try result.get() } catch { host.failed(to: "read the store", error) }
+      archiver.step(.pinned(source?.index), now: now)
+    }
+    for action in archiver.takeActions(now: now) { perform(action, source) }
+    host.publish(archiver.status(now: now))
+    finished.store(archiver.isFinished, ordering: .releasing)
+  }
+
+  private func perform(_ action: Archiver.Action, _ source: SnapshotSource?) {
+    let (target, host, inbox) = (target, host, inbox)
+    switch action {
+    case .survey(let oldest):
+      let cluster = archiver.settings.cluster
+      run("list the backup", on: logThread, answer: { .surveyed($0) }) {
+        try target.survey(cluster: cluster, from: oldest)
+      }
+    case .writeSegment(let segment):
+      run("archive entries", on: logThread, answer: { .segmentWritten($0 ?? false) }) {
+        let file = segment.encoded()
+        try target.store(file, as: segment.name.path)
+        host.wrote(bytes: file.count)
+        return true
+      }
+    case .writeSnapshot(let name):
+      guard let source else { preconditionFailure("a snapshot without a view") }
+      let directory = scratchDirectory
+      run("archive a snapshot", on: snapshotThread, answer: { .snapshotWritten($0 ?? false) }) {
+        let upload = try SnapshotUpload(source, as: name, in: directory)
+        try upload.send(to: target)
+        host.wrote(bytes: upload.byteCount)
+        return true
+      }
+    case .prune(let retention, let history):
+      run("delete expired files", on: snapshotThread, answer: { .pruned(isComplete: $0) }) {
+        try retention.prune(target, upTo: history, now: WallClock.now.archiveTime)
+      }
+    case .confirm: host.confirm { inbox.send(.step(.confirmed($0))) }
+    case .hash: host.hash { inbox.send(.step(.hashed($0))) }
+    case .pin: host.pin()
+    case .report(let event): host.report(event)
+    }
+  }
+
+  /// Runs blocking work, and answers with its result, or with nil if it fails.
+  private func run<Value>(
+    _ operation: String, on thread: any ActorExecutor,
+    answer: @escaping @Sendable (Value?) -> Archiver.Input,
+    _ work: @escaping @Sendable () throws -> Value
+  ) {
+    thread.execute { [host, inbox] in
+      var result: Value?
+      do { result = try work() } catch { host.failed(to: operation, error) }
+      inbox.send(.step(answer(result)))
+    }
+  }
+}

@@ -1,0 +1,97 @@
+import ApusActors
+import ApusBase
+import Glibc
+import StoreActor
+
+/// A snapshot on its way to the target: compressed, in a local file without a name.
+///
+/// An open view keeps the store from reusing its pages. If the view were streamed to the target, a
+/// slow target could make the store grow until it exceeds its quota.
+final class SnapshotUpload {
+  struct DiskTooFull: Error, CustomStringConvertible {
+    let directory: String
+
+    var description: String {
+      "a compressed snapshot would leave less than \(freeBytesMin >> 20) MiB free in \(directory)"
+    }
+  }
+
+  /// Space that is left to the WAL and the store.
+  private static let freeBytesMin: Int64 = 256 << 20
+  private static let pieceBytes = 1 << 20
+
+  private let name: SnapshotName
+  private let directory: String
+  private let path: String
+  private let descriptor: Int32
+  private var slices = SlicedSync()
+  private(set) var byteCount = 0
+
+  /// Blocks until the view has been copied and closed.
+  init(_ source: SnapshotSource, as name: SnapshotName, in directory: String) throws {
+    let chunks = source.makeChunks()
+    self.name = name
+    self.directory = directory
+    path = directory + "/backup.tmp"
+    descriptor = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
+    guard descriptor >= 0 else { throw TargetError(call: "open", path) }
+    unlink(path)
+    while try !chunks.prepare(maxBytes: Self.pieceBytes) {}
+    let encoder = ArchiveEncoder(path: name.path)
+    while let chunk = try chunks.next(maxBytes: Self.pieceBytes) {
+      try append(encoder.encode(chunk.blob, isLast: false))
+    }
+    try append(encoder.encode(chunks.finishHash(), isLast: true))
+  }
+
+  deinit {
+    guard descriptor >= 0 else { return }
+    // Freeing a large file at once would delay the WAL's syncs.
+    let file = UnlinkedFile(descriptor)
+    while !file.shrink(by: UnlinkedFile.sliceBytes) { usleep(4_000) }
+  }
+
+  /// Blocks until the target has the whole file.
+  func send(to target: any BackupTarget) throws {
+    let writer = try target.create(name.path)
+    var offset = 0
+    while offset < byteCount {
+      let piece = try Bytes(unsafeUninitializedCapacity: Self.pieceBytes) { buffer, count in
+        count = try call("read") { pread(descriptor, buffer.baseAddress, Self.pieceBytes, offset) }
+      }
+      try writer.write(piece)
+      offset += piece.count
+    }
+    try writer.finish()
+  }
+
+  private func append(_ bytes: Bytes) throws {
+    if byteCount > UnlinkedFile.sliceBytes, let free = Directory.freeBytes(at: directory),
+      free < Self.freeBytesMin
+    {
+      throw DiskTooFull(directory: directory)
+    }
+    var rest = bytes[...]
+    while !rest.isEmpty {
+      let count = try call("write") {
+        rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
+      }
+      rest = rest.dropFirst(count)
+    }
+    byteCount += bytes.count
+    try slices.wrote(bytes.count) { [descriptor, path] in
+      guard fdatasync(descriptor) == 0 else { throw TargetError(call: "fdatasync", path) }
+    }
+  }
+
+  /// Runs a system call that transfers at least one byte.
+  private func call(_ name: String, _ body: () -> Int) throws(TargetError) -> Int {
+    while true {
+      let count = body()
+      if count > 0 { return count }
+      guard count < 0, errno == EINTR else {
+        throw TargetError(call: name, path, errno: count < 0 ? errno : EIO)
+      }
+    }
+  }
+}

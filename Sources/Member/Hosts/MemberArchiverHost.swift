@@ -1,0 +1,83 @@
+import ApusActors
+import ApusBackup
+import ApusBase
+import ApusClientAPI
+import ApusObservability
+import StoreActor
+import Synchronization
+
+/// Connects the archiver to the store, the server log and the metrics.
+final class MemberArchiverHost: ArchiverHost {
+  /// A target that keeps failing is logged this often for each operation.
+  private static let warningInterval = Duration.seconds(30)
+
+  private let servers: ServerInboxes
+  private let store: Inbox<StoreInput>
+  private let metrics: BackupMetrics
+  private let log: EtcdLogger
+  private let nextWarning = Mutex<[String: Instant]>([:])
+
+  init(_ wiring: MemberWiring) {
+    servers = wiring.servers
+    store = wiring.storeInbox
+    metrics = wiring.metrics.backup
+    log = wiring.log.named("backup")
+  }
+
+  func confirm(_ done: @escaping @Sendable (Bool) -> Void) {
+    servers.send(.read(.nothing, linearizable: true) { done($0.isMessage) })
+  }
+
+  func hash(_ done: @escaping @Sendable (KeyValueHash?) -> Void) {
+    servers.send(
+      .read(.hashKV(revision: 0, isComputed: true), linearizable: false) {
+        done(MemberHash($0)?.hash)
+      })
+  }
+
+  func pin() { store.send(.exportForBackup) }
+
+  func report(_ event: Archiver.Event) {
+    switch event {
+    case .historyBegun(let history):
+      log.info("beginning a new history in the backup", ("history", history.description))
+    case .historyFound(let history):
+      log.info("found this cluster's history in the backup", ("history", history.description))
+    case .historyLost(let history):
+      log.warn(
+        "this cluster's history in the backup was deleted, or another cluster has continued it; "
+          + "a new history will begin", ("history", history.description))
+    case .gap(let missing):
+      metrics.gaps.increment()
+      log.warn(
+        "the backup has a gap, because no member could archive these Raft entries in time; "
+          + "it continues from a new snapshot",
+        ("first-index", missing.lowerBound), ("last-index", missing.upperBound))
+    case .snapshotWritten(let name):
+      log.info(
+        "archived a full snapshot", ("revision", name.position.revision), ("path", name.path))
+    }
+  }
+
+  func publish(_ status: Archiver.Status) {
+    metrics.isWriter.set(status.isWriter)
+    metrics.isRestorable.set(status.isRestorable)
+    metrics.lag.set(status.lag.components.seconds)
+    metrics.lastEntryTime.set((status.end?.time ?? 0) / 1000)
+    metrics.lastRevision.set(status.end?.revision ?? 0)
+    metrics.lastSnapshotTime.set((status.snapshot?.time ?? 0) / 1000)
+    metrics.bufferedBytes.set(status.bufferedBytes)
+  }
+
+  func wrote(bytes: Int) { metrics.writtenBytes.increment(by: UInt64(bytes)) }
+
+  func failed(to operation: String, _ error: any Error) {
+    metrics.failures.increment()
+    let isDue = nextWarning.withLock { next in
+      guard Instant.now >= next[operation] ?? .zero else { return false }
+      next[operation] = .now + Self.warningInterval
+      return true
+    }
+    if isDue { log.warn("failed to \(operation); trying again", ("error", "\(error)")) }
+  }
+}
