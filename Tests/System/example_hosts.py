@@ -47,6 +47,7 @@ class Shell:
 
     def __init__(self, log, environment):
         self.log, self.commands, self.offset = log, 0, 0
+        self.timeout = 120
         with open(log, "wb") as output:
             self.process = subprocess.Popen([*ISOLATED, "bash", "-eu", "-o", "pipefail"], stdin=subprocess.PIPE, stdout=output,
                                             stderr=output, text=True, env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"} | environment)
@@ -66,7 +67,7 @@ class Shell:
     def wait(self, awaited=None):
         """Returns the output once the commands have finished, or have printed the awaited text."""
         awaited = awaited or f"<done {self.commands}>"
-        until(lambda: awaited in self.output() or self.process.poll() is not None, 120, repr(awaited))
+        until(lambda: awaited in self.output() or self.process.poll() is not None, self.timeout, repr(awaited))
         assert awaited in self.output(), f"a command failed:\n{self.output()}"
         return self.output()
 

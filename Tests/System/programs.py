@@ -1,19 +1,26 @@
 """Programs from conda-forge that tests need. Each is installed when it is first asked for."""
 import pathlib
+import shutil
 import subprocess
+
+import pytest
 
 INSTALLER = pathlib.Path(__file__).resolve().parents[2] / "scripts" / "install-programs"
 PACKAGES = {
     "helm": "kubernetes-helm",
     "kube-apiserver": "kubernetes-server",
+    "kube-controller-manager": "kubernetes-server",
+    "kube-scheduler": "kubernetes-server",
     "kubectl": "kubernetes-client",
     "minio": "minio-server",
-    "promtool": "prometheus",
     "weed": "seaweedfs",
 }
 
 
 def find(program):
-    """The path of the program."""
+    """The path of the program. Where micromamba is missing, it is taken from PATH, or the test is skipped."""
+    if not shutil.which("micromamba"):
+        return shutil.which(program) or pytest.skip(
+            f"needs {program}: put it on PATH, or install micromamba, which gets {PACKAGES[program]} from conda-forge")
     folder = subprocess.run([INSTALLER, PACKAGES[program]], stdout=subprocess.PIPE, text=True, check=True).stdout
     return str(pathlib.Path(folder.strip()) / program)

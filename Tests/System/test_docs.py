@@ -7,6 +7,8 @@ from harness import ROOT
 
 SYSTEMD, TLS = ROOT / "docs/deploy/systemd.md", ROOT / "docs/deploy/tls.md"
 PAGES = [ROOT / "README.md", ROOT / "docs/getting-started.md", *sorted(ROOT.glob("docs/deploy/*.md")), *sorted(ROOT.glob("docs/operate/*.md"))]
+# test_kubernetes.py runs these pages, because they need a control plane.
+PAGES = [page for page in PAGES if page.name not in ("helm.md", "kubernetes-recovery.md")]
 
 
 def runnable(page, *sections):
