@@ -3,7 +3,7 @@ import ApusBase
 import EtcdAPI
 import FoundationEssentials
 import RaftActor
-public import StoreActor
+import StoreActor
 import SwiftProtobuf
 
 /// etcd's Auth service: users, their roles and passwords. For logins see ``Logins``.
@@ -124,7 +124,7 @@ extension StoreStatus {
 
 extension Membership {
   /// Members of etcd 3.4 are there, which know less of users.
-  public var hasOldAuth: Bool { release == Release(3, 4) }
+  var hasOldAuth: Bool { release == Release(3, 4) }
 }
 
 extension InternalRequestEnvelope.Kind {

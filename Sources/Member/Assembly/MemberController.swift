@@ -231,7 +231,8 @@ actor MemberController: InboxActor {
   /// Clients wait for this step, so that none is served before authentication is enabled.
   private func applyAuthFile() {
     retriesAuthFile = false
-    if let authFile { authFile.inbox.send(.start) } else { serve() }
+    guard let authFile else { return serve() }
+    authFile.inbox.send(.start(besideEtcd34: needsLegacyForm))
   }
 
   private func serve() {

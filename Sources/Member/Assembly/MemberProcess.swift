@@ -36,6 +36,7 @@ final class MemberProcess {
   func run() throws -> Int32 {
     describeStart()
     let auth = try makeAuth()
+    let authPlan = try AuthPlan(path: configuration.authFile, bcryptCost: auth.bcryptCost)
     let fatal = FatalExit(log: log)
     let security = try MemberSecurity(configuration: configuration, log: log)
     let backup = try configuration.backup.map { try MemberBackup($0, log: log) }
@@ -75,7 +76,8 @@ final class MemberProcess {
       loop: loop, clientLoops: clientLoops, logThread: logThread, storeThread: storeThread,
       backendThread: backendThread,
       exportThread: exportThread, jsonThread: jsonThread, metricsThread: metricsThread,
-      log: log, metrics: metrics, security: security, fatal: fatal, auth: auth, backup: backup,
+      log: log, metrics: metrics, security: security, fatal: fatal, auth: auth, authPlan: authPlan,
+      backup: backup,
       servers: ServerInboxes(threads))
     let member = try wiring.start()
     for (index, loop) in clientLoops.enumerated() { try loop.start(name: "apus-io-\(index + 1)") }

@@ -28,6 +28,7 @@ struct MemberWiring {
   let security: MemberSecurity
   let fatal: FatalExit
   let auth: ServerAuth
+  let authPlan: AuthPlan?
   /// Nil without `--backup-to`.
   let backup: MemberBackup?
 
@@ -57,7 +58,7 @@ struct MemberWiring {
     let servers = makeServers(raft, store, peers, streamer)
     let compactor = makeCompactor()
     let quota = makeQuotaMonitor()
-    let authFile = try AuthFileApplier(self, store)
+    let authFile = try authPlan.map { try AuthFileApplier($0, self, store) }
     let controller = MemberController(self, peers, secondLife, authFile)
     let services = PeerServices(self, store, peers)
     let logSpace = LogSpaceMonitor(self, raft, store, logWriter)

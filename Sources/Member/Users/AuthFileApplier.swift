@@ -4,7 +4,6 @@ import ApusClientAPI
 import ApusConfiguration
 import ApusObservability
 import EtcdAPI
-import RaftActor
 import StoreActor
 import SwiftProtobuf
 
@@ -15,8 +14,9 @@ import SwiftProtobuf
 actor AuthFileApplier: InboxActor {
   enum Input: Sendable {
     /// The member has applied an entry that it proposed, so its users and roles are recent.
-    case start
-    case answered(StoreReply.Outcome)
+    case start(besideEtcd34: Bool)
+    /// The outcome of a change, and the auth revision at which the change was chosen.
+    case answered(StoreReply.Outcome, summary: String, revision: UInt64)
   }
 
   nonisolated let executor: any ActorExecutor
@@ -27,14 +27,9 @@ actor AuthFileApplier: InboxActor {
   private let log: EtcdLogger
   private let fatal: FatalExit
   private var plan: AuthPlan
-  /// The change that is on its way, and the auth revision at which it was chosen.
-  private var proposed: (summary: String, revision: UInt64)?
 
-  /// Nil without `--auth-file`.
-  init?(_ wiring: MemberWiring, _ store: KVStore) throws {
-    guard !wiring.configuration.authFile.isEmpty else { return nil }
-    plan = try AuthPlan(
-      AuthFile(path: wiring.configuration.authFile), bcryptCost: wiring.auth.bcryptCost)
+  init(_ plan: AuthPlan, _ wiring: MemberWiring, _ store: KVStore) throws {
+    self.plan = plan
     executor = try ThreadExecutor(name: "apus-auth-file")
     self.store = store
     servers = wiring.servers
@@ -44,13 +39,26 @@ actor AuthFileApplier: InboxActor {
   }
 
   func handle(_ input: Input) {
-    guard case .answered(let outcome) = input, let proposed else { return proposeNextChange() }
+    switch input {
+    case .start(let besideEtcd34):
+      if besideEtcd34, plan.nextChange(of: store.status.auth) != nil {
+        // etcd 3.4 ignores a request's password hash, and would accept the empty password instead.
+        fatal.end("--auth-file needs etcd 3.5 or newer on all members; remove the flag until then")
+      }
+      proposeNextChange()
+    case .answered(let outcome, let summary, let revision):
+      answered(outcome, summary, chosenAt: revision)
+    }
+  }
+
+  private func answered(_ outcome: StoreReply.Outcome, _ summary: String, chosenAt revision: UInt64)
+  {
     switch outcome {
     case .message:
-      log.info("applied a change from the auth file", ("change", proposed.summary))
-    case .failure(let error) where store.status.auth.revision == proposed.revision:
+      log.info("applied a change from the auth file", ("change", summary))
+    case .failure(let error) where store.status.auth.revision == revision:
       log.warn(
-        "failed to apply a change from the auth file; trying again", ("change", proposed.summary),
+        "failed to apply a change from the auth file; trying again", ("change", summary),
         ("error", error.message))
       controller.send(.authFileApplied(false))
       return
@@ -62,17 +70,15 @@ actor AuthFileApplier: InboxActor {
   }
 
   private func proposeNextChange() {
-    let status = store.status
-    guard let change = plan.nextChange(of: status.auth) else { return finish(status.auth) }
-    guard !status.membership.hasOldAuth else {
-      // etcd 3.4 ignores a request's password hash, and would accept the empty password instead.
-      fatal.end("--auth-file needs etcd 3.5 or newer on all members; remove the flag until then")
-    }
+    let state = store.status.auth
+    guard let change = plan.nextChange(of: state) else { return finish(state) }
     guard let payload: Bytes = try? change.request.serializedBytes() else {
       preconditionFailure("only a missing required field fails encoding, and requests have none")
     }
-    proposed = (change.summary, status.auth.revision)
-    servers.send(.proposeAsRoot(change.kind, payload) { [inbox] in inbox.send(.answered($0)) })
+    servers.send(
+      .proposeAsRoot(change.kind, payload) { [inbox, summary = change.summary] in
+        inbox.send(.answered($0, summary: summary, revision: state.revision))
+      })
   }
 
   private func finish(_ state: AuthState) {

@@ -24,7 +24,10 @@ struct AuthPlan {
   /// The stored hashes that are known to match the file, because bcrypt is slow by design.
   private var matchingHashes: [AuthName: Bytes] = [:]
 
-  init(_ file: AuthFile, bcryptCost: Int) throws(ConfigurationError) {
+  /// Nil if the path is empty.
+  init?(path: String, bcryptCost: Int) throws(ConfigurationError) {
+    guard !path.isEmpty else { return nil }
+    let file = try AuthFile(path: path)
     for user in file.users where !Bcrypt.isHashable(user.password ?? "") {
       throw ConfigurationError(
         "--auth-file: the password of \(user.name) must have at most \(Bcrypt.passwordBytesMax) "
