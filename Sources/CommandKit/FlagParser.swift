@@ -107,6 +107,9 @@ public struct FlagValues: Sendable {
   public func bool(_ name: String) -> Bool { (try? GoNumber.bool(text(name, .bool))) ?? false }
   public func string(_ name: String) -> String { text(name, .string) }
 
+  /// The values of all uses. Unlike those of a list, they may contain commas.
+  public func strings(_ name: String) -> [String] { texts[spec(name, .string).name] ?? [] }
+
   public func int64(_ name: String) -> Int64 {
     (try? GoNumber.int64(text(name, .int64), base: 0)) ?? 0
   }

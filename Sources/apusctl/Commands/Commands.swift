@@ -19,7 +19,7 @@ enum Commands {
 
   private static let keyValue = [
     GetCommand.spec, PutCommand.spec, DelCommand.spec, TxnCommand.spec, CompactionCommand.spec,
-    LeaseCommand.spec, WatchCommand.spec,
+    LeaseCommand.spec, UndoCommand.spec, WatchCommand.spec,
   ]
 
   private static let cluster = [

@@ -1,0 +1,69 @@
+import ApusBase
+import ApusCommandKit
+import FoundationEssentials
+
+extension UndoPlan {
+  /// Prints one line for each key, and what the undo cannot restore.
+  func preview(on console: Console) {
+    for change in changes { console.print(change.line) }
+    if indices(in: .planned).isEmpty {
+      let subject = changes.isEmpty ? "The keys are" : "All other keys are"
+      console.print("\(subject) as they were at revision \(revision). There is nothing to write.")
+    } else {
+      console.print("To return to revision \(revision): \(counts(in: .planned)).")
+    }
+    if changes.contains(where: { $0.state == .planned && $0.action != .delete }) {
+      console.print(
+        "Values are written as new revisions: create_revision, mod_revision and version cannot be "
+          + "restored.")
+    }
+    if changes.contains(where: { $0.state == .leaseExpired }) {
+      console.print("--drop-expired-leases restores the keys of expired leases without a lease.")
+    }
+  }
+
+  /// Prints the outcome of writing the changes at these indices.
+  func summarise(_ attempted: [Int], on console: Console) {
+    for index in attempted where ![.planned, .written].contains(changes[index].state) {
+      console.print(changes[index].line, .bad)
+    }
+    let written = indices(in: .written).count
+    console.print("Wrote \(written) of \(attempted.count) planned changes.")
+    if written > 0 { console.print("The revision before this undo was \(startRevision).") }
+  }
+
+  var json: String {
+    var object = JSONObject()
+    object.number("to_revision", revision)
+    object.number("start_revision", startRevision)
+    object.raw("changes", JSON.array(changes.map(\.json)))
+    return object.closed
+  }
+
+  private func counts(in state: KeyChange.State) -> String {
+    KeyChange.Action.allCases.map { action in
+      "\(changes.count { $0.state == state && $0.action == action }) to \(action)"
+    }.joined(separator: ", ")
+  }
+}
+
+extension KeyChange {
+  fileprivate var line: String {
+    let name = GoText.quote(key)
+    return switch state {
+    case .planned, .written: action.rawValue.padded(to: 9) + name
+    case .leaseExpired: "skip     \(name): its lease \(Shown.lease(lease)) has expired"
+    case .changedMeanwhile: "skip     \(name): it has changed since this command began"
+    case .tooLarge: "skip     \(name): it exceeds the size limit of a request"
+    }
+  }
+
+  fileprivate var json: String {
+    var object = JSONObject()
+    object.nonZero("key", bytes: key)
+    object.string("action", action.rawValue)
+    object.nonZero("lease", lease)
+    object.string("state", state.rawValue)
+    return object.closed
+  }
+}
