@@ -76,7 +76,7 @@ public struct CertificateSubject: Sendable, Equatable {
     let host = (isBracketed ? String(text.dropFirst().dropLast()) : text).lowercased()
     if let scope = IPLiteral.scope(of: host), let address = HostName.address(host) {
       guard scope != .unspecified else {
-        throw TLSError("nobody can dial \(host); give the address that clients and peers dial")
+        throw TLSError("\(host) cannot be dialed; give the address that clients and peers dial")
       }
       return address
     }

@@ -24,7 +24,7 @@ public enum HelpText {
     let listed = root.listedGlobalFlags
     let isRoot = path.count == 1
     text += "\nFlags:\n" + flagList(command.flags + [help(command)] + (isRoot ? listed ?? [] : []))
-    if !isRoot, let listed { text += "\nGlobal Flags:\n" + flagList(listed) }
+    if !isRoot, let listed, !listed.isEmpty { text += "\nGlobal Flags:\n" + flagList(listed) }
     if command.subcommands.isEmpty == false {
       text += "\nUse \"\(line) [command] --help\" for more information about a command.\n"
     }
