@@ -89,12 +89,11 @@ func targetError(_ body: () throws -> Any) -> TargetError? {
     mkfifo(fifo, 0o600)
     let writer = Glibc.open(fifo, O_RDWR)
     defer { close(writer) }
-    let reader = try target.open("fifo")
     try? Cancellation().run(timeout: .zero) {
       usleep(100_000)
       target.cancel()
     }
-    #expect(targetError { try reader.read() as Any }?.kind == .cancelled)
+    #expect(targetError { try target.contents(of: "fifo") }?.kind == .cancelled)
     #expect(targetError { try target.list(prefix: "") }?.kind == .cancelled)
   }
 }
