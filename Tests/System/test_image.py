@@ -129,6 +129,14 @@ def test_what_is_in_it(image):
     assert {"apus", "apusctl", "apusutl", "etcd", "etcdctl", "etcdutl"} <= {path.name for path in programs.iterdir()}
 
 
+def test_libcurl_loads_in_it(image, tmp_path):
+    """Credentials are looked for only after libcurl has been loaded, and without them nothing is sent."""
+    command = ("apusutl", "backup", "list", "s3://bucket", "--s3-endpoint=http://127.0.0.1:1")
+    with Container(image, tmp_path).entry(*command) as container:
+        container.process.wait(60)
+        assert "no S3 credentials were found" in container.told()
+
+
 def test_the_static_pod_of_kubeadm(image, tmp_path):
     """Command, mounts and probes as in cmd/kubeadm/app/phases/etcd/local.go of Kubernetes 1.34."""
     authority = Authority(tmp_path / "pki")
