@@ -291,7 +291,8 @@ let package = Package(
       ],
       swiftSettings: settings),
     .testTarget(
-      name: "BackupTests", dependencies: ["ApusBackup", "ApusBase"], swiftSettings: settings),
+      name: "BackupTests", dependencies: ["ApusBackup", "ApusBase", "RaftActor", "StoreActor"],
+      swiftSettings: settings),
     .testTarget(
       name: "ObservabilityTests",
       dependencies: ["ApusObservability", "ApusConfiguration", "ApusBase", "ApusActors"],
@@ -348,7 +349,7 @@ let package = Package(
       name: "ApusutlTests",
       dependencies: [
         "apusutl", "ApusCommandKit", "ApusSnapshotCommands", "ApusConfiguration", "RaftActor",
-        "StoreActor", "ApusBase",
+        "StoreActor", "ApusBackup", "ApusBase",
       ],
       swiftSettings: settings),
     .testTarget(

@@ -31,22 +31,12 @@ enum DumpCommand {
         action: store),
     ])
 
-  /// - Returns: whether lines are to be JSON.
-  private static func wantsJSON(_ call: Invocation) throws(CommandFailure) -> Bool {
-    let format = try call.outputFormat()
-    guard format == .simple || format == .json else {
-      throw CommandFailure(
-        CommandFailure.Code.badFeature, "\(format.rawValue) not supported as output format")
-    }
-    return format == .json
-  }
-
   @Sendable
   private static func log(_ call: Invocation) async throws(CommandFailure) {
     guard call.positionals.count == 1 else {
       throw .badArguments("dump log requires exactly one argument")
     }
-    let isJSON = try wantsJSON(call)
+    let isJSON = try call.wantsJSON(textFormats: [.simple])
     let wal = call.flags.string("wal-dir")
     let directory = MemberDirectory(
       call.positionals[0], walDirectory: wal.isEmpty ? nil : wal)
@@ -74,7 +64,7 @@ enum DumpCommand {
     guard call.positionals.count == 1 else {
       throw .badArguments("dump store requires exactly one argument")
     }
-    let isJSON = try wantsJSON(call)
+    let isJSON = try call.wantsJSON(textFormats: [.simple])
     let wanted = call.flags.string("table")
     let tables = BackendBucket.allCases.filter { wanted.isEmpty || "\($0.name)" == wanted }
     guard !tables.isEmpty else {
