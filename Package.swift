@@ -91,11 +91,16 @@ let package = Package(
       name: "ApusActors",
       dependencies: ["ApusBase", "CApusIntrinsics", "CApusLibUV", "CApusResolver"],
       path: "Sources/Actors", swiftSettings: settings + inlining),
+    // Flow control: fair queues, budgets and their limits.
+    .target(
+      name: "ApusScheduling", dependencies: ["ApusBase"], path: "Sources/Scheduling",
+      swiftSettings: settings + inlining),
     .target(
       name: "ApusTLS", dependencies: ["ApusBase", "ApusActors", "CApusOpenSSL"],
       path: "Sources/TLS", swiftSettings: settings),
     .target(
-      name: "ApusHTTP", dependencies: ["ApusBase", "CApusNGHTTP2", "CApusZlib", "CApusHTTPParser"],
+      name: "ApusHTTP",
+      dependencies: ["ApusScheduling", "ApusBase", "CApusNGHTTP2", "CApusZlib", "CApusHTTPParser"],
       path: "Sources/HTTP", swiftSettings: settings + inlining),
     .target(
       name: "RaftActor", dependencies: ["ApusBase", "ApusActors", "CApusIntrinsics"],
@@ -103,7 +108,8 @@ let package = Package(
     .target(
       name: "StoreActor",
       dependencies: [
-        "ApusBase", "EtcdAPI", "ApusActors", "RaftActor", "CApusIntrinsics", "CApusLMDB",
+        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "RaftActor", "CApusIntrinsics",
+        "CApusLMDB",
         "CApusOpenSSL", "CApusCrypt",
         protobuf,
       ],
@@ -122,7 +128,8 @@ let package = Package(
     .target(
       name: "ApusConfiguration",
       dependencies: [
-        "ApusBase", "ApusActors", "ApusObservability", "ApusTLS", "ApusYAML", "CApusOpenSSL",
+        "ApusScheduling", "ApusBase", "ApusActors", "ApusObservability", "ApusTLS", "ApusYAML",
+        "CApusOpenSSL",
       ],
       path: "Sources/Configuration", swiftSettings: settings),
     // Says what a data directory is and what may be done with it, for apus and apusutl.
@@ -146,7 +153,8 @@ let package = Package(
     .target(
       name: "ApusClientAPI",
       dependencies: [
-        "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusObservability",
+        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP",
+        "ApusObservability",
         "ApusConfiguration", "RaftActor",
         "StoreActor", "ApusDiagnosis", "CApusOpenSSL", protobuf,
       ],
@@ -156,7 +164,8 @@ let package = Package(
     .target(
       name: "ApusMember",
       dependencies: [
-        "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusObservability",
+        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP",
+        "ApusObservability",
         "ApusConfiguration", "RaftActor",
         "StoreActor", "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup",
         "CApusIntrinsics",
@@ -198,7 +207,8 @@ let package = Package(
     .target(
       name: "ApusSimulation",
       dependencies: [
-        "ApusBase", "EtcdAPI", "ApusActors", "ApusHTTP", "ApusObservability", "RaftActor",
+        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusHTTP", "ApusObservability",
+        "RaftActor",
         "StoreActor",
         "ApusClientAPI", "ApusBackup", protobuf,
       ],
@@ -275,10 +285,14 @@ let package = Package(
     .testTarget(
       name: "ActorsTests", dependencies: ["ApusActors", "ApusBase"], swiftSettings: settings),
     .testTarget(
+      name: "SchedulingTests", dependencies: ["ApusScheduling", "ApusBase"],
+      swiftSettings: settings),
+    .testTarget(
       name: "TLSTests", dependencies: ["ApusTLS", "ApusActors", "ApusBase", "CApusOpenSSL"],
       swiftSettings: settings),
     .testTarget(
-      name: "HTTPTests", dependencies: ["ApusHTTP", "ApusBase", "CApusNGHTTP2", "ApusTestSupport"],
+      name: "HTTPTests",
+      dependencies: ["ApusScheduling", "ApusHTTP", "ApusBase", "CApusNGHTTP2", "ApusTestSupport"],
       swiftSettings: settings),
     .testTarget(
       name: "RaftActorTests",
@@ -287,7 +301,8 @@ let package = Package(
     .testTarget(
       name: "StoreActorTests",
       dependencies: [
-        "StoreActor", "ApusActors", "ApusBase", "EtcdAPI", "ApusTestSupport", protobuf,
+        "ApusScheduling", "StoreActor", "ApusActors", "ApusBase", "EtcdAPI", "ApusTestSupport",
+        protobuf,
       ],
       swiftSettings: settings),
     .testTarget(
@@ -317,7 +332,8 @@ let package = Package(
     .testTarget(
       name: "ClientAPITests",
       dependencies: [
-        "ApusClientAPI", "ApusConfiguration", "ApusObservability", "ApusBase", "ApusActors",
+        "ApusScheduling", "ApusClientAPI", "ApusConfiguration", "ApusObservability", "ApusBase",
+        "ApusActors",
         "ApusHTTP", "RaftActor",
         "StoreActor", "EtcdAPI", "ApusTestSupport", protobuf,
       ],

@@ -56,6 +56,7 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   private var linger: LoopTimer?
   private var finSent = false
   private var aboveHighWatermark = false
+  private var writtenBytes = 0
   private var onBytes: BytesHandler?
   private var onEnd: EndHandler?
   private var onFirstByte: ((UInt8?) -> Void)?
@@ -251,6 +252,9 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
     return phase == .open && !aboveHighWatermark
   }
 
+  /// All bytes that the kernel has taken so far.
+  public var deliveredBytes: Int { writtenBytes - queuedBytes }
+
   private var unsentBytes: Int { stream.pointee.write_queue_size + backlog.count }
 
   /// Sends `bytes` after all earlier ones: at once if the kernel takes them, else from a queue.
@@ -272,6 +276,7 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   /// Sends bytes as they are, past the filter. For filters.
   public func send(_ bytes: UnsafeRawBufferPointer) {
     guard phase == .open, !bytes.isEmpty else { return }
+    writtenBytes += bytes.count
     var rest = bytes
     if !writing {
       var buffer = uvBuffer(bytes)

@@ -7,6 +7,8 @@ public struct FirstInFirstOut<Element> {
 
   @inlinable public var count: Int { incoming.count + outgoing.count }
 
+  @inlinable public var first: Element? { outgoing.last ?? incoming.first }
+
   @inlinable public mutating func append(_ element: Element) { incoming.append(element) }
 
   @inlinable public mutating func prepend(_ element: Element) { outgoing.append(element) }

@@ -1,5 +1,6 @@
 import ApusBase
 import ApusObservability
+import ApusScheduling
 import ApusTLS
 
 /// Flag values on their way to a ``MemberConfiguration``: fills in derived defaults and checks
@@ -441,10 +442,15 @@ extension ConfigurationDraft {
       throw Self.refused("--\(flag) must not be negative")
     }
     for flag in [
-      "max-txn-ops", "max-request-bytes", "write-window-bytes", "read-window", "client-queue-bytes",
+      "max-txn-ops", "max-request-bytes", "read-window", "client-queue-bytes",
     ]
     where values.unsigned(flag) == 0 {
       throw Self.refused("--\(flag) must be >0")
+    }
+    if (1..<UInt64(MemoryBudget.bytesMin)).contains(values.unsigned("memory-budget")) {
+      throw Self.refused(
+        "--memory-budget is in bytes and must be at least \(MemoryBudget.bytesMin), or 0 for "
+          + "automatic")
     }
     guard values.unsigned("io-threads") <= MemberConfiguration.ioThreadsMax else {
       throw Self.refused("--io-threads must be at most \(MemberConfiguration.ioThreadsMax)")

@@ -1,3 +1,5 @@
+import ApusScheduling
+
 /// The rows. Order is that of `--help`.
 extension FlagTable {
   private static let noDiscovery = FlagSpec.Support.refusedWithoutData(
@@ -85,18 +87,23 @@ extension FlagTable {
       "Number of threads that serve clients. 0 adds threads as the load requires and the CPU "
         + "count allows."),
     FlagSpec(
-      "write-window-bytes", .unsigned, default: "2097152",
+      "write-window-bytes", .unsigned, default: "0",
       "Maximum bytes of client writes that are proposed but not yet applied. Further writes are "
-        + "queued per client and admitted round-robin (backpressure). While several clients are "
-        + "active, each may use at most 1/8 of this limit."
+        + "queued per client and admitted round-robin (backpressure). 0 means 2 MiB plus what the "
+        + "round trip between members requires."
     ),
     FlagSpec(
-      "read-window", .unsigned, default: "1024",
+      "memory-budget", .unsigned, default: "0",
+      "Bytes of memory for clients' requests and responses. 0 means a quarter of the cgroup's "
+        + "memory limit, or of the machine's memory."
+    ),
+    FlagSpec(
+      "read-window", .unsigned, default: "\(Limits.readWindow)",
       "Maximum number of values that one connection has requested but not yet received. A range "
         + "request counts as four. Further reads are queued (flow control)."
     ),
     FlagSpec(
-      "client-queue-bytes", .unsigned, default: "268435456",
+      "client-queue-bytes", .unsigned, default: "\(Limits.clientQueueBytes)",
       "Maximum bytes of queued writes per client, and of queued reads per connection. Further "
         + "requests are rejected with 'too many requests'."
     ),
@@ -367,7 +374,7 @@ extension FlagTable {
       "Maximum number of revisions removed in one compaction batch. 0 means 1000."),
     FlagSpec(
       "compaction-sleep-interval", .duration, default: "0s",
-      "Pause between compaction batches. 0 means 10ms."),
+      "Pause between compaction batches. 0 means that compaction yields only to waiting requests."),
     FlagSpec(
       "watch-progress-notify-interval", .duration, default: "0s",
       "Interval between watch progress notifications. 0 means 10m."),

@@ -88,7 +88,8 @@ public struct MemberConfiguration: Sendable {
   public var memoryLock: Bool
   public var autoCompaction: AutoCompaction
   public var compactionBatchLimit: Int
-  public var compactionSleepInterval: Duration
+  /// Nil means no pause.
+  public var compactionSleepInterval: Duration?
   public var watchProgressNotifyInterval: Duration
   /// Nil without `--backup-to`.
   public var backup: BackupConfiguration?
@@ -99,7 +100,9 @@ public struct MemberConfiguration: Sendable {
   public var maxConcurrentStreams: UInt32
   /// Threads that serve clients, up to ``ioThreadsMax``; 0 = by load.
   public var ioThreads: Int
-  public var writeWindowBytes: Int
+  /// Nil means automatic, here and for the memory budget.
+  public var writeWindowBytes: Int?
+  public var memoryBudget: Int?
   public var readWindow: Int
   public var clientQueueBytes: Int
   /// Zero: the transport's own default.
@@ -209,8 +212,7 @@ extension MemberConfiguration {
     memoryLock = values.bool("memory-mlock")
     self.autoCompaction = autoCompaction
     compactionBatchLimit = Int(values.signed("compaction-batch-limit").orDefault(1_000))
-    compactionSleepInterval =
-      values.duration("compaction-sleep-interval").orDefault(.milliseconds(10))
+    compactionSleepInterval = values.duration("compaction-sleep-interval").nonZero
     watchProgressNotifyInterval = max(
       values.duration("watch-progress-notify-interval").orDefault(.seconds(600)),
       Self.progressIntervalMin)
@@ -218,7 +220,8 @@ extension MemberConfiguration {
     maxRequestBytes = Int64(clamping: values.unsigned("max-request-bytes"))
     maxConcurrentStreams = UInt32(clamping: values.unsigned("max-concurrent-streams"))
     ioThreads = Int(clamping: values.unsigned("io-threads"))
-    writeWindowBytes = Int(clamping: values.unsigned("write-window-bytes"))
+    writeWindowBytes = Int(clamping: values.unsigned("write-window-bytes")).nonZero
+    memoryBudget = Int(clamping: values.unsigned("memory-budget")).nonZero
     readWindow = Int(clamping: values.unsigned("read-window"))
     clientQueueBytes = Int(clamping: values.unsigned("client-queue-bytes"))
     keepaliveMinTime = values.duration("grpc-keepalive-min-time")
@@ -267,6 +270,9 @@ extension MemberConfiguration {
 
 extension BinaryInteger {
   fileprivate func orDefault(_ value: Self) -> Self { self == 0 ? value : self }
+}
+extension AdditiveArithmetic {
+  fileprivate var nonZero: Self? { self == .zero ? nil : self }
 }
 extension Duration {
   fileprivate func orDefault(_ value: Duration) -> Duration { self == .zero ? value : self }

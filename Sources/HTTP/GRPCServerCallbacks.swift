@@ -171,6 +171,7 @@ enum GRPCServerCallbacks {
       }
       session.output.append(contentsOf: UnsafeBufferPointer(start: head, count: 9))
       call.queue.write(length, to: &session.output)
+      session.recount(call)
       if call.wantsWritable, call.queuedBytes <= session.context.configuration.writableLowBytes {
         call.wantsWritable = false
         session.noteWritable(call)

@@ -1,3 +1,5 @@
+public import ApusScheduling
+
 /// What a server session allows and announces.
 public struct GRPCServerConfiguration: Sendable {
   /// Largest message accepted, after decompression too.
@@ -25,7 +27,7 @@ public struct GRPCServerConfiguration: Sendable {
   /// Calls refused for that after which the connection ends.
   public var streamRefusalsBurst: UInt64 = 15_000
   /// Shared with other sessions; nil = no bound on what calls hold of unfinished messages.
-  public var receiveBudget: ReceiveBudget?
+  public var receiveBudget: Budget?
   /// Hand requests that are not gRPC to `httpRequest`; otherwise they get HTTP 415.
   public var acceptsHTTP = false
   /// Known method paths: ``ServerCall/route`` is the index here, and the path needs no memory.

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusScheduling
 import CApusNGHTTP2
 
 // MARK: - Receiving
@@ -18,14 +19,12 @@ extension GRPCServerSession: MessageReceiving {
     }
     nghttp2_session_consume(connection.raw, call.id, bytes.count)
     collect(call, bytes)
-    if call.heldBytes != call.inbox.partial.count { noteHeld(call) }
+    noteHeld(call)
   }
 
   /// Tells the budget what a call holds; a call for which there is no room ends.
   func noteHeld(_ call: ServerCall) {
-    guard let budget = context.configuration.receiveBudget else { return }
-    let bytes = call.inbox.partial.count
-    guard !budget.change(from: call.heldBytes, to: bytes) else { return call.heldBytes = bytes }
+    guard !call.partialPermit.tryResize(to: call.inbox.partial.count) else { return }
     refuse(
       call,
       GRPCStatus(
@@ -72,7 +71,7 @@ extension GRPCServerSession: MessageReceiving {
 
   func resumeReceiving(_ call: ServerCall) {
     guard reopen(call) else { return }
-    if call.heldBytes != call.inbox.partial.count { noteHeld(call) }
+    noteHeld(call)
     if call.hasRemoteEnded, !call.isReceivePaused { endRequest(call) }
   }
 }
@@ -145,8 +144,7 @@ extension GRPCServerSession {
     guard call.phase == .open else { return }
     call.phase = .finished
     call.status = status
-    call.inbox.partial = []
-    if call.heldBytes != 0 { noteHeld(call) }
+    call.dropPartialMessage()
     if call.kind == .grpc, !call.hasSubmittedHeaders {
       call.hasSubmittedHeaders = true
       refuse(call.id, httpStatus: 200, status)
@@ -159,6 +157,7 @@ extension GRPCServerSession {
     guard call.phase == .open else { return }
     call.phase = .finished
     call.dropAnswers()
+    recount(call)
     connection.reset(call.id, code)
   }
 
@@ -173,6 +172,7 @@ extension GRPCServerSession {
 
   /// Lets queued bytes go: sends the headers first, or wakes the stream.
   private func pump(_ call: ServerCall) {
+    recount(call)
     if !call.hasSubmittedHeaders {
       switch (call.kind, call.encoding) {
       case (.http, _):

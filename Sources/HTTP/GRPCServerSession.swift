@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusScheduling
 import CApusNGHTTP2
 
 /// The server side of one HTTP/2 connection that carries gRPC. Bytes in, bytes out.
@@ -15,14 +16,16 @@ public final class GRPCServerSession: HTTP2Session {
   @exclusivity(unchecked) private var calls: [ServerCall] = []
   /// What the owner counts for them: see ``ServerCall/weigh(_:)``.
   @exclusivity(unchecked) public internal(set) var weightOfCalls = 0
+  /// The bytes of all calls' responses that wait for the peer.
+  @exclusivity(unchecked) public private(set) var queuedBytes = 0
   @exclusivity(unchecked) private(set) var now = Instant.zero
   /// The header block of which a part has arrived, from one ``receive(_:now:)`` to the next.
   private var incompleteHeaders: IncomingHeaders?
   @exclusivity(unchecked) private var headerBlocks: HeaderBlockReader
   /// The header block that is being read is too large for its request.
   private var isBlockTooLarge = false
-  /// What the budget knows of ``headerBlocks``.
-  private var heldHeaderBytes = 0
+  /// Accounts for ``headerBlocks``.
+  private var headerPermit: Permit
   @exclusivity(unchecked) var emptyFrames = 0
   @exclusivity(unchecked) private var lastRoute = 0
   @exclusivity(unchecked) private var pingPolicy: PingPolicy
@@ -53,6 +56,7 @@ public final class GRPCServerSession: HTTP2Session {
     let configuration = context.configuration
     self.context = context
     self.delegate = delegate
+    headerPermit = Permit(of: configuration.receiveBudget)
     pingPolicy = PingPolicy(intervalMin: configuration.pingIntervalMin)
     resets = TokenBucket(
       burst: configuration.streamResetsBurst, perSecond: configuration.streamResetsPerSecond)
@@ -98,7 +102,7 @@ public final class GRPCServerSession: HTTP2Session {
       }
       if isTerminating { break }
     }
-    if headerBlocks.heldBytes != heldHeaderBytes { noteHeldHeaders() }
+    if headerBlocks.heldBytes != headerPermit.bytes { noteHeldHeaders() }
     if context.incoming.isIncomplete { incompleteHeaders = context.suspend() }
     isInside = false
     return !isFinished && !isTerminating
@@ -106,9 +110,14 @@ public final class GRPCServerSession: HTTP2Session {
 
   private func noteHeldHeaders() {
     let bytes = isClosed ? 0 : headerBlocks.heldBytes
-    guard context.configuration.receiveBudget?.change(from: heldHeaderBytes, to: bytes) ?? true
-    else { return terminate(debug: "too_much_metadata") }
-    heldHeaderBytes = bytes
+    if !headerPermit.tryResize(to: bytes) { terminate(debug: "too_much_metadata") }
+  }
+
+  /// Updates ``queuedBytes`` after a call's queue has changed.
+  func recount(_ call: ServerCall) {
+    let bytes = call.queuedBytes
+    queuedBytes += bytes - call.countedBytes
+    call.countedBytes = bytes
   }
 
   public override func appendOutput(to target: inout [UInt8], limitBytes: Int = 1 << 20) {
@@ -167,7 +176,7 @@ public final class GRPCServerSession: HTTP2Session {
     writable = []
     compressing = FirstInFirstOut()
     for call in open { detach(call) }
-    if heldHeaderBytes > 0 { noteHeldHeaders() }
+    if headerPermit.bytes > 0 { noteHeldHeaders() }
     delegate = nil
   }
 }
@@ -364,8 +373,8 @@ extension GRPCServerSession {
     call.session = nil
     weightOfCalls -= call.weight
     call.dropAnswers()
-    call.inbox.partial = []
-    if call.heldBytes != 0 { noteHeld(call) }
+    recount(call)
+    call.dropPartialMessage()
     guard call.phase == .open else { return }
     call.phase = .finished
     call.isCancelled = true

@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusScheduling
 import CApusNGHTTP2
 
 /// Takes the answers of a call that did not come over gRPC. See ``ServerCall/init(path:route:deadline:fields:owner:)``.
@@ -7,6 +8,10 @@ public protocol LocalCallOwner: AnyObject {
   func call(_ call: ServerCall, sent message: [UInt8])
   /// The same for a long one, which comes in pieces.
   func call(_ call: ServerCall, sentPieces pieces: [[UInt8]])
+  /// Whether the owner takes a message in parts, before all of it is known.
+  var takesPieces: Bool { get }
+  /// The next part of such a message.
+  func call(_ call: ServerCall, sentPart pieces: [[UInt8]])
   /// The call has ended, exactly once; with `reply` after the message.
   func call(_ call: ServerCall, finished status: GRPCStatus)
   /// The call takes messages again after `pauseReceiving`.
@@ -19,6 +24,11 @@ public protocol LocalCallOwner: AnyObject {
 
 extension LocalCallOwner {
   public var carrier: ServerCall? { nil }
+  public var takesPieces: Bool { false }
+
+  public func call(_ call: ServerCall, sentPart pieces: [[UInt8]]) {
+    preconditionFailure("parts are sent only to an owner that takes them")
+  }
 
   public func call(_ call: ServerCall, sentPieces pieces: [[UInt8]]) {
     self.call(call, sent: Bytes(joining: pieces))
@@ -68,8 +78,10 @@ public final class ServerCall: ReceivingCall {
   /// Of a local call, until it ends. It holds the call, and the call it.
   private var owner: (any LocalCallOwner)?
   @exclusivity(unchecked) var withheldBytes = 0
-  /// What the budget knows of this call's unfinished messages.
-  @exclusivity(unchecked) var heldBytes = 0
+  /// Accounts for the message that is still arriving.
+  @exclusivity(unchecked) var partialPermit: Permit
+  /// This call's part of ``GRPCServerSession/queuedBytes``.
+  @exclusivity(unchecked) var countedBytes = 0
   @exclusivity(unchecked) var isReceivePaused = false
   @exclusivity(unchecked) var isDispatching = false
   @exclusivity(unchecked) var hasRemoteEnded = false
@@ -91,6 +103,7 @@ public final class ServerCall: ReceivingCall {
     self.fields = fields
     self.encoding = encoding
     self.session = session
+    partialPermit = Permit(of: session.context.configuration.receiveBudget)
     queue.isFramed = kind == .grpc
     queue.isCompressed = encoding == .gzip
   }
@@ -108,6 +121,7 @@ public final class ServerCall: ReceivingCall {
     self.fields = fields
     encoding = .identity
     self.owner = owner
+    partialPermit = Permit()
   }
 
   /// The first value of a metadata key (lower case).
@@ -127,6 +141,11 @@ public final class ServerCall: ReceivingCall {
 
   /// Bytes given to `send` that the peer's window has not let out yet.
   public var queuedBytes: Int { owner?.queuedBytes ?? queue.bytes + (compressor?.byteCount ?? 0) }
+
+  func dropPartialMessage() {
+    inbox.partial = []
+    partialPermit.resize(to: 0)
+  }
 
   func dropAnswers() {
     queue.removeAll()
@@ -165,13 +184,14 @@ public final class ServerCall: ReceivingCall {
   }
 
   /// Whether a message may be sent before all of it is known.
-  public var takesPieces: Bool { session != nil && encoding == .identity }
+  public var takesPieces: Bool { owner?.takesPieces ?? (session != nil && encoding == .identity) }
 
   /// Queues the next bytes of a message, if the call ``takesPieces``.
   ///
   /// - Parameter byteCount: of the whole message, with its first bytes.
   public func send(pieces: [[UInt8]], announcing byteCount: Int?) {
-    session?.send(self, pieces: pieces, announcing: byteCount)
+    if let session { return session.send(self, pieces: pieces, announcing: byteCount) }
+    owner?.call(self, sentPart: pieces)
   }
 
   /// Ends the call. Queued messages go out first.

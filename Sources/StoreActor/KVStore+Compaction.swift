@@ -49,8 +49,7 @@ extension KVStore {
     !compactionWaiters.isEmpty || !waitingDefragments.isEmpty || hasWaitingHashReads
   }
 
-  /// One slice. In between come a pause, so that requests and the log keep their share of processor and
-  /// disk, and whatever has arrived.
+  /// One slice, and then the pause that the operator has asked for, if any.
   func compactSlice() {
     guard hasCompactionWork else { return }
     let start = Instant.now
@@ -62,9 +61,9 @@ extension KVStore {
       compactionCommit = committing.last?.id
       removedAtCommit = machine.kv.removedRecords
     }
-    if !compactionIsUrgent {
+    if let pause = settings.compactionPause, !compactionIsUrgent {
       compactionPauses = true
-      host.pause(.compaction)
+      host.pauseCompaction(for: pause)
     }
   }
 

@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
-import EtcdAPI
+import ApusScheduling
+public import EtcdAPI
 import SwiftProtobuf
 
 extension KVStore {
@@ -9,31 +10,21 @@ extension KVStore {
   static let sliceBytes = 256 << 10
   private static let streamRowsMax = 10_000
   private static let streamPartBytes = 1 << 20
-  /// Others count as being served for so long after the last of them.
-  private static let busyTime: Duration = .milliseconds(20)
-
-  var othersAreServed: Bool { clock() < servedAt + Self.busyTime }
-
-  var hasLongReads: Bool { !longReadsPause && longReads.hasReady }
 
   /// Moves one long read on by a slice.
-  ///
-  /// While others are served, a pause follows each slice. A thread that always has work is made to wait
-  /// by the kernel when there are more threads than cores, and everybody with it.
   func advanceLongReads() {
-    guard !longReadsPause, let read = longReads.takeNext() else { return }
+    guard let read = longReads.takeNext() else { return }
     do {
       try authorizeAgain(read)
+      guard read.byteCount <= settings.memory.responseBytesMax else {
+        throw EtcdError.responseExceedsMemory
+      }
       if let rest = try advance(read) { longReads.add(rest) } else { endLongRead(read.id) }
     } catch KVError.compacted where restart(read) {
       longReads.add(read)
     } catch {
       fail(read.id, EtcdError(catching: error))
       endLongRead(read.id)
-    }
-    if !longReads.isEmpty, othersAreServed {
-      longReadsPause = true
-      host.pause(.longReads)
     }
   }
 
@@ -122,4 +113,11 @@ extension KVStore {
       $0.hashRevision = hash.revision
     }.serializedBytes()
   }
+}
+
+extension EtcdError {
+  public static let responseExceedsMemory = EtcdError(
+    .resourceExhausted,
+    "apus: the response is too large for this member's memory: paginate the range request with a "
+      + "limit, or raise --memory-budget")
 }

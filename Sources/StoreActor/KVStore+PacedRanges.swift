@@ -12,8 +12,7 @@ final class PacedRange: PinnedRead {
   var cursor: RangeCursor
   /// What follows the last row.
   let ending: Bytes
-  /// The first slice follows the announcement whether or not the client reads.
-  var isPastFirstSlice = false
+  override var isPaced: Bool { true }
 
   init(_ range: LongRange, ending: Bytes) {
     cursor = range.cursor
@@ -27,7 +26,9 @@ extension KVStore {
   // Measuring copies nothing, and of most keys it only looks at the index.
   private static let measuredVisits = 32 * sliceVisits
   private static let measuredRecords = 4 * sliceVisits
-  private static let pacedVisits = 2 * sliceVisits
+  // Each slice costs two handoffs between threads, so these are longer than other slices.
+  private static let pacedVisits = 4 * sliceVisits
+  private static let pacedBytes = 2 * sliceBytes
   /// Left of a slice's last piece, so that the row which goes beyond still fits, if it is an ordinary one.
   private static let pacedSpareBytes = 16 << 10
 
@@ -61,19 +62,16 @@ extension KVStore {
   ///
   /// - Returns: whether that was the last.
   func sendSlice(of read: PacedRange) -> Bool {
-    // Each slice is two hand-overs between threads; longer ones hold up nobody while nobody else asks.
-    let count = read.isPastFirstSlice && !othersAreServed ? 2 : 1
     let isIntact = readsIntactValues(for: read) {
       machine.kv.run(
-        &read.cursor, visits: count * Self.pacedVisits,
-        bytes: count * EncodedRows.pieceBytes - Self.pacedSpareBytes)
+        &read.cursor, visits: Self.pacedVisits,
+        bytes: Self.pacedBytes - Self.pacedSpareBytes)
     }
     guard isIntact else { return true }
     let isLast = read.cursor.isDone
     let pieces = read.cursor.takeRows().pieces + (isLast ? [read.ending] : [])
     guard !pieces.isEmpty else { return false }
     host.send(AnswerPieces(id: read.id, pieces: pieces, isLast: isLast))
-    read.isPastFirstSlice = true
     read.isReady = overtakenReads.contains(read.id)
     return isLast
   }

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusScheduling
 import EtcdAPI
 import RaftActor
 import SwiftProtobuf
@@ -63,14 +64,25 @@ extension KVStore {
         _ = serve(run, in: &unlimited)
         continue
       }
-      if !readLines.hasLine(reader) { run = serve(run, in: &slice) }
+      if !readLines.contains(reader) { run = serve(run, in: &slice) }
       if !run.isEmpty { readLines.append(run, of: reader) }
     }
   }
 
-  /// One slice for those that wait for their turns.
+  /// Whether clients have left so many responses unread that no large one should be added.
+  private var isShortOfMemory: Bool { settings.memory.responses.available <= replies.longBytes }
+
+  var hasQueuedReads: Bool {
+    !readLines.isEmpty || !readsAwaitingMemory.isEmpty && !isShortOfMemory
+  }
+
+  /// One slice for those that wait for their turns, and one for those that have waited for memory.
   func serveReadLines() {
     var slice = ReadSlice()
+    while slice.visitsLeft > 0, !isShortOfMemory, let (read, _) = readsAwaitingMemory.popFirst() {
+      _ = serve(read, in: &slice)
+    }
+    slice = ReadSlice()
     while slice.visitsLeft > 0, let (reads, reader) = readLines.popFirst() {
       let rest = serve(reads, in: &slice)
       if !rest.isEmpty { readLines.prepend(rest, of: reader) }
@@ -108,8 +120,9 @@ extension KVStore {
     slice.visitsLeft -= read.isBrief ? ReadSlice.visitsPerKey : ReadSlice.visitsPerRange
     do {
       if let message = try serve(read) {
-        replies.append(message, to: read.id)
-        hasServed = true
+        if message.count <= Limits.smallResponseBytes || !postpone(read) {
+          replies.append(message, to: read.id)
+        }
         slice.visitsLeft -= message.count / ReadSlice.bytesPerVisit
       } else {
         slice.visitsLeft -= Self.sliceVisits
@@ -118,6 +131,15 @@ extension KVStore {
       fail(read.id, EtcdError(catching: error))
       return !(error is KVError)
     }
+    return true
+  }
+
+  /// Has a client's read begin again later if memory is short. Only reading shows that a response
+  /// is large, so that attempt is wasted, but it took at most one slice.
+  private func postpone(_ read: StoreRead) -> Bool {
+    guard isShortOfMemory, read.connection != 0, let reader = read.reader
+    else { return false }
+    readsAwaitingMemory.append([read], of: reader)
     return true
   }
 
@@ -165,6 +187,7 @@ extension KVStore {
   }
 
   private func begin(_ long: LongRead, for read: StoreRead) {
+    guard !postpone(read) else { return }
     if machine.auth.isEnabled, let caller = read.caller {
       long.permit = (read.kind, caller, machine.auth.revision)
     }

@@ -1,5 +1,6 @@
 public import ApusActors
 public import ApusBase
+public import ApusScheduling
 import EtcdAPI
 import RaftActor
 import Synchronization
@@ -25,8 +26,11 @@ public actor KVStore {
     public var progressTicks: Int
     /// The time beyond which applying a batch is reported as slow.
     public var slowApply: Duration
-    /// Records that compaction removes between two pauses.
+    /// Records that compaction removes in one slice.
     public var compactionBatch: Int
+    /// The pause between two slices. Without one, compaction yields only to work that is waiting.
+    public var compactionPause: Duration?
+    public var memory = MemoryBudget()
     /// The most that a commit is put off: ticks, and entries applied.
     public var commitTicks = 1
     public var commitEntries: UInt64 = 10_000
@@ -67,7 +71,7 @@ public actor KVStore {
   public nonisolated var status: StoreStatus { sharedStatus.withLock { $0 } }
   public nonisolated let leases: SharedLeases
 
-  let settings: Settings
+  public nonisolated let settings: Settings
   /// What leases count down by.
   let clock: @Sendable () -> Instant
   let backend: Backend
@@ -89,15 +93,11 @@ public actor KVStore {
   var readLines = ReadLines()
   /// Reads that were given up in the batch under way.
   private var endedReads: Set<UInt64> = []
-  var longReads = LongReadTurns()
+  /// Reads with large responses that wait until clients have taken earlier ones.
+  var readsAwaitingMemory = ReadLines()
+  var longReads: LongReadTurns
   /// Pinned reads that a compaction waits for.
   var overtakenReads: Set<UInt64> = []
-  /// Between two slices; ended by an input.
-  var longReadsPause = false
-  /// When entries were applied or short reads answered.
-  var servedAt: Instant = .zero
-  /// In the batch under way.
-  var hasServed = false
   /// Keepalives of expired leases: answered when the revocation is applied.
   var expiring: [(id: UInt64, lease: LeaseID)] = []
   /// Keepalives that wait for a checkpoint of their lease to be taken back.
@@ -167,6 +167,7 @@ public actor KVStore {
     self.backend = backend
     self.backendInbox = backendInbox
     self.settings = settings
+    longReads = LongReadTurns(responses: settings.memory.responses)
     quota = SpaceQuota(policy: settings.spacePolicy, bytes: settings.quotaBytes)
     self.executor = executor
     self.host = host
@@ -200,8 +201,6 @@ public actor KVStore {
     for input in batch { handle(input) }
     serveWaitingReads()
     if !endedReads.isEmpty { dropEndedReads() }
-    if hasServed && !longReads.isEmpty { servedAt = clock() }
-    hasServed = false
     finishBatch(appliedBefore: &appliedBefore)
   }
 
@@ -227,8 +226,7 @@ public actor KVStore {
       backendInbox.send(.hash(id: id))
     case .install(let snapshot, let path): install(snapshot, path: path)
     case .work: work()
-    case .pauseEnded(.compaction): compactionPauses = false
-    case .pauseEnded(.longReads): longReadsPause = false
+    case .compactionPauseEnded: compactionPauses = false
     case .flush:
       isEnding = true
       seal()
@@ -240,6 +238,7 @@ public actor KVStore {
   /// Together, as a client that goes may leave thousands.
   private func dropEndedReads() {
     readLines.remove(endedReads)
+    readsAwaitingMemory.remove(endedReads)
     for id in endedReads.sorted() { endLongRead(id) }
     endedReads = []
   }
@@ -277,6 +276,9 @@ public actor KVStore {
     status.isBackendBacklogged = backendInbox.isBacklogged
     sharedStatus.withLock { $0 = status }
     if !replies.isEmpty {
+      if replies.longBytes > 0 {
+        replies.permit = SharedPermit(of: settings.memory.responses, bytes: replies.longBytes)
+      }
       host.reply(replies)
       replies = StoreReplies(sizedLike: replies)
     }
@@ -306,7 +308,6 @@ public actor KVStore {
     guard installing == nil else {
       preconditionFailure("entries handed out while a snapshot is being installed")
     }
-    hasServed = true
     let began = clock()
     var (before, repliedAt) = (began, began)
     for (position, entry) in entries.enumerated() {
@@ -379,6 +380,8 @@ public actor KVStore {
 
   // MARK: - Work in slices
 
+  /// Gives each kind of long work one slice. Work that remains queues up behind the inputs that have
+  /// arrived meanwhile, so it yields to requests that are waiting, and never sleeps in case one comes.
   private func work() {
     workIsDue = false
     guard !isEnding else { return }
@@ -390,7 +393,7 @@ public actor KVStore {
 
   private func scheduleWork() {
     let hasWork =
-      !readLines.isEmpty || hasCompactionWork || hasLongReads || hub.hasUnsynced && hubHasWork
+      hasQueuedReads || hasCompactionWork || longReads.hasReady || hub.hasUnsynced && hubHasWork
     guard hasWork, !workIsDue, !isEnding else { return }
     workIsDue = true
     inbox.send(.work)

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusScheduling
 
 /// A read that goes on between batches. References, so that what was read is never copied.
 class LongRead {
@@ -13,6 +14,10 @@ class LongRead {
   var isInLine = false
   /// Of an answer that grows until it is complete.
   var byteCount: Int { 0 }
+  /// Whether the response is sent while it is read, instead of being built as a whole.
+  var isPaced: Bool { false }
+  /// The memory that is set aside for it. Kept by ``LongReadTurns``.
+  var memory = Permit()
 
   init(id: UInt64) {
     self.id = id
@@ -28,6 +33,7 @@ final class LongRange: LongRead {
   /// Runs ahead of `cursor` to the end, before the range is paced.
   var measuring: RangeCursor?
   override var byteCount: Int { takesPieces ? 0 : cursor.rows.byteCount }
+  override var isPaced: Bool { takesPieces }
 
   init(id: UInt64, request: RangeOperation, takesPieces: Bool, cursor: RangeCursor) {
     self.request = request
@@ -55,6 +61,7 @@ final class StreamedRange: LongRead {
   var cursor: RangeCursor
   /// Rows of the next part.
   var rows = 10
+  override var isPaced: Bool { true }
 
   init(id: UInt64, cursor: RangeCursor) {
     self.cursor = cursor

@@ -1,20 +1,28 @@
-import ApusBase
+import ApusScheduling
 
-/// Long reads under way, and whose turn it is. Many of one client hold up others no more than one does.
-struct LongReadTurns {
-  /// Of the answers that have grown beyond this, one goes on at a time: long lists then end one after the other,
-  /// and not all together with all their rows in memory.
-  static let sideBySideBytes = 4 << 20
-
-  /// The id of that one.
+/// The long reads that are under way, whose turn it is, and the memory that they hold. Many reads of
+/// one client delay other clients no more than one does.
+struct LongReadTurns: ~Copyable {
+  private let responses: Budget
+  /// The part of `responses` that is held by responses that are built as a whole.
+  private let building: Budget
+  /// The one read that may grow beyond ``Limits/concurrentResponseBytes``.
   private var ahead: UInt64?
   private var byID: [UInt64: LongRead] = [:]
-  // By id, so that a read that is given up need not be looked for: it is passed over when its turn comes.
-  private var ready = ClientLines<UInt64>()
-  private var outgrown = ClientLines<UInt64>()
+  // These hold ids, so that a cancelled read need not be searched for: it is skipped in its turn.
+  private var ready = FairQueue<ClientIdentity, UInt64>()
+  private var outgrown = FairQueue<ClientIdentity, UInt64>()
+
+  init(responses: Budget = Budget()) {
+    self.responses = responses
+    building = Budget(within: responses)
+  }
 
   var isEmpty: Bool { byID.isEmpty }
-  var hasReady: Bool { !ready.isEmpty }
+  var hasReady: Bool { !ready.isEmpty || !outgrown.isEmpty && mayOutgrow }
+
+  /// Unfinished responses do not count here, or they would wait for each other's memory for ever.
+  private var mayOutgrow: Bool { ahead == nil && responses.used - building.used < responses.limit }
 
   subscript(id: UInt64) -> LongRead? { byID[id] }
 
@@ -26,6 +34,10 @@ struct LongReadTurns {
   /// Takes a new read, one that needs another slice, or one in the place of another with its id.
   mutating func add(_ read: LongRead) {
     byID[read.id] = read
+    read.memory = Permit(of: read.isPaced ? responses : building)
+    read.memory.resize(
+      to: read.isPaced
+        ? Limits.pacedResponseBytes : max(read.byteCount, Limits.concurrentResponseBytes))
     guard read.isReady, !read.isInLine else { return }
     read.isInLine = true
     ready.append(read.id, of: read.reader)
@@ -39,10 +51,15 @@ struct LongReadTurns {
 
   /// The read whose turn it is. After its slice it is added again, or removed.
   mutating func takeNext() -> LongRead? {
+    while mayOutgrow, let (id, reader) = outgrown.popFirst() {
+      guard byID[id] != nil else { continue }
+      ahead = id
+      ready.append(id, of: reader)
+    }
     while let (id, reader) = ready.popFirst() {
       guard let read = byID[id] else { continue }
-      if read.byteCount > Self.sideBySideBytes, ahead != id {
-        guard ahead == nil else {
+      if read.byteCount > Limits.concurrentResponseBytes, ahead != id {
+        guard mayOutgrow else {
           outgrown.append(id, of: reader)
           continue
         }
@@ -56,12 +73,6 @@ struct LongReadTurns {
 
   mutating func remove(_ id: UInt64) {
     byID[id] = nil
-    guard ahead == id else { return }
-    ahead = nil
-    while ahead == nil, let (next, reader) = outgrown.popFirst() {
-      guard byID[next] != nil else { continue }
-      ahead = next
-      ready.append(next, of: reader)
-    }
+    if ahead == id { ahead = nil }
   }
 }

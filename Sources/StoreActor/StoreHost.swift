@@ -38,8 +38,8 @@ public protocol StoreHost: AnyObject, Sendable {
   func diskFull(_ alarmIsRaised: Bool, _ reason: String)
   func membershipChanged(_ membership: Membership)
   func compactionFinished(_ compaction: FinishedCompaction)
-  /// Asks for ``StoreInput/pauseEnded(_:)`` after the pause between two slices of such work.
-  func pause(_ kind: StorePause)
+  /// Asks for ``StoreInput/compactionPauseEnded`` after this time.
+  func pauseCompaction(for time: Duration)
 
   func measured(_ measure: StoreMeasure)
   /// How long applying one request took, and whether it had its effect. Called for each.

@@ -90,12 +90,6 @@ public enum WatchCommand: Sendable {
   case ready(UInt64)
 }
 
-/// Work in slices that gives others their share of the machine.
-public enum StorePause: Sendable {
-  case compaction
-  case longReads
-}
-
 /// What reaches the store's actor.
 public enum StoreInput: Sendable {
   /// Committed entries, in order.
@@ -120,8 +114,8 @@ public enum StoreInput: Sendable {
   case install(Snapshot, path: String)
   /// Goes on with work that is done in slices.
   case work
-  /// The time asked for by ``StoreHost/pause(_:)`` is over.
-  case pauseEnded(StorePause)
+  /// The time asked for by ``StoreHost/pauseCompaction(for:)`` is over.
+  case compactionPauseEnded
   /// The client of a streamed or paced range has taken most of what was sent.
   case continueRead(id: UInt64)
   /// Nobody waits for this read any more.

@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusScheduling
 public import EtcdAPI
 
 /// What the store answers to a request that waits under `id`.
@@ -43,6 +44,10 @@ public struct StoreReplies: Sendable {
   private var slots: [Slot] = []
   private var messages: Bytes = []
   private var others: [StoreReply] = []
+  /// The size of the messages that are not short.
+  private(set) var longBytes = 0
+  /// Accounts for those until the receiver has passed them to their connections.
+  var permit: SharedPermit?
 
   public init(_ replies: [StoreReply] = []) { self += replies }
 
@@ -69,7 +74,9 @@ public struct StoreReplies: Sendable {
 
   /// Deals them out by their ids, without making an array of each message.
   public func split(in count: Int, by part: (UInt64) -> Int) -> [StoreReplies] {
-    var parts = [StoreReplies](repeating: StoreReplies(), count: count)
+    var empty = StoreReplies()
+    empty.permit = permit
+    var parts = [StoreReplies](repeating: empty, count: count)
     messages.withUnsafeBytes { messages in
       for slot in slots {
         if let end = slot.end {
@@ -90,6 +97,9 @@ public struct StoreReplies: Sendable {
   private mutating func keep(_ reply: StoreReply) {
     slots.append(Slot(id: reply.id, start: others.count, end: nil))
     others.append(reply)
+    if case .message(let first) = reply.outcome {
+      longBytes += reply.rest.reduce(first.count) { $0 + $1.count }
+    }
   }
 
   public static func += (replies: inout Self, more: [StoreReply]) {

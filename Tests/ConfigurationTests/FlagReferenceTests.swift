@@ -19,7 +19,7 @@ import Testing
   @Test func noFlagIsMissing() {
     let own = [
       "enable-ui", "io-threads", "space-policy", "write-window-bytes", "read-window",
-      "client-queue-bytes", "share-wal-files",
+      "client-queue-bytes", "memory-budget", "share-wal-files",
     ]
     #expect(FlagTable.all.filter { !own.contains($0.name) }.count == 113)
     #expect(Set(FlagTable.all.map(\.name)).count == FlagTable.all.count)

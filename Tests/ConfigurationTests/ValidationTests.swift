@@ -88,7 +88,11 @@ import Testing
       ["--peer-client-cert-file=/c"],
       "ClientKeyFile and ClientCertFile must both be present or both absent: key: , cert: /c]"
     ),
-    (["--write-window-bytes=0"], "--write-window-bytes must be >0"),
+    (["--read-window=0"], "--read-window must be >0"),
+    (
+      ["--memory-budget=512"],
+      "--memory-budget is in bytes and must be at least 33554432, or 0 for automatic"
+    ),
     (["--io-threads=8"], "--io-threads must be at most 7"),
     (
       ["--initial-cluster=default"],

@@ -1,5 +1,6 @@
 import ApusBase
 import ApusHTTP
+import ApusScheduling
 import Testing
 
 @Suite struct ReceiveBudgetTests {
@@ -8,7 +9,7 @@ import Testing
 
   @Test func unfinishedMessagesShareABudget() {
     var configuration = GRPCServerConfiguration()
-    let budget = ReceiveBudget(limitBytes: 1500)
+    let budget = Budget(limit: 1500)
     configuration.receiveBudget = budget
     let recorder = Recorder()
     let session = GRPCServerSession(configuration: configuration, delegate: recorder)
@@ -20,37 +21,27 @@ import Testing
     // The third one had no room.
     #expect(recorder.log.filter { $0 == "cancelled" }.count == 1)
     #expect(recorder.calls.map(\.isCancelled) == [false, false, true])
-    #expect(budget.heldBytes == 2 * half.count)
+    #expect(budget.used == 2 * half.count)
     // The first two go on to their ends.
     for stream in [1, 3] as [UInt32] {
       _ = session.take(Frame.data(stream, [UInt8](repeating: 7, count: 2400), ends: true))
     }
     #expect(recorder.messages.map(\.count) == [3000, 3000])
-    #expect(budget.heldBytes == 0)
+    #expect(budget.used == 0)
     session.close()
   }
 
   @Test func whatIsHeldIsGivenBackWithTheConnection() {
     var configuration = GRPCServerConfiguration()
-    let budget = ReceiveBudget(limitBytes: 10_000)
+    let budget = Budget(limit: 10_000)
     configuration.receiveBudget = budget
     let recorder = Recorder()
     let session = GRPCServerSession(configuration: configuration, delegate: recorder)
     _ = session.take(Frame.preface + Frame.request(1) + Frame.data(1, half))
     _ = session.take(Frame.request(3) + Frame.data(3, half))
     recorder.calls[0].finish(GRPCStatus(.internal, "x"))
-    #expect(budget.heldBytes == half.count)
+    #expect(budget.used == half.count)
     session.close()
-    #expect(budget.heldBytes == 0)
-  }
-
-  @Test func changes() {
-    let budget = ReceiveBudget(limitBytes: 10)
-    let all = [
-      budget.change(from: 0, to: 10), budget.change(from: 10, to: 11),
-      budget.change(from: 10, to: 4), budget.change(from: 0, to: 7), budget.change(from: 0, to: 6),
-    ]
-    #expect(all == [true, false, true, false, true])
-    #expect(budget.heldBytes == 10)
+    #expect(budget.used == 0)
   }
 }

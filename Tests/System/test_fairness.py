@@ -16,7 +16,7 @@ import protos
 
 
 def test_metrics_name_who_writes_more_than_the_log_takes():
-    with Cluster(("apus",)) as cluster:
+    with Cluster(("apus",), flags=["--write-window-bytes=2097152"]) as cluster:
         member, = cluster.members
         bench(member.endpoint, "put", "-c", "1", "-s", "2", "--total", "20")
         assert "apus_client_held_writes_total{" not in member.metrics()
@@ -26,7 +26,7 @@ def test_metrics_name_who_writes_more_than_the_log_takes():
 
 
 def test_many_small_writes_are_held_only_beside_another_client():
-    with Cluster(("apus",)) as cluster:
+    with Cluster(("apus",), flags=["--write-window-bytes=2097152"]) as cluster:
         member, = cluster.members
         for connections, is_held in ((1, False), (2, True)):
             done = bench(member.endpoint, "put", "-c", str(connections), "-s", "500", "--total", "5000")

@@ -1,13 +1,14 @@
 import ApusBase
 import ApusHTTP
+import ApusScheduling
 import EtcdAPI
 import StoreActor
 
 /// One call of the API that came as JSON over HTTP: turns the body into the call's messages, and its
 /// answers into the HTTP answer. The call itself is made like any other.
 final class JSONCall: HTTPRequestHandler, LocalCallOwner {
-  /// Answers larger than this are turned into JSON on another thread: ten thousand keys would hold up
-  /// everybody else for tens of milliseconds.
+  /// Larger messages are converted on another thread. A megabyte takes about 8 ms, and this thread
+  /// also serves other clients and may send Raft's heartbeats.
   static let inlineBytesMax = 16 << 10
   /// Of a long answer so much is copied to the connection at a time.
   private static let portionBytes = 256 << 10
@@ -20,10 +21,10 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
   private let services: Services
   /// Of the largest message accepted.
   private let messageBytesMax: Int
-  /// For what has arrived of values that are not complete.
-  private let budget: ReceiveBudget?
-  /// What the budget knows of the value that is arriving.
-  private var heldBytes = 0
+  /// Accounts for the value that is arriving or being decoded.
+  private var requestMemory: Permit
+  /// Accounts for responses until the connection has them.
+  private var responseMemory: Permit
   private let metadata: HeaderFields
   private let deadline: Instant?
   private var call: ServerCall?
@@ -35,6 +36,10 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
   private var withheldBytes = 0
   private var hasRequest = false
   private var hasEnded = false
+  /// The request is on the other thread.
+  private var isDecoding = false
+  /// The response is a long range that arrives in parts.
+  private var isPaced = false
   /// A unary call's answer, until its status is known.
   private var answer: Bytes?
   private var unsent: ArraySlice<UInt8> = []
@@ -49,7 +54,8 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     _ exchange: HTTPExchange, route: JSONRoute, metadata: HeaderFields, deadline: Instant?,
     services: Services
   ) {
-    budget = services.turn.session.receiveBudget
+    requestMemory = Permit(of: services.turn.settings.memory.incoming)
+    responseMemory = Permit(of: exchange.connection?.unread.budget)
     self.exchange = exchange
     self.route = route
     self.metadata = metadata
@@ -81,8 +87,7 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
   }
 
   private func noteHeld() {
-    guard let budget, heldBytes != text.count else { return }
-    guard !budget.change(from: heldBytes, to: text.count) else { return heldBytes = text.count }
+    guard !isDecoding, !requestMemory.tryResize(to: text.count) else { return }
     refuse(
       GRPCStatus(
         .resourceExhausted, "apus: too many incomplete requests are being received at once"))
@@ -97,9 +102,9 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
   }
 
   func ended() {
-    guard !isOver, !hasEnded else { return }
+    guard !isOver, !hasEnded, !isDecoding else { return }
     if scanner.end() { valueCompleted() }
-    guard !isOver, !hasEnded else { return }
+    guard !isOver, !hasEnded, !isDecoding else { return }
     if scanner.isInValue { return malformed("unexpected EOF") }
     // A body without a value is a message without fields, or no message at all.
     if !hasRequest, !route.method.isBidirectional { take(message: []) }
@@ -108,11 +113,28 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
 
   private func valueCompleted() {
     guard !isOver, !hasEnded else { return }
+    // The messages of a stream stay here, where they keep their order.
+    let goesAside = text.count > Self.inlineBytesMax && !route.method.isBidirectional
+    if goesAside { noteHeld() }
+    guard !isOver else { return }
     var value = Bytes()
     swap(&value, &text)
+    guard goesAside else { return decoded(route.decodeResult(value)) }
+    (isDecoding, hasRequest) = (true, true)
+    services.json.decodeAside(self, route, value)
+  }
+
+  /// The other thread has decoded the call's only request. The rest of the body does not matter.
+  func decodedAside(_ result: Result<Bytes, JSONFailure>) {
+    (isDecoding, hasRequest) = (false, false)
+    decoded(result)
+    halfClose()
+  }
+
+  private func decoded(_ result: Result<Bytes, JSONFailure>) {
     noteHeld()
     do throws(JSONFailure) {
-      let message = try route.decode(value)
+      let message = try result.get()
       guard message.count <= messageBytesMax else { return tooLarge(message.count) }
       take(message: message)
     } catch {
@@ -188,6 +210,8 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
 
   func gone() {
     isOver = true
+    (answer, unsent) = (nil, [])
+    responseMemory.resize(to: 0)
     text = []
     noteHeld()
     guard let call else { return }
@@ -202,15 +226,28 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
 
   func call(_ call: ServerCall, sent message: Bytes) { self.call(call, sentPieces: [message]) }
 
+  /// Over a WebSocket each part would be a message.
+  var takesPieces: Bool { route.method == .range && !exchange.isMessageStream }
+
+  func call(_ call: ServerCall, sentPart pieces: [Bytes]) {
+    isPaced = true
+    self.call(call, sentPieces: pieces)
+  }
+
   func call(_ call: ServerCall, sentPieces pieces: [Bytes]) {
     guard !isOver else { return }
     let byteCount = pieces.reduce(0) { $0 + $1.count }
+    let limit = services.turn.settings.memory.responseBytesMax / Limits.jsonExpansion
+    guard route.isStreaming || isPaced || byteCount <= limit else {
+      return fail(GRPCStatus(.responseExceedsMemory))
+    }
     // Those that follow one on the other thread must not overtake it.
     guard aside.count > 0 || byteCount > Self.inlineBytesMax else {
       return deliver(try? route.encode(Bytes(joining: pieces)))
     }
     aside.count += 1
     aside.bytes += byteCount
+    responseMemory.resize(to: aside.bytes * Limits.jsonExpansion)
     services.json.encodeAside(self, route, pieces, byteCount: byteCount)
   }
 
@@ -218,6 +255,8 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
   func encoded(_ json: Bytes?, messageBytes: Int) {
     aside.count -= 1
     aside.bytes -= messageBytes
+    guard !isOver else { return }
+    responseMemory.resize(to: aside.bytes * Limits.jsonExpansion)
     deliver(json)
     guard !isOver else { return }
     if aside.count == 0, let ending { return end(ending) }
@@ -232,9 +271,13 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
       if let call, call.cancelLocally() { services.cancelled(call) }
       return end(GRPCStatus(.internal, "apus: the response cannot be encoded as JSON"))
     }
-    guard route.isStreaming else { return answer = json }
-    if !exchange.hasBegun { exchange.begin(status: 200, headers: JSONStatus.answerHeaders) }
-    exchange.send(Bytes("{\"result\":".utf8) + json + Bytes("}\n".utf8))
+    guard route.isStreaming || isPaced else { return answer = json }
+    let isFirst = !exchange.hasBegun
+    if isFirst { exchange.begin(status: 200, headers: JSONStatus.answerHeaders) }
+    exchange.send(
+      isPaced
+        ? JSONRangeParts.text(of: json, isFirst: isFirst)
+        : Bytes("{\"result\":".utf8) + json + Bytes("}\n".utf8))
   }
 
   func call(_ call: ServerCall, finished status: GRPCStatus) {
@@ -245,7 +288,8 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
 
   private func end(_ status: GRPCStatus) {
     guard !isOver else { return }
-    guard route.isStreaming else {
+    // A range that fails midway leaves its list unclosed, so no client takes it for the whole.
+    guard route.isStreaming || isPaced && exchange.hasBegun else {
       guard status.isOK else { return fail(status) }
       isOver = true
       return respond(answer.take() ?? Bytes("{}".utf8))
@@ -270,6 +314,7 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     }
     exchange.begin(status: response.status, headers: response.headers, length: json.count)
     unsent = json[...]
+    responseMemory.resize(to: json.count)
     sendPortion()
   }
 
@@ -277,7 +322,10 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     let portion = Bytes(unsent.prefix(Self.portionBytes))
     unsent = unsent.dropFirst(portion.count)
     exchange.send(portion)
-    if unsent.isEmpty { exchange.end() }
+    guard unsent.isEmpty else { return }
+    unsent = []
+    responseMemory.resize(to: 0)
+    exchange.end()
   }
 
   func callResumed(_ call: ServerCall) {

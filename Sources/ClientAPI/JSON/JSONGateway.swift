@@ -13,6 +13,7 @@ final class JSONGateway {
   private let inbox: Inbox<ServerInput>
   /// Calls whose answers are being written in JSON on another thread, and the size of each.
   private var encoding: [UInt64: (call: JSONCall, messageBytes: Int)] = [:]
+  private var decoding: [UInt64: JSONCall] = [:]
 
   /// - Parameter inbox: where ``ServerInput/encodedJSON(id:_:)`` goes.
   init(_ services: Services, inbox: Inbox<ServerInput>) {
@@ -62,6 +63,19 @@ final class JSONGateway {
     exchange.handler = JSONCall(
       exchange, route: route, metadata: Self.metadata(of: exchange.headers), deadline: deadline,
       services: services)
+  }
+
+  /// Decodes a large request on another thread; ``decoded(_:_:)`` follows.
+  func decodeAside(_ call: JSONCall, _ route: JSONRoute, _ text: Bytes) {
+    let id = turn.ids.next()
+    decoding[id] = call
+    turn.host.runAside(.json) { [inbox] in
+      inbox.send(.decodedJSON(id: id, route.decodeResult(text)))
+    }
+  }
+
+  func decoded(_ id: UInt64, _ result: Result<Bytes, JSONFailure>) {
+    decoding.removeValue(forKey: id)?.decodedAside(result)
   }
 
   /// Writes a large answer's JSON on another thread; ``encoded(_:_:)`` follows.

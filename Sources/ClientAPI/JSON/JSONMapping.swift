@@ -5,7 +5,7 @@ import StoreActor
 import SwiftProtobuf
 
 /// Why a request's JSON is not its message.
-struct JSONFailure: Error, Equatable {
+public struct JSONFailure: Error, Equatable {
   let text: String
 }
 

@@ -16,6 +16,10 @@ struct JSONRoute: Sendable {
   /// An answer's protobuf form to JSON, on one line.
   let encode: @Sendable (Bytes) throws -> Bytes
 
+  func decodeResult(_ text: Bytes) -> Result<Bytes, JSONFailure> {
+    Result { () throws(JSONFailure) in try decode(text) }
+  }
+
   /// The answer is a sequence of messages.
   var isStreaming: Bool {
     switch method {

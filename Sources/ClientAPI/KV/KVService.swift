@@ -66,7 +66,8 @@ struct KVService {
           }
         }
       }
-      return try turn.propose(.txn, message, for: call, takesSpace: cost > 0)
+      return try turn.propose(
+        .txn, message, for: call, takesSpace: cost > 0, operations: request.operationCount)
     }
     call.remember(Bytes(message))
     let freshness = TxnRules.isSerializable(request) ? Freshness.local : .linearizable
@@ -87,4 +88,15 @@ struct KVService {
 
 extension RangeOperation {
   var freshness: Freshness { serializable ? .local : .linearizable }
+}
+
+extension Txn {
+  /// The operations of the longer branch, nested ones included.
+  fileprivate var operationCount: Int { max(Self.count(success), Self.count(failure)) }
+
+  private static func count(_ operations: [Operation]) -> Int {
+    operations.reduce(0) { sum, operation in
+      if case .txn(let nested) = operation { sum + nested.operationCount } else { sum + 1 }
+    }
+  }
 }

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import ApusObservability
+import ApusScheduling
 import EtcdAPI
 import RaftActor
 import StoreActor
@@ -104,6 +105,12 @@ final class MetricsPage {
     // Of all servers together.
     metrics.server.proposalsPending.add(Int64(turn.waiting.writes - reportedWrites))
     reportedWrites = turn.waiting.writes
+    let memory = turn.settings.memory
+    for (use, budget) in [
+      ("incoming", memory.incoming), ("queued", memory.queued), ("responses", memory.responses),
+    ] {
+      metrics.clients.setMemory(for: use, used: budget.used, limit: budget.limit)
+    }
     metrics.server.authRevision.set(store.auth.revision)
     metrics.mvcc.openReadTransactions.set(store.readViews)
     metrics.setAlarms(store.alarms.map { ($0.member.hex, $0.kind.name) })

@@ -61,6 +61,7 @@ final class Call {
     self.rpc = rpc
     self.method = method
     self.connection = connection
+    connectionNumber = connection?.clientNumber ?? 0
     self.turn = turn
     startedAt = turn.now
     counters = turn.metrics.grpc.methods[method.metricsIndex]
@@ -69,7 +70,7 @@ final class Call {
   // MARK: - The client's side
 
   /// See ``ClientIdentity/connection(_:)``; 0 = none.
-  var connectionNumber: UInt64 { connection?.clientNumber ?? 0 }
+  var connectionNumber: UInt64
 
   /// For people. All programs of a host that show no name have one.
   func clientName(_ caller: AuthCaller) -> String {

@@ -6,15 +6,18 @@ extension ClientServer {
   /// - Parameters:
   ///   - path: `/service/method`.
   ///   - deadline: on the host's clock.
+  ///   - connection: the number of the connection that the call stands in for.
   ///   - owner: hears the answers.
   public func begin(
-    _ path: String, deadline: Instant? = nil, fields: [HTTPField] = [], owner: any LocalCallOwner
+    _ path: String, deadline: Instant? = nil, fields: [HTTPField] = [], connection: UInt64 = 0,
+    owner: any LocalCallOwner
   ) -> ServerCall {
     turn.refreshTime()
     let call = ServerCall(
       path: path, route: APIMethod.routes.firstIndex(of: path) ?? -1, deadline: deadline,
       fields: HeaderFields(fields), owner: owner)
     services.started(call, on: nil)
+    (call.userData as? Call)?.connectionNumber = connection
     return call
   }
 

@@ -44,6 +44,11 @@ struct ReadCoordinator: Sendable {
   /// Under which the round was asked last; 0 if there is none.
   var lastID: UInt64 { round?.ids.last ?? 0 }
 
+  var isIdle: Bool { round == nil && waiting.isEmpty }
+
+  /// When Raft was asked under `id`, if that is the latest attempt.
+  func askedAt(id: UInt64) -> Instant? { lastID == id ? round?.askedAt : nil }
+
   /// Raft has confirmed `id`.
   /// - Returns: the reads that may be served at that index; empty for an id of an older round.
   mutating func confirmed(id: UInt64) -> [StoreRead] {

@@ -28,7 +28,7 @@ public struct ServerInboxes: Sendable {
       share(ids, by: \.self) { .proposalsDropped($0, reason) }
     case .part(let id, _), .deferred(let id), .exported(let id, _), .chunks(let id, _, _),
       .encodedJSON(let id, _), .rendered(let id, _), .peerResponse(let id, _, _),
-      .worked(let id, _, _):
+      .decodedJSON(let id, _), .worked(let id, _, _):
       inboxes[owner(of: id)].send(input)
     case .pieces(let answer): inboxes[owner(of: answer.id)].send(input)
     case .forwarded, .renewals, .relayed, .promote, .propose, .proposeAsRoot, .proposeLegacy, .read:

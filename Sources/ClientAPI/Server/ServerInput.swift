@@ -18,6 +18,8 @@ public enum ServerInput: Sendable {
   case chunks(id: UInt64, [Bytes], isLast: Bool)
   /// An answer's JSON, written on another thread; nil if it has none.
   case encodedJSON(id: UInt64, Bytes?)
+  /// A request's protobuf form, decoded from JSON on another thread.
+  indirect case decodedJSON(id: UInt64, Result<Bytes, JSONFailure>)
   /// Written on another thread.
   indirect case rendered(id: UInt64, RenderedMetrics)
   case peerResponse(id: UInt64, status: Int?, body: Bytes)

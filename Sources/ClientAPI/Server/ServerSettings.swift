@@ -1,5 +1,6 @@
 public import ApusBase
 import ApusHTTP
+public import ApusScheduling
 
 /// What of the configuration concerns clients.
 public struct ServerSettings: Sendable {
@@ -21,13 +22,14 @@ public struct ServerSettings: Sendable {
   public var keepaliveTimeout: Duration
   public var slowRequest: Duration
   public var slowApply: Duration
-  /// Writes of clients on their way through the log. Those that are more take turns (``HeldWrites``).
-  public var writeWindowBytes = 2 << 20
-  /// Answers that a connection has under way, by their ``AnswerWeight``; further calls wait (``HeldReads``). With 256, one
-  /// that keeps 1,024 reads in flight gets a fifth fewer.
-  public var readWindow = 1024
-  /// What one client may have waiting in either line.
-  public var clientQueueBytes = 256 << 20
+  /// A fixed size of the ``WriteWindow``; nil adapts it to the network.
+  public var writeWindowBytes: Int?
+  /// The responses that a connection may have pending, by their ``AnswerWeight``. Further calls wait (``HeldReads``).
+  public var readWindow = Limits.readWindow
+  /// What one client may have waiting in either queue.
+  public var clientQueueBytes = Limits.clientQueueBytes
+  /// Shared by the servers and the store of this member.
+  public var memory = MemoryBudget()
   /// Feature gate `FastLeaseKeepAlive`: see ``OpenRenewals``.
   public var renewsWithoutStore = true
   /// Client connections open at a time, at all servers together.
@@ -82,6 +84,6 @@ extension GRPCServerConfiguration {
     streamWindowBytes = max(1 << 20, receiveMessageBytesMax + (1 << 16))
     acceptsHTTP = true
     routes = APIMethod.routes
-    receiveBudget = ReceiveBudget(limitBytes: Turn.pendingBytesMax)
+    receiveBudget = settings.memory.incoming
   }
 }

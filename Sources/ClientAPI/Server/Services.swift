@@ -182,6 +182,7 @@ final class Services {
       maintenance.received(chunks: chunks, of: id, isLast: isLast)
     case .encodedJSON(let id, let json):
       if !checkups.judged(id, json) { self.json.encoded(id, json) }
+    case .decodedJSON(let id, let request): json.decoded(id, request)
     case .rendered(_, let metrics): metricsPage.rendered(metrics)
     case .peerResponse(let id, let status, let body): answeredByPeer(id, status, body)
     case .forwarded(let request): turn.serve(request)

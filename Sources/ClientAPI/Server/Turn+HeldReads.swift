@@ -1,6 +1,7 @@
 import ApusBase
 import ApusHTTP
 import ApusObservability
+import ApusScheduling
 import EtcdAPI
 import StoreActor
 
@@ -8,23 +9,24 @@ import StoreActor
 ///
 /// An answer is in memory from the store's making it to its last byte's leaving. Without a bound, a client that asks
 /// faster than it reads would use up the member's.
-struct HeldReads {
-  /// What a call takes beside its request.
-  private static let bytesPerCall = 1 << 10
-
+struct HeldReads: ~Copyable {
   private var line = FirstInFirstOut<(call: Call, message: Bytes)>()
-  private(set) var bytes = 0
+  private var memory: Permit
 
+  init(budget: Budget) { memory = Permit(of: budget) }
+
+  var count: Int { line.count }
+  var bytes: Int { memory.bytes }
   var isEmpty: Bool { bytes == 0 }
 
   fileprivate mutating func append(_ call: Call, _ message: Bytes) {
     line.append((call, message))
-    bytes += message.count + Self.bytesPerCall
+    memory.resize(to: bytes + message.count + Limits.callOverheadBytes)
   }
 
   fileprivate mutating func popFirst() -> (call: Call, message: Bytes)? {
     guard let held = line.popFirst() else { return nil }
-    bytes -= held.message.count + Self.bytesPerCall
+    memory.resize(to: bytes - held.message.count - Limits.callOverheadBytes)
     return held
   }
 }
@@ -67,7 +69,7 @@ extension Turn {
       call.rpc.weigh(weight)
       return true
     }
-    if connection.heldReads.bytes < settings.clientQueueBytes {
+    if hasRoomInQueue(holding: connection.heldReads.bytes) {
       call.wasHeld = true
       connection.heldReads.append(call, Bytes(message))
     } else {
@@ -111,11 +113,10 @@ extension Services {
 
   /// Takes out those whose client has given up, or whose deadline has passed.
   func pruneHeldReads(of connection: ClientConnection) {
-    var wanted = HeldReads()
-    while let (call, message) = connection.heldReads.popFirst() {
-      if isStillWanted(call) { wanted.append(call, message) }
+    for _ in 0..<connection.heldReads.count {
+      guard let (call, message) = connection.heldReads.popFirst() else { return }
+      if isStillWanted(call) { connection.heldReads.append(call, message) }
     }
-    connection.heldReads = wanted
   }
 
   private func isStillWanted(_ call: Call) -> Bool {

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import ApusObservability
+import ApusScheduling
 import EtcdAPI
 import RaftActor
 import StoreActor
@@ -18,18 +19,16 @@ enum Freshness {
 
 /// Requests of services. An answer goes to a call as it is (`for:`), or to a further step of the service (`then`).
 extension Turn {
-  /// Writes that may wait for their entry to be applied, and their bytes.
-  private static let pendingWritesMax = 200_000
-  static let pendingBytesMax = 512 << 20
-
   // MARK: - Writes
 
   /// Puts a client's request into the log as it came, in the client's name.
   ///
-  /// - Parameter takesSpace: it is refused under the NOSPACE alarm.
+  /// - Parameters:
+  ///   - takesSpace: it is refused under the NOSPACE alarm.
+  ///   - operations: how many the store may have to apply.
   func propose(
     _ kind: InternalRequestEnvelope.Kind, _ message: UnsafeRawBufferPointer, for call: Call,
-    takesSpace: Bool = false
+    takesSpace: Bool = false, operations: Int = 1
   ) throws {
     let caller = try caller(of: call)
     if takesSpace, isUnderSpaceAlarm { return proposeUnderAlarm(kind, Bytes(message), for: call) }
@@ -41,20 +40,20 @@ extension Turn {
     call.remember(entry: entry)
     guard entry.count <= settings.maxRequestBytes else { throw EtcdError.requestTooLarge }
     let client = ClientIdentity(caller, call.connectionNumber)
-    shares.asked(by: client, now: now)
-    let share = shares.share(of: client)
-    let goesAtOnce =
-      windowHasRoom && heldWrites.bytes(of: client) == 0 && shares.hasRoom(share, now: now)
-    if goesAtOnce {
+    let write = WriteAdmission.Write(id: id, entry: entry, operations: operations)
+    let permit = admission.admit(write, of: client, now: now)
+    if permit != nil {
       propose(entry, id)
     } else {
-      guard hasRoom(for: client) else { return refuseFullQueue(call, of: caller) }
-      heldWrites.add(HeldWrites.Write(id: id, entry: entry), of: client)
+      guard hasRoomInQueue(holding: admission.queuedBytes(of: client)) else {
+        return refuseFullQueue(call, of: caller)
+      }
+      admission.enqueue(write, of: client)
       metrics.clients.countHeldWrite(of: call.clientName(caller))
     }
     waiting.add(
-      id, .call(call), bytes: entry.count, isWrite: true, isHeld: !goesAtOnce, share: share,
-      now: now, deadline: deadline)
+      id, .call(call), bytes: entry.count, isWrite: true, permit: permit, now: now,
+      deadline: deadline)
   }
 
   func propose(
@@ -90,7 +89,7 @@ extension Turn {
   private func add(
     _ entry: Bytes, _ id: UInt64, bytes: Int, then step: @escaping (StoreReply.Outcome) -> Void
   ) {
-    waiting.add(id, .step(nil, step), bytes: bytes, isWrite: true, now: now, deadline: deadline)
+    expect(id, bytes: bytes, then: step)
     propose(entry, id)
   }
 
@@ -101,14 +100,13 @@ extension Turn {
 
   private func refuseBacklog() throws(EtcdError) {
     guard !applyLag.refuses(commit: raftStatus.commit, applied: storeStatus.applied),
-      waiting.writes < Self.pendingWritesMax, waiting.writeBytes < Self.pendingBytesMax
+      queueMemoryLeft > 0
     else { throw .tooManyRequests }
   }
 
-  /// However high its limit, a client's line is no longer than what is left for others.
-  private func hasRoom(for client: ClientIdentity) -> Bool {
-    heldWrites.bytes(of: client)
-      < min(settings.clientQueueBytes, Self.pendingBytesMax - waiting.writeBytes)
+  /// However high its limit, a client's queue holds no more than it leaves for other clients.
+  func hasRoomInQueue(holding bytes: Int) -> Bool {
+    bytes < min(settings.clientQueueBytes, queueMemoryLeft)
   }
 
   private func refuseFullQueue(_ call: Call, of caller: AuthCaller) {
@@ -116,28 +114,21 @@ extension Turn {
     call.refuseFullQueue(of: "writes")
   }
 
-  /// Whether more of clients' writes may be on their way through the log.
-  private var windowHasRoom: Bool { waiting.windowBytes < settings.writeWindowBytes }
-
   /// A proposal can be lost without a change of leader: with a broken connection, or when the
   /// leader refuses it, which Raft does not report to a follower. So a write that has had no answer
   /// for an election timeout no longer holds up the queued ones. If commits merely take that long,
   /// another window is admitted each time, up to the limits in `refuseBacklog`.
   func releaseWindowOfLostWrites() {
-    guard !heldWrites.isEmpty else { return }
+    guard admission.hasQueued else { return }
     waiting.releaseWindow(proposedThrough: now - settings.electionTimeout)
   }
 
   /// Lets as many into the log as there is room for.
-  func admitHeldWrites() {
-    while windowHasRoom,
-      let (write, client) = heldWrites.next(where: {
-        shares.hasRoom(shares.share(of: $0), now: now)
-      })
-    {
+  func admitQueuedWrites() {
+    while let (write, permit) = admission.admitNext(now: now) {
       // Whoever has gone, or was told that it took too long, does not expect it any more.
       if waiting[write.id]?.call?.isOver == false {
-        waiting.charge(write.id, to: shares.share(of: client), now: now)
+        waiting.setPermit(permit, of: write.id)
         propose(write.entry, write.id)
       } else {
         _ = waiting.take(write.id)
@@ -177,7 +168,9 @@ extension Turn {
   ) -> StoreRead {
     var read = StoreRead(id: ids.next(), kind: kind, caller: caller)
     read.connection = waiter.call?.connectionNumber ?? 0
-    if caller != nil { shares.asked(by: ClientIdentity(caller, read.connection), now: now) }
+    if caller != nil {
+      admission.noteRequest(of: ClientIdentity(caller, read.connection), now: now)
+    }
     // A round has a time limit of its own; a long range may take longer than that.
     let hasDeadline = freshness == .leases || freshness == .local && isLimited
     waiting.add(read.id, waiter, now: now, deadline: hasDeadline ? deadline : nil)
@@ -211,6 +204,9 @@ extension Turn {
   func confirmed(_ state: RaftCore.ReadState) {
     let id = state.requestID
     stall.confirmed(id: id)
+    if let askedAt = readRounds.askedAt(id: id) {
+      admission.window.measured(roundTrip: now - askedAt, now: now)
+    }
     let ready = readRounds.confirmed(id: id)
     if !ready.isEmpty { store.send(.read(ready, atLeast: state.index)) }
   }
@@ -244,14 +240,17 @@ extension Turn {
     then step: @escaping (StoreReply.Outcome) -> Void
   ) {
     waiting.add(
-      id, .step(call, step), bytes: bytes, isWrite: true, now: now,
+      id, .step(call, step), bytes: bytes, isWrite: true,
+      permit: admission.admitAtOnce(bytes: bytes, now: now), now: now,
       deadline: isLimited ? deadline : nil)
   }
 
   // MARK: - Answers
 
   func answer(_ reply: StoreReply) {
-    guard let waiter = waiting.take(reply.id)?.waiter else { return }
+    guard let entry = waiting.take(reply.id) else { return }
+    if let permit = entry.permit { admission.applied(permit, now: now) }
+    let waiter = entry.waiter
     switch (waiter, reply.outcome) {
     case (.call(let call), .message(let first)):
       if !reply.rest.isEmpty {
@@ -300,9 +299,15 @@ extension Turn {
     answerOverdueRenewals()
     answerOverdueBatches()
     expire()
-    shares.prune()
+    if admission.tick() { measureRoundTrip() }
     if hasReadLocally || storeStatus.watch.watchers > 0 { raft.send(.observed) }
     hasReadLocally = false
+  }
+
+  /// A ReadIndex round takes the same route as a write, but waits neither behind the log nor for a
+  /// disk. The rounds of clients' reads serve as well, so this asks for one only if there is none.
+  private func measureRoundTrip() {
+    if leader != 0, readRounds.isIdle { read(.nothing, .linearizable) { _ in } }
   }
 
   /// Fails what has waited too long.

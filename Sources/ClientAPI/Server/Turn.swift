@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import ApusObservability
+import ApusScheduling
 import EtcdAPI
 import RaftActor
 import StoreActor
@@ -53,8 +54,9 @@ final class Turn {
   var servedBatches: [ServedBatch] = []
   var stall: StallGuard
   var applyLag = ApplyLag()
-  @exclusivity(unchecked) var heldWrites = HeldWrites()
-  @exclusivity(unchecked) var shares: WriteShares
+  @exclusivity(unchecked) var admission: WriteAdmission
+  /// Accounts for the writes in `waiting`, as of the end of the last turn.
+  private var writeMemory: Permit
   /// What waits for the NOSPACE alarm.
   var refusedForSpace: [Waiter] = []
   var authenticator: Authenticator
@@ -83,7 +85,10 @@ final class Turn {
     wasLearner = storeStatus.membership.isLearner(settings.member)
     ids = RequestIDGenerator(
       member: settings.member, startedAt: startedAt, origin: number)
-    shares = WriteShares(windowBytes: settings.writeWindowBytes)
+    admission = WriteAdmission(
+      window: WriteWindow(
+        fixedBytes: settings.writeWindowBytes, latencyMax: settings.electionTimeout / 2))
+    writeMemory = Permit(of: settings.memory.queued)
     renewals = OpenRenewals(tickInterval: settings.tickInterval)
     stall = StallGuard(tickInterval: settings.tickInterval)
     readRounds = ReadCoordinator(giveUpAfter: settings.requestTimeout)
@@ -98,6 +103,11 @@ final class Turn {
   var isLearner: Bool {
     if wasLearner { refreshStatus() }
     return wasLearner
+  }
+
+  /// What is left of the member's memory for requests that wait.
+  var queueMemoryLeft: Int {
+    settings.memory.queued.available - (waiting.writeMemoryBytes - writeMemory.bytes)
   }
 
   func refreshTime() {
@@ -121,6 +131,7 @@ final class Turn {
     if isAnother {
       self.leader = leader
       electedAt = isLeader ? now : nil
+      admission.window.forgetRoundTrips()
     }
     if leader != 0 { waiting.releaseWindow(proposedThrough: now) }
     recallForwardedRenewals()
@@ -153,7 +164,8 @@ final class Turn {
   func end() {
     if renewals.hasUnsent { answerUnsentRenewals() }
     if forwarded.hasUnsent { sendRenewalsToLeader() }
-    if !heldWrites.isEmpty { admitHeldWrites() }
+    if admission.hasQueued { admitQueuedWrites() }
+    writeMemory.resize(to: waiting.writeMemoryBytes)
     if !proposals.ids.isEmpty {
       raft.send(.propose(ids: proposals.ids, payloads: proposals.payloads))
       proposals = ([], [])

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusScheduling
 import EtcdAPI
 import StoreActor
 
@@ -33,10 +34,8 @@ struct WaitingCalls {
     var bytes: Int
     var isWrite: Bool
     var startedAt: Instant
-    /// Of a client's write, once it is on its way through the log.
-    var share: WriteShares.Share?
-    /// When the write began to count against the write window; `.never` while it does not count.
-    var inWindowSince = Instant.never
+    /// A write's place in the window; nil while it is queued, and once it may be lost.
+    var permit: WriteAdmission.Permit?
   }
 
   private var entries = RequestTable<Entry>()
@@ -45,66 +44,45 @@ struct WaitingCalls {
   private var head = 0
   private(set) var writes = 0
   private(set) var writeBytes = 0
-  /// The part of `writeBytes` that counts against the write window.
-  private(set) var windowBytes = 0
 
   var count: Int { entries.count }
+  var writeMemoryBytes: Int { writeBytes + writes * Limits.callOverheadBytes }
 
-  /// - Parameters:
-  ///   - isHeld: the write is queued, and counts against the window only from `charge` on.
-  ///   - deadline: when to give up; nil = never.
+  /// - Parameter deadline: when to give up; nil = never.
   mutating func add(
-    _ id: UInt64, _ waiter: Waiter, bytes: Int = 0, isWrite: Bool = false, isHeld: Bool = false,
-    share: WriteShares.Share? = nil, now: Instant, deadline: Instant?
+    _ id: UInt64, _ waiter: Waiter, bytes: Int = 0, isWrite: Bool = false,
+    permit: WriteAdmission.Permit? = nil, now: Instant, deadline: Instant?
   ) {
-    var entry = Entry(waiter: waiter, bytes: bytes, isWrite: isWrite, startedAt: now)
     if isWrite {
       writes += 1
       writeBytes += bytes
-      if !isHeld { enterWindow(&entry, share: share, now: now) }
     }
-    entries.insert(consume entry, at: id)
+    entries.insert(
+      Entry(waiter: waiter, bytes: bytes, isWrite: isWrite, startedAt: now, permit: permit), at: id)
     if let deadline { order.append((id, deadline)) }
   }
 
   mutating func take(_ id: UInt64) -> Entry? {
-    guard var entry = entries.remove(id) else { return nil }
+    guard let entry = entries.remove(id) else { return nil }
     if entry.isWrite {
       writes -= 1
       writeBytes -= entry.bytes
-      leaveWindow(&entry)
     }
     return entry
   }
 
-  /// A write that was held goes into the log.
-  mutating func charge(_ id: UInt64, to share: WriteShares.Share, now: Instant) {
+  mutating func setPermit(_ permit: WriteAdmission.Permit?, of id: UInt64) {
     guard var entry = entries[id] else { return }
-    enterWindow(&entry, share: share, now: now)
+    entry.permit = permit
     entries.insert(entry, at: id)
   }
 
   /// Returns the window of all writes that were proposed at or before `time`, because they may be
   /// lost. Their callers keep waiting: such a write may still be committed.
   mutating func releaseWindow(proposedThrough time: Instant) {
-    for (id, var entry) in entries.filter({ $0.inWindowSince <= time }) {
-      leaveWindow(&entry)
-      entries.insert(entry, at: id)
+    for (id, _) in entries.filter({ $0.permit?.admittedAt ?? .never <= time }) {
+      setPermit(nil, of: id)
     }
-  }
-
-  private mutating func enterWindow(_ entry: inout Entry, share: WriteShares.Share?, now: Instant) {
-    entry.inWindowSince = now
-    entry.share = share
-    windowBytes += entry.bytes
-    share?.add(bytes: entry.bytes)
-  }
-
-  private mutating func leaveWindow(_ entry: inout Entry) {
-    guard entry.inWindowSince != .never else { return }
-    entry.inWindowSince = .never
-    windowBytes -= entry.bytes
-    entry.share.take()?.remove(bytes: entry.bytes)
   }
 
   /// What waits under `id` is under way for as long as it takes.

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import ApusObservability
+import ApusScheduling
 import EtcdAPI
 import StoreActor
 import SwiftProtobuf
@@ -98,7 +99,10 @@ final class WatchStream: CallObserver {
 
   fileprivate func send(_ messages: FramedMessages) {
     call.send(messages)
-    guard !isBlocked, call.queuedBytes > Self.queuedBytesMax else { return }
+    // At or below the low mark, the stream would never hear that it has become writable.
+    let isShortOfMemory = call.turn.settings.memory.responses.isExhausted
+    let limit = isShortOfMemory ? call.turn.session.writableLowBytes : Self.queuedBytesMax
+    guard !isBlocked, call.queuedBytes > limit else { return }
     isBlocked = true
     // Creations and cancellations are answered in any case: no more of them meanwhile.
     call.pauseReceiving()

@@ -5,6 +5,7 @@ import ApusConfiguration
 import ApusHTTP
 import ApusObservability
 import ApusPeerTransport
+import ApusScheduling
 import EtcdAPI
 import RaftActor
 import StoreActor
@@ -21,9 +22,11 @@ extension MemberWiring {
       streamer: streamer.inbox, services: servicesInbox, quota: quotaInbox,
       supervisor: supervisorInbox, jsonThread: jsonThread, metricsThread: metricsThread,
       servers: servers, busy: ServersWithConnections(servers.inboxes.count))
+    var settings = serverSettings
+    settings.memory = store.settings.memory
     return zip(servers.inboxes, serverLoops).enumerated().map { number, place in
       ClientServer(
-        number: number, settings: serverSettings, inbox: place.0, executor: place.1, host: host,
+        number: number, settings: settings, inbox: place.0, executor: place.1, host: host,
         auth: auth, metrics: metrics, log: log, startedAt: WallClock.now)
     }
   }

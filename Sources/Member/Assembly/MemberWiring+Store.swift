@@ -3,6 +3,7 @@ import ApusBase
 import ApusClientAPI
 import ApusConfiguration
 import ApusObservability
+import ApusScheduling
 import EtcdAPI
 import RaftActor
 import StoreActor
@@ -25,6 +26,10 @@ extension MemberWiring {
       progressTicks: Int(max(1, progress / max(1, tick))),
       slowApply: configuration.warningApplyDuration,
       compactionBatch: configuration.compactionBatchLimit)
+    settings.compactionPause = configuration.compactionSleepInterval
+    settings.memory = MemoryBudget(
+      bytes: configuration.memoryBudget ?? MemoryBudget.defaultBytes(memory: MemoryLimit.bytes),
+      requestBytesMax: settings.fragmentBytes)
     settings.spacePolicy = configuration.makesRoom ? .auto : .manual
     settings.commitTicks = Int(
       max(1, configuration.backendBatchInterval.nanoseconds / max(1, tick)))

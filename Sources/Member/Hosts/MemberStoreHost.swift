@@ -24,8 +24,6 @@ final class MemberStoreHost: StoreHost {
   private let joining: JoiningPeers
   private let loop: EventLoop
   private let compactionPause: LoopTimer
-  private let compactionPauseTime: Duration
-  private let readPause: LoopTimer
   private let measures: StoreMeasures
   private let log: EtcdLogger
   private let fatal: FatalExit
@@ -50,10 +48,7 @@ final class MemberStoreHost: StoreHost {
     joining = JoiningPeers(local: wiring.storage.member, told: wiring.storage.joins)
     loop = wiring.loop
     let store = wiring.storeInbox
-    compactionPause = LoopTimer(loop: loop) { store.send(.pauseEnded(.compaction)) }
-    compactionPauseTime = max(
-      .milliseconds(1), wiring.configuration.compactionSleepInterval)
-    readPause = LoopTimer(loop: loop) { store.send(.pauseEnded(.longReads)) }
+    compactionPause = LoopTimer(loop: loop) { store.send(.compactionPauseEnded) }
     measures = StoreMeasures(wiring)
     log = wiring.log
     fatal = wiring.fatal
@@ -140,13 +135,8 @@ final class MemberStoreHost: StoreHost {
     if membership.removed.contains(joining.local) { supervisor.send(.removalApplied) }
   }
 
-  func pause(_ kind: StorePause) {
-    loop.execute { [self] in
-      switch kind {
-      case .compaction: compactionPause.schedule(after: compactionPauseTime)
-      case .longReads: readPause.schedule(after: .milliseconds(1))
-      }
-    }
+  func pauseCompaction(for time: Duration) {
+    loop.execute { [self] in compactionPause.schedule(after: max(time, .milliseconds(1))) }
   }
 
   func failed(_ reason: String) -> Never { fatal.end(reason) }

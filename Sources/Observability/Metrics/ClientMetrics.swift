@@ -8,8 +8,21 @@ public struct ClientMetrics: Sendable {
   private let heldReads: Labelled<Counter>
   private let refusedReads: Labelled<Counter>
   private let longReadBytes: Labelled<Counter>
+  public let stalledConnections: Counter
+  private let memoryUsed: Labelled<Gauge>
+  private let memoryLimit: Labelled<Gauge>
 
   init(_ registry: MetricsRegistry) {
+    stalledConnections = registry.counter(
+      "apus_stalled_client_disconnects_total",
+      "Clients disconnected because they did not read their responses while memory was short.")
+    memoryUsed = registry.gauges(
+      "apus_memory_budget_used_bytes",
+      "Memory held for clients: incoming requests, queued requests, and responses.", labels: ["use"]
+    )
+    memoryLimit = registry.gauges(
+      "apus_memory_budget_limit_bytes", "The part of --memory-budget that each use may hold.",
+      labels: ["use"])
     heldWrites = registry.counters(
       "apus_client_held_writes_total",
       "Writes queued by admission control (backpressure) because the in-flight limit was reached.",
@@ -30,6 +43,11 @@ public struct ClientMetrics: Sendable {
       "apus_client_long_read_bytes_total",
       "Bytes of read responses larger than 256 KiB, which are built incrementally.",
       labels: ["client"])
+  }
+
+  public func setMemory(for use: String, used: Int, limit: Int) {
+    memoryUsed.series(use).set(used)
+    memoryLimit.series(use).set(limit)
   }
 
   /// - Parameter client: `user:NAME`, `certificate:NAME` or `address:HOST`.

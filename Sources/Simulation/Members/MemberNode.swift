@@ -25,7 +25,7 @@ enum MemberOutput: Sendable {
   case ask(PeerQuestion)
   case answerPeer(UInt64, StoreReply.Outcome)
   case snapshotMade(MemberID, Snapshot, any SnapshotBody)
-  case pause(StorePause)
+  case compactionPause(Duration)
   case announceLater
   case membership(Membership)
 }
@@ -80,6 +80,8 @@ final class MemberNode {
   var actors: MemberActors?
   var incarnation = 0
   var pausedUntil: UInt64 = 0
+  /// Until when its link to each other member is sending.
+  var linkBusyUntil: [MemberID: UInt64] = [:]
   var isRemoved = false
   /// Executors with a turn to come, by their position.
   var isScheduled = [Bool](repeating: false, count: 5)

@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusClientAPI
+import ApusScheduling
 import RaftActor
 import StoreActor
 
@@ -35,12 +36,14 @@ extension MemberWorld {
     let writer = BackendWriter(
       backend: backend, inbox: backendInbox, executor: backendThread,
       host: SimulatedBackendHost(writer: backendInbox, store: storeInbox, outbox: outbox))
+    var settings = KVStore.Settings(
+      quotaBytes: nil, electionTimeout: .nanoseconds(electionTimeout), fragmentBytes: 2 << 20,
+      progressTicks: 20, slowApply: .seconds(Int64.max), compactionBatch: 3)
+    settings.compactionPause = options.flow.compactionPause
+    settings.memory = MemoryBudget(bytes: options.flow.memoryBytes)
     let store = KVStore(
       machine: machine, backend: backend, inbox: storeInbox, backendInbox: backendInbox,
-      settings: KVStore.Settings(
-        quotaBytes: nil, electionTimeout: .nanoseconds(electionTimeout), fragmentBytes: 2 << 20,
-        progressTicks: 20, slowApply: .seconds(Int64.max),
-        compactionBatch: 3),
+      settings: settings,
       executor: storeThread, tokens: SharedTokens(ttl: .seconds(Int64.max)),
       host: SimulatedStoreHost(raft.inbox, toServer, outbox), clock: { clock.now })
     let serverHost = SimulatedServerHost(raft, store, clock, outbox)

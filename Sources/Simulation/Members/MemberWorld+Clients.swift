@@ -98,8 +98,9 @@ extension MemberWorld {
     _ call: SimulatedCall, _ path: String, _ message: Bytes, to node: MemberNode,
     isLast: Bool = true
   ) {
+    let connection = connection(of: call.client)
     node.onServer { server in
-      let rpc = call.rpc ?? server.begin(path, owner: call)
+      let rpc = call.rpc ?? server.begin(path, connection: connection, owner: call)
       call.rpc = rpc
       server.receive(message, on: rpc, isLast: isLast)
     }
@@ -172,6 +173,7 @@ extension MemberWorld {
     }
     node.unproposed.removeAll { $0 === call }
     if !status.isOK { try checkRefusal(call, status, node) }
+    if status.isOK, isHealing { servedClients.insert(call.client) }
     finish(call.client, call.operation, after: status.isOK ? 0 : 50)
   }
 

@@ -138,7 +138,13 @@ extension MemberWorld {
       }
       let serves =
         oracle.counts.writes > writes && (options.readShare == 0 || oracle.counts.reads > reads)
-      if serves, isConverged { return try checkStates() }
+        && servedClients.isSuperset(of: 0..<options.clients)
+      guard serves, isConverged else { continue }
+      isQuiet = true
+      try checkPermitsReturn()
+      // Leases may have expired meanwhile.
+      if isConverged { return try checkStates() }
+      isQuiet = false
     }
     throw Violation(.liveness, "no agreement after the faults ended:\n\(describeNodes())")
   }
@@ -215,7 +221,7 @@ extension MemberWorld {
       node.actors?.storeThread.runTurn()
       for output in node.outbox.take() {
         switch output {
-        case .pause(let kind): node.actors?.store.inbox.send(.pauseEnded(kind))
+        case .compactionPause: node.actors?.store.inbox.send(.compactionPauseEnded)
         case .answerPeer(hashRequest, .message(let message)):
           hash = try? Etcdserverpb_HashKVResponse(serializedBytes: message)
         case .received(let call, let message) where call === rangeCall:

@@ -27,7 +27,8 @@ extension MemberWorld {
       return
     }
     queue.add(
-      .deliver(MemberPacket(message)), at: now + 50_000 + delay(options.messageDelay))
+      .deliver(MemberPacket(message)),
+      at: departure(of: message, from: node) + 50_000 + delay(options.messageDelay))
   }
 
   /// The file travels with the message; the sender hears how it ended.

@@ -18,13 +18,14 @@ public final class MemberWorld: SimulatedWorld {
     case tick(Int, incarnation: Int)
     case deliver(MemberPacket)
     case persisted(Int, incarnation: Int, sequence: UInt64)
-    case pauseEnded(Int, incarnation: Int, StorePause)
+    case compactionPauseEnded(Int, incarnation: Int)
     case announce(Int, incarnation: Int)
     case question(Question, to: Int)
     case questionAnswered(Question, status: Int?, Bytes)
     case restart(Int)
     case remove(Int, incarnation: Int)
     case client(Int)
+    case arrival
     case timeout(Int, operation: UInt64)
     case watcher(Int)
     case faults
@@ -60,6 +61,8 @@ public final class MemberWorld: SimulatedWorld {
   /// What members have asked each other.
   var questions: [Question] = []
   var isHealing = false
+  /// The clients that have had a successful call since the faults ended.
+  var servedClients: Set<Int> = []
   var isQuiet = false
   let root: String
   var filesMade = 0
@@ -94,6 +97,7 @@ public final class MemberWorld: SimulatedWorld {
       }
       try? Directory.removeAll(root)
     }
+    queue.add(.arrival, at: 200 * World.millisecond)
     try simulate()
   }
 
@@ -122,9 +126,9 @@ public final class MemberWorld: SimulatedWorld {
       guard let node = live(slot, incarnation, event) else { return }
       node.actors?.raft.inbox.send(.persisted(sequence))
       collect(node)
-    case .pauseEnded(let slot, let incarnation, let kind):
+    case .compactionPauseEnded(let slot, let incarnation):
       guard let node = live(slot, incarnation, event) else { return }
-      node.actors?.store.inbox.send(.pauseEnded(kind))
+      node.actors?.store.inbox.send(.compactionPauseEnded)
       collect(node)
     case .announce(let slot, let incarnation):
       guard let node = live(slot, incarnation, event) else { return }
@@ -146,7 +150,8 @@ public final class MemberWorld: SimulatedWorld {
       node.isRemoved = true
       node.stop()
       forgetClients(of: node)
-    case .client(let client): act(client)
+    case .client(let client): if client < options.clients { act(client) }
+    case .arrival: arrive()
     case .timeout(let client, let operation): giveUp(client, operation)
     case .watcher(let watcher): act(watcher: watcher)
     case .faults: injectFaults()
@@ -198,6 +203,7 @@ public final class MemberWorld: SimulatedWorld {
       crash(node, power: node.losesPower, "ends: \(failure.replacing(root, with: ""))")
       return
     }
+    try checkBudgets(of: node)
     if let status = node.actors?.store.status {
       try require(
         Int(status.applied) < oracle.revisions.count
@@ -237,10 +243,10 @@ public final class MemberWorld: SimulatedWorld {
       var file: Bytes = []
       while let piece = try? body.next() { file += piece }
       snapshotFiles[key] = file
-    case .pause(let kind):
+    case .compactionPause(let time):
       queue.add(
-        .pauseEnded(node.slot, incarnation: node.incarnation, kind),
-        at: now + 10 * World.millisecond)
+        .compactionPauseEnded(node.slot, incarnation: node.incarnation),
+        at: now + UInt64(time.nanoseconds))
     case .announceLater:
       queue.add(
         .announce(node.slot, incarnation: node.incarnation), at: now + World.millisecond)

@@ -13,6 +13,7 @@ final class PlantedBugs: @unchecked Sendable {
   private var leader: MemberID = 0
   /// Watch streams whose next events are lost.
   private var forgetful: Set<UInt64> = []
+  private var leaked: [StoreReplies] = []
 
   init(_ plant: Plant) { self.plant = plant }
 
@@ -34,6 +35,9 @@ final class PlantedBugs: @unchecked Sendable {
       var replies = Array(sent)
       (replies[0].id, replies[1].id) = (replies[1].id, replies[0].id)
       return .replies(StoreReplies(replies))
+    case (.permitLeaked, .replies(let sent)):
+      leaked.append(sent)
+      return input
     case (.droppedWriteAcknowledged, .proposalsDropped(let ids, _)):
       return .replies(StoreReplies(ids.map { StoreReply(id: $0, outcome: .message([])) }))
     case (.watchForgetsWhatWaited, .watch(let deliveries)):

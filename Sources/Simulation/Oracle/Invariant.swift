@@ -52,6 +52,8 @@ public enum Invariant: Int, CaseIterable, Sendable {
   case lease
   /// Not of the numbered list: after the faults end, the cluster agrees and serves again.
   case liveness
+  /// Memory budgets hold, and all permits return once clients are quiet.
+  case budgets
 }
 
 /// Something that must never happen, and did.

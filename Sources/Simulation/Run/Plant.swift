@@ -47,12 +47,14 @@ public enum Plant: String, CaseIterable, Sendable {
   case watchForgetsWhatWaited
   /// A follower says that a lease is renewed without asking the leader.
   case renewalWithoutLeader
+  /// Responses stay in memory after they were sent.
+  case permitLeaked
 
   /// Where the plant grows.
   public var layer: Layer {
     switch self {
     case .readBeforeApplied, .answersMixedUp, .droppedWriteAcknowledged, .writeRetried,
-      .watchForgetsWhatWaited, .renewalWithoutLeader:
+      .watchForgetsWhatWaited, .renewalWithoutLeader, .permitLeaked:
       .member
     default: .core
     }

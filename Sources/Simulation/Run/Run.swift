@@ -38,6 +38,7 @@ public struct RunRequest: Sendable {
     // Each step of this layer does far more.
     if layer == .member { options.seconds = 2 + options.seconds / 3 }
     options.hasLongValues = layer == .member && Bool.random(using: &generator)
+    if layer == .member { options.flow = .random(&generator) }
     if let plant { options.favour(plant) }
     if let seconds { options.seconds = seconds }
     if let members { options.members = members }

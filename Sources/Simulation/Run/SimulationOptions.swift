@@ -50,11 +50,15 @@ public struct SimulationOptions: Sendable {
   public var compactionShare = 2
   /// Half of the values are so long that stores leave them in the log's segments.
   public var hasLongValues = false
+  var flow = FlowOptions()
 
   public init() {}
 
   /// Nanoseconds.
   var electionTimeout: UInt64 { UInt64(electionTicks) * UInt64(tick) * 1000 }
+
+  /// Nanoseconds, by etcd's formula.
+  var requestTimeout: UInt64 { 5 * World.second + 2 * electionTimeout }
 
   /// Swarm testing: each seed draws its own mix of faults, and leaves some out.
   public static func random(_ generator: inout SeededGenerator) -> SimulationOptions {
@@ -117,6 +121,7 @@ public struct SimulationOptions: Sendable {
       applyDelay = 200_000
       readShare = 60
     case .watchForgetsWhatWaited: watchers = 3
+    case .permitLeaked: hasLongValues = true
     case .renewalWithoutLeader:
       members = 3
       leaseShare = 60
@@ -130,7 +135,7 @@ public struct SimulationOptions: Sendable {
     case .loss: loss = 0
     case .duplication: duplication = 0
     case .reordering: reordering = false
-    case .delay: messageDelay = 1_000
+    case .delay: (messageDelay, flow.linkBytesPerSecond) = (1_000, nil)
     case .partition: partition = 0
     case .crash: crash = 0
     case .powerCut: powerCut = 0

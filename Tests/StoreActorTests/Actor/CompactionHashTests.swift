@@ -33,11 +33,6 @@ struct CompactionHashTests {
   {
     let id = harness.read(.hashKV(revision: revision, isComputed: isComputed))
     harness.settle()
-    // While others are served, long reads pause after each slice.
-    while harness.record.pauses.contains(.longReads) {
-      harness.endPauses(of: .longReads)
-      harness.settle()
-    }
     return try harness.message(Etcdserverpb_HashKVResponse.self, id).map {
       KeyValueHash(hash: $0.hash, revision: $0.hashRevision, compactRevision: $0.compactRevision)
     }
@@ -49,7 +44,7 @@ struct CompactionHashTests {
   }
 
   private func finish(_ harness: StoreHarness) {
-    while harness.record.pauses.contains(.compaction) {
+    while harness.record.compactionPauses > 0 {
       harness.endPauses()
       harness.settle()
     }
@@ -67,7 +62,7 @@ struct CompactionHashTests {
       #expect(
         try harness.message(Etcdserverpb_HashKVResponse.self, early)?.hash == before.hash)
       var looks = 0
-      while harness.record.pauses.contains(.compaction) {
+      while harness.record.compactionPauses > 0 {
         harness.endPauses()
         harness.settle()
         #expect(try hash(harness, revision) == before)
@@ -99,7 +94,7 @@ struct CompactionHashTests {
       crashes += 1
       harness.endPauses()
       harness.settle()
-    } while !harness.record.pauses.isEmpty
+    } while harness.record.compactionPauses > 0
     #expect(crashes > 10)
   }
 

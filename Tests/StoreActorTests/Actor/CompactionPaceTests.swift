@@ -9,8 +9,10 @@ import Testing
 /// What a compaction does to the file, and whom it makes wait.
 struct CompactionPaceTests {
   /// 400 keys of 1 KB, each changed about 20 times in random order, as months of use leave them.
-  private func agedStore() throws -> (StoreHarness, revision: Int64) {
-    let harness = try StoreHarness(compactionBatch: 100)
+  private func agedStore(pause: Duration? = .milliseconds(10)) throws -> (
+    StoreHarness, revision: Int64
+  ) {
+    let harness = try StoreHarness(compactionBatch: 100, compactionPause: pause)
     var random = SeededGenerator(seed: 17)
     let value = String(repeating: "v", count: 1_000)
     for round in 0..<80 {
@@ -50,7 +52,7 @@ struct CompactionPaceTests {
     harness.settle()
     var pauses = 0
     var left = harness.backend.sizeInUseBytes
-    while harness.record.pauses.contains(.compaction) {
+    while harness.record.compactionPauses > 0 {
       pauses += 1
       harness.endPauses()
       harness.settle()
@@ -62,6 +64,18 @@ struct CompactionPaceTests {
     #expect(harness.store.status.compactRevision == revision)
   }
 
+  @Test func byDefaultItYieldsToRequestsAndNeverSleeps() throws {
+    let (harness, revision) = try agedStore(pause: nil)
+    let before = harness.backend.sizeInUseBytes
+    _ = try compact(harness, at: revision, physical: false)
+    harness.step()
+    let put = try harness.put("other")
+    harness.step()
+    #expect(harness.reply(to: put) != nil && harness.store.status.space.isCompacting)
+    harness.settle()
+    #expect(harness.record.compactionPauses == 0 && harness.backend.sizeInUseBytes < before / 8)
+  }
+
   @Test func whoeverWaitsForTheEndHasNoTimeLimit() throws {
     let (harness, revision) = try agedStore()
     let id = try compact(harness, at: revision, physical: true)
@@ -70,6 +84,6 @@ struct CompactionPaceTests {
     #expect(harness.reply(to: id) == nil)
     harness.settle()
     #expect(harness.reply(to: id) != nil)
-    #expect(harness.record.pauses.isEmpty)
+    #expect(harness.record.compactionPauses == 0)
   }
 }

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusScheduling
 import EtcdAPI
 import Foundation
 import RaftActor
@@ -42,14 +43,8 @@ struct LongReadTests {
       harness.step()
       #expect(harness.reply(to: put) != nil, "\(request)")
       #expect(harness.reply(to: read) == nil, "\(request)")
-      var pauses = 0
-      while harness.reply(to: read) == nil {
-        harness.settle()
-        pauses += harness.record.pauses.count
-        harness.endPauses()
-      }
-      // Beside others, every slice is followed by a pause: but the first two and the last.
-      #expect(pauses >= Self.keys / KVStore.sliceVisits - 3, "\(request)")
+      harness.settle()
+      #expect(harness.reply(to: read) != nil, "\(request)")
       harness.forget()
     }
   }
@@ -129,7 +124,7 @@ struct LongReadTests {
   @Test func longAnswersEndOneByOneAndReadersTakeTurns() {
     final class Growing: LongRead {
       var slices = 0
-      override var byteCount: Int { slices * LongReadTurns.sideBySideBytes }
+      override var byteCount: Int { slices * Limits.concurrentResponseBytes }
     }
     var turns = LongReadTurns()
     for id in 1...10 as ClosedRange<UInt64> {
@@ -160,7 +155,6 @@ struct LongReadTests {
     harness.settle()
     let answer = try #require(try harness.message(Etcdserverpb_RangeResponse.self, read))
     #expect(answer.kvs.count == Self.keys && answer.count == Int64(Self.keys) && !answer.more)
-    #expect(harness.record.pauses.isEmpty)
   }
 
   @Test func answersAreTheSameAsInOneStep() throws {
@@ -247,9 +241,7 @@ struct LongReadTests {
     harness.step()
     harness.store.inbox.send(.endRead(id: read))
     harness.settle()
-    harness.endPauses()
-    harness.settle()
-    #expect(harness.reply(to: read) == nil && harness.record.pauses.isEmpty)
+    #expect(harness.reply(to: read) == nil)
   }
 
   @Test func streamsComeInGrowingParts() throws {

@@ -30,7 +30,7 @@ struct PacedRangeTests {
   private func settle() {
     harness.now += 1_000_000_000
     harness.settle()
-    while !harness.record.pauses.isEmpty {
+    while harness.record.compactionPauses > 0 {
       harness.endPauses()
       harness.settle()
     }
@@ -105,15 +105,15 @@ struct PacedRangeTests {
     #expect(hasEnded && harness.record.pieces.last?.pieces.count == 2, "rows, and the count")
   }
 
-  @Test func besideOthersAPauseFollowsEachSlice() throws {
+  @Test func otherRequestsDoNotSlowItDown() throws {
     let id = begin()
     let sent = harness.record.pieces.count
-    try harness.put("other")
-    for _ in 0..<3 {
+    for _ in 0..<2 {
+      try harness.put("other")
       harness.store.inbox.send(.continueRead(id: id))
       harness.settle()
     }
-    #expect(harness.record.pieces.count == sent + 1 && harness.record.pauses == [.longReads])
+    #expect(harness.record.pieces.count == sent + 2)
   }
 
   @Test func sortedAndShortRangesComeAsAWhole() throws {

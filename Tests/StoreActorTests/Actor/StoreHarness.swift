@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusScheduling
 import ApusTestSupport
 import EtcdAPI
 import Foundation
@@ -18,7 +19,7 @@ final class StoreHarness {
     var replies: [StoreReply] = []
     var parts: [Bytes] = []
     var pieces: [AnswerPieces] = []
-    var pauses: [StorePause] = []
+    var compactionPauses = 0
     /// Calls that may take as long as they want.
     var deferred: [UInt64] = []
     var proposals: [(Term, InternalRequestEnvelope.Kind, Bytes)] = []
@@ -49,7 +50,8 @@ final class StoreHarness {
   init(
     after crashed: StoreHarness? = nil, leaseCheckpointInterval: Duration? = nil,
     electionTimeout: Duration = .seconds(1),
-    compactionBatch: Int = 1000, quotaBytes: Int64? = nil, commitTicks: Int = 1
+    compactionBatch: Int = 1000, quotaBytes: Int64? = nil, commitTicks: Int = 1,
+    compactionPause: Duration? = .milliseconds(10), memory: MemoryBudget = MemoryBudget()
   ) throws {
     scratch = try ScratchDirectory()
     if let crashed {
@@ -74,6 +76,8 @@ final class StoreHarness {
       progressTicks: 1000, slowApply: .seconds(Int64.max),
       compactionBatch: compactionBatch)
     settings.commitTicks = commitTicks
+    settings.compactionPause = compactionPause
+    settings.memory = memory
     settings.spacePolicy = .auto
     store = KVStore(
       machine: machine, backend: backend, backendInbox: writer.inbox, settings: settings,
@@ -103,14 +107,10 @@ final class StoreHarness {
     told.clockStep.withLock { $0 = 0 }
   }
 
-  /// Ends the pauses that were asked for, or those of one kind.
-  func endPauses(of only: StorePause? = nil) {
-    let pauses = told.value.withLock { record in
-      let ended = record.pauses.filter { only == nil || $0 == only }
-      record.pauses.removeAll { ended.contains($0) }
-      return ended
-    }
-    for kind in pauses { store.inbox.send(.pauseEnded(kind)) }
+  /// Ends the pauses of compaction that were asked for.
+  func endPauses() {
+    let count = told.value.withLock { exchange(&$0.compactionPauses, with: 0) }
+    for _ in 0..<count { store.inbox.send(.compactionPauseEnded) }
   }
 
   /// Lets the writer go on after its rests.
@@ -258,7 +258,7 @@ private final class RecordingHost: StoreHost {
   ) {
     told.value.withLock { $0.proposals += requests.map { (term, $0.0, $0.1) } }
   }
-  func pause(_ kind: StorePause) { told.value.withLock { $0.pauses.append(kind) } }
+  func pauseCompaction(for time: Duration) { told.value.withLock { $0.compactionPauses += 1 } }
   func measured(_ measure: StoreMeasure) { told.value.withLock { $0.measures.append(measure) } }
   func failed(_ reason: String) -> Never { fatalError(reason) }
 

@@ -28,7 +28,7 @@ struct StoreSpaceTests {
     try harness.apply(.compaction, Etcdserverpb_CompactionRequest.with { $0.revision = target })
     schedule.finished(now: .at(harness.now), succeeded: true)
     harness.settle()
-    while harness.record.pauses.contains(.compaction) {
+    while harness.record.compactionPauses > 0 {
       harness.endPauses()
       harness.settle()
     }

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import ApusObservability
+import ApusScheduling
 import ApusTLS
 import StoreActor
 
@@ -45,7 +46,8 @@ final class ClientConnection: GRPCServerDelegate {
   private(set) var touchCount = 0
   /// About what is left to send of answers that came in pieces.
   var longAnswerBytes = 0
-  @exclusivity(unchecked) var heldReads = HeldReads()
+  @exclusivity(unchecked) var heldReads: HeldReads
+  private(set) var unread: UnreadResponses
   private var isClosed = false
   /// Everything is answered, and the client has been asked to go: it may still be sending, and would lose what it has
   /// not read yet if the socket were closed on that (RFC 9293, 3.6.1).
@@ -58,6 +60,9 @@ final class ClientConnection: GRPCServerDelegate {
     clientNumber = id
     self.stream = stream
     self.endpoint = endpoint
+    let memory = endpoint.services.turn.settings.memory
+    heldReads = HeldReads(budget: memory.queued)
+    unread = UnreadResponses(within: memory.responses)
     stream.readBytesPerTurn = pace.bytesPerTurn
   }
 
@@ -125,7 +130,10 @@ final class ClientConnection: GRPCServerDelegate {
   func flush() {
     touchCount = 0
     guard !isClosed else { return }
-    defer { serveHeldReads() }
+    defer {
+      countUnread()
+      serveHeldReads()
+    }
     if let session {
       session.compressSlice()
       var left = Self.outputBytesPerTurn
@@ -141,6 +149,10 @@ final class ClientConnection: GRPCServerDelegate {
     } else {
       http1?.flush()
     }
+  }
+
+  private func countUnread() {
+    unread.setQueued(bytes: isClosed ? 0 : (session?.queuedBytes ?? 0) + stream.queuedBytes)
   }
 
   /// Streams may have ended.
@@ -186,6 +198,8 @@ final class ClientConnection: GRPCServerDelegate {
     guard !isClosed else { return }
     if idleSince == nil { lastUsedAt = now }
     hasNewRequest = false
+    countUnread()
+    unread.secondPassed(delivered: stream.deliveredBytes)
     if let session {
       if isLingering || !session.tick(now: now) { close() }
       if !heldReads.isEmpty { endpoint.services.pruneHeldReads(of: self) }
@@ -224,6 +238,7 @@ final class ClientConnection: GRPCServerDelegate {
     isClosed = true
     session?.close()
     http1?.close()
+    countUnread()
     serveHeldReads()
     endpoint.connections.closed(self)
   }

@@ -3,6 +3,7 @@ import ApusBase
 import ApusClientAPI
 import ApusHTTP
 import ApusObservability
+import ApusScheduling
 import EtcdAPI
 import RaftActor
 import StoreActor
@@ -44,6 +45,7 @@ final class SimulatedServerHost: ServerHost {
   var raftStatus: RaftCore.Status { node.status }
   var storeStatus: StoreStatus { keyValues.status }
   var leases: SharedLeases { keyValues.leases }
+  var memory: MemoryBudget { keyValues.settings.memory }
   var now: Instant { clock.now }
 
   func post(id: UInt64, to member: MemberID, path: String, body: Bytes, headers: [HTTPField]) {
@@ -84,15 +86,17 @@ extension ClientServer {
     _ id: MemberID, _ inbox: Inbox<ServerInput>, _ host: SimulatedServerHost,
     _ loop: ReplayExecutor, _ options: SimulationOptions, incarnation: Int
   ) -> ClientServer {
-    let settings = ServerSettings(
+    var settings = ServerSettings(
       member: id, cluster: World.cluster, maxRequestBytes: 1 << 20, maxTxnOps: 128,
       reportedQuota: 0,
-      requestTimeout: .nanoseconds(5 * World.second + 2 * options.electionTimeout),
+      requestTimeout: .nanoseconds(options.requestTimeout),
       electionTicks: options.electionTicks, tickInterval: .microseconds(options.tick),
       strictReconfigCheck: false,
       keepaliveMinTime: .zero, keepaliveInterval: .zero, keepaliveTimeout: .zero,
       slowRequest: .seconds(Int64.max), slowApply: .seconds(Int64.max), connectionsMax: 1,
       http: HTTPSettings())
+    settings.writeWindowBytes = options.flow.writeWindowBytes
+    settings.memory = host.memory
     let auth = ServerAuth(
       provider: .simple, tokens: SharedTokens(ttl: .seconds(Int64.max)),
       workers: PasswordWorkers(executors: [loop]), bcryptCost: 4, usesCertificateNames: false)

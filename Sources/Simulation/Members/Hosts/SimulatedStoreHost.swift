@@ -53,7 +53,7 @@ final class SimulatedStoreHost: StoreHost {
 
   func membershipChanged(_ membership: Membership) { outbox.add(.membership(membership)) }
   func compactionFinished(_ compaction: FinishedCompaction) { outbox.add(.compacted) }
-  func pause(_ kind: StorePause) { outbox.add(.pause(kind)) }
+  func pauseCompaction(for time: Duration) { outbox.add(.compactionPause(time)) }
   func failed(_ reason: String) -> Never {
     preconditionFailure("a store ends its member: \(reason)")
   }

@@ -1,6 +1,7 @@
 import ApusBase
 import ApusHTTP
 import ApusObservability
+import ApusScheduling
 import EtcdAPI
 import FoundationEssentials
 import RaftActor
@@ -10,64 +11,13 @@ import Testing
 @testable import ApusClientAPI
 @testable import StoreActor
 
-@Suite struct HeldWritesTests {
-  private func write(_ id: UInt64, _ byteCount: Int) -> HeldWrites.Write {
-    HeldWrites.Write(id: id, entry: Bytes(repeating: 7, count: byteCount))
-  }
-
-  @Test func aSmallWriteNeedNotStandBehindMegabytes() {
-    var held = HeldWrites()
-    for id in 0..<30 as Range<UInt64> { held.add(write(id, 1_000_000), of: .connection(1)) }
-    for id in 100..<103 as Range<UInt64> { held.add(write(id, 100), of: .user("ann")) }
-    #expect(held.bytes(of: .connection(1)) == 30_000_000)
-    let order = (0..<33).compactMap { _ in held.next()?.write.id }
-    #expect(order == [0, 100, 101, 102] + Array(1..<30))
-    #expect(held.isEmpty && held.bytes == 0 && held.next()?.client == nil)
-    #expect(held.bytes(of: .connection(1)) == 0)
-  }
-
-  @Test func linesShareByBytesAndKeepTheirOrder() {
-    var held = HeldWrites()
-    for id in 0..<1000 as Range<UInt64> {
-      held.add(write(id, 50_000), of: .connection(1))
-      held.add(write(10_000 + id, 5_000), of: .connection(2))
-      held.add(write(20_000 + id, 5_000), of: .connection(3))
-    }
-    var taken: [[UInt64]] = [[], [], []]
-    while held.bytes(of: .connection(2)) > 0, let (write, _) = held.next() {
-      taken[Int(write.id / 10_000)].append(write.id)
-    }
-    #expect(taken.allSatisfy { $0 == $0.sorted() })
-    // 5 MB each, give or take a round.
-    #expect((95...105).contains(taken[0].count))
-    #expect(taken[1].count == 1000 && taken[2].count > 980)
-  }
-
-  @Test func aLineThatIsPassedOverHoldsUpNoOther() {
-    var held = HeldWrites()
-    held.add(write(1, 10), of: .connection(1))
-    for id in 2...3 as ClosedRange<UInt64> { held.add(write(id, 100_000), of: .connection(2)) }
-    let order = (0..<3).map { _ in held.next { $0 != .connection(1) }?.write.id }
-    #expect(order == [2, 3, nil])
-    #expect(held.next()?.write.id == 1)
-  }
-
-  @Test func manyClientsCostNoMoreThanTheirWrites() {
-    var held = HeldWrites()
-    for id in 0..<100_000 as Range<UInt64> { held.add(write(id, 10), of: .connection(id)) }
-    var seen = Set<UInt64>()
-    while let (write, _) = held.next() { seen.insert(write.id) }
-    #expect(seen.count == 100_000)
-  }
-}
-
 /// A server with two users that lets 2,000 bytes into the log at a time, or as many as a test says.
-@Suite struct WriteWindowTests {
+@Suite struct WriteAdmissionTests {
   private let server: TestServer
 
   init() throws { try self.init(windowBytes: 2_000) }
 
-  private init(windowBytes: Int) throws {
+  private init(windowBytes: Int?) throws {
     server = try TestServer { $0.writeWindowBytes = windowBytes }
     server.enableAuth()
     for user in ["root", "ann"] as [AuthName] {
@@ -132,6 +82,52 @@ import Testing
     #expect(try test.nextKeys() == (Array(256..<300) + Array(0..<200)).map { "root\($0)" })
   }
 
+  @Test func eachOperationOfATransactionCounts() throws {
+    let test = try Self(windowBytes: 3 * Limits.operationCost)
+    let txn = Etcdserverpb_TxnRequest.with {
+      $0.success = (1...3).map { key in .with { $0.requestPut.key = Data([key]) } }
+    }
+    for _ in 0..<5 { try test.server.call(.txn, txn, fields: [HTTPField("token", "root.3")]) }
+    #expect(try test.server.takeProposals().count == 2)
+  }
+
+  /// Two clients are active, so a fixed window would admit 128 writes per round trip.
+  @Test func distanceDoesNotCapThroughput() throws {
+    let test = try Self(windowBytes: nil)
+    try test.puts(1, of: "ann")
+    try test.puts(2_000, of: "root")
+    var admitted: [Int] = []
+    while case let ids = try test.server.takeProposals().map(\.id), !ids.isEmpty {
+      admitted.append(ids.count)
+      test.server.member.now = test.server.member.now + .milliseconds(60)
+      for id in ids { try test.server.answer(id, Etcdserverpb_PutResponse()) }
+    }
+    #expect(admitted.first == 129 && admitted.reduce(0, +) == 2_001 && admitted.count <= 5)
+  }
+
+  @Test func theRoundTripIsMeasuredOnlyWhileWritesAreQueued() throws {
+    let test = try Self(windowBytes: nil)
+    try test.puts(1, of: "ann")
+    test.server.receive(.tick)
+    #expect(test.server.takeReadIndexes().isEmpty)
+    try test.puts(200, of: "root")
+    test.server.receive(.tick)
+    #expect(test.server.takeReadIndexes().count == 1)
+  }
+
+  @Test func aClientsQueueLeavesMemoryForOthers() throws {
+    let server = try TestServer {
+      ($0.writeWindowBytes, $0.memory) = (1, MemoryBudget(bytes: 400_000))
+    }
+    let request = Etcdserverpb_PutRequest.with {
+      ($0.key, $0.value) = (Data([1]), Data(count: 900))
+    }
+    let clients = try (0..<100).map { _ in try server.call(.put, request).client }
+    server.turn.end()
+    #expect(clients.contains { $0.error == EtcdError.tooManyRequests.message })
+    #expect((10_000...50_000).contains(server.turn.settings.memory.queued.available))
+  }
+
   @Test func aWriteThatFailsGivesItsShareBack() throws {
     try puts(1, of: "ann")
     try puts(2, of: "root")
@@ -179,7 +175,8 @@ import Testing
     server.wait(.seconds(7))
     #expect(clients.allSatisfy { $0.error == EtcdError.timeout.message })
     #expect(try server.takeProposals().isEmpty)
-    #expect(server.turn.heldWrites.isEmpty)
+    let hasQueued = server.turn.admission.hasQueued
+    #expect(!hasQueued && server.turn.settings.memory.queued.used == 0)
     _ = try put("next", of: "root")
     #expect(try nextKeys() == ["next"])
   }

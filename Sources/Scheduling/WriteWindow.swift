@@ -1,0 +1,75 @@
+public import ApusBase
+
+/// How many bytes of writes may be proposed and not yet applied.
+///
+/// The window has two parts. One is the queue in front of the disks and the store. It is small and
+/// fixed, because every other client waits behind it. The other is the bandwidth-delay product:
+/// writes that are crossing the network delay nobody, and any fixed limit on them would cap
+/// throughput at one window per round trip.
+///
+/// As in BBR (Cardwell et al., 2016), the second part is what was delivered during twice the
+/// unloaded latency. The window therefore grows only while latency stays below twice that.
+public struct WriteWindow: Sendable {
+  /// Round trips are remembered for one to two such periods. A longer route, for example after the
+  /// nearest follower has failed, takes that long to be noticed.
+  private static let period: Duration = .seconds(2)
+
+  public let queueBytes: Int
+  /// False if the operator has set the size.
+  public let adapts: Bool
+  private let latencyMax: Duration
+
+  /// The shortest round trips to a quorum in the current period and in the one before.
+  private var roundTrips: (current: Duration, previous: Duration, periodEnd: Instant)?
+  /// The fastest write so far, which shows the latency of the disks.
+  private var fastestWrite: Duration?
+  private var delivered = (current: 0, previous: 0, since: Instant.zero)
+  private var span = Duration.zero
+
+  /// - Parameters:
+  ///   - fixedBytes: the whole window, or nil to adapt it.
+  ///   - latencyMax: a longer round trip is taken to be queueing rather than distance.
+  public init(fixedBytes: Int?, latencyMax: Duration) {
+    queueBytes = fixedBytes ?? Limits.writeQueueBytes
+    adapts = fixedBytes == nil
+    self.latencyMax = latencyMax
+  }
+
+  /// The part of the window that is added to ``queueBytes``.
+  public func networkBytes(now: Instant) -> Int {
+    now - delivered.since < span * 2 ? max(delivered.current, delivered.previous) : 0
+  }
+
+  /// Records a round trip to a quorum that did not wait behind the log. The latency of the writes
+  /// themselves cannot serve: it includes their own queue, so the window would grow without end.
+  public mutating func measured(roundTrip: Duration, now: Instant) {
+    var known = roundTrips ?? (roundTrip, roundTrip, .zero)
+    if now >= known.periodEnd { known = (roundTrip, known.current, now + Self.period) }
+    known.current = min(known.current, roundTrip)
+    roundTrips = known
+    updateSpan()
+  }
+
+  /// The route to a quorum has changed with the leader.
+  public mutating func forgetRoundTrips() {
+    roundTrips = nil
+    updateSpan()
+  }
+
+  /// Records a write that was applied `took` after it was admitted.
+  public mutating func applied(cost: Int, took: Duration, now: Instant) {
+    guard adapts else { return }
+    if fastestWrite.map({ took < $0 }) ?? true {
+      fastestWrite = took
+      updateSpan()
+    }
+    let age = now - delivered.since
+    if age >= span { delivered = (0, age < span * 2 ? delivered.current : 0, now) }
+    delivered.current += cost
+  }
+
+  private mutating func updateSpan() {
+    let roundTrip = roundTrips.map { min($0.current, $0.previous) } ?? .zero
+    span = min(max(roundTrip, fastestWrite ?? .zero), latencyMax) * 2
+  }
+}

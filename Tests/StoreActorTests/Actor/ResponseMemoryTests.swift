@@ -1,0 +1,58 @@
+import ApusActors
+import ApusScheduling
+import EtcdAPI
+import Testing
+
+@testable import StoreActor
+
+/// What the store does while clients leave their responses unread.
+struct ResponseMemoryTests {
+  private let memory = MemoryBudget(bytes: 16 << 20)
+  private let harness: StoreHarness
+
+  init() throws {
+    harness = try StoreHarness(memory: memory)
+    try harness.put("small")
+    try harness.put("large", String(repeating: "v", count: 100_000))
+    try harness.fill("k", 100, value: String(repeating: "v", count: 60_000))
+  }
+
+  private func read(_ key: String, to end: String = "") -> UInt64 {
+    let request = Etcdserverpb_RangeRequest.with(key, end) { _ in }.operation
+    var read = StoreRead(id: harness.nextID(), kind: .range(request))
+    read.connection = 1
+    harness.store.inbox.send(.read([read], atLeast: 0))
+    return read.id
+  }
+
+  private func areAnswered(_ ids: [UInt64]) -> [Bool] {
+    harness.halfASecond()
+    return ids.map { harness.reply(to: $0) != nil }
+  }
+
+  @Test func onlyLargeResponsesWaitForMemory() {
+    var unread = Permit(of: memory.responses)
+    unread.resize(to: memory.responses.limit)
+    let reads = [read("large"), read("k", to: "l"), read("small"), read("large")]
+    #expect(areAnswered(reads) == [false, false, true, false])
+    harness.store.inbox.send(.endRead(id: reads[3]))
+    harness.settle()
+    unread.resize(to: 0)
+    #expect(areAnswered(reads) == [true, true, true, false])
+    #expect(memory.responses.used == 0)
+  }
+
+  /// Together they need more than there is, and each has begun.
+  @Test func longResponsesDoNotWaitForEachOther() {
+    let reads = (0..<5).map { _ in read("k", to: "l") }
+    #expect(areAnswered(reads).allSatisfy { $0 } && reads.allSatisfy { harness.failure($0) == nil })
+    #expect(memory.responses.used == 0)
+  }
+
+  @Test func aResponseBeyondTheBudgetIsRefused() throws {
+    try harness.fill("m", 200, value: String(repeating: "v", count: 60_000))
+    let id = read("k", to: "n")
+    harness.settle()
+    #expect(harness.failure(id) == .responseExceedsMemory && memory.responses.used == 0)
+  }
+}
