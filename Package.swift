@@ -146,6 +146,10 @@ let package = Package(
         "RaftActor",
       ],
       path: "Sources/PeerTransport", swiftSettings: settings),
+    // Decides membership changes and leadership transfers, without I/O.
+    .target(
+      name: "ApusAutopilot", dependencies: ["ApusBase", "RaftActor", "StoreActor"],
+      path: "Sources/Autopilot", swiftSettings: settings + unoptimised),
     // Judges a cluster by its figures, for apusctl and the page.
     .target(
       name: "ApusDiagnosis", dependencies: ["ApusBase"], path: "Sources/Diagnosis",
@@ -168,7 +172,7 @@ let package = Package(
         "ApusObservability",
         "ApusConfiguration", "RaftActor",
         "StoreActor", "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup",
-        "CApusIntrinsics",
+        "ApusAutopilot", "CApusIntrinsics",
         protobuf,
       ],
       path: "Sources/Member", swiftSettings: settings),
@@ -210,7 +214,7 @@ let package = Package(
         "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusHTTP", "ApusObservability",
         "RaftActor",
         "StoreActor",
-        "ApusClientAPI", "ApusBackup", protobuf,
+        "ApusClientAPI", "ApusBackup", "ApusAutopilot", protobuf,
       ],
       path: "Sources/Simulation", swiftSettings: settings),
 

@@ -3,7 +3,8 @@ public enum FlagTable {
   /// The flags as `--help` and docs/flags.md group them.
   static let sections: [(title: String, flags: [FlagSpec])] = [
     ("Member", member), ("Clustering", clustering), ("Security", security), ("Auth", auth),
-    ("Continuous backup", backup), ("Self-repair", repair),
+    ("Automatic membership and leadership", autopilot), ("Continuous backup", backup),
+    ("Self-repair", repair),
     ("Profiling and Monitoring", monitoring), ("Logging", logging),
     ("Distributed tracing", tracing), ("Features", features), ("Unsafe feature", unsafe),
   ]

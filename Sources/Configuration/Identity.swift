@@ -46,10 +46,22 @@ public struct InitialIdentities: Sendable, Equatable {
     public let id: MemberID
     public let name: String
     public let peerURLs: [EtcdURL]
+
+    public init(id: MemberID, name: String, peerURLs: [EtcdURL]) {
+      self.id = id
+      self.name = name
+      self.peerURLs = peerURLs
+    }
   }
 
   public let clusterID: ClusterID
   public let localID: MemberID
   /// Ascending by id: the order in which bootstrap writes them to the log.
   public let members: [Member]
+
+  public init(clusterID: ClusterID, localID: MemberID, members: [Member]) {
+    self.clusterID = clusterID
+    self.localID = localID
+    self.members = members
+  }
 }

@@ -4,6 +4,7 @@ public import ApusObservability
 /// Everything one member process is told at its start, checked and with defaults filled in.
 public struct MemberConfiguration: Sendable {
   public enum ClusterState: String, Sendable { case new, existing }
+  public enum MembershipMode: String, Sendable { case manual, auto }
 
   public enum AutoCompaction: Sendable, Equatable {
     case off
@@ -56,6 +57,10 @@ public struct MemberConfiguration: Sendable {
   public var maxLearners: Int
   /// Makes a cluster of this member alone of what is in its log.
   public var forceNewCluster: Bool
+  public var membership: MembershipMode
+  /// Names. Empty unless ``membership`` is `auto`.
+  public var leavingMembers: [String]
+  public var leaderPriority: Int
 
   // Raft
   public var heartbeatInterval: Duration
@@ -193,6 +198,9 @@ extension MemberConfiguration {
     strictReconfigCheck = values.bool("strict-reconfig-check")
     maxLearners = Int(values.signed("max-learners"))
     forceNewCluster = values.bool("force-new-cluster")
+    membership = MembershipMode(rawValue: values.text("membership")) ?? .manual
+    leavingMembers = values.words("leaving-members")
+    leaderPriority = Int(clamping: values.unsigned("leader-priority"))
     heartbeatInterval = .milliseconds(Int64(clamping: values.unsigned("heartbeat-interval")))
     electionTimeout = .milliseconds(Int64(clamping: values.unsigned("election-timeout")))
     initialElectionTickAdvance = values.bool("initial-election-tick-advance")

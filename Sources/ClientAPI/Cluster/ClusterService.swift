@@ -51,7 +51,9 @@ final class ClusterService {
   func remove(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let id = try Etcdserverpb_MemberRemoveRequest(copying: message).id
     try rules.checkRemove(id)
-    let change = ConfChange(id: turn.ids.next(), kind: .removeNode, nodeID: id)
+    let change = ConfChange(
+      id: turn.ids.next(), kind: .removeNode, nodeID: id,
+      context: turn.settings.barsRemovedMembers ? Membership.barringContext : [])
     guard id == turn.leader, let successor else { return submit(change, for: call) }
     // A leader that leaves would take a whole election with it.
     turn.raft.send(.transferLeader(to: successor))

@@ -131,6 +131,7 @@ struct HealthPages {
       readOnce(serializable: check == .serializableRead) { error in
         done(error.map { "range error: \($0.message)" })
       }
+    case .nonLearner where turn.settings.isLeaving: done("the member is leaving the cluster")
     case .nonLearner: done(turn.isLearner ? "not supported for learner" : nil)
     }
   }

@@ -32,6 +32,10 @@ public struct ServerSettings: Sendable {
   public var memory = MemoryBudget()
   /// Feature gate `FastLeaseKeepAlive`: see ``OpenRenewals``.
   public var renewsWithoutStore = true
+  /// `--membership=auto`: a member that a client removes must not join again by itself.
+  public var barsRemovedMembers = false
+  /// Whether this member is named in `--leaving-members`.
+  public var isLeaving = false
   /// Client connections open at a time, at all servers together.
   public var connectionsMax: Int
   public var http: HTTPSettings

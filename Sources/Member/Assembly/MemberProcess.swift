@@ -26,6 +26,8 @@ final class MemberProcess {
     metrics.server.quotaBackendBytes.set(configuration.quotaBackendBytes)
     metrics.setup.setDirectories(
       data: configuration.directory.store, wal: configuration.directory.wal)
+    metrics.autopilot.isEnabled.set(configuration.membership == .auto)
+    metrics.autopilot.leaderPriority.set(configuration.leaderPriority)
     for gate in FeatureGates.Gate.allCases {
       metrics.info.setFeature(
         gate.rawValue, stage: gate.stage, isEnabled: configuration.featureGates.isEnabled(gate))
@@ -45,6 +47,7 @@ final class MemberProcess {
       configuration: configuration, initialCluster: initialCluster, log: log,
       failed: { fatal.end($0) })
     let storage = try open(loader, security)
+    try TicketFile(configuration.directory).remove()
     log.info(
       storage.isNew ? "starting local member" : "restarting local member",
       ("local-member-id", storage.member.hex), ("cluster-id", storage.cluster.hex),
@@ -144,11 +147,14 @@ final class MemberProcess {
   private func open(
     _ loader: StorageLoader, _ security: MemberSecurity
   ) throws -> MemberStorage {
+    let automatic = try AutomaticStart(loader, metrics: metrics, dialing: security.dialing)
+    if let automatic, automatic.replacesData { return try automatic.run(in: nil) }
     let directory = try loader.prepare()
     if !directory.isEmpty {
       log.info("server has already been initialized")
       return try loader.restart(directory)
     }
+    if let automatic { return try automatic.run(in: directory) }
     if configuration.initialClusterState == .existing {
       let cluster = try ExistingClusterProbe(
         configuration: try loader.initialCluster.expected(), log: log, dialing: security.dialing

@@ -33,7 +33,9 @@ public enum MemberProgram {
         } else {
           try MemberProcess(configuration: configuration, log: log).run()
         }
-      return signal == 0 ? 0 : end(bySignal: signal, log)
+      guard signal == 0 else { return end(bySignal: signal, log) }
+      Rejoin(configuration: configuration, log: log)?.restart(because: "the member was removed")
+      return 0
     } catch let error as BackendError where error.isDamage && !configuration.forceNewCluster {
       FatalExit(log: log).end(error)
     } catch {
@@ -63,7 +65,7 @@ public enum MemberProgram {
 
   /// Parents tell by the status that the member was told to stop. As first process of a container
   /// there is no such death: 0 says as much.
-  private static func end(bySignal number: Int32, _ log: EtcdLogger) -> Int32 {
+  static func end(bySignal number: Int32, _ log: EtcdLogger) -> Int32 {
     guard getpid() != 1 else { return 0 }
     log.sink.flush()
     signal(number, SIG_DFL)

@@ -129,6 +129,11 @@ struct StorageLoader {
     let isForced = configuration.forceNewCluster
     let (log, recovered, backend) = try directory.open(
       options: options, isForced: isForced, maxLearners: configuration.maxLearners, log: self.log)
+    if recovered.entries.isEmpty, recovered.snapshot.index == 0, recovered.hardState.vote == 0 {
+      // It knows no peer, so it would never learn that the cluster has given up on it.
+      Rejoin(configuration: configuration, log: self.log)?
+        .restart(because: "the member was stopped before it had received any data")
+    }
     if configuration.initialClusterState == .new, recovered.isUntouched {
       // The first start was interrupted between creating the WAL and writing its first entries.
       let identities = try initialCluster.newCluster()

@@ -43,6 +43,8 @@ actor MemberSupervisor {
 
   nonisolated let inbox: Inbox<SupervisorInput>
   private let member: any SupervisedMember
+  /// Whether the process continues after the member's removal (`--membership=auto`).
+  private let rejoins: Bool
   private let log: EtcdLogger
   private var timer: LoopTimer?
   private var deadline: LoopTimer?
@@ -63,12 +65,13 @@ actor MemberSupervisor {
 
   init(
     tickInterval: Duration, inbox: Inbox<SupervisorInput>, executor: EventLoop,
-    member: any SupervisedMember, log: EtcdLogger
+    member: any SupervisedMember, rejoins: Bool = false, log: EtcdLogger
   ) {
     self.tickInterval = tickInterval
     self.inbox = inbox
     self.executor = executor
     self.member = member
+    self.rejoins = rejoins
     self.log = log
   }
 
@@ -145,7 +148,7 @@ actor MemberSupervisor {
     guard phase == .running else { return }
     log.warn(
       "server error", ("error", "the member has been permanently removed from the cluster"))
-    log.warn("data-dir used by this member must be removed")
+    if !rejoins { log.warn("data-dir used by this member must be removed") }
     phase = .transferring
     drain()
   }
@@ -153,6 +156,7 @@ actor MemberSupervisor {
   // MARK: - The end
 
   private func received(_ number: Int32) {
+    if rejoins, signal == 0 { signal = number }
     guard phase == .running else { return }
     signal = number
     log.info(

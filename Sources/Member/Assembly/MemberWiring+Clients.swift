@@ -57,6 +57,8 @@ extension MemberWiring {
     settings.readWindow = configuration.readWindow
     settings.clientQueueBytes = configuration.clientQueueBytes
     settings.renewsWithoutStore = configuration.featureGates.isEnabled(.fastLeaseKeepAlive)
+    settings.barsRemovedMembers = configuration.membership == .auto
+    settings.isLeaving = configuration.leavingMembers.contains(configuration.name)
     return settings
   }
 

@@ -41,6 +41,10 @@ struct MemberWiring {
   let supervisorInbox = Inbox<SupervisorInput>(name: "supervisor")
   let corruptionInbox = Inbox<CorruptionInput>(name: "corruption")
   let logShortageInbox = Inbox<LogShortage>(name: "log space")
+  let autopilotInbox = Inbox<AutopilotInput>(name: "autopilot")
+
+  /// Nil in manual mode.
+  var rejoin: Rejoin? { Rejoin(configuration: configuration, log: log) }
 
   /// Starts everything; what the loop runs from here on is events.
   func start() throws -> RunningMember {
@@ -61,6 +65,7 @@ struct MemberWiring {
     let authFile = try authPlan.map { try AuthFileApplier($0, self, store) }
     let controller = MemberController(self, peers, secondLife, authFile)
     let services = PeerServices(self, store, peers)
+    let autopilot = AutopilotRunner(self, raft, store, peers)
     let logSpace = LogSpaceMonitor(self, raft, store, logWriter)
 
     let membership = storage.membership
@@ -82,9 +87,10 @@ struct MemberWiring {
     services.start()
     corruption.start()
     logSpace.start()
+    autopilot.start()
     raft.start(MemberRaftHost(self, raft.inbox, logWriter, store, peers))
     let others: [any Actor] = [
-      backendWriter, streamer, quota, controller, services, corruption, logSpace,
+      backendWriter, streamer, quota, controller, services, corruption, logSpace, autopilot,
     ]
     let member = RunningMember(
       self, raft, logWriter, store, peers, compactor, others: others + (servers as [any Actor]))

@@ -21,6 +21,7 @@ final class RunningMember: SupervisedMember {
   private let servers: ServerInboxes
   private let controller: Inbox<ControllerInput>
   private let corruption: Inbox<CorruptionInput>
+  private let autopilot: Inbox<AutopilotInput>
   private let quota: Inbox<QuotaInput>
   private let loop: EventLoop
   private let metrics: MemberMetrics
@@ -45,6 +46,7 @@ final class RunningMember: SupervisedMember {
     servers = wiring.servers
     controller = wiring.controllerInbox
     corruption = wiring.corruptionInbox
+    autopilot = wiring.autopilotInbox
     quota = wiring.quotaInbox
     loop = wiring.loop
     metrics = wiring.metrics
@@ -61,7 +63,7 @@ final class RunningMember: SupervisedMember {
   func startSupervisor(_ wiring: MemberWiring) {
     let supervisor = MemberSupervisor(
       tickInterval: heartbeatInterval, inbox: wiring.supervisorInbox, executor: loop,
-      member: self, log: log)
+      member: self, rejoins: wiring.rejoin != nil, log: log)
     self.supervisor.withLock { $0 = supervisor }
     supervisor.start()
   }
@@ -73,6 +75,7 @@ final class RunningMember: SupervisedMember {
     servers.send(.tick)
     controller.send(.tick)
     corruption.send(.tick)
+    autopilot.send(.tick)
     tickStore(count)
     if count % ticks(in: DescriptorMonitor.period) == 0 {
       DescriptorMonitor.check(log)
@@ -112,7 +115,10 @@ final class RunningMember: SupervisedMember {
     return true
   }
 
-  func stopServing() { servers.send(.shutdown) }
+  func stopServing() {
+    autopilot.send(.shutdownBegan)
+    servers.send(.shutdown)
+  }
 
   func end(signal: Int32) {
     endedBy.store(signal, ordering: .relaxed)

@@ -45,6 +45,7 @@ final class SecondLifeGuard: Sendable {
   private let urls: [MemberID: [String]]
   private let raft: Inbox<RaftInput>
   private let fatal: FatalExit
+  private let rejoin: Rejoin?
   private let log: EtcdLogger
   private let transport = Mutex<PeerTransport?>(nil)
   private let isOver = Atomic(false)
@@ -64,6 +65,7 @@ final class SecondLifeGuard: Sendable {
       uniquingKeysWith: { first, _ in first })
     self.raft = raft
     fatal = wiring.fatal
+    rejoin = wiring.rejoin
     log = wiring.log
   }
 
@@ -168,7 +170,9 @@ final class SecondLifeGuard: Sendable {
 
   private func conclude(_ other: MemberID, _ finding: Finding) {
     switch finding {
-    case .knowsThisMember: fatal.end(BootstrapProbe.secondLife(of: member))
+    case .knowsThisMember:
+      rejoin?.restart(because: "the cluster has known this member with other data")
+      fatal.end(BootstrapProbe.secondLife(of: member))
     case .compatible:
       let held = settle(other, .cleared)
       if !held.isEmpty { raft.send(.messages(held)) }

@@ -1,4 +1,5 @@
 import ApusActors
+import ApusAutopilot
 import ApusBase
 import ApusClientAPI
 import ApusConfiguration
@@ -13,6 +14,7 @@ final class MemberPeerHost: PeerHost {
   private let raft: Inbox<RaftInput>
   private let servers: ServerInboxes
   private let pages: Inbox<PeerServiceInput>
+  private let autopilot: Inbox<AutopilotInput>
   private let supervisor: Inbox<SupervisorInput>
   private let secondLife: SecondLifeGuard?
   /// Reads received snapshots.
@@ -28,6 +30,7 @@ final class MemberPeerHost: PeerHost {
     self.secondLife = secondLife
     servers = wiring.servers
     pages = wiring.servicesInbox
+    autopilot = wiring.autopilotInbox
     supervisor = wiring.supervisorInbox
     examiner = wiring.exportThread
     log = wiring.log
@@ -71,7 +74,13 @@ final class MemberPeerHost: PeerHost {
     }
   }
 
-  func requested(_ request: PeerRequest) { pages.send(.request(request)) }
+  func requested(_ request: PeerRequest) {
+    if request.path == Report.path {
+      autopilot.send(.request(request))
+    } else {
+      pages.send(.request(request))
+    }
+  }
 
   func peerChanged(_ member: MemberID, isActive: Bool) {
     servers.send(.linkChanged(member, isActive: isActive))

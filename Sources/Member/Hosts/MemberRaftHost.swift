@@ -24,6 +24,7 @@ final class MemberRaftHost: RaftHost {
   private let metrics: MemberMetrics
   private let log: EtcdLogger
   private let fatal: FatalExit
+  private let rejoin: Rejoin?
   private let announcement: LoopTimer
   private let electionLines: Mutex<ElectionLines>
 
@@ -42,6 +43,7 @@ final class MemberRaftHost: RaftHost {
     metrics = wiring.metrics
     log = wiring.log.named("raft")
     fatal = wiring.fatal
+    rejoin = wiring.rejoin
     announcement = LoopTimer(loop: wiring.loop) { raft.send(.announcementDue) }
     electionLines = Mutex(ElectionLines(member: wiring.storage.member))
   }
@@ -93,5 +95,8 @@ final class MemberRaftHost: RaftHost {
 
   func announceLater() { announcement.schedule(after: Self.announcementDelay) }
 
-  func fail(_ reason: String) -> Never { fatal.end(reason) }
+  func fail(_ reason: String) -> Never {
+    rejoin?.restart(because: "the WAL lacks entries that this member has acknowledged")
+    fatal.end(reason)
+  }
 }

@@ -16,7 +16,9 @@ struct ExistingCluster: Equatable {
   let members: [MemberRecord]
   /// Of those that said it.
   var oldestRelease: Release?
+}
 
+extension ExistingCluster {
   /// Matches what the running cluster says with `--initial-cluster`.
   ///
   /// - Parameters:
@@ -90,9 +92,19 @@ struct ExistingClusterProbe {
     var cluster = try ExistingCluster(
       id: id, members: members, expected: configuration.initialCluster, name: configuration.name,
       maxLearners: configuration.maxLearners, resolve: HostResolution(log: log).resolve)
-    let others = try versions(of: members.filter { $0.id != cluster.local })
+    let others = try versions(in: cluster, timeout: configuration.requestTimeout)
+    try requireCompatible(others)
     cluster.oldestRelease = others.compactMap(Release.server).min()
     return cluster
+  }
+
+  /// For a member that the cluster has admitted already. It starts even if no member responds, or
+  /// if the cluster is too new to have a version.
+  func oldestRelease(of cluster: ExistingCluster, timeout: Duration) throws -> Release? {
+    let others = try versions(in: cluster, timeout: timeout)
+    let decided = others.filter { Release.cluster(in: $0) != nil }
+    if !decided.isEmpty { try requireCompatible(decided) }
+    return others.compactMap(Release.server).min()
   }
 
   /// The first good answer counts.
@@ -117,20 +129,22 @@ struct ExistingClusterProbe {
         + "given URLs")
   }
 
-  /// The bodies of the members' `/version`. Joining a cluster of another generation would bring entries that
-  /// one side cannot apply.
-  private func versions(of others: [MemberRecord]) throws -> [String] {
+  /// The bodies of the other members' `/version`.
+  private func versions(in cluster: ExistingCluster, timeout: Duration) throws -> [String] {
+    let others = cluster.members.filter { $0.id != cluster.local }
     let urls = others.compactMap { $0.peerURLs.first }.compactMap { try? EtcdURL($0) }
     let pages = urls.map { PeerPages.Page(url: $0, target: "/version") }
-    let answers = try PeerPages.get(
-      pages, dialing: dialing, timeout: configuration.requestTimeout)
-    let told = answers.compactMap { $0 }.filter { $0.status == 200 }
+    return try PeerPages.get(pages, dialing: dialing, timeout: timeout)
+      .compactMap { $0 }.filter { $0.status == 200 }
       .map { String(decoding: $0.body, as: UTF8.self) }
+  }
+
+  /// Joining a cluster of another generation would bring entries that one side cannot apply.
+  private func requireCompatible(_ told: [String]) throws {
     guard ClusterVersionWindow.isCompatible(told) else {
       log.warn("the running cluster does not fit this member", ("versions", told))
       throw ConfigurationError("incompatible with current running cluster")
     }
-    return told
   }
 }
 

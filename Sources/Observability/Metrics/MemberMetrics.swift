@@ -19,6 +19,7 @@ public struct MemberMetrics: Sendable {
   public let damage: DamageMetrics
   public let certificates: CertificateMetrics
   public let backup: BackupMetrics
+  public let autopilot: AutopilotMetrics
   public let clients: ClientMetrics
   public let network: NetworkMetrics
   public let grpc: GRPCMetrics
@@ -40,6 +41,7 @@ public struct MemberMetrics: Sendable {
     damage = DamageMetrics(registry)
     certificates = CertificateMetrics(registry)
     backup = BackupMetrics(registry)
+    autopilot = AutopilotMetrics(registry)
     clients = ClientMetrics(registry)
     network = NetworkMetrics(registry)
     grpc = GRPCMetrics(registry, extensive: extensive)

@@ -27,6 +27,12 @@ extension Membership {
           bucket: .cluster, key: BackendKey.oldestRelease,
           value: Bytes(oldestRelease.description.utf8)))
     }
+    if let barredNames {
+      writes.append(
+        TableWrite(
+          bucket: .cluster, key: BackendKey.barredNames,
+          value: Bytes(JSONText.array(barredNames).utf8)))
+    }
     return writes
   }
 }

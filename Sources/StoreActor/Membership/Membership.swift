@@ -71,6 +71,12 @@ public struct Membership: Equatable, Sendable {
   /// The release of the oldest member, as members of Apus have told in the log; nil while they have not.
   /// A snapshot of an etcd member does not hold it.
   public var oldestRelease: Release?
+  /// The names of members that an operator has removed and that must not join again by themselves.
+  /// Nil until there has been one. Raft and the keys never depend on it, so etcd may ignore it.
+  public var barredNames: [String]?
+
+  /// The context of a removal that bars the member's name. etcd does not read a removal's context.
+  public static let barringContext = Bytes(#"{"barsName":true}"#.utf8)
 
   public init() {}
 
@@ -119,7 +125,8 @@ public struct Membership: Equatable, Sendable {
       }
     case .removeNode:
       guard let position = position(of: change.nodeID) else { throw .idNotFound }
-      members.remove(at: position)
+      let name = members.remove(at: position).name
+      if change.context == Self.barringContext { bar(name) }
       removed.append(change.nodeID)
       removed.sort()
     case .updateNode:
@@ -144,6 +151,12 @@ public struct Membership: Equatable, Sendable {
     guard let position = position(of: id) else { return }
     members[position].name = name
     members[position].clientURLs = clientURLs
+    barredNames?.removeAll { $0 == name }
+  }
+
+  private mutating func bar(_ name: String) {
+    guard !name.isEmpty, !members.contains(where: { $0.name == name }) else { return }
+    barredNames = Set((barredNames ?? []) + [name]).sorted()
   }
 
   private mutating func promote(_ id: MemberID) throws(MembershipError) {

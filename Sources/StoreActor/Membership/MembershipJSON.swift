@@ -74,6 +74,12 @@ extension MemberRecord {
   }
 }
 
+extension Membership {
+  static func names(decodingJSON json: Bytes) throws -> [String] {
+    try JSONDecoder().decode([String].self, from: Data(json))
+  }
+}
+
 extension DowngradeInfo {
   /// etcd's JSON.
   public func encodedJSON() -> Bytes {

@@ -88,7 +88,7 @@ public enum StoreLoader {
   }
 
   private static func membership(_ view: ReadView, legacy: Bytes) throws -> Membership {
-    let stored = Membership(
+    var stored = Membership(
       members: try table(view, .members) { _, value in try MemberRecord(decodingJSON: value) },
       removed: try table(view, .membersRemoved) { key, _ in
         MemberID(String(decoding: key, as: UTF8.self), radix: 16)
@@ -102,12 +102,16 @@ public enum StoreLoader {
       oldestRelease: try view.get(.cluster, BackendKey.oldestRelease).flatMap {
         Release(String(decoding: $0, as: UTF8.self))
       })
+    stored.barredNames = try view.get(.cluster, BackendKey.barredNames).map {
+      try Membership.names(decodingJSON: Bytes($0))
+    }
     guard !legacy.isEmpty, var told = try? Membership(decodingV2Store: legacy) else {
       return stored
     }
     // The v2 store knows nothing of downgrades and releases, whoever wrote it.
     told.downgrade = stored.downgrade
     told.oldestRelease = stored.oldestRelease
+    told.barredNames = stored.barredNames
     // From 3.6 on the tables are the truth; before, they may be stale.
     return told.isLegacy || stored.members.isEmpty ? told : stored
   }

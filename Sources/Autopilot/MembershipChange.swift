@@ -1,0 +1,32 @@
+import ApusBase
+public import RaftActor
+import StoreActor
+
+/// A membership change that ``Autopilot`` asks for. Each is one of etcd's ordinary changes.
+public enum MembershipChange: Equatable, Sendable {
+  case add(ClusterView.Member)
+  case promote(ClusterView.Member)
+  case remove(ClusterView.Member, RemovalReason)
+
+  public enum RemovalReason: String, Sendable {
+    case replaced = "it has lost its data, and its successor is waiting"
+    case leaving = "it is named in --leaving-members"
+    case abandoned = "it is a learner that stopped responding, and another member needs its place"
+  }
+
+  /// The content of the Raft entry. It has no request ID, because no client waits for it.
+  public var confChange: ConfChange {
+    switch self {
+    case .add(let member):
+      ConfChange(
+        kind: member.isLearner ? .addLearnerNode : .addNode, nodeID: member.id,
+        context: MemberContext(record: member.record).encoded())
+    case .promote(let member):
+      ConfChange(
+        kind: .addNode, nodeID: member.id,
+        context: MemberContext(record: MemberRecord(id: member.id, peerURLs: []), isPromote: true)
+          .encoded())
+    case .remove(let member, _): ConfChange(kind: .removeNode, nodeID: member.id)
+    }
+  }
+}

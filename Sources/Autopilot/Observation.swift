@@ -1,0 +1,51 @@
+public import ApusBase
+public import RaftActor
+public import StoreActor
+
+/// The state of a running member's Raft and store at one moment.
+public struct Observation: Sendable {
+  /// What the leader knows about a member.
+  struct Progress: Sendable {
+    var match: LogIndex
+    /// Whether it has responded since the leader's last quorum check.
+    var isActive: Bool
+  }
+
+  var id: MemberID
+  public var view: ClusterView
+  /// 0 if no leader is known.
+  var leader: MemberID = 0
+  var term: Term = 0
+  var commit: LogIndex = 0
+  /// Whether `view` includes every membership change in the Raft log, and no leadership transfer is
+  /// in progress.
+  var isSettled = false
+  /// False while the store is damaged or the member shuts down.
+  public var canLead = true
+  /// Empty unless this member leads.
+  var progress: [MemberID: Progress] = [:]
+
+  var isLeader: Bool { leader == id }
+}
+
+extension Observation {
+  /// - Parameter applied: the last entry that `membership` includes.
+  public init(
+    _ raft: RaftCore.Status, cluster: ClusterID, _ membership: Membership,
+    applied: (index: LogIndex, term: Term)
+  ) {
+    self.init(
+      id: raft.id, view: ClusterView(cluster: cluster, membership), leader: raft.leader,
+      term: raft.term, commit: raft.commit)
+    guard raft.role == .leader else { return }
+    isSettled =
+      applied.term == raft.term && raft.pendingConfIndex <= min(applied.index, raft.applied)
+      && raft.transferee == 0
+    for peer in raft.peers {
+      progress[peer.id] = Progress(match: peer.match, isActive: peer.recentActive)
+      if peer.match > 0, let slot = view.members.firstIndex(where: { $0.id == peer.id }) {
+        view.members[slot].hasRun = true
+      }
+    }
+  }
+}

@@ -1,0 +1,70 @@
+/// What Autopilot is waiting for. The raw values are labels of `apus_autopilot_waiting`.
+public enum Obstacle: String, Codable, CaseIterable, Sendable {
+  case founders
+  case foundersDiffer = "founders_differ"
+  case cluster
+  case quorum
+  case twoClusters = "two_clusters"
+  case manualLeader = "manual_leader"
+  case admission
+  case notAllowed = "not_allowed"
+  case otherToken = "other_token"
+  case removed
+  case nameInUse = "name_in_use"
+  case unreachable
+  case learnerLimit = "learner_limit"
+  case unhealthy
+  case lastVoter = "last_voter"
+  case catchUp = "catch_up"
+  case left
+
+  /// Whether this is a normal step, which needs nobody's attention.
+  public var isRoutine: Bool { [.founders, .admission, .catchUp, .left].contains(self) }
+
+  /// What it means, and what an operator can do.
+  public var explanation: String {
+    switch self {
+    case .founders:
+      "the cluster is founded when every member of --initial-cluster is running and reachable"
+    case .foundersDiffer:
+      "the founders have different values of --initial-cluster or --initial-cluster-token; start "
+        + "all of them with the same values"
+    case .cluster:
+      "a cluster has existed before, or --initial-cluster-state says so, and none of its members "
+        + "responds. Start a member that has data. If all data is lost, restore a backup "
+        + "into a new data directory for one member; the waiting members then join it"
+    case .quorum:
+      "the cluster has no leader, so its membership cannot change. Start the members that still "
+        + "have data. If a majority has lost its data for good, start the most recent survivor "
+        + "once with --force-new-cluster, or restore a backup; the waiting members then join it"
+    case .twoClusters:
+      "members of different clusters respond; correct --initial-cluster, or stop the members that "
+        + "do not belong to this cluster"
+    case .manualLeader:
+      "the leader does not run with --membership=auto. Move the leadership to a member that does "
+        + "(move-leader, or --leader-priority), or change the membership by hand"
+    case .admission: "the leader is about to change the membership"
+    case .notAllowed:
+      "without peer certificates, a member may join only if its name and peer URLs are in the "
+        + "--initial-cluster of a running member. Restart one with the longer list, or run member add"
+    case .otherToken:
+      "the member's --initial-cluster-token differs from the leader's; if it belongs to this "
+        + "cluster, start it with the same token"
+    case .removed:
+      "the member was removed with member remove and stays out; run member add to let it join again"
+    case .nameInUse:
+      "another member has the same name or shares a peer URL. It is replaced if it stays down for "
+        + "30 election timeouts; to keep it, stop this process and give it another name"
+    case .unreachable:
+      "the leader cannot reach the member at its peer URL; check DNS, firewalls and certificates"
+    case .learnerLimit:
+      "the cluster has as many learners as --max-learners allows; promote or remove one"
+    case .unhealthy:
+      "the change would leave too few healthy voters for a quorum; start the members that are down"
+    case .lastVoter:
+      "the last voter cannot leave the cluster; remove its name from --leaving-members"
+    case .catchUp: "a new member is promoted when it has caught up with the leader"
+    case .left: "the member has left the cluster, as --leaving-members asks, and can be stopped"
+    }
+  }
+}

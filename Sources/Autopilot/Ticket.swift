@@ -1,0 +1,26 @@
+public import ApusBase
+
+/// What a process that is not a member keeps on disk between two starts.
+///
+/// The ticket is deleted before Raft starts. So its holder has never voted or acknowledged an entry
+/// under the ticket's ID, and may take that ID with an empty log.
+public struct Ticket: Codable, Equatable, Sendable {
+  /// The process for which ``id`` was chosen; nil until then.
+  public var owner: MemberAddress?
+  public var id: MemberID = 0
+  /// Whether the process has held data or seen a running member. It then never founds a cluster.
+  public var knowsCluster = false
+  /// Whether the data in the directory must not be used. It is moved aside after admission.
+  public var replacesData = false
+
+  /// The ticket of a process that starts with an empty directory.
+  public init() {}
+
+  /// The ticket of a member that gives up its ID and its data.
+  public static var rejoining: Ticket {
+    var ticket = Ticket()
+    ticket.knowsCluster = true
+    ticket.replacesData = true
+    return ticket
+  }
+}

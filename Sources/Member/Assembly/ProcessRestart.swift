@@ -1,0 +1,24 @@
+import ApusBase
+import Glibc
+
+/// Replaces the process by a new run of the same program with the same arguments.
+enum ProcessRestart {
+  /// Returns only if it fails. Any thread.
+  ///
+  /// execve(2) stops all threads at once, so nothing is written or answered afterwards, and the files
+  /// are left as after a kill.
+  ///
+  /// - Parameter variables: changes of the environment; nil removes a variable.
+  static func execute(setting variables: [String: String?] = [:]) {
+    guard let program = realpath("/proc/self/exe", nil) else { return }
+    let environment =
+      ProcessEnvironment.entries.filter { variables[String($0.prefix { $0 != "=" })] == nil }
+      + variables.compactMap { name, value in value.map { "\(name)=\($0)" } }
+    // The new program inherits this thread's signal mask, and worker threads block all signals.
+    var none = sigset_t()
+    sigemptyset(&none)
+    pthread_sigmask(SIG_SETMASK, &none, nil)
+    let entries: [UnsafeMutablePointer<CChar>?] = environment.map { strdup($0) }
+    execve(program, CommandLine.unsafeArgv, entries + [nil])
+  }
+}

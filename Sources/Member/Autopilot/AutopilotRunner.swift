@@ -1,0 +1,114 @@
+import ApusActors
+import ApusAutopilot
+import ApusBase
+import ApusHTTP
+import ApusObservability
+import ApusPeerTransport
+import RaftActor
+import StoreActor
+
+enum AutopilotInput: Sendable {
+  /// One heartbeat interval has passed.
+  case tick
+  /// A request for ``Report/path``.
+  case request(PeerRequest)
+  /// The report is nil if the request has failed.
+  case response(Report?, url: String)
+  case shutdownBegan
+}
+
+/// The actor around ``Autopilot``: observes the member, exchanges reports, and passes decisions to
+/// Raft. It runs in manual mode too, because any leader must honour the priorities of others.
+actor AutopilotRunner: InboxActor {
+  nonisolated let executor: any ActorExecutor
+  nonisolated let inbox: Inbox<AutopilotInput>
+  private let cluster: ClusterID
+  private let raft: RaftNode
+  private let store: KVStore
+  private let peers: PeerTransport
+  private let metrics: MemberMetrics
+  private let log: EtcdLogger
+  private var autopilot: Autopilot
+  private var obstacles: ObstacleLog
+  private var isShuttingDown = false
+
+  init(_ wiring: MemberWiring, _ raft: RaftNode, _ store: KVStore, _ peers: PeerTransport) {
+    executor = wiring.loop
+    inbox = wiring.autopilotInbox
+    cluster = wiring.storage.cluster
+    self.raft = raft
+    self.store = store
+    self.peers = peers
+    metrics = wiring.metrics
+    log = wiring.log.named("autopilot")
+    autopilot = Autopilot(settings: AutopilotSettings(wiring.configuration))
+    obstacles = ObstacleLog(metrics: metrics.autopilot, log: log)
+  }
+
+  func handle(_ input: AutopilotInput) {
+    switch input {
+    case .tick: if !autopilot.isDormant, !isShuttingDown { step() }
+    case .request(let request): respond(to: request)
+    case .response(let report, let url): autopilot.responded(report, at: url, now: .now)
+    case .shutdownBegan: isShuttingDown = true
+    }
+  }
+
+  private func observe() -> Observation {
+    let stored = store.status
+    var observation = Observation(
+      raft.status, cluster: cluster, stored.membership,
+      applied: (stored.applied, stored.appliedTerm))
+    observation.canLead = !isShuttingDown && metrics.damage.isDamaged.value == 0
+    return observation
+  }
+
+  private func step() {
+    let observation = observe()
+    let output = autopilot.step(observation, now: .now)
+    obstacles.note(autopilot.waiting)
+    for url in output.polls { poll(url, autopilot.request(observation)) }
+    switch output.action {
+    case .change(let change): propose(change)
+    case .transferLeadership(let successor):
+      log.info("moving the leadership to a preferred member", ("to", successor.hex))
+      metrics.autopilot.changes.series("transfer").increment()
+      raft.inbox.send(.transferLeader(to: successor))
+    case nil: break
+    }
+  }
+
+  private func propose(_ change: MembershipChange) {
+    let (kind, member, reason) =
+      switch change {
+      case .add(let member): ("add", member, "it has asked to join")
+      case .promote(let member): ("promote", member, "it has caught up")
+      case .remove(let member, let reason): ("remove", member, reason.rawValue)
+      }
+    log.info(
+      "changing the membership", ("change", kind), ("member-name", member.name),
+      ("member-id", member.id.hex), ("is-learner", member.isLearner), ("reason", reason))
+    metrics.autopilot.changes.series(kind).increment()
+    let entry = change.confChange
+    raft.inbox.send(.changeConfiguration(id: entry.id, payload: entry.encoded()))
+  }
+
+  // MARK: - Reports
+
+  private func respond(to request: PeerRequest) {
+    if let report = Report(json: request.body) { autopilot.received(report, now: .now) }
+    peers.respond(
+      id: request.id, status: 200, headers: [HTTPField("Content-Type", "application/json")],
+      body: autopilot.report(observe()).json)
+  }
+
+  private func poll(_ url: String, _ request: Report) {
+    let finish: PeerQuestion.Completion = { [inbox] result in
+      inbox.send(.response((try? result.get()).flatMap(Report.init), url: url))
+    }
+    peers.get(url, path: Report.path, body: request.json) { [peers] result in
+      guard (try? result.get())?.status == 404 else { return finish(result) }
+      peers.get(url, path: Report.fallbackPath, completion: finish)
+    }
+  }
+}
