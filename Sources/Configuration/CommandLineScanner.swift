@@ -110,7 +110,7 @@ extension CommandLineScanner {
         assignments.note(
           LogRecord(
             .info, "recognized and used environment variable", ("variable-name", key),
-            ("variable-value", text)))
+            ("variable-value", LoggedSettings.value(text, ofFlag: name))))
       } catch {
         failure = ConfigurationError("invalid value \(text.goQuoted) for \(key): \(error)")
       }

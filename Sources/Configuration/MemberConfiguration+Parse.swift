@@ -104,7 +104,7 @@ extension MemberConfiguration {
   }
 
   private static func running(_ arguments: [String]) -> LogRecord {
-    LogRecord(.info, "Running: ", ("args", ["apus"] + arguments))
+    LogRecord(.info, "Running: ", ("args", ["apus"] + LoggedSettings.arguments(arguments)))
   }
 
   /// etcd's two or three lines about a configuration it refuses.

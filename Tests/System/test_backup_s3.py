@@ -116,6 +116,19 @@ def test_web_identity_with_the_bucket_in_the_host_name(minio, tmp_path):
     assert restored_revision(url, settings(minio, HOME=str(tmp_path)), tmp_path) == revision
 
 
+@pytest.mark.parametrize("flags, environment", [
+    (["--backup-to", "s3://id:hunter2@bucket", "--backup-s3-endpoint=http://127.0.0.1:1?secret=hunter2"], {}),
+    (["--backup-to=s3://bucket"], {"ETCD_BACKUP_S3_ENDPOINT": "id:hunter2@127.0.0.1:1"}),
+], ids=["flags", "variable"])
+def test_a_password_in_a_url_is_refused_and_not_logged(flags, environment):
+    with Cluster(()) as cluster:
+        member = cluster.new_member("apus", "m1")
+        cluster.members, cluster.initial_cluster = [member], f"m1={member.peer_url}"
+        member.flags, member.environment = flags, environment
+        assert member.start().process.wait(60) == 1
+        assert "must have the form" in member.log_text() and "hunter2" not in member.log_text()
+
+
 @pytest.mark.extended
 def test_a_server_that_hangs_delays_neither_writes_nor_a_stop(tmp_path):
     url = f"s3://{BUCKET}/hang"

@@ -47,6 +47,8 @@ struct ServiceFailure {
         $0.replacing($1, with: "(hidden)")
       }
       text += ", " + String(reason.prefix(400)).goQuoted
+    } else if kind == .refused {
+      text += " without an error document. Check the endpoint and its scheme"
     }
     if let region, let bucketRegion, bucketRegion != region, bucketRegion.isAlphanumeric(or: "-_") {
       text += ". Set the S3 region to \(bucketRegion) instead of \(region)"
