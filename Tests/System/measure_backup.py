@@ -72,14 +72,31 @@ def replay(entries):
                 print(f"| `{command}` | {count:,} | {seconds:.1f} | {count / seconds:,.0f} | {memory:.0f} MiB |", flush=True)
 
 
+def listing(count):
+    """Lists a history of empty files with valid names, a thousand to a folder."""
+    with tempfile.TemporaryDirectory() as folder:
+        history = pathlib.Path(folder, "0000000000000001", "0001-00000001")
+        for index in range(count + 1):
+            position = f"{index:016x}-{index + 1}-{1_800_000_000_000 + 600 * index}-00000001-8e9e05c52164694d"
+            file = history / (f"log/{index // 1000 * 1000 + 1:016x}-1/{position}-{index:x}.log.zst" if index else f"snapshots/{position}.db.zst")
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.touch()
+        assert backup_json("list", f"file://{folder}")[0]["histories"][0]["logFiles"] == count
+        seconds, memory = timed("list", f"file://{folder}")
+    print(f"\nListing {count:,} files takes {seconds:.1f} s and {memory:.0f} MiB.")
+
+
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", choices=["cost", "replay"])
+    parser.add_argument("--only", choices=["cost", "replay", "listing"])
     parser.add_argument("--rounds", type=int, default=5, help="of the cost, for each of off and on")
     parser.add_argument("--seconds", type=int, default=5, help="of each round")
     parser.add_argument("--entries", type=int, default=500_000, help="of the shorter replay")
+    parser.add_argument("--files", type=int, default=200_000, help="of the listing")
     options = parser.parse_args()
-    if options.only != "replay":
+    if options.only in (None, "cost"):
         cost(options.rounds, options.seconds)
-    if options.only != "cost":
+    if options.only in (None, "replay"):
         replay(options.entries)
+    if options.only in (None, "listing"):
+        listing(options.files)

@@ -11,6 +11,7 @@ import types
 import pytest
 from backups import backup, backup_json, wait_archived
 from harness import APUSUTL, ETCDUTL, Cluster, until
+from load import bench
 from test_apusutl import held, ours, restored
 
 MANY = 120
@@ -95,6 +96,22 @@ def test_an_intact_backup_is_listed_and_verified(story):
     assert "restorable from revision 1 (" in listed and "gap" not in listed
     [result] = backup_json("verify", story.url)
     assert result["problems"] == [] and result["entries"] > 10
+
+
+def test_long_values_that_were_compacted_away_are_not_in_the_result(tmp_path):
+    url, output = f"file://{tmp_path}/backup", tmp_path / "out.db"
+    with Cluster(("apus",), flags=[f"--backup-to={url}"]) as cluster:
+        member = cluster.members[0]
+        wait_archived(member, url)
+        # Each turn is more than the replay buffers between two commits.
+        for _ in range(3):
+            bench(member.endpoint, "put", "--key-space=5", "--value-size=100000", "--total=120", "--streams=4")
+            cluster.ctl("compact", str(revision(cluster) - 5), check=True)
+        expected = held(cluster)["hash"][0]
+        wait_archived(member, url)
+    backup_json("restore", url, "--output", output)
+    assert json.loads(ours("hashkv", output, "-w", "json"))["hash"] == expected
+    assert output.stat().st_size < 2_000_000
 
 
 @pytest.mark.parametrize("fault", ["flipped", "truncated", "deleted"])

@@ -23,6 +23,14 @@ def etcd_cluster():
     return blocks
 
 
+def cluster_with_backup():
+    """The example cluster, with a continuous backup in a folder that all hosts have mounted."""
+    text = ("install -d -o apus shared /var/lib/apus/backup; mount --bind shared /var/lib/apus/backup\n"
+            "echo ETCD_BACKUP_TO=file:///var/lib/apus/backup >> /etc/default/apus\n")
+    backup = manual.Block(__file__, "", text, steps=[["n1"], ["n2"], ["n3"]])
+    return [*runnable(SYSTEMD, "configure-the-members"), backup, *runnable(SYSTEMD, "start-the-cluster")]
+
+
 def prerequisites(page):
     """The blocks that set up what a page assumes."""
     match page.name:
@@ -32,6 +40,8 @@ def prerequisites(page):
             return runnable(SYSTEMD, "configure-the-members")
         case "enable-tls.md":
             return runnable(SYSTEMD) + runnable(TLS, "create-certificates", "install-the-certificates")
+        case "point-in-time-restore.md":
+            return cluster_with_backup()
         case "migration.md":
             return etcd_cluster()
         case _:
