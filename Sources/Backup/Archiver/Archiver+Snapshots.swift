@@ -7,8 +7,9 @@ extension Archiver {
   private static let entriesBetweenSnapshots: LogIndex = 10_000_000
   private static let pruneIntervalMax = Duration.seconds(3600)
 
+  /// Retention also runs while writes fail, because the target may be full.
   mutating func beginSnapshotJob(_ progress: Progress, now: Instant) {
-    if isSnapshotDue(progress), snapshotRetry.allows(now) {
+    if !logRetry.hasFailed, isSnapshotDue(progress), snapshotRetry.allows(now) {
       snapshotJob = .pin
       actions.append(.pin)
     } else if let retention = settings.retention, progress.snapshot != nil, now >= nextPrune {

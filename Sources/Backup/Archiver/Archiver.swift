@@ -127,9 +127,9 @@ public struct Archiver {
   /// Begins the work that is due. Call it after inputs, and about ten times a second.
   public mutating func takeActions(now: Instant) -> [Action] {
     if logJob == nil, logRetry.allows(now) { beginLogJob(now: now) }
-    if isWriter, !isStopping, !logRetry.hasFailed, let progress {
+    if isWriter, !isStopping, let progress {
       if snapshotJob == nil { beginSnapshotJob(progress, now: now) }
-      if pendingSince != nil, hashes.begin(now: now) { actions.append(.hash) }
+      if pendingSince != nil, !logRetry.hasFailed, hashes.begin(now: now) { actions.append(.hash) }
     }
     defer { actions = [] }
     return actions

@@ -1,0 +1,158 @@
+import ApusBase
+import RaftActor
+import Testing
+
+@testable import ApusBackup
+
+/// Single situations. The simulator's `backup` layer combines them with crashes and elections.
+@Suite struct ArchiverTests {
+  private let folder = ScratchFolder()
+  private let target: any BackupTarget
+  /// Has archived entries 1 to 5.
+  private let leader: ScriptedMember
+
+  init() throws {
+    target = try folder.open()
+    leader = ScriptedMember(1, on: target)
+    leader.apply(1...1)
+    leader.apply(2...5)
+    leader.wait(milliseconds: 700)
+  }
+
+  @Test func entriesAreArchivedWithinOneSecond() throws {
+    #expect(try target.restorableEntries() == [[1...5]])
+    #expect(leader.status.lag == .zero && leader.status.bufferedBytes == 0)
+  }
+
+  @Test func anIdleMemberLeavesTheTargetAlone() {
+    leader.wait(milliseconds: 100_000)
+    let calls = leader.targetCalls
+    leader.wait(milliseconds: 4_000_000)
+    #expect(leader.targetCalls == calls)
+  }
+
+  @Test func aShortOutageLeavesNoGap() throws {
+    leader.isTargetAway = true
+    leader.apply(6...20)
+    leader.wait(milliseconds: 30_000)
+    #expect(leader.status.lag == .seconds(30))
+    leader.isTargetAway = false
+    leader.wait(milliseconds: 6000)
+    #expect(try target.restorableEntries() == [[1...20]])
+  }
+
+  @Test func aLongOutageCostsBoundedMemoryAGapAndASnapshot() throws {
+    leader.isTargetAway = true
+    for index in 6...500 as ClosedRange<LogIndex> {
+      leader.apply(index...index)
+      leader.wait(milliseconds: 100)
+      #expect(leader.status.bufferedBytes <= 100_000)
+    }
+    leader.isTargetAway = false
+    leader.wait(milliseconds: 6000)
+    #expect(try target.restorableEntries() == [[1...5, 500...500]])
+    #expect(
+      leader.events.contains { if case .gap(let gap) = $0 { gap.contains(6) } else { false } })
+  }
+
+  /// Deleting is the only way in which a full target can recover by itself.
+  @Test func retentionContinuesWhileWritesFail() {
+    let prunes = leader.prunes
+    leader.isTargetAway = true
+    leader.apply(6...7)
+    leader.wait(milliseconds: 4_000_000)
+    #expect(leader.prunes == prunes + 1)
+  }
+
+  @Test func aStoppingMemberWritesAtOnce() throws {
+    leader.apply(6...7)
+    leader.step(.stop)
+    #expect(leader.archiver.isFinished)
+    #expect(try target.restorableEntries() == [[1...7]])
+  }
+
+  @Test func aStoppingMemberDoesNotWaitForAFailingTarget() {
+    leader.isTargetAway = true
+    leader.apply(6...7)
+    leader.step(.stop)
+    #expect(leader.archiver.isFinished)
+  }
+
+  @Test func aDeletedArchiveIsBegunAgain() throws {
+    for object in try target.list(prefix: "") { try target.delete(object.name) }
+    leader.apply(6...7)
+    leader.wait(milliseconds: 80_000)
+    #expect(try target.restorableEntries() == [[7...7]])
+  }
+
+  // MARK: - Several members
+
+  @Test func aNewLeaderWritesWhatTheOldOneLeft() throws {
+    let follower = ScriptedMember(2, on: target)
+    follower.apply(1...8)
+    follower.wait(milliseconds: 1000)
+    #expect(try target.restorableEntries() == [[1...5]])
+    follower.step(.leader(2))
+    #expect(try target.restorableEntries() == [[1...8]])
+  }
+
+  @Test func aFollowerStepsInAndYields() throws {
+    let follower = ScriptedMember(2, on: target)
+    follower.apply(1...8)
+    follower.wait(milliseconds: 7000)
+    #expect(follower.status.isWriter)
+    #expect(try target.restorableEntries() == [[1...8]])
+    leader.apply(6...12)
+    follower.apply(9...12)
+    leader.wait(milliseconds: 700)
+    follower.wait(milliseconds: 7000)
+    #expect(!follower.status.isWriter)
+    #expect(try target.restorableEntries() == [[1...12]])
+  }
+
+  @Test func aMemberThatInstallsASnapshotKeepsTheHistory() throws {
+    let follower = ScriptedMember(2, on: target)
+    follower.apply(1...6)
+    leader.apply(6...20)
+    leader.wait(milliseconds: 700)
+    follower.step(.installed(20))
+    follower.step(.leader(2))
+    follower.apply(21...22)
+    follower.wait(milliseconds: 700)
+    #expect(try target.restorableEntries() == [[1...22]])
+  }
+
+  // MARK: - Histories
+
+  @Test(arguments: [3, 5, 9] as [LogIndex])
+  func anotherClusterWithTheSameIDBeginsItsOwnHistory(last: LogIndex) throws {
+    ScriptedMember(1, on: target).apply(1...last, salt: 1)
+    #expect(try target.restorableEntries() == [[1...5], [last...last]])
+  }
+
+  @Test func anOldCopyOfTheDataDirectoryBeginsItsOwnHistory() throws {
+    ScriptedMember(1, on: target).apply(1...3)
+    #expect(try target.restorableEntries() == [[1...5], [3...3]])
+  }
+
+  @Test func aForcedClusterBeginsItsOwnHistory() throws {
+    ScriptedMember(1, on: target, forcedAt: 5).apply(1...6)
+    #expect(try target.restorableEntries() == [[1...5], [6...6]])
+  }
+
+  @Test func aFoundingEntryEndsTheHistory() throws {
+    let change = ConfChange(kind: .removeNode, nodeID: 2).encoded()
+    leader.apply([Entry(term: 3, index: 6, kind: .configurationChange, data: change)])
+    leader.apply(7...8)
+    #expect(try target.restorableEntries() == [[1...5], [8...8]])
+  }
+
+  @Test func aRestartedMemberContinuesFromItsWAL() throws {
+    let log = (1...9).map { Entry(term: 2, index: $0, data: Bytes(repeating: 0, count: 1000)) }
+    let restarted = ScriptedMember(1, on: target)
+    restarted.apply(Archiver.recoverable(from: log, applied: 7))
+    restarted.wait(milliseconds: 700)
+    #expect(try target.restorableEntries() == [[1...7]])
+    #expect(Archiver.recoverable(from: log, applied: 10).isEmpty)
+  }
+}
