@@ -72,6 +72,8 @@ final class Node {
   /// The process stood still: leadership must be proved before a lease is renewed.
   var mustProve = false
 
+  var backup: SimulatedBackup.Member?
+
   // What the oracle knows of it.
   var promisedTerm: Term = 0
   var promisedVote: MemberID = 0
@@ -117,6 +119,7 @@ final class Node {
   /// The process is gone.
   func stop() {
     core = nil
+    backup = nil
     promises = []
     storeQueue = []
     storeQueueHead = 0

@@ -1,3 +1,4 @@
+import ApusBackup
 import ApusBase
 import RaftActor
 import StoreActor
@@ -51,6 +52,7 @@ extension World {
       trace.mix(soft.term << 8 ^ soft.leader)
       if soft.role == .leader { for slot in node.silence.indices { node.silence[slot] = 0 } }
       enqueue(.role(soft), on: node)
+      try stepArchiver(.leader(soft.leader), on: node)
     }
     for member in effects.snapshotWanted { enqueue(.makeSnapshot(for: member), on: node) }
   }
@@ -156,6 +158,7 @@ extension World {
     try checkQuorumContact(node)
     guard node.isRunning else { return }
     tickStore(node)
+    try tickArchiver(node)
     if chance(100, of: 1000) { try startStoreCommit(node) }
     try drain(node)
   }

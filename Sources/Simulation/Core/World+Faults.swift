@@ -32,6 +32,7 @@ extension World {
       }
     }
     if strikes(options.membership) { try changeMembership() }
+    try injectBackupFaults()
   }
 
   /// One member, some, or all.
@@ -95,6 +96,9 @@ extension World {
   }
 
   private func proposeChange(_ change: ConfChange, on node: Node) throws(Violation) {
+    var change = change
+    // The archiver takes a change without a request ID for the founding of a cluster.
+    if options.backup != nil { change.id = node.makeRequestID() }
     if plant == .twoChangesInFlight {
       plantChange(change, on: node)
     } else {
@@ -139,7 +143,7 @@ extension World {
   }
 
   /// The leader that all its members follow.
-  private var agreedLeader: Node? {
+  var agreedLeader: Node? {
     let leaders = nodes.filter { $0.core?.role == .leader }
     guard let leader = leaders.max(by: { $0.core?.term ?? 0 < $1.core?.term ?? 0 }) else {
       return nil

@@ -109,6 +109,7 @@ extension World {
       now,
       "\(node.id) starts: term \(log.hardState.term) commit \(log.hardState.commit) base "
         + "\(log.base.index) last \(log.lastIndex) applied \(node.machine.applied)")
+    try startArchiver(node, log)
     try drain(node)
   }
 

@@ -1,3 +1,4 @@
+import ApusBackup
 import ApusBase
 import EtcdAPI
 import RaftActor
@@ -22,6 +23,7 @@ extension World {
       try work(item, on: node)
       guard node.isRunning else { return }
     }
+    try finishBatch(on: node)
     if node.hasStoreWork {
       node.storeIsDue = true
       queue.add(
@@ -39,7 +41,10 @@ extension World {
     case .role(let soft): roleChanged(soft, on: node)
     case .keepAlive(let client, let operation, let lease):
       try renew(lease, on: node, client, operation)
-    case .install(let snapshot): try install(snapshot, on: node)
+    case .install(let snapshot):
+      try finishBatch(on: node)
+      try install(snapshot, on: node)
+      try stepArchiver(.installed(snapshot.metadata.index), on: node)
     case .makeSnapshot(let member): try makeSnapshot(for: member, on: node)
     }
   }
@@ -55,6 +60,7 @@ extension World {
     }
     try oracle.applied(entry, node.output, on: node)
     trace.mix(node.chain)
+    noteApplied(entry, on: node)
     if !node.output.effects.changes.isEmpty {
       let kv = node.machine.kv
       node.hub.notify(node.output.effects.changes, revision: kv.currentRevision) { change in

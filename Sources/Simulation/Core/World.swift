@@ -1,3 +1,4 @@
+import ApusBackup
 import ApusBase
 import EtcdAPI
 import RaftActor
@@ -6,7 +7,7 @@ import StoreActor
 /// A cluster of Raft cores with their state machines in one thread: network, disks, clocks, clients and
 /// faults, all drawn from one seed.
 ///
-/// Code under test: `RaftCore`, `StateMachine` and all below it, `Lessor`, `WatchHub`. What the actors
+/// Code under test: `RaftCore`, `StateMachine` and all below it, `Lessor`, `WatchHub`, `Archiver`. What the actors
 /// around them do is modelled here, after their contracts; the actors themselves run in the second
 /// layer. Time is nanoseconds since the start.
 ///
@@ -31,6 +32,9 @@ public final class World: SimulatedWorld {
     case keepAlive(Int, client: Int, operation: UInt64, lease: LeaseID)
     case watcher(Int)
     case faults
+    indirect case archiver(Int, incarnation: Int, Archiver.Input)
+    /// A call reaches the backup's target.
+    case target(() throws(Violation) -> Void)
   }
 
   final class Packet {
@@ -59,6 +63,7 @@ public final class World: SimulatedWorld {
   var images: [StoreImage] = []
   /// Keepalives that wait for a proof of leadership, by operation and client.
   var keepAlivesToProve: [UInt64: LeaseID] = [:]
+  var backup = SimulatedBackup()
   var isHealing = false
   /// Clients make no requests.
   var isQuiet = false
@@ -88,7 +93,11 @@ public final class World: SimulatedWorld {
   // MARK: - Running
 
   /// Faults and load, then healing: the cluster must agree and serve again.
-  public func run() throws(Violation) { try simulate() }
+  public func run() throws(Violation) {
+    try runPredecessor()
+    try simulate()
+    try healBackup()
+  }
 
   func handle(_ event: Event) throws(Violation) {
     switch event {
@@ -137,6 +146,10 @@ public final class World: SimulatedWorld {
       try read(on: node, client, operation, committed: committed)
     case .watcher(let watcher): try act(watcher: watcher)
     case .faults: try injectFaults()
+    case .archiver(let slot, let incarnation, let input):
+      guard let node = live(slot, incarnation, event) else { return }
+      try stepArchiver(input, on: node)
+    case .target(let call): try call()
     }
   }
 

@@ -50,6 +50,8 @@ public enum Invariant: Int, CaseIterable, Sendable {
   case watch
   /// A lease ends by a committed revocation, never before its time.
   case lease
+  /// Only committed entries are archived, and every point that a backup offers restores exactly.
+  case backup
   /// Not of the numbered list: after the faults end, the cluster agrees and serves again.
   case liveness
   /// Memory budgets hold, and all permits return once clients are quiet.

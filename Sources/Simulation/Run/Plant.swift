@@ -50,12 +50,17 @@ public enum Plant: String, CaseIterable, Sendable {
   /// Responses stay in memory after they were sent.
   case permitLeaked
 
+  // Of continuous backup.
+  /// A snapshot is read later than the position in its name (gardener/etcd-backup-restore #1044).
+  case snapshotAheadOfItsName
+
   /// Where the plant grows.
   public var layer: Layer {
     switch self {
     case .readBeforeApplied, .answersMixedUp, .droppedWriteAcknowledged, .writeRetried,
       .watchForgetsWhatWaited, .renewalWithoutLeader, .permitLeaked:
       .member
+    case .snapshotAheadOfItsName: .backup
     default: .core
     }
   }

@@ -18,6 +18,8 @@ public enum Layer: String, CaseIterable, Sendable {
   case core
   /// The actors of members on a replayable executor: everything but the sockets.
   case member
+  /// The cores, each with an archiver, and a target that fails.
+  case backup
 }
 
 /// What is run: a seed, and what is changed of what it draws.
@@ -39,6 +41,7 @@ public struct RunRequest: Sendable {
     if layer == .member { options.seconds = 2 + options.seconds / 3 }
     options.hasLongValues = layer == .member && Bool.random(using: &generator)
     if layer == .member { options.flow = .random(&generator) }
+    if layer == .backup { options.backup = BackupOptions(&generator) }
     if let plant { options.favour(plant) }
     if let seconds { options.seconds = seconds }
     if let members { options.members = members }
@@ -48,7 +51,8 @@ public struct RunRequest: Sendable {
 
   public func run() -> RunResult {
     switch layer {
-    case .core: World(seed: seed, options: options, plant: plant, storyLines: storyLines).result()
+    case .core, .backup:
+      World(seed: seed, options: options, plant: plant, storyLines: storyLines).result()
     case .member:
       MemberWorld(seed: seed, options: options, plant: plant, storyLines: storyLines).result()
     }

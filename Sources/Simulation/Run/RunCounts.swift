@@ -17,11 +17,15 @@ public struct RunCounts: Equatable, Sendable {
   public var refusedCommits = 0
   /// Segments and snapshots in which stores had values at the end.
   public var sharedSegments = 0
+  /// Entries that were replayed from a backup and checked, and gaps that archivers reported.
+  public var restoredEntries = 0
+  public var backupGaps = 0
 
   private var values: [Int] {
     [
       steps, commits, writes, reads, events, snapshots, crashes, elections, membershipChanges,
       expiries, compactions, keepAlives, tornCommits, refusedCommits, sharedSegments,
+      restoredEntries, backupGaps,
     ]
   }
 
@@ -49,5 +53,7 @@ public struct RunCounts: Equatable, Sendable {
     tornCommits += added[12]
     refusedCommits += added[13]
     sharedSegments += added[14]
+    restoredEntries += added[15]
+    backupGaps += added[16]
   }
 }

@@ -51,6 +51,8 @@ public struct SimulationOptions: Sendable {
   /// Half of the values are so long that stores leave them in the log's segments.
   public var hasLongValues = false
   var flow = FlowOptions()
+  /// Nil without continuous backup.
+  public var backup: BackupOptions?
 
   public init() {}
 
@@ -155,6 +157,7 @@ public struct SimulationOptions: Sendable {
     case .longValues: hasLongValues = false
     case .reads: readShare = 0
     case .trimming: entriesBetween = 1 << 30
+    case .backupTarget: backup?.removeFaults()
     case .batching: batching = 0
     case .smallMessages:
       maxMessageBytes = 1 << 20
@@ -166,7 +169,7 @@ public struct SimulationOptions: Sendable {
   mutating func heal() {
     for kind in [
       FaultKind.loss, .duplication, .reordering, .delay, .partition, .crash, .powerCut, .pause,
-      .diskError, .diskFull, .slowDisk, .slowApply, .transfer, .membership,
+      .diskError, .diskFull, .slowDisk, .slowApply, .transfer, .membership, .backupTarget,
     ] {
       remove(kind)
     }

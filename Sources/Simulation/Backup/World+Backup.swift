@@ -1,0 +1,164 @@
+import ApusBackup
+import ApusBase
+import RaftActor
+import StoreActor
+
+// What the actor around an `Archiver` does, and what goes wrong with its target. Without
+// `SimulationOptions.backup`, no member has an archiver.
+
+extension World {
+  var wallClock: ArchiveTime { backup.epoch + ArchiveTime(now / Self.millisecond) }
+
+  /// Runs a cluster with the same IDs first, as if this one had been restored or founded again.
+  func runPredecessor() throws(Violation) {
+    guard options.backup?.hasPredecessor == true else { return }
+    var earlier = options
+    earlier.backup?.hasPredecessor = false
+    earlier.seconds = 2
+    let predecessor = World(seed: ~seed, options: earlier)
+    try predecessor.run()
+    backup.target = predecessor.backup.target
+    backup.epoch = predecessor.wallClock + 1
+    backup.foreign = Set(backup.target.catalog.histories.map(\.id))
+  }
+
+  // MARK: - Inputs
+
+  func startArchiver(_ node: Node, _ log: LogImage) throws(Violation) {
+    guard let options = options.backup else { return }
+    let isApus = backup.isApus[node.slot] ?? !chance(options.etcdShare, of: 1000)
+    backup.isApus[node.slot] = isApus
+    // Request IDs carry the time of the start, as those of `RequestIDGenerator` do.
+    node.nextRequest = max(node.nextRequest, node.id << 48 | UInt64(wallClock) << 8)
+    guard isApus else { return }
+    var settings = Archiver.Settings(
+      member: node.id, cluster: Self.cluster,
+      apply: ApplySettings(
+        maxLearners: node.machine.settings.maxLearners, leaseTTLMin: node.machine.lessor.ttlMin),
+      retention: options.retention, snapshotInterval: options.snapshotInterval,
+      bufferBytes: options.bufferBytes,
+      surveyInterval: .nanoseconds(electionTimeout) * options.electionTimeoutsPerSurvey)
+    settings.segmentsPerFolder = options.segmentsPerFolder
+    node.backup = SimulatedBackup.Member(
+      archiver: Archiver(settings: settings, generator: SeededGenerator(seed: random.next())),
+      batch: Archiver.recoverable(from: log.entries, applied: node.machine.applied))
+    try finishBatch(on: node)
+  }
+
+  func noteApplied(_ entry: Entry, on node: Node) {
+    guard options.backup != nil else { return }
+    while backup.appliedAt.count < entry.index { backup.appliedAt.append(wallClock) }
+    node.backup?.batch.append(entry)
+  }
+
+  /// Passes the entries that the store has applied since the last call to the archiver.
+  func finishBatch(on node: Node) throws(Violation) {
+    guard let entries = node.backup?.batch, !entries.isEmpty else { return }
+    node.backup?.batch = []
+    let batch = AppliedBatch(
+      entries: entries, time: wallClock, revision: node.machine.kv.currentRevision)
+    try stepArchiver(.applied(batch, at: instant(on: node)), on: node)
+  }
+
+  func tickArchiver(_ node: Node) throws(Violation) {
+    if let read = node.backup?.read, node.machine.applied >= read.index || now > read.deadline {
+      node.backup?.read = nil
+      try stepArchiver(.confirmed(node.machine.applied >= read.index), on: node)
+    }
+    try stepArchiver(nil, on: node)
+  }
+
+  func stepArchiver(_ input: Archiver.Input?, on node: Node) throws(Violation) {
+    guard node.backup != nil else { return }
+    if let input { node.backup?.archiver.step(input, now: instant(on: node)) }
+    for action in node.backup?.archiver.takeActions(now: instant(on: node)) ?? [] {
+      try perform(action, on: node)
+    }
+  }
+
+  func instant(on node: Node) -> Instant { Instant(nanoseconds: node.clock(now)) }
+
+  // MARK: - Actions
+
+  private func perform(_ action: Archiver.Action, on node: Node) throws(Violation) {
+    let target = backup.target
+    switch action {
+    case .survey(let oldest):
+      callTarget(for: node, answer: { .surveyed($0) }) {
+        try target.survey(cluster: Self.cluster, from: oldest)
+      }
+    case .writeSegment(let segment):
+      try checkWritten(segment, by: node)
+      callTarget(for: node, answer: { .segmentWritten($0 ?? false) }) {
+        try target.store(segment.encoded(), as: segment.name.path)
+        return true
+      }
+    case .writeSnapshot(let name):
+      let image = plant == .snapshotAheadOfItsName ? currentImage(node) : node.backup?.pinned
+      guard let image else {
+        throw Violation(.backup, "\(node.id) writes a snapshot without a view")
+      }
+      try checkHistory(name.history, of: node)
+      images.append(image)
+      let file = Self.imageData(images.count - 1)
+      callTarget(for: node, answer: { .snapshotWritten($0 ?? false) }) {
+        try target.store(file, as: name.path)
+        return true
+      }
+    case .prune(let retention, let history):
+      callTarget(for: node, deletes: true, answer: { .pruned(isComplete: $0) }) { [unowned self] in
+        try retention.prune(target, upTo: history, now: wallClock)
+      }
+    case .confirm: node.backup?.read = (oracle.ruledCommit, now + 3 * Self.second)
+    case .pin:
+      node.backup?.pinned = currentImage(node)
+      answer(.pinned(node.machine.applied), to: node, after: delay(options.storeCommitDelay))
+    case .hash: answer(.hashed(try? node.machine.kv.hashKV(0)), to: node, after: delay(20_000))
+    case .report(let event):
+      trace.note(now, "backup at \(node.id): \(event)")
+      if case .gap = event { oracle.counts.backupGaps += 1 }
+    }
+  }
+
+  private func currentImage(_ node: Node) -> StoreImage {
+    StoreImage(node.machine, chain: node.chain)
+  }
+
+  private func answer(_ input: Archiver.Input, to node: Node, after delay: UInt64) {
+    queue.add(.archiver(node.slot, incarnation: node.incarnation, input), at: now + delay)
+  }
+
+  /// Runs `work` after a delay, even if the member has crashed by then. It may fail before, in the
+  /// middle of, or after its calls on the target.
+  private func callTarget<Value>(
+    for node: Node, deletes: Bool = false, answer: @escaping (Value?) -> Archiver.Input,
+    _ work: @escaping () throws -> Value
+  ) {
+    let incarnation = node.incarnation
+    let call = { [unowned self] () throws(Violation) in
+      let isAway = backup.awayUntil[node.slot, default: 0] > now && !isHealing
+      let fails = isAway || chance(options.backup?.failure ?? 0, of: 1000)
+      let calls = isAway ? 0 : fails ? draw(0...12) : .max
+      let before = deletes ? backup.target.catalog : nil
+      let result = backup.target.failing(after: calls, work)
+      if let before { try checkRetention(since: before) }
+      queue.add(
+        .archiver(node.slot, incarnation: incarnation, answer(fails ? nil : result)),
+        at: now + delay(options.backup?.latency ?? 0))
+    }
+    queue.add(.target(call), at: now + delay(options.backup?.latency ?? 0))
+  }
+
+  // MARK: - Faults
+
+  func injectBackupFaults() throws(Violation) {
+    guard let options = options.backup else { return }
+    if strikes(options.outage) {
+      let until = now + UInt64(draw(500...10_000)) * Self.millisecond
+      let slots = chance(1, of: 3) ? [anyNode.slot] : Array(0..<Self.membersMax)
+      for slot in slots { backup.awayUntil[slot] = until }
+      trace.note(now, "the target is away for slots \(slots) until \(until / Self.millisecond) ms")
+    }
+    if strikes(300) { try checkRestores() }
+  }
+}

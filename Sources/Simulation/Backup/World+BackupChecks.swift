@@ -1,0 +1,161 @@
+import ApusBackup
+import ApusBase
+import RaftActor
+import StoreActor
+
+// What must hold of the archive.
+
+extension World {
+  /// Only committed entries are archived.
+  func checkWritten(_ segment: Segment, by node: Node) throws(Violation) {
+    try checkHistory(segment.name.history, of: node)
+    for entry in segment.batches.flatMap(\.entries) {
+      try require(
+        entry.index <= oracle.highestCommit && oracle.committed[Int(entry.index) - 1] == entry,
+        .backup, "\(node.id) archives entry \(entry.index), which is not committed")
+    }
+  }
+
+  func checkHistory(_ history: HistoryID, of node: Node) throws(Violation) {
+    try require(
+      !backup.foreign.contains(history), .backup,
+      "\(node.id) continues history \(history), which is another cluster's")
+  }
+
+  /// An entry that could be restored still can, unless it is older than the retention window.
+  func checkRetention(since before: Catalog) throws(Violation) {
+    let window = options.backup?.retention.map { ArchiveTime($0.wholeMilliseconds) } ?? wallClock
+    let expired = backup.appliedAt.indices.partitionPoint {
+      backup.appliedAt[$0] <= wallClock - window
+    }
+    let after = ownRanges(backup.target.catalog)
+    for range in ownRanges(before) where range.last.index > expired {
+      let first = max(range.first.index, LogIndex(expired))
+      try require(
+        after.contains { $0.first.index <= first && $0.last.index >= range.last.index }, .backup,
+        "entries \(first) to \(range.last.index) of \(range.history) can no longer be restored")
+    }
+  }
+
+  /// Restores every point that the catalog offers, and compares it with the cluster's state.
+  func checkRestores() throws(Violation) {
+    for range in ownRanges(backup.target.catalog) {
+      let ends = range.snapshots.dropFirst().map(\.position.index) + [range.last.index]
+      for (snapshot, end) in zip(range.snapshots, ends) {
+        do {
+          try restore(range, from: snapshot, through: end)
+        } catch {
+          throw Violation(.backup, "the restore from \(snapshot.path) fails: \(error)")
+        }
+      }
+    }
+  }
+
+  private func restore(_ range: RestorableRange, from snapshot: SnapshotName, through end: LogIndex)
+    throws
+  {
+    guard let number = Self.imageNumber(try backup.target.contents(of: snapshot.path)) else {
+      throw Violation(.backup, "it is not a snapshot")
+    }
+    let (image, position) = (images[number], snapshot.position)
+    let node = Node(slot: 0, id: 0, machine: try load(image, on: nodes[0]), store: image)
+    node.chain = image.chain
+    try require(
+      image.applied == position.index && node.machine.kv.currentRevision == position.revision,
+      .backup, "it holds entry \(image.applied), revision \(node.machine.kv.currentRevision)")
+    var replay = LogReplay(store: CheckedStore(node, in: self), at: position)
+    for name in range.segments where name.last.index > position.index {
+      let segment = try Segment(decoding: backup.target.contents(of: name.path), name: name)
+      if try replay.replay(segment, to: .index(end)) { break }
+      try replay.compareHash()
+    }
+    try require(node.machine.applied == end, .backup, "it ends at entry \(node.machine.applied)")
+    try oracle.check(node.machine, chain: node.chain, node.id, .backup)
+    oracle.counts.restoredEntries += Int(end - position.index)
+  }
+
+  private func ownRanges(_ catalog: Catalog) -> [RestorableRange] {
+    catalog.histories.filter { !backup.foreign.contains($0.id) }.flatMap(\.ranges)
+  }
+
+  // MARK: - After the faults
+
+  /// The archive must catch up with the cluster, and then stay within one second of it.
+  func healBackup() throws(Violation) {
+    guard options.backup != nil else { return }
+    let members = nodes.filter { $0.isRunning && !$0.isRemoved && $0.backup != nil }
+    guard let leader = agreedLeader else { throw Violation(.liveness, "the leader is gone") }
+    if members.contains(where: { leader.machine.membership.members.map(\.id).contains($0.id) }) {
+      try waitForBackup(on: leader)
+    }
+    if leader.backup != nil { try checkDelay(on: leader) }
+    try checkRestores()
+  }
+
+  private func waitForBackup(on leader: Node) throws(Violation) {
+    let index = try writeAndFallQuiet(on: leader)
+    for _ in 0..<150 {
+      try run(until: now + Self.second)
+      let status = leader.backup?.archiver.status(now: instant(on: leader))
+      let isSettled = status.map { $0.lag == .zero && $0.isRestorable } ?? true
+      if isSettled, ownRanges(backup.target.catalog).contains(where: { $0.last.index >= index }) {
+        return
+      }
+    }
+    let states = nodes.compactMap { node in
+      node.backup.map { "\(node.id): \($0.archiver.status(now: instant(on: node)))" }
+    }
+    throw Violation(
+      .backup,
+      "entry \(index) cannot be restored after the faults ended:\n\(states.joined(separator: "\n"))"
+    )
+  }
+
+  private func checkDelay(on leader: Node) throws(Violation) {
+    let index = try writeAndFallQuiet(on: leader)
+    try run(until: now + Self.second)
+    let histories = backup.target.catalog.histories.filter { !backup.foreign.contains($0.id) }
+    try require(
+      histories.contains { $0.end.index >= index }, .backup,
+      "entry \(index) is not archived one second after the leader applied it")
+  }
+
+  /// Returns the last entry that the leader has applied when the clients stop.
+  private func writeAndFallQuiet(on leader: Node) throws(Violation) -> LogIndex {
+    isQuiet = false
+    let (writes, deadline) = (oracle.counts.writes, now + 60 * Self.second)
+    while oracle.counts.writes < writes + 3, now < deadline {
+      try run(until: now + UInt64(draw(1...500)) * Self.millisecond)
+    }
+    isQuiet = true
+    return leader.machine.applied
+  }
+}
+
+/// A store under a replay. The oracle checks each entry that it applies, like a member's.
+private final class CheckedStore: ReplayStore {
+  private let node: Node
+  private let world: World
+
+  init(_ node: Node, in world: World) {
+    self.node = node
+    self.world = world
+  }
+
+  var revision: Int64 { node.machine.kv.currentRevision }
+  var compactRevision: Int64 { node.machine.kv.compactRevision }
+  var needsCommit: Bool { false }
+
+  func adopt(maxLearners: Int, leaseTTLMin: Int64) {}
+  func commit() {}
+
+  func apply(_ entry: Entry) throws {
+    node.output.removeAll()
+    try node.machine.apply(entry, now: .zero, hasSpace: { _ in true }, output: &node.output)
+    try world.oracle.applied(entry, node.output, on: node)
+  }
+
+  func hashKV(_ revision: Int64) throws(KVError) -> KeyValueHash {
+    try node.machine.kv.hashKV(revision)
+  }
+}
