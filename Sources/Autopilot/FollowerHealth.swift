@@ -50,9 +50,10 @@ struct FollowerHealth: Sendable {
 
   func isHealthy(_ id: MemberID) -> Bool { id == leader || records[id]?.keptUp != nil }
 
-  /// Healthy for long enough to be given a vote or the leadership.
+  /// Healthy for long enough to be given a vote or the leadership, or to be relied on.
   func isStable(_ id: MemberID) -> Bool {
-    records[id]?.keptUp.map { $0.upperBound - $0.lowerBound >= timeout * 2 } ?? false
+    id == leader
+      || records[id]?.keptUp.map { $0.upperBound - $0.lowerBound >= timeout * 2 } ?? false
   }
 
   func isSilent(_ id: MemberID) -> Bool { silence(of: id) >= timeout * 2 }
@@ -60,9 +61,9 @@ struct FollowerHealth: Sendable {
   /// Silent for longer than a restart usually takes.
   func isGone(_ id: MemberID) -> Bool { silence(of: id) >= timeout * 30 }
 
-  /// Whether the healthy ones among these voters are a quorum of `count` voters.
+  /// Whether the stable ones among these voters are a quorum of `count` voters.
   func hasQuorum(_ voters: [ClusterView.Member], of count: Int) -> Bool {
-    voters.count { isHealthy($0.id) } > count / 2
+    voters.count { isStable($0.id) } > count / 2
   }
 
   private func silence(of id: MemberID) -> Duration {

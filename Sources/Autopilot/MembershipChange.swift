@@ -14,7 +14,7 @@ public enum MembershipChange: Equatable, Sendable {
     case abandoned = "it is a learner that stopped responding, and another member needs its place"
   }
 
-  /// The content of the Raft entry. It has no request ID, because no client waits for it.
+  /// The content of the Raft entry, still without a request ID.
   public var confChange: ConfChange {
     switch self {
     case .add(let member):

@@ -134,7 +134,9 @@ actor MemberSupervisor {
     let first = LoopTimer(loop: executor) { self.transferLeaving() }
     first.schedule(after: tickInterval * 2)
     departure = first
-    wait(Self.removalDelay) { self.endRemoved() }
+    // Nobody watches an automatic removal, so the member stays until a peer confirms it. A peer that
+    // does not know that the removal is committed may still need this member's vote.
+    if !rejoins { wait(Self.removalDelay) { self.endRemoved() } }
   }
 
   /// Not before the successor had time to apply the removal, without which it would not stand for

@@ -62,6 +62,7 @@ final class Application: Sendable {
       case .found(let view, let id): return Admission(view: view, id: id, isFounder: true)
       case .join(let view, let id): return Admission(view: view, id: id, isFounder: false)
       case .wait(let obstacle):
+        if obstacle == .left { ServiceManager.current?.notify("READY=1") }
         obstacles.note(
           (configuration.name, obstacle), silent: urls.filter { responses[$0] == nil })
       }

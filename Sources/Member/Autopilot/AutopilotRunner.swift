@@ -30,6 +30,8 @@ actor AutopilotRunner: InboxActor {
   private let log: EtcdLogger
   private var autopilot: Autopilot
   private var obstacles: ObstacleLog
+  /// No client waits for these IDs, but a change without one would mark the start of a new cluster.
+  private var ids: RequestIDGenerator
   private var isShuttingDown = false
 
   init(_ wiring: MemberWiring, _ raft: RaftNode, _ store: KVStore, _ peers: PeerTransport) {
@@ -42,6 +44,7 @@ actor AutopilotRunner: InboxActor {
     metrics = wiring.metrics
     log = wiring.log.named("autopilot")
     autopilot = Autopilot(settings: AutopilotSettings(wiring.configuration))
+    ids = RequestIDGenerator(member: ~wiring.storage.member, startedAt: WallClock.now, origin: 1)
     obstacles = ObstacleLog(metrics: metrics.autopilot, log: log)
   }
 
@@ -89,7 +92,8 @@ actor AutopilotRunner: InboxActor {
       "changing the membership", ("change", kind), ("member-name", member.name),
       ("member-id", member.id.hex), ("is-learner", member.isLearner), ("reason", reason))
     metrics.autopilot.changes.series(kind).increment()
-    let entry = change.confChange
+    var entry = change.confChange
+    entry.id = ids.next()
     raft.inbox.send(.changeConfiguration(id: entry.id, payload: entry.encoded()))
   }
 

@@ -241,7 +241,7 @@ struct MembershipChange {
     }
     if supervisor.members[index].phase.isAlive {
       await supervisor.wait(atMost: Self.leaveTime) {
-        !$0.members[index].phase.isAlive
+        plan.rejoins || !$0.members[index].phase.isAlive
       }
       if supervisor.members[index].phase.isAlive {
         session.send(.note(await supervisor.stop(index)))

@@ -3,13 +3,20 @@
 import ApusActors
 import ApusConfiguration
 
+extension MemberPlan {
+  /// With `membership: auto`, a member never starts under an ID whose data is lost, and its process
+  /// continues after a removal.
+  var rejoins: Bool { value(of: "membership") == "auto" }
+}
+
 /// What a member has acknowledged is in its data. Started without, under its old id, it would vote once more
 /// and accept older data than it has confirmed: writes that the cluster has acknowledged could be undone.
 extension Supervisor {
   /// Whether a member that has had data is without, while others of the cluster have theirs. If nobody has
-  /// any, the cluster begins anew.
+  /// any, the cluster begins anew. A member that rejoins by itself may always start.
   func isEmptied(_ index: Int) -> Bool {
-    !members[index].isNew && !hasData(index) && present.contains { hasData($0) }
+    !members[index].isNew && !members[index].plan.rejoins && !hasData(index)
+      && present.contains { hasData($0) }
   }
 
   func hasData(_ index: Int) -> Bool {
