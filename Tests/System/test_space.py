@@ -6,7 +6,7 @@ import time
 
 import grpc
 import pytest
-from harness import Cluster
+from harness import Cluster, until
 from load import field, memory_mib
 
 QUOTA = 16 << 20
@@ -240,12 +240,18 @@ def test_members_of_etcd_stay_consistent_with_those_that_make_room():
         assert leader.kind == "apus"
         for index in range(200):
             assert put(cluster, f"key{index % 3}", "v" * 300_000, endpoints=[leader.endpoint]).returncode == 0
-        settle(cluster)
-        at = revision(cluster)
         assert leader.log_text().count("starting auto space compaction") > 1
-        hashes = {cluster.ctl("endpoint", "hashkv", f"--rev={at}", endpoints=[member.endpoint], check=True).stdout.split(", ")[1]
-                  for member in cluster.members}
-        assert len(hashes) == 1
+
+        def hashes_at_one_compaction():
+            """A hash depends on the compacted revision, and the leader may compact once more while the members are asked."""
+            cluster.ctl("put", "small", "v", check=True)
+            settle(cluster)
+            at = revision(cluster)
+            found = [json.loads(cluster.ctl("endpoint", "hashkv", f"--rev={at}", "-w", "json", endpoints=[member.endpoint], check=True).stdout)[0]["HashKV"]
+                     for member in cluster.members]
+            return len({each["compact_revision"] for each in found}) == 1 and {each["hash"] for each in found}
+
+        assert len(until(hashes_at_one_compaction, 60, despite=AssertionError)) == 1
 
 
 def test_memory_of_a_peak_is_given_back():
