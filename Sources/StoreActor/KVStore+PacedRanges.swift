@@ -62,6 +62,11 @@ extension KVStore {
   ///
   /// - Returns: whether that was the last.
   func sendSlice(of read: PacedRange) -> Bool {
+    // Its rows are about to be removed, so it cannot wait, and they do not fit in memory either.
+    if overtakenReads.contains(read.id), isShortOfMemory {
+      fail(read.id, .rangeOvertaken)
+      return true
+    }
     let isIntact = readsIntactValues(for: read) {
       machine.kv.run(
         &read.cursor, visits: Self.pacedVisits,
@@ -75,4 +80,10 @@ extension KVStore {
     read.isReady = overtakenReads.contains(read.id)
     return isLast
   }
+}
+
+extension EtcdError {
+  static let rangeOvertaken = EtcdError(
+    .unavailable,
+    "apus: the range's revision was removed before the client had read the response: try again")
 }

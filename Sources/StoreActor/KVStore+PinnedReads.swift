@@ -58,6 +58,7 @@ extension KVStore {
   /// Before the store is replaced.
   func completePinnedReads() {
     for read in longReads.reads(PinnedRead.self) {
+      overtakenReads.insert(read.id)
       while !advancePinned(read) {}
       endLongRead(read.id)
     }

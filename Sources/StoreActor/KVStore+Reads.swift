@@ -70,7 +70,7 @@ extension KVStore {
   }
 
   /// Whether clients have left so many responses unread that no large one should be added.
-  private var isShortOfMemory: Bool { settings.memory.responses.available <= replies.longBytes }
+  var isShortOfMemory: Bool { settings.memory.responses.available <= replies.longBytes }
 
   var hasQueuedReads: Bool {
     !readLines.isEmpty || !readsAwaitingMemory.isEmpty && !isShortOfMemory

@@ -1,6 +1,8 @@
 import ApusActors
 import ApusScheduling
 import EtcdAPI
+import RaftActor
+import SwiftProtobuf
 import Testing
 
 @testable import StoreActor
@@ -17,9 +19,9 @@ struct ResponseMemoryTests {
     try harness.fill("k", 100, value: String(repeating: "v", count: 60_000))
   }
 
-  private func read(_ key: String, to end: String = "") -> UInt64 {
+  private func read(_ key: String, to end: String = "", isPaced: Bool = false) -> UInt64 {
     let request = Etcdserverpb_RangeRequest.with(key, end) { _ in }.operation
-    var read = StoreRead(id: harness.nextID(), kind: .range(request))
+    var read = StoreRead(id: harness.nextID(), kind: .range(request, takesPieces: isPaced))
     read.connection = 1
     harness.store.inbox.send(.read([read], atLeast: 0))
     return read.id
@@ -47,6 +49,19 @@ struct ResponseMemoryTests {
     let reads = (0..<5).map { _ in read("k", to: "l") }
     #expect(areAnswered(reads).allSatisfy { $0 } && reads.allSatisfy { harness.failure($0) == nil })
     #expect(memory.responses.used == 0)
+  }
+
+  @Test func aCompactionDoesNotPushAnUnreadRangeIntoMemoryThatIsShort() throws {
+    let id = read("k", to: "l", isPaced: true)
+    try harness.put("later")
+    harness.settle()
+    var unread = Permit(of: memory.responses)
+    unread.resize(to: memory.responses.limit)
+    let revision = harness.store.status.revision + 1
+    try harness.put("latest")
+    try harness.apply(.compaction, Etcdserverpb_CompactionRequest.with { $0.revision = revision })
+    harness.settle()
+    #expect(harness.failure(id) == .rangeOvertaken && memory.responses.used == unread.bytes)
   }
 
   @Test func aResponseBeyondTheBudgetIsRefused() throws {
