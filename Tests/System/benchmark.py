@@ -20,6 +20,7 @@ import floor
 import grpc
 import h2load
 import measure_beside
+import measure_outages
 from certificates import Authority
 from harness import PROGRAMS, ROOT, Cluster
 from load import (
@@ -291,12 +292,15 @@ class Run:
         """Taken one after the other: what the disk is sent belongs to nobody."""
         self.figures["beside"] = {part.__doc__: {kind: part(kind) for kind in self.kinds} for part in measure_beside.PARTS.values()}
 
+    def incidents(self):
+        self.figures["incidents"] = {kind: {row.__doc__: row(kind, 1) for row in measure_outages.ROWS.values()} for kind in self.kinds}
+
     def curves(self):
         rounds = self.alternate("connections", self.kinds, lambda kind: curve(kind, self.options.seconds))
         self.figures["curves"] = medians_by_point(rounds)
 
 
-PARTS = ["idle", "workloads", "setups", "floor", "h2load", "rates", "million", "beside", "curves"]
+PARTS = ["idle", "workloads", "setups", "floor", "h2load", "rates", "million", "beside", "incidents", "curves"]
 
 
 def version_of(program):

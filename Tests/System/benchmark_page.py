@@ -216,6 +216,8 @@ the machine, so look at the ratios.
             parts += ["## Baseline without Raft or storage", self.floor()]
         if "beside" in self.figures:
             parts += [self.beside()]
+        if "incidents" in self.figures:
+            parts += ["## Incidents", self.side_by_side(self.figures["incidents"])]
         if "curves" in self.figures:
             parts += ["## Scaling with connections", self.curves()]
         return "\n\n".join(parts)

@@ -1,6 +1,8 @@
-"""Recovery from incidents, Apus and etcd in one run. Needs a release build; each line takes less than 90 s.
+"""Incidents, Apus and etcd in one run: a part of scripts/bench. Needs a release build.
 
-    python Tests/System/measure_outages.py [--scale 0.1] [--kinds apus etcd35] [leader snapshot watchers leases]
+    python Tests/System/measure_outages.py [--scale 0.1] [--kinds apus etcd35] [ROW...]
+
+Each row takes less than 90 s for each kind. The row `kubernetes` takes ten minutes, and runs only if it is named.
 """
 
 import argparse
@@ -16,6 +18,7 @@ import subprocess
 import time
 
 import grpc
+import measure_flow
 from harness import Cluster
 from load import BENCH, LARGE_QUOTA, NothingAnswered, bench
 from relay import move_leader, relayed
@@ -146,17 +149,21 @@ def renew_all(leader_kind, follower_kind, count):
                 f"{sum(report['errors'].values())} failed")
 
 
-ROWS = {"leader": hanging_leader, "snapshot": snapshot_under_load, "watchers": resuming_watchers, "leases": distant_keepalives}
+ROWS = {"leader": hanging_leader, "snapshot": snapshot_under_load, "watchers": resuming_watchers, "leases": distant_keepalives,
+        "distance": measure_flow.distance, "ranges": measure_flow.ranges, "compaction": measure_flow.compaction,
+        "json": measure_flow.unread_json, "cost": measure_flow.costly_requests}
+LONG_ROWS = {"kubernetes": measure_flow.kubernetes}
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("rows", nargs="*", default=list(ROWS), help=", ".join(ROWS))
+    parser.add_argument("rows", nargs="*", default=list(ROWS), help=", ".join(ROWS | LONG_ROWS))
     parser.add_argument("--kinds", nargs="+", default=["apus", "etcd35"])
     parser.add_argument("--scale", type=float, default=1, help="multiplies sizes and rates, for slow builds")
     options = parser.parse_args()
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     for row in options.rows:
-        print(ROWS[row].__doc__)
+        measure = (ROWS | LONG_ROWS)[row]
+        print(measure.__doc__)
         for kind in options.kinds:
-            print(f"  {kind}: {ROWS[row](kind, options.scale)}", flush=True)
+            print(f"  {kind}: {measure(kind, options.scale)}", flush=True)

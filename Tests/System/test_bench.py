@@ -131,3 +131,14 @@ def test_an_interrupted_load_is_reported(member):
         load.send_signal(signal.SIGINT)
         report = json.loads(load.stdout.read())
     assert report["seconds"] < 40 and report["results"]["put"]["count"] == pytest.approx(100 * report["seconds"], abs=2)
+
+
+@pytest.mark.parametrize("kind", ["apus", "etcd35"])
+def test_the_traffic_of_kubernetes(kind):
+    with Cluster((kind,)) as cluster:
+        report = bench(cluster.endpoints[0], "kubernetes", "--nodes=3000", "--api-servers=2", "--duration=1", "--compaction-interval=0")
+        counts = {name: result["count"] for name, result in report["results"].items()}
+        assert not report["errors"] and counts["txn"] == report["revisions"] == counts["event"] / 2
+        assert 0.85 < counts["txn"] / counts["all"] < 0.98
+        rows = json.loads(cluster.ctl("get", "--prefix", "bench/registry/", "-w", "json", check=True).stdout)["kvs"]
+        assert {len(row["value"]) for row in rows} == {668, 4000}, "500 and 3,000 bytes in base64"

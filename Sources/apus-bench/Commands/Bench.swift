@@ -22,13 +22,14 @@ struct Bench: AsyncParsableCommand {
         apus-bench txn --puts 100 --sequential --key-space 1000000 --total 10000 -c 4 -s 8
         apus-bench range -c 128 --serializable --span 100
         apus-bench watch --watchers 200
+        apus-bench kubernetes --nodes 5000 -d 600
         apus-bench put -e https://10.0.0.1:2379 --cacert ca.pem --user root:secret
       """,
     version: "apus-bench 0.1.0",
     subcommands: [
       PutCommand.self, RangeCommand.self, TxnCommand.self, MixedCommand.self, WatchCommand.self,
       LeaseGrantCommand.self,
-      LeaseKeepAliveCommand.self, CompareCommand.self,
+      LeaseKeepAliveCommand.self, KubernetesCommand.self, CompareCommand.self,
     ])
 }
 

@@ -13,6 +13,8 @@ struct Workload: Sendable {
     case mixed(readShare: Double)
     case leaseGrant(ttl: Int)
     case leaseKeepAlive
+    /// Updates of node leases, which are the workload's keys, and one in ten of a node's status.
+    case kubernetes(readShare: Double, statusKeys: KeyShape, status: [UInt8])
   }
 
   var kind: Kind
@@ -54,10 +56,10 @@ struct RequestMaker {
     random = SeededGenerator(seed: load.seed &* 1_000_003 &+ UInt64(worker))
     sequence = worker
     step = workers
-    if case .mixed(let share) = load.kind {
+    switch load.kind {
+    case .mixed(let share), .kubernetes(let share, _, _):
       readThreshold = UInt64(share * 4_294_967_296)
-    } else {
-      readThreshold = 0
+    default: readThreshold = 0
     }
   }
 
@@ -91,6 +93,11 @@ struct RequestMaker {
       return random.next() >> 32 < readThreshold
         ? range(into: &writer) : put(into: &writer, now: now)
     case .txn(let puts): return txn(puts, into: &writer)
+    case .kubernetes(_, let statusKeys, let status):
+      if random.next() >> 32 < readThreshold { return range(into: &writer) }
+      return random.next().isMultiple(of: 10)
+        ? update(statusKeys, to: status, into: &writer, now: now)
+        : update(load.keys, to: load.value, into: &writer, now: now)
     case .leaseGrant(let ttl):
       writer.field(1, UInt64(ttl))
       writer.field(2, load.leaseBase + UInt64(sequence))
@@ -118,6 +125,28 @@ struct RequestMaker {
     writer.field(8, load.keysOnly)
     writer.field(9, load.countOnly)
     return .range
+  }
+
+  /// The API server's transaction: if the key's revision is as expected, put, else get. The
+  /// generator keeps no revisions, so it compares mod_revision(key) > -1, which costs the same.
+  private mutating func update(
+    _ keys: KeyShape, to value: [UInt8], into writer: inout ProtobufWriter, now: Instant
+  ) -> Method {
+    let (key, keyBytes) = (number(), FieldSize.content(keys.count))
+    // Compare: result GREATER, target MOD, key, mod_revision -1 (ten bytes as a varint).
+    writer.lengthPrefix(1, 4 + keyBytes + 11)
+    writer.field(1, 1)
+    writer.field(2, 2)
+    writer.key(3, keys, key)
+    writer.field(6, signed: -1)
+    let body = ProtobufWriter.putCount(keys, value)
+    writer.lengthPrefix(2, FieldSize.content(body))
+    writer.lengthPrefix(2, body)
+    writer.put(keys, key, value: value, stamp: now.nanoseconds)
+    writer.lengthPrefix(3, FieldSize.content(keyBytes))
+    writer.lengthPrefix(1, keyBytes)
+    writer.key(1, keys, key)
+    return .txn
   }
 
   /// version(key) > -1, then `puts` puts of different keys.

@@ -1,0 +1,137 @@
+"""Flow control under distance and greedy clients: rows of measure_outages.py. Each returns its result as text."""
+
+import contextlib
+import json
+import signal
+import socket
+import subprocess
+import threading
+import time
+
+from harness import Cluster, until
+from load import BENCH, LARGE_QUOTA, bench, change, fill, memory_mib, settle, written_mib
+from measure_beside import TimedCalls, loads
+from relay import relayed
+
+
+def rate(endpoint, line, seconds=4):
+    (result,) = bench(endpoint, *line.split(), "--warm-up=1.5", f"--duration={seconds}")["results"].values()
+    return result["per_second"]
+
+
+def distance(kind, _scale):
+    """Puts of 4 KiB between distant members: 512 in flight beside 10 reads/s, then 4 x 256 to the leader and to a follower."""
+    results = []
+    for milliseconds in (20, 60):
+        with relayed((kind,) * 3, LARGE_QUOTA, round_trip=milliseconds / 1000) as cluster:
+            leader, follower = cluster.leader().endpoint, cluster.followers()[0].endpoint
+            with loads(leader, "range --rate=10 --key-space=1"):
+                results.append(f"{milliseconds} ms, beside reads: {rate(leader, 'put --value-size=4096 -s 512'):,.0f}/s")
+            if milliseconds == 60:
+                results += [f"to {name}: {rate(endpoint, 'put --value-size=4096 -c 4 -s 256'):,.0f}/s"
+                            for name, endpoint in (("the leader", leader), ("a follower", follower))]
+    return "; ".join(results)
+
+
+def ranges(kind, scale):
+    """Ranges of 50,000 keys, alone and beside 100 gets/s."""
+    keys = int(50_000 * scale)
+    with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
+        endpoint, line = cluster.endpoints[0], f"range --key-space={keys} --span={keys}"
+        fill(endpoint, keys)
+        settle(cluster, endpoint)
+        alone = rate(endpoint, line, 3)
+        with TimedCalls(endpoint, 100, f"range --key-space={keys}") as gets:
+            beside = rate(endpoint, line, 3)
+        return f"alone: {alone:.0f}/s; beside gets: {beside:.0f}/s; p99 of the gets: {gets.times['p99'] / 1000:.1f} ms"
+
+
+def compaction(kind, scale):
+    """600,000 revisions are compacted as Kubernetes does it, beside 200 puts/s."""
+    with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
+        (member,) = cluster.members
+        started = time.monotonic()
+        change(member.endpoint, 10_000, int(600_000 * scale), size=256)
+        writing = time.monotonic() - started
+        settle(cluster, member.endpoint)
+        revision = member.status()["header"]["revision"]
+        with TimedCalls(member.endpoint, 200) as puts:
+            cluster.ctl("compact", str(revision), check=True)
+            until(lambda: "finished scheduled compaction" in member.log_text(), 120)
+        return f"written in {writing:.1f} s, compacted in {puts.seconds:.1f} s; p99 of the puts: {puts.times['p99'] / 1000:.0f} ms"
+
+
+def unread_json(kind, scale):
+    """20 clients request 100 MB each in JSON, and do not read."""
+    body = json.dumps({"key": "YmVuY2gv", "range_end": "YmVuY2gw"}).encode()
+    with Cluster((kind,), flags=LARGE_QUOTA) as cluster, contextlib.ExitStack() as stack:
+        (member,) = cluster.members
+        fill(member.endpoint, int(100_000 * scale), size=1000)
+        for _ in range(20):
+            client = stack.enter_context(socket.create_connection(("127.0.0.1", member.client_port)))
+            client.sendall(b"POST /v3/kv/range HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+        peak = 0
+        for _ in range(40):
+            time.sleep(0.25)
+            peak = max(peak, memory_mib(cluster, "RssAnon"))
+        return f"anonymous RSS up to {peak:,.0f} MiB"
+
+
+def costly_requests(kind, _scale):
+    """One client keeps 200 JSON puts of 1 MB in flight, then 64 transactions of 2,000 puts. Another puts 100 times a second."""
+    body = b'{"key": "aw==", "value": "%s"}' % (b"dnZ2" * 333_000)
+    request = b"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body)
+
+    def post(port, end):
+        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), timeout=30) as client:
+            while time.monotonic() < end:
+                client.sendall(request)
+                client.recv(1 << 16)
+
+    with Cluster((kind,) * 3, flags=[*LARGE_QUOTA, "--max-txn-ops=2000"]) as cluster:
+        leader = cluster.leader()
+        term = leader.status()["raftTerm"]
+        with TimedCalls(leader.endpoint, 100) as beside_json:
+            posters = [threading.Thread(target=post, args=(leader.client_port, time.monotonic() + 4)) for _ in range(200)]
+            for action in (threading.Thread.start, threading.Thread.join):
+                for poster in posters:
+                    action(poster)
+        settle(cluster, leader.endpoint)
+        with loads(leader.endpoint, "txn --puts=2000 --value-size=8 -s 64"), TimedCalls(leader.endpoint, 100) as beside_txns:
+            time.sleep(4)
+        elections = until(lambda: leader.status()["raftTerm"], 60) - term
+        return (f"p99 beside JSON: {beside_json.times['p99'] / 1000:,.0f} ms; beside transactions: {beside_txns.times['p99'] / 1000:,.0f} ms; "
+                f"{elections} elections")
+
+
+def kubernetes(kind, scale, seconds=600):
+    """The traffic of 100,000 Kubernetes nodes for ten minutes. A follower is restarted, and later the leader is paused for 5 s."""
+    with Cluster((kind,) * 3, flags=LARGE_QUOTA) as cluster:
+        cluster.leader()
+        # Five compactions, so that the run shows whether disk and memory level off.
+        command = [BENCH, "kubernetes", f"--nodes={int(100_000 * scale)}", f"--duration={seconds}", f"--compaction-interval={seconds / 6}",
+                   "-e", ",".join(cluster.endpoints), "--json", "--quiet"]
+        started, written, memory, sizes = time.monotonic(), written_mib(cluster.folder), [], []
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+            try:
+                for sixth in range(1, 7):
+                    time.sleep(max(0, started + (sixth / 6 - 0.01) * seconds - time.monotonic()))
+                    memory.append(f"{memory_mib(cluster, 'RssAnon') / 3:,.0f}")
+                    sizes.append(f"{cluster.leader().metric('etcd_mvcc_db_total_size_in_bytes') / 2**20:,.0f}")
+                    if sixth == 2:
+                        follower = cluster.followers()[0]
+                        follower.kill()
+                        follower.start().wait_ready(120)
+                    elif sixth == 4:
+                        leader = cluster.leader()
+                        leader.signal(signal.SIGSTOP)
+                        time.sleep(5)
+                        leader.signal(signal.SIGCONT)
+                report = json.loads(process.communicate(timeout=180)[0])
+            finally:
+                process.kill()
+        writes, events = report["results"]["txn"], report["results"]["event"]
+        return (f"{writes['per_second']:,.0f} writes/s, p50 {writes['p50'] / 1000:,.1f} ms, p99 {writes['p99'] / 1000:,.0f} ms; "
+                f"{sum(report['errors'].values()):,} failed; {3 * report['revisions'] - events['count']} events missing; "
+                f"anonymous RSS per member: {', '.join(memory)} MiB; database: {', '.join(sizes)} MiB; "
+                f"written to the device: {(written_mib(cluster.folder) - written) / 1024:.1f} GiB")
