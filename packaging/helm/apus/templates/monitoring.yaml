@@ -1,0 +1,26 @@
+{{- $name := include "apus.name" . }}
+{{- $metadata := include "apus.metadata" (list . $name) | fromYaml }}
+{{- $_ := merge $metadata.labels (.Values.monitoring.labels | default dict) }}
+{{- if .Values.monitoring.serviceMonitor }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata: {{ toJson $metadata }}
+spec:
+  # Only the headless Service has this port. It also lists the members that are not ready.
+  endpoints:
+    - port: metrics
+  selector:
+    matchLabels:
+      {{- include "apus.selector" . | nindent 6 }}
+{{- end }}
+{{- if .Values.monitoring.alerts }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata: {{ toJson $metadata }}
+spec:
+  {{- /* The Prometheus operator names a job after its Service. */}}
+  {{- $job := printf `job="%s-headless", namespace="%s"` $name .Release.Namespace }}
+  {{- .Files.Get "alerts.yaml" | replace `job="apus"` $job | fromYaml | toYaml | nindent 2 }}
+{{- end }}

@@ -1,0 +1,125 @@
+# The manual of this chart is docs/deploy/helm.md.
+
+# The number of members. To lower it, see shrinkFrom.
+replicaCount: 3
+# The previous replicaCount, while the cluster shrinks. The surplus pods keep running until their
+# members have left the cluster. Set it back to 0 afterwards, which deletes those pods.
+shrinkFrom: 0
+# Deletes surplus pods without checking that their members have left, which can cost the quorum.
+forceShrink: false
+# The pods run no member, so that you can work on their volumes with `kubectl exec`.
+maintenance: false
+
+image:
+  # No image is published: build one and push it to your registry (docs/deploy/containers.md).
+  repository: apus
+  # Defaults to the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets.
+  pullSecrets: []
+
+# Further flags of the server, without the leading dashes (docs/flags.md).
+flags: {}
+#  auto-compaction-retention: 1h
+#  quota-backend-bytes: 4294967296
+
+# Kubernetes does not allow these two to change after the installation.
+storage:
+  size: 8Gi
+  # Empty for the default storage class.
+  className: ""
+
+# Members always use mutual TLS among themselves.
+tls:
+  # On the client port: mutual (clients need a certificate), server (they do not), or none.
+  clients: mutual
+  # Who creates the Secrets with the certificates: helm, cert-manager, or you (existing).
+  issuer: helm
+  validityDays: 1825
+  # Further names and addresses under which clients reach the cluster.
+  dnsNames: []
+  ipAddresses: []
+
+auth:
+  enabled: true
+  # A Secret whose key `password` has the password of root. Optional with mutual TLS.
+  rootPasswordSecret: ""
+  users: []
+  #  - name: alice
+  #    roles: [app]
+  #    passwordSecret: alice-password    # your Secret, with the key `password`
+  #    certificateSecret: alice-tls      # the chart creates this Secret
+  roles: []
+  #  - name: app
+  #    permissions:
+  #      - {access: readwrite, prefix: /app/}
+  #      - {access: read, key: /version}
+
+backup:
+  # s3://BUCKET/PREFIX, or file:///backup with claimName. Empty disables continuous backup.
+  to: ""
+  # A PersistentVolumeClaim that all pods mount at /backup. It needs ReadWriteMany.
+  claimName: ""
+  # Durations such as 168h. Empty for the server's defaults.
+  retention: ""
+  snapshotInterval: ""
+  # A Secret whose key `key` has the encryption key. Empty disables encryption.
+  encryptionKeySecret: ""
+  s3:
+    # Empty for Amazon S3.
+    endpoint: ""
+    region: ""
+    # auto, path or virtual.
+    addressing: ""
+    # A Secret whose key `ca.crt` verifies the endpoint.
+    caSecret: ""
+    # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+    credentialsSecret: ""
+    # Instead of credentialsSecret: assume this role with a token of the pods' service account.
+    webIdentity:
+      roleARN: ""
+      audience: sts.amazonaws.com
+
+# The first two need the custom resources of the Prometheus operator.
+monitoring:
+  serviceMonitor: false
+  alerts: false
+  # The labels by which your Prometheus selects both resources.
+  labels: {}
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+serviceAccount:
+  annotations: {}
+
+# Whether members on different nodes are `preferred` or `required`.
+antiAffinity: preferred
+nodeAffinity: {}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+
+resources:
+  requests:
+    cpu: 100m
+    memory: 256Mi
+
+# On OpenShift, which assigns these IDs, set the three numbers to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1001
+  runAsGroup: 1001
+  fsGroup: 1001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+
+clusterDomain: cluster.local
+# The name of the StatefulSet and the Service. It defaults to RELEASE-apus, or to RELEASE if that
+# contains "apus".
+fullnameOverride: ""
