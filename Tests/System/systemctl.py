@@ -47,7 +47,7 @@ def stop(name):
     select.select([process], [], [])
 
 
-ACTIONS = {"start": [start], "enable --now": [start], "stop": [stop], "disable --now": [stop], "restart": [stop, start], "unmask": []}
+ACTIONS = {"start": [start], "enable --now": [start], "stop": [stop], "disable --now": [stop], "restart": [stop, start]}
 
 if __name__ == "__main__":
     *command, service_name = sys.argv[1:]

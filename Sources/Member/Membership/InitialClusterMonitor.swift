@@ -20,10 +20,11 @@ final class InitialClusterMonitor: Sendable {
   private let log: EtcdLogger
   private let examined = Mutex<Membership?>(nil)
 
-  /// Nil if the member has just founded or joined its cluster by these flags.
+  /// Nil if the member has just founded or joined its cluster by these flags, and with
+  /// `--membership=auto`, where the flag also lists members that have yet to join.
   init?(_ wiring: MemberWiring) {
     let configuration = wiring.configuration
-    guard !wiring.storage.isNew else { return nil }
+    guard !wiring.storage.isNew, configuration.membership == .manual else { return nil }
     member = wiring.storage.member
     others = configuration.initialCluster.filter { $0.name != configuration.name }
     dataDirectory = configuration.dataDirectory
