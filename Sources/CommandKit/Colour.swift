@@ -13,6 +13,13 @@ public enum Emphasis: String, Sendable {
 }
 
 enum Terminal {
+  /// Nil if the descriptor is not a terminal. One that reports no size is taken to be unlimited.
+  static func width(_ descriptor: Int32) -> Int? {
+    var size = winsize()
+    guard ioctl(descriptor, UInt(TIOCGWINSZ), &size) == 0 else { return nil }
+    return size.ws_col > 0 ? Int(size.ws_col) : .max
+  }
+
   /// Whether what is written there may have colours: not in a pipe or a file, and not if the reader wants
   /// none (https://no-color.org) or has a terminal without them.
   static func hasColours(_ descriptor: Int32, environment: [String: String]) -> Bool {

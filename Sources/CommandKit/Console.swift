@@ -26,6 +26,8 @@ public struct Console: Sendable {
   public var hidesInput: @Sendable (Bool) -> Void
   public var coloursOutput = false
   public var coloursErrors = false
+  /// The current width of the terminal; nil if the output is not a terminal.
+  public var terminalWidth: @Sendable () -> Int? = { nil }
 
   public init(
     write: @escaping @Sendable ([UInt8]) -> Void,
@@ -53,7 +55,10 @@ public struct Console: Sendable {
     printError((coloursErrors ? Emphasis.bad.mark("Error:") : "Error:") + " " + reason)
   }
 
-  public func print(_ table: Table) { write(table.drawn(hasColours: coloursOutput)) }
+  /// Escapes control characters only on a terminal, because scripts expect the bytes of etcdctl.
+  public func print(_ table: Table) {
+    write((terminalWidth() == nil ? table : table.printable).drawn(hasColours: coloursOutput))
+  }
 
   public static let standard = {
     var console = Console(
@@ -64,6 +69,7 @@ public struct Console: Sendable {
     let environment = ProcessEnvironment.variables
     console.coloursOutput = Terminal.hasColours(STDOUT_FILENO, environment: environment)
     console.coloursErrors = Terminal.hasColours(STDERR_FILENO, environment: environment)
+    console.terminalWidth = { Terminal.width(STDOUT_FILENO) }
     return console
   }()
 

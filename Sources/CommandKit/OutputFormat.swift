@@ -53,6 +53,20 @@ public enum Shown {
     }
   }
 
+  /// The text with Go's escapes for control characters, bidirectional overrides and invalid bytes,
+  /// any of which could rewrite what a terminal shows.
+  public static func printable(_ text: String) -> String {
+    var result = ""
+    for scalar in text.unicodeScalars {
+      if (" "..."~").contains(scalar) {
+        result.unicodeScalars.append(scalar)
+      } else {
+        result.unicodeScalars += GoText.quote(String(scalar)).unicodeScalars.dropFirst().dropLast()
+      }
+    }
+    return result
+  }
+
   /// The whole percentage of `size` that is not in use; 0 for an empty database.
   public static func unusedPercent(inUse: Int64, size: Int64) -> Int64 {
     size > 0 ? 100 - inUse * 100 / size : 0

@@ -12,6 +12,18 @@ public struct Table: Sendable, Equatable {
     self.rows = rows
   }
 
+  /// The same table with ``Shown/printable(_:)`` cells.
+  public var printable: Table { Table(header: header, rows: rows.map { $0.map(Shown.printable) }) }
+
+  /// The characters in each line of ``drawn(hasColours:)``.
+  public var width: Int { TextColumns([header] + rows).widths.reduce(1) { $0 + $1 + 3 } }
+
+  public mutating func removeColumn(_ title: String) {
+    guard let column = header.firstIndex(of: title) else { return }
+    header.remove(at: column)
+    for index in rows.indices { rows[index].remove(at: column) }
+  }
+
   /// The header centred in capitals, the cells right-aligned, drawn with box characters.
   public func drawn(hasColours: Bool = false) -> [UInt8] {
     let titles = header.map(Self.title)
