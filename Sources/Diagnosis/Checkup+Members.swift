@@ -6,31 +6,37 @@ extension Checkup {
   /// What the leader still takes as caught up: etcd refuses writes when more has to be applied.
   static let lagEntriesMax: UInt64 = 5000
   private static let clockSecondsMax = 1.0
-  private static let certificateDaysMin = 30.0
   private static let changesPerHourMax = 3.0
 
   static func members(_ figures: ClusterFigures) -> Outcome {
     var outcome = Outcome("members")
     let voters = figures.members.filter { !$0.isLearner }
-    let alive = voters.filter { $0.answer != nil }.count
-    let spare = alive - (voters.count / 2 + 1)
+    let spare = voters.count(where: figures.isRunning) - (voters.count / 2 + 1)
+    let tolerance =
+      spare < 0
+      ? "no majority is left (quorum is lost), so the cluster cannot accept writes"
+      : spare == 0
+        ? "one more failure will lose quorum and stop all writes"
+        : "the cluster tolerates the loss of \(spare) more"
     for member in figures.members {
       if member.name.isEmpty {
         outcome.warn(
           "member \(member.label) was added and has never started",
           "start it, or remove it: apusctl member remove \(member.label)")
+      } else if member.isOpaque {
+        outcome.unseen.append(
+          "\(member.label) is running, but does not report to the web UI; use apusctl doctor")
       } else if case .failure(let error) = member.status {
-        let rest =
-          spare < 0
-          ? "no majority is left (quorum is lost), so the cluster cannot accept writes"
-          : spare == 0
-            ? "one more failure will lose quorum and stop all writes"
-            : "the cluster tolerates the loss of \(spare) more"
+        let isRunning = figures.isRunning(member)
         outcome.warn(
-          "\(member.label) (\(member.endpoint)) does not answer: \(error.reason)",
-          "check that it is running and reachable from this host; \(rest)",
-          isCritical: spare < 0)
-      } else if member.isLearner, let behind = lag(of: member, in: figures),
+          "\(member.label) (\(member.endpoint)) does not answer: "
+            + (member.metricsOnly?.outage ?? error.reason),
+          isRunning
+            ? "other members are connected to it, so check the route from this host, or pass an "
+              + "address that leads to it in --endpoints"
+            : "check that it is running and reachable from this host; \(tolerance)",
+          isCritical: spare < 0 && !isRunning)
+      } else if member.isLearner, let behind = figures.lag(of: member),
         behind < Self.lagEntriesMax
       {
         outcome.warn(
@@ -40,11 +46,15 @@ extension Checkup {
       }
     }
     let answers = figures.members.filter { $0.answer != nil }
-    outcome.unseen = answers.compactMap { member in
+    outcome.unseen += answers.compactMap { member in
       member.metricsFailure.map { "metrics of \(member.label): \($0)" }
     }
-    guard !answers.isEmpty else { return outcome }
-    outcome.seen = "\(answers.count) of \(figures.members.count) answer"
+    guard !answers.isEmpty else {
+      outcome.unseen.append("no member answers")
+      return outcome
+    }
+    outcome.seen =
+      "\(figures.members.count(where: \.isResponsive)) of \(figures.members.count) answer"
     if let slowest = answers.compactMap(\.answerTime).max() {
       outcome.seen += " within \(NumberText.time(seconds: slowest))"
     }
@@ -94,17 +104,16 @@ extension Checkup {
 
   static func alarms(_ figures: ClusterFigures) -> Outcome {
     var outcome = Outcome("alarms")
-    switch figures.alarms {
-    case .failure(let error): outcome.unseen = [error.reason]
-    case .success(let alarms):
-      if alarms.isEmpty { outcome.seen = "no active alarms" }
-      for alarm in alarms {
-        let name =
-          figures.members.first { $0.id == alarm.member }?.label
-          ?? String(alarm.member, radix: 16)
-        outcome.warn(
-          "\(alarm.name) is raised by \(name)", Self.advice(alarm: alarm.name), isCritical: true)
-      }
+    guard let alarms = figures.alarms else {
+      outcome.unseen = ["no member answers"]
+      return outcome
+    }
+    if alarms.isEmpty { outcome.seen = "no active alarms" }
+    for alarm in alarms {
+      let name =
+        figures.members.first { $0.id == alarm.member }?.label ?? String(alarm.member, radix: 16)
+      outcome.warn(
+        "\(alarm.name) is raised by \(name)", Self.advice(alarm: alarm.name), isCritical: true)
     }
     return outcome
   }
@@ -123,34 +132,35 @@ extension Checkup {
 
   static func versions(_ figures: ClusterFigures) -> Outcome {
     var outcome = Outcome("versions")
-    let known = figures.members.compactMap { member in
-      member.answer.map { (name: member.label, version: $0.version) }
+    let known = figures.members.filter { $0.answer != nil }
+    func version(of member: MemberFigures) -> String {
+      (member.answer?.version ?? "") + (member.apusVersion.map { " (Apus \($0))" } ?? "")
     }
-    let all = Set(known.map(\.version)).sorted()
-    guard !all.isEmpty else {
+    guard let first = known.first else {
       outcome.unseen = ["no member answers"]
       return outcome
     }
-    if all.count == 1 {
-      outcome.seen = "all members report version \(all[0])"
-    } else {
+    let unknown = figures.members.filter { $0.answer == nil }
+    if !unknown.isEmpty { outcome.unseen = ["the version of \(unknown.labels)"] }
+    if Set(known.map(\.answer?.version)).count > 1 || Set(known.compactMap(\.apusVersion)).count > 1
+    {
       outcome.warn(
-        "versions differ: " + known.map { "\($0.name) \($0.version)" }.joined(separator: ", "),
+        "versions differ: "
+          + known.map { "\($0.label) \(version(of: $0))" }.joined(separator: ", "),
         "finish the upgrade; features of the newer version stay disabled until then")
+    } else {
+      let isUniform = known.allSatisfy { $0.apusVersion == first.apusVersion }
+      outcome.seen =
+        (unknown.isEmpty ? "all members report" : "the members that report have") + " version "
+        + (isUniform ? version(of: first) : first.answer?.version ?? "")
     }
     return outcome
-  }
-
-  /// Entries that others have and this member has not applied.
-  private static func lag(of member: MemberFigures, in figures: ClusterFigures) -> UInt64? {
-    let newest = figures.members.compactMap { $0.answer?.index }.max() ?? 0
-    return member.answer.map { newest - min(newest, $0.appliedIndex) }
   }
 
   static func lag(_ figures: ClusterFigures) -> Outcome {
     var outcome = Outcome("lag")
     let lags = figures.members.compactMap { member in
-      lag(of: member, in: figures).map { (member: member, entries: $0) }
+      figures.lag(of: member).map { (member: member, entries: $0) }
     }
     guard let most = lags.map(\.entries).max() else {
       outcome.unseen = ["no member answers"]
@@ -159,6 +169,11 @@ extension Checkup {
     outcome.seen =
       most == 0
       ? "no member is behind" : "no member is more than \(NumberText.grouped(most)) entries behind"
+    let unknown = figures.members.filter { $0.answer == nil }
+    if !unknown.isEmpty {
+      outcome.seen += " among those that report"
+      outcome.unseen = ["the lag of \(unknown.labels)"]
+    }
     for lag in lags where lag.entries >= Self.lagEntriesMax {
       outcome.warn(
         "\(lag.member.label) is \(NumberText.grouped(lag.entries)) entries behind",
@@ -176,7 +191,7 @@ extension Checkup {
     let silent = figures.members.filter { $0.answer != nil && $0.clockLead == nil }
     if !silent.isEmpty {
       outcome.unseen = [
-        silent.map(\.label).joined(separator: ", ") + ": the response has no Date header"
+        silent.labels + ": the response has no Date header"
       ]
     }
     guard let slow = known.min(by: { $0.lead.upperBound < $1.lead.upperBound }),
@@ -190,37 +205,10 @@ extension Checkup {
           + "\(slow.name)",
         "synchronize all hosts with NTP (for example chrony); certificates, tokens and logs "
           + "depend on the time")
+    } else if known.count == 1 {
+      outcome.seen = "only 1 member reports its time"
     } else {
       outcome.seen = "the clocks of \(known.count) members agree within about two seconds"
-    }
-    return outcome
-  }
-
-  static func certificates(_ figures: ClusterFigures) -> Outcome {
-    var outcome = Outcome("certificates")
-    guard figures.seesCertificates else {
-      outcome.unseen = ["a web page cannot inspect certificates; run apusctl doctor to check them"]
-      return outcome
-    }
-    let ends = figures.members.compactMap { member in
-      member.certificateEnd.map {
-        (member: member, days: (Double($0) - figures.time) / 86_400)
-      }
-    }
-    guard let first = ends.map(\.days).min() else {
-      outcome.seen = "none: clients connect without TLS"
-      return outcome
-    }
-    outcome.seen = "valid for at least \(Int(first)) days"
-    for end in ends where end.days < Self.certificateDaysMin {
-      let left =
-        end.days < 0
-        ? "expired \(NumberText.time(seconds: -end.days * 86_400)) ago"
-        : "expires in \(NumberText.time(seconds: end.days * 86_400))"
-      outcome.warn(
-        "the certificate of \(end.member.label) (\(end.member.endpoint)) \(left)",
-        "replace the certificate file; members reload it without a restart",
-        isCritical: end.days < 2)
     }
     return outcome
   }

@@ -4,6 +4,9 @@ import ApusBase
 
 extension Checkup {
   private static let quotaShareMax = 0.8
+  /// One WAL segment, and four of them.
+  private static let freeDiskBytesCritical = 64e6
+  private static let freeDiskBytesMin = 256e6
   private static let historyMax = 100_000
   private static let compactionSecondsMax = 86_400.0
   /// Two thirds of what a request may have.
@@ -45,7 +48,38 @@ extension Checkup {
           + "the cluster")
     }
     if let fullest { outcome.seen = fullest.text } else { outcome.unseen = ["quota: no metrics"] }
+    checkFreeDisk(figures, &outcome)
     return outcome
+  }
+
+  private static func checkFreeDisk(_ figures: ClusterFigures, _ outcome: inout Outcome) {
+    var least: Double?
+    for member in figures.members {
+      let disks = (member.metrics?.series("apus_disk_free_bytes") ?? []).sorted {
+        $0.value < $1.value
+      }
+      guard let smallest = disks.first else { continue }
+      least = min(least ?? .infinity, smallest.value)
+      // A defragmentation, or a snapshot from the leader, needs space for a copy of the store.
+      let copy = Double(member.answer?.sizeInUse ?? 0)
+      guard
+        let disk = disks.first(where: {
+          $0.value < freeDiskBytesMin + ($0["use"] == "wal" ? 0 : copy)
+        })
+      else { continue }
+      outcome.warn(
+        "\(member.label) has only \(NumberText.size(Int64(disk.value))) free on the disk of its "
+          + (disk["use"] == "wal" ? "WAL" : "store"),
+        "enlarge the disk or move other files off it, but leave the member's own files alone; a "
+          + "defragmentation needs space for a copy of the store, and a full disk stops writes",
+        isCritical: disk.value < freeDiskBytesCritical)
+    }
+    if let least {
+      outcome.seen +=
+        "\(outcome.seen.isEmpty ? "" : "; ")each disk has at least \(NumberText.size(Int64(least))) free"
+    } else {
+      outcome.unseen.append("free disk space: no metrics")
+    }
   }
 
   static func history(_ figures: ClusterFigures) -> Outcome {

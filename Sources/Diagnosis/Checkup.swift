@@ -6,9 +6,9 @@ public struct Checkup: Sendable {
 
   public init(_ figures: ClusterFigures) {
     outcomes = [
-      Self.members, Self.leader, Self.alarms, Self.versions, Self.disk, Self.network, Self.load,
-      Self.lag, Self.clocks, Self.certificates, Self.space, Self.history, Self.values, Self.writes,
-      Self.watches,
+      Self.members, Self.cluster, Self.leader, Self.alarms, Self.integrity, Self.backup,
+      Self.versions, Self.disk, Self.network, Self.load, Self.lag, Self.clocks, Self.certificates,
+      Self.space, Self.history, Self.values, Self.writes, Self.watches,
     ].map { $0(figures) }
   }
 
@@ -20,6 +20,14 @@ public struct Checkup: Sendable {
     .object([
       .init("healthy", .bool(isHealthy)), .init("checks", .array(outcomes.map(\.json))),
     ])
+  }
+
+  /// `1,200` for a metric's value.
+  static func whole(_ value: Double) -> String { NumberText.grouped(Int(value)) }
+
+  /// `1 value`, `1,200 values`.
+  static func counted(_ value: Double, _ noun: String) -> String {
+    "\(whole(value)) \(noun)\(value == 1 ? "" : "s")"
   }
 }
 

@@ -7,34 +7,76 @@ public struct ClusterFigures: Sendable {
     /// `NOSPACE`, `CORRUPT`.
     public let name: String
 
-    public init(member: UInt64, name: String) {
-      self.member = member
-      self.name = name
+    /// Reads one of the errors of a status response: `memberID:7 alarm:NOSPACE`. The ID is left out
+    /// if it is 0.
+    init?(statusError: String) {
+      let words = statusError.split(separator: " ")
+      func field(_ prefix: String) -> Substring? {
+        words.first { $0.hasPrefix(prefix) }?.dropFirst(prefix.count)
+      }
+      guard words.count <= 2, let name = field("alarm:") else { return nil }
+      self.name = String(name)
+      member = field("memberID:").flatMap { UInt64($0) } ?? 0
     }
   }
 
   public var members: [MemberFigures]
-  public var alarms: Result<[Alarm], Unseen>
+  /// Empty for the web UI, which reaches all members through one of them.
+  public var endpoints: [EndpointFigures] = []
   public var keys: Result<KeySample, Unseen>
-  /// Seconds since 1970, by the clock of who looks.
+  /// Seconds since 1970, by the observer's clock.
   public var time: Double
   /// Seconds between ``MemberFigures/earlier`` and ``MemberFigures/metrics``.
   public var window: Double
-  /// Members do not tell theirs.
+  /// Members do not report theirs.
   public var electionTimeout = Duration.seconds(1)
-  /// False if whoever looked is not told of them.
-  public var seesCertificates = true
 
   public init(
-    members: [MemberFigures], alarms: Result<[Alarm], Unseen>, keys: Result<KeySample, Unseen>,
-    time: Double, window: Double
+    members: [MemberFigures], keys: Result<KeySample, Unseen>, time: Double, window: Double
   ) {
     self.members = members
-    self.alarms = alarms
     self.keys = keys
     self.time = time
     self.window = window
   }
+
+  /// The alarms of the most recent member; nil if none answers. They come from its status, because
+  /// the Alarm RPC needs a quorum and appends an entry to the Raft log.
+  public var alarms: [Alarm]? {
+    members.compactMap(\.answer).max { $0.appliedIndex < $1.appliedIndex }?.errors
+      .compactMap { Alarm(statusError: $0) }
+  }
+
+  /// Entries that other members have committed and this one has not applied.
+  public func lag(of member: MemberFigures) -> UInt64? {
+    let newest = members.compactMap { $0.answer?.index }.max() ?? 0
+    return member.answer.map { newest - min(newest, $0.appliedIndex) }
+  }
+
+  /// Whether the member takes part in the cluster, even if the observer cannot reach it: it
+  /// responds, or a member that has a leader is connected to it.
+  public func isRunning(_ member: MemberFigures) -> Bool {
+    let id = String(member.id, radix: 16)
+    return member.isResponsive
+      || members.contains { witness in
+        guard let metrics = witness.metrics, witness.answer?.leader != 0 else { return false }
+        return metrics.series("etcd_network_active_peers").contains {
+          $0.value > 0 && $0["Remote"] == id
+        }
+      }
+  }
+
+  /// The metrics of every process that has any, whether it serves requests or not.
+  var reports: [(name: String, metrics: Metrics)] {
+    members.compactMap { member in (member.metrics ?? member.metricsOnly).map { (member.label, $0) }
+    }
+      + endpoints.filter { !$0.isMemberURL }.compactMap { endpoint in
+        endpoint.metricsOnly.map { (endpoint.address, $0) }
+      }
+  }
+
+  /// How long ago a Unix time was, for people.
+  func age(of moment: Double) -> String { NumberText.time(seconds: max(1, time - moment)) }
 }
 
 /// Why a figure is missing.
@@ -48,6 +90,7 @@ public struct Unseen: Error, Equatable, Sendable {
 public struct MemberFigures: Sendable {
   /// What a member says of itself.
   public struct Status: Equatable, Sendable {
+    public var cluster: UInt64 = 0
     public var version = ""
     /// 0 if it knows none.
     public var leader: UInt64 = 0
@@ -57,6 +100,7 @@ public struct MemberFigures: Sendable {
     public var revision: Int64 = 0
     public var size: Int64 = 0
     public var sizeInUse: Int64 = 0
+    public var errors: [String] = []
 
     public init() {}
   }
@@ -68,10 +112,15 @@ public struct MemberFigures: Sendable {
   public let endpoint: String
   public var isLearner = false
   public var status: Result<Status, Unseen>
+  /// Whether it responds on its peer port but offers no status there, as etcd does.
+  public var isOpaque = false
   /// Its metrics, and those from ``ClusterFigures/window`` seconds before.
   public var metrics: Metrics?
   public var earlier: Metrics?
-  /// Why there are none, although the member answers.
+  /// The metrics of a process that serves them but no status, such as a member in standby. They say
+  /// why; its other series may be zeros.
+  public var metricsOnly: Metrics?
+  /// Why there are no metrics, although the member answers.
   public var metricsFailure: String?
   /// How long its answer took, in seconds.
   public var answerTime: Double?
@@ -90,13 +139,29 @@ public struct MemberFigures: Sendable {
   /// How findings call it.
   var label: String { name.isEmpty ? String(id, radix: 16) : name }
 
-  var answer: Status? { try? status.get() }
+  public var answer: Status? { try? status.get() }
 
-  /// By how much a counter has grown between the two looks.
-  func growth(_ name: String) -> Double? {
+  var isResponsive: Bool { answer != nil || isOpaque }
+
+  /// Nil for etcd, and for a member without metrics.
+  var apusVersion: String? { metrics?.series("apus_build_info").first?["version"] }
+
+  /// The same figures, with this member's metrics in an earlier survey as ``earlier``.
+  public func compared(with survey: [MemberFigures]) -> MemberFigures {
+    var figures = self
+    figures.earlier = survey.first { $0.id == id }?.metrics
+    return figures
+  }
+
+  /// By how much a counter has grown between the two scrapes; nil if the member has restarted.
+  public func growth(_ name: String) -> Double? {
     guard let now = metrics?[name], let before = earlier?[name], now >= before else { return nil }
     return now - before
   }
+}
+
+extension [MemberFigures] {
+  var labels: String { map(\.label).joined(separator: ", ") }
 }
 
 extension MemberFigures {

@@ -1,36 +1,59 @@
 /// The numbers of a Prometheus page.
 public struct Metrics: Sendable {
-  private struct Series {
-    let labels: Substring
-    let value: Double
+  /// One line of the page.
+  public struct Series: Sendable {
+    /// The text between the braces.
+    fileprivate let labels: Substring
+    public let value: Double
+
+    /// The value of a label, without its escapes.
+    public subscript(label: String) -> String? {
+      var rest = labels.unicodeScalars[...]
+      while let equals = rest.firstIndex(of: "=") {
+        let name = String(rest[..<equals].drop { $0 == "," })
+        rest = rest[equals...].dropFirst(2)
+        var text = String.UnicodeScalarView()
+        while let scalar = rest.popFirst(), scalar != "\"" {
+          let escaped = scalar == "\\" ? rest.popFirst() : nil
+          text.append(escaped == "n" ? "\n" : escaped ?? scalar)
+        }
+        if name == label { return String(text) }
+      }
+      return nil
+    }
   }
 
-  private var series: [Substring: [Series]] = [:]
+  private var byName: [Substring: [Series]] = [:]
 
-  /// Reads the text form. Lines that are no numbers are passed over.
+  /// Reads the text form. Lines without a number of a plausible size are skipped, so every value
+  /// can be converted to an integer.
   public init(text: String) {
     for line in text.split(separator: "\n") where !line.hasPrefix("#") {
-      guard let blank = line.lastIndex(of: " "), let value = Double(line[blank...].dropFirst())
+      guard let blank = line.lastIndex(of: " "), let value = Double(line[blank...].dropFirst()),
+        value.magnitude < 1e17
       else { continue }
       let name = line[..<blank].prefix { $0 != "{" }
       let labels = line[name.endIndex..<blank].dropFirst().dropLast()
-      series[name, default: []].append(Series(labels: labels, value: value))
+      byName[name, default: []].append(Series(labels: labels, value: value))
     }
   }
 
   /// Series that differ in labels only are added up; nil if there is none.
   public subscript(name: String) -> Double? {
-    series[name[...]].map { $0.reduce(0) { $0 + $1.value } }
+    byName[name[...]].map { $0.reduce(0) { $0 + $1.value } }
   }
+
+  public func series(_ name: String) -> [Series] { byName[name[...]] ?? [] }
+
+  /// Whether a gauge that is 0 or 1 is present and 1.
+  func isSet(_ name: String) -> Bool { self[name] ?? 0 > 0 }
 
   /// The times that a histogram has counted, of all its series together; nil if there is none.
   public func times(_ name: String) -> LatencyHistogram? {
-    guard let buckets = series["\(name)_bucket"[...]] else { return nil }
+    guard let buckets = byName["\(name)_bucket"[...]] else { return nil }
     var counts: [Double: Double] = [:]
     for bucket in buckets {
-      guard let start = bucket.labels.firstRange(of: "le=\"")?.upperBound,
-        let bound = Double(bucket.labels[start...].prefix { $0 != "\"" })
-      else { continue }
+      guard let bound = bucket["le"].flatMap({ Double($0) }) else { continue }
       counts[bound, default: 0] += bucket.value
     }
     return LatencyHistogram(counts: counts)

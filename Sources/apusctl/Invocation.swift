@@ -12,7 +12,7 @@ extension Invocation {
   ///   - trimsEndpoints: blanks around endpoints are dropped, and DNS is asked for more if the flags
   ///     say so; endpoint commands take the list as it is.
   func connect(
-    knownVariables known: [String] = [], trimsEndpoints: Bool = true
+    knownVariables known: [String] = [], trimsEndpoints: Bool = true, toleratesOutage: Bool = false
   ) async throws(CommandFailure) -> Session {
     var flags = self.flags
     let remarks: [EnvironmentRemark]
@@ -38,8 +38,12 @@ extension Invocation {
     // A wrong password is told before the command asks for anything.
     try await reporting(code: CommandFailure.Code.badConnection) {
       () async throws(EtcdClientError) in
-      if case .password = identity {
+      guard case .password = identity else { return }
+      do throws(EtcdClientError) {
         try await session.client.logIn(timeout: flags.duration("dial-timeout"))
+      } catch {
+        // A login needs a quorum, and `doctor` is needed most when there is none.
+        guard toleratesOutage, error.isOutage else { throw error }
       }
     }
     return session

@@ -19,6 +19,8 @@ private func member(_ id: UInt64, _ extra: String = "", before: String = "") -> 
         etcd_server_quota_backend_bytes 2e9
         etcd_server_leader_changes_seen_total 1
         process_start_time_seconds \(now - 36_000)
+        apus_build_info{version="0.1.0"} 1
+        apus_store_damaged 0
         process_open_fds 50
         process_max_fds 1000
         etcd_debugging_mvcc_watcher_total 7
@@ -47,7 +49,7 @@ private func cluster(
   _ change: (inout ClusterFigures) -> Void = { _ in }
 ) -> ClusterFigures {
   var figures = ClusterFigures(
-    members: [member(1), member(2), member(3)], alarms: .success([]), keys: .success(KeySample()),
+    members: [member(1), member(2), member(3)], keys: .success(KeySample()),
     time: now, window: 3)
   change(&figures)
   return figures
@@ -64,7 +66,7 @@ private func edit(_ member: inout MemberFigures, _ change: (inout MemberFigures.
   #expect(checkup.findings == [])
   #expect(checkup.outcomes.filter { $0.state != .ok } == [])
   #expect(checkup.json["healthy"]?.flag == true)
-  #expect(checkup.json["checks"]?.elements?.count == 15)
+  #expect(checkup.json["checks"]?.elements?.count == 18)
 }
 
 private struct Case: CustomTestStringConvertible, Sendable {
@@ -83,7 +85,115 @@ private struct Case: CustomTestStringConvertible, Sendable {
   }
 }
 
-private let cases = [
+private func endpoint(
+  _ address: String, cluster: UInt64 = 7, member: UInt64,
+  _ change: (inout EndpointFigures.Identity) -> Void = { _ in }
+) -> EndpointFigures {
+  var identity = EndpointFigures.Identity(cluster: cluster, member: member)
+  (identity.members, identity.clientURLs, identity.startTime) = ([1, 2, 3], ["m\(member)"], 100)
+  change(&identity)
+  return EndpointFigures(address: address, identity: .success(identity))
+}
+
+private func certificate(_ use: String, _ kind: String, days: Double) -> String {
+  #"apus_certificate_expiry_timestamp_seconds{use="\#(use)",kind="\#(kind)",path="/\#(kind).pem","#
+    + #"subject="CN=a",serial="\#(days)"} \#(now + days * 86_400)"#
+}
+
+/// All members write a backup, and the first has these metrics as well.
+private func backUp(_ figures: inout ClusterFigures, _ extra: String, before: String = "") {
+  let enabled = "apus_backup_enabled 1\n"
+  figures.members = [
+    member(1, enabled + extra, before: before), member(2, enabled), member(3, enabled),
+  ]
+}
+
+private let cases: [Case] = [
+  Case(
+    "cluster", "a and b are not in the same cluster: their cluster IDs are 7 and 8",
+    isCritical: true
+  ) {
+    $0.endpoints = [endpoint("a", member: 1), endpoint("b", cluster: 8, member: 2)]
+  },
+  Case("cluster", "two processes have the member ID 1", isCritical: true) {
+    $0.endpoints = [endpoint("a", member: 1), endpoint("b", member: 1) { $0.startTime = 101 }]
+  },
+  Case("cluster", "two processes have the member ID 2", isCritical: true) {
+    $0.endpoints = [endpoint("a", member: 2), endpoint("b", member: 2) { $0.clientURLs = ["x"] }]
+  },
+  Case("cluster", "missing from the other's member list", isCritical: true) {
+    $0.endpoints = [endpoint("a", member: 1), endpoint("b", member: 2) { $0.members = [2] }]
+  },
+  Case("cluster", "the --initial-cluster of m1 names 2 members") {
+    $0.members[0] = member(1, "apus_initial_cluster_unknown_members 2")
+  },
+  Case("cluster", "c is running but serves no requests: it is not a member of a cluster (removed)")
+  {
+    $0.endpoints = [EndpointFigures(address: "c", identity: .failure(Unseen("closed")))]
+    $0.endpoints[0].metricsOnly = Metrics(text: #"apus_autopilot_waiting{reason="removed"} 1"#)
+  },
+  Case("integrity", "the store of m1 is damaged (3 values)") {
+    $0.members[0] = member(1, "apus_store_damaged 1\napus_store_damaged_values 3")
+  },
+  Case("integrity", "the store of m2 is damaged, and a repair is in progress") {
+    $0.members[1] = MemberFigures(id: 2, name: "m2", endpoint: "", status: .failure(Unseen("")))
+    $0.members[1].metricsOnly = Metrics(text: "apus_store_damaged 1\napus_repair_in_progress 1")
+  },
+  Case("integrity", "the WAL of m1 is damaged, and it cannot repair itself", isCritical: true) {
+    $0.members[0] = member(1, "apus_wal_damaged 1\napus_repair_blocked 1")
+  },
+  Case("integrity", "m1 has repaired its data 2 times, most recently 10 min ago") {
+    $0.members[0] = member(
+      1, "apus_repairs_total 2\napus_repair_last_timestamp_seconds \(now - 600)")
+  },
+  Case("integrity", "the members' data differs, according to m3") {
+    $0.members[2] = member(3, "apus_hash_mismatch 1")
+  },
+  Case("backup", "the writes of the last 5 min are not in the backup") {
+    backUp(&$0, "apus_backup_restorable 1\napus_backup_lag_seconds 300")
+  },
+  Case("backup", "the newest writes cannot be restored") { backUp(&$0, "") },
+  Case("backup", "2 backup requests of m1 failed") {
+    backUp(&$0, "apus_backup_failures_total 5", before: "apus_backup_failures_total 3")
+  },
+  Case("backup", "continuous backup is off on m2, m3") {
+    $0.members[0] = member(1, "apus_backup_enabled 1\napus_backup_restorable 1")
+  },
+  Case("certificates", #"the peer certificate "CN=a" in /certificate.pem of m1 expires in 3 days"#)
+  {
+    $0.members[0] = member(1, certificate("peer", "certificate", days: 3))
+  },
+  Case(
+    "certificates", #"the peer CA "CN=a" in /ca.pem of m1, m2, m3 expires in 24 h"#,
+    isCritical: true
+  ) {
+    $0.members = (1...3).map { member($0, certificate("peer", "ca", days: 1)) }
+  },
+  Case("certificates", #"the client CA "CN=a" in /ca.pem of m1 expired 3 days ago"#) {
+    $0.members[0] = member(
+      1, [-3, 900].map { certificate("client", "ca", days: $0) }.joined(separator: "\n"))
+  },
+  Case("space", "m1 has only 3.0 MB free on the disk of its WAL", isCritical: true) {
+    $0.members[0] = member(1, #"apus_disk_free_bytes{use="wal"} 3e6"#)
+  },
+  Case("space", "m1 has only 300 MB free on the disk of its store") {
+    $0.members[0] = member(1, #"apus_disk_free_bytes{use="data"} 3e8"#)
+  },
+  Case("versions", "m3 3.7.1 (Apus 0.2.0)") {
+    $0.members[2].metrics = Metrics(text: #"apus_build_info{version="0.2.0"} 1"#)
+  },
+  Case("alarms", "CORRUPT is raised by 0", isCritical: true) {
+    edit(&$0.members[0]) { $0.errors = ["etcdserver: no leader", "alarm:CORRUPT "] }
+  },
+  Case("members", "m2 (b) does not answer: it is in standby") {
+    $0.members[1] = MemberFigures(id: 2, name: "m2", endpoint: "b", status: .failure(Unseen("")))
+    $0.members[1].metricsOnly = Metrics(text: "apus_store_damaged 1")
+  },
+  // Behind a port-forward, the quorum is not lost.
+  Case("members", "m3 (10.0.0.3:2379) does not answer: no route") {
+    $0.members[0] = member(1, #"etcd_network_active_peers{Local="1",Remote="2"} 1"#)
+    for index in 1...2 { $0.members[index].status = .failure(Unseen("no route")) }
+  },
   Case("members", "m3 (10.0.0.3:2379) does not answer: refused") {
     $0.members[2].status = .failure(Unseen("refused"))
   },
@@ -106,9 +216,10 @@ private let cases = [
       text: "etcd_server_leader_changes_seen_total 50\nprocess_start_time_seconds \(now - 36_001)")
   },
   Case("alarms", "NOSPACE is raised by m2", isCritical: true) {
-    $0.alarms = .success([.init(member: 2, name: "NOSPACE")])
+    edit(&$0.members[0]) { $0.errors = ["memberID:2 alarm:NOSPACE "] }
   },
-  Case("versions", "m1 3.7.1, m2 3.7.1, m3 3.4.23") {
+  Case("versions", "m2 3.7.1 (Apus 0.1.0), m3 3.4.23") {
+    $0.members[2].metrics = nil
     edit(&$0.members[2]) { $0.version = "3.4.23" }
   },
   Case("disk", "m2: 1 % of the WAL fsyncs take longer than 16 ms (900 in the last 3 s)") {
@@ -214,6 +325,34 @@ private func whatIsWrongIsNamedWithItsFigure(_ wrong: Case) throws {
   #expect(Checkup(figures).findings == [])
 }
 
+@Test func twoAddressesOfOneMemberAreOneCluster() {
+  let figures = cluster {
+    $0.endpoints = [
+      endpoint("a", member: 1), endpoint("alias", member: 1), endpoint("b", member: 2),
+      endpoint("learner", member: 3) { ($0.members, $0.clientURLs) = (nil, nil) },
+    ]
+  }
+  #expect(Checkup(figures).findings == [])
+}
+
+@Test func aFinishedRepairAndAnIdleBackupAreShownButAreNoFindings() {
+  let checkup = Checkup(
+    cluster {
+      backUp(
+        &$0,
+        """
+        apus_repairs_total 1
+        apus_repair_last_timestamp_seconds \(now - 600)
+        apus_backup_restorable 1
+        apus_backup_last_entry_timestamp_seconds \(now - 10_800)
+        """)
+    })
+  #expect(checkup.findings == [])
+  let seen = checkup.outcomes.map(\.seen).joined()
+  #expect(seen.contains("m1 has repaired its data 1 time, most recently 10 min ago"))
+  #expect(seen.contains("the newest archived entry is 3 h old"))
+}
+
 @Test func whatCannotBeSeenIsSaidAndIsNothingWrong() {
   let checkup = Checkup(
     cluster {
@@ -222,13 +361,13 @@ private func whatIsWrongIsNamedWithItsFigure(_ wrong: Case) throws {
         $0.members[index].clockLead = nil
       }
       $0.keys = .failure(Unseen("permission denied"))
-      $0.alarms = .failure(Unseen("permission denied"))
     })
   #expect(checkup.isHealthy)
   let unseen = checkup.outcomes.filter { $0.state == .unseen }.map(\.check)
   #expect(
     unseen == [
-      "alarms", "disk", "network", "load", "clocks", "space", "history", "values", "writes",
+      "integrity", "backup", "disk", "network", "load", "clocks", "space", "history", "values",
+      "writes",
       "watches",
     ])
   #expect(!checkup.outcomes.contains { $0.state == .unseen && $0.unseen.isEmpty })

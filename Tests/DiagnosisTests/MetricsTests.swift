@@ -24,6 +24,17 @@ private let page = """
   #expect(metrics.times("none") == nil)
 }
 
+@Test func labelsMayHoldAnyText() {
+  let series = Metrics(text: #"m{subject="CN=a\\, \"path=\"x\n",path="/b c"} 2"#).series("m").first
+  #expect(series?["subject"] == "CN=a\\, \"path=\"x\n")
+  #expect(series?["path"] == "/b c" && series?["other"] == nil)
+}
+
+@Test(arguments: ["NaN", "+Inf", "1e300"])
+func valuesThatFitNoIntegerAreSkipped(value: String) {
+  #expect(Metrics(text: "m \(value)")["m"] == nil)
+}
+
 @Test func quantilesAreSpansOfTheBuckets() {
   let times = Metrics(text: page).times("sync_seconds")
   #expect(times?.quantile(0.5) == .init(above: 0, within: 0.001))

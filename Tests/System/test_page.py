@@ -135,8 +135,8 @@ def test_operators_ask_any_member_for_any_other(page, cluster):
 
 def test_phone_has_no_sideways_scrolling(page):
     page.resize(390, 800, phone=True)
-    for view, text in [("cluster", "All 3 members"), ("checkup", " found."), ("keys", "/registry/"), ("changes", "Live."), ("leases", "no leases"),
-                       ("access", "Authentication is off")]:
+    for view, text in [("cluster", "All 3 members"), ("checkup", " found."), ("keys", "/registry/"),
+                       ("usage", "/registry/"), ("changes", "Live."), ("leases", "no leases"), ("access", "Authentication is off")]:
         go(page, view)
         page.wait_text(text)
         assert page.run("document.documentElement.scrollWidth") <= 390, view

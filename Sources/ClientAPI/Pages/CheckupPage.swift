@@ -57,15 +57,10 @@ extension ClusterFigures {
       let window = page["window"]?.double
     else { return nil }
     self.init(
-      members: members.map { MemberFigures(page: $0) }, alarms: .success([]),
-      keys: .failure(Unseen(page["sampleFailure"]?.text ?? "not sampled")), time: time,
-      window: window)
-    alarms = .success(
-      (page["alarms"]?.elements ?? []).map {
-        Alarm(member: $0["memberID"]?.unsigned ?? 0, name: $0["alarm"]?.text ?? "")
-      })
-    if let sample = page["sample"] { keys = .success(KeySample(page: sample)) }
-    seesCertificates = false
+      members: members.map { MemberFigures(page: $0) },
+      keys: page["sample"].map { .success(KeySample(page: $0)) }
+        ?? .failure(Unseen(page["sampleFailure"]?.text ?? "not sampled")),
+      time: time, window: window)
   }
 }
 
@@ -77,6 +72,7 @@ extension MemberFigures {
       endpoint: page["endpoint"]?.text ?? "",
       status: status.map { .success($0) } ?? .failure(Unseen(page["failure"]?.text ?? "")))
     isLearner = page["isLearner"]?.flag ?? false
+    isOpaque = page["isOpaque"]?.flag ?? false
     answerTime = page["answerTime"]?.double
     metrics = page["metrics"]?.text.map { Metrics(text: $0) }
     earlier = page["earlier"]?.text.map { Metrics(text: $0) }
@@ -92,6 +88,7 @@ extension MemberFigures {
 extension MemberFigures.Status {
   fileprivate init(page: JSONValue) {
     self.init()
+    cluster = page["header"]?["cluster_id"]?.unsigned ?? 0
     version = page["version"]?.text ?? ""
     leader = page["leader"]?.unsigned ?? 0
     term = page["raftTerm"]?.unsigned ?? 0
@@ -100,6 +97,7 @@ extension MemberFigures.Status {
     revision = Int64(clamping: page["header"]?["revision"]?.unsigned ?? 0)
     size = Int64(clamping: page["dbSize"]?.unsigned ?? 0)
     sizeInUse = Int64(clamping: page["dbSizeInUse"]?.unsigned ?? 0)
+    errors = page["errors"]?.elements?.compactMap(\.text) ?? []
   }
 }
 

@@ -148,7 +148,7 @@ private final class RelayedRequest {
   func answered(status: Int?, _ body: Bytes) {
     switch status {
     case nil:
-      fail(GRPCStatus(.unavailable, "apus: the request to member \(member.hex) timed out"))
+      fail(GRPCStatus(.unavailable, "apus: member \(member.hex) does not respond on its peer port"))
     case 200:
       guard case .message(let route) = form else {
         return exchange.respond(

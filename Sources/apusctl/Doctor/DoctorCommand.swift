@@ -29,7 +29,7 @@ enum DoctorCommand {
 
   @Sendable
   private static func run(_ call: Invocation) async throws(CommandFailure) {
-    let session = try await call.connect()
+    let session = try await call.connect(toleratesOutage: true)
     guard [.simple, .json, .table].contains(session.format) else { throw session.unsupported }
     let examination = Examination(
       session: session, interval: max(call.flags.duration("interval"), .zero),
@@ -39,7 +39,7 @@ enum DoctorCommand {
     let checkup = Checkup(figures)
     switch session.format {
     case .json: session.console.print(checkup.json.prettyText())
-    case .table: session.console.print(table(checkup))
+    case .table: session.console.print(table(checkup).printable)
     default: show(checkup, session.console)
     }
     if !checkup.isHealthy { throw CommandFailure(CommandFailure.Code.error, nil) }
@@ -69,12 +69,12 @@ enum DoctorCommand {
       let indent = column("", head.count)
       if outcome.findings.isEmpty {
         for (index, line) in lines(outcome).enumerated() {
-          console.print((index == 0 ? head : indent) + line)
+          console.print((index == 0 ? head : indent) + Shown.printable(line))
         }
       }
       for finding in outcome.findings {
-        console.print(head + finding.text, .bad)
-        console.print(indent + "-> " + finding.advice)
+        console.print(head + Shown.printable(finding.text), .bad)
+        console.print(indent + "-> " + Shown.printable(finding.advice))
       }
     }
     let count = checkup.findings.count

@@ -4,7 +4,6 @@ import ApusBase
 import ApusCommandKit
 import ApusDiagnosis
 import EtcdAPI
-import EtcdClient
 import Glibc
 
 enum TopCommand {
@@ -16,7 +15,8 @@ enum TopCommand {
         request rates, database size and alarms.
 
         On a terminal, the view refreshes until Ctrl-C. Otherwise it is printed once. Rates are
-        computed from the members' /metrics.
+        computed from the members' /metrics. A member is "unreachable" if it does not answer this
+        host, although other members are connected to it.
         """,
       group: .cluster,
       flags: [
@@ -28,9 +28,6 @@ enum TopCommand {
     spec.needsWholeName = true
     return spec
   }()
-
-  /// For a member that may be down.
-  private static let patience = CallOptions.Timeout.after(.seconds(1))
 
   @Sendable
   private static func run(_ call: Invocation) async throws(CommandFailure) {
@@ -53,62 +50,40 @@ enum TopCommand {
   private static func show(
     _ session: Session, _ interval: Duration, count: Int64, isLive: Bool
   ) async throws(CommandFailure) {
-    var before: [MemberSample] = []
+    let probe = ClusterProbe(session: session, timeout: .seconds(1))
+    var before: ClusterProbe.Survey?
     var time = ContinuousClock.now
     var shown: Int64 = 0
     while count == 0 || shown < count {
-      let members = try await look(session)
+      let survey = try await probe.survey(after: before)
+      guard !survey.members.isEmpty else {
+        throw CommandFailure(
+          CommandFailure.Code.error, "no endpoint serves requests; apusctl doctor shows why")
+      }
       let now = ContinuousClock.now
-      // Rates need two looks; who waits at a terminal gets the rest at once.
-      if isLive || !before.isEmpty {
-        let table = MemberSample.table(members, before: before, seconds: (now - time).inSeconds)
-        // Home, and whatever stands below is gone.
+      // Rates need two surveys, but a terminal shows the other columns at once.
+      if isLive || before != nil {
+        let table = table(survey, before, seconds: (now - time).inSeconds)
+          .table(width: session.console.terminalWidth())
+        // Moves the cursor home and clears the screen.
         let home = isLive ? Array("\u{1b}[H\u{1b}[J".utf8) : []
         session.console.write(home + table.drawn(hasColours: session.console.coloursOutput))
         shown += 1
       }
-      (before, time) = (members, now)
+      (before, time) = (survey, now)
       guard count == 0 || shown < count else { return }
       guard (try? await Task.sleep(for: interval)) != nil else { return }
     }
   }
 
-  /// Asks all members at the same time; those that are down are part of the answer.
-  private static func look(_ session: Session) async throws(CommandFailure) -> [MemberSample] {
-    let client = session.client
-    let members = try await reporting { () async throws(EtcdClientError) in
-      try await client.memberList(linearizable: false).members.sorted { $0.name < $1.name }
-    }
-    // Without a quorum nobody knows of alarms, and the table is wanted all the more.
-    let alarms =
-      (try? await client.alarm(Etcdserverpb_AlarmRequest(), CallOptions(timeout: patience))
-        .alarms) ?? []
-    return await withTaskGroup(of: (Int, MemberSample).self) { group in
-      for (index, member) in members.enumerated() {
-        var sample = MemberSample(
-          id: member.id, name: member.name, url: member.clientUrls.first ?? "")
-        sample.isLearner = member.isLearner
-        sample.alarms = alarms.filter { $0.memberID == member.id }
-          .map { SimplePrinter.alarmName($0.alarm) }
-        let known = sample
-        group.addTask { (index, await ask(known, client)) }
-      }
-      var samples: [(Int, MemberSample)] = []
-      for await sample in group { samples.append(sample) }
-      return samples.sorted { $0.0 < $1.0 }.map(\.1)
-    }
-  }
-
-  private static func ask(_ member: MemberSample, _ client: EtcdClient) async -> MemberSample {
-    var member = member
-    guard let endpoint = try? Endpoint(member.url) else { return member }
-    member.status = try? await client.status(endpoint: endpoint, timeout: patience)
-    guard member.status != nil,
-      let page = try? await client.metrics(endpoint: endpoint, timeout: .seconds(1))
-    else { return member }
-    let metrics = Metrics(text: page.text)
-    member.puts = metrics["etcd_mvcc_put_total"] ?? metrics["etcd_debugging_mvcc_put_total"]
-    member.reads = metrics["etcd_mvcc_range_total"] ?? metrics["etcd_debugging_mvcc_range_total"]
-    return member
+  private static func table(
+    _ survey: ClusterProbe.Survey, _ before: ClusterProbe.Survey?, seconds: Double
+  ) -> TopTable {
+    let figures = ClusterFigures(
+      members: survey.members.map { $0.compared(with: before?.members ?? []) },
+      keys: .failure(Unseen("not sampled")), time: WallClock.now.inSeconds, window: seconds)
+    var urls: [UInt64: String] = [:]
+    for member in survey.list.members { urls[member.id] = member.clientUrls.first }
+    return TopTable(figures: figures, urls: urls)
   }
 }

@@ -20,11 +20,12 @@ import Testing
   }
 
   private static let figures = #"""
-    {"time": 2000000000.5, "window": 3.0, "alarms": [{"memberID": "2", "alarm": "NOSPACE"}],
+    {"time": 2000000000.5, "window": 3.0,
      "sample": {"stored": [["YQ==", 7]], "changes": [["L2JpZw==", 1400000], ["YQ==", 7]]},
      "members": [
        {"id": "1", "name": "m1", "endpoint": "http://a:1", "isLearner": false, "answerTime": 0.002,
         "status": {"version": "3.7.1", "leader": "1", "raftTerm": "5", "raftIndex": "90000",
+          "errors": ["memberID:2 alarm:NOSPACE "],
           "raftAppliedIndex": "90000", "dbSize": "4096", "dbSizeInUse": "4096", "header": {"revision": "8"}},
         "date": "Wed, 18 May 2033 03:33:20 GMT", "sent": 2000000000.4, "received": 2000000000.5,
         "earlier": "etcd_server_slow_apply_total 1\n", "metrics": "# x\netcd_server_slow_apply_total 3\n"},
@@ -32,6 +33,7 @@ import Testing
         "status": {"version": "3.7.1", "leader": "1", "raftTerm": "5", "raftIndex": "90000",
           "raftAppliedIndex": "70000", "dbSize": "4096", "dbSizeInUse": "4096", "header": {"revision": "8"}},
         "metricsFailure": "no way"},
+       {"id": "4", "name": "m4", "endpoint": "http://d:1", "failure": "not relayed", "isOpaque": true},
        {"id": "18446744073709551615", "name": "m3", "endpoint": "http://c:1", "failure": "no answer"}]}
     """#
 
@@ -50,6 +52,12 @@ import Testing
     let browser = try judge(Self.figures)
     #expect(try outcome("clocks", in: browser)["seen"]?.text?.contains("1 member") ?? false)
     #expect(try outcome("certificates", in: browser)["state"]?.text == "unseen")
+  }
+
+  @Test func aMemberThatDoesNotReportIsNotLost() throws {
+    let members = try outcome("members", in: judge(Self.figures))
+    #expect(members["findings"]?.elements?.count == 1)
+    #expect(members["seen"]?.text?.hasPrefix("3 of 4 answer") ?? false)
   }
 
   @Test(arguments: ["", "{", "{}", "[1]", #"{"members": 3, "time": 1, "window": 1}"#])

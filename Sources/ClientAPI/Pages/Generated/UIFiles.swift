@@ -3,25 +3,26 @@
 extension UIFile {
   static let all: [String: UIFile] = [
     "access.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "444e6ca99bf26644",
+      "text/javascript; charset=utf-8", tag: "440589e1600e1dd9",
       ##"""
       // Users, their roles, and what roles may do.
-      import { call } from "./api.js";
-      import { fromBase64, prefixEnd } from "./bytes.js";
-      import { h } from "./dom.js";
+      import { call, codes, user } from "./api.js";
+      import { compare, fromBase64, isOpenEnd, prefixEnd } from "./bytes.js";
+      import { h, put } from "./dom.js";
       import { shownKey } from "./text.js";
 
       export function showAccess(root, signal) {
         const summary = h("p", { class: "summary" });
         const body = h("div", { class: "columns" });
         root.append(h("div", { class: "headline" }, h("h1", {}, "Access"), summary), body);
-        load().catch((error) => { if (!signal.aborted) summary.textContent = `The request failed: ${error.message}.`; });
+        load().catch((error) => { if (!signal.aborted) put(summary, `The request failed: ${error.message}.`); });
 
         async function load() {
-          const { enabled } = await call("auth/status", {}, signal);
-          summary.replaceChildren(h("span", { class: enabled ? "dot" : "dot idle" }),
-            enabled ? "Authentication is on." : "Authentication is off: any client that can reach this member has full access.");
-          const [{ users = [] }, { roles = [] }] = await Promise.all([call("auth/user/list", {}, signal), call("auth/role/list", {}, signal)]);
+          const { text, isOn, users, roles } = await everybody().catch((error) => {
+            if (error.code !== codes.permissionDenied) throw error;
+            return onlyTheUser();
+          });
+          put(summary, h("span", { class: isOn ? "dot" : "dot idle" }), text);
           const [ofUsers, ofRoles] = await Promise.all([
             Promise.all(users.map((name) => call("auth/user/get", { name }, signal))),
             Promise.all(roles.map((role) => call("auth/role/get", { role }, signal)))]);
@@ -30,6 +31,18 @@ extension UIFile {
               entry(name, (ofUsers[index].roles ?? []).map((role) => h("span", { class: "role" }, role)), "no role"))),
             list("Roles", "There are no roles.", roles.map((name, index) =>
               entry(name, name === "root" ? ["everything"] : (ofRoles[index].perm ?? []).map(permission), "nothing"))));
+        }
+
+        async function everybody() {
+          const [{ enabled }, { users = [] }, { roles = [] }] = await Promise.all(
+            ["auth/status", "auth/user/list", "auth/role/list"].map((path) => call(path, {}, signal)));
+          const text = enabled ? "Authentication is on." : "Authentication is off: any client that can reach this member has full access.";
+          return { text, isOn: enabled, users, roles };
+        }
+
+        async function onlyTheUser() {
+          const { roles = [] } = await call("auth/user/get", { name: user() }, signal);
+          return { text: "Authentication is on. Only root may see other users and roles.", isOn: true, users: [user()], roles };
         }
       }
 
@@ -42,26 +55,24 @@ extension UIFile {
       function permission({ permType = "READ", key, range_end }) {
         const rights = { READ: "read", WRITE: "write", READWRITE: "read and write" }[permType];
         const [from, end] = [fromBase64(key), fromBase64(range_end)];
-        const same = (a, b) => a.length === b.length && a.every((byte, index) => byte === b[index]);
-        const isOpen = end.length === 1 && end[0] === 0;
+        const isOpen = isOpenEnd(end);
         const where = end.length === 0 ? [shownKey(from)]
           : isOpen && from.length <= 1 && !from[0] ? ["all keys"]
-            : same(prefixEnd(from), end) ? [shownKey(from), "…"]
+            : compare(prefixEnd(from), end) === 0 ? [shownKey(from), "…"]
               : [shownKey(from), isOpen ? " and all keys after it" : " up to ", isOpen ? "" : shownKey(end)];
         return h("p", {}, h("span", { class: "hint" }, `${rights} `), where);
       }
 
       """##),
     "actions.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "1a00c72c446c6de0",
+      "text/javascript; charset=utf-8", tag: "3430269d8b3655c5",
       ##"""
       // What changes the cluster. Each is asked back, with what it means.
       import { call, callMember } from "./api.js";
       import { ask, field } from "./dialog.js";
       import { note } from "./dom.js";
       import { count, hex } from "./format.js";
-
-      const of = (member) => member.name || member.id;
+      import { title } from "./members.js";
 
       const on = (member, path, body) => (member.isSelf ? call(path, body) : callMember(member.id, path, body));
 
@@ -81,23 +92,23 @@ extension UIFile {
 
       export async function defragment(member) {
         await ask({
-          title: `Defragment ${of(member)}?`,
+          title: `Defragment ${title(member)}?`,
           text: ["This returns the free pages of its database to the file system. Defragment one member at a time."],
           action: "Defragment",
         }, async () => {
           await on(member, "maintenance/defragment", {});
-          note(`${of(member)} is defragmented.`);
+          note(`${title(member)} is defragmented.`);
         });
       }
 
       export async function moveLeader(member, cluster) {
         await ask({
-          title: `Make ${of(member)} the leader?`,
-          text: [`${of(cluster.leader)} transfers its leadership. Writes pause briefly.`],
+          title: `Make ${title(member)} the leader?`,
+          text: [`${title(cluster.leader)} transfers its leadership. Writes pause briefly.`],
           action: "Make leader",
         }, async () => {
           await on(cluster.leader, "maintenance/transfer-leadership", { targetID: member.ID });
-          note(`${of(member)} is now the leader.`);
+          note(`${title(member)} is now the leader.`);
         });
       }
 
@@ -114,11 +125,14 @@ extension UIFile {
 
       """##),
     "api.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "74b93ae66afcb972",
+      "text/javascript; charset=utf-8", tag: "62205960dea93711",
       ##"""
       // Calls of the member that served this page, and of no one else.
       import { fromBase64, toBase64 } from "./bytes.js";
       import { askForLogin } from "./login.js";
+
+      /** The gRPC status codes that the page acts on. */
+      export const codes = { deadlineExceeded: 4, permissionDenied: 7, unimplemented: 12, unavailable: 14, unauthenticated: 16 };
 
       export class CallError extends Error {
         constructor(code, message) {
@@ -128,7 +142,7 @@ extension UIFile {
 
         /** The member wants to know who asks. */
         get wantsLogin() {
-          return this.code === 16 || /user name is empty|invalid auth token|revision of auth store is old/.test(this.message);
+          return this.code === codes.unauthenticated || /user name is empty|invalid auth token|revision of auth store is old/.test(this.message);
         }
       }
 
@@ -138,17 +152,27 @@ extension UIFile {
       export const user = () => session?.name ?? null;
       export const forget = () => { session = null; };
 
-      async function request(path, body, signal) {
-        const headers = { "Content-Type": "application/json" };
-        if (session) headers.Authorization = session.token;
-        let answer;
+      /** `fetch`, with an optional timeout in milliseconds. */
+      export async function send(path, init, signal, timeout) {
+        const timer = timeout && AbortSignal.timeout(timeout);
         try {
-          answer = await fetch(path, {
-            method: "POST", headers, body: JSON.stringify(body), signal, cache: "no-store", redirect: "error",
-          });
+          return await fetch(path, { ...init, signal: AbortSignal.any([signal, timer].filter(Boolean)), cache: "no-store", redirect: "error" });
         } catch (error) {
-          throw signal?.aborted ? error : new CallError(14, "this member does not answer");
+          if (signal?.aborted) throw error;
+          throw timer?.aborted ? new CallError(codes.deadlineExceeded, `no response within ${timeout / 1000} s`)
+            : new CallError(codes.unavailable, "this member does not answer");
         }
+      }
+
+      /** Makes a request fail at once, instead of timing out, if the member has no leader. */
+      const needsLeader = { headers: { "Grpc-Metadata-Hasleader": "true" } };
+      const isLeaderless = (error) => error.message === "no leader";
+
+      /** @param {{timeout?: number, headers?: object}} options The timeout is in milliseconds. */
+      async function request(path, body, signal, { timeout, headers: extra } = {}) {
+        const headers = { "Content-Type": "application/json", ...extra };
+        if (session) headers.Authorization = session.token;
+        const answer = await send(path, { method: "POST", headers, body: JSON.stringify(body) }, signal, timeout);
         if (answer.ok) return answer;
         const text = await answer.text();
         let failure;
@@ -178,23 +202,25 @@ extension UIFile {
       function login(reason) {
         session = null;
         pending ??= askForLogin(reason, async (name, password) => {
-          const answer = await request("v3/auth/authenticate", { name, password });
+          const answer = await request("v3/auth/authenticate", { name, password }, undefined, needsLeader).catch((error) => {
+            throw isLeaderless(error) ? new Error("this member has no leader, and a login needs a quorum; run apusctl doctor") : error;
+          });
           session = { name, token: (await answer.json()).token };
           document.dispatchEvent(new Event("session"));
         }).finally(() => { pending = null; });
         return pending;
       }
 
-      export const call = (path, body = {}, signal = undefined) =>
-        admitted(async () => (await request(`v3/${path}`, body, signal)).json());
+      export const call = (path, body = {}, signal = undefined, options = {}) =>
+        admitted(async () => (await request(`v3/${path}`, body, signal, options)).json());
 
       /** The same, asked of another member through this one. */
-      export const callMember = (id, path, body = {}, signal = undefined) =>
-        admitted(async () => (await request(`members/${id}/v3/${path}`, body, signal)).json());
+      export const callMember = (id, path, body = {}, signal = undefined, options = {}) =>
+        admitted(async () => (await request(`members/${id}/v3/${path}`, body, signal, options)).json());
 
       /** The text of a member's /metrics, with its time in the first line. */
-      export const metricsOf = (id, signal) =>
-        admitted(async () => (await request(`members/${id}/metrics`, {}, signal)).text());
+      export const metricsOf = (id, signal, options) =>
+        admitted(async () => (await request(`members/${id}/metrics`, {}, signal, options)).text());
 
       /** What is wrong with a cluster that has these figures. */
       export const judge = (figures, signal) =>
@@ -218,11 +244,16 @@ extension UIFile {
         }
       }
 
-      /** A piece of the store. Never without a limit. */
+      /** A piece of the store, never without a limit. Without a leader it is this member's copy, and a banner says so. */
       export async function range(key, end, options = {}, signal = undefined) {
-        const answer = await call("kv/range", {
-          key: toBase64(key), range_end: end ? toBase64(end) : undefined, limit: 1, ...options,
-        }, signal);
+        const body = { key: toBase64(key), range_end: end ? toBase64(end) : undefined, limit: 1, ...options };
+        let isStale = false;
+        const answer = await call("kv/range", body, signal, needsLeader).catch((error) => {
+          if (!isLeaderless(error)) throw error;
+          isStale = true;
+          return call("kv/range", { ...body, serializable: true }, signal);
+        });
+        document.dispatchEvent(new CustomEvent("read", { detail: { isStale } }));
         return {
           revision: Number(answer.header.revision), count: Number(answer.count ?? 0), more: answer.more ?? false,
           entries: (answer.kvs ?? []).map(entry),
@@ -236,7 +267,7 @@ extension UIFile {
 
       """##),
     "app.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "bca02aa9bb6c5156",
+      "text/javascript; charset=utf-8", tag: "e4d40dcddba5d443",
       ##"""
       // Which view is shown, by the address behind the #.
       import { forget, user } from "./api.js";
@@ -247,11 +278,14 @@ extension UIFile {
       import { showCluster } from "./cluster.js";
       import { showKeys } from "./keys.js";
       import { showLeases } from "./leases.js";
+      import { showUsage } from "./usage.js";
 
       const views = {
-        cluster: showCluster, checkup: showCheckup, keys: showKeys, changes: showChanges, leases: showLeases, access: showAccess,
+        cluster: showCluster, checkup: showCheckup, keys: showKeys, usage: showUsage, changes: showChanges,
+        leases: showLeases, access: showAccess,
       };
       const main = document.getElementById("main");
+      const stale = document.getElementById("stale");
       let current = { name: null, controller: null, update: null };
 
       function show() {
@@ -269,6 +303,7 @@ extension UIFile {
         }
         const root = h("div", { class: `view ${view}` });
         main.replaceChildren(root);
+        stale.hidden = true;
         document.title = `${view[0].toUpperCase()}${view.slice(1)} · Apus`;
         current.update = views[view](root, controller.signal, argument) ?? null;
       }
@@ -286,6 +321,7 @@ extension UIFile {
 
       addEventListener("hashchange", show);
       document.addEventListener("session", showUser);
+      document.addEventListener("read", ({ detail }) => { stale.hidden = !detail.isStale; });
       document.querySelector(".skip").addEventListener("click", (event) => {
         event.preventDefault();
         main.focus();
@@ -294,7 +330,7 @@ extension UIFile {
 
       """##),
     "base.css": UIFile(
-      "text/css; charset=utf-8", tag: "2910702b7946f4a0",
+      "text/css; charset=utf-8", tag: "08be51d0f39bf230",
       ##"""
       /* Colours, type, and what all views share. */
       :root {
@@ -369,6 +405,7 @@ extension UIFile {
       .headline { display: grid; gap: 4px; }
       .summary { color: var(--soft); font-size: 16px; }
       .title { display: flex; align-items: center; justify-content: space-between; gap: 12px; min-height: 34px; margin-bottom: 10px; }
+      .stale { padding: 10px 24px; text-align: center; color: var(--bad); background: var(--bad-wash); }
       .empty { color: var(--soft); padding: 32px 0; }
 
       .dot { display: inline-block; width: 9px; height: 9px; margin-right: 9px; border-radius: 50%; background: var(--accent); }
@@ -450,7 +487,7 @@ extension UIFile {
 
       """##),
     "bytes.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "42d3edbed0594b3c",
+      "text/javascript; charset=utf-8", tag: "ae531ee45a5fdb64",
       ##"""
       // Keys and values are bytes. Here they become base64, the bounds of ranges, and text.
 
@@ -497,6 +534,15 @@ extension UIFile {
         return next;
       }
 
+      /** Whether the end of a range stands for the end of all keys. */
+      export const isOpenEnd = (end) => end.length === 1 && end[0] === 0;
+
+      /** Negative, zero or positive, in the order of keys. */
+      export function compare(a, b) {
+        const index = a.findIndex((byte, at) => byte !== b[at]);
+        return index < 0 || index >= b.length ? a.length - b.length : a[index] - b[index];
+      }
+
       export function startsWith(bytes, prefix) {
         return bytes.length >= prefix.length && prefix.every((byte, index) => bytes[index] === byte);
       }
@@ -535,6 +581,11 @@ extension UIFile {
         return result;
       }
 
+      const everyUnseen = new RegExp(`(?![\\n\\t${joiner}])${unseen.source}`, "gu");
+
+      /** A string with escapes for the characters that could disguise it or its neighbours. Line breaks and tabs stay. */
+      export const printable = (text) => text.replace(everyUnseen, escaped);
+
       function escaped(character) {
         const short = { "\n": "\\n", "\t": "\\t", "\r": "\\r" }[character];
         const code = character.codePointAt(0);
@@ -556,13 +607,14 @@ extension UIFile {
 
       """##),
     "changes.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "9205f65d3f2d4151",
+      "text/javascript; charset=utf-8", tag: "fbe8cb001caecfef",
       ##"""
       // What is written while one looks.
       import { entry, stream } from "./api.js";
       import { fromText, prefixEnd, readable, toAddress, toBase64 } from "./bytes.js";
-      import { h } from "./dom.js";
+      import { h, put } from "./dom.js";
       import { bytes, clock, count } from "./format.js";
+      import { permittedParts, permittedRange } from "./permitted.js";
       import { shownKey } from "./text.js";
 
       const rowsAtMost = 200;
@@ -588,7 +640,7 @@ extension UIFile {
         function stop(text) {
           watching?.abort();
           watching = null;
-          state.replaceChildren(h("span", { class: "dot idle" }), text);
+          put(state, h("span", { class: "dot idle" }), text);
           pause.textContent = "Resume";
           pause.setAttribute("aria-pressed", "true");
         }
@@ -598,12 +650,20 @@ extension UIFile {
           watching = new AbortController();
           pause.textContent = "Pause";
           pause.setAttribute("aria-pressed", "false");
-          follow(watching.signal).catch((error) => { if (!signal.aborted) stop(`${error.message}.`); });
+          const ended = watching.signal;
+          follow(ended).catch((error) => { if (!ended.aborted) stop(`${error.message}.`); });
         }
 
         async function follow(ended) {
           const from = prefix.value ? fromText(prefix.value) : new Uint8Array(1);
-          const request = { key: toBase64(from), range_end: toBase64(prefix.value ? prefixEnd(from) : from) };
+          const end = prefix.value ? prefixEnd(from) : from;
+          // A refused read reveals which keys the user may watch.
+          await permittedRange(from, end, { limit: 0 }, ended);
+          const [part, ...others] = permittedParts(from, end);
+          if (!part) throw new Error("You may not read any of these keys");
+          const request = { key: toBase64(part.start), range_end: toBase64(part.end) };
+          const scope = others.length > 0
+            ? ` Only your range from ${readable(part.start)} is watched; type a prefix to watch another.` : "";
           while (!ended.aborted) {
             const second = new AbortController();
             ended.addEventListener("abort", () => second.abort(), { once: true });
@@ -617,7 +677,7 @@ extension UIFile {
                 }
                 // A watch that breaks off goes on where it was.
                 request.start_revision = Number(message.header.revision) + 1;
-                if (message.created) state.replaceChildren(h("span", { class: "dot live" }), "Live. Newest changes first.");
+                if (message.created) put(state, h("span", { class: "dot live" }), `Live. Newest changes first.${scope}`);
                 if (performance.now() - began > 1000) [began, seen] = [performance.now(), 0];
                 const events = message.events ?? [];
                 add(events.slice(0, Math.max(0, eventsPerSecond - seen)));
@@ -627,7 +687,7 @@ extension UIFile {
             } catch (error) {
               if (ended.aborted) return;
               if (!second.signal.aborted) {
-                state.replaceChildren(h("span", { class: "dot bad" }), `${error.message}. Retrying.`);
+                put(state, h("span", { class: "dot bad" }), `${error.message}. Retrying.`);
                 await wait(2000);
                 continue;
               }
@@ -765,10 +825,10 @@ extension UIFile {
 
       """##),
     "checkup.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "143076341313f04e",
+      "text/javascript; charset=utf-8", tag: "ed23cde64889ff14",
       ##"""
       // What is wrong with the cluster, or slow, and what to do.
-      import { h } from "./dom.js";
+      import { h, put } from "./dom.js";
       import { examine } from "./examination.js";
 
       const names = { ok: "ok", warning: "warning", critical: "critical", unseen: "not checked" };
@@ -784,11 +844,11 @@ extension UIFile {
 
         async function look() {
           again.disabled = true;
-          summary.replaceChildren("Sampling the members for three seconds…");
+          put(summary, "Sampling the members for three seconds…");
           try {
             const { healthy, checks } = await examine(signal);
             const count = checks.reduce((sum, check) => sum + check.findings.length, 0);
-            summary.replaceChildren(h("span", { class: healthy ? "dot" : "dot bad" }),
+            put(summary, h("span", { class: healthy ? "dot" : "dot bad" }),
               healthy ? "No problems found." : `${count} ${count === 1 ? "problem" : "problems"} found.`);
             // What asks for something stands above what does not.
             const order = ["critical", "warning", "ok", "unseen"];
@@ -796,7 +856,7 @@ extension UIFile {
             list.replaceChildren(...checks.map(row));
           } catch (error) {
             if (signal.aborted) return;
-            summary.replaceChildren(h("span", { class: "dot bad" }), `The checkup failed: ${error.message}.`);
+            put(summary, h("span", { class: "dot bad" }), `The checkup failed: ${error.message}.`);
           } finally {
             again.disabled = false;
           }
@@ -814,14 +874,14 @@ extension UIFile {
 
       """##),
     "cluster.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "dbf479fb6ec95877",
+      "text/javascript; charset=utf-8", tag: "8c9a91da167378a8",
       ##"""
       // The members, what this one does, and what operators do with them.
-      import { call, callMember } from "./api.js";
       import { compact, defragment, disarm, moveLeader } from "./actions.js";
       import { Chart, recent } from "./chart.js";
-      import { every, h } from "./dom.js";
+      import { every, h, put } from "./dom.js";
       import { bytes, count, hex, rate, seconds } from "./format.js";
+      import { alarmPattern, apusVersion, survey, title } from "./members.js";
       import { between, readMetrics, roundTrip } from "./metrics.js";
 
       // Kept while other views are shown.
@@ -843,7 +903,7 @@ extension UIFile {
           new Chart("WAL fsync latency", (sample) => sample.sync, seconds,
             (sample) => (sample.slowSync ? `99 % within ${seconds(sample.slowSync)}` : "")),
         ];
-        const state = { revision: 0, commit: 0 };
+        const state = { revision: 0, commit: 0, members: [] };
         root.append(
           h("div", { class: "headline" }, h("h1", {}, "Cluster"), summary),
           alarms, facts,
@@ -864,63 +924,53 @@ extension UIFile {
             reading = now;
             if (sample) samples = recent([...samples, sample]);
             if (samples.length > 0) for (const chart of charts) chart.draw(samples);
-            const cluster = await ask(signal);
-            // What was committed when we looked last is what everybody should have by now.
+            const cluster = await survey(signal);
+            await Promise.all(cluster.members.map(async (member) => { member.apusVersion = await apusVersion(member, signal); }));
+            // Every member should by now have applied what was committed at the previous survey.
             cluster.due = state.commit;
-            state.commit = Number((cluster.leader?.status ?? cluster.own)?.raftIndex ?? 0);
-            state.revision = cluster.revision;
-            summary.replaceChildren(...tell(cluster));
-            facts.replaceChildren(...figures(cluster, now));
+            state.commit = Math.max(...cluster.members.map((member) => Number(member.status?.raftIndex ?? 0)));
+            state.revision = Number(cluster.own.header.revision);
+            state.members = cluster.members;
+            put(summary, tell(cluster));
+            put(facts, figures(cluster, now));
             showAlarms(alarms, cluster);
             update(rows, cluster, now);
           } catch (error) {
             if (signal.aborted) return;
-            summary.replaceChildren(h("span", { class: "dot bad" }), `The status is unavailable: ${error.message}. Retrying.`);
+            put(summary, h("span", { class: "dot bad" }), `The status is unavailable: ${error.message}. Retrying.`);
+            // The last known roles and figures would pass for current ones.
+            put(facts);
+            update(rows, { members: state.members.map(({ ID, id, name, isSelf }) => ({ ID, id, name, isSelf })) }, reading);
           }
         });
       }
 
-      async function ask(signal) {
-        const list = await call("cluster/member/list", { linearizable: false }, signal);
-        const self = list.header.member_id;
-        const members = await Promise.all((list.members ?? []).map(async (member) => {
-          const id = hex(member.ID);
-          const isSelf = member.ID === self;
-          try {
-            const status = isSelf
-              ? await call("maintenance/status", {}, signal) : await callMember(id, "maintenance/status", {}, signal);
-            return { ...member, id, isSelf, status };
-          } catch (error) {
-            return { ...member, id, isSelf, failure: error.message };
-          }
-        }));
-        members.sort((a, b) => (a.name ?? a.id).localeCompare(b.name ?? b.id, "en", { numeric: true }));
-        const own = members.find((member) => member.isSelf)?.status;
-        const leader = members.find((member) => member.ID === own?.leader);
-        const { alarms = [] } = await call("maintenance/alarm", {}, signal);
-        return { members, own, leader, alarms, revision: Number(own?.header.revision ?? 0) };
-      }
-
       function tell({ members, own, leader, alarms }) {
-        const silent = members.filter((member) => !member.status);
-        const names = silent.map(title).join(", ");
-        const problem = !own?.leader || own.leader === "0" ? "No leader: the cluster cannot accept writes"
-          : alarms.length > 0 ? "An alarm is raised"
-            : silent.length > 0 ? `${names} ${silent.length === 1 ? "does" : "do"} not answer` : null;
-        return [h("span", { class: problem ? "dot bad" : "dot" }),
-          problem ?? `${members.length === 1 ? "The member is" : `All ${members.length} members are`} healthy`,
-          leader ? `. ${title(leader)} is the leader.` : "."];
+        const silent = members.filter((member) => !member.status && !member.isOpaque);
+        const problems = [
+          !hasLeader(own) && "No leader: this member cannot accept writes",
+          alarms.length > 0 && "An alarm is raised",
+          silent.length > 0 && `${silent.map(title).join(", ")} ${silent.length === 1 ? "does" : "do"} not answer`,
+          ...members.flatMap((member) => (member.status?.errors ?? [])
+            .filter((error) => !alarmPattern.test(error) && (hasLeader(own) || !error.endsWith("no leader")))
+            .map((error) => `${title(member)} reports: ${error.replace(/^etcdserver: /, "")}`)),
+        ].filter(Boolean);
+        const state = own.isLearner ? "This member is a learner and cannot list the others; open the web UI of a voter"
+          : members.some((member) => member.isOpaque) ? `All ${members.length} members are running`
+            : `${members.length === 1 ? "The member is" : `All ${members.length} members are`} healthy`;
+        return [h("span", { class: problems.length > 0 ? "dot bad" : "dot" }),
+          problems.join(". ") || state, leader ? `. ${title(leader)} is the leader.` : "."];
       }
 
-      const title = (member) => member.name || member.id;
+      const hasLeader = (status) => (status.leader ?? "0") !== "0";
 
-      function figures({ own, revision }, sample) {
+      function figures({ own }, sample) {
         const first = (name) => sample.series.get(name)?.[0][1] ?? 0;
         const rows = [
           ["Keys", count(first("etcd_debugging_mvcc_keys_total"))],
-          ["Revision", count(revision)],
+          ["Revision", count(own.header.revision)],
           ["Compacted to", first("etcd_debugging_mvcc_compact_revision") > 0 ? count(first("etcd_debugging_mvcc_compact_revision")) : "–"],
-          ["Term", count(own?.raftTerm)],
+          ["Term", count(own.raftTerm)],
         ];
         return rows.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value)));
       }
@@ -931,7 +981,7 @@ extension UIFile {
         for (const member of cluster.members) {
           const row = known.get(member.id) ?? newRow(member);
           known.delete(member.id);
-          describe(member, cluster, sample).forEach((cell, index) => row.cells[index].replaceChildren(...cell));
+          describe(member, cluster, sample).forEach((cell, index) => put(row.cells[index], cell));
           row.lastChild.firstChild.refresh(member, cluster);
           // To append what is there already would take the focus from it.
           if (!row.isConnected) body.append(row);
@@ -944,18 +994,28 @@ extension UIFile {
 
       function describe(member, cluster, sample) {
         const { status, isSelf } = member;
-        const isLeader = member.ID === cluster.own?.leader;
-        const lag = status ? Math.max(0, cluster.due - Number(status.raftAppliedIndex ?? 0)) : null;
-        const trip = roundTrip(sample, member.id);
-        const role = !status ? "silent" : isLeader ? "leader" : member.isLearner ? "learner" : "follower";
+        // Without a leader, a member cannot know what it has missed.
+        const lag = status && hasLeader(status) ? Math.max(0, cluster.due - Number(status.raftAppliedIndex ?? 0)) : null;
+        const [name, style] = role(member, cluster);
         return [
           [h("strong", {}, title(member)), h("small", {}, isSelf ? "this member" : member.id)],
-          [h("span", { class: `role ${role}`, title: member.failure }, status ? role : "unreachable")],
+          [h("span", { class: `role ${style}`, title: member.failure }, name)],
           [lag === null ? "–" : lag === 0 ? "none" : `${count(lag)} ${lag === 1 ? "entry" : "entries"}`],
-          [isSelf ? "–" : seconds(trip)],
+          [!isSelf && (status || member.isOpaque) ? seconds(roundTrip(sample, member.id)) : "–"],
           status ? size(status) : ["–"],
-          [status?.version ?? "–"],
+          member.apusVersion ? [`Apus ${member.apusVersion}`, h("small", {}, `etcd API ${status.version}`)]
+            : [status?.version ?? (member.isOpaque ? "not reported" : "–")],
         ];
+      }
+
+      /** The label and the CSS class of a member's role. */
+      function role({ ID, name, status, failure, isOpaque, isLearner }, { own }) {
+        if (!status && !isOpaque) return failure ? [name ? "unreachable" : "not started", "silent"] : ["unknown", ""];
+        // The role of a member that does not report is known only from this member's leader.
+        const view = status ?? own;
+        if (!hasLeader(view)) return status ? ["no leader", "silent"] : ["running", ""];
+        const text = view.leader === ID ? "leader" : isLearner ? "learner" : "follower";
+        return [text, text];
       }
 
       function size(status) {
@@ -976,7 +1036,7 @@ extension UIFile {
         const element = h("div", { class: "actions" }, lead, defrag);
         element.refresh = (...now) => {
           [member, cluster] = now;
-          const canLead = member.status && cluster.leader && !member.isLearner && member !== cluster.leader;
+          const canLead = (member.status || member.isOpaque) && cluster.leader?.status && !member.isLearner && member !== cluster.leader;
           lead.classList.toggle("away", !canLead);
           lead.disabled = !canLead;
           defrag.disabled = !member.status;
@@ -1005,10 +1065,10 @@ extension UIFile {
 
       """##),
     "dialog.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "e636c56990d221e0",
+      "text/javascript; charset=utf-8", tag: "6c14fae402e0a4bd",
       ##"""
       // Questions that stand in front of everything else.
-      import { h } from "./dom.js";
+      import { h, put } from "./dom.js";
 
       /**
        * Asks, does, and stays open with the reason if that fails.
@@ -1037,7 +1097,7 @@ extension UIFile {
               await act(new FormData(form));
               finish(true);
             } catch (error) {
-              failure.textContent = error.message;
+              put(failure, error.message);
               failure.hidden = false;
               button.disabled = false;
               button.focus();
@@ -1123,9 +1183,10 @@ extension UIFile {
 
       """##),
     "dom.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "6b15bfa722b25d47",
+      "text/javascript; charset=utf-8", tag: "dcb3ef3c7880d1df",
       ##"""
       // Elements, made without markup: what a key or value contains is shown, never run.
+      import { printable } from "./bytes.js";
 
       /** Makes an element. Attributes that begin with "on" are listeners; null, undefined and false are left out. */
       export function h(tag, attributes, ...children) {
@@ -1140,10 +1201,16 @@ extension UIFile {
         for (const [name, value] of Object.entries(attributes ?? {})) {
           if (value === null || value === undefined || value === false) continue;
           if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
-          else element.setAttribute(name, value === true ? "" : value);
+          else element.setAttribute(name, value === true ? "" : printable(String(value)));
         }
-        element.append(...children.flat(2).filter((child) => child !== null && child !== undefined && child !== false));
+        put(element, ...children);
         return element;
+      }
+
+      /** Replaces the content of an element. Strings are escaped here, because names and errors come from users too. */
+      export function put(element, ...children) {
+        element.replaceChildren(...children.flat(2).filter((child) => child !== null && child !== undefined && child !== false)
+          .map((child) => (typeof child === "string" ? printable(child) : child)));
       }
 
       /** A short note in the corner. */
@@ -1173,13 +1240,14 @@ extension UIFile {
 
       """##),
     "edit.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "4ff98445c776f1ad",
+      "text/javascript; charset=utf-8", tag: "df02731093a56a12",
       ##"""
       // Changes of single keys. None overwrites what somebody else has written meanwhile.
       import { call } from "./api.js";
       import { fromText, plainText, readable, toBase64 } from "./bytes.js";
       import { ask, field } from "./dialog.js";
       import { h, note } from "./dom.js";
+      import { count, hex } from "./format.js";
 
       async function unlessChanged(key, modified, operation) {
         const answer = await call("kv/txn", {
@@ -1223,6 +1291,32 @@ extension UIFile {
         return isDone ? key : null;
       }
 
+      /**
+       * Writes an earlier value of a key as a new revision, with the lease that it had.
+       *
+       * @param current the entry that the key has now, or undefined if it is deleted.
+       * @returns {Promise<boolean>} whether it was written.
+       */
+      export async function restoreKey(earlier, current) {
+        const hasLease = earlier.lease !== "0";
+        const isExpired = hasLease && Number((await call("lease/timetolive", { ID: earlier.lease })).TTL ?? 0) < 0;
+        return ask({
+          title: `Restore revision ${count(earlier.modified)}?`,
+          text: [
+            h("code", {}, readable(earlier.key)),
+            "The value is written as a new revision, which watchers see. The version and the create revision are not restored.",
+            isExpired && `Its lease ${hex(earlier.lease)} has expired, so the restored key has no lease and stays until it is deleted.`,
+            !hasLease && current && current.lease !== "0" && "The key is detached from its current lease.",
+          ].filter(Boolean),
+          action: "Restore",
+        }, async () => {
+          await unlessChanged(earlier.key, current?.modified ?? 0, {
+            request_put: { key: toBase64(earlier.key), value: toBase64(earlier.value), lease: isExpired ? undefined : earlier.lease },
+          });
+          note("Restored.");
+        });
+      }
+
       export function deleteKey(entry) {
         return ask({
           title: "Delete this key?", text: [h("code", {}, readable(entry.key))], action: "Delete", isDangerous: true,
@@ -1234,12 +1328,12 @@ extension UIFile {
 
       """##),
     "examination.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "18bce84ef304ef9e",
+      "text/javascript; charset=utf-8", tag: "b1b44701aad1fdf8",
       ##"""
       // Asks the members for what `apusctl doctor` asks them, and this one to judge it.
-      import { call, callMember, judge, metricsOf, range, stream } from "./api.js";
-      import { fromBase64, prefixEnd, toBase64 } from "./bytes.js";
-      import { hex } from "./format.js";
+      import { judge, metricsOf, range, stream } from "./api.js";
+      import { fromBase64, isOpenEnd, prefixEnd, toBase64 } from "./bytes.js";
+      import { survey, timeout } from "./members.js";
 
       // Milliseconds between the two looks at the metrics, and for what may have nothing to say.
       const lookEvery = 3000;
@@ -1254,17 +1348,18 @@ extension UIFile {
 
       /** The outcome of each check. */
       export async function examine(signal) {
-        const { header, members: list = [] } = await call("cluster/member/list", { linearizable: false }, signal);
-        list.sort((a, b) => (a.name ?? "").localeCompare(b.name ?? "", "en", { numeric: true }));
-        const look = () => Promise.all(list.map((member) => ask(member, member.ID === header.member_id, signal)));
+        const look = async () => {
+          const { own, members } = await survey(signal);
+          if (own.isLearner) throw new Error("this member is a learner and cannot list the others; open the web UI of a voter");
+          return Promise.all(members.map((member) => withMetrics(member, signal)));
+        };
         const first = await look();
         const start = now();
         const figures = await sample(first.find((member) => member.status), signal);
-        const { alarms = [] } = await call("maintenance/alarm", {}, signal);
         await pause(lookEvery - 1000 * (now() - start), signal);
         const members = await look();
-        members.forEach((member, index) => { member.earlier = first[index].metrics; });
-        return judge({ ...figures, members, alarms, time: now(), window: now() - start }, signal);
+        for (const member of members) member.earlier = first.find(({ id }) => id === member.id)?.metrics;
+        return judge({ ...figures, members, time: now(), window: now() - start }, signal);
       }
 
       const pause = (time, signal) => new Promise((resolve, reject) => {
@@ -1275,22 +1370,17 @@ extension UIFile {
         }, { once: true });
       });
 
-      async function ask(member, isSelf, signal) {
-        const found = {
-          id: member.ID, name: member.name ?? "", endpoint: member.clientURLs?.[0] ?? "", isLearner: member.isLearner ?? false,
-        };
-        const start = performance.now();
+      async function withMetrics({ ID, id, name = "", clientURLs, isLearner, isOpaque, status, failure, answerTime }, signal) {
+        const found = { id: ID, name, endpoint: clientURLs?.[0] ?? "", isLearner, isOpaque, status, failure, answerTime };
+        if (!status) return found;
         try {
-          found.status = isSelf ? await call("maintenance/status", {}, signal)
-            : await callMember(hex(member.ID), "maintenance/status", {}, signal);
-          found.answerTime = (performance.now() - start) / 1000;
           found.sent = now();
-          found.metrics = await metricsOf(hex(member.ID), signal);
+          found.metrics = await metricsOf(id, signal, { timeout });
           found.received = now();
           found.date = /^# (.*)\n/.exec(found.metrics)?.[1];
         } catch (error) {
           if (signal.aborted) throw error;
-          found[found.status ? "metricsFailure" : "failure"] = error.message;
+          found.metricsFailure = error.message;
         }
         return found;
       }
@@ -1337,7 +1427,7 @@ extension UIFile {
           // In turns past the last key's neighbours and past all that begin alike.
           const end = prefixEnd(last.subarray(0, Math.max(1, shared + ((look + 1) % 2))));
           // Nothing comes behind it.
-          if (end.length === 1 && end[0] === 0) break;
+          if (isOpenEnd(end)) break;
           start = end;
         }
         return found;
@@ -1420,30 +1510,82 @@ extension UIFile {
 
       """##),
     "history.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "17f8ad5524e90927",
+      "text/javascript; charset=utf-8", tag: "6881ec5d6027c7c6",
       ##"""
-      // What a key was before, and the lines that changed.
-      import { CallError, range } from "./api.js";
-      import { fromText, readable } from "./bytes.js";
+      // The earlier values of a key, the lines that changed, and the way back to any of them.
+      import { CallError, range, stream } from "./api.js";
+      import { fromText, readable, toBase64 } from "./bytes.js";
       import { difference } from "./diff.js";
-      import { h } from "./dom.js";
+      import { h, note, put } from "./dom.js";
+      import { restoreKey } from "./edit.js";
       import { bytes, count } from "./format.js";
       import { asJSON } from "./json.js";
       import { asFields } from "./protobuf.js";
 
       const revisionsAtOnce = 10;
 
-      export function showHistory(newest, signal) {
-        const title = h("div", { class: "title" }, h("h2", { id: "history" }, "History"));
-        if (newest.modified === newest.created) {
-          return h("section", { "aria-labelledby": "history" }, title, h("p", { class: "hint" }, "The key has not changed since it was created."));
+      const section = (...content) =>
+        h("section", { "aria-labelledby": "history" }, h("div", { class: "title" }, h("h2", { id: "history" }, "History")), content);
+
+      /** @param {() => void} restored is called when an earlier value has been written. */
+      export function showHistory(current, restored, signal) {
+        if (current.modified === current.created) return section(h("p", { class: "hint" }, "The key has not changed since it was created."));
+        return section(revisions(current, current, restored, signal).elements);
+      }
+
+      /** The history of a key that does not exist, back from its latest deletion. */
+      export function showDeletedHistory(key, restored, signal) {
+        const body = h("div", {}, h("button", { onclick: () => search().catch(fail) }, "Show history"));
+        const say = (text) => put(body, h("p", { class: "hint" }, text));
+        const fail = (error) => { if (!signal.aborted) say(error.message); };
+        let latest = 0;
+
+        async function show(deletion) {
+          latest = deletion;
+          const last = await before({ key, modified: deletion }, signal);
+          if (latest !== deletion) return;
+          if (!last) return say("The value before the deletion has been compacted.");
+          const { elements, load } = revisions(last, undefined, restored, signal);
+          put(body, h("p", { class: "hint" }, `Deleted at revision ${count(deletion)}.`), elements);
+          await load();
         }
+
+        function search() {
+          say("No deletion has been found so far. A deletion that has been compacted can be undone only from a backup.");
+          return watchDeletions(key, 1, signal, (deletion) => show(deletion).catch(fail));
+        }
+        return section(body);
+      }
+
+      /** Only a watch can find past deletions. It cannot tell when it has reported the last one, so it stays open. */
+      async function watchDeletions(key, start, signal, take) {
+        const ended = new AbortController();
+        const request = { create_request: { key: toBase64(key), start_revision: start, filters: ["NOPUT"] } };
+        let compacted = 0;
+        try {
+          await stream("watch", request, AbortSignal.any([signal, ended.signal]), (message) => {
+            if (message.events?.length > 0) take(Number(message.events.at(-1).kv.mod_revision));
+            if (!message.canceled) return;
+            compacted = Number(message.compact_revision ?? 0);
+            throw new Error(message.cancel_reason || "the member cancelled the watch");
+          });
+        } catch (error) {
+          if (compacted <= start) throw error;
+        } finally {
+          ended.abort();
+        }
+        if (compacted > start) await watchDeletions(key, compacted, signal, take);
+      }
+
+      /** The list of revisions from `newest` backwards. `current` is undefined if the key is deleted. */
+      function revisions(newest, current, restored, signal) {
+        const restore = (entry) => restoreKey(entry, current).then((isDone) => isDone && restored(), (error) => note(error.message, true));
         const list = h("ol", { class: "revisions" });
         const state = h("p", { class: "hint" });
         const more = h("button", { onclick: () => load().catch(fail) }, "Show history");
         const fail = (error) => {
           more.disabled = false;
-          if (!signal.aborted) state.textContent = error.message;
+          if (!signal.aborted) put(state, error.message);
         };
         let oldest = null;
 
@@ -1468,14 +1610,16 @@ extension UIFile {
           // The last one is shown with its predecessor, which the next step begins with.
           const isOver = end !== "";
           const shown = isOver ? found : found.slice(0, -1);
-          shown.forEach((entry, index) => list.append(item(entry, found[index + 1], isFirst && index === 0)));
+          shown.forEach((entry, index) => {
+            list.append(item(entry, found[index + 1], isFirst && index === 0, entry !== current && restore));
+          });
           oldest = found.at(-1);
           state.textContent = end;
           more.textContent = "Show more";
           more.disabled = false;
           more.hidden = isOver;
         }
-        return h("section", { "aria-labelledby": "history" }, title, list, state, more);
+        return { elements: [list, state, more], load };
       }
 
       async function before(entry, signal) {
@@ -1487,7 +1631,7 @@ extension UIFile {
         }
       }
 
-      function item(entry, older, isOpen) {
+      function item(entry, older, isOpen, restore) {
         const body = h("div");
         const details = h("details", {
           ontoggle: () => { if (details.open && !body.hasChildNodes()) body.append(changes(entry, older)); },
@@ -1495,7 +1639,7 @@ extension UIFile {
           h("span", {}, `Revision ${count(entry.modified)}`), h("span", { class: "hint" }, `version ${count(entry.version)}`),
           h("span", { class: "hint" }, bytes(entry.value.length))), body);
         details.open = isOpen;
-        return h("li", {}, details);
+        return h("li", {}, details, restore && h("button", { class: "quiet", onclick: () => restore(entry) }, "Restore…"));
       }
 
       function lines({ value }) {
@@ -1519,7 +1663,7 @@ extension UIFile {
 
       """##),
     "index.html": UIFile(
-      "text/html; charset=utf-8", tag: "71210c46e1f8c068",
+      "text/html; charset=utf-8", tag: "a08a36ea1d12523c",
       ##"""
       <!doctype html>
       <html lang="en">
@@ -1544,12 +1688,14 @@ extension UIFile {
           <a href="#/cluster">Cluster</a>
           <a href="#/checkup">Checkup</a>
           <a href="#/keys">Keys</a>
+          <a href="#/usage">Usage</a>
           <a href="#/changes">Changes</a>
           <a href="#/leases">Leases</a>
           <a href="#/access">Access</a>
         </nav>
         <div class="who" id="who"></div>
       </header>
+      <p class="stale" id="stale" role="status" hidden>This member has no leader. These keys are its own copy and may be out of date.</p>
       <main id="main" tabindex="-1"></main>
       <div class="notes" id="notes" role="status" aria-live="polite"></div>
       <noscript><p class="empty">The web UI needs JavaScript. All its scripts are served by this member.</p></noscript>
@@ -1590,11 +1736,11 @@ extension UIFile {
 
       """##),
     "keys.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "c98b4c6fa167dcc3",
+      "text/javascript; charset=utf-8", tag: "ad604dda44d2124e",
       ##"""
       // The store: a tree of its keys, a search, and the key that was picked.
       import { fromAddress, fromText, toAddress } from "./bytes.js";
-      import { h, note } from "./dom.js";
+      import { h, note, put } from "./dom.js";
       import { count } from "./format.js";
       import { editKey } from "./edit.js";
       import { shownKey } from "./text.js";
@@ -1645,7 +1791,8 @@ extension UIFile {
           const state = h("p", { class: "hint" },
             found.length === 0 ? "No key has this prefix." : more ? `The first ${found.length} keys with this prefix.` : `Keys with this prefix: ${found.length}.`);
           const within = h("button", { class: "quiet", onclick: () => lookInside().catch(report) }, "Search anywhere in key names");
-          hits.replaceChildren(state, list, within);
+          const deleted = found.length === 0 && h("a", { href: `#/keys/${toAddress(fromText(text))}` }, "Look for a deleted key of this name");
+          put(hits, state, list, deleted, within);
           // Goes through the store, so only when asked to, and so many keys at a time.
           let [from, seen, hit] = [new Uint8Array(1), 0, 0];
           lookInside = async () => {
@@ -1654,7 +1801,7 @@ extension UIFile {
             const result = await containing(text, from, { wanted: hitsAtOnce, most: 20000 }, mine);
             [from, seen, hit] = [result.next, seen + result.seen, hit + result.found.length];
             list.append(...result.found.map(link));
-            state.textContent = `${count(hit)} with “${text}” among ${result.next ? "the first " : "all "}${count(seen)} keys.`;
+            put(state, `${count(hit)} with “${text}” among ${result.next ? "the first " : "all "}${count(seen)} keys.`);
             within.disabled = false;
             within.textContent = "Continue";
             within.hidden = result.next === null;
@@ -1693,13 +1840,13 @@ extension UIFile {
 
       """##),
     "leases.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "65c5a1702b7dc499",
+      "text/javascript; charset=utf-8", tag: "5fc91a5c1fc63e44",
       ##"""
       // Leases: how long they last, and which keys hang on them.
       import { call } from "./api.js";
       import { fromBase64, toAddress } from "./bytes.js";
       import { ask } from "./dialog.js";
-      import { h, note } from "./dom.js";
+      import { h, note, put } from "./dom.js";
       import { count, hex, seconds } from "./format.js";
       import { shownKey } from "./text.js";
 
@@ -1710,7 +1857,7 @@ extension UIFile {
         const summary = h("p", { class: "summary" });
         const rows = h("tbody");
         const more = h("button", { hidden: true, onclick: () => load().catch(fail) }, "Show more");
-        const fail = (error) => { if (!signal.aborted) summary.textContent = `The request failed: ${error.message}.`; };
+        const fail = (error) => { if (!signal.aborted) put(summary, `The request failed: ${error.message}.`); };
         const table = h("table", { hidden: true },
           h("thead", {}, h("tr", {}, ["Lease", "Time left", "Keys", ""].map((name) => h("th", { scope: "col" }, name)))), rows);
         root.append(h("div", { class: "headline" }, h("h1", {}, "Leases"), summary), table, more);
@@ -1781,20 +1928,82 @@ extension UIFile {
       }
 
       """##),
+    "members.js": UIFile(
+      "text/javascript; charset=utf-8", tag: "d4dd4030f2cb34ee",
+      ##"""
+      // The members and their status. No request here needs a quorum or appends to the Raft log.
+      import { call, callMember, codes, metricsOf } from "./api.js";
+      import { hex } from "./format.js";
+
+      /** Milliseconds to wait for a member, which may hang. */
+      export const timeout = 3000;
+      const versionLifetime = 60000;
+
+      /**
+       * All members, sorted by name. Each has a `status`, a `failure`, or `isOpaque` if it responds but does not accept
+       * relayed requests, as etcd does.
+       */
+      export async function survey(signal) {
+        const own = await call("maintenance/status", {}, signal, { timeout });
+        const self = own.header.member_id;
+        // A learner does not serve the member list.
+        const { members: list = [] } = own.isLearner ? { members: [{ ID: self, name: hex(self), isLearner: true }] }
+          : await call("cluster/member/list", { linearizable: false }, signal, { timeout });
+        const members = await Promise.all(list.map(async (member) => {
+          const known = { ...member, id: hex(member.ID), isSelf: member.ID === self };
+          const start = performance.now();
+          try {
+            const status = known.isSelf ? own : await callMember(known.id, "maintenance/status", {}, signal, { timeout });
+            return { ...known, status, answerTime: (performance.now() - start) / 1000 };
+          } catch (error) {
+            if (signal.aborted) throw error;
+            return { ...known, failure: error.message, isOpaque: error.code === codes.unimplemented };
+          }
+        }));
+        members.sort((a, b) => title(a).localeCompare(title(b), "en", { numeric: true }));
+        return { members, own, leader: members.find((member) => member.ID === own.leader), alarms: alarms(members) };
+      }
+
+      export const title = (member) => member.name || member.id;
+
+      /** An alarm among the errors of a status: `memberID:7 alarm:NOSPACE`. */
+      export const alarmPattern = /^(?:memberID:(\d+) +)?alarm:(\w+) *$/;
+
+      /** The alarms of the most recent member. */
+      function alarms(members) {
+        const applied = (status) => Number(status.raftAppliedIndex ?? 0);
+        const [newest] = members.map((member) => member.status).filter(Boolean).sort((a, b) => applied(b) - applied(a));
+        return (newest?.errors ?? []).map((text) => alarmPattern.exec(text)).filter(Boolean)
+          .map(([, memberID = "0", alarm]) => ({ memberID, alarm }));
+      }
+
+      const versions = new Map();
+
+      /** The member's version of Apus, if it reports one. It is cached, because it comes with all other metrics. */
+      export async function apusVersion(member, signal) {
+        if (!member.status) return void versions.delete(member.id);
+        const known = versions.get(member.id);
+        if (known && performance.now() - known.at < versionLifetime) return known.version;
+        try {
+          const version = /^apus_build_info\{version="(.*)"\}/m.exec(await metricsOf(member.id, signal, { timeout }))?.[1];
+          versions.set(member.id, { version, at: performance.now() });
+          return version;
+        } catch {
+          return known?.version;
+        }
+      }
+
+      """##),
     "metrics.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "27b5754cf4b0ef27",
+      "text/javascript; charset=utf-8", tag: "3a3698cb80e5a032",
       ##"""
       // The figures of /metrics that the page draws, and how they change.
-      import { CallError } from "./api.js";
+      import { send } from "./api.js";
+      import { timeout } from "./members.js";
 
       /** Counters and gauges by name, each with its series as `[labels, value]`. */
       export async function readMetrics(signal) {
-        let answer;
-        try {
-          answer = await fetch("../metrics", { signal, cache: "no-store" });
-        } catch (error) {
-          throw signal.aborted ? error : new CallError(14, "this member does not answer");
-        }
+        const answer = await send("../metrics", {}, signal, timeout);
         const series = new Map();
         for (const line of (await answer.text()).split("\n")) {
           if (!line.startsWith("etcd_")) continue;
@@ -1840,6 +2049,71 @@ extension UIFile {
         const of = (name) => sample.series.get(`etcd_network_peer_round_trip_time_seconds_${name}`)
           ?.find(([labels]) => labels.includes(`"${id}"`))?.[1] ?? 0;
         return of("count") > 0 ? of("sum") / of("count") : null;
+      }
+
+      """##),
+    "permitted.js": UIFile(
+      "text/javascript; charset=utf-8", tag: "33d279ad6e017e2f",
+      ##"""
+      // Reads for a user who may see only some keys. The server refuses a whole range if any part of it is forbidden.
+      import { call, codes, range, user } from "./api.js";
+      import { compare, fromBase64, isOpenEnd, successor } from "./bytes.js";
+
+      /** The ranges that `name` may read, once a request has been refused. */
+      let known = { name: null, ranges: null };
+
+      const isBefore = (key, end) => isOpenEnd(end) || compare(key, end) < 0;
+      const compareEnds = (a, b) => isOpenEnd(a) - isOpenEnd(b) || compare(a, b);
+
+      /** Sorted and without overlaps. A user may always read their own roles. */
+      async function readableRanges(signal) {
+        const { roles = [] } = await call("auth/user/get", { name: user() }, signal);
+        const answers = await Promise.all(roles.map((role) => call("auth/role/get", { role }, signal)));
+        const all = answers.flatMap(({ perm = [] }) => perm).filter(({ permType }) => permType !== "WRITE").map(({ key, range_end }) => {
+          const start = key ? fromBase64(key) : new Uint8Array(1);
+          return { start, end: range_end ? fromBase64(range_end) : successor(start) };
+        });
+        const merged = [];
+        for (const next of all.sort((a, b) => compare(a.start, b.start))) {
+          const last = merged.at(-1);
+          if (!last || !isBefore(next.start, last.end)) merged.push(next);
+          else if (compareEnds(last.end, next.end) < 0) last.end = next.end;
+        }
+        return merged;
+      }
+
+      /** Whether the user is known to be limited to some keys. */
+      export const isRestricted = () => known.name === user() && known.ranges !== null;
+
+      /** The parts of a range that the user is known to be allowed to read. */
+      export function permittedParts(start, end) {
+        if (!isRestricted()) return [{ start, end }];
+        return known.ranges.map((each) => ({
+          start: compare(each.start, start) > 0 ? each.start : start, end: compareEnds(each.end, end) < 0 ? each.end : end,
+        })).filter((part) => isBefore(part.start, part.end));
+      }
+
+      /** Like `range`, but leaves out the keys that the user may not read. */
+      export async function permittedRange(start, end, options, signal) {
+        try {
+          return await read(permittedParts(start, end), options, signal);
+        } catch (error) {
+          if (error.code !== codes.permissionDenied || !user()) throw error;
+          known = { name: user(), ranges: await readableRanges(signal) };
+          return read(permittedParts(start, end), options, signal);
+        }
+      }
+
+      async function read(parts, { limit, ...options }, signal) {
+        const entries = [];
+        let count = 0;
+        for (const { start, end } of parts) {
+          const left = limit - entries.length;
+          const answer = await range(start, end, left > 0 ? { ...options, limit: left } : { count_only: true }, signal);
+          entries.push(...answer.entries);
+          count += answer.count;
+        }
+        return { entries, count, more: count > entries.length };
       }
 
       """##),
@@ -1948,11 +2222,12 @@ extension UIFile {
 
       """##),
     "tree.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "384c3f0b57c15106",
+      "text/javascript; charset=utf-8", tag: "1a43e2768a56ca8c",
       ##"""
       // Keys as a tree: arrows, Home and End move in it, Enter opens.
       import { startsWith } from "./bytes.js";
       import { h } from "./dom.js";
+      import { isRestricted } from "./permitted.js";
       import { shown } from "./text.js";
       import { level } from "./walk.js";
 
@@ -1978,7 +2253,9 @@ extension UIFile {
           this.element.replaceChildren();
           await this.fill(this.element, { prefix: new Uint8Array(0), depth: 0 }, new Uint8Array(1));
           const items = [...this.element.children];
-          if (items.length === 0) return this.element.append(h("li", { class: "empty" }, "There are no keys yet."));
+          if (items.length === 0) {
+            return this.element.append(h("li", { class: "empty" }, isRestricted() ? "There are no keys that you may read." : "There are no keys yet."));
+          }
           items[0].tabIndex = 0;
           if (items.length === 1 && this.nodes.get(items[0]).isFolder) await this.open(items[0]);
         }
@@ -2098,8 +2375,110 @@ extension UIFile {
       }
 
       """##),
+    "usage.js": UIFile(
+      "text/javascript; charset=utf-8", tag: "14cf2c9a598da671",
+      ##"""
+      // How many keys and bytes lie under each prefix.
+      import { fromAddress, prefixEnd, successor, toAddress } from "./bytes.js";
+      import { h, put } from "./dom.js";
+      import { bytes, count } from "./format.js";
+      import { isRestricted, permittedRange } from "./permitted.js";
+      import { shownKey } from "./text.js";
+      import { level } from "./walk.js";
+
+      const rowsMax = 200;
+      /** Keys per request. The first request knows nothing about the size of the values. */
+      const page = { first: 8, largest: 256, bytes: 2 << 20 };
+
+      /** A range of keys that is read page by page. Its size is extrapolated from the keys read so far. */
+      class Measurement {
+        keys = 0;
+        keysRead = 0;
+        bytesRead = 0;
+        limit = page.first;
+
+        constructor(label, start, end) {
+          Object.assign(this, { label, next: start, end });
+        }
+
+        get isExact() { return this.next === null; }
+
+        get size() { return this.keysRead > 0 ? (this.bytesRead / this.keysRead) * this.keys : 0; }
+
+        async step(signal) {
+          const { entries, count: left, more } = await permittedRange(this.next, this.end, { limit: this.limit }, signal);
+          const size = entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+          this.keys = this.keysRead + left;
+          this.keysRead += entries.length;
+          this.bytesRead += size;
+          this.next = more ? successor(entries.at(-1).key) : null;
+          this.limit = Math.max(1, Math.min(page.largest, 4 * this.limit, Math.floor((page.bytes * entries.length) / size)));
+        }
+      }
+
+      export function showUsage(root, signal, argument) {
+        const path = h("p", { class: "summary" });
+        const summary = h("span", { class: "hint", role: "status" }, "Counting…");
+        const exactly = h("button", { hidden: true, onclick: () => measureExactly().catch(fail) }, "Measure exactly");
+        const body = h("tbody");
+        root.append(h("div", { class: "headline" }, h("h1", {}, "Usage"), path),
+          h("section", { "aria-label": "Usage by prefix" }, h("div", { class: "title" }, summary, exactly),
+            h("table", { class: "usage" },
+              h("thead", {}, h("tr", {}, ["Prefix", "Keys", "Size"].map((name) => h("th", { scope: "col" }, name)))), body)));
+        let rows = [];
+
+        function fail(error) {
+          exactly.disabled = false;
+          if (!signal.aborted) put(summary, `The request failed: ${error.message}.`);
+        }
+
+        async function estimate() {
+          const prefix = fromAddress(argument);
+          put(path, prefix.length === 0 ? "The current keys and values, without their history."
+            : [h("a", { href: "#/usage" }, "All keys"), " › ", shownKey(prefix)]);
+          const { found, next } = await level(prefix, prefix.length > 0 ? prefix : new Uint8Array(1), rowsMax, signal);
+          rows = found.map(({ bytes: key, isFolder }) => new Measurement(
+            h("a", { href: `#/${isFolder ? "usage" : "keys"}/${toAddress(key)}` }, shownKey(key)),
+            key, isFolder ? prefixEnd(key) : successor(key)));
+          if (next) rows.push(new Measurement(h("em", {}, "all later keys"), next, prefixEnd(prefix)));
+          for (const [index, row] of rows.entries()) {
+            put(summary, `Counting ${index + 1} of ${rows.length}…`);
+            await row.step(signal);
+          }
+          draw();
+        }
+
+        async function measureExactly() {
+          exactly.disabled = true;
+          for (const row of rows) {
+            while (!row.isExact) {
+              await row.step(signal);
+              put(summary, `Read ${count(total("keysRead"))} of ${count(total("keys"))} keys…`);
+            }
+          }
+          draw();
+        }
+
+        const total = (name) => rows.reduce((sum, row) => sum + row[name], 0);
+
+        function draw() {
+          const isExact = rows.every((row) => row.isExact);
+          const size = total("size");
+          put(summary, `${count(total("keys"))} ${total("keys") === 1 ? "key" : "keys"}${isRestricted() ? " that you may read" : ""}, `,
+            isExact ? `${bytes(size)}.` : `about ${bytes(size)}, estimated from the first keys of each prefix.`);
+          exactly.hidden = isExact;
+          put(body, rows.toSorted((a, b) => b.size - a.size).map((row) => h("tr", {},
+            h("td", {}, row.label), h("td", { "data-label": "Keys" }, count(row.keys)),
+            h("td", { "data-label": "Size" }, row.isExact ? "" : "≈ ", bytes(row.size),
+              h("meter", { min: 0, max: size || 1, value: row.size, "aria-label": "Share of the total size" })))));
+        }
+
+        estimate().catch(fail);
+      }
+
+      """##),
     "value.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "4bc85c69e3a643bb",
+      "text/javascript; charset=utf-8", tag: "e447afa5fb698e92",
       ##"""
       // One key: its value as text, JSON or hex, and what it was before.
       import { range } from "./api.js";
@@ -2107,7 +2486,7 @@ extension UIFile {
       import { h } from "./dom.js";
       import { deleteKey, editKey } from "./edit.js";
       import { bytes, count, hex } from "./format.js";
-      import { showHistory } from "./history.js";
+      import { showDeletedHistory, showHistory } from "./history.js";
       import { asJSON } from "./json.js";
       import { asFields } from "./protobuf.js";
       import { shown, shownKey } from "./text.js";
@@ -2119,20 +2498,26 @@ extension UIFile {
         const { entries: [entry] } = await range(key, null, {}, signal);
         const back = h("a", { class: "back", href: "#/keys" }, "All keys");
         const title = h("h1", { class: "keyname", tabindex: "-1" }, shownKey(key));
+        const replaced = new AbortController();
+        const whileShown = AbortSignal.any([signal, replaced.signal]);
+        const again = () => {
+          replaced.abort();
+          return showValue(root, key, signal);
+        };
         if (!entry) {
-          return root.replaceChildren(back, title, h("p", { class: "empty" }, "This key does not exist. It may have been deleted."));
+          return root.replaceChildren(back, title, h("p", { class: "empty" }, "This key does not exist. It may have been deleted."),
+            showDeletedHistory(key, again, whileShown));
         }
         const facts = [
           ["Size", bytes(entry.value.length)], ["Version", count(entry.version)], ["Mod revision", count(entry.modified)],
           ["Create revision", count(entry.created)], entry.lease !== "0" && ["Lease", h("a", { href: "#/leases" }, hex(entry.lease))],
         ].filter(Boolean);
-        const again = () => showValue(root, key, signal);
         root.replaceChildren(back, title,
           h("dl", { class: "facts" }, facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value)))),
           forms(entry.value, h("div", { class: "buttons" },
             h("button", { onclick: () => editKey(entry).then((isDone) => isDone && again()) }, "Edit…"),
             h("button", { onclick: () => deleteKey(entry).then((isDone) => isDone && again()) }, "Delete…"))),
-          showHistory(entry, signal));
+          showHistory(entry, again, whileShown));
       }
 
       /** The value, in the form that suits it best first. */
@@ -2196,7 +2581,7 @@ extension UIFile {
 
       """##),
     "views.css": UIFile(
-      "text/css; charset=utf-8", tag: "fb7c42e9b52777eb",
+      "text/css; charset=utf-8", tag: "f90000b4525bb8c0",
       ##"""
       /* What single views have of their own. */
 
@@ -2279,8 +2664,9 @@ extension UIFile {
         border: 1px solid var(--line); border-radius: var(--radius); white-space: pre-wrap; overflow-wrap: anywhere; tab-size: 4;
       }
       .revisions { margin-bottom: 10px; border-top: 1px solid var(--line); }
-      .revisions li { border-bottom: 1px solid var(--line); }
-      .revisions summary { display: flex; gap: 16px; align-items: baseline; padding: 9px 4px; cursor: pointer; }
+      .revisions li { position: relative; border-bottom: 1px solid var(--line); }
+      .revisions li > button { position: absolute; top: 4px; right: 0; }
+      .revisions summary { display: flex; flex-wrap: wrap; gap: 0 16px; align-items: baseline; padding: 9px 90px 9px 4px; cursor: pointer; }
       .revisions summary::before { content: "›"; width: 8px; color: var(--soft); }
       .revisions [open] summary::before { content: "⌄"; }
       .revisions details > div { padding: 0 0 14px 28px; }
@@ -2288,6 +2674,10 @@ extension UIFile {
       .diff .added { background: var(--wash); box-shadow: -16px 0 var(--wash), 16px 0 var(--wash); }
       .diff .removed { color: var(--bad); background: var(--bad-wash); box-shadow: -16px 0 var(--bad-wash), 16px 0 var(--bad-wash); }
       .diff .gap { color: var(--soft); }
+
+      /* Usage */
+      .usage td:first-child { width: 60%; overflow-wrap: anywhere; }
+      .usage meter { max-width: none; }
 
       /* Changes */
       .view.changes { gap: 20px; }
@@ -2336,6 +2726,8 @@ extension UIFile {
         .members td:nth-child(2) { text-align: right; }
         .actions, .members .actions { flex-direction: row; justify-content: flex-start; margin-left: -8px; }
         .members td { padding: 0; }
+        .usage td:first-child { width: auto; grid-column: 1 / -1; }
+        .usage td:last-child { grid-column: auto; }
         .alarm { flex-direction: column; align-items: stretch; }
         .checks li { grid-template-columns: 1fr auto; gap: 6px 16px; }
         .checks .state { order: 2; }
@@ -2350,11 +2742,11 @@ extension UIFile {
 
       """##),
     "walk.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "5d54a735afb9df21",
+      "text/javascript; charset=utf-8", tag: "7fc9029636f39c38",
       ##"""
       // Walks the store by small pieces: what is shown is asked for, whatever lies behind it is not.
-      import { range } from "./api.js";
       import { plainText, prefixEnd, startsWith, successor } from "./bytes.js";
+      import { permittedRange } from "./permitted.js";
 
       const slash = 0x2f;
       const piece = { smallest: 8, first: 64, largest: 256 };
@@ -2375,7 +2767,7 @@ extension UIFile {
         let start = from;
         let limit = piece.first;
         while (found.length < wanted) {
-          const { entries, more } = await range(start, end, { limit, keys_only: true }, signal);
+          const { entries, more } = await permittedRange(start, end, { limit, keys_only: true }, signal);
           const before = found.length;
           let folder = null;
           for (const { key } of entries) {
@@ -2395,7 +2787,7 @@ extension UIFile {
 
       /** The first keys that begin so. */
       export async function beginning(prefix, wanted, signal) {
-        const { entries, more } = await range(prefix, prefixEnd(prefix), { limit: wanted, keys_only: true }, signal);
+        const { entries, more } = await permittedRange(prefix, prefixEnd(prefix), { limit: wanted, keys_only: true }, signal);
         return { found: entries.map(({ key }) => key), more };
       }
 
@@ -2405,7 +2797,7 @@ extension UIFile {
         const needle = text.toLowerCase();
         let [start, seen] = [from, 0];
         while (found.length < wanted && seen < most) {
-          const { entries, more } = await range(start, new Uint8Array(1), { limit: 1000, keys_only: true }, signal);
+          const { entries, more } = await permittedRange(start, new Uint8Array(1), { limit: 1000, keys_only: true }, signal);
           for (const { key } of entries) {
             seen += 1;
             start = successor(key);

@@ -3,8 +3,7 @@ import { call, callMember } from "./api.js";
 import { ask, field } from "./dialog.js";
 import { note } from "./dom.js";
 import { count, hex } from "./format.js";
-
-const of = (member) => member.name || member.id;
+import { title } from "./members.js";
 
 const on = (member, path, body) => (member.isSelf ? call(path, body) : callMember(member.id, path, body));
 
@@ -24,23 +23,23 @@ export async function compact(revision) {
 
 export async function defragment(member) {
   await ask({
-    title: `Defragment ${of(member)}?`,
+    title: `Defragment ${title(member)}?`,
     text: ["This returns the free pages of its database to the file system. Defragment one member at a time."],
     action: "Defragment",
   }, async () => {
     await on(member, "maintenance/defragment", {});
-    note(`${of(member)} is defragmented.`);
+    note(`${title(member)} is defragmented.`);
   });
 }
 
 export async function moveLeader(member, cluster) {
   await ask({
-    title: `Make ${of(member)} the leader?`,
-    text: [`${of(cluster.leader)} transfers its leadership. Writes pause briefly.`],
+    title: `Make ${title(member)} the leader?`,
+    text: [`${title(cluster.leader)} transfers its leadership. Writes pause briefly.`],
     action: "Make leader",
   }, async () => {
     await on(cluster.leader, "maintenance/transfer-leadership", { targetID: member.ID });
-    note(`${of(member)} is now the leader.`);
+    note(`${title(member)} is now the leader.`);
   });
 }
 

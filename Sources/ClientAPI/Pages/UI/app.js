@@ -7,11 +7,14 @@ import { showCheckup } from "./checkup.js";
 import { showCluster } from "./cluster.js";
 import { showKeys } from "./keys.js";
 import { showLeases } from "./leases.js";
+import { showUsage } from "./usage.js";
 
 const views = {
-  cluster: showCluster, checkup: showCheckup, keys: showKeys, changes: showChanges, leases: showLeases, access: showAccess,
+  cluster: showCluster, checkup: showCheckup, keys: showKeys, usage: showUsage, changes: showChanges,
+  leases: showLeases, access: showAccess,
 };
 const main = document.getElementById("main");
+const stale = document.getElementById("stale");
 let current = { name: null, controller: null, update: null };
 
 function show() {
@@ -29,6 +32,7 @@ function show() {
   }
   const root = h("div", { class: `view ${view}` });
   main.replaceChildren(root);
+  stale.hidden = true;
   document.title = `${view[0].toUpperCase()}${view.slice(1)} · Apus`;
   current.update = views[view](root, controller.signal, argument) ?? null;
 }
@@ -46,6 +50,7 @@ function showUser() {
 
 addEventListener("hashchange", show);
 document.addEventListener("session", showUser);
+document.addEventListener("read", ({ detail }) => { stale.hidden = !detail.isStale; });
 document.querySelector(".skip").addEventListener("click", (event) => {
   event.preventDefault();
   main.focus();

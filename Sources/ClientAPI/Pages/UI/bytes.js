@@ -43,6 +43,15 @@ export function successor(key) {
   return next;
 }
 
+/** Whether the end of a range stands for the end of all keys. */
+export const isOpenEnd = (end) => end.length === 1 && end[0] === 0;
+
+/** Negative, zero or positive, in the order of keys. */
+export function compare(a, b) {
+  const index = a.findIndex((byte, at) => byte !== b[at]);
+  return index < 0 || index >= b.length ? a.length - b.length : a[index] - b[index];
+}
+
 export function startsWith(bytes, prefix) {
   return bytes.length >= prefix.length && prefix.every((byte, index) => bytes[index] === byte);
 }
@@ -80,6 +89,11 @@ export function pieces(bytes, { lines = false } = {}) {
   }
   return result;
 }
+
+const everyUnseen = new RegExp(`(?![\\n\\t${joiner}])${unseen.source}`, "gu");
+
+/** A string with escapes for the characters that could disguise it or its neighbours. Line breaks and tabs stay. */
+export const printable = (text) => text.replace(everyUnseen, escaped);
 
 function escaped(character) {
   const short = { "\n": "\\n", "\t": "\\t", "\r": "\\r" }[character];

@@ -1,8 +1,9 @@
 // What is written while one looks.
 import { entry, stream } from "./api.js";
 import { fromText, prefixEnd, readable, toAddress, toBase64 } from "./bytes.js";
-import { h } from "./dom.js";
+import { h, put } from "./dom.js";
 import { bytes, clock, count } from "./format.js";
+import { permittedParts, permittedRange } from "./permitted.js";
 import { shownKey } from "./text.js";
 
 const rowsAtMost = 200;
@@ -28,7 +29,7 @@ export function showChanges(root, signal) {
   function stop(text) {
     watching?.abort();
     watching = null;
-    state.replaceChildren(h("span", { class: "dot idle" }), text);
+    put(state, h("span", { class: "dot idle" }), text);
     pause.textContent = "Resume";
     pause.setAttribute("aria-pressed", "true");
   }
@@ -38,12 +39,20 @@ export function showChanges(root, signal) {
     watching = new AbortController();
     pause.textContent = "Pause";
     pause.setAttribute("aria-pressed", "false");
-    follow(watching.signal).catch((error) => { if (!signal.aborted) stop(`${error.message}.`); });
+    const ended = watching.signal;
+    follow(ended).catch((error) => { if (!ended.aborted) stop(`${error.message}.`); });
   }
 
   async function follow(ended) {
     const from = prefix.value ? fromText(prefix.value) : new Uint8Array(1);
-    const request = { key: toBase64(from), range_end: toBase64(prefix.value ? prefixEnd(from) : from) };
+    const end = prefix.value ? prefixEnd(from) : from;
+    // A refused read reveals which keys the user may watch.
+    await permittedRange(from, end, { limit: 0 }, ended);
+    const [part, ...others] = permittedParts(from, end);
+    if (!part) throw new Error("You may not read any of these keys");
+    const request = { key: toBase64(part.start), range_end: toBase64(part.end) };
+    const scope = others.length > 0
+      ? ` Only your range from ${readable(part.start)} is watched; type a prefix to watch another.` : "";
     while (!ended.aborted) {
       const second = new AbortController();
       ended.addEventListener("abort", () => second.abort(), { once: true });
@@ -57,7 +66,7 @@ export function showChanges(root, signal) {
           }
           // A watch that breaks off goes on where it was.
           request.start_revision = Number(message.header.revision) + 1;
-          if (message.created) state.replaceChildren(h("span", { class: "dot live" }), "Live. Newest changes first.");
+          if (message.created) put(state, h("span", { class: "dot live" }), `Live. Newest changes first.${scope}`);
           if (performance.now() - began > 1000) [began, seen] = [performance.now(), 0];
           const events = message.events ?? [];
           add(events.slice(0, Math.max(0, eventsPerSecond - seen)));
@@ -67,7 +76,7 @@ export function showChanges(root, signal) {
       } catch (error) {
         if (ended.aborted) return;
         if (!second.signal.aborted) {
-          state.replaceChildren(h("span", { class: "dot bad" }), `${error.message}. Retrying.`);
+          put(state, h("span", { class: "dot bad" }), `${error.message}. Retrying.`);
           await wait(2000);
           continue;
         }

@@ -1,5 +1,5 @@
 // What is wrong with the cluster, or slow, and what to do.
-import { h } from "./dom.js";
+import { h, put } from "./dom.js";
 import { examine } from "./examination.js";
 
 const names = { ok: "ok", warning: "warning", critical: "critical", unseen: "not checked" };
@@ -15,11 +15,11 @@ export function showCheckup(root, signal) {
 
   async function look() {
     again.disabled = true;
-    summary.replaceChildren("Sampling the members for three seconds…");
+    put(summary, "Sampling the members for three seconds…");
     try {
       const { healthy, checks } = await examine(signal);
       const count = checks.reduce((sum, check) => sum + check.findings.length, 0);
-      summary.replaceChildren(h("span", { class: healthy ? "dot" : "dot bad" }),
+      put(summary, h("span", { class: healthy ? "dot" : "dot bad" }),
         healthy ? "No problems found." : `${count} ${count === 1 ? "problem" : "problems"} found.`);
       // What asks for something stands above what does not.
       const order = ["critical", "warning", "ok", "unseen"];
@@ -27,7 +27,7 @@ export function showCheckup(root, signal) {
       list.replaceChildren(...checks.map(row));
     } catch (error) {
       if (signal.aborted) return;
-      summary.replaceChildren(h("span", { class: "dot bad" }), `The checkup failed: ${error.message}.`);
+      put(summary, h("span", { class: "dot bad" }), `The checkup failed: ${error.message}.`);
     } finally {
       again.disabled = false;
     }

@@ -1,9 +1,9 @@
 // The members, what this one does, and what operators do with them.
-import { call, callMember } from "./api.js";
 import { compact, defragment, disarm, moveLeader } from "./actions.js";
 import { Chart, recent } from "./chart.js";
-import { every, h } from "./dom.js";
+import { every, h, put } from "./dom.js";
 import { bytes, count, hex, rate, seconds } from "./format.js";
+import { alarmPattern, apusVersion, survey, title } from "./members.js";
 import { between, readMetrics, roundTrip } from "./metrics.js";
 
 // Kept while other views are shown.
@@ -25,7 +25,7 @@ export function showCluster(root, signal) {
     new Chart("WAL fsync latency", (sample) => sample.sync, seconds,
       (sample) => (sample.slowSync ? `99 % within ${seconds(sample.slowSync)}` : "")),
   ];
-  const state = { revision: 0, commit: 0 };
+  const state = { revision: 0, commit: 0, members: [] };
   root.append(
     h("div", { class: "headline" }, h("h1", {}, "Cluster"), summary),
     alarms, facts,
@@ -46,63 +46,53 @@ export function showCluster(root, signal) {
       reading = now;
       if (sample) samples = recent([...samples, sample]);
       if (samples.length > 0) for (const chart of charts) chart.draw(samples);
-      const cluster = await ask(signal);
-      // What was committed when we looked last is what everybody should have by now.
+      const cluster = await survey(signal);
+      await Promise.all(cluster.members.map(async (member) => { member.apusVersion = await apusVersion(member, signal); }));
+      // Every member should by now have applied what was committed at the previous survey.
       cluster.due = state.commit;
-      state.commit = Number((cluster.leader?.status ?? cluster.own)?.raftIndex ?? 0);
-      state.revision = cluster.revision;
-      summary.replaceChildren(...tell(cluster));
-      facts.replaceChildren(...figures(cluster, now));
+      state.commit = Math.max(...cluster.members.map((member) => Number(member.status?.raftIndex ?? 0)));
+      state.revision = Number(cluster.own.header.revision);
+      state.members = cluster.members;
+      put(summary, tell(cluster));
+      put(facts, figures(cluster, now));
       showAlarms(alarms, cluster);
       update(rows, cluster, now);
     } catch (error) {
       if (signal.aborted) return;
-      summary.replaceChildren(h("span", { class: "dot bad" }), `The status is unavailable: ${error.message}. Retrying.`);
+      put(summary, h("span", { class: "dot bad" }), `The status is unavailable: ${error.message}. Retrying.`);
+      // The last known roles and figures would pass for current ones.
+      put(facts);
+      update(rows, { members: state.members.map(({ ID, id, name, isSelf }) => ({ ID, id, name, isSelf })) }, reading);
     }
   });
 }
 
-async function ask(signal) {
-  const list = await call("cluster/member/list", { linearizable: false }, signal);
-  const self = list.header.member_id;
-  const members = await Promise.all((list.members ?? []).map(async (member) => {
-    const id = hex(member.ID);
-    const isSelf = member.ID === self;
-    try {
-      const status = isSelf
-        ? await call("maintenance/status", {}, signal) : await callMember(id, "maintenance/status", {}, signal);
-      return { ...member, id, isSelf, status };
-    } catch (error) {
-      return { ...member, id, isSelf, failure: error.message };
-    }
-  }));
-  members.sort((a, b) => (a.name ?? a.id).localeCompare(b.name ?? b.id, "en", { numeric: true }));
-  const own = members.find((member) => member.isSelf)?.status;
-  const leader = members.find((member) => member.ID === own?.leader);
-  const { alarms = [] } = await call("maintenance/alarm", {}, signal);
-  return { members, own, leader, alarms, revision: Number(own?.header.revision ?? 0) };
-}
-
 function tell({ members, own, leader, alarms }) {
-  const silent = members.filter((member) => !member.status);
-  const names = silent.map(title).join(", ");
-  const problem = !own?.leader || own.leader === "0" ? "No leader: the cluster cannot accept writes"
-    : alarms.length > 0 ? "An alarm is raised"
-      : silent.length > 0 ? `${names} ${silent.length === 1 ? "does" : "do"} not answer` : null;
-  return [h("span", { class: problem ? "dot bad" : "dot" }),
-    problem ?? `${members.length === 1 ? "The member is" : `All ${members.length} members are`} healthy`,
-    leader ? `. ${title(leader)} is the leader.` : "."];
+  const silent = members.filter((member) => !member.status && !member.isOpaque);
+  const problems = [
+    !hasLeader(own) && "No leader: this member cannot accept writes",
+    alarms.length > 0 && "An alarm is raised",
+    silent.length > 0 && `${silent.map(title).join(", ")} ${silent.length === 1 ? "does" : "do"} not answer`,
+    ...members.flatMap((member) => (member.status?.errors ?? [])
+      .filter((error) => !alarmPattern.test(error) && (hasLeader(own) || !error.endsWith("no leader")))
+      .map((error) => `${title(member)} reports: ${error.replace(/^etcdserver: /, "")}`)),
+  ].filter(Boolean);
+  const state = own.isLearner ? "This member is a learner and cannot list the others; open the web UI of a voter"
+    : members.some((member) => member.isOpaque) ? `All ${members.length} members are running`
+      : `${members.length === 1 ? "The member is" : `All ${members.length} members are`} healthy`;
+  return [h("span", { class: problems.length > 0 ? "dot bad" : "dot" }),
+    problems.join(". ") || state, leader ? `. ${title(leader)} is the leader.` : "."];
 }
 
-const title = (member) => member.name || member.id;
+const hasLeader = (status) => (status.leader ?? "0") !== "0";
 
-function figures({ own, revision }, sample) {
+function figures({ own }, sample) {
   const first = (name) => sample.series.get(name)?.[0][1] ?? 0;
   const rows = [
     ["Keys", count(first("etcd_debugging_mvcc_keys_total"))],
-    ["Revision", count(revision)],
+    ["Revision", count(own.header.revision)],
     ["Compacted to", first("etcd_debugging_mvcc_compact_revision") > 0 ? count(first("etcd_debugging_mvcc_compact_revision")) : "–"],
-    ["Term", count(own?.raftTerm)],
+    ["Term", count(own.raftTerm)],
   ];
   return rows.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value)));
 }
@@ -113,7 +103,7 @@ function update(body, cluster, sample) {
   for (const member of cluster.members) {
     const row = known.get(member.id) ?? newRow(member);
     known.delete(member.id);
-    describe(member, cluster, sample).forEach((cell, index) => row.cells[index].replaceChildren(...cell));
+    describe(member, cluster, sample).forEach((cell, index) => put(row.cells[index], cell));
     row.lastChild.firstChild.refresh(member, cluster);
     // To append what is there already would take the focus from it.
     if (!row.isConnected) body.append(row);
@@ -126,18 +116,28 @@ const newRow = (member) => h("tr", { "data-id": member.id },
 
 function describe(member, cluster, sample) {
   const { status, isSelf } = member;
-  const isLeader = member.ID === cluster.own?.leader;
-  const lag = status ? Math.max(0, cluster.due - Number(status.raftAppliedIndex ?? 0)) : null;
-  const trip = roundTrip(sample, member.id);
-  const role = !status ? "silent" : isLeader ? "leader" : member.isLearner ? "learner" : "follower";
+  // Without a leader, a member cannot know what it has missed.
+  const lag = status && hasLeader(status) ? Math.max(0, cluster.due - Number(status.raftAppliedIndex ?? 0)) : null;
+  const [name, style] = role(member, cluster);
   return [
     [h("strong", {}, title(member)), h("small", {}, isSelf ? "this member" : member.id)],
-    [h("span", { class: `role ${role}`, title: member.failure }, status ? role : "unreachable")],
+    [h("span", { class: `role ${style}`, title: member.failure }, name)],
     [lag === null ? "–" : lag === 0 ? "none" : `${count(lag)} ${lag === 1 ? "entry" : "entries"}`],
-    [isSelf ? "–" : seconds(trip)],
+    [!isSelf && (status || member.isOpaque) ? seconds(roundTrip(sample, member.id)) : "–"],
     status ? size(status) : ["–"],
-    [status?.version ?? "–"],
+    member.apusVersion ? [`Apus ${member.apusVersion}`, h("small", {}, `etcd API ${status.version}`)]
+      : [status?.version ?? (member.isOpaque ? "not reported" : "–")],
   ];
+}
+
+/** The label and the CSS class of a member's role. */
+function role({ ID, name, status, failure, isOpaque, isLearner }, { own }) {
+  if (!status && !isOpaque) return failure ? [name ? "unreachable" : "not started", "silent"] : ["unknown", ""];
+  // The role of a member that does not report is known only from this member's leader.
+  const view = status ?? own;
+  if (!hasLeader(view)) return status ? ["no leader", "silent"] : ["running", ""];
+  const text = view.leader === ID ? "leader" : isLearner ? "learner" : "follower";
+  return [text, text];
 }
 
 function size(status) {
@@ -158,7 +158,7 @@ function actions() {
   const element = h("div", { class: "actions" }, lead, defrag);
   element.refresh = (...now) => {
     [member, cluster] = now;
-    const canLead = member.status && cluster.leader && !member.isLearner && member !== cluster.leader;
+    const canLead = (member.status || member.isOpaque) && cluster.leader?.status && !member.isLearner && member !== cluster.leader;
     lead.classList.toggle("away", !canLead);
     lead.disabled = !canLead;
     defrag.disabled = !member.status;

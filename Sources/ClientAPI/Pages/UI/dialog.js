@@ -1,5 +1,5 @@
 // Questions that stand in front of everything else.
-import { h } from "./dom.js";
+import { h, put } from "./dom.js";
 
 /**
  * Asks, does, and stays open with the reason if that fails.
@@ -28,7 +28,7 @@ export function ask({ title, text = [], fields = [], action, isDangerous = false
         await act(new FormData(form));
         finish(true);
       } catch (error) {
-        failure.textContent = error.message;
+        put(failure, error.message);
         failure.hidden = false;
         button.disabled = false;
         button.focus();

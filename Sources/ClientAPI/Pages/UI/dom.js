@@ -1,4 +1,5 @@
 // Elements, made without markup: what a key or value contains is shown, never run.
+import { printable } from "./bytes.js";
 
 /** Makes an element. Attributes that begin with "on" are listeners; null, undefined and false are left out. */
 export function h(tag, attributes, ...children) {
@@ -13,10 +14,16 @@ function fill(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes ?? {})) {
     if (value === null || value === undefined || value === false) continue;
     if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
-    else element.setAttribute(name, value === true ? "" : value);
+    else element.setAttribute(name, value === true ? "" : printable(String(value)));
   }
-  element.append(...children.flat(2).filter((child) => child !== null && child !== undefined && child !== false));
+  put(element, ...children);
   return element;
+}
+
+/** Replaces the content of an element. Strings are escaped here, because names and errors come from users too. */
+export function put(element, ...children) {
+  element.replaceChildren(...children.flat(2).filter((child) => child !== null && child !== undefined && child !== false)
+    .map((child) => (typeof child === "string" ? printable(child) : child)));
 }
 
 /** A short note in the corner. */

@@ -3,6 +3,7 @@ import { call } from "./api.js";
 import { fromText, plainText, readable, toBase64 } from "./bytes.js";
 import { ask, field } from "./dialog.js";
 import { h, note } from "./dom.js";
+import { count, hex } from "./format.js";
 
 async function unlessChanged(key, modified, operation) {
   const answer = await call("kv/txn", {
@@ -44,6 +45,32 @@ export async function editKey(entry) {
     note("Written.");
   });
   return isDone ? key : null;
+}
+
+/**
+ * Writes an earlier value of a key as a new revision, with the lease that it had.
+ *
+ * @param current the entry that the key has now, or undefined if it is deleted.
+ * @returns {Promise<boolean>} whether it was written.
+ */
+export async function restoreKey(earlier, current) {
+  const hasLease = earlier.lease !== "0";
+  const isExpired = hasLease && Number((await call("lease/timetolive", { ID: earlier.lease })).TTL ?? 0) < 0;
+  return ask({
+    title: `Restore revision ${count(earlier.modified)}?`,
+    text: [
+      h("code", {}, readable(earlier.key)),
+      "The value is written as a new revision, which watchers see. The version and the create revision are not restored.",
+      isExpired && `Its lease ${hex(earlier.lease)} has expired, so the restored key has no lease and stays until it is deleted.`,
+      !hasLease && current && current.lease !== "0" && "The key is detached from its current lease.",
+    ].filter(Boolean),
+    action: "Restore",
+  }, async () => {
+    await unlessChanged(earlier.key, current?.modified ?? 0, {
+      request_put: { key: toBase64(earlier.key), value: toBase64(earlier.value), lease: isExpired ? undefined : earlier.lease },
+    });
+    note("Restored.");
+  });
 }
 
 export function deleteKey(entry) {

@@ -1,7 +1,7 @@
 // Asks the members for what `apusctl doctor` asks them, and this one to judge it.
-import { call, callMember, judge, metricsOf, range, stream } from "./api.js";
-import { fromBase64, prefixEnd, toBase64 } from "./bytes.js";
-import { hex } from "./format.js";
+import { judge, metricsOf, range, stream } from "./api.js";
+import { fromBase64, isOpenEnd, prefixEnd, toBase64 } from "./bytes.js";
+import { survey, timeout } from "./members.js";
 
 // Milliseconds between the two looks at the metrics, and for what may have nothing to say.
 const lookEvery = 3000;
@@ -16,17 +16,18 @@ const now = () => Date.now() / 1000;
 
 /** The outcome of each check. */
 export async function examine(signal) {
-  const { header, members: list = [] } = await call("cluster/member/list", { linearizable: false }, signal);
-  list.sort((a, b) => (a.name ?? "").localeCompare(b.name ?? "", "en", { numeric: true }));
-  const look = () => Promise.all(list.map((member) => ask(member, member.ID === header.member_id, signal)));
+  const look = async () => {
+    const { own, members } = await survey(signal);
+    if (own.isLearner) throw new Error("this member is a learner and cannot list the others; open the web UI of a voter");
+    return Promise.all(members.map((member) => withMetrics(member, signal)));
+  };
   const first = await look();
   const start = now();
   const figures = await sample(first.find((member) => member.status), signal);
-  const { alarms = [] } = await call("maintenance/alarm", {}, signal);
   await pause(lookEvery - 1000 * (now() - start), signal);
   const members = await look();
-  members.forEach((member, index) => { member.earlier = first[index].metrics; });
-  return judge({ ...figures, members, alarms, time: now(), window: now() - start }, signal);
+  for (const member of members) member.earlier = first.find(({ id }) => id === member.id)?.metrics;
+  return judge({ ...figures, members, time: now(), window: now() - start }, signal);
 }
 
 const pause = (time, signal) => new Promise((resolve, reject) => {
@@ -37,22 +38,17 @@ const pause = (time, signal) => new Promise((resolve, reject) => {
   }, { once: true });
 });
 
-async function ask(member, isSelf, signal) {
-  const found = {
-    id: member.ID, name: member.name ?? "", endpoint: member.clientURLs?.[0] ?? "", isLearner: member.isLearner ?? false,
-  };
-  const start = performance.now();
+async function withMetrics({ ID, id, name = "", clientURLs, isLearner, isOpaque, status, failure, answerTime }, signal) {
+  const found = { id: ID, name, endpoint: clientURLs?.[0] ?? "", isLearner, isOpaque, status, failure, answerTime };
+  if (!status) return found;
   try {
-    found.status = isSelf ? await call("maintenance/status", {}, signal)
-      : await callMember(hex(member.ID), "maintenance/status", {}, signal);
-    found.answerTime = (performance.now() - start) / 1000;
     found.sent = now();
-    found.metrics = await metricsOf(hex(member.ID), signal);
+    found.metrics = await metricsOf(id, signal, { timeout });
     found.received = now();
     found.date = /^# (.*)\n/.exec(found.metrics)?.[1];
   } catch (error) {
     if (signal.aborted) throw error;
-    found[found.status ? "metricsFailure" : "failure"] = error.message;
+    found.metricsFailure = error.message;
   }
   return found;
 }
@@ -99,7 +95,7 @@ async function storedKeys(limit, signal) {
     // In turns past the last key's neighbours and past all that begin alike.
     const end = prefixEnd(last.subarray(0, Math.max(1, shared + ((look + 1) % 2))));
     // Nothing comes behind it.
-    if (end.length === 1 && end[0] === 0) break;
+    if (isOpenEnd(end)) break;
     start = end;
   }
   return found;

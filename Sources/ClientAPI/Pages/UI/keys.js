@@ -1,6 +1,6 @@
 // The store: a tree of its keys, a search, and the key that was picked.
 import { fromAddress, fromText, toAddress } from "./bytes.js";
-import { h, note } from "./dom.js";
+import { h, note, put } from "./dom.js";
 import { count } from "./format.js";
 import { editKey } from "./edit.js";
 import { shownKey } from "./text.js";
@@ -51,7 +51,8 @@ export function showKeys(root, signal, argument) {
     const state = h("p", { class: "hint" },
       found.length === 0 ? "No key has this prefix." : more ? `The first ${found.length} keys with this prefix.` : `Keys with this prefix: ${found.length}.`);
     const within = h("button", { class: "quiet", onclick: () => lookInside().catch(report) }, "Search anywhere in key names");
-    hits.replaceChildren(state, list, within);
+    const deleted = found.length === 0 && h("a", { href: `#/keys/${toAddress(fromText(text))}` }, "Look for a deleted key of this name");
+    put(hits, state, list, deleted, within);
     // Goes through the store, so only when asked to, and so many keys at a time.
     let [from, seen, hit] = [new Uint8Array(1), 0, 0];
     lookInside = async () => {
@@ -60,7 +61,7 @@ export function showKeys(root, signal, argument) {
       const result = await containing(text, from, { wanted: hitsAtOnce, most: 20000 }, mine);
       [from, seen, hit] = [result.next, seen + result.seen, hit + result.found.length];
       list.append(...result.found.map(link));
-      state.textContent = `${count(hit)} with “${text}” among ${result.next ? "the first " : "all "}${count(seen)} keys.`;
+      put(state, `${count(hit)} with “${text}” among ${result.next ? "the first " : "all "}${count(seen)} keys.`);
       within.disabled = false;
       within.textContent = "Continue";
       within.hidden = result.next === null;

@@ -2,7 +2,7 @@
 import { call } from "./api.js";
 import { fromBase64, toAddress } from "./bytes.js";
 import { ask } from "./dialog.js";
-import { h, note } from "./dom.js";
+import { h, note, put } from "./dom.js";
 import { count, hex, seconds } from "./format.js";
 import { shownKey } from "./text.js";
 
@@ -13,7 +13,7 @@ export function showLeases(root, signal) {
   const summary = h("p", { class: "summary" });
   const rows = h("tbody");
   const more = h("button", { hidden: true, onclick: () => load().catch(fail) }, "Show more");
-  const fail = (error) => { if (!signal.aborted) summary.textContent = `The request failed: ${error.message}.`; };
+  const fail = (error) => { if (!signal.aborted) put(summary, `The request failed: ${error.message}.`); };
   const table = h("table", { hidden: true },
     h("thead", {}, h("tr", {}, ["Lease", "Time left", "Keys", ""].map((name) => h("th", { scope: "col" }, name)))), rows);
   root.append(h("div", { class: "headline" }, h("h1", {}, "Leases"), summary), table, more);

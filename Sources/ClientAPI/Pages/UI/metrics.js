@@ -1,14 +1,10 @@
 // The figures of /metrics that the page draws, and how they change.
-import { CallError } from "./api.js";
+import { send } from "./api.js";
+import { timeout } from "./members.js";
 
 /** Counters and gauges by name, each with its series as `[labels, value]`. */
 export async function readMetrics(signal) {
-  let answer;
-  try {
-    answer = await fetch("../metrics", { signal, cache: "no-store" });
-  } catch (error) {
-    throw signal.aborted ? error : new CallError(14, "this member does not answer");
-  }
+  const answer = await send("../metrics", {}, signal, timeout);
   const series = new Map();
   for (const line of (await answer.text()).split("\n")) {
     if (!line.startsWith("etcd_")) continue;

@@ -1,6 +1,7 @@
 // Keys as a tree: arrows, Home and End move in it, Enter opens.
 import { startsWith } from "./bytes.js";
 import { h } from "./dom.js";
+import { isRestricted } from "./permitted.js";
 import { shown } from "./text.js";
 import { level } from "./walk.js";
 
@@ -26,7 +27,9 @@ export class Tree {
     this.element.replaceChildren();
     await this.fill(this.element, { prefix: new Uint8Array(0), depth: 0 }, new Uint8Array(1));
     const items = [...this.element.children];
-    if (items.length === 0) return this.element.append(h("li", { class: "empty" }, "There are no keys yet."));
+    if (items.length === 0) {
+      return this.element.append(h("li", { class: "empty" }, isRestricted() ? "There are no keys that you may read." : "There are no keys yet."));
+    }
     items[0].tabIndex = 0;
     if (items.length === 1 && this.nodes.get(items[0]).isFolder) await this.open(items[0]);
   }

@@ -4,7 +4,7 @@ import { fromText, pieces } from "./bytes.js";
 import { h } from "./dom.js";
 import { deleteKey, editKey } from "./edit.js";
 import { bytes, count, hex } from "./format.js";
-import { showHistory } from "./history.js";
+import { showDeletedHistory, showHistory } from "./history.js";
 import { asJSON } from "./json.js";
 import { asFields } from "./protobuf.js";
 import { shown, shownKey } from "./text.js";
@@ -16,20 +16,26 @@ export async function showValue(root, key, signal) {
   const { entries: [entry] } = await range(key, null, {}, signal);
   const back = h("a", { class: "back", href: "#/keys" }, "All keys");
   const title = h("h1", { class: "keyname", tabindex: "-1" }, shownKey(key));
+  const replaced = new AbortController();
+  const whileShown = AbortSignal.any([signal, replaced.signal]);
+  const again = () => {
+    replaced.abort();
+    return showValue(root, key, signal);
+  };
   if (!entry) {
-    return root.replaceChildren(back, title, h("p", { class: "empty" }, "This key does not exist. It may have been deleted."));
+    return root.replaceChildren(back, title, h("p", { class: "empty" }, "This key does not exist. It may have been deleted."),
+      showDeletedHistory(key, again, whileShown));
   }
   const facts = [
     ["Size", bytes(entry.value.length)], ["Version", count(entry.version)], ["Mod revision", count(entry.modified)],
     ["Create revision", count(entry.created)], entry.lease !== "0" && ["Lease", h("a", { href: "#/leases" }, hex(entry.lease))],
   ].filter(Boolean);
-  const again = () => showValue(root, key, signal);
   root.replaceChildren(back, title,
     h("dl", { class: "facts" }, facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value)))),
     forms(entry.value, h("div", { class: "buttons" },
       h("button", { onclick: () => editKey(entry).then((isDone) => isDone && again()) }, "Edit…"),
       h("button", { onclick: () => deleteKey(entry).then((isDone) => isDone && again()) }, "Delete…"))),
-    showHistory(entry, signal));
+    showHistory(entry, again, whileShown));
 }
 
 /** The value, in the form that suits it best first. */

@@ -1,6 +1,6 @@
 // Walks the store by small pieces: what is shown is asked for, whatever lies behind it is not.
-import { range } from "./api.js";
 import { plainText, prefixEnd, startsWith, successor } from "./bytes.js";
+import { permittedRange } from "./permitted.js";
 
 const slash = 0x2f;
 const piece = { smallest: 8, first: 64, largest: 256 };
@@ -21,7 +21,7 @@ export async function level(prefix, from, wanted, signal) {
   let start = from;
   let limit = piece.first;
   while (found.length < wanted) {
-    const { entries, more } = await range(start, end, { limit, keys_only: true }, signal);
+    const { entries, more } = await permittedRange(start, end, { limit, keys_only: true }, signal);
     const before = found.length;
     let folder = null;
     for (const { key } of entries) {
@@ -41,7 +41,7 @@ export async function level(prefix, from, wanted, signal) {
 
 /** The first keys that begin so. */
 export async function beginning(prefix, wanted, signal) {
-  const { entries, more } = await range(prefix, prefixEnd(prefix), { limit: wanted, keys_only: true }, signal);
+  const { entries, more } = await permittedRange(prefix, prefixEnd(prefix), { limit: wanted, keys_only: true }, signal);
   return { found: entries.map(({ key }) => key), more };
 }
 
@@ -51,7 +51,7 @@ export async function containing(text, from, { wanted, most }, signal) {
   const needle = text.toLowerCase();
   let [start, seen] = [from, 0];
   while (found.length < wanted && seen < most) {
-    const { entries, more } = await range(start, new Uint8Array(1), { limit: 1000, keys_only: true }, signal);
+    const { entries, more } = await permittedRange(start, new Uint8Array(1), { limit: 1000, keys_only: true }, signal);
     for (const { key } of entries) {
       seen += 1;
       start = successor(key);
