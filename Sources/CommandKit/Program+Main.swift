@@ -1,5 +1,4 @@
 import ApusBase
-import Glibc
 
 extension Program {
   /// The release of etcd's tools whose forms these are.
@@ -12,10 +11,10 @@ extension Program {
   public static func main(
     _ name: String, alias: String,
     _ make: (_ name: String, Console, _ environment: [String: String]) -> Program
-  ) async -> Never {
+  ) -> Never {
     ProcessInput.ignoreClosedPipes()
     let program = make(
       ProcessInput.programName == alias ? alias : name, .standard, ProcessEnvironment.variables)
-    exit(await program.run(ProcessInput.words))
+    MainThread.run(program, ProcessInput.words)
   }
 }

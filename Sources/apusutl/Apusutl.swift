@@ -7,7 +7,7 @@ struct Apusutl {
   /// The name in texts that scripts match.
   static let contractName = "etcdutl"
 
-  static func main() async { await Program.main("apusutl", alias: contractName, program) }
+  static func main() { Program.main("apusutl", alias: contractName, program) }
 
   /// - Parameter name: how help calls it.
   static func program(
