@@ -34,7 +34,7 @@ public enum Limits {
   /// reads go on while other clients have used it up.
   public static let smallResponseBytes = 16 << 10
   /// What a range that is sent while it is read can hold in the store and on its way to the socket.
-  public static let pacedResponseBytes = 1 << 20
+  public static let pacedResponseBytes = 1536 << 10
   /// Responses that are built in memory may grow to this size side by side. Beyond it they take
   /// turns, so that they finish one by one instead of all holding their rows at once.
   public static let concurrentResponseBytes = 4 << 20

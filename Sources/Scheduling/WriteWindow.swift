@@ -20,7 +20,10 @@ public struct WriteWindow: Sendable {
   private let latencyMax: Duration
 
   /// The shortest round trips to a quorum in the current period and in the one before.
-  private var roundTrips: (current: Duration, previous: Duration, periodEnd: Instant)?
+  private var roundTrips = (current: Duration?.none, previous: Duration?.none)
+  private var periodEnd = Instant.zero
+  /// The lower of those two, as of the last measurement.
+  private var shortestRoundTrip = Duration.zero
   /// The fastest write so far, which shows the latency of the disks.
   private var fastestWrite: Duration?
   private var delivered = (current: 0, previous: 0, since: Instant.zero)
@@ -43,18 +46,20 @@ public struct WriteWindow: Sendable {
   /// Records a round trip to a quorum that did not wait behind the log. The latency of the writes
   /// themselves cannot serve: it includes their own queue, so the window would grow without end.
   public mutating func measured(roundTrip: Duration, now: Instant) {
-    var known = roundTrips ?? (roundTrip, roundTrip, .zero)
-    if now >= known.periodEnd { known = (roundTrip, known.current, now + Self.period) }
-    known.current = min(known.current, roundTrip)
-    roundTrips = known
+    if now >= periodEnd { (roundTrips, periodEnd) = ((nil, roundTrips.current), now + Self.period) }
+    let current = min(roundTrips.current ?? roundTrip, roundTrip)
+    roundTrips.current = current
+    let shortest = min(current, roundTrips.previous ?? current)
+    // On a much shorter route the fastest write is out of date, and no write would show that, because
+    // the window keeps a busy member's latency above it.
+    let gain = shortestRoundTrip - shortest
+    if let fastest = fastestWrite, gain > fastest / 2 { fastestWrite = max(.zero, fastest - gain) }
+    shortestRoundTrip = shortest
     updateSpan()
   }
 
-  /// The route to a quorum has changed with the leader.
-  public mutating func forgetRoundTrips() {
-    roundTrips = nil
-    updateSpan()
-  }
+  /// The route to a quorum has changed with the leader, so the next measurement counts alone.
+  public mutating func forgetRoundTrips() { roundTrips = (nil, nil) }
 
   /// Records a write that was applied `took` after it was admitted.
   public mutating func applied(cost: Int, took: Duration, now: Instant) {
@@ -69,7 +74,6 @@ public struct WriteWindow: Sendable {
   }
 
   private mutating func updateSpan() {
-    let roundTrip = roundTrips.map { min($0.current, $0.previous) } ?? .zero
-    span = min(max(roundTrip, fastestWrite ?? .zero), latencyMax) * 2
+    span = min(max(shortestRoundTrip, fastestWrite ?? .zero), latencyMax) * 2
   }
 }

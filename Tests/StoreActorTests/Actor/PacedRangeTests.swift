@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusScheduling
 import EtcdAPI
 import Foundation
 import RaftActor
@@ -76,7 +77,9 @@ struct PacedRangeTests {
     let request = Self.range { ($0.limit, $0.revision) = (limit, revision) }
     let expected = try atOnce(request)
     let id = begin(request)
-    #expect(sent.count < 1 << 20, "nothing more is read for a client that takes nothing")
+    #expect(
+      sent.count < Limits.pacedResponseBytes, "nothing more is read for a client that takes nothing"
+    )
     try harness.put("k12000", "late")
     try harness.put("k12000a", "new")
     try harness.apply(
