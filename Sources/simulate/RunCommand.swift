@@ -78,7 +78,7 @@ struct RunCommand: ParsableCommand {
 
 /// Changes of what a seed draws, common to all commands.
 struct RunChanges: ParsableArguments {
-  @Option(help: "Layer to simulate: core, member or backup.")
+  @Option(help: "Layer to simulate: core, member, backup or autopilot.")
   var layer = "core"
   @Option(
     help:

@@ -56,6 +56,10 @@ public enum Invariant: Int, CaseIterable, Sendable {
   case liveness
   /// Memory budgets hold, and all permits return once clients are quiet.
   case budgets
+  /// No cluster is founded while a machine has data of another.
+  case singleCluster
+  /// Removed members stay out, learners stay learners, and no voter with data is removed unasked.
+  case operatorIntent
 }
 
 /// Something that must never happen, and did.

@@ -54,6 +54,20 @@ public enum Plant: String, CaseIterable, Sendable {
   /// A snapshot is read later than the position in its name (gardener/etcd-backup-restore #1044).
   case snapshotAheadOfItsName
 
+  // Of automatic membership.
+  /// A member without data founds a cluster if nobody responds (Bitnami's start script).
+  case foundingOnSilence
+  /// A member that has lost its data returns under its old ID, which Kafka's KIP-853 prevents.
+  case emptiedMemberKeepsID
+  /// A member that an operator has removed adds itself again (apache/kafka #20859).
+  case removedMemberReturns
+  /// Silent voters are removed one by one, until a minority serves (hashicorp/consul #5922).
+  case silentMemberRemoved
+  /// A successor is added while the dead member still counts (hashicorp/vault #18004).
+  case deadMemberKept
+  /// Learners that are meant to stay learners are promoted (etcd #15107).
+  case everyLearnerPromoted
+
   /// Where the plant grows.
   public var layer: Layer {
     switch self {
@@ -61,6 +75,9 @@ public enum Plant: String, CaseIterable, Sendable {
       .watchForgetsWhatWaited, .renewalWithoutLeader, .permitLeaked:
       .member
     case .snapshotAheadOfItsName: .backup
+    case .foundingOnSilence, .emptiedMemberKeepsID, .removedMemberReturns, .silentMemberRemoved,
+      .deadMemberKept, .everyLearnerPromoted:
+      .autopilot
     default: .core
     }
   }

@@ -20,6 +20,8 @@ public enum Layer: String, CaseIterable, Sendable {
   case member
   /// The cores, each with an archiver, and a target that fails.
   case backup
+  /// Cores and the decisions of `--membership=auto`, on machines that lose their disks.
+  case autopilot
 }
 
 /// What is run: a seed, and what is changed of what it draws.
@@ -42,6 +44,11 @@ public struct RunRequest: Sendable {
     options.hasLongValues = layer == .member && Bool.random(using: &generator)
     if layer == .member { options.flow = .random(&generator) }
     if layer == .backup { options.backup = BackupOptions(&generator) }
+    if layer == .autopilot {
+      // A replacement takes many election timeouts.
+      options.seconds *= 3
+      options.lostDisk = Int.random(in: 20...400, using: &generator)
+    }
     if let plant { options.favour(plant) }
     if let seconds { options.seconds = seconds }
     if let members { options.members = members }
@@ -55,6 +62,8 @@ public struct RunRequest: Sendable {
       World(seed: seed, options: options, plant: plant, storyLines: storyLines).result()
     case .member:
       MemberWorld(seed: seed, options: options, plant: plant, storyLines: storyLines).result()
+    case .autopilot:
+      AutopilotWorld(seed: seed, options: options, plant: plant, storyLines: storyLines).result()
     }
   }
 }

@@ -10,13 +10,12 @@ protocol WorldEvent {
 
 /// What the two layers share: a queue of events in simulated time, chance from one seed, clients that
 /// ask one thing at a time.
-protocol SimulatedWorld: AnyObject {
+protocol SimulatedWorld: RandomWorld {
   associatedtype Event: WorldEvent
   associatedtype Member
 
   var seed: UInt64 { get }
   var options: SimulationOptions { get }
-  var random: SeededGenerator { get set }
   /// Nanoseconds since the start.
   var now: UInt64 { get set }
   /// Inputs given to members so far.
@@ -117,23 +116,5 @@ extension SimulatedWorld {
       at: now + milliseconds * World.millisecond + 1_000 + delay(options.thinkTime))
   }
 
-  // MARK: - Chance
-
-  func chance(_ part: Int, of whole: Int) -> Bool {
-    part > 0 && Int.random(in: 0..<whole, using: &random) < part
-  }
-
-  /// Whether something happens now that does so `rate` times in 1,000 seconds: asked every 20 ms.
-  func strikes(_ rate: Int) -> Bool { chance(rate * 20, of: 1_000_000) }
-
   var anyNode: Member { nodes[draw(0...nodes.count - 1)] }
-
-  func draw(_ range: ClosedRange<Int>) -> Int { Int.random(in: range, using: &random) }
-
-  /// Nanoseconds, most often well below `microseconds`.
-  func delay(_ microseconds: Int) -> UInt64 {
-    guard microseconds > 0 else { return 0 }
-    let most = draw(0...3) == 0 ? microseconds : max(1, microseconds / 4)
-    return UInt64(draw(0...most)) * 1000
-  }
 }

@@ -29,6 +29,7 @@ public struct SimulationOptions: Sendable {
   public var partition = 0
   public var diskError = 0
   public var diskFull = 0
+  public var lostDisk = 0
   public var transfer = 0
   public var membership = 0
   /// Parts in 1,000 by which a member's clock may run fast or slow.
@@ -145,6 +146,7 @@ public struct SimulationOptions: Sendable {
     case .drift: drift = 0
     case .diskError: diskError = 0
     case .diskFull: diskFull = 0
+    case .lostDisk: lostDisk = 0
     case .slowDisk: syncDelay = 1_000
     case .slowApply: applyDelay = 0
     case .transfer: transfer = 0
@@ -169,7 +171,8 @@ public struct SimulationOptions: Sendable {
   mutating func heal() {
     for kind in [
       FaultKind.loss, .duplication, .reordering, .delay, .partition, .crash, .powerCut, .pause,
-      .diskError, .diskFull, .slowDisk, .slowApply, .transfer, .membership, .backupTarget,
+      .diskError, .diskFull, .slowDisk, .slowApply, .transfer, .membership, .lostDisk,
+      .backupTarget,
     ] {
       remove(kind)
     }

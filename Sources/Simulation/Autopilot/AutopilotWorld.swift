@@ -1,0 +1,153 @@
+import ApusAutopilot
+import ApusBase
+import RaftActor
+import StoreActor
+
+/// The `autopilot` layer: machines that run ``Applicant``, ``Autopilot``, `RaftCore` and `Membership`
+/// while they lose disks, and while an operator grows and shrinks their cluster.
+final class AutopilotWorld: RandomWorld {
+  typealias Event = () throws -> Void
+
+  /// Longer than the backoff of leadership transfers can become during the faults.
+  private static let healingTime = 200 * World.second
+
+  let seed: UInt64
+  var options: SimulationOptions
+  let plant: Plant?
+  var random: SeededGenerator
+  var now: UInt64 = 0
+  var trace: Trace
+  var counts = RunCounts()
+  var oracle = AutopilotOracle()
+  var machines: [Machine] = []
+  /// Where each member was added.
+  var homes: [MemberID: Machine] = [:]
+  /// Whether any disk may be lost at any time. Such a run must be safe, but need not recover.
+  private(set) var isCatastrophic = false
+  private var queue = EventQueue<Event>()
+
+  init(seed: UInt64, options: SimulationOptions, plant: Plant?, storyLines: Int) {
+    self.seed = seed
+    self.options = options
+    self.plant = plant
+    random = SeededGenerator(seed: seed)
+    trace = Trace(linesMax: storyLines)
+  }
+
+  var instant: Instant { Instant(nanoseconds: now) }
+
+  func result() -> RunResult {
+    var violation: Violation?
+    do { try run() } catch { violation = error as? Violation }
+    // The events refer to this world.
+    queue = EventQueue()
+    return RunResult(
+      seed: seed, violation: violation, traceHash: trace.hash, counts: counts, time: now,
+      story: trace.story, options: options)
+  }
+
+  private func run() throws {
+    isCatastrophic = chance(1, of: 3)
+    let verifiesPeers = chance(1, of: 2)
+    for _ in 0..<options.members { install().flags.verifiesPeers = verifiesPeers }
+    for machine in machines { start(machine, after: delay(3_000_000)) }
+    injectFaults()
+    try run(until: UInt64(options.seconds) * World.second)
+    heal()
+    guard !isCatastrophic else { return try run(until: now + 10 * World.second) }
+    let (deadline, committed) = (now + Self.healingTime, oracle.committed.count)
+    while let problem = unsettled(after: committed) {
+      try require(now < deadline, .liveness, problem)
+      try run(until: now + World.second)
+    }
+  }
+
+  private func run(until end: UInt64) throws {
+    while now < end, let (due, event) = queue.next() {
+      now = max(now, due)
+      counts.steps += 1
+      trace.mix(now)
+      try event()
+    }
+  }
+
+  /// What the cluster still lacks of the state that the operator has asked for.
+  private func unsettled(after committed: Int) -> String? {
+    // A second voter cannot join directly, so it waits for the operator's learner to go.
+    let hasOneVoter = oracle.membership.confState.voters.count == 1
+    let staying = machines.filter {
+      !$0.flags.isLeaving && !oracle.barredNames.contains($0.name)
+        && !(hasOneVoter && $0.applicant?.obstacle == .learnerLimit)
+    }
+    let members = oracle.membership.members
+    guard members.count == staying.count else {
+      return "\(members.count) members instead of \(staying.map(\.name))"
+    }
+    for machine in staying {
+      guard let core = machine.member?.core, core.applied > committed,
+        oracle.membership[id: core.id]?.isLearner == (machine.purpose == .learner)
+      else { return "\(machine.name) has not taken its place" }
+    }
+    let voters = staying.filter { $0.purpose != .learner }
+    let leader = voters.first { $0.member?.core.role == .leader }
+    return leader?.flags.priority == voters.map(\.flags.priority).max()
+      ? nil : "the member with the highest priority does not lead"
+  }
+
+  // MARK: - Time and the network
+
+  func note(_ machine: Machine, _ text: @autoclosure () -> String) {
+    trace.note(now, "\(machine.name) \(text())")
+  }
+
+  func after(_ time: UInt64, _ event: @escaping Event) { queue.add(event, at: now + time) }
+
+  /// Runs `event` in the machine's present process, unless that ends before.
+  func after(_ time: UInt64, in machine: Machine, _ event: @escaping Event) {
+    after(time) { [self, run = machine.run] in
+      guard machine.run == run else { return }
+      if now < machine.pausedUntil {
+        after(machine.pausedUntil - now, in: machine, event)
+      } else {
+        try event()
+      }
+    }
+  }
+
+  /// Runs `arrival` in the receiver's present process, unless the network loses the message.
+  func send(from sender: Machine, to receiver: Machine, _ arrival: @escaping Event) {
+    guard receiver.isRunning, sender.side == receiver.side, !chance(options.loss, of: 1000) else {
+      return
+    }
+    after(100_000 + delay(options.messageDelay), in: receiver, arrival)
+  }
+
+  /// Sends a report, and calls `completion` once: with the response, or with nil after `timeout`.
+  func ask(
+    _ url: String, _ request: Report, from sender: Machine, timeout: Duration,
+    completion: @escaping (Report?) throws -> Void
+  ) {
+    var isOver = false
+    func finish(_ response: Report?) throws {
+      guard !isOver else { return }
+      isOver = true
+      try completion(response)
+    }
+    let deadline = now + UInt64(timeout.wholeNanoseconds)
+    guard let receiver = machines.first(where: { $0.url == url }), receiver.isRunning else {
+      return after(World.millisecond, in: sender) { try finish(nil) }
+    }
+    after(deadline - now, in: sender) { try finish(nil) }
+    send(from: sender, to: receiver) { [self, run = sender.run] in
+      let response = respond(to: request, at: receiver)
+      guard sender.run == run else { return }
+      send(from: receiver, to: sender) { [self] in try finish(now < deadline ? response : nil) }
+    }
+  }
+
+  private func respond(to request: Report, at machine: Machine) -> Report? {
+    guard let member = machine.member else { return machine.applicant?.report }
+    member.autopilot.received(request, now: instant)
+    return member.autopilot.report(observe(machine, member))
+  }
+}
