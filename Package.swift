@@ -327,6 +327,9 @@ let package = Package(
       dependencies: ["ApusDataDirectory", "ApusConfiguration", "ApusBase", "RaftActor"],
       swiftSettings: settings),
     .testTarget(
+      name: "AutopilotTests", dependencies: ["ApusAutopilot", "ApusBase", "StoreActor"],
+      swiftSettings: settings),
+    .testTarget(
       name: "PeerTransportTests",
       dependencies: [
         "ApusPeerTransport", "ApusObservability", "ApusBase", "ApusActors", "ApusTLS", "ApusHTTP",

@@ -92,6 +92,10 @@ final class Application: Sendable {
       log.info(
         "received signal; shutting down", ("signal", $0 == SIGINT ? "interrupt" : "terminated"))
       log.sink.flush()
+      // This thread blocks all signals, including the one that is to end the process.
+      var none = sigset_t()
+      sigemptyset(&none)
+      pthread_sigmask(SIG_SETMASK, &none, nil)
       _exit(MemberProgram.end(bySignal: $0, log))
     }
     try server.listenForPeers(respond: respond)

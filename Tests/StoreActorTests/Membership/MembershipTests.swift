@@ -29,6 +29,22 @@ import Testing
     #expect(try MemberRecord(decodingJSON: record.encodedJSON()) == record)
   }
 
+  @Test func onlyABarringRemovalKeepsANameOutUntilItIsPublished() throws {
+    var membership = Membership()
+    for id in 1...3 as ClosedRange<MemberID> {
+      try membership.apply(add(id, "http://h:\(id)"), maxLearners: 1)
+      membership.publish(id: id, name: "m\(id)", clientURLs: [])
+    }
+    try membership.apply(ConfChange(kind: .removeNode, nodeID: 1), maxLearners: 1)
+    #expect(membership.barredNames == nil)
+    try membership.apply(
+      ConfChange(kind: .removeNode, nodeID: 2, context: Membership.barringContext), maxLearners: 1)
+    #expect(membership.barredNames == ["m2"])
+    try membership.apply(add(4, "http://h:2"), maxLearners: 1)
+    membership.publish(id: 4, name: "m2", clientURLs: [])
+    #expect(membership.barredNames == [])
+  }
+
   @Test func refusesWhatEveryMemberRefuses() throws {
     var membership = Membership()
     try membership.apply(add(1, "http://h:1"), maxLearners: 1)

@@ -1,0 +1,127 @@
+import ApusBase
+import Testing
+
+@testable import ApusAutopilot
+
+@Suite struct MembershipDecisionTests {
+  private let c = view().members[2]
+
+  @Test func aSilentMemberIsRemovedOnlyWhenItsSuccessorResponds() {
+    var scene = Scene()
+    scene.silent = [3]
+    #expect(scene.run(seconds: 100).isEmpty)
+    scene.start(settings("c"))
+    scene.isApplicantReachable = false
+    #expect(scene.run(seconds: 10).isEmpty)
+    #expect(scene.applicant?.obstacle == .unreachable)
+    scene.isApplicantReachable = true
+    #expect(scene.run(seconds: 2).first == .change(.remove(c, .replaced)))
+  }
+
+  @Test func nothingChangesInManualModeOrDuringAnotherChange() {
+    var manual = settings("a")
+    manual.isAutomatic = false
+    var unsettled = Scene()
+    unsettled.observation.isSettled = false
+    for var scene in [Scene(manual), unsettled] {
+      scene.silent = [3]
+      scene.start(settings("c"))
+      #expect(scene.run(seconds: 10).isEmpty)
+    }
+    #expect(Autopilot(settings: manual).isDormant)
+  }
+
+  @Test func aNamesakeAtAnotherURLWaitsLongerThanARestartTakes() {
+    var flags = settings("a")
+    flags.verifiesPeers = true
+    var scene = Scene(flags)
+    var namesake = settings("c")
+    namesake.address = MemberAddress(name: "c", peerURLs: ["http://elsewhere:2380"])
+    scene.start(namesake)
+    #expect(scene.run(seconds: 40).isEmpty)
+    scene.silent = [3]
+    #expect(scene.run(seconds: 25).isEmpty)
+    #expect(scene.applicant?.obstacle == .nameInUse)
+    #expect(scene.run(seconds: 10).first == .change(.remove(c, .replaced)))
+  }
+
+  @Test func withoutCertificatesARunningMemberMustListTheNewcomer() {
+    var scene = Scene()
+    scene.start(settings("d", listed: ["a", "b", "c", "d"]))
+    #expect(scene.run(seconds: 10).isEmpty)
+    #expect(scene.applicant?.obstacle == .notAllowed)
+    scene.followers[2] = settings("b", listed: ["a", "b", "c", "d"])
+    let added = ClusterView.Member(
+      id: scene.applicant?.ticket.id ?? 0, address("d"), isLearner: true)
+    #expect(scene.run(seconds: 3).first == .change(.add(added)))
+  }
+
+  @Test func aMemberDoesNotLeaveAtTheCostOfTheQuorum() {
+    var scene = Scene()
+    scene.followers[3] = settings("c")
+    scene.followers[3]?.leaving = ["c"]
+    scene.stalled = [2]
+    #expect(scene.run(seconds: 10).isEmpty)
+    #expect(scene.leader.waiting?.obstacle == .unhealthy)
+    scene.stalled = []
+    #expect(scene.run(seconds: 5).first == .change(.remove(c, .leaving)))
+  }
+
+  @Test func theLeadersListRemovesOnlyAMemberThatIsGone() {
+    var flags = settings("a")
+    flags.leaving = ["c"]
+    var scene = Scene(flags)
+    #expect(scene.run(seconds: 40).isEmpty)
+    scene.silent = [3]
+    #expect(scene.run(seconds: 25).isEmpty)
+    #expect(scene.run(seconds: 10).first == .change(.remove(c, .leaving)))
+  }
+
+  @Test(arguments: [true, false]) func onlyALearnerThatAskedIsPromoted(asksForVote: Bool) {
+    var generator = SeededGenerator(seed: 1)
+    let id = ChosenID.member(asksForVote: asksForVote, using: &generator)
+    let learner = ClusterView.Member(id: id, address("d"), isLearner: true)
+    var scene = Scene()
+    scene.observation.view.members.append(learner)
+    scene.stalled = [id]
+    #expect(scene.run(seconds: 10).isEmpty)
+    scene.stalled = []
+    #expect(scene.run(seconds: 5).first == (asksForVote ? .change(.promote(learner)) : nil))
+  }
+}
+
+@Suite struct LeadershipTests {
+  private func flags(_ name: String, priority: Int) -> AutopilotSettings {
+    var flags = settings(name)
+    (flags.priority, flags.isAutomatic) = (priority, false)
+    return flags
+  }
+
+  @Test func theHighestPriorityThatKeepsUpGetsTheLeadership() {
+    var scene = Scene(flags("a", priority: 1))
+    scene.followers = [2: flags("b", priority: 2), 3: flags("c", priority: 3)]
+    var withStalledDisk = scene
+    withStalledDisk.stalled = [3]
+    #expect(scene.run(seconds: 5).first == .transferLeadership(to: 3))
+    #expect(withStalledDisk.run(seconds: 5).first == .transferLeadership(to: 2))
+  }
+
+  @Test func equalPrioritiesMoveNothing() {
+    var scene = Scene(flags("a", priority: 0))
+    scene.followers = [2: flags("b", priority: 0), 3: flags("c", priority: 0)]
+    #expect(scene.run(seconds: 20).isEmpty)
+  }
+
+  @Test func priorityZeroYieldsAtOnce() {
+    var scene = Scene(flags("a", priority: 0))
+    scene.followers = [2: flags("b", priority: 1)]
+    #expect(scene.run(seconds: 1) == [.transferLeadership(to: 2)])
+  }
+
+  @Test func failingTransfersBackOff() {
+    var scene = Scene(flags("a", priority: 1))
+    scene.followers = [2: flags("b", priority: 2)]
+    // After about 2, 6, 14, 30 and 62 seconds.
+    #expect(scene.run(seconds: 100).count == 5)
+  }
+}
