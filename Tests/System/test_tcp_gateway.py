@@ -109,6 +109,7 @@ def test_tls_passes_through_and_a_hanging_member_is_avoided(tmp_path):
         with Gateway(tmp_path, f"--endpoints={member.client_url}", "--retry-delay=100ms") as gateway:
             cluster.ctl("put", "key", "value", endpoints=[gateway.endpoint], check=True)
             member.signal(signal.SIGSTOP)
+            os.waitpid(member.process.pid, os.WUNTRACED)
             with gateway.connect() as client:
                 client.sendall(b"x")
                 gateway.wait_log("accepts connections but does not answer")
