@@ -4,6 +4,14 @@ import ApusBase
 import Glibc
 
 public enum ProcessInput {
+  /// Exits if the arguments are unknown, because the program would otherwise ignore all its flags.
+  /// The Swift runtime finds them through /proc, and reports none if that is not mounted.
+  public static func requireArguments() {
+    guard CommandLine.argc == 0 else { return }
+    Console.standard.printFailure("cannot read the command line; mount /proc")
+    exit(1)
+  }
+
   /// The words after the program's name, with all their bytes.
   public static var words: [String] {
     (0..<Int(CommandLine.argc)).dropFirst().compactMap { index in

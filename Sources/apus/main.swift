@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCommandKit
 import ApusConfiguration
 import ApusGateway
 import ApusMember
@@ -6,6 +7,7 @@ import Glibc
 
 // The member executable: `apus --help`. All decisions are in the Member module.
 
+ProcessInput.requireArguments()
 let arguments = Array(CommandLine.arguments.dropFirst())
 if let answer = ShellCompletion.answer(arguments) {
   print(answer, terminator: "")

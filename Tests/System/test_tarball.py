@@ -38,6 +38,14 @@ def test_the_check_names_what_glibc_lacks():
     assert done.returncode == 1 and "libuv.so.1" in done.stderr
 
 
+@pytest.mark.skipif(not example_hosts.available(), reason="namespaces need root")
+@pytest.mark.parametrize("program", ["apus", "apusctl"])
+def test_flags_are_not_ignored_without_proc(program, tmp_path):
+    command = [*example_hosts.ISOLATED, "sh", "-c", 'mount -t tmpfs empty /proc && exec "$0" --help', BUILD / program]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=30, check=False)
+    assert done.returncode == 1 and "mount /proc" in done.stderr
+
+
 @pytest.mark.extended
 @pytest.mark.skipif(not example_hosts.available() or platform.machine() != "x86_64", reason="needs root, and glibc for x86-64")
 def test_the_programs_run_on_glibc_2_34_alone(tmp_path):
