@@ -105,6 +105,8 @@ def test_the_recovery_walk_through(tmp_path):
         hosts.run(loss)
         run("restore-the-cluster")
         assert [each["metadata"]["uid"] for each in objects() if each["metadata"]["name"] != "last"] == [each["metadata"]["uid"] for each in before]
+        wait_for_backup(hosts["n1"])
+        assert hosts["n1"].run("apusutl backup list $backup -w json").count('"history"') == 2
 
 
 class Kubernetes:
@@ -173,6 +175,8 @@ def test_the_helm_page(kubernetes):
     shop = kubernetes.client("shop-tls")
     assert kubernetes.run(f"{shop} put /shop/apple 3") == "OK\n"
     assert "permission denied" in kubernetes.run(f"! {shop} get greeting")
+    on_metrics_port = """curl -s -o /dev/null -w '%{http_code}' -d '{"key": "AA=="}' http://apus.apus.svc:2381/v3/kv/range"""
+    assert kubernetes.run(on_metrics_port) == "404"
     founders = kubernetes.voters()
 
     growing, shrinking = runnable(HELM, "scale")
@@ -261,3 +265,20 @@ def test_passwords_new_certificates_and_a_second_installation(kubernetes):
     kubernetes.run("helm uninstall apus; kubectl wait pod/apus-0 --for=delete --timeout=2m")
     kubernetes.deploy("-f values.json --set tls.clients=none")
     assert kubernetes.run(f"kubectl exec apus-0 -- apusctl {login} get key") == "key\nvalue\n"
+
+
+def test_moving_from_etcd_with_a_snapshot(kubernetes):
+    kubernetes.run("""etcd --data-dir /var/lib/old --listen-client-urls http://127.0.0.1:3379 --advertise-client-urls http://127.0.0.1:3379 \
+          --listen-peer-urls http://127.0.0.1:3380 2> etcd.log &
+        old="etcdctl --endpoints=127.0.0.1:3379"
+        until $old put greeting hello; do sleep 1; done
+        for user in root app; do $old user add $user:old; $old user grant-role $user root; done
+        $old auth enable
+        $old --user root:old snapshot save old.db
+        kill $!""")
+    kubernetes.deploy("--set maintenance=true")
+    kubernetes.run("kubectl exec apus-0 -- sh -c 'cat > /var/lib/apus/restored.db' < old.db")
+    kubernetes.hosts.run(runnable(HELM, "restore-the-cluster")[-1])
+    assert len(kubernetes.voters()) == 3
+    assert kubernetes.run("kubectl exec apus-1 -- apusctl --user app:old get greeting") == "greeting\nhello\n"
+    assert "authentication failed" in kubernetes.run("! kubectl exec apus-1 -- apusctl --user root:old get greeting")
