@@ -8,6 +8,7 @@ import signal
 import subprocess
 import types
 
+import example_hosts
 import pytest
 from backups import backup, backup_json, wait_archived
 from harness import APUSUTL, ETCDUTL, Cluster, until
@@ -152,6 +153,14 @@ def test_mistakes_are_explained_and_leave_no_file(story, tmp_path):
         done = backup("restore", *arguments, environment={"TZ": "CET-1CEST,M3.5.0,M10.5.0/3"})
         assert done.returncode != 0 and message in done.stderr
     assert [(each.name, each.read_text()) for each in tmp_path.iterdir()] == [("exists.db", "precious")]
+
+
+@pytest.mark.skipif(not example_hosts.available(), reason="namespaces need root")
+def test_a_full_disk_is_not_taken_for_a_damaged_backup(story, tmp_path):
+    script = 'mount -t tmpfs -o size=16k small "$1" && "$0" backup verify "$2" --work-dir "$1"'
+    done = subprocess.run(["unshare", "--mount", "sh", "-c", script, APUSUTL, tmp_path, story.url], capture_output=True, text=True,
+                          timeout=60, check=False)
+    assert done.returncode == 1 and "give another --work-dir" in done.stderr and "damaged" not in done.stdout + done.stderr
 
 
 @pytest.mark.parametrize("ending", [signal.SIGTERM, None], ids=["signal", "closed pipe"])

@@ -65,8 +65,10 @@ extension HistoryReader {
   {
     let snapshots = files.ranges.flatMap(\.snapshots)
     if let reached { return snapshots.first { $0.position.index > reached.index } }
-    return try snapshots.last { $0.position.time < since } ?? snapshots.first
-      ?? files.snapshot(for: .end)
+    guard let first = snapshots.first else {
+      throw ReplayError("cannot show changes: the history has no usable full snapshot")
+    }
+    return snapshots.last { $0.position.time < since } ?? first
   }
 }
 

@@ -150,6 +150,7 @@ public final class HistoryReader {
         observer.advance(piece.count)
       }
     } catch let error as SystemError {
+      if error.code == ENOSPC { throw BackendError.diskFull(file: path, errno: error.code) }
       throw ReplayError("write \(path): \(error)")
     }
     try decoder.finish()

@@ -78,7 +78,14 @@ public final class BackupSource {
       history, in: archive.target, directory: scratch.path, observer: progress,
       failed: call.console.exit(with:))
     defer { progress.clear() }
-    return try CommandFailure.translating { try body(reader) }
+    return try CommandFailure.translating {
+      do { return try body(reader) } catch BackendError.diskFull {
+        throw CommandFailure(
+          CommandFailure.Code.error,
+          "\(parent) has no space for the replay, which needs twice the size of the store. Free "
+            + "space there, or give another --work-dir")
+      }
+    }
   }
 
   private static func options(_ call: Invocation) throws(CommandFailure) -> TargetOptions {

@@ -52,6 +52,12 @@ import Testing
     #expect(cluster.observer.warnings.first?.contains("the backup begins there") == true)
   }
 
+  @Test func withoutASnapshotTheLogFailsRatherThanBeingEmpty() throws {
+    try cluster.archivePuts("a")
+    try cluster.flipBit(in: try cluster.archive().histories[0].ranges[0].snapshots[0].path)
+    #expect(throws: ReplayError.self) { try changes() }
+  }
+
   @Test func theLogContinuesBehindAGapAndReportsIt() throws {
     try cluster.archivePuts("a")
     try cluster.flipBit(in: try cluster.archivePuts("b").path)
