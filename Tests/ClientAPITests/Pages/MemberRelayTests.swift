@@ -37,7 +37,7 @@ import Testing
   @Test(arguments: [
     (400, "3 etcdserver: user name is empty", 400, "etcdserver: user name is empty"),
     (404, "404 page not found", 501, "does not accept relayed requests"),
-    (nil, "", 503, "timed out"),
+    (nil, "", 503, "does not respond"),
   ])
   func errorsAreTold(from status: Int?, body: String, as told: Int, text: String) throws {
     let server = try server()
