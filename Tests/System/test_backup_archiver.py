@@ -1,6 +1,7 @@
 """What members with --backup-to write while they stop, crash, lose their target, or follow etcd."""
 
 import json
+import shutil
 import subprocess
 
 import pytest
@@ -134,6 +135,21 @@ def test_a_member_that_caught_up_by_snapshot_continues_the_history(tmp_path):
         cluster.ctl("put", "last", "value", endpoints=[late.endpoint], check=True)
         wait_archived(late, url)
         assert revision_ranges(url) == [[(1, 83)]]
+
+
+@pytest.mark.extended
+def test_the_history_continues_while_the_autopilot_replaces_a_member(tmp_path):
+    url = f"file://{tmp_path}/backup"
+    with Cluster(flags=[f"--backup-to={url}", "--membership=auto"]) as cluster:
+        leader, lost = cluster.leader(), cluster.followers()[0]
+        wait_archived(leader, url)
+        lost.kill()
+        shutil.rmtree(lost.data)
+        lost.start()
+        until(lambda: leader.metric('apus_autopilot_changes_total{change="promote"'), 120, "promotion", despite=AssertionError)
+        cluster.ctl("put", "key", "value", endpoints=[leader.endpoint], check=True)
+        wait_archived(leader, url)
+        assert revision_ranges(url) == [[(1, 2)]]
 
 
 @pytest.mark.extended
