@@ -83,6 +83,11 @@ extension World {
   /// The archive must catch up with the cluster, and then stay within one second of it.
   func healBackup() throws(Violation) {
     guard options.backup != nil else { return }
+    // Ticks and answers that a pause has postponed stay postponed, for up to ten seconds.
+    isQuiet = true
+    try run(until: now + 10 * Self.second)
+    isQuiet = false
+    try heal()
     let members = nodes.filter { $0.isRunning && !$0.isRemoved && $0.backup != nil }
     guard let leader = agreedLeader else { throw Violation(.liveness, "the leader is gone") }
     if members.contains(where: { leader.machine.membership.members.map(\.id).contains($0.id) }) {
