@@ -35,7 +35,8 @@ until curl -fs http://127.0.0.1:8001/readyz; do sleep 0.2; done
 ip link add pods up type bridge
 ip address add {kubelet.GATEWAY}/16 dev pods
 {sys.executable} {kubelet.__file__} $BUNDLE > kubelet.log 2>&1 &
-echo $! > /run/kubelet.pid
+echo "kill $!; runc list -q | xargs -rn1 runc delete --force" > /run/stop-pods
+trap 'sh /run/stop-pods' EXIT
 """
 S3_SERVER = f"""
 export AWS_ACCESS_KEY_ID=tester AWS_SECRET_ACCESS_KEY=not-a-secret
@@ -160,10 +161,10 @@ def kubernetes(image, tmp_path):  # noqa: F811
         try:
             yield Kubernetes(hosts)
         finally:
-            # The containers would end with the host, but their cgroups would stay.
+            # The containers would end with the host, but their cgroups would stay. A shell that has failed has stopped them itself.
             inside = ["nsenter", f"--mount=/proc/{host.process.pid}/ns/mnt", f"--pid=/proc/{host.process.pid}/ns/pid_for_children"]
             log = (hosts.work / "kubelet.log").read_text()
-            subprocess.run([*inside, "sh", "-c", "kill $(cat /run/kubelet.pid); runc list -q | xargs -rn1 runc delete --force"], check=False)
+            subprocess.run([*inside, "sh", "/run/stop-pods"], check=False)
         assert "crashed" not in log
 
 
