@@ -17,6 +17,7 @@ struct FollowerHealth: Sendable {
   private var records: [MemberID: Record] = [:]
   private var required: LogIndex
   private var nextRequired: (index: LogIndex, from: Instant)
+  private let beganAt: Instant
   private var now: Instant
 
   init(_ observation: Observation, electionTimeout: Duration, now: Instant) {
@@ -24,6 +25,7 @@ struct FollowerHealth: Sendable {
     leader = observation.id
     required = observation.commit
     nextRequired = (observation.commit, now + electionTimeout)
+    beganAt = now
     self.now = now
   }
 
@@ -47,6 +49,9 @@ struct FollowerHealth: Sendable {
     }
     records = updated
   }
+
+  /// Whether the term is so young that a healthy member may not count as stable yet.
+  var isInconclusive: Bool { now - beganAt < timeout * 4 }
 
   func isHealthy(_ id: MemberID) -> Bool { id == leader || records[id]?.keptUp != nil }
 

@@ -60,6 +60,9 @@ struct MembershipPlan {
   private mutating func note(_ verdict: Verdict, for name: String) {
     switch verdict {
     case .change(let next): change = change ?? next
+    case .wait(.unhealthy) where health.isInconclusive,
+      .wait(.learnerLimit) where health.isInconclusive:
+      refusals[name] = .admission
     case .wait(let obstacle): refusals[name] = obstacle
     }
   }

@@ -61,6 +61,8 @@ import Testing
     scene.followers[3] = settings("c")
     scene.followers[3]?.leaving = ["c"]
     scene.stalled = [2]
+    // A new leader does not blame members that it has hardly seen.
+    #expect(scene.run(seconds: 1).isEmpty && scene.leader.waiting?.obstacle == .admission)
     #expect(scene.run(seconds: 10).isEmpty)
     #expect(scene.leader.waiting?.obstacle == .unhealthy)
     scene.stalled = []
