@@ -36,10 +36,10 @@ public struct HistoryFiles {
     ranges = listing.catalog?.ranges ?? []
   }
 
-  /// The segment that continues the log after an entry.
-  func segment(after index: LogIndex) -> SegmentName? {
-    guard let segments = range(containing: index)?.segments else { return nil }
-    return segments[segments.indices.partitionPoint { segments[$0].last.index <= index }...].first
+  /// The segments that continue the log after an entry.
+  func segments(after index: LogIndex) -> ArraySlice<SegmentName> {
+    guard let segments = range(containing: index)?.segments else { return [] }
+    return segments[segments.indices.partitionPoint { segments[$0].last.index <= index }...]
   }
 
   func range(containing index: LogIndex) -> RestorableRange? {

@@ -56,10 +56,11 @@ extension HistoryReader {
   /// Checks files that no replay has needed, such as overlaps, or has been able to reach.
   private func problems(of segments: [SegmentName]) throws -> [String] {
     observer.begin("reading the other files", total: segments.count)
-    return try segments.compactMap { name in
+    var downloads = SegmentDownloads(from: target)
+    return try segments.indices.compactMap { index in
       defer { observer.advance(1) }
       do {
-        _ = try read(name)
+        _ = try downloads.first(of: segments[index...])
         return nil
       } catch let error where error.concernsOneFile {
         return "\(error)"

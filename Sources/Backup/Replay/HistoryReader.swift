@@ -5,12 +5,12 @@ public import StoreActor
 
 /// Replays the files of one history. It works around unusable files where other files allow that.
 ///
-/// The store is kept on disk, so memory holds its key index and one segment.
+/// The store is kept on disk, so memory holds its key index and a few segments.
 public final class HistoryReader {
   public private(set) var files: HistoryFiles
   let observer: any ReplayObserver
   let failed: @Sendable (BackendError) -> Never
-  private let target: any BackupTarget
+  let target: any BackupTarget
   private let directory: String
   private var storeCount = 0
 
@@ -79,10 +79,13 @@ public final class HistoryReader {
     didReplay: (SegmentName) -> Void = { _ in }
   ) throws -> Bool {
     observer.begin("replaying the log", total: entryCount(from: store.position.index, to: point))
-    while let name = files.segment(after: store.position.index) {
+    var downloads = SegmentDownloads(from: target)
+    while case let upcoming = files.segments(after: store.position.index), let name = upcoming.first
+    {
       let before = store.position.index
       let hasStopped = try unlessUnusable(.segment(name)) {
-        try store.replay.replay(try read(name), to: point, didApply: didApply)
+        let segment = try downloads.first(of: upcoming, upTo: point)
+        return try store.replay.replay(segment, to: point, didApply: didApply)
       }
       guard let hasStopped else { continue }
       didReplay(name)
@@ -90,10 +93,6 @@ public final class HistoryReader {
       if hasStopped { return true }
     }
     return false
-  }
-
-  func read(_ name: SegmentName) throws -> Segment {
-    try Segment(decoding: try target.contents(of: name.path), name: name)
   }
 
   /// Calls `body` with a local bbolt file whose SHA-256 is correct, and a function for the progress
