@@ -19,7 +19,11 @@ import Testing
   @Test func noFlagIsMissing() {
     let own = [
       "enable-ui", "io-threads", "space-policy", "write-window-bytes", "read-window",
-      "client-queue-bytes", "memory-budget", "share-wal-files",
+      "client-queue-bytes", "memory-budget", "share-wal-files", "auth-file", "backup-buffer-bytes",
+      "backup-key-file", "backup-retention", "backup-s3-addressing", "backup-s3-ca-file",
+      "backup-s3-endpoint", "backup-s3-region", "backup-snapshot-interval", "backup-to",
+      "hash-check-interval", "leader-priority", "leaving-members", "membership", "repair-attempts",
+      "scrub-interval",
     ]
     #expect(FlagTable.all.filter { !own.contains($0.name) }.count == 113)
     #expect(Set(FlagTable.all.map(\.name)).count == FlagTable.all.count)
