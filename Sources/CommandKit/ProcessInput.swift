@@ -4,26 +4,46 @@ import ApusBase
 import Glibc
 
 public enum ProcessInput {
-  /// Exits if the arguments are unknown, because the program would otherwise ignore all its flags.
-  /// The Swift runtime finds them through /proc, and reports none if that is not mounted.
-  public static func requireArguments() {
-    guard CommandLine.argc == 0 else { return }
-    Console.standard.printFailure("cannot read the command line; mount /proc")
-    exit(1)
+  /// The command line. Read it on the main thread, before anything changes the environment.
+  ///
+  /// The Swift runtime reports no arguments if /proc is not mounted, as in a bare chroot.
+  private static let commandLine: [Bytes] = {
+    let reported = UnsafeBufferPointer(start: CommandLine.unsafeArgv, count: Int(CommandLine.argc))
+    return (reported.isEmpty ? argumentsOnStack() : reported).compactMap { pointer in
+      pointer.map { Bytes(UnsafeRawBufferPointer(start: $0, count: strlen($0))) }
+    }
+  }()
+
+  /// A process starts with these words on its stack: argc, the arguments, a null pointer, and the
+  /// environment (System V ABI, "Initial Process Stack"). No pointer is as small as argc.
+  private static func argumentsOnStack() -> UnsafeBufferPointer<UnsafeMutablePointer<CChar>?> {
+    let environment = environ
+    var local = 0
+    // setenv moves the environment to the heap, which lies below the stack.
+    guard withUnsafePointer(to: &local, { UnsafeRawPointer($0) < UnsafeRawPointer(environment) })
+    else {
+      Console.standard.printFailure("cannot read the command line; mount /proc")
+      exit(1)
+    }
+    var count = 0
+    while Int(bitPattern: environment[-count - 2]) != count { count += 1 }
+    return UnsafeBufferPointer(start: environment - count - 1, count: count)
+  }
+
+  /// The words after the program's name, as valid UTF-8.
+  public static var arguments: [String] {
+    commandLine.dropFirst().map { String(decoding: $0, as: UTF8.self) }
   }
 
   /// The words after the program's name, with all their bytes.
   public static var words: [String] {
-    (0..<Int(CommandLine.argc)).dropFirst().compactMap { index in
-      CommandLine.unsafeArgv[index].map { pointer in
-        RawText.string(UnsafeRawBufferPointer(start: pointer, count: strlen(pointer)))
-      }
-    }
+    commandLine.dropFirst().map { $0.withUnsafeBytes { RawText.string($0) } }
   }
 
   /// How the program was called, without its folder.
   public static var programName: String {
-    CommandLine.arguments.first?.split(separator: "/").last.map(String.init) ?? ""
+    let name = commandLine.first?.split(separator: UInt8(ascii: "/")).last
+    return String(decoding: name ?? [], as: UTF8.self)
   }
 
   /// A reader that has gone is an error of a write, not the end by a signal.

@@ -12,7 +12,6 @@ extension Program {
     _ name: String, alias: String,
     _ make: (_ name: String, Console, _ environment: [String: String]) -> Program
   ) -> Never {
-    ProcessInput.requireArguments()
     ProcessInput.ignoreClosedPipes()
     let program = make(
       ProcessInput.programName == alias ? alias : name, .standard, ProcessEnvironment.variables)

@@ -7,8 +7,7 @@ import Glibc
 
 // The member executable: `apus --help`. All decisions are in the Member module.
 
-ProcessInput.requireArguments()
-let arguments = Array(CommandLine.arguments.dropFirst())
+let arguments = ProcessInput.arguments
 if let answer = ShellCompletion.answer(arguments) {
   print(answer, terminator: "")
   exit(0)

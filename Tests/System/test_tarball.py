@@ -39,11 +39,17 @@ def test_the_check_names_what_glibc_lacks():
 
 
 @pytest.mark.skipif(not example_hosts.available(), reason="namespaces need root")
-@pytest.mark.parametrize("program", ["apus", "apusctl"])
-def test_flags_are_not_ignored_without_proc(program, tmp_path):
-    command = [*example_hosts.ISOLATED, "sh", "-c", 'mount -t tmpfs empty /proc && exec "$0" --help', BUILD / program]
-    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=30, check=False)
-    assert done.returncode == 1 and "mount /proc" in done.stderr
+def test_a_member_and_a_client_work_without_proc(tmp_path):
+    with contextlib.closing(example_hosts.Shell(tmp_path / "log", {})) as shell:
+        output = shell.run(f"""
+            ip link set lo up
+            mount -t tmpfs empty /proc
+            {BUILD}/apus --version
+            ETCD_DATA_DIR={tmp_path}/data {BUILD}/apus &
+            until {BUILD}/apusctl put key ""; do kill -0 $!; done
+            env -i {BUILD}/apusctl get key -w json
+            """)
+    assert "Apus Version" in output and '"key":"a2V5"' in output
 
 
 @pytest.mark.extended
