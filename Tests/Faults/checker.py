@@ -368,6 +368,9 @@ class Checker:
                     lost = [kv for kv in rows if kv not in final[kind].kvs]
                     self.report("L4", NEVER, f"{kind} read of {name} at {final[kind].header.revision} of "
                                 f"{self.last}: has {odd}, lacks {lost}")
+            for kind in ("hash", "leases", "members"):
+                if final[kind] is None:
+                    self.report("L4", NEVER, f"{name} does not report its {kind} after the faults")
             rest = {key: value for key, value in final.items() if key not in ("linear", "serial")}
             first = first or (name, rest)
             if rest != first[1]:

@@ -232,16 +232,17 @@ def finish(ctx, collectors, others):
 def final(calls, rpc, revision):
     every = rpc.RangeRequest(key=b"\0", range_end=b"\0")
     serial = rpc.RangeRequest(key=b"\0", range_end=b"\0", serializable=True)
+    hashed = until(lambda: calls.maintenance.HashKV(rpc.HashKVRequest(revision=revision), timeout=5), 10)
+    leases = until(lambda: calls.lease.LeaseLeases(rpc.LeaseLeasesRequest(), timeout=3), 10)
+    listed = until(lambda: calls.cluster.MemberList(rpc.MemberListRequest(linearizable=True), timeout=3), 10)
+    # What a member does not answer is None.
     return {
         "linear": until(lambda: calls.kv.Range(every, timeout=3), 10),
         "serial": until(lambda: calls.kv.Range(serial, timeout=3), 10),
-        "hash": getattr(until(lambda: calls.maintenance.HashKV(
-            rpc.HashKVRequest(revision=revision), timeout=5), 10), "hash", None),
-        "leases": sorted(each.ID for each in getattr(until(
-            lambda: calls.lease.LeaseLeases(rpc.LeaseLeasesRequest(), timeout=3), 10), "leases", ())),
-        "members": sorted((each.ID, each.name, *each.peerURLs, *each.clientURLs, each.isLearner) for each in getattr(
-            until(lambda: calls.cluster.MemberList(rpc.MemberListRequest(linearizable=True), timeout=3), 10),
-            "members", ())),
+        "hash": hashed and hashed.hash,
+        "leases": leases and sorted(each.ID for each in leases.leases),
+        "members": listed and sorted((each.ID, each.name, *each.peerURLs, *each.clientURLs, each.isLearner)
+                                     for each in listed.members),
     }
 
 

@@ -338,6 +338,16 @@ def other_hash(world):
     world.history.finals["b"]["hash"] = 8
 
 
+def no_hash_anywhere(world):
+    for final in world.history.finals.values():
+        final["hash"] = None
+
+
+def no_members_anywhere(world):
+    for final in world.history.finals.values():
+        final["members"] = None
+
+
 def lost_at_the_end(world):
     del world.history.finals["b"]["serial"].kvs[-1]
 
@@ -601,6 +611,7 @@ MUTANTS = {
     header_goes_back: "L4", term_goes_back: "L4", refused_yet_present: "B3", dirty_event: "E4",
     nobodys_delete: "B4", collectors_differ: "A1", no_previous: "E4", wrong_previous: "C",
     shown_before_called: "D", compacted_read: "C1", compacted_for_no_reason: "C1",
+    no_hash_anywhere: "L4", no_members_anywhere: "L4",
 }
 
 
