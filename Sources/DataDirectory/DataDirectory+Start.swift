@@ -20,7 +20,9 @@ extension DataDirectory {
     if Path.exists(layout.member) { try make(layout.member, what: "member directory") }
     let directory = try DataDirectory(layout) { try openStore($0, options) }
     if let problem = directory.problem {
-      guard isForced, case .incompleteCopy = directory.verdict else { throw StorageError(problem) }
+      guard isForced, case .incompleteCopy = directory.verdict else {
+        throw StorageError(problem, isLoss: directory.verdict.isLoss(directory.facts))
+      }
     }
     try make(layout.member, what: "member directory")
     try make(layout.snapshots, what: "snapshot directory")
@@ -133,7 +135,8 @@ extension DataDirectory {
     let path = layout.receivedSnapshot(index)
     do { try ReceivedStore.check(path, endsAt: index) } catch {
       throw StorageError(
-        "\(error). Move \(layout.path) aside and replace the member (member remove, member add)")
+        "\(error). Move \(layout.path) aside and replace the member (member remove, member add)",
+        isLoss: true)
     }
     _ = try ReceivedStore.install(path, into: backend)
   }

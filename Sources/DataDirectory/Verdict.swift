@@ -42,6 +42,15 @@ enum Verdict: Equatable, Sendable {
     }
   }
 
+  /// See ``StorageError/isLoss``.
+  func isLoss(_ facts: DirectoryFacts) -> Bool {
+    switch self {
+    case .incompleteCopy, .refused(.gap), .refused(.walMissing), .refused(.storeMissing): true
+    case .refused(.walUnreadable): facts.walError?.isLoss ?? false
+    case .empty, .etcd, .own, .refused: false
+    }
+  }
+
   private static func judge(
     _ store: DirectoryFacts.Store?, _ etcd: DirectoryFacts.Etcd?, _ wal: DirectoryFacts.WAL
   ) -> Verdict {

@@ -59,7 +59,7 @@ def writes_after_disarming(cluster, damaged_id):
 
 @pytest.mark.parametrize("victim", ["leader", "follower"])
 def test_the_periodic_check_finds_it(victim):
-    with Cluster(("apus",) * 3, flags=["--corrupt-check-time=1s"]) as cluster:
+    with Cluster(("apus",) * 3, flags=["--corrupt-check-time=1s", "--repair-attempts=0"]) as cluster:
         fill(cluster)
         leader = cluster.leader()
         leader.wait_log("finished peer corruption check")

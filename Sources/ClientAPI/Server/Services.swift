@@ -200,7 +200,8 @@ final class Services {
       propose(kind, payload, as: root, done)
     case .proposeLegacy(let request, let done): turn.propose(request, then: done)
     case .read(let kind, let linearizable, let done):
-      turn.read(kind, linearizable ? .linearizable : .local, then: done)
+      // The hash of a large store takes longer than a request may.
+      turn.read(kind, linearizable ? .linearizable : .local, isLimited: false, then: done)
     case .tick: tick()
     case .serve: break
     case .shutdown: shutDown()

@@ -28,17 +28,16 @@ public enum MemberProgram {
     MappedFaults.onUnguardedFault { FatalExit(log: log).end($0) }
     do {
       let signal =
-        if let reason = DamageStandby.reason {
-          try DamageStandby(configuration: configuration, log: log, reason: reason).run()
+        if let damage = DamageStandby.takeDamage() {
+          try DamageStandby(configuration: configuration, log: log, damage: damage).run()
         } else {
           try MemberProcess(configuration: configuration, log: log).run()
         }
       guard signal == 0 else { return end(bySignal: signal, log) }
       Rejoin(configuration: configuration, log: log)?.restart(because: "the member was removed")
       return 0
-    } catch let error as BackendError where error.isDamage && !configuration.forceNewCluster {
-      FatalExit(log: log).end(error)
     } catch {
+      if let damage = Damage(atStart: error, configuration) { FatalExit(log: log).end(damage) }
       log.fatal("the member cannot start", ("error", "\(error)"))
       return 1
     }

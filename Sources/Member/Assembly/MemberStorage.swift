@@ -126,6 +126,7 @@ struct StorageLoader {
 
   /// Every later start: the WAL says who this member is and where it was.
   func restart(_ directory: DataDirectory) throws -> MemberStorage {
+    try Damage.requireNoDivergence(configuration)
     let isForced = configuration.forceNewCluster
     let (log, recovered, backend) = try directory.open(
       options: options, isForced: isForced, maxLearners: configuration.maxLearners, log: self.log)

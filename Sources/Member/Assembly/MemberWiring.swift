@@ -40,6 +40,7 @@ struct MemberWiring {
   let servicesInbox = Inbox<PeerServiceInput>(name: "peer services")
   let supervisorInbox = Inbox<SupervisorInput>(name: "supervisor")
   let corruptionInbox = Inbox<CorruptionInput>(name: "corruption")
+  let damageInbox = Inbox<DamageInput>(name: "damage")
   let logShortageInbox = Inbox<LogShortage>(name: "log space")
   let autopilotInbox = Inbox<AutopilotInput>(name: "autopilot")
 
@@ -58,6 +59,7 @@ struct MemberWiring {
     let backendWriter = makeBackendWriter()
     let store = makeStore(backendWriter, MemberStoreHost(self, raft.inbox, peers, peerMetrics))
     let corruption = CorruptionChecker(self, raft, store, peers)
+    let damage = DamageMonitor(self, raft, store, peers)
     let streamer = makeStreamer()
     let servers = makeServers(raft, store, peers, streamer)
     let compactor = makeCompactor()
@@ -86,11 +88,12 @@ struct MemberWiring {
     controller.start()
     services.start()
     corruption.start()
+    damage.start()
     logSpace.start()
     autopilot.start()
     raft.start(MemberRaftHost(self, raft.inbox, logWriter, store, peers))
     let others: [any Actor] = [
-      backendWriter, streamer, quota, controller, services, corruption, logSpace, autopilot,
+      backendWriter, streamer, quota, controller, services, corruption, damage, logSpace, autopilot,
     ]
     let member = RunningMember(
       self, raft, logWriter, store, peers, compactor, others: others + (servers as [any Actor]))

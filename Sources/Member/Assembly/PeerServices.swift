@@ -23,6 +23,7 @@ actor PeerServices: InboxActor {
   let servers: ServerInboxes
   private let peers: PeerTransport
   private let store: KVStore
+  private let damage: Inbox<DamageInput>
   private let cluster: ClusterID
   private let originHeaders: [HTTPField]
   private var pending: [UInt64: Pending] = [:]
@@ -33,6 +34,7 @@ actor PeerServices: InboxActor {
     inbox = wiring.servicesInbox
     executor = wiring.loop
     servers = wiring.servers
+    damage = wiring.damageInbox
     self.store = store
     self.peers = peers
   }
@@ -58,6 +60,8 @@ actor PeerServices: InboxActor {
     case (LeaseForwarding.batchPath, "POST"): renewBatch(request)
     case (LeaseForwarding.timeToLivePath, "POST"): timeToLive(request)
     case ("/members/hashkv", "GET"): hash(request)
+    case (RepairEndpoint.condition, "GET"), (RepairEndpoint.snapshot, "GET"):
+      damage.send(.request(request))
     case ("/members", _), ("/version", _), ("/downgrade/enabled", _), ("/members/hashkv", _),
       (LeaseForwarding.renewalPath, _), (LeaseForwarding.batchPath, _),
       (LeaseForwarding.timeToLivePath, _):

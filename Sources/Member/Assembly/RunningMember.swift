@@ -28,7 +28,7 @@ final class RunningMember: SupervisedMember {
   private let log: EtcdLogger
   private let heartbeatInterval: Duration
   private let heap: HeapTrimmer
-  private let damage: DamageMonitor
+  private let damage: Inbox<DamageInput>
   private let initialCluster: InitialClusterMonitor?
   private let endedBy = Atomic<Int32>(0)
 
@@ -53,7 +53,7 @@ final class RunningMember: SupervisedMember {
     log = wiring.log
     heartbeatInterval = wiring.configuration.heartbeatInterval
     heap = HeapTrimmer(executor: wiring.exportThread)
-    damage = DamageMonitor(wiring, raft)
+    damage = wiring.damageInbox
     initialCluster = InitialClusterMonitor(wiring)
   }
 
@@ -75,6 +75,7 @@ final class RunningMember: SupervisedMember {
     servers.send(.tick)
     controller.send(.tick)
     corruption.send(.tick)
+    damage.send(.tick)
     autopilot.send(.tick)
     tickStore(count)
     if count % ticks(in: DescriptorMonitor.period) == 0 {
@@ -87,7 +88,6 @@ final class RunningMember: SupervisedMember {
 
   private func tickStore(_ count: Int) {
     let status = store.status
-    damage.tick(status.valueDamage)
     initialCluster?.tick(status)
     store.inbox.send(.tick)
     compactor.inbox.send(
@@ -118,6 +118,7 @@ final class RunningMember: SupervisedMember {
   func stopServing() {
     autopilot.send(.shutdownBegan)
     servers.send(.shutdown)
+    damage.send(.shutdown)
   }
 
   func end(signal: Int32) {

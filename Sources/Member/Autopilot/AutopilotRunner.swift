@@ -62,7 +62,8 @@ actor AutopilotRunner: InboxActor {
     var observation = Observation(
       raft.status, cluster: cluster, stored.membership,
       applied: (stored.applied, stored.appliedTerm))
-    observation.canLead = !isShuttingDown && metrics.damage.isDamaged.value == 0
+    let damage = [metrics.damage.isDamaged, metrics.damage.isWALDamaged]
+    observation.canLead = !isShuttingDown && damage.allSatisfy { $0.value == 0 }
     return observation
   }
 

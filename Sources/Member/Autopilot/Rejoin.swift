@@ -29,9 +29,7 @@ struct Rejoin: Sendable {
 
   /// Records durably that the data must not be used again, and restarts the program. The files stay
   /// in place until the cluster has admitted the new member. Any thread.
-  ///
-  /// - Parameter unsetting: environment variables that the new process must not inherit.
-  func restart(because reason: String, unsetting: [String] = []) -> Never {
+  func restart(because reason: String) -> Never {
     Self.isRestarting.withLock { _ in
       log.warn("the member gives up its ID and restarts without its data", ("reason", reason))
       do {
@@ -40,9 +38,7 @@ struct Rejoin: Sendable {
         FatalExit(log: log).end("\(reason). The member cannot rejoin: \(error)")
       }
       log.sink.flush()
-      var variables: [String: String?] = [Self.variable: "1"]
-      for name in unsetting { variables[name] = .some(nil) }
-      ProcessRestart.execute(setting: variables)
+      ProcessRestart.execute(setting: [Self.variable: "1"])
     }
     FatalExit(log: log).end("cannot restart the program: \(SystemText.error(errno))")
   }

@@ -1,80 +1,332 @@
 import ApusActors
 import ApusBase
+import ApusClientAPI
 import ApusConfiguration
+import ApusDataDirectory
+import ApusHTTP
 import ApusObservability
+import ApusPeerTransport
+import FoundationEssentials
 import RaftActor
 import StoreActor
-import Synchronization
 
-/// Reports damaged values in the server log and the metrics, and keeps their member from leading:
-/// it could not send a snapshot to a follower that needs one. Called on the event loop.
-final class DamageMonitor: Sendable {
-  private struct State {
-    var reported: ValueDamage?
-    var transfers: TransferSchedule
-  }
+enum DamageInput: Sendable {
+  /// One heartbeat interval has passed.
+  case tick
+  /// A request to a ``RepairEndpoint``.
+  case request(PeerRequest)
+  case polled(MemberID, PeerCondition)
+  case hashed(KeyValueHash?)
+  case scrubbed(walDamage: WALError?)
+  case walChecked(WALError?)
+  case shutdown
+}
 
+/// Looks for damage in a running member, reports it, and takes the member out of service for a
+/// repair when the cluster can spare it.
+actor DamageMonitor: InboxActor {
+  private static let pollInterval: Duration = .milliseconds(500)
+  /// A damaged segment stops mattering once a later snapshot record exists.
+  private static let walRecheckInterval: Duration = .seconds(60)
+
+  nonisolated let executor: any ActorExecutor
+  nonisolated let inbox: Inbox<DamageInput>
+  private let configuration: MemberConfiguration
+  private let owner: WALMetadata
   private let raft: RaftNode
+  private let store: KVStore
+  private let peers: PeerTransport
+  private let servers: ServerInboxes
+  private let donor: SnapshotDonor
+  private let scrubber: Scrubber
+  private let exportThread: ThreadExecutor
+  private let journal: RepairJournal
   private let metrics: DamageMetrics
   private let log: EtcdLogger
-  private let state: Mutex<State>
+  private let fatal: FatalExit
 
-  init(_ wiring: MemberWiring, _ raft: RaftNode) {
+  private var values: ValueDamage?
+  private var walDamage: WALError?
+  private var verdict: HashExchange.Verdict?
+  private var exchange: HashExchange
+  private var transfers: TransferSchedule
+  private var obstacles: ObstacleReport
+  /// Created for the first scrub.
+  private var scrubThread: ThreadExecutor?
+  private var scrubDue = Instant.never
+  private var walCheckDue = Instant.never
+  private var isCheckingWAL = false
+  /// When the WAL was last checked for the sake of a repair.
+  private var walCheckedAt: Instant?
+  /// The standby would not know that the process was asked to exit.
+  private var isShuttingDown = false
+  private var pollDue = Instant.zero
+  private var appliedAtPoll: LogIndex = 0
+  private var unanswered: Set<MemberID> = []
+  private var answers: [MemberID: PeerCondition] = [:]
+
+  init(_ wiring: MemberWiring, _ raft: RaftNode, _ store: KVStore, _ peers: PeerTransport) {
+    executor = wiring.loop
+    inbox = wiring.damageInbox
+    configuration = wiring.configuration
+    owner = WALMetadata(nodeID: wiring.storage.member, clusterID: wiring.storage.cluster)
     self.raft = raft
+    self.store = store
+    self.peers = peers
+    servers = wiring.servers
+    exportThread = wiring.exportThread
     metrics = wiring.metrics.damage
     log = wiring.log
-    state = Mutex(
-      State(transfers: TransferSchedule(electionTicks: wiring.configuration.electionTicks)))
-  }
-
-  func tick(_ damage: ValueDamage?) {
-    state.withLock { state in
-      if damage != state.reported { report(damage) }
-      state.reported = damage
-      guard damage != nil else { return state.transfers.reset() }
-      let status = raft.status
-      let voters = status.peers.filter {
-        $0.id != status.id && !$0.isLearner && $0.state == .replicate
-      }
-      guard
-        let successor = state.transfers.tick(among: status.role == .leader ? voters.map(\.id) : [])
-      else { return }
-      log.warn("transferring leadership because the store is damaged", ("to", successor.hex))
-      raft.inbox.send(.transferLeader(to: successor))
+    fatal = wiring.fatal
+    donor = SnapshotDonor(wiring, raft, peers)
+    donor.start()
+    scrubber = Scrubber(wiring)
+    journal = RepairJournal(configuration.directory)
+    journal.publish(to: metrics)
+    exchange = HashExchange(
+      member: owner.nodeID, interval: configuration.repair.hashCheckInterval, now: .now)
+    transfers = TransferSchedule(electionTicks: configuration.electionTicks)
+    obstacles = ObstacleReport(metrics, log)
+    let (interval, lastScrub) = (configuration.repair.scrubInterval, scrubber.lastCompleted)
+    metrics.lastScrub.set(lastScrub ?? 0)
+    if interval > .zero {
+      scrubDue =
+        .now
+        + Scrubber.firstDelay(interval: interval, lastCompleted: lastScrub, now: WallClock.seconds)
     }
   }
 
-  private func report(_ damage: ValueDamage?) {
-    metrics.isDamaged.set(damage != nil)
+  func handle(_ input: DamageInput) {
+    switch input {
+    case .tick: tick()
+    case .request(let request): serve(request)
+    case .polled(let peer, let condition):
+      answers[peer] = condition
+      if unanswered.remove(peer) != nil, unanswered.isEmpty { pollFinished() }
+    case .hashed(let hash): exchange.computed(hash)
+    case .scrubbed(let damage):
+      scrubDue = .now + configuration.repair.scrubInterval
+      report(wal: damage)
+    case .walChecked(let damage):
+      (isCheckingWAL, walCheckedAt) = (false, .now)
+      report(wal: damage)
+    case .shutdown: isShuttingDown = true
+    }
+  }
+
+  private var isDamaged: Bool { values != nil || walDamage != nil }
+
+  private func tick() {
+    guard !isShuttingDown else { return }
+    let (status, now) = (store.status, Instant.now)
+    if status.valueDamage != values { report(values: status.valueDamage) }
+    if isDamaged { avoidLeading() }
+    if now >= scrubDue { scrub() }
+    if now >= walCheckDue { checkWAL() }
+    if let revision = exchange.tick(
+      now: now, position: status.position, storeBytes: status.sizeInUseBytes)
+    {
+      servers.send(
+        .read(.hashKV(revision: revision, isComputed: true), linearizable: false) { [inbox] in
+          inbox.send(.hashed(MemberHash($0)?.hash))
+        })
+    }
+    if exchange.isOpen || isDamaged, unanswered.isEmpty, now >= pollDue { poll(status) }
+  }
+
+  // MARK: - Finding damage
+
+  private func scrub() {
+    scrubDue = .never
+    do throws(ThreadError) {
+      // The thread is not joined at the end, because a scrub writes nothing that matters.
+      if scrubThread == nil { scrubThread = try ThreadExecutor(name: "apus-scrub") }
+      scrubThread?.execute { [scrubber, inbox] in inbox.send(.scrubbed(walDamage: scrubber.run())) }
+    } catch {
+      log.warn("the scrubber cannot start", ("error", "\(error)"))
+      scrubDue = .now + configuration.repair.scrubInterval
+    }
+  }
+
+  private func checkWAL() {
+    walCheckDue = .never
+    guard !isCheckingWAL else { return }
+    isCheckingWAL = true
+    exportThread.execute { [scrubber, inbox] in inbox.send(.walChecked(scrubber.checkWAL())) }
+  }
+
+  private func report(values damage: ValueDamage?) {
+    values = damage
+    metrics.isDamaged.set(damage != nil || verdict == .diverged)
     metrics.values.set(damage?.count ?? 0)
-    guard let damage else { return log.info("the store no longer has damaged values") }
+    guard let damage else { return recovered("the store no longer has damaged values") }
     log.error(
       "found a damaged value in the store; requests that need it fail on this member",
       ("damaged-values", damage.count), ("error", "\(damage.newest)"))
   }
+
+  private func report(wal damage: WALError?) {
+    walCheckDue = damage == nil ? .never : .now + Self.walRecheckInterval
+    guard damage != walDamage else { return }
+    walDamage = damage
+    metrics.isWALDamaged.set(damage != nil)
+    guard let damage else { return recovered("the member no longer needs the damaged WAL segment") }
+    log.error(
+      "found damage in the WAL; the member could not restart from it", ("error", "\(damage)"))
+  }
+
+  private func recovered(_ message: String) {
+    log.info(message)
+    guard !isDamaged else { return }
+    transfers.reset()
+    obstacles.update(nil)
+  }
+
+  /// A damaged member could not send a snapshot or old entries to a follower that needs them.
+  private func avoidLeading() {
+    let status = raft.status
+    let voters = status.peers.filter {
+      $0.id != status.id && !$0.isLearner && $0.state == .replicate
+    }
+    guard let successor = transfers.tick(among: status.role == .leader ? voters.map(\.id) : [])
+    else { return }
+    log.warn(
+      "transferring leadership because the \(values == nil ? "WAL" : "store") is damaged",
+      ("to", successor.hex))
+    raft.inbox.send(.transferLeader(to: successor))
+  }
+
+  // MARK: - Peers
+
+  private func poll(_ status: StoreStatus) {
+    let request = RepairRequest(
+      cluster: owner.clusterID, member: owner.nodeID,
+      round: exchange.isOpen ? exchange.round : nil)
+    (answers, appliedAtPoll) = ([:], status.applied)
+    for peer in status.membership.members where peer.id != owner.nodeID {
+      guard let url = peer.peerURLs.randomElement() else { continue }
+      unanswered.insert(peer.id)
+      peers.get(url, path: RepairEndpoint.condition, body: request.encoded) { [inbox] result in
+        let condition = PeerCondition(try? result.get())
+        // The URL may have passed to another member.
+        inbox.send(
+          .polled(peer.id, condition.report?.id ?? peer.id == peer.id ? condition : .unknown))
+      }
+    }
+    if unanswered.isEmpty { pollFinished() }
+  }
+
+  private func pollFinished() {
+    guard !isShuttingDown else { return }
+    pollDue = .now + Self.pollInterval
+    let voters = store.status.membership.confState.voters
+    if let verdict = exchange.polled(
+      answers.values.compactMap(\.report), voters: voters.filter { $0 != owner.nodeID }, now: .now)
+    {
+      act(on: verdict)
+    }
+    if isDamaged { considerRepair(voters: voters) }
+  }
+
+  private func serve(_ request: PeerRequest) {
+    func refuse(_ status: Int, _ text: String) {
+      peers.respond(to: request.id, status: status, text: text)
+    }
+    guard let asked = try? JSONDecoder().decode(RepairRequest.self, from: Data(request.body)) else {
+      return refuse(400, "error unmarshalling request")
+    }
+    guard asked.cluster == owner.clusterID else {
+      return refuse(412, PeerRefusal.clusterMismatchText)
+    }
+    let status = store.status
+    guard status.membership.members.contains(where: { $0.id == asked.member }) else {
+      return refuse(403, "member \(asked.member.hex) is not in the cluster")
+    }
+    if let round = asked.round { exchange.heard(of: round, now: .now) }
+    if request.path == RepairEndpoint.condition {
+      peers.respond(
+        id: request.id, status: 200, headers: [HTTPField("Content-Type", "application/json")],
+        body: condition(status).encoded)
+    } else if let piece = asked.piece, canDonate {
+      donor.inbox.send(.request(id: request.id, from: asked.member, piece))
+    } else {
+      refuse(canDonate ? 400 : 409, canDonate ? "no piece was requested" : "its store is damaged")
+    }
+  }
+
+  private var canDonate: Bool { values == nil && verdict != .diverged && verdict != .split }
+
+  private func condition(_ status: StoreStatus) -> MemberCondition {
+    MemberCondition(
+      id: owner.nodeID, members: status.membership.members, position: status.position,
+      sizeBytes: status.sizeInUseBytes, hasLeader: raft.status.leader != 0, canDonate: canDonate,
+      wantsRepair: isDamaged && localObstacle == nil, round: exchange.round, hash: exchange.own)
+  }
+
+  // MARK: - Repair
+
+  private func act(on verdict: HashExchange.Verdict) {
+    let isNew = verdict != self.verdict
+    self.verdict = verdict
+    metrics.hashesDiffer.set(verdict != .confirmed(differing: []))
+    metrics.isDamaged.set(values != nil || verdict == .diverged)
+    let revision = ("revision", exchange.round?.revision ?? 0)
+    switch verdict {
+    case .confirmed(let differing):
+      metrics.lastHashCheck.set(WallClock.seconds)
+      if !isDamaged { obstacles.update(nil) }
+      guard isNew, !differing.isEmpty else { return }
+      log.warn(
+        "the data of other members differs from the majority's",
+        ("member-ids", differing.map(\.hex)), revision)
+    case .split:
+      guard isNew else { return }
+      log.error(
+        "the members' data differs, and no majority shows which is right; compare them with "
+          + "\"apusctl endpoint hashkv --cluster\"", revision)
+    case .diverged:
+      if isNew { log.error("this member's data differs from the majority's", revision) }
+      guard configuration.repairAttemptsPerHour > 0 else { return obstacles.update(.disabled) }
+      // It would serve wrong data, and the majority that has outvoted it is a quorum.
+      do throws(PathError) { try StoreReplacement(configuration.directory).markDivergence() } catch
+      {
+        log.warn("cannot record that the store has diverged", ("error", "\(error)"))
+      }
+      fatal.end(Damage.divergence)
+    }
+  }
+
+  private var localObstacle: RepairObstacle? {
+    if walDamage != nil, configuration.membership != .auto { return .walDamaged }
+    if let obstacle = journal.obstacle(limit: configuration.repairAttemptsPerHour) {
+      return obstacle
+    }
+    guard walDamage == nil else { return nil }
+    do throws(RepairObstacle) {
+      try StandbyRepair.requireSpace(
+        forStoreOf: store.status.sizeInUseBytes, in: configuration.directory)
+    } catch { return error }
+    return answers.values.contains { $0.report?.canDonate == true } ? nil : .noDonor
+  }
+
+  private func considerRepair(voters: [MemberID]) {
+    let obstacle =
+      localObstacle
+      ?? .toLeaving(owner.nodeID, applied: appliedAtPoll, voters: voters, peers: answers)
+    obstacles.update(obstacle)
+    // A leader that left would interrupt writes for an election timeout.
+    guard obstacle == nil, raft.status.role != .leader || transfers.attempts > voters.count else {
+      return
+    }
+    if let walDamage { fatal.end(Damage(kind: .wal, reason: "\(walDamage)")) }
+    // A value may lie in a WAL segment, and a member cannot return from the standby without its WAL.
+    guard let walCheckedAt, Instant.now - walCheckedAt < Self.walRecheckInterval else {
+      return checkWAL()
+    }
+    if let values { fatal.end(Damage(kind: .values, reason: "\(values.newest)")) }
+  }
 }
 
-/// When a member that should not lead transfers its leadership, and to whom.
-///
-/// The successor may be damaged too and hand it back, and each transfer interrupts writes. So the
-/// voters are tried in turn, at growing intervals.
-struct TransferSchedule {
-  private static let doublingsMax = 6
-
-  private let electionTicks: Int
-  private var attempts = 0
-  private var ticksLeft = 0
-
-  init(electionTicks: Int) { self.electionTicks = electionTicks }
-
-  mutating func reset() { (attempts, ticksLeft) = (0, 0) }
-
-  /// - Parameter voters: those that could take over; none if this member does not lead.
-  mutating func tick(among voters: [MemberID]) -> MemberID? {
-    ticksLeft = max(0, ticksLeft - 1)
-    guard ticksLeft == 0, !voters.isEmpty else { return nil }
-    defer { attempts += 1 }
-    ticksLeft = electionTicks << min(attempts + 1, Self.doublingsMax)
-    return voters[attempts % voters.count]
-  }
+extension StoreStatus {
+  fileprivate var position: HashRound { HashRound(index: applied, revision: revision) }
 }

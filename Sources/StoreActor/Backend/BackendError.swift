@@ -114,8 +114,8 @@ extension BackendError: CustomStringConvertible {
       "\(file) is missing, and the store needs the values in it. Put it back, replace the member "
         + "(member remove, member add), or restore a backup"
     case .corrupted(let file, let detail):
-      "\(file) is damaged (\(detail)). If other members are intact, replace this one (member remove, "
-        + "member add); otherwise restore a backup, or save what is readable with apusutl salvage"
+      "\(file) is damaged (\(detail)). A running member repairs itself from an intact one. If "
+        + "there is none, restore a backup, or save what is readable with apusutl salvage"
     case .newerFormat(let file, let format):
       "\(file) has store format \(format), and this release reads formats up to "
         + "\(StoreFormat.current.rawValue); start the release that wrote it"

@@ -98,6 +98,37 @@ struct IntegrityTests {
     #expect(try view.fields(at: Revision(main: main)) != nil)
   }
 
+  @Test func aScrubNotesEveryDamagedValueAndStopsAtOtherDamage() throws {
+    let store = try Fixture()
+    let backend = try store.open()
+    try backend.scrubRecords { _ in }
+    #expect(backend.damagedValues.summary == nil)
+    try store.flip("value 5.", in: store.tree)
+    try store.flip("value 200.", in: store.values)
+    try backend.scrubRecords { _ in }
+    #expect(backend.damagedValues.summary?.count == 2)
+    try store.flip("content in \(BackendBucket.lease).", in: store.tree)
+    #expect(isDamage { try backend.scrubRecords { _ in } })
+  }
+
+  @Test func aScrubOfThePagesIgnoresCommitsAndYieldsToGrowth() throws {
+    let store = try Fixture()
+    let backend = try store.open()
+    var index: UInt64 = 7
+    func overwrite(_: Int, _: Bool) {
+      var batch = WriteBatch()
+      index += 1
+      batch.removeRecord(Revision(main: Int64(index)))
+      batch.put(.lease, Bytes(text: "lease \(index)"), Bytes(repeating: 1, count: 9000))
+      #expect(throws: Never.self) { try backend.commit(batch, consistentIndex: index, term: 2) }
+    }
+    #expect(try !backend.scrubPages(growthMax: 0, progress: overwrite))
+    #expect(try backend.scrubPages(growthMax: .max, progress: overwrite))
+    let page = try store.offset(of: "key 190.", in: store.tree) / 4096 * 4096
+    try store.flip(page, in: store.tree)
+    #expect(isDamage { try backend.scrubPages(growthMax: .max) { _, _ in } })
+  }
+
   @Test func aValueFileThatShrinksIsNoBusError() throws {
     let store = try Fixture()
     let view = try store.open().makeReadView()

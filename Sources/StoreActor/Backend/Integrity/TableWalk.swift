@@ -16,9 +16,14 @@ struct TableWalk {
     var walk = try TableWalk(path: path, progress: progress) { (damage) throws(BackendError) in
       throw damage
     }
-    for bucket in BackendBucket.allCases { try walk.walk(bucket) { _ in } }
-    try walk.pages.checkFreeList()
-    for bucket in BackendBucket.allCases { try walk.compareWithSummary(bucket) }
+    try walk.check { _ in }
+  }
+
+  /// Walks all tables and the free list, and compares the tables with the summary.
+  mutating func check(_ visit: PageWalk.Visit) throws(BackendError) {
+    for bucket in BackendBucket.allCases { try walk(bucket, visit) }
+    try pages.checkFreeList()
+    for bucket in BackendBucket.allCases { try compareWithSummary(bucket) }
   }
 
   /// - Parameter report: as for ``PageWalk``.

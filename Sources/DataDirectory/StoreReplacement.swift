@@ -1,0 +1,103 @@
+public import ApusBase
+public import ApusConfiguration
+import Glibc
+import RaftActor
+public import StoreActor
+
+/// Replaces the store of a stopped member by a snapshot of a peer's store.
+///
+/// The member keeps its ID, because its WAL keeps its vote and every entry that it has acknowledged.
+/// The result looks like a snapshot that a leader sent just before a crash, and the next start
+/// installs it.
+public struct StoreReplacement: Sendable {
+  /// What the WAL must record so that the member continues from a snapshot.
+  struct Plan: Equatable {
+    let hardState: HardState
+
+    /// - Parameter donorTerm: the Raft term of the member that the snapshot came from.
+    init(
+      _ snapshot: SnapshotMetadata, donorTerm: Term, wal: WALRecovered
+    ) throws(StorageError) {
+      guard snapshot.index >= wal.snapshot.index else {
+        throw StorageError(
+          "the snapshot ends at entry \(snapshot.index), and the WAL begins after "
+            + "\(wal.snapshot.index)")
+      }
+      // A snapshot with another term voids the entries after it. A store from etcd 3.4 may name too
+      // old a term, so only a newer one is proof that these entries were never committed.
+      let own = wal.entries.last { $0.index <= snapshot.index }?.term ?? wal.snapshot.term
+      guard snapshot.term >= own else {
+        throw StorageError(
+          "the snapshot has term \(snapshot.term) at entry \(snapshot.index), and the WAL \(own)")
+      }
+      // A follower answers an append below its commit index by acknowledging that index. A deposed
+      // leader would count this for its own entries, so the member must reject all terms before
+      // the one in which the snapshot's last entry was committed.
+      let old = wal.hardState
+      let term = max(old.term, donorTerm, snapshot.term)
+      hardState = HardState(
+        term: term, vote: term == old.term ? old.vote : 0, commit: max(old.commit, snapshot.index))
+    }
+  }
+
+  private let layout: MemberDirectory
+
+  public init(_ layout: MemberDirectory) { self.layout = layout }
+
+  /// Where the snapshot is to be downloaded. A start removes what is left there.
+  public var download: String { layout.snapshots + "/tmp-repair" }
+
+  /// Where the files of the most recently replaced store are kept.
+  public var damagedStore: String { layout.store + "/damaged" }
+
+  /// The members that can still be read in the store.
+  public func readableMembers() -> [MemberRecord] {
+    var members: [MemberRecord] = []
+    try? ReadableRecords(directory: layout.store).scan([.members], lost: { _ in }) { _, _, value in
+      if let member = try? MemberRecord(decodingJSON: Bytes(value)) { members.append(member) }
+    }
+    return members
+  }
+
+  /// Verifies the downloaded snapshot, which must be durable, and puts it in the store's place.
+  ///
+  /// After a crash at any step, the next start finds either the old store or the snapshot.
+  /// - Returns: the index of the snapshot's last entry.
+  public func install(donorTerm: Term) throws -> LogIndex {
+    let contents = try SnapshotFile.inspect(download)
+    guard contents.hadHash else { throw StorageError("the snapshot has no checksum") }
+    let members = try contents.members.map { try MemberRecord(decodingJSON: $0.value) }
+    let snapshot = SnapshotMetadata(
+      index: contents.consistentIndex, term: contents.term ?? 0,
+      confState: Membership(members: members, removed: [], clusterVersion: nil).confState)
+    let (wal, recovered) = try WriteAheadLog.open(directory: layout.wal)
+    let plan = try Plan(snapshot, donorTerm: donorTerm, wal: recovered)
+    let received = layout.receivedSnapshot(snapshot.index)
+    guard rename(download, received) == 0 else { throw StorageError.system("rename", download) }
+    try DurableDirectory.syncName(of: received)
+    wal.append(snapshot: snapshot)
+    try wal.flush(sync: true)
+    wal.append(hardState: plan.hardState, entries: [])
+    try wal.close()
+    try Backend.setAside(directory: layout.store, into: damagedStore)
+    try clearDivergence()
+    return snapshot.index
+  }
+
+  // MARK: - Divergence
+
+  /// No checksum shows that a store differs from the cluster's, so the verdict is kept in a file.
+  private var divergenceMark: String { layout.store + "/diverged" }
+
+  public var hasDiverged: Bool { Path.exists(divergenceMark) }
+
+  public func markDivergence() throws(PathError) {
+    try WholeFile.write([], to: divergenceMark)
+    try DurableDirectory.syncName(of: divergenceMark)
+  }
+
+  public func clearDivergence() throws(PathError) {
+    try Directory.removeAll(divergenceMark)
+    try DurableDirectory.syncName(of: divergenceMark)
+  }
+}

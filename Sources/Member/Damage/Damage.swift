@@ -1,0 +1,78 @@
+import ApusBase
+import ApusConfiguration
+import ApusDataDirectory
+import ApusObservability
+import RaftActor
+import StoreActor
+
+/// Why a member has left service for the ``DamageStandby``.
+struct Damage: Error, Equatable {
+  enum Kind: String {
+    /// The store cannot apply entries as its peers do.
+    case store
+    /// Only values are damaged. The member can resume service if the repair fails.
+    case values
+    /// Files of the store are missing or too short. If the repair fails, the member exits, because
+    /// an operator may be able to put them back.
+    case missingFiles
+    /// The member may have lost a vote or an entry that it has acknowledged.
+    case wal
+  }
+
+  static let divergence = Damage(
+    kind: .store,
+    reason: "the store's hash differs from the majority's. If no intact member is left, start "
+      + "this one with --repair-attempts=0 to use its data as it is")
+
+  let kind: Kind
+  let reason: String
+
+  var subject: String { kind == .wal ? "WAL" : "store" }
+}
+
+extension Damage {
+  /// - Precondition: `error.isLoss`.
+  init(_ error: BackendError) {
+    self.init(kind: error.isDamage ? .store : .missingFiles, reason: "\(error)")
+  }
+
+  /// The damage behind an error at the start; nil if the member should exit instead.
+  init?(atStart error: any Error, _ configuration: MemberConfiguration) {
+    guard !configuration.forceNewCluster else { return nil }
+    let mayRepair = configuration.repairAttemptsPerHour > 0
+    let hasLostWAL = (error as? StorageError)?.isLoss ?? (error as? WALError)?.isLoss ?? false
+    switch error {
+    case let damage as Damage: self = damage
+    case let error as BackendError where error.isDamage || error.isLoss && mayRepair:
+      self.init(error)
+    case _ where hasLostWAL && mayRepair && configuration.membership == .auto:
+      self.init(kind: .wal, reason: "\(error)")
+    default: return nil
+    }
+  }
+
+  /// - Throws: ``divergence`` if an earlier run has found it and the repair is still due.
+  static func requireNoDivergence(_ configuration: MemberConfiguration) throws {
+    let store = StoreReplacement(configuration.directory)
+    guard store.hasDiverged else { return }
+    if configuration.repairAttemptsPerHour > 0 { throw divergence }
+    // The data is now the new cluster's only truth.
+    if configuration.forceNewCluster { try store.clearDivergence() }
+  }
+}
+
+extension FatalExit {
+  /// Damage leads to the standby; any other failure of the store ends the process.
+  func end(_ error: BackendError) -> Never {
+    if error.isLoss { end(Damage(error)) }
+    end("\(error)")
+  }
+
+  func end(_ damage: Damage) -> Never {
+    log.error(
+      "the \(damage.subject) is damaged; the member stops serving", ("error", damage.reason))
+    log.sink.flush()
+    DamageStandby.enter(because: damage)
+    end(damage.reason)
+  }
+}

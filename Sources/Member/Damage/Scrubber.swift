@@ -1,0 +1,94 @@
+import ApusBase
+import ApusConfiguration
+import ApusObservability
+import RaftActor
+import StoreActor
+
+/// Reads all of a running member's data, to find damage before a request or a restart does.
+/// Its calls block.
+struct Scrubber: Sendable {
+  /// How much the LMDB file may grow for the sake of a scrub, at least and as a part of its size.
+  private static let growthMin = 16 << 20
+  private static let growthDivisor = 20
+
+  private let directory: MemberDirectory
+  private let backend: Backend
+  private let quotaBytes: Int64?
+  private let metrics: DamageMetrics
+  private let log: EtcdLogger
+  private let fatal: FatalExit
+
+  init(_ wiring: MemberWiring) {
+    directory = wiring.configuration.directory
+    backend = wiring.storage.backend
+    quotaBytes = wiring.quotaBytes
+    metrics = wiring.metrics.damage
+    log = wiring.log
+    fatal = wiring.fatal
+  }
+
+  private var timePath: String { directory.member + "/scrubbed" }
+
+  /// The Unix time at which the last scrub of this directory finished.
+  var lastCompleted: Int64? {
+    (try? WholeFile.read(timePath)).flatMap { Int64(String(decoding: $0, as: UTF8.self)) }
+  }
+
+  /// Damaged values are noted in the store, and other damage to the store leads to the standby.
+  /// - Returns: the damage to the WAL, if there is any.
+  func run() -> WALError? {
+    let start = Instant.now
+    var throttle = Throttle()
+    func progress(_ bytes: Int, isUrgent: Bool = false) {
+      metrics.scrubbedBytes.increment(by: UInt64(bytes))
+      if isUrgent { throttle = Throttle() } else { throttle.pause() }
+    }
+    let walDamage = checkWAL { progress($0) }
+    do throws(BackendError) {
+      if try !backend.scrubPages(growthMax: growthMax, progress: progress) {
+        log.info("the scrubber skipped the check of the page structure, because the store is busy")
+      }
+      try backend.scrubRecords { progress($0) }
+    } catch {
+      if error.isLoss { fatal.end(error) }
+      log.warn("the scrubber cannot read the store", ("error", "\(error)"))
+      return walDamage
+    }
+    let now = WallClock.seconds
+    metrics.lastScrub.set(now)
+    // Without the file, the next start only scrubs sooner.
+    try? WholeFile.write(Bytes("\(now)".utf8), to: timePath)
+    log.info("finished scrubbing", ("took", Instant.now - start))
+    return walDamage
+  }
+
+  /// Damage must show twice, because the member may delete a segment while it is read.
+  func checkWAL(progress: @escaping (Int) -> Void = { _ in }) -> WALError? {
+    let scrub = WALScrub(directory: directory.wal, progress: progress)
+    if (try? scrub.run()) != nil { return nil }
+    do throws(WALError) { try scrub.run() } catch {
+      if error.isLoss { return error }
+      log.warn("the scrubber cannot read the WAL", ("error", "\(error)"))
+    }
+    return nil
+  }
+
+  /// A scrub must not bring a member to its quota.
+  private var growthMax: Int {
+    let size = backend.sizeBytes
+    let headroom = quotaBytes.map { max(0, Int($0) - size) } ?? .max
+    return min(max(Self.growthMin, size / Self.growthDivisor), headroom / 4)
+  }
+}
+
+extension Scrubber {
+  /// A start is busy enough, and members that start together should not scrub together.
+  private static let startDelay: Duration = .seconds(600)
+
+  /// How long after a start the first scrub begins. Restarts do not postpone it.
+  static func firstDelay(interval: Duration, lastCompleted: Int64?, now: Int64) -> Duration {
+    let earliest = min(interval, startDelay) * Double.random(in: 0.5...1)
+    guard let lastCompleted, (0...now).contains(lastCompleted) else { return earliest }
+    return max(earliest, interval - .seconds(now - lastCompleted))
+  }
+}

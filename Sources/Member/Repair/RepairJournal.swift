@@ -1,0 +1,80 @@
+import ApusBase
+import ApusConfiguration
+import ApusDataDirectory
+import ApusObservability
+import FoundationEssentials
+import Glibc
+
+/// The repairs of a data directory. It lies outside `member`, which a rejoin replaces, and does not
+/// exist before the first attempt.
+struct RepairJournal: Codable, Equatable, Sendable {
+  private static let windowSeconds: Int64 = 3600
+
+  private(set) var repairs: UInt64 = 0
+  /// Unix times.
+  private(set) var lastRepair: Int64 = 0
+  private var attempts: [Int64] = []
+
+  init() {}
+
+  /// A journal that is missing or unreadable is empty: damage to it must not prevent a repair.
+  init(_ directory: MemberDirectory) {
+    let bytes = (try? WholeFile.read(Self.path(in: directory))) ?? []
+    self = (try? JSONDecoder().decode(Self.self, from: Data(bytes))) ?? RepairJournal()
+  }
+
+  func obstacle(limit: Int, now: Int64 = WallClock.seconds) -> RepairObstacle? {
+    if limit == 0 { return .disabled }
+    return recentAttempts(now: now).count >= limit ? .tooManyAttempts : nil
+  }
+
+  mutating func addAttempt(succeeded: Bool, now: Int64 = WallClock.seconds) {
+    attempts = recentAttempts(now: now) + [now]
+    if succeeded { (repairs, lastRepair) = (repairs &+ 1, now) }
+  }
+
+  /// It is not synced, because a power cut that loses it only allows a few more attempts.
+  func save(in directory: MemberDirectory) throws {
+    let path = Self.path(in: directory)
+    try WholeFile.write(Bytes(try JSONEncoder().encode(self)), to: path + ".tmp")
+    guard rename(path + ".tmp", path) == 0 else { throw StorageError.system("rename", path) }
+  }
+
+  func publish(to metrics: DamageMetrics) {
+    metrics.repairs.increment(by: repairs)
+    metrics.lastRepair.set(lastRepair)
+  }
+
+  /// The clock may have been set back, so the window extends to both sides.
+  private func recentAttempts(now: Int64) -> [Int64] {
+    attempts.filter { now - Self.windowSeconds < $0 && $0 < now + Self.windowSeconds }
+  }
+
+  private static func path(in directory: MemberDirectory) -> String {
+    directory.path + "/repairs.json"
+  }
+}
+
+extension MemberConfiguration {
+  /// A forced cluster shares its IDs with the cluster that it has left, and must not copy from it.
+  var repairAttemptsPerHour: Int { forceNewCluster ? 0 : repair.attemptsPerHour }
+}
+
+/// Reports why a repair waits: in the metrics, and once per reason in the server log.
+struct ObstacleReport {
+  private let metrics: DamageMetrics
+  private let log: EtcdLogger
+  private var current: RepairObstacle?
+
+  init(_ metrics: DamageMetrics, _ log: EtcdLogger) {
+    self.metrics = metrics
+    self.log = log
+  }
+
+  mutating func update(_ obstacle: RepairObstacle?) {
+    defer { current = obstacle }
+    metrics.isRepairBlocked.set(obstacle != nil)
+    guard let obstacle, obstacle != current else { return }
+    log.warn("the member cannot repair its damage now", ("reason", obstacle.description))
+  }
+}

@@ -1,0 +1,83 @@
+import ApusBase
+import ApusHTTP
+import ApusPeerTransport
+import FoundationEssentials
+import StoreActor
+
+/// The endpoints on the peer port with which members compare and repair their stores.
+enum RepairEndpoint {
+  static let condition = "/repair/condition"
+  static let snapshot = "/repair/snapshot"
+
+  /// The size of the whole snapshot with its SHA-256, in every piece.
+  static let sizeHeader = "X-Apus-Snapshot-Bytes"
+  /// The donor's Raft term, in every piece.
+  static let termHeader = "X-Apus-Raft-Term"
+}
+
+/// The body of a request to a ``RepairEndpoint``.
+struct RepairRequest: Codable, Sendable {
+  /// A part of a snapshot.
+  struct Piece: Codable, Sendable {
+    /// Chosen at random for each download.
+    var transfer: UInt64
+    var offset: Int
+    /// A snapshot that ends before this entry is of no use to the requester.
+    var indexMin: LogIndex
+  }
+
+  var cluster: ClusterID
+  var member: MemberID
+  /// The comparison that the receiver is asked to join.
+  var round: HashRound?
+  var piece: Piece?
+
+  var encoded: Bytes { Bytes((try? JSONEncoder().encode(self)) ?? Data()) }
+}
+
+/// What a member reports about itself at ``RepairEndpoint/condition``.
+struct MemberCondition: Codable, Sendable {
+  var id: MemberID
+  var members: [MemberRecord]
+  /// The last entry applied, and the revision after it.
+  var position: HashRound
+  var sizeBytes: Int64
+  var hasLeader: Bool
+  /// Its store has no known damage, and is not known to differ from the majority's.
+  var canDonate: Bool
+  /// It is waiting for a chance to leave service for a repair.
+  var wantsRepair: Bool
+  var round: HashRound?
+  var hash: RoundHash
+
+  var encoded: Bytes { Bytes((try? JSONEncoder().encode(self)) ?? Data()) }
+}
+
+/// A peer's response to a request for its condition.
+enum PeerCondition: Sendable {
+  case reported(MemberCondition)
+  /// It runs, but is etcd or an earlier release of Apus.
+  case unsupported
+  case unknown
+
+  init(_ response: PeerResponse?) {
+    if let response, response.status == 200,
+      let condition = try? JSONDecoder().decode(MemberCondition.self, from: Data(response.body))
+    {
+      self = .reported(condition)
+    } else {
+      self = response?.status == 404 ? .unsupported : .unknown
+    }
+  }
+
+  var report: MemberCondition? { if case .reported(let report) = self { report } else { nil } }
+}
+
+extension PeerTransport {
+  nonisolated func respond(to request: UInt64, status: Int, text: String) {
+    respond(
+      id: request, status: status,
+      headers: [HTTPField("Content-Type", "text/plain; charset=utf-8")],
+      body: Bytes("\(text)\n".utf8))
+  }
+}

@@ -1,0 +1,112 @@
+import ApusActors
+import ApusBase
+import ApusHTTP
+import ApusObservability
+import ApusPeerTransport
+import RaftActor
+import StoreActor
+
+/// Sends this member's store, piece by piece, to a peer that repairs its own.
+///
+/// Raft cannot do that: a leader sends no snapshot to a follower whose log is complete.
+actor SnapshotDonor: InboxActor {
+  enum Input: Sendable {
+    case request(id: UInt64, from: MemberID, RepairRequest.Piece)
+    /// Closes the transfers that their receivers have abandoned.
+    case expire
+  }
+
+  /// Each piece takes a new connection, so it must be large compared with a TCP slow start.
+  static let pieceBytes = 8 << 20
+  /// How long a piece may take. An open transfer keeps LMDB from reusing pages.
+  static let pieceTimeout: Duration = .seconds(60)
+  /// The records that are laid out for one request, before the first piece.
+  private static let layoutBytes = 64 << 20
+
+  private final class Transfer {
+    let id: UInt64
+    let chunks: SnapshotChunks
+    var offset = 0
+    var usedAt = Instant.now
+
+    init(id: UInt64, _ view: ReadView) {
+      self.id = id
+      chunks = SnapshotChunks(view: view)
+    }
+  }
+
+  nonisolated let executor: any ActorExecutor
+  nonisolated let inbox = Inbox<Input>(name: "snapshot donor")
+  private let loop: EventLoop
+  private let backend: Backend
+  private let raft: RaftNode
+  private let peers: PeerTransport
+  private let log: EtcdLogger
+  private var transfers: [MemberID: Transfer] = [:]
+  private var isExpiryScheduled = false
+
+  init(_ wiring: MemberWiring, _ raft: RaftNode, _ peers: PeerTransport) {
+    executor = wiring.exportThread
+    loop = wiring.loop
+    backend = wiring.storage.backend
+    log = wiring.log
+    self.raft = raft
+    self.peers = peers
+  }
+
+  func handle(_ input: Input) {
+    switch input {
+    case .request(let id, let member, let piece):
+      do { try send(piece, to: member, request: id) } catch {
+        transfers[member] = nil
+        peers.respond(to: id, status: 409, text: "\(error)")
+      }
+    case .expire:
+      isExpiryScheduled = false
+      transfers = transfers.filter { Instant.now - $0.value.usedAt < Self.pieceTimeout }
+    }
+    guard !transfers.isEmpty, !isExpiryScheduled else { return }
+    isExpiryScheduled = true
+    loop.execute { [loop, inbox] in
+      LoopTimer(loop: loop) { inbox.send(.expire) }.schedule(after: Self.pieceTimeout / 4)
+    }
+  }
+
+  private func send(_ piece: RepairRequest.Piece, to member: MemberID, request: UInt64) throws {
+    let transfer = try transfer(of: piece, to: member)
+    transfer.usedAt = .now
+    guard try transfer.chunks.prepare(maxBytes: Self.layoutBytes) else {
+      return peers.respond(to: request, status: 202, text: "the snapshot is being prepared")
+    }
+    let chunk = try transfer.chunks.next(maxBytes: Self.pieceBytes)
+    var body = chunk?.blob ?? []
+    transfer.offset += body.count
+    if chunk?.remaining ?? 0 == 0 {
+      body += transfer.chunks.finishHash()
+      transfers[member] = nil
+      log.info("sent a snapshot for the repair of a member", ("remote-peer-id", member.hex))
+    }
+    let size = transfer.chunks.byteCount + SHA256Stream.byteCount
+    peers.respond(
+      id: request, status: 200,
+      headers: [
+        HTTPField("Content-Type", "application/octet-stream"),
+        HTTPField(RepairEndpoint.sizeHeader, "\(size)"),
+        HTTPField(RepairEndpoint.termHeader, "\(raft.status.term)"),
+      ], body: body)
+  }
+
+  private func transfer(of piece: RepairRequest.Piece, to member: MemberID) throws -> Transfer {
+    if let open = transfers[member], open.id == piece.transfer, open.offset == piece.offset {
+      return open
+    }
+    guard piece.offset == 0 else { throw RepairObstacle.failed("the transfer has expired") }
+    // The index only grows, so the view has at least this one.
+    guard backend.progress.consistentIndex >= piece.indexMin else {
+      throw RepairObstacle.failed("the store has not reached entry \(piece.indexMin) yet")
+    }
+    let transfer = Transfer(id: piece.transfer, try backend.makeReadView())
+    transfers[member] = transfer
+    return transfer
+  }
+}

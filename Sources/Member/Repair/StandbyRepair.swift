@@ -1,0 +1,161 @@
+import ApusBase
+import ApusConfiguration
+import ApusDataDirectory
+import ApusObservability
+import ApusPeerTransport
+import Glibc
+import RaftActor
+import StoreActor
+
+/// Repairs the data directory of a member in ``DamageStandby``, and then restarts the member.
+///
+/// A damaged store is replaced by a peer's. With a damaged WAL the member may have forgotten a vote
+/// or an acknowledged entry, so it can only rejoin under a new ID.
+struct StandbyRepair {
+  private static let retryDelayMin: Duration = .milliseconds(250)
+  private static let retryDelayMax: Duration = .seconds(10)
+  /// How long the repair is tried if the member has an alternative to waiting.
+  private static let fallbackDelay: Duration = .seconds(6)
+
+  private let configuration: MemberConfiguration
+  private let damage: Damage
+  private let dialing: PeerDialer
+  private let metrics: DamageMetrics
+  private let log: EtcdLogger
+  private let replacement: StoreReplacement
+  private var journal: RepairJournal
+  private var obstacles: ObstacleReport
+  /// What the data directory says. It is read once, because retries may continue for days.
+  private var local: (owner: WALMetadata, base: LogIndex, peers: [EtcdURL])?
+  private var walDamage: String?
+
+  init(
+    _ configuration: MemberConfiguration, _ damage: Damage, dialing: PeerDialer,
+    metrics: DamageMetrics, log: EtcdLogger
+  ) {
+    self.configuration = configuration
+    self.damage = damage
+    self.dialing = dialing
+    self.metrics = metrics
+    self.log = log
+    replacement = StoreReplacement(configuration.directory)
+    journal = RepairJournal(configuration.directory)
+    journal.publish(to: metrics)
+    obstacles = ObstacleReport(metrics, log)
+    walDamage = damage.kind == .wal ? damage.reason : nil
+  }
+
+  /// Blocks until it replaces the process.
+  mutating func run() -> Never {
+    let start = Instant.now
+    var delay = Self.retryDelayMin
+    while true {
+      do {
+        try attempt()
+        DamageStandby.restartAsMember(log: log)
+      } catch {
+        obstacles.update(error as? RepairObstacle ?? .failed("\(error)"))
+      }
+      let isHopeless = local?.peers.isEmpty ?? true
+      if isHopeless || Instant.now - start >= Self.fallbackDelay { fallBack() }
+      Throttle.sleep(delay)
+      delay = min(delay * 2, Self.retryDelayMax)
+    }
+  }
+
+  /// Returns if the member can only wait for the repair.
+  private mutating func fallBack() {
+    switch damage.kind {
+    case .store, .wal: break
+    case .missingFiles:
+      log.fatal("the member cannot start", ("error", damage.reason))
+      _exit(1)
+    case .values:
+      // A member cannot start from a damaged WAL. Without a record of the attempt, it would leave
+      // service again and again.
+      guard walDamage == nil, (try? record(succeeded: false)) != nil else { return }
+      log.warn("the repair has failed; the member resumes service with its damaged values")
+      DamageStandby.restartAsMember(log: log)
+    }
+  }
+
+  private mutating func attempt() throws {
+    if let obstacle = journal.obstacle(limit: configuration.repairAttemptsPerHour) {
+      throw obstacle
+    }
+    do {
+      if walDamage == nil { return try replaceStore() }
+    } catch let error as WALError where error.isLoss {
+      log.error("the WAL is damaged too", ("error", "\(error)"))
+      metrics.isWALDamaged.set(true)
+      walDamage = "\(error)"
+    }
+    guard let rejoin = Rejoin(configuration: configuration, log: log) else {
+      throw RepairObstacle.walDamaged
+    }
+    try? record(succeeded: true)
+    rejoin.restart(because: walDamage ?? damage.reason)
+  }
+
+  private mutating func replaceStore() throws {
+    let layout = configuration.directory
+    if Path.exists(layout.etcdStore) {
+      throw RepairObstacle.failed("\(layout.path) also holds etcd's store \(layout.etcdStore)")
+    }
+    let local = try local ?? readDirectory()
+    self.local = local
+    let client = DonorClient(
+      owner: local.owner, dialing: dialing, timeout: configuration.electionTimeout + .seconds(1),
+      log: log)
+    let donor = try client.choose(among: local.peers)
+    try Self.requireSpace(forStoreOf: donor.condition.sizeBytes, in: layout)
+    obstacles.update(nil)
+    metrics.isRepairing.set(true)
+    defer {
+      metrics.isRepairing.set(false)
+      unlink(replacement.download)
+    }
+    let donorField = ("remote-peer-id", donor.condition.id.hex)
+    log.info("repairing the store with a snapshot from another member", donorField)
+    let term = try client.download(from: donor, indexMin: local.base, to: replacement.download)
+    let index: LogIndex
+    do { index = try replacement.install(donorTerm: term) } catch {
+      try? record(succeeded: false)
+      throw error
+    }
+    try? record(succeeded: true)
+    log.warn(
+      "repaired the store; the damaged files were kept", donorField, ("snapshot-index", index),
+      ("path", replacement.damagedStore))
+  }
+
+  /// The snapshot and the store that is built from it exist at the same time.
+  static func requireSpace(
+    forStoreOf bytes: Int64, in layout: MemberDirectory
+  ) throws(RepairObstacle) {
+    let needed = bytes.multipliedReportingOverflow(by: 2).partialValue
+    if let free = Directory.freeBytes(at: layout.member), free < needed {
+      // Rounded up, so that the reason does not change with every write to the cluster.
+      throw .noSpace(neededBytes: (needed | (64 << 20 - 1)) &+ 1)
+    }
+  }
+
+  private func readDirectory() throws -> (WALMetadata, LogIndex, [EtcdURL]) {
+    let wal = try WALReader(directory: configuration.directory.wal).recover()
+    let members = replacement.readableMembers()
+    var urls = members.filter { $0.id != wal.metadata.nodeID }.flatMap(\.peerURLs)
+      .compactMap { try? EtcdURL($0) }
+    // The flags may name former members, so they count only if the store has lost its list.
+    if !members.contains(where: { $0.id == wal.metadata.nodeID }) {
+      let flags = (try? InitialClusterSource(configuration: configuration, log: log).expected())
+      urls += (flags?.initialCluster ?? []).filter { $0.name != configuration.name }
+        .flatMap(\.peerURLs)
+    }
+    return (wal.metadata, wal.snapshot.index, Array(Set(urls)))
+  }
+
+  private mutating func record(succeeded: Bool) throws {
+    journal.addAttempt(succeeded: succeeded)
+    try journal.save(in: configuration.directory)
+  }
+}
