@@ -170,7 +170,7 @@ class FaultCluster(Cluster):
         self.shim = build_shim(self.folder) if shimmed or clocked or powered else None
         for member in self.members:
             self.give_disk(member)
-        self.proxy = None
+        self.proxy, self.ids = None, {}
         # Not of the proxies' ports, but of those behind them: each packet is looked at once.
         self.packets = PacketFilter([m.peer_port for m in self.members])
         self.crashes = []  # (member name, exit code, end of its log)
@@ -192,10 +192,15 @@ class FaultCluster(Cluster):
         if self.proxy_ports and not self.proxy:
             self.proxy = ProxyProcess({m.name: [self.proxy_ports[m.name], m.peer_port] for m in self.members})
         super().start()
-        if self.proxy:
-            ids = {str(m.status(5).header.member_id): m.name for m in self.members}
-            self.proxy.command(names=ids)
+        self.learn_ids()
         return self
+
+    def learn_ids(self):
+        """The proxies know a sender by its member ID, which changes when it rejoins."""
+        if self.proxy:
+            statuses = {m.name: m.status(5) for m in self.members}
+            self.ids |= {str(status.header.member_id): name for name, status in statuses.items() if status}
+            self.proxy.command(names=self.ids)
 
     def __exit__(self, *details):
         super().__exit__(*details)

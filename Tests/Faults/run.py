@@ -21,6 +21,7 @@ from .history import OK, REFUSED, UNKNOWN, History
 from .injectors import FaultCluster
 from .recorder import Guest, Recorder, Stubs, StubsByMember, Watcher, Worker
 from .rights import Guard
+from .scenarios.healing import SELF_HEALING, require_no_false_alarm
 
 
 @dataclasses.dataclass
@@ -102,7 +103,9 @@ def run(scenario, size=3, seconds=20, seed=1, workers=6, watchers=4, pace=0.012,
     history = History()
     result = Result(scenario.name, size, seed, "+".join(kinds) if set(kinds) != {"apus"} else "")
     history.clock_error = scenario.clock_error
-    cluster = FaultCluster(size, scenario.flags, scenario.proxied, scenario.shimmed, scenario.clocked,
+    # etcd has no such flags, and an automatic cluster cannot be founded with it.
+    flags = (*scenario.flags, *(SELF_HEALING if scenario.heals and set(kinds) == {"apus"} else ()))
+    cluster = FaultCluster(size, flags, scenario.proxied, scenario.shimmed, scenario.clocked,
                            scenario.powered, kinds)
     with file_systems(cluster, scenario), prepared(cluster, scenario, chance), cluster:
         if scenario.guests:
@@ -150,6 +153,8 @@ def run(scenario, size=3, seconds=20, seed=1, workers=6, watchers=4, pace=0.012,
         for each in [*collectors, *others]:
             each.join(5)
         read_logs(ctx)
+        if scenario.heals:
+            require_no_false_alarm(ctx)
         summarize(result, ctx, begun, healed, halted)
         checking = time.monotonic()
         result.violations = check(history)

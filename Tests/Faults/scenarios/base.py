@@ -22,6 +22,7 @@ class Scenario:
     proxied: bool = False
     shimmed: bool = False
     compacts: bool = False
+    heals: bool = False  # members look after themselves: see healing.py
     exits: bool = False  # members are expected to end by themselves
     tmpfs: str = ""  # size of a small file system for the data of each member
     image: str = ""  # size of an ext4 image for the data of each member
@@ -58,6 +59,7 @@ class Context:
         self.problems = []  # liveness and start-up problems, as text
         self.api = protos.load()
         self.connections = {}
+        self.explained = {}  # member -> the length of its log up to which reports of damage were expected
 
     @property
     def members(self):

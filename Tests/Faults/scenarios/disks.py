@@ -267,9 +267,9 @@ def flipped_field(ctx):
     give_back(ctx, member)
 
 
-@scenario("F20", exits=True, flags=("--feature-gates", "InitialCorruptCheck=true"))
+@scenario("F20", exits=True, flags=("--feature-gates", "InitialCorruptCheck=true", "--repair-attempts=0"))
 def flipped_store(ctx):
-    """a bit of a value flips in a killed member's store: it never serves that value, and is repaired"""
+    """a bit of a value flips in a killed member's store: it never serves that value, even without repair"""
     member = ctx.any()
     ctx.wait(0.7)
     calls = ctx.calls(member)

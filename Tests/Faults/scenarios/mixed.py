@@ -5,6 +5,7 @@ import threading
 from .base import SMALL_LOG, scenario
 from .clocks import clock_rate, starved, wall_clock
 from .disks import interrupted_write, short_write, slow_disk, stalled_disk, store_error, sync_error, write_error
+from .healing import SELF_HEALING, bit_rot, lost_disk
 from .links import bridge, flapping, one_way, partition, resets, slow_links
 from .power import power_cut, power_cut_all
 from .processes import (
@@ -45,15 +46,16 @@ EVERYTHING = [*MIXED, power_cut, power_cut, power_cut_all, sync_error, write_err
 
 
 @scenario("all of processes, links, disks, power, clocks", proxied=True, powered=True, clocked=True, clock_error=0.1,
-          flags=SMALL_LOG, compacts=True)
+          flags=SMALL_LOG, compacts=True, heals=True)
 def everything(ctx):
-    """the same, and disks fail, power is cut and clocks are wrong; for long runs"""
+    """the same, and disks fail or are lost, bits flip, power is cut and clocks are wrong; for long runs"""
     work = None
     if ctx.random.random() < 0.4:
         work = threading.Thread(target=ctx.random.choice(MIXED_LINKS), args=(ctx,))
         work.start()
         ctx.wait(0.2, 1)
-    chosen = ctx.random.choice(EVERYTHING)
+    heals = set(SELF_HEALING) <= set(ctx.cluster.flags)
+    chosen = ctx.random.choice(EVERYTHING + ([bit_rot, bit_rot, lost_disk] if heals else []))
     ctx.counts[chosen.__name__.replace("_", "-")] += 1
     chosen(ctx)
     if work:
