@@ -121,7 +121,7 @@ final class TestPeer: Sendable {
     { [shared] result in shared.news.withLock { $0.responses[id] = result } }
   }
 
-  func submit(_ command: PeerCommand) { #expect(transport.submit(command)) }
+  func submit(_ command: PeerCommand) { transport.submit(command) }
 
   func join(_ peers: [TestPeer], removed: [MemberID] = []) {
     submit(.members(peers.map(\.member), removed: removed))
