@@ -7,12 +7,14 @@ public import ApusBase
 /// writes that are crossing the network delay nobody, and any fixed limit on them would cap
 /// throughput at one window per round trip.
 ///
-/// As in BBR (Cardwell et al., 2016), the second part is what was delivered during twice the
+/// As in BBR (Cardwell et al., 2016), the second part is the delivery rate times twice the
 /// unloaded latency. The window therefore grows only while latency stays below twice that.
 public struct WriteWindow: Sendable {
   /// Round trips are remembered for one to two such periods. A longer route, for example after the
   /// nearest follower has failed, takes that long to be noticed.
   private static let period: Duration = .seconds(2)
+  /// Responses come in batches, so a shorter sample would show a batch instead of the rate.
+  private static let sampleMin: Duration = .milliseconds(100)
 
   public let queueBytes: Int
   /// False if the operator has set the size.
@@ -26,8 +28,9 @@ public struct WriteWindow: Sendable {
   private var shortestRoundTrip = Duration.zero
   /// The fastest write so far, which shows the latency of the disks.
   private var fastestWrite: Duration?
-  private var delivered = (current: 0, previous: 0, since: Instant.zero)
-  private var span = Duration.zero
+  private var delivered = (current: 0, previous: 0, end: Instant.zero, validUntil: Instant.zero)
+  /// The length of one sample of `delivered`, and twice the unloaded latency as a part of it.
+  private var sample = (length: Self.sampleMin, part: 0.0)
 
   /// - Parameters:
   ///   - fixedBytes: the whole window, or nil to adapt it.
@@ -40,7 +43,8 @@ public struct WriteWindow: Sendable {
 
   /// The part of the window that is added to ``queueBytes``.
   public func networkBytes(now: Instant) -> Int {
-    now - delivered.since < span * 2 ? max(delivered.current, delivered.previous) : 0
+    guard now < delivered.validUntil else { return 0 }
+    return Int(Double(max(delivered.current, delivered.previous)) * sample.part)
   }
 
   /// Records a round trip to a quorum that did not wait behind the log. The latency of the writes
@@ -55,7 +59,7 @@ public struct WriteWindow: Sendable {
     let gain = shortestRoundTrip - shortest
     if let fastest = fastestWrite, gain > fastest / 2 { fastestWrite = max(.zero, fastest - gain) }
     shortestRoundTrip = shortest
-    updateSpan()
+    updateSample()
   }
 
   /// The route to a quorum has changed with the leader, so the next measurement counts alone.
@@ -66,14 +70,18 @@ public struct WriteWindow: Sendable {
     guard adapts else { return }
     if fastestWrite.map({ took < $0 }) ?? true {
       fastestWrite = took
-      updateSpan()
+      updateSample()
     }
-    let age = now - delivered.since
-    if age >= span { delivered = (0, age < span * 2 ? delivered.current : 0, now) }
+    if now >= delivered.end {
+      let previous = now < delivered.validUntil ? delivered.current : 0
+      delivered = (0, previous, now + sample.length, now + sample.length * 2)
+    }
     delivered.current += cost
   }
 
-  private mutating func updateSpan() {
-    span = min(max(shortestRoundTrip, fastestWrite ?? .zero), latencyMax) * 2
+  private mutating func updateSample() {
+    let span = min(max(shortestRoundTrip, fastestWrite ?? .zero), latencyMax) * 2
+    let length = max(span, Self.sampleMin)
+    sample = (length, span / length)
   }
 }

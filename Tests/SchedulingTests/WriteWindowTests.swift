@@ -47,6 +47,17 @@ struct WriteWindowTests {
     #expect(run { .milliseconds($0 < 4 ? 100 : 1) }.latency < .milliseconds(32))
   }
 
+  @Test func responsesInBatchesDoNotWidenIt() {
+    var window = WriteWindow(fixedBytes: nil, latencyMax: .milliseconds(500))
+    window.measured(roundTrip: .milliseconds(1), now: .zero)
+    for batch in 0..<100 {
+      let now = Instant.zero + .milliseconds(20 * batch)
+      window.applied(cost: 2_000_000, took: .milliseconds(batch == 0 ? 1 : 20), now: now)
+      // 100 MB/s for 2 ms.
+      #expect(window.networkBytes(now: now) <= 200_000)
+    }
+  }
+
   @Test func aFixedWindowStaysFixed() {
     #expect(run(fixedBytes: 1 << 20) { _ in .milliseconds(100) }.rate < 11e6)
   }

@@ -53,6 +53,9 @@ struct WriteAdmission: ~Copyable {
 
   var window: WriteWindow
   private let total = Account()
+  /// The small writes that have passed a full window. A fair queue alone would make each of them
+  /// wait for one large write of every other client, and hundreds of connections count as hundreds.
+  private let reserve = Account()
   private var accounts: [ClientIdentity: Account] = [:]
   /// Writes arrive connection by connection, so this saves most lookups.
   private var latest: (client: ClientIdentity, account: Account)?
@@ -80,9 +83,14 @@ struct WriteAdmission: ~Copyable {
   mutating func admit(_ write: Write, of client: ClientIdentity, now: Instant) -> Permit? {
     noteRequest(of: client, now: now)
     let (account, room) = (account(of: client), room(now: now))
-    guard account.queuedBytes == 0, total.inFlight.cost < room.total, room.admits(account)
+    guard account.queuedBytes == 0, room.admits(account) else { return nil }
+    if total.inFlight.cost < room.total {
+      return Permit(cost: write.cost, total: total, client: account, now: now)
+    }
+    guard window.adapts, write.cost <= Limits.writeQuantum,
+      reserve.inFlight.cost < window.queueBytes / Limits.sharesPerQueue
     else { return nil }
-    return Permit(cost: write.cost, total: total, client: account, now: now)
+    return Permit(cost: write.cost, total: reserve, client: account, now: now)
   }
 
   /// The member's own writes, and further steps of a call, count in the window but never wait.

@@ -18,7 +18,7 @@ import Testing
   init() throws { try self.init(windowBytes: 2_000) }
 
   private init(windowBytes: Int?) throws {
-    server = try TestServer { $0.writeWindowBytes = windowBytes }
+    server = try TestServer { ($0.writeWindowBytes, $0.maxRequestBytes) = (windowBytes, 4 << 20) }
     server.enableAuth()
     for user in ["root", "ann"] as [AuthName] {
       server.services.auth.tokens.apply(
@@ -103,6 +103,14 @@ import Testing
       for id in ids { try test.server.answer(id, Etcdserverpb_PutResponse()) }
     }
     #expect(admitted.first == 129 && admitted.reduce(0, +) == 2_001 && admitted.count <= 5)
+  }
+
+  @Test func aSmallWritePassesAFullWindow() throws {
+    let test = try Self(windowBytes: nil)
+    for key in ["large", "queued"] { _ = try test.put(key, of: "root", byteCount: 3 << 20) }
+    _ = try test.put("small", of: "ann")
+    #expect(try test.nextKeys() == ["large", "small"])
+    #expect(try test.nextKeys() == ["queued"])
   }
 
   @Test func theRoundTripIsMeasuredOnlyWhileWritesAreQueued() throws {
