@@ -38,7 +38,12 @@ extension MemberWorld {
 
   private func write(_ command: Command, on node: MemberNode, _ client: Int) {
     trace.note(now, "client \(client) at \(node.id): \(command)")
-    let (kind, body) = Workload.encode(command)
+    let (kind, request) = Workload.encode(command)
+    // Admission reorders the writes of different clients. An unknown field makes equal commands
+    // differ, so that `proposed` finds the call that an entry belongs to.
+    var writer = ProtobufWriter(appendingTo: request)
+    writer.field(1000, UInt64(client) << 32 | clients[client].operation)
+    let body = writer.bytes
     let call = makeCall(.write(command, kind, body), on: node, client: client)
     calls[client] = call
     node.unproposed.append(call)
