@@ -374,7 +374,8 @@ extension FlagTable {
       "Maximum number of revisions removed in one compaction batch. 0 means 1000."),
     FlagSpec(
       "compaction-sleep-interval", .duration, default: "0s",
-      "Pause between compaction batches. 0 means that compaction yields only to waiting requests."),
+      "Pause between compaction batches. 0 means 10ms if --compaction-batch-limit is set, and "
+        + "otherwise no pause."),
     FlagSpec(
       "watch-progress-notify-interval", .duration, default: "0s",
       "Interval between watch progress notifications. 0 means 10m."),

@@ -220,7 +220,10 @@ extension MemberConfiguration {
     memoryLock = values.bool("memory-mlock")
     self.autoCompaction = autoCompaction
     compactionBatchLimit = Int(values.signed("compaction-batch-limit").orDefault(1_000))
-    compactionSleepInterval = values.duration("compaction-sleep-interval").nonZero
+    // An operator who sets only the batch limit expects etcd's pause between the batches.
+    compactionSleepInterval =
+      values.duration("compaction-sleep-interval").nonZero
+      ?? (values.signed("compaction-batch-limit") > 0 ? .milliseconds(10) : nil)
     watchProgressNotifyInterval = max(
       values.duration("watch-progress-notify-interval").orDefault(.seconds(600)),
       Self.progressIntervalMin)
