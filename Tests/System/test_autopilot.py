@@ -135,7 +135,8 @@ def test_leadership_follows_the_priorities_in_manual_mode():
 def test_silence_founds_no_cluster_and_a_lost_majority_waits_for_a_person(cluster):
     m1, m2, m3 = cluster.members
     assert has(cluster, m3, "first")
-    m3.kill()
+    # After a kill it might not know that its last entry is committed, and --force-new-cluster would discard that.
+    m3.stop()
     lose_disk(m1, m2)
     for member in (m1, m2):
         member.start().wait_log("automatic membership is waiting")

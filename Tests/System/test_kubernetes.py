@@ -248,10 +248,11 @@ def test_passwords_new_certificates_and_a_second_installation(kubernetes):
     kubernetes.run("kubectl create -f claim.json; kubectl create secret generic password --from-literal=password='a $b'")
     kubernetes.deploy("-f values.json")
     login = "--user '$(POD_NAME) é:a $b'"
+    # A write that precedes the first snapshot is not in the log.
+    wait_for_backup(kubernetes.host, "kubectl exec apus-0 -- wget -qO- http://127.0.0.1:2381/metrics")
     assert kubernetes.run(f"kubectl exec apus-0 -- apusctl {login} put key value") == "OK\n"
     assert "user name is empty" in kubernetes.run("! kubectl exec apus-0 -- apusctl get key")
-    wait_for_backup(kubernetes.host, "kubectl exec apus-0 -- wget -qO- http://127.0.0.1:2381/metrics")
-    assert "key" in kubernetes.run("kubectl exec apus-0 -- apusutl backup log file:///backup")
+    until(lambda: "key" in kubernetes.run("kubectl exec apus-0 -- apusutl backup log file:///backup"), 60, "change in the backup")
 
     pod, peer = kubernetes.get("pod apus-0")["metadata"]["uid"], kubernetes.get("secret apus-peer")["data"]
     kubernetes.deploy("--set tls.dnsNames={store.example.com}")
