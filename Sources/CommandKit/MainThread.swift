@@ -32,9 +32,20 @@ actor MainThread {
 
   /// Call it on the main thread. It ends the process with the program's exit code.
   static func run(_ program: Program, _ words: [String]) -> Never {
+    requireProcFileSystem()
     let thread = MainThread()
     Task { await thread.run(program, words) }
     thread.executor.run()
+  }
+
+  /// Tasks run on libdispatch's thread pool, which samples /proc/TID/stat while work is queued and
+  /// crashes if it cannot (swift-corelibs-libdispatch, src/event/workqueue.c). A member starts no
+  /// tasks, so it runs without /proc.
+  private static func requireProcFileSystem() {
+    guard access("/proc/\(getpid())/stat", R_OK) != 0 else { return }
+    Console.standard.printFailure(
+      "this program needs /proc; mount it with: mount -t proc proc /proc")
+    exit(1)
   }
 
   private func run(_ program: Program, _ words: [String]) async { exit(await program.run(words)) }

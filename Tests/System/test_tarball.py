@@ -39,17 +39,21 @@ def test_the_check_names_what_glibc_lacks():
 
 
 @pytest.mark.skipif(not example_hosts.available(), reason="namespaces need root")
-def test_a_member_and_a_client_work_without_proc(tmp_path):
+def test_without_proc_a_member_works_and_the_client_says_what_it_needs(tmp_path):
     with contextlib.closing(example_hosts.Shell(tmp_path / "log", {})) as shell:
         output = shell.run(f"""
             ip link set lo up
-            mount -t tmpfs empty /proc
-            {BUILD}/apus --version
-            ETCD_DATA_DIR={tmp_path}/data {BUILD}/apus &
+            without_proc() {{ unshare --mount sh -c 'mount -t tmpfs empty /proc && exec "$@"' sh "$@"; }}
+            without_proc env -i {BUILD}/apus --version
+            without_proc {BUILD}/apus --data-dir {tmp_path}/data --listen-client-urls http://127.0.0.1:2479 \\
+              --advertise-client-urls http://127.0.0.1:2479 &
+            export ETCDCTL_ENDPOINTS=127.0.0.1:2479
             until {BUILD}/apusctl put key ""; do kill -0 $!; done
-            env -i {BUILD}/apusctl get key -w json
+            {BUILD}/apusctl get key -w json
+            without_proc {BUILD}/apusctl get key || echo "exit code $?"
             """)
     assert "Apus Version" in output and '"key":"a2V5"' in output
+    assert "this program needs /proc" in output and "exit code 1" in output
 
 
 @pytest.mark.extended
