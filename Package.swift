@@ -87,14 +87,16 @@ let package = Package(
     .target(
       name: "ApusYAML", dependencies: ["CApusLibYAML"], path: "Sources/YAML",
       swiftSettings: settings),
-    .target(
-      name: "ApusActors",
-      dependencies: ["ApusBase", "CApusIntrinsics", "CApusLibUV", "CApusResolver"],
-      path: "Sources/Actors", swiftSettings: settings + inlining),
     // Flow control: fair queues, budgets and their limits.
     .target(
       name: "ApusScheduling", dependencies: ["ApusBase"], path: "Sources/Scheduling",
       swiftSettings: settings + inlining),
+    .target(
+      name: "ApusActors",
+      dependencies: [
+        "ApusBase", "ApusScheduling", "CApusIntrinsics", "CApusLibUV", "CApusResolver",
+      ],
+      path: "Sources/Actors", swiftSettings: settings + inlining),
     .target(
       name: "ApusTLS", dependencies: ["ApusBase", "ApusActors", "CApusOpenSSL"],
       path: "Sources/TLS", swiftSettings: settings),
@@ -103,23 +105,29 @@ let package = Package(
       dependencies: ["ApusScheduling", "ApusBase", "CApusNGHTTP2", "CApusZlib", "CApusHTTPParser"],
       path: "Sources/HTTP", swiftSettings: settings + inlining),
     .target(
-      name: "RaftActor", dependencies: ["ApusBase", "ApusActors", "CApusIntrinsics"],
+      name: "RaftActor",
+      dependencies: ["ApusBase", "ApusScheduling", "ApusActors", "CApusIntrinsics"],
       swiftSettings: settings + inlining),
+    // The store's files: LMDB, the value log, snapshot files and checksums.
+    .target(
+      name: "ApusStorage",
+      dependencies: [
+        "ApusBase", "ApusActors", "RaftActor", "CApusIntrinsics", "CApusLMDB", "CApusOpenSSL",
+      ],
+      path: "Sources/Storage", swiftSettings: settings + inlining),
     .target(
       name: "StoreActor",
       dependencies: [
-        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "RaftActor", "CApusIntrinsics",
-        "CApusLMDB",
-        "CApusOpenSSL", "CApusCrypt",
-        protobuf,
+        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "RaftActor", "ApusStorage",
+        "CApusCrypt", protobuf,
       ],
       swiftSettings: settings + inlining),
     // Continuous backup: the archive's format, its targets, the archiver and the replay.
     .target(
       name: "ApusBackup",
       dependencies: [
-        "ApusBase", "ApusActors", "ApusYAML", "RaftActor", "StoreActor", "CApusCurl", "CApusExpat",
-        "CApusOpenSSL", "CApusZstd",
+        "ApusBase", "ApusActors", "ApusYAML", "RaftActor", "ApusStorage", "StoreActor", "CApusCurl",
+        "CApusExpat", "CApusOpenSSL", "CApusZstd",
       ],
       path: "Sources/Backup", swiftSettings: settings),
     .target(
@@ -136,14 +144,15 @@ let package = Package(
     .target(
       name: "ApusDataDirectory",
       dependencies: [
-        "ApusBase", "ApusObservability", "ApusConfiguration", "RaftActor", "StoreActor",
+        "ApusBase", "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage",
+        "StoreActor",
       ],
       path: "Sources/DataDirectory", swiftSettings: settings),
     .target(
       name: "ApusPeerTransport",
       dependencies: [
-        "ApusBase", "ApusActors", "ApusTLS", "ApusHTTP", "ApusObservability", "ApusConfiguration",
-        "RaftActor",
+        "ApusBase", "ApusScheduling", "ApusActors", "ApusTLS", "ApusHTTP", "ApusObservability",
+        "ApusConfiguration", "RaftActor",
       ],
       path: "Sources/PeerTransport", swiftSettings: settings),
     // Decides membership changes and leadership transfers, without I/O.
@@ -158,9 +167,8 @@ let package = Package(
       name: "ApusClientAPI",
       dependencies: [
         "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP",
-        "ApusObservability",
-        "ApusConfiguration", "RaftActor",
-        "StoreActor", "ApusDiagnosis", "CApusOpenSSL", protobuf,
+        "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
+        "ApusDiagnosis", "CApusOpenSSL", protobuf,
       ],
       path: "Sources/ClientAPI",
       // In the program by way of Pages/Generated (scripts/embed-ui).
@@ -169,11 +177,9 @@ let package = Package(
       name: "ApusMember",
       dependencies: [
         "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP",
-        "ApusObservability",
-        "ApusConfiguration", "RaftActor",
-        "StoreActor", "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup",
-        "ApusAutopilot", "CApusIntrinsics",
-        protobuf,
+        "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
+        "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
+        "CApusIntrinsics", protobuf,
       ],
       path: "Sources/Member", swiftSettings: settings),
     .target(
@@ -204,7 +210,7 @@ let package = Package(
       name: "ApusSnapshotCommands",
       dependencies: [
         "ApusBase", "ApusActors", "ApusCommandKit", "ApusObservability", "ApusConfiguration",
-        "RaftActor", "StoreActor", "ApusDataDirectory", "ApusBackup",
+        "RaftActor", "ApusStorage", "StoreActor", "ApusDataDirectory", "ApusBackup",
       ],
       path: "Sources/SnapshotCommands", swiftSettings: settings),
 
@@ -212,9 +218,8 @@ let package = Package(
       name: "ApusSimulation",
       dependencies: [
         "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusHTTP", "ApusObservability",
-        "RaftActor",
-        "StoreActor",
-        "ApusClientAPI", "ApusBackup", "ApusAutopilot", protobuf,
+        "RaftActor", "ApusStorage", "StoreActor", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
+        protobuf,
       ],
       path: "Sources/Simulation", swiftSettings: settings),
 
@@ -229,25 +234,22 @@ let package = Package(
       name: "apusctl",
       dependencies: [
         "ApusCommandKit", "ApusDiagnosis", "ApusSnapshotCommands", "EtcdClient", "EtcdAPI",
-        "ApusBase", "ApusActors", "ApusBackup",
-        "ApusTLS", protobuf,
+        "ApusBase", "ApusActors", "ApusBackup", "ApusTLS", protobuf,
       ],
       swiftSettings: settings),
     .executableTarget(
       name: "apusutl",
       dependencies: [
         "ApusCommandKit", "ApusSnapshotCommands", "ApusDataDirectory", "ApusConfiguration",
-        "ApusCertificates", "ApusTLS",
-        "ApusObservability", "ApusBackup", "RaftActor",
-        "StoreActor", "EtcdAPI", "ApusBase", protobuf,
+        "ApusCertificates", "ApusTLS", "ApusObservability", "ApusBackup", "RaftActor",
+        "ApusStorage", "StoreActor", "EtcdAPI", "ApusBase", protobuf,
       ],
       swiftSettings: settings),
     .executableTarget(
       name: "ApusLauncher",
       dependencies: [
         "ApusActors", "ApusBase", "ApusTLS", "EtcdAPI", "EtcdClient", "ApusConfiguration",
-        "ApusCertificates", arguments,
-        protobuf,
+        "ApusCertificates", arguments, protobuf,
       ],
       path: "Sources/launcher", swiftSettings: settings + unoptimised),
     .executableTarget(
@@ -263,9 +265,8 @@ let package = Package(
     .executableTarget(
       name: "fuzz",
       dependencies: [
-        "ApusBase", "EtcdAPI", "EtcdClient", "ApusHTTP", "RaftActor", "StoreActor",
-        "ApusConfiguration",
-        "ApusClientAPI", "ApusSimulation", protobuf, arguments,
+        "ApusBase", "EtcdAPI", "EtcdClient", "ApusHTTP", "RaftActor", "ApusStorage", "StoreActor",
+        "ApusConfiguration", "ApusClientAPI", "ApusSimulation", protobuf, arguments,
       ],
       swiftSettings: settings),
 
@@ -305,12 +306,13 @@ let package = Package(
     .testTarget(
       name: "StoreActorTests",
       dependencies: [
-        "ApusScheduling", "StoreActor", "ApusActors", "ApusBase", "EtcdAPI", "ApusTestSupport",
-        protobuf,
+        "ApusScheduling", "ApusStorage", "StoreActor", "ApusActors", "ApusBase", "EtcdAPI",
+        "ApusTestSupport", protobuf,
       ],
       swiftSettings: settings),
     .testTarget(
-      name: "BackupTests", dependencies: ["ApusBackup", "ApusBase", "RaftActor", "StoreActor"],
+      name: "BackupTests",
+      dependencies: ["ApusBackup", "ApusBase", "RaftActor", "ApusStorage", "StoreActor"],
       swiftSettings: settings),
     .testTarget(
       name: "ObservabilityTests",
@@ -340,18 +342,16 @@ let package = Package(
       name: "ClientAPITests",
       dependencies: [
         "ApusScheduling", "ApusClientAPI", "ApusConfiguration", "ApusObservability", "ApusBase",
-        "ApusActors",
-        "ApusHTTP", "RaftActor",
-        "StoreActor", "EtcdAPI", "ApusTestSupport", protobuf,
+        "ApusActors", "ApusHTTP", "RaftActor", "ApusStorage", "StoreActor", "EtcdAPI",
+        "ApusTestSupport", protobuf,
       ],
       swiftSettings: settings),
     .testTarget(
       name: "MemberTests",
       dependencies: [
         "ApusMember", "ApusClientAPI", "ApusPeerTransport", "ApusConfiguration",
-        "ApusDataDirectory",
-        "ApusObservability", "ApusBase", "ApusActors",
-        "ApusHTTP", "RaftActor", "StoreActor", "EtcdAPI", "ApusTestSupport", protobuf,
+        "ApusDataDirectory", "ApusObservability", "ApusBase", "ApusActors", "ApusHTTP", "RaftActor",
+        "StoreActor", "EtcdAPI", "ApusTestSupport", protobuf,
       ],
       swiftSettings: settings),
     .testTarget(
@@ -372,7 +372,7 @@ let package = Package(
       name: "ApusutlTests",
       dependencies: [
         "apusutl", "ApusCommandKit", "ApusSnapshotCommands", "ApusConfiguration", "RaftActor",
-        "StoreActor", "ApusBackup", "ApusBase",
+        "ApusStorage", "StoreActor", "ApusBackup", "ApusBase",
       ],
       swiftSettings: settings),
     .testTarget(

@@ -1,6 +1,7 @@
 // The libuv loop as a serial executor: sockets, timers and actors share one thread.
 
 import ApusBase
+import ApusScheduling
 import CApusLibUV
 import Glibc
 import Synchronization
@@ -30,10 +31,6 @@ public struct EventLoopError: Error, Sendable, Equatable, CustomStringConvertibl
 /// program can open its listeners first. State outside `shared` is touched on the loop thread only,
 /// which `preconditionOnLoop` checks; hence the unchecked conformance.
 public final class EventLoop: ActorExecutor, @unchecked Sendable {
-  /// Work items run per turn before sockets are polled again.
-  static let itemsPerTurnMax = 4096
-  /// Time spent on work items per turn before sockets are polled again.
-  static let workTimePerTurnMax: Duration = .milliseconds(4)
   private static let roundsPerTurnMax = 4
   /// Time for the work that is still queued when everything has been closed.
   private static let farewellTimeMax: Duration = .milliseconds(50)
@@ -55,7 +52,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   }
 
   private struct Budget {
-    var items = EventLoop.itemsPerTurnMax
+    var items = Limits.workItemsPerTurn
     let deadline: Instant
 
     func mustReadClock(after item: WorkItem) -> Bool {
@@ -242,7 +239,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   // MARK: End of a turn
 
   private func endTurn() -> Next {
-    var budget = Budget(deadline: Instant.now + Self.workTimePerTurnMax)
+    var budget = Budget(deadline: Instant.now + Limits.workTimePerTurn)
     var next = Next()
     for _ in 0..<Self.roundsPerTurnMax {
       let emptied = drain(&budget)
@@ -272,7 +269,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     bytesSinceHooks += bytes
     guard readsSinceHooks >= readsBetweenHooksMax || bytesSinceHooks >= Self.bytesBetweenHooksMax
     else { return }
-    var budget = Budget(deadline: Instant.now + Self.workTimePerTurnMax)
+    var budget = Budget(deadline: Instant.now + Limits.workTimePerTurn)
     // Twice: what hooks pass on is work for others on this loop, and their hooks send off what comes of it.
     for _ in 0..<2 {
       _ = drain(&budget)

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusScheduling
 import CApusLibUV
 import Glibc
 import Synchronization
@@ -37,6 +38,15 @@ public final class UnlinkedFile: Sendable {
     return ftruncate(descriptor, status.st_size - off_t(bytes)) != 0
   }
 
+  /// Truncates the file slice by slice, and blocks the thread meanwhile.
+  public func shrinkGradually(while hasTime: () -> Bool = { true }) {
+    while hasTime() {
+      let start = Instant.now
+      if shrink(by: Self.sliceBytes) { return }
+      blockThread(for: Limits.freeing.rest(after: .now - start))
+    }
+  }
+
   /// Whether the kernel knows every name and every reader of a file. It does not on FUSE and
   /// network file systems, and on overlayfs a mapping holds only the underlying file open.
   private static func canProveSoleUse(on kind: FileSystemKind) -> Bool {
@@ -73,9 +83,7 @@ public final class UnlinkedFile: Sendable {
     }
     waiting.add(1, ordering: .relaxed)
     thread.execute {
-      while waiting.load(ordering: .relaxed) <= waitingMax, !file.shrink(by: sliceBytes) {
-        usleep(4_000)
-      }
+      file.shrinkGradually { waiting.load(ordering: .relaxed) <= waitingMax }
       waiting.subtract(1, ordering: .relaxed)
     }
     return 0

@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusStorage
 public import RaftActor
 public import StoreActor
 

@@ -1,7 +1,8 @@
 import ApusBase
 import ApusConfiguration
+public import ApusStorage
 import RaftActor
-public import StoreActor
+import StoreActor
 
 extension DataDirectory {
   /// The store that a start would continue from, without a change to the directory.

@@ -1,9 +1,10 @@
 import ApusBase
 public import ApusConfiguration
 public import ApusObservability
+public import ApusStorage
 import Glibc
 public import RaftActor
-public import StoreActor
+import StoreActor
 
 // What a starting member does with its directory. Each step is atomic and durable, and after a crash
 // the next start reaches a verdict that continues with the remaining steps.

@@ -1,6 +1,7 @@
 import ApusBase
 public import ApusConfiguration
-public import StoreActor
+public import ApusStorage
+import StoreActor
 
 /// A member's data directory, examined: the one place that says what a directory is and what may be
 /// done with it. Examining changes no data.

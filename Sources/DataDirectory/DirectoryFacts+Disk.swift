@@ -1,5 +1,6 @@
 import ApusBase
 import ApusConfiguration
+import ApusStorage
 import RaftActor
 import StoreActor
 

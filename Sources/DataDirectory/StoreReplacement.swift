@@ -1,5 +1,6 @@
 public import ApusBase
 public import ApusConfiguration
+import ApusStorage
 import Glibc
 import RaftActor
 public import StoreActor

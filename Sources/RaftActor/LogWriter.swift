@@ -1,5 +1,6 @@
 public import ApusActors
 import ApusBase
+import ApusScheduling
 
 /// The actor that owns the write-ahead log: everything that queued up while it was syncing becomes
 /// durable with one write and one sync.
@@ -16,8 +17,6 @@ public actor LogWriter {
 
   /// Room that is left when the alarm is raised: enough for what operators do to make more.
   private static let reserveBytes = 16 << 20
-  /// As much as may wait in memory for room.
-  private static let waitingBytesMax = 64 << 20
 
   private struct Due {
     var sequence: UInt64 = 0
@@ -100,7 +99,7 @@ public actor LogWriter {
         if segmentsKept > 0 { _ = try log.purge(keep: segmentsToKeep(after: released.retainAfter)) }
       }
     } catch {
-      guard error.isRefusalForSpace, log.pendingBytes < Self.waitingBytesMax else {
+      guard error.isRefusalForSpace, log.pendingBytes < Limits.unwrittenLogBytesMax else {
         return host.failed(error)
       }
       host.lacksRoom(waiting: log.pendingBytes, error)

@@ -1,5 +1,6 @@
 public import ApusActors
 public import ApusBase
+import ApusScheduling
 import Synchronization
 
 /// What reaches a member's Raft: from clients, peers, the log, the store and the clock.
@@ -64,8 +65,6 @@ public struct LogBatch: Sendable {
 public actor RaftNode {
   /// Entry bytes after which the log on disk is trimmed, however few entries that are: a segment at a time.
   private static let bytesBetweenTrims = 64 << 20
-  /// What may wait for a leader.
-  private static let parkedBytesMax = 64 << 20
 
   /// How long things are kept.
   public struct LogPolicy: Sendable {
@@ -263,7 +262,7 @@ public actor RaftNode {
     let outcome = hasLeader ? core.propose(payloads) : .dropped(.noLeader)
     guard case .dropped(let reason) = outcome else { return }
     let bytes = payloads.reduce(0) { $0 + $1.count }
-    guard reason != .overloaded, parkedBytes + bytes <= Self.parkedBytesMax else {
+    guard reason != .overloaded, parkedBytes + bytes <= Limits.parkedProposalBytesMax else {
       host?.proposalsDropped(ids, reason)
       return
     }

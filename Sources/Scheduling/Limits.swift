@@ -50,4 +50,116 @@ public enum Limits {
   /// While memory for responses is short, a client that has been slow for this many seconds is
   /// disconnected. A garbage collection or a retransmission timeout is over sooner.
   public static let slowClientPatienceSeconds = 5
+
+  // MARK: - The event loop
+
+  /// The messages between actors that the loop handles before it polls the sockets again.
+  public static let workItemsPerTurn = 4096
+  public static let workTimePerTurn: Duration = .milliseconds(4)
+  /// What is read from one connection per iteration. The rest waits in the kernel and in the client,
+  /// where it delays no other connection.
+  public static let messagesPerTurn = 128
+  public static let readTimePerTurn: Duration = .milliseconds(2)
+  /// What is written to one connection per iteration.
+  public static let outputBytesPerTurn = 256 << 10
+
+  // MARK: - Connections and streams
+
+  /// The output that may wait for a socket before its calls are held back.
+  public static let socketBytesMax = 4 << 20
+  /// The events that may wait for a client before its watchers stop, to catch up later.
+  public static let watchQueueBytes = 4 << 20
+  /// While less than this of a paced range waits for the client, the store reads on.
+  public static let pacedQueueBytes = 512 << 10
+  /// When descriptors are short, a connection that has been idle for this long may be closed.
+  public static let idleBeforeEviction: Duration = .seconds(5)
+  /// The connections that may wait for the member to join its cluster.
+  public static let earlyConnectionsMax = 1024
+
+  // MARK: - Lease keepalives
+
+  /// The keepalives that may wait on one stream before it stops reading.
+  public static let queuedRenewalsMax = 1000
+  /// A forwarded lease ID takes up to 11 bytes, and the peer port accepts a body of 64 KiB.
+  public static let renewalsPerBatch = 4096
+  /// More than one, so that a batch need not wait a round trip for the previous one.
+  public static let renewalBatchesMax = 4
+  /// For a leader that takes no batches. The transport has fewer connections, so none is idle.
+  public static let singleRenewalsMax = 2048
+
+  // MARK: - The Raft log
+
+  /// The proposals that may wait for a leader to be elected.
+  public static let parkedProposalBytesMax = 64 << 20
+  /// The entries that may wait in memory while the WAL's disk is full.
+  public static let unwrittenLogBytesMax = 64 << 20
+  /// Every member keeps this much of the log in memory, since it may be the next leader. That is
+  /// more than a write window, so only a follower that has fallen behind is served from the WAL.
+  public static let retainedLogBytes = 16 << 20
+  /// The WAL that is kept for a follower, as a multiple of the quota. One that can catch up at all
+  /// lacks less than the store's size when its snapshot has arrived, and it needs time to install that.
+  public static let retainedLogQuotas: Int64 = 4
+  /// The bytes of an arriving snapshot that may wait for the disk, and the level at which reading resumes.
+  public static let snapshotQueueBytes = 8 << 20
+  public static let snapshotResumeBytes = 2 << 20
+  /// Writes are refused while more entries than this are committed but not applied, as in etcd,
+  /// but only if the store has been behind for `applyLagPatience`.
+  public static let applyLagEntriesMax: UInt64 = 5000
+  public static let applyLagPatience: Duration = .milliseconds(500)
+
+  // MARK: - Slices of the store's jobs
+
+  // A slice takes about a quarter of a millisecond. It is counted rather than timed, so that a
+  // simulation repeats.
+
+  /// The keys or records that a slice of reading looks at, and the bytes that it copies.
+  public static let sliceVisits = 250
+  public static let sliceBytes = 256 << 10
+  /// A range that has not ended after this many bytes is sent while it is read.
+  public static let pacedRangeBytesMin = 512 << 10
+  /// Measuring such a range copies nothing, and for most keys it looks only at the index.
+  public static let measuringVisits = 32 * sliceVisits
+  public static let measuringRecords = 4 * sliceVisits
+  /// Each slice of a paced range costs two handoffs between threads, so it is longer than others.
+  public static let pacedSliceVisits = 4 * sliceVisits
+  public static let pacedSliceBytes = 2 * sliceBytes
+  /// The largest message of a `RangeStream`.
+  public static let streamPartRows = 10_000
+  public static let streamPartBytes = 1 << 20
+  /// The history that one pass reads for all lagging watchers together.
+  public static let catchUpBytes = 1 << 20
+  /// The keys and revisions of the index that a slice of compaction looks at, and the records that it hashes.
+  public static let compactionKeysPerSlice = 4_000
+  public static let compactionMarksPerSlice = 8_000
+  public static let compactionHashRecordsPerSlice = 1_000
+  /// The first replies of a batch leave after this time, so that another thread sends them while
+  /// the rest is applied.
+  public static let replyDelayMax: Duration = .microseconds(250)
+
+  // MARK: - Commits of the store
+
+  /// A write buffer of this size is committed without waiting for a tick.
+  public static let commitBytes = 8 << 20
+  /// One of this size is committed at the next tick, because a long commit delays the WAL's syncs.
+  public static let earlyCommitBytes = 256 << 10
+  /// With this many unfinished commits the disk is the bottleneck, and the next buffer grows instead.
+  public static let commitsInFlight = 2
+  /// The changes that a follower with a full disk keeps in memory.
+  public static let uncommittedBytesMax = 256 << 20
+  /// Compaction commits after this many times `--compaction-batch-limit` removals. That bounds the
+  /// pages that LMDB copies, and lets later writes reuse the freed space.
+  public static let compactionBatchesPerCommit = 3
+
+  // MARK: - Background disk work
+
+  /// Defragmenting and collecting value files leave half of the disk's time to the WAL.
+  public static let maintenance = DiskThrottle(
+    restPerWork: 1, restMin: .milliseconds(1), restMax: .milliseconds(50))
+  /// A defragmentation stops resting when it has this many bytes of commits to repeat.
+  public static let defragmentJournalBytes = 128 << 20
+  /// Freeing a deleted file rests longer, because the file system does most of that work later.
+  public static let freeing = DiskThrottle(
+    restPerWork: 1, restMin: .milliseconds(4), restMax: .milliseconds(50))
+  /// Nobody waits for the scrubber, so it takes a tenth.
+  public static let scrubbing = DiskThrottle(restPerWork: 9, restMin: .zero, restMax: .seconds(5))
 }

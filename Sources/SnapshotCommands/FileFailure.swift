@@ -2,8 +2,9 @@
 
 import ApusBase
 public import ApusCommandKit
+public import ApusStorage
 import Glibc
-public import StoreActor
+import StoreActor
 
 extension CommandFailure {
   /// A system call that failed on a file.

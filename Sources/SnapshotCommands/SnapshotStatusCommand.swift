@@ -2,6 +2,7 @@
 
 import ApusBase
 public import ApusCommandKit
+import ApusStorage
 import StoreActor
 
 public enum SnapshotStatusCommand {

@@ -1,5 +1,7 @@
 public import ApusActors
 public import ApusBase
+import ApusScheduling
+public import ApusStorage
 
 /// What the thread that owns the store's file is asked to do, in order.
 public enum BackendInput: Sendable {
@@ -44,10 +46,6 @@ public protocol BackendHost: Sendable {
 ///
 /// Lives on the BACKEND thread and blocks it; nobody waits for it but callers of these operations.
 public actor BackendWriter: InboxActor {
-  private static let restMax: Duration = .milliseconds(50)
-  /// Commits beyond this that the copy has yet to repeat are reason to hurry.
-  private static let journalBytesAtRest = 128 << 20
-
   public nonisolated let executor: any ActorExecutor
   public nonisolated let inbox: Inbox<BackendInput>
   private let backend: Backend
@@ -155,11 +153,10 @@ public actor BackendWriter: InboxActor {
     host.report(.defragmentationEnded(took: took, error))
   }
 
-  /// Leaves the disk to others for as long as the slice before took, unless memory fills meanwhile.
+  /// Leaves the disk to others for a while, unless memory fills meanwhile.
   private func rest(since started: Instant, then next: BackendInput) {
-    let isPressed = backend.journalBytes > Self.journalBytesAtRest
-    let took = Instant.now - started
-    host.send(next, after: isPressed ? .zero : min(took + .milliseconds(1), Self.restMax))
+    let isPressed = backend.journalBytes > Limits.defragmentJournalBytes
+    host.send(next, after: isPressed ? .zero : Limits.maintenance.rest(after: .now - started))
   }
 
   private func reclaim() {

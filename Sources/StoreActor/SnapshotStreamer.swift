@@ -1,5 +1,6 @@
 public import ApusActors
 public import ApusBase
+public import ApusStorage
 public import EtcdAPI
 import FoundationEssentials
 import SwiftProtobuf

@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusStorage
 import EtcdAPI
 public import RaftActor
 

@@ -1,5 +1,6 @@
 import ApusBase
 import ApusSimulation
+import ApusStorage
 import EtcdAPI
 import FoundationEssentials
 import Glibc

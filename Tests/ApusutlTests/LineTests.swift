@@ -1,5 +1,6 @@
 import ApusBase
 import ApusCommandKit
+import ApusStorage
 import RaftActor
 import StoreActor
 import Testing

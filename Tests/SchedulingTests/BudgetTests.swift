@@ -65,5 +65,21 @@ struct LimitsTests {
     let smallest = MemoryBudget(bytes: MemoryBudget.bytesMin)
     #expect(smallest.queued.limit >= 2 * Limits.writeQueueBytes)
     #expect(smallest.responses.limit >= 2 * Limits.concurrentResponseBytes)
+    #expect(Limits.writeQueueBytes < Limits.retainedLogBytes)
+    #expect(Limits.renewalsPerBatch * 11 < 64 << 10)
+    #expect(Limits.snapshotResumeBytes < Limits.snapshotQueueBytes)
+    #expect(Limits.readTimePerTurn <= Limits.workTimePerTurn)
+    #expect(Limits.outputBytesPerTurn < Limits.socketBytesMax)
+    #expect(Limits.catchUpBytes < Limits.watchQueueBytes)
+    #expect(Limits.earlyCommitBytes < Limits.commitBytes)
+    #expect(Limits.commitBytes * (Limits.commitsInFlight + 1) < Limits.uncommittedBytesMax)
+    let paced = Limits.pacedQueueBytes + Limits.pacedSliceBytes + Limits.pacedRangeBytesMin
+    #expect(paced <= Limits.pacedResponseBytes)
+  }
+
+  @Test func aRestGrowsWithTheWorkUpToABound() {
+    #expect(Limits.scrubbing.rest(after: .milliseconds(2)) == .milliseconds(18))
+    #expect(Limits.maintenance.rest(after: .zero) == .milliseconds(1))
+    #expect(Limits.maintenance.rest(after: .seconds(60)) == .milliseconds(50))
   }
 }

@@ -1,5 +1,6 @@
 public import ApusActors
 import ApusBase
+public import ApusStorage
 public import StoreActor
 import Synchronization
 

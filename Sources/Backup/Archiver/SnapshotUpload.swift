@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusStorage
 import Glibc
 import StoreActor
 
@@ -47,8 +48,7 @@ final class SnapshotUpload {
   deinit {
     guard descriptor >= 0 else { return }
     // Freeing a large file at once would delay the WAL's syncs.
-    let file = UnlinkedFile(descriptor)
-    while !file.shrink(by: UnlinkedFile.sliceBytes) { usleep(4_000) }
+    UnlinkedFile(descriptor).shrinkGradually()
   }
 
   /// Blocks until the target has the whole file.

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusStorage
 import StoreActor
 
 /// The result of reading and replaying every file of a history.

@@ -1,7 +1,8 @@
 import ApusBase
+public import ApusStorage
 import Glibc
 import RaftActor
-public import StoreActor
+import StoreActor
 
 /// Replays the files of one history. It works around unusable files where other files allow that.
 ///

@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusStorage
 public import StoreActor
 
 /// A store that a replay has built. Its files are removed when it is released.

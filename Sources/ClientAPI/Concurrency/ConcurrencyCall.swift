@@ -1,5 +1,6 @@
 import ApusBase
 import ApusHTTP
+import ApusScheduling
 import EtcdAPI
 import FoundationEssentials
 import RaftActor
@@ -12,8 +13,6 @@ import SwiftProtobuf
 final class ConcurrencyCall: CallObserver {
   /// Life of the leases that are granted for calls that name none, in seconds.
   private static let grantedSeconds: Int64 = 60
-  /// Bytes that wait for the client at which its watch has to wait.
-  private static let queuedBytesMax = 4 << 20
 
   let id: UInt64
   let call: Call
@@ -119,7 +118,7 @@ final class ConcurrencyCall: CallObserver {
   private func send(_ message: V3electionpb_LeaderResponse) {
     guard leftAt == nil else { return }
     call.send(message)
-    guard !isBlocked, call.queuedBytes > Self.queuedBytesMax else { return }
+    guard !isBlocked, call.queuedBytes > Limits.watchQueueBytes else { return }
     isBlocked = true
     if let watch { turn.watchCommands.append(.blocked(watch)) }
   }

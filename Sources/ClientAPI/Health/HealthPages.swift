@@ -1,6 +1,7 @@
 import ApusBase
 import ApusHTTP
 import ApusObservability
+import ApusStorage
 import EtcdAPI
 import FoundationEssentials
 import RaftActor

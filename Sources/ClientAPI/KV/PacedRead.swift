@@ -1,12 +1,10 @@
 import ApusActors
 import ApusHTTP
+import ApusScheduling
 import StoreActor
 
 /// A read that the store goes on with when the client has nearly taken what it was sent.
 final class PacedRead: CallObserver {
-  /// With less waiting the store reads on at once, while that is sent.
-  fileprivate static let queuedBytesMax = 512 << 10
-
   private let id: UInt64
   private let turn: Turn
 
@@ -28,6 +26,6 @@ extension KVService {
     }
     if answer.isLast { _ = turn.waiting.take(answer.id) }
     call.reply(answer)
-    if call.queuedBytes < PacedRead.queuedBytesMax { call.observer?.becameWritable() }
+    if call.queuedBytes < Limits.pacedQueueBytes { call.observer?.becameWritable() }
   }
 }

@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusHTTP
+import ApusScheduling
 import EtcdAPI
 import StoreActor
 
@@ -12,13 +13,11 @@ final class KeepAliveStream: CallObserver {
   /// Counts the renewals under way on all streams of a client server, to bound their memory.
   final class Budget {
     /// Enough to fill all batches that a follower has in flight.
-    static let renewalsMax = ForwardedRenewals.batchesMax * LeaseForwarding.batchLeasesMax
+    static let renewalsMax = Limits.renewalBatchesMax * Limits.renewalsPerBatch
 
     fileprivate(set) var renewals = 0
   }
 
-  /// Renewals that may wait for the budget before the stream stops reading.
-  private static let queuedMax = 1000
   private static let retryInterval: Duration = .milliseconds(50)
 
   /// Holds one unit of the budget for as long as it exists.
@@ -68,7 +67,7 @@ final class KeepAliveStream: CallObserver {
   func renew(_ lease: LeaseID) {
     queue.append(lease)
     beginQueued()
-    guard queue.count > Self.queuedMax else { return }
+    guard queue.count > Limits.queuedRenewalsMax else { return }
     isPaused = true
     call.pauseReceiving()
   }
@@ -160,7 +159,7 @@ final class KeepAliveStream: CallObserver {
     renewal.result = result
     sendResults()
     beginQueued()
-    if isPaused, queue.count < Self.queuedMax / 2 {
+    if isPaused, queue.count < Limits.queuedRenewalsMax / 2 {
       isPaused = false
       call.resumeReceiving()
     }

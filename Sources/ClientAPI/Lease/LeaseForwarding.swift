@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusScheduling
 
 /// The requests by which a follower forwards lease operations to the leader's peer port.
 ///
@@ -11,8 +12,6 @@ public enum LeaseForwarding {
   /// protobuf messages with one unpacked `repeated int64` as field 1.
   public static let batchPath = "/leases/batch"
 
-  /// An ID takes up to 11 bytes, and the peer port accepts a body of 64 KiB.
-  static let batchLeasesMax = 4096
   /// In place of a TTL: the leader has no answer yet, or has an error to report. The follower
   /// repeats that keepalive as a single request. A lease that does not exist has a TTL of 0.
   static let undecided: Int64 = -1
@@ -32,6 +31,6 @@ public enum LeaseForwarding {
       }
       return numbers
     }
-    return numbers.flatMap { $0.count <= batchLeasesMax ? $0 : nil }
+    return numbers.flatMap { $0.count <= Limits.renewalsPerBatch ? $0 : nil }
   }
 }

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusScheduling
 import EtcdAPI
 import StoreActor
 
@@ -34,13 +35,8 @@ struct ForwardedRenewals {
     }
   }
 
-  /// More than one, so that a batch need not wait a round trip for the previous one.
-  static let batchesMax = 4
-  /// More than the transport has connections, so that none of them is idle.
-  static let singlesMax = 2048
-
-  fileprivate var batches = Lane(requestsMax: batchesMax)
-  fileprivate var singles = Lane(requestsMax: singlesMax)
+  fileprivate var batches = Lane(requestsMax: Limits.renewalBatchesMax)
+  fileprivate var singles = Lane(requestsMax: Limits.singleRenewalsMax)
   fileprivate var leaderTakesBatches = true
 
   var hasUnsent: Bool { batches.canSend || singles.canSend }
@@ -56,7 +52,7 @@ extension Turn {
 
   func sendRenewalsToLeader() {
     while forwarded.batches.canSend {
-      let batch = forwarded.batches.take(atMost: LeaseForwarding.batchLeasesMax)
+      let batch = forwarded.batches.take(atMost: Limits.renewalsPerBatch)
       if !forwarded.leaderTakesBatches {
         sendSingly(batch)
       } else if !batch.isEmpty {

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusStorage
 import EtcdAPI
 import RaftActor
 import StoreActor

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import ApusObservability
+import ApusStorage
 import EtcdAPI
 import StoreActor
 

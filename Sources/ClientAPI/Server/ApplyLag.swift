@@ -1,4 +1,5 @@
 import ApusBase
+import ApusScheduling
 import RaftActor
 
 /// Whether the store has fallen so far behind what is committed that writes are refused, as in etcd.
@@ -7,22 +8,18 @@ import RaftActor
 /// applied in batches, and with ten thousand clients one batch is more than that, though it is applied
 /// within milliseconds. So only a lag counts that lasts.
 struct ApplyLag {
-  static let entriesMax: UInt64 = 5000
-  /// After this all that was committed should have been applied.
-  static let patience: Duration = .milliseconds(500)
-
   private var sampledAt: Instant?
   private var committed: LogIndex = 0
   private var lasts = false
 
   mutating func tick(now: Instant, commit: LogIndex, applied: LogIndex) {
-    if let sampledAt, now < sampledAt + Self.patience { return }
+    if let sampledAt, now < sampledAt + Limits.applyLagPatience { return }
     lasts = applied < committed
     sampledAt = now
     committed = commit
   }
 
   func refuses(commit: LogIndex, applied: LogIndex) -> Bool {
-    lasts && commit > applied + Self.entriesMax
+    lasts && commit > applied + Limits.applyLagEntriesMax
   }
 }

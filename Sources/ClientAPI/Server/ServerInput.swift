@@ -1,5 +1,6 @@
 public import ApusBase
 import ApusHTTP
+public import ApusStorage
 public import RaftActor
 public import StoreActor
 

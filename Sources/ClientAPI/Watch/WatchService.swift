@@ -83,9 +83,6 @@ final class WatchService {
 
 /// A client's stream. One that reads too slowly makes its watchers wait in the store.
 final class WatchStream: CallObserver {
-  /// Bytes queued for the client at which its watchers have to wait.
-  static let queuedBytesMax = 4 << 20
-
   let id: UInt64
   let call: Call
   private unowned let service: WatchService
@@ -101,7 +98,7 @@ final class WatchStream: CallObserver {
     call.send(messages)
     // At or below the low mark, the stream would never hear that it has become writable.
     let isShortOfMemory = call.turn.settings.memory.responses.isExhausted
-    let limit = isShortOfMemory ? call.turn.session.writableLowBytes : Self.queuedBytesMax
+    let limit = isShortOfMemory ? call.turn.session.writableLowBytes : Limits.watchQueueBytes
     guard !isBlocked, call.queuedBytes > limit else { return }
     isBlocked = true
     // Creations and cancellations are answered in any case: no more of them meanwhile.

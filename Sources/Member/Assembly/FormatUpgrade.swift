@@ -1,5 +1,6 @@
 import ApusBase
 import ApusObservability
+import ApusStorage
 import StoreActor
 
 extension Backend {

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 public import ApusConfiguration
 public import ApusObservability
+import ApusStorage
 import Glibc
 import StoreActor
 

@@ -4,6 +4,7 @@ import ApusConfiguration
 import ApusDataDirectory
 import ApusObservability
 import ApusPeerTransport
+import ApusStorage
 import RaftActor
 import StoreActor
 import Synchronization

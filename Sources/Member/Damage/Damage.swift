@@ -2,6 +2,7 @@ import ApusBase
 import ApusConfiguration
 import ApusDataDirectory
 import ApusObservability
+import ApusStorage
 import RaftActor
 import StoreActor
 

@@ -6,6 +6,7 @@ import ApusDataDirectory
 import ApusHTTP
 import ApusObservability
 import ApusPeerTransport
+import ApusStorage
 import FoundationEssentials
 import RaftActor
 import StoreActor

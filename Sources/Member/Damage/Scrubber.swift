@@ -1,6 +1,8 @@
 import ApusBase
 import ApusConfiguration
 import ApusObservability
+import ApusScheduling
+import ApusStorage
 import RaftActor
 import StoreActor
 
@@ -38,10 +40,14 @@ struct Scrubber: Sendable {
   /// - Returns: the damage to the WAL, if there is any.
   func run() -> WALError? {
     let start = Instant.now
-    var throttle = Throttle()
+    var resumedAt = start
     func progress(_ bytes: Int, isUrgent: Bool = false) {
       metrics.scrubbedBytes.increment(by: UInt64(bytes))
-      if isUrgent { throttle = Throttle() } else { throttle.pause() }
+      let worked = Instant.now - resumedAt
+      // Shorter slices would spend their time on system calls.
+      guard worked >= .milliseconds(1) else { return }
+      if !isUrgent { blockThread(for: Limits.scrubbing.rest(after: worked)) }
+      resumedAt = .now
     }
     let walDamage = checkWAL { progress($0) }
     do throws(BackendError) {

@@ -2,15 +2,13 @@ import ApusActors
 import ApusBase
 import ApusConfiguration
 import ApusObservability
+import ApusScheduling
 import RaftActor
 
 /// Tells Raft what is durable, and operators of a slow or full disk.
 final class MemberLogHost: LogHost {
   /// A sync that takes longer is told, as in etcd.
   private static let slowSync: Duration = .seconds(1)
-  /// A follower that can catch up at all lacks less than the store's size when its snapshot has
-  /// arrived. A multiple of the quota leaves it time to install the snapshot too.
-  private static let retainedQuotas: Int64 = 4
 
   private let walDirectory: String
   private let quotaBytes: Int64?
@@ -51,7 +49,9 @@ final class MemberLogHost: LogHost {
   /// Retained segments take at most half of the disk space that would be free without them.
   func mayRetain(bytes: Int) -> Bool {
     let freeBytes = Directory.freeBytes(at: walDirectory) ?? 0
-    if bytes <= freeBytes, Int64(bytes) / Self.retainedQuotas <= quotaBytes ?? .max { return true }
+    if bytes <= freeBytes, Int64(bytes) / Limits.retainedLogQuotas <= quotaBytes ?? .max {
+      return true
+    }
     log.warn(
       "removing WAL segments that a slow follower still needs; it will need a snapshot",
       ("retained-bytes", Int64(bytes)), ("free-bytes", freeBytes))

@@ -5,6 +5,7 @@ import ApusClientAPI
 import ApusConfiguration
 import ApusObservability
 import ApusPeerTransport
+import ApusStorage
 import EtcdAPI
 import Glibc
 import RaftActor

@@ -2,6 +2,7 @@ import ApusBase
 import ApusClientAPI
 import ApusConfiguration
 import ApusObservability
+import ApusStorage
 import EtcdAPI
 import RaftActor
 import StoreActor

@@ -55,7 +55,7 @@ struct DonorClient {
       let pending = donors.count { $0.condition.hash == .pending }
       if pending < donors.count { deadline = min(deadline, .now + HashExchange.patience) }
       if pending == 0 || Instant.now >= deadline { break }
-      Throttle.sleep(pause)
+      blockThread(for: pause)
       pause = min(pause * 2, .seconds(1))
     }
     let newest = donors.compactMap(\.condition.round).max()

@@ -3,6 +3,7 @@ import ApusBase
 import ApusHTTP
 import ApusObservability
 import ApusPeerTransport
+import ApusStorage
 import RaftActor
 import StoreActor
 

@@ -58,7 +58,7 @@ struct StandbyRepair {
       }
       let isHopeless = local?.peers.isEmpty ?? true
       if isHopeless || Instant.now - start >= Self.fallbackDelay { fallBack() }
-      Throttle.sleep(delay)
+      blockThread(for: delay)
       delay = min(delay * 2, Self.retryDelayMax)
     }
   }

@@ -1,14 +1,11 @@
 import ApusActors
 import ApusBase
 import ApusObservability
+import ApusScheduling
 import RaftActor
 
 /// The body of one `POST /raft/snapshot`: a message, then a store file of any size.
 final class SnapshotReceiver {
-  /// Bytes that may wait for the disk before the sender is slowed down, and let go on.
-  private static let queueBytesMax = 8 << 20
-  private static let queueBytesLow = 2 << 20
-
   enum Verdict {
     case accepted
     case refused(PeerRefusal)
@@ -85,7 +82,7 @@ final class SnapshotReceiver {
     guard !bytes.isEmpty else { return }
     queuedBytes += bytes.count
     file.append(Bytes(bytes))
-    if queuedBytes >= Self.queueBytesMax, !isPaused {
+    if queuedBytes >= Limits.snapshotQueueBytes, !isPaused {
       isPaused = true
       onSlow(true)
     }
@@ -105,7 +102,7 @@ final class SnapshotReceiver {
     switch event {
     case .wrote(let count):
       queuedBytes -= count
-      if isPaused, queuedBytes <= Self.queueBytesLow {
+      if isPaused, queuedBytes <= Limits.snapshotResumeBytes {
         isPaused = false
         onSlow(false)
       }

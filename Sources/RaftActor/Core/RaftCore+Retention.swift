@@ -1,12 +1,9 @@
 import ApusBase
+import ApusScheduling
 
 // Which entries are kept once they are in the store. Only slow followers need them.
 
 extension RaftCore {
-  /// Kept in memory by every member, since it may be the next leader. Older entries are read from
-  /// the WAL.
-  static let retainedBytes = 16 << 20
-
   /// The last entry that is too old by count. A follower that is catching up keeps its entries from
   /// expiring, or under load it would need the next snapshot when the last one has arrived.
   ///
@@ -21,7 +18,7 @@ extension RaftCore {
   ///   - stored: the last entry that the store's file holds; not below the base.
   ///   - expired: see ``lastExpired(byCount:)``.
   func lastUnneeded(stored: LogIndex, expired: LogIndex) -> LogIndex {
-    max(min(expired, stored), log.base(keeping: Self.retainedBytes, through: stored))
+    max(min(expired, stored), log.base(keeping: Limits.retainedLogBytes, through: stored))
   }
 
   /// The WAL should keep the entries after this one, for followers that are catching up.

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusClientAPI
 import ApusScheduling
+import ApusStorage
 import RaftActor
 import StoreActor
 

@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusClientAPI
+import ApusStorage
 import EtcdAPI
 import Glibc
 import RaftActor

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusStorage
 import StoreActor
 
 /// A request as the simulation made it: what the model executes without decoding anything.

@@ -1,8 +1,9 @@
 public import ApusBackup
 public import ApusBase
 public import ApusCommandKit
+public import ApusStorage
 import Glibc
-public import StoreActor
+import StoreActor
 
 /// The backup that a command reads. Keep it for as long as a store that it has restored is in use.
 public final class BackupSource {

@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusStorage
 
 /// The name of a user or a role: bytes, as in etcd.
 ///
@@ -18,7 +19,7 @@ public struct AuthName: Hashable, Comparable, Sendable, CustomStringConvertible 
   public var isEmpty: Bool { bytes.isEmpty }
 
   /// Whether a store can hold it.
-  public var fits: Bool { bytes.count <= LongKey.keyBytesMax }
+  public var fits: Bool { bytes.count <= Backend.keyBytesMax }
 
   /// Whether it is UTF-8.
   public var isText: Bool { String(validating: bytes, as: UTF8.self) != nil }

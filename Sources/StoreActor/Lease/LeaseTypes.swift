@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusStorage
 
 /// Why a lease operation was refused.
 public enum LeaseError: Error, Equatable, Sendable {
@@ -7,48 +8,6 @@ public enum LeaseError: Error, Equatable, Sendable {
   case ttlTooLarge
   /// Only the leader keeps clocks.
   case notPrimary
-}
-
-/// What is stored of a lease (leasepb.Lease). Its keys are found by the `lease` field of key-values.
-public struct LeaseRecord: Equatable, Sendable {
-  public var id: LeaseID
-  /// Granted, in seconds.
-  public var ttl: Int64
-  /// Checkpointed remaining seconds; 0 = none, the full TTL counts.
-  public var remainingTTL: Int64
-
-  public init(id: LeaseID, ttl: Int64, remainingTTL: Int64 = 0) {
-    self.id = id
-    self.ttl = ttl
-    self.remainingTTL = remainingTTL
-  }
-
-  public init(decoding bytes: Bytes) throws(ProtobufError) {
-    self = try bytes.withBuffer { (buffer) throws(ProtobufError) in
-      try LeaseRecord(decoding: buffer)
-    }
-  }
-
-  private init(decoding buffer: UnsafeRawBufferPointer) throws(ProtobufError) {
-    self.init(id: 0, ttl: 0)
-    var reader = ProtobufReader(buffer)
-    while let field = try reader.next() {
-      switch field.number {
-      case 1: id = try field.int64()
-      case 2: ttl = try field.int64()
-      case 3: remainingTTL = try field.int64()
-      default: break
-      }
-    }
-  }
-
-  public var encoded: Bytes {
-    var writer = ProtobufWriter(reserving: 24)
-    writer.field(1, signed: id)
-    writer.field(2, signed: ttl)
-    writer.field(3, signed: remainingTTL)
-    return writer.bytes
-  }
 }
 
 /// What the owner must store, in the transaction that applies the operation.

@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusStorage
 
 /// All leases of the store: which exist, which keys hang on them and, on the leader, when they end.
 ///

@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusStorage
 
 /// Rows of a range as they stand in its answer: `kvs` fields of a RangeResponse, encoded.
 ///

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusStorage
 
 /// The checksum of a store's history, comparable between members with equal `compactRevision`.
 public struct KeyValueHash: Equatable, Sendable {

@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusStorage
 
 extension KeyValueMachine {
   /// Reads past changes for watchers that are behind, in order and in whole revisions.

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusStorage
 public import EtcdAPI
 import FoundationEssentials
 

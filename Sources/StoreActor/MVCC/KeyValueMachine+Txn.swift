@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusStorage
 import EtcdAPI
 import FoundationEssentials
 

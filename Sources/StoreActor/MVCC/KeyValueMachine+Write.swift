@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusStorage
 public import EtcdAPI
 import FoundationEssentials
 

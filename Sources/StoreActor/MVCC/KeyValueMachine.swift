@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusStorage
 
 /// etcd's multi-version key-value store as a value: requests in, results and changes out.
 ///

@@ -76,14 +76,6 @@ public struct PutOperation: Equatable, Sendable {
   }
 }
 
-extension UnsafeRawBufferPointer {
-  /// Where `part`, which lies inside of this buffer, begins and ends.
-  func range(of part: UnsafeRawBufferPointer) -> Range<Int> {
-    guard let base = baseAddress, let start = part.baseAddress else { return 0..<0 }
-    return (start - base)..<(start - base + part.count)
-  }
-}
-
 extension ArraySlice {
   /// - Parameter offsets: from this slice's beginning.
   func part(_ offsets: Range<Int>) -> Self {

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusStorage
 import EtcdAPI
 
 /// A range read that is under way: pinned to one revision, resumable between applies.

@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusStorage
 
 /// Where the values live: one record per change, keyed by revision.
 ///
@@ -81,15 +82,6 @@ extension RecordStore {
   ) {
     forEachRecord(from: first, through: last, reading: .whole, body)
   }
-}
-
-/// What a scan reads of each record; a hint to what has to come from the disk.
-public enum RecordPart: Sendable {
-  case whole
-  /// Its fields but not its value, which may be long: the first bytes and the last. Anything may stand in the value's place.
-  case edges
-  /// None of its bytes.
-  case length
 }
 
 /// Records in memory: for tests and simulation.

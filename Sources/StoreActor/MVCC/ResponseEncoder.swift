@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusStorage
 
 /// Writes key-value responses straight to wire bytes: stored key-values are spliced in, not decoded.
 ///

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusStorage
 
 extension Membership {
   /// The tables that hold a membership, as etcd names and fills them.

@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusStorage
 
 /// The records of a bbolt file, which nobody changes: for those who go through all of them in order.
 /// A single record is found as slowly as the last one.

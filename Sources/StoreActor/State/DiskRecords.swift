@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusStorage
 
 /// The production ``RecordStore``: LMDB under the buffers that are on their way into it.
 ///

@@ -1,4 +1,6 @@
 public import ApusBase
+import ApusScheduling
+public import ApusStorage
 public import RaftActor
 
 /// A store that applies committed entries outside a member: on one thread, with no clock, quota or
@@ -45,7 +47,7 @@ public final class OfflineStore {
   }
 
   /// Whether a commit would release a lot of memory.
-  public var needsCommit: Bool { buffers.pendingBytes > KVStore.commitBytes }
+  public var needsCommit: Bool { buffers.pendingBytes > Limits.commitBytes }
 
   /// Writes all that was applied to the backend, and removes what has been compacted.
   public func commit() throws {

@@ -1,5 +1,6 @@
 import ApusActors
 public import ApusBase
+public import ApusStorage
 import Glibc
 public import RaftActor
 
@@ -22,8 +23,7 @@ public enum ReceivedStore {
     let file = try OwnedFile(path: path + membersSuffix, flags: O_RDWR | O_CREAT | O_TRUNC)
     try snapshot.data.withUnsafeBytes { try file.write($0, at: 0) }
     try file.sync()
-    let parent = Path.directory(of: path)
-    try FileSystem.syncDirectory(parent)
+    try DurableDirectory.sync(Path.directory(of: path))
   }
 
   /// Checks that the file is whole and holds the store as of that entry.

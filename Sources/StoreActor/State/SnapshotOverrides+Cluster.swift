@@ -1,4 +1,5 @@
 import ApusBase
+public import ApusStorage
 public import RaftActor
 
 extension SnapshotOverrides {

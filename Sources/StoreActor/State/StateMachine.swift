@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusStorage
 public import EtcdAPI
 public import RaftActor
 import SwiftProtobuf

@@ -1,4 +1,5 @@
 import ApusBase
+public import ApusStorage
 
 extension StoreLoader {
   /// Removes the records that an interrupted compaction has left, so that a defragmentation

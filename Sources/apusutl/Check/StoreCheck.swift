@@ -3,6 +3,7 @@
 import ApusBase
 import ApusCommandKit
 import ApusSnapshotCommands
+import ApusStorage
 import Glibc
 import RaftActor
 import StoreActor

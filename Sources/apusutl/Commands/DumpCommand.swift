@@ -4,6 +4,7 @@ import ApusBase
 import ApusCommandKit
 import ApusConfiguration
 import ApusSnapshotCommands
+import ApusStorage
 import Glibc
 import RaftActor
 import StoreActor

@@ -2,6 +2,7 @@
 
 import ApusCommandKit
 import ApusSnapshotCommands
+import ApusStorage
 import Glibc
 import StoreActor
 

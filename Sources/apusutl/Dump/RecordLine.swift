@@ -2,6 +2,7 @@
 
 import ApusBase
 import ApusCommandKit
+import ApusStorage
 import EtcdAPI
 import StoreActor
 import SwiftProtobuf

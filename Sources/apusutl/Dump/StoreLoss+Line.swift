@@ -1,5 +1,6 @@
 import ApusBase
 import ApusCommandKit
+import ApusStorage
 import StoreActor
 
 extension StoreLoss {

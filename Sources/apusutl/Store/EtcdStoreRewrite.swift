@@ -1,5 +1,6 @@
 import ApusCommandKit
 import ApusSnapshotCommands
+import ApusStorage
 import Glibc
 import RaftActor
 import StoreActor

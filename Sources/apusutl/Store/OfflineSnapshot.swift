@@ -2,6 +2,7 @@ import ApusBase
 import ApusCommandKit
 import ApusDataDirectory
 import ApusSnapshotCommands
+import ApusStorage
 import Glibc
 import RaftActor
 import StoreActor

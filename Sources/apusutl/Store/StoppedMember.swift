@@ -3,6 +3,7 @@ import ApusCommandKit
 import ApusConfiguration
 import ApusDataDirectory
 import ApusSnapshotCommands
+import ApusStorage
 import StoreActor
 
 /// Reads the data directory of a stopped member without changing it.

@@ -1,3 +1,4 @@
+import ApusStorage
 import Glibc
 import StoreActor
 

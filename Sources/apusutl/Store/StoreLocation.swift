@@ -5,6 +5,7 @@ import ApusCommandKit
 import ApusConfiguration
 import ApusDataDirectory
 import ApusSnapshotCommands
+import ApusStorage
 import Glibc
 import RaftActor
 import StoreActor

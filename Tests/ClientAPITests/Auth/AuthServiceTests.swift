@@ -1,5 +1,6 @@
 import ApusBase
 import ApusHTTP
+import ApusStorage
 import EtcdAPI
 import FoundationEssentials
 import RaftActor
@@ -56,7 +57,7 @@ import Testing
   }
 
   @Test func namesThatNobodyCanStoreAreRefused() throws {
-    let long = String(repeating: "x", count: LongKey.keyBytesMax + 1)
+    let long = String(repeating: "x", count: Backend.keyBytesMax + 1)
     let client = try server.call(.roleAdd, Etcdserverpb_AuthRoleAddRequest.with { $0.name = long })
       .client
     #expect(client.error == EtcdError.nameTooLong.message)

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusScheduling
 import ApusTestSupport
 import Testing
 
@@ -21,9 +22,9 @@ import Testing
     var lag = ApplyLag()
     lag.tick(now: start, commit: 20_000, applied: 10_000)
     #expect(!lag.refuses(commit: 20_000, applied: 10_000), "it may just have happened")
-    lag.tick(now: start + ApplyLag.patience / 2, commit: 20_000, applied: 11_000)
+    lag.tick(now: start + Limits.applyLagPatience / 2, commit: 20_000, applied: 11_000)
     #expect(!lag.refuses(commit: 20_000, applied: 11_000))
-    lag.tick(now: start + ApplyLag.patience, commit: 20_000, applied: 12_000)
+    lag.tick(now: start + Limits.applyLagPatience, commit: 20_000, applied: 12_000)
     #expect(lag.refuses(commit: 20_000, applied: 12_000))
     #expect(!lag.refuses(commit: 20_000, applied: 15_000), "at most 5,000 entries wait")
     lag.tick(now: start + .seconds(1), commit: 21_000, applied: 20_000)

@@ -1,3 +1,4 @@
+import ApusStorage
 import FoundationEssentials
 
 @testable import StoreActor

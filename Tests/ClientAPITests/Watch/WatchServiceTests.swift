@@ -1,5 +1,6 @@
 import ApusBase
 import ApusHTTP
+import ApusScheduling
 import EtcdAPI
 import FoundationEssentials
 import RaftActor
@@ -59,7 +60,7 @@ import Testing
     #expect(client.messages == [[0], [1]])
     #expect(told(server).isEmpty)
 
-    client.queuedBytes = WatchStream.queuedBytesMax + 1
+    client.queuedBytes = Limits.watchQueueBytes + 1
     server.receive(.watch([StreamDelivery(stream: stream, messages: messages(1), events: 1)]))
     #expect(told(server) == ["blocked"])
     #expect(rpc.isPaused)

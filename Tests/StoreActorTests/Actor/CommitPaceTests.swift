@@ -1,4 +1,5 @@
 import ApusActors
+import ApusStorage
 import Testing
 
 @testable import StoreActor

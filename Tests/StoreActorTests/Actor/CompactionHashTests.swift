@@ -5,6 +5,7 @@ import RaftActor
 import SwiftProtobuf
 import Testing
 
+@testable import ApusStorage
 @testable import StoreActor
 
 /// What `HashKV` says about a compacted revision, as etcd's `TestCompactionHash` wants it.

@@ -3,6 +3,7 @@ import ApusBase
 import EtcdAPI
 import Testing
 
+@testable import ApusStorage
 @testable import StoreActor
 
 /// A defragmentation leaves room for others: small slices, a rest after each.

@@ -5,6 +5,7 @@ import RaftActor
 import SwiftProtobuf
 import Testing
 
+@testable import ApusStorage
 @testable import StoreActor
 
 /// A leader logs how long leases have left, so that its successor does not start them anew.

@@ -78,7 +78,6 @@ struct LongReadTests {
     }
     while reads.contains(where: { harness.reply(to: $0) == nil }) {
       harness.settle()
-      harness.endPauses()
     }
     let outcome: EtcdError? = losesRole ? .permissionDenied : nil
     #expect(reads.map(harness.failure) == [.authRevisionOld, outcome, outcome])
@@ -102,7 +101,6 @@ struct LongReadTests {
     harness.store.inbox.send(.read(greedy + [other], atLeast: 0))
     while harness.record.replies.count <= greedy.count {
       harness.settle()
-      harness.endPauses()
     }
     #expect(harness.record.replies.first?.id == other.id)
   }

@@ -8,6 +8,7 @@ import RaftActor
 import SwiftProtobuf
 import Synchronization
 
+@testable import ApusStorage
 @testable import StoreActor
 
 /// The store's actor and its writer on executors that a test steps through.

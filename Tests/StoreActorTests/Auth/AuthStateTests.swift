@@ -5,6 +5,7 @@ import FoundationEssentials
 import SwiftProtobuf
 import Testing
 
+@testable import ApusStorage
 @testable import StoreActor
 
 /// Users and roles with the tables that their changes have filled.

@@ -2,6 +2,7 @@ import ApusBase
 import ApusTestSupport
 import Testing
 
+@testable import ApusStorage
 @testable import StoreActor
 
 @Suite struct LessorTests {

@@ -2,6 +2,7 @@ import ApusBase
 import EtcdAPI
 import Testing
 
+@testable import ApusStorage
 @testable import StoreActor
 
 struct HashTests {

@@ -3,6 +3,7 @@ import EtcdAPI
 import Foundation
 import Testing
 
+@testable import ApusStorage
 @testable import StoreActor
 
 /// Everything that ever happened, and answers found by looking through all of it.

@@ -4,6 +4,7 @@ import Foundation
 import SwiftProtobuf
 import Testing
 
+@testable import ApusStorage
 @testable import StoreActor
 
 /// Every response must be, byte for byte, what swift-protobuf makes of the same content.

@@ -1,6 +1,7 @@
 import ApusBase
 import Testing
 
+@testable import ApusStorage
 @testable import StoreActor
 
 @Suite struct InterruptedCompactionTests {

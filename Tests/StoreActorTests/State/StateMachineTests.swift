@@ -6,6 +6,7 @@ import RaftActor
 import SwiftProtobuf
 import Testing
 
+@testable import ApusStorage
 @testable import StoreActor
 
 /// A state machine fed entry by entry, as the log would.

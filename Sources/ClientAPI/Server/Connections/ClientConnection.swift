@@ -10,10 +10,6 @@ import StoreActor
 ///
 /// Belongs to the server's thread.
 final class ClientConnection: GRPCServerDelegate {
-  /// Output that may wait in the socket before the session's calls are held back.
-  private static let outputBytesMax = 4 << 20
-  /// Output of one connection per turn. What is more waits while others have theirs.
-  private static let outputBytesPerTurn = 256 << 10
   /// Output of a connection that ends, at its end.
   private static let lastOutputBytesMax = 1 << 20
   /// How long a client may take over the head of a request, or its first bytes once it has begun.
@@ -136,8 +132,8 @@ final class ClientConnection: GRPCServerDelegate {
     }
     if let session {
       session.compressSlice()
-      var left = Self.outputBytesPerTurn
-      while session.wantsWrite, stream.queuedBytes < Self.outputBytesMax {
+      var left = Limits.outputBytesPerTurn
+      while session.wantsWrite, stream.queuedBytes < Limits.socketBytesMax {
         guard left > 0 else { return goOnLater() }
         let count = send(from: session, limitBytes: left)
         if count == 0 { break }

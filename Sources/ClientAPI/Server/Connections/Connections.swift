@@ -11,10 +11,6 @@ import Synchronization
 ///
 /// Belongs to the server's thread.
 final class Connections {
-  /// What a connection without a request is given when there are too many.
-  private static let idleBeforeEviction: Duration = .seconds(5)
-  /// Connections that may wait for the member to join.
-  private static let earlyMax = 1024
   /// So many connections are answered before what they are sent is written: while their memory is still
   /// in the processor's caches.
   private static let touchedMax = 64
@@ -75,7 +71,7 @@ final class Connections {
     guard !isServing, endpoint.protocols != .metrics else { return read(from: connection) }
     early.append(connection)
     // Nobody reads these yet, so nobody notices when their clients give up.
-    if early.count > Self.earlyMax { early.removeFirst().close() }
+    if early.count > Limits.earlyConnectionsMax { early.removeFirst().close() }
   }
 
   /// Whether another connection may be served.
@@ -94,7 +90,7 @@ final class Connections {
     evictedAt = ticks
     let idle = open.values.compactMap { connection in
       connection.idleSince.flatMap {
-        $0 + Self.idleBeforeEviction < turn.now ? (since: $0, connection) : nil
+        $0 + Limits.idleBeforeEviction < turn.now ? (since: $0, connection) : nil
       }
     }
     let surplus = max(1, limit / 32)

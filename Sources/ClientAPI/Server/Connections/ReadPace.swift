@@ -1,12 +1,11 @@
 import ApusBase
+import ApusScheduling
 
 /// How much of a connection is read in a turn of the loop: about as many messages for all, however long they are,
 /// and fewer of those that take long.
 ///
 /// What is more waits in the kernel and in the client, and holds up no other connection.
 struct ReadPace {
-  static let messagesPerTurn = 128
-  private static let timePerTurn: Duration = .milliseconds(2)
   /// Less says more of the caches than of the messages.
   private static let tellingTime: Duration = .microseconds(500)
   private static let bytesMin = 4 << 10
@@ -24,7 +23,7 @@ struct ReadPace {
   /// The messages counted since the last call were completed by these bytes. The next are taken to be as long, and as slow.
   mutating func received(byteCount: Int, took: Duration) {
     spent = (spent.bytes + byteCount, spent.time + took)
-    let fitting = byteCount * Self.messagesPerTurn / max(1, messageCount)
+    let fitting = byteCount * Limits.messagesPerTurn / max(1, messageCount)
     guard messageCount > 0 else {
       // A part of a message, or a frame of the protocol's own, shows neither that messages are short nor that they are quick.
       return bytesPerTurn = max(bytesPerTurn, min(fitting, max(bytesInTime, spent.bytes)))
@@ -35,6 +34,6 @@ struct ReadPace {
   }
 
   private var bytesWithinTurn: Int {
-    max(Int(Double(spent.bytes) * (Self.timePerTurn / spent.time)), Self.bytesMinWhenSlow)
+    max(Int(Double(spent.bytes) * (Limits.readTimePerTurn / spent.time)), Self.bytesMinWhenSlow)
   }
 }

@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusClientAPI
+import ApusStorage
 import RaftActor
 import StoreActor
 

@@ -1,0 +1,194 @@
+public import ApusBase
+public import RaftActor
+
+/// The store's records as the STORE thread sees them: the committed file, under the buffers that are
+/// on their way into it, under the buffer being filled.
+///
+/// Cycle: apply entries with `append`, `remove`, `put`, `delete`; `seal` and hand the result to the
+/// BACKEND thread; when it reports the commit, `didCommit`. Confined to one thread (not Sendable).
+public final class BufferedRecordStore {
+  private let backend: Backend
+  private let view: ReadView
+  // Unchecked exclusivity, as in ``KVStore``. That a record is not changed while somebody reads it in place
+  // the compiler sees to: the state machine holds this store as a value.
+  @exclusivity(unchecked) private var active = WriteBuffer()
+  /// Sealed and not known to be committed, oldest first.
+  @exclusivity(unchecked) private var sealed: [SealedBuffer] = []
+  /// Most records that are read are in the file: these two tell without a look at the buffers.
+  @exclusivity(unchecked) private var firstBuffered: Revision?
+  @exclusivity(unchecked) private var hasRemovals = false
+  /// See ``RecordStore/damagedReads``.
+  @exclusivity(unchecked) public var damagedReads = 0
+
+  public init(backend: Backend) throws(BackendError) {
+    self.backend = backend
+    view = try backend.makeReadView()
+  }
+
+  /// Bytes applied and not yet committed.
+  public var pendingBytes: Int {
+    sealed.reduce(active.byteCount) { $0 + $1.buffer.byteCount }
+  }
+
+  /// The store's size and the part in use, once all that waits is in it: that fills free room first.
+  ///
+  /// `taken` is without removed values, and lets values have the tree's free pages: etcd would write there again.
+  public var sizes: (file: Int64, inUse: Int64, taken: Int64) {
+    let written = backend.sizes
+    var inUse = written.inUse + active.byteCount
+    for waiting in sealed where waiting.id > written.buffer { inUse += waiting.buffer.byteCount }
+    return (Int64(max(written.allocated, inUse)), Int64(inUse), Int64(max(written.tree, inUse)))
+  }
+
+  /// True when nothing was applied since the last `seal`.
+  public var isActiveEmpty: Bool { active.isEmpty }
+
+  // MARK: Changes
+
+  /// Adds a record. - Precondition: `revision` is higher than every one before.
+  public func append(_ revision: Revision, isTombstone: Bool, _ record: Bytes) {
+    if active.recordCount == 0, let last = sealed.last?.buffer.lastRevision {
+      precondition(last < revision, "records are appended in order of revision")
+    }
+    active.append(revision, isTombstone: isTombstone, record)
+    if firstBuffered == nil { firstBuffered = revision }
+  }
+
+  /// The newest `count` records were made by this entry.
+  public func noteOrigin(_ entry: Entry, ofLast count: Int) {
+    active.noteOrigin(entry, ofLast: count)
+  }
+
+  /// Hides the record at once and deletes it with the next commit (compaction).
+  public func remove(_ revision: Revision) {
+    active.remove(revision)
+    hasRemovals = true
+  }
+
+  /// A change of another table. Not visible here before its commit: those tables' owners keep their
+  /// state in memory and read the file only at start.
+  public func put(_ bucket: BackendBucket, _ key: Bytes, _ value: Bytes) {
+    active.put(bucket, key, value)
+  }
+
+  public func delete(_ bucket: BackendBucket, _ key: Bytes) { active.delete(bucket, key) }
+
+  // MARK: Commit cycle
+
+  /// Closes the active buffer, for the BACKEND thread to commit, and begins another. Works on an
+  /// empty buffer too: the index may have moved over entries without effect.
+  public func seal(consistentIndex: LogIndex, term: Term) -> SealedBuffer {
+    let result = SealedBuffer(
+      id: backend.takeBufferID(), consistentIndex: consistentIndex, term: term, buffer: active)
+    active = WriteBuffer(sizedLike: result.buffer)
+    sealed.append(result)
+    return result
+  }
+
+  /// Buffers up to `id` are in the file: moves the view there and drops them. Invalidates buffers
+  /// handed out before.
+  public func didCommit(through id: UInt64) throws(BackendError) {
+    try view.renew()
+    sealed.removeAll { $0.id <= id }
+    let buffers = sealed.map(\.buffer) + [active]
+    firstBuffered = buffers.lazy.compactMap(\.firstRevision).first
+    hasRemovals = buffers.contains(where: \.hasRemovals)
+  }
+
+  /// Moves to the newest file after a defragmentation, so that the old one can go.
+  public func renew() throws(BackendError) { try view.renew() }
+
+  public var isStale: Bool { view.isStale }
+
+  // MARK: Reads
+
+  /// The record at `revision`, tombstone or not; nil if there is none or it was removed.
+  public func record(at revision: Revision) throws(BackendError) -> Bytes? {
+    try withRecord(at: revision) { Bytes($0) }
+  }
+
+  /// Calls `body` with the record in place, without a copy; valid during the call.
+  public func withRecord<Result>(
+    at revision: Revision, _ body: (UnsafeRawBufferPointer) -> Result
+  ) throws(BackendError) -> Result? {
+    try withParts(at: revision) { body(view.join($0)) }
+  }
+
+  @inline(__always)
+  public func withParts<Result>(
+    at revision: Revision, _ body: (RecordParts) -> Result
+  ) throws(BackendError) -> Result? {
+    if hasRemovals, isRemoved(revision) { return nil }
+    guard let firstBuffered, revision >= firstBuffered else {
+      return try view.parts(at: revision).map(body)
+    }
+    if let first = active.firstRevision, revision >= first {
+      return active.withRecord(at: revision) { body(RecordParts(head: $0)) }
+    }
+    for pending in sealed.reversed() {
+      if let first = pending.buffer.firstRevision, revision >= first {
+        return pending.buffer.withRecord(at: revision) { body(RecordParts(head: $0)) }
+      }
+    }
+    return try view.parts(at: revision).map(body)
+  }
+
+  /// The record at `revision` with or without its value, which may be damaged.
+  public func fields(at revision: Revision) throws(BackendError) -> Bytes? {
+    if hasRemovals, isRemoved(revision) { return nil }
+    if let firstBuffered, revision >= firstBuffered { return try record(at: revision) }
+    return try view.fields(at: revision)
+  }
+
+  /// The error for a record that the key index knows and the file does not have.
+  public func missing(_ revision: Revision) -> BackendError {
+    view.environment.damaged("the record of revision \(revision.main) is missing")
+  }
+
+  public func prefetch(_ revisions: [Revision]) { view.prefetch(revisions) }
+
+  public func prefetch(behind position: Int, of revisions: UnsafeBufferPointer<Revision>) {
+    view.prefetch(behind: position, of: revisions)
+  }
+
+  /// Visits records from `first` on, in order of revision, until `body` returns false.
+  ///
+  /// - Parameter damagedValue: see ``ReadView/scanRecords(from:reading:damagedValue:_:)``.
+  public func scan(
+    from first: Revision = Revision(main: 0), reading part: RecordPart = .whole,
+    damagedValue: ((Revision) -> Void)? = nil,
+    _ body: (_ revision: Revision, _ isTombstone: Bool, _ record: UnsafeRawBufferPointer) -> Bool
+  ) throws(BackendError) {
+    let mayHide = hasRemovals
+    let buffers = sealed.map(\.buffer) + [active]
+    // The view may already show what a buffer holds, when it was renewed before `didCommit`.
+    let buffered = firstBuffered
+    var goesOn = true
+    try view.scanRecords(from: first, reading: part, damagedValue: damagedValue) {
+      revision, isTombstone, record in
+      if let buffered, revision >= buffered { return false }
+      if mayHide, isRemoved(revision) { return true }
+      goesOn = body(revision, isTombstone, record)
+      return goesOn
+    }
+    for buffer in buffers where goesOn {
+      goesOn = buffer.scan(from: first) { revision, isTombstone, record in
+        mayHide && isRemoved(revision) ? true : body(revision, isTombstone, record)
+      }
+    }
+  }
+
+  /// The newest record's revision, removed ones included.
+  public func lastRevision() throws(BackendError) -> Revision? {
+    if let last = active.lastRevision { return last }
+    for pending in sealed.reversed() {
+      if let last = pending.buffer.lastRevision { return last }
+    }
+    return try view.lastRevision()
+  }
+
+  private func isRemoved(_ revision: Revision) -> Bool {
+    if active.hasRemovals, active.hasRemoved(revision) { return true }
+    return sealed.contains { $0.buffer.hasRemovals && $0.buffer.hasRemoved(revision) }
+  }
+}

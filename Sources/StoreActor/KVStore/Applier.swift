@@ -1,0 +1,103 @@
+import ApusBase
+import ApusScheduling
+import ApusStorage
+import RaftActor
+
+/// Applies committed entries, and passes their effects on in the step that makes them readable.
+final class Applier {
+  private let store: StoreState
+  private let tokens: SharedTokens
+  private let watches: WatchFeed
+  private let leases: LeaseKeeper
+  private let space: SpaceKeeper
+  private let longReads: LongReads
+  private let compaction: CompactionJob
+  private let output: StoreOutput
+  /// What the current entry has left to do. It is kept to reuse its arrays.
+  @exclusivity(unchecked) private var result = ApplyOutput()
+
+  init(
+    _ store: StoreState, _ tokens: SharedTokens, _ watches: WatchFeed, _ leases: LeaseKeeper,
+    _ space: SpaceKeeper, _ longReads: LongReads, _ compaction: CompactionJob, _ output: StoreOutput
+  ) {
+    self.store = store
+    self.tokens = tokens
+    self.watches = watches
+    self.leases = leases
+    self.space = space
+    self.longReads = longReads
+    self.compaction = compaction
+    self.output = output
+  }
+
+  func apply(_ entries: [Entry]) {
+    precondition(!store.isInstalling, "entries handed out while a snapshot is being installed")
+    let (host, began) = (store.host, store.clock())
+    var (before, flushedAt) = (began, began)
+    for (position, entry) in entries.enumerated() {
+      if position % Prefetch.groupSize == 0 {
+        Prefetch.entries(entries[position...].prefix(Prefetch.groupSize), &store.machine)
+      }
+      let left = space.bytesLeft
+      do {
+        try store.machine.apply(
+          entry, now: before, hasSpace: { cost in left.map { cost < $0 } ?? true }, output: &result)
+      } catch {
+        host.failed("\(error)")
+      }
+      let (kind, failure) = (result.kind, result.failure)
+      passOnEffects(of: entry)
+      // One look at the clock per entry: the end of one is the beginning of the next.
+      let after = store.clock()
+      if let kind { host.applyTook(kind, failure == nil, after - before) }
+      if after - before > store.settings.slowApply {
+        host.measured(
+          .slowApply(took: after - before, request: RequestText.entry(entry), failure: failure))
+      }
+      before = after
+      if after - flushedAt >= Limits.replyDelayMax, !store.replies.isEmpty {
+        flushedAt = after
+        output.flush()
+      }
+    }
+    host.applied(entries, revision: store.machine.kv.currentRevision, began: began)
+    let counts = store.machine.takeCounts()
+    space.count(counts)
+    host.measured(.applied(counts))
+  }
+
+  private func passOnEffects(of entry: Entry) {
+    if entry.data.count >= EntryPlaces.longBytes {
+      store.buffers.noteOrigin(entry, ofLast: result.effects.changes.count)
+    }
+    for write in result.writes {
+      if let value = write.value {
+        store.buffers.put(write.bucket, write.key, value)
+      } else {
+        store.buffers.delete(write.bucket, write.key)
+      }
+    }
+    if !result.effects.changes.isEmpty { watches.notify(result.effects.changes) }
+    if let change = result.configurationChange {
+      store.host.configurationApplied(change, entry.index)
+    }
+    // Tokens are known before the entry that changed them counts as applied.
+    if let event = result.tokenEvent { tokens.apply(event, now: .now) }
+    if result.membershipChanged { store.host.membershipChanged(store.machine.membership) }
+    if result.exceedsQuota { store.host.raiseNoSpace(store.hasOwnSpaceAlarm) }
+    if let accepted = result.compacted {
+      watches.compacted(to: accepted.revision)
+      compaction.begin(accepted)
+    }
+    if result.waitsForCompaction, let reply = result.replies.popLast() {
+      compaction.replyWhenFinished(reply)
+    }
+    if !result.changedLeases.isEmpty { leases.share(result.changedLeases) }
+    if let revoked = result.revokedLease { leases.revoked(revoked) }
+    if !result.clearedCheckpoints.isEmpty { leases.checkpointsCleared(result.clearedCheckpoints) }
+    if let deferred = result.deferred { longReads.answerLater(deferred) }
+    store.replies += result.replies
+    leases.applied(term: entry.term)
+    result.removeAll()
+  }
+}

@@ -1,0 +1,129 @@
+import ApusActors
+import ApusBase
+import ApusScheduling
+import ApusStorage
+import RaftActor
+
+/// Decides when the write buffer goes to the BACKEND thread, and follows it until it is in the file.
+final class Committer {
+  private static let retryTicks = 10
+  private static let warningTicks = 100
+  /// Entries without effect move only the applied index, which is worth a commit this rarely.
+  private static let idleTicks = 50
+
+  private let store: StoreState
+  /// Sealed buffers whose commit has not been reported yet, oldest first.
+  private(set) var pending: [SealedBuffer] = []
+  /// Replies that are due once a buffer is in the file.
+  private var heldReplies: [(buffer: UInt64, reply: StoreReply)] = []
+  private var sealedIndex: LogIndex
+  private var sealedAtTick = 0
+  private var retryAtTick: Int?
+  private var warningAtTick = 0
+
+  init(_ store: StoreState) {
+    self.store = store
+    sealedIndex = store.machine.applied
+  }
+
+  // MARK: - Sealing
+
+  func finishBatch() {
+    if store.buffers.pendingBytes > Limits.commitBytes
+      || store.machine.applied >= sealedIndex + store.settings.commitEntries
+    {
+      sealUnlessBehind()
+    }
+  }
+
+  func tick() {
+    if let due = retryAtTick, store.ticks >= due { retryFailedCommits() }
+    let isEarly = pending.isEmpty && store.buffers.pendingBytes > Limits.earlyCommitBytes
+    if isEarly || store.ticks >= sealedAtTick + store.settings.commitTicks { sealUnlessBehind() }
+  }
+
+  func sealIfChanged() {
+    if store.machine.applied > sealedIndex || !store.buffers.isActiveEmpty { seal() }
+  }
+
+  func seal() {
+    // What is buffered beside an arriving snapshot is part of it, and older.
+    guard !store.isInstalling else { return }
+    let sealed = store.buffers.seal(
+      consistentIndex: store.machine.applied, term: store.machine.appliedTerm)
+    sealedIndex = store.machine.applied
+    sealedAtTick = store.ticks
+    pending.append(sealed)
+    store.backendInbox.send(.commit(sealed))
+  }
+
+  private func sealUnlessBehind() {
+    let isDue =
+      !store.buffers.isActiveEmpty
+      || (store.machine.applied > sealedIndex && store.ticks > sealedAtTick + Self.idleTicks)
+    if isDue, pending.count < Limits.commitsInFlight { seal() }
+  }
+
+  // MARK: - Outcomes
+
+  /// Sends replies once all that has been sealed is in the file.
+  func replyWhenCommitted(_ replies: [StoreReply]) {
+    guard let last = pending.last?.id else { return store.replies += replies }
+    heldReplies += replies.map { (last, $0) }
+  }
+
+  /// - Returns: false if the commit went to a file that a snapshot is replacing.
+  func committed(through id: UInt64) -> Bool {
+    pending.removeAll { $0.id <= id }
+    guard !store.isInstalling else { return false }
+    do throws(BackendError) {
+      try store.buffers.didCommit(through: id)
+    } catch {
+      store.stop(after: error)
+    }
+    if !heldReplies.isEmpty {
+      store.replies += heldReplies.filter { $0.buffer <= id }.map(\.reply)
+      heldReplies.removeAll { $0.buffer <= id }
+    }
+    return true
+  }
+
+  /// A full disk is no reason to stop, because reads can go on. Nor is a shortage that passes.
+  func failed(_ error: BackendError) {
+    switch error {
+    case .diskFull where store.role.role != .leader: waitForSpace(error)
+    case .diskFull, .mapFull: store.host.diskFull(store.hasOwnSpaceAlarm, "\(error)")
+    case _ where error.mayPass: break
+    default: store.stop(after: error)
+    }
+    retryAtTick = store.ticks + Self.retryTicks
+  }
+
+  func retryFailedCommits() {
+    guard retryAtTick != nil else { return }
+    retryAtTick = nil
+    for sealed in pending { store.backendInbox.send(.commit(sealed)) }
+  }
+
+  /// A snapshot has replaced the file, and it contains all that was waiting for a commit.
+  func storeReplaced() {
+    pending = []
+    store.replies += heldReplies.map(\.reply)
+    heldReplies = []
+  }
+
+  /// One member's disk does not stop the writes of all: a follower keeps in memory what it cannot store,
+  /// up to a bound. A leader with a full disk speaks for the cluster and raises the alarm.
+  private func waitForSpace(_ error: BackendError) {
+    let bytes = store.buffers.pendingBytes
+    guard bytes < Limits.uncommittedBytesMax else {
+      store.host.failed(
+        "\(error), and \(bytes >> 20) MB of changes wait for room there. The member ends; the others go "
+          + "on. Free space and start it again")
+    }
+    if store.ticks >= warningAtTick {
+      store.host.measured(.diskFull(waiting: bytes))
+      warningAtTick = store.ticks + Self.warningTicks
+    }
+  }
+}

@@ -1,0 +1,74 @@
+import ApusBase
+import ApusScheduling
+import ApusStorage
+
+/// The hashes of all that the last compactions found, each taken before anything was removed.
+///
+/// `HashKV` answers with them, as in etcd, so it says the same for a revision before, during and
+/// after a compaction there.
+final class CompactionHashes {
+  /// As many as etcd remembers.
+  private static let kept = 10
+
+  private let store: StoreState
+  /// Oldest first.
+  private(set) var taken: [KeyValueHash] = []
+  private var cursor: HashCursor?
+
+  init(_ store: StoreState) {
+    self.store = store
+    resume()
+  }
+
+  /// The revision that is being hashed.
+  var revisionUnderWay: Int64? { cursor?.revision }
+
+  func hash(at revision: Int64) -> KeyValueHash? { taken.last { $0.revision == revision } }
+
+  /// Forgets everything, and continues with what the store's file says.
+  func resume() {
+    (taken, cursor) = ([], nil)
+    guard let record = storedRecord, record.revision == store.machine.kv.compactRevision else {
+      return
+    }
+    if let hash = record.hash {
+      taken = [
+        KeyValueHash(hash: hash, revision: record.revision, compactRevision: record.previous)
+      ]
+    } else if store.machine.kv.finishedCompactRevision < record.revision {
+      cursor = store.machine.kv.beginCompactionHash(after: record.previous)
+    }
+  }
+
+  /// Begins the hash of a compaction that has just been accepted.
+  func begin(after previous: Int64) {
+    cursor = store.machine.kv.beginCompactionHash(after: previous)
+    save(CompactionHashRecord(revision: store.machine.kv.compactRevision, previous: previous))
+  }
+
+  func step() {
+    guard var next = cursor.take() else { return }
+    do throws(KVError) {
+      _ = try store.machine.kv.advance(&next, records: Limits.compactionHashRecordsPerSlice)
+    } catch {
+      // The compaction goes on without a hash, and may well remove the damaged value.
+      return precondition(error == .damagedValue, "the hash of a compaction cannot fall behind one")
+    }
+    guard let result = next.result else { return cursor = next }
+    taken = (taken + [result]).suffix(Self.kept)
+    save(
+      CompactionHashRecord(
+        revision: result.revision, previous: result.compactRevision, hash: result.hash))
+  }
+
+  private var storedRecord: CompactionHashRecord? {
+    guard let view = try? store.backend.makeReadView() else { return nil }
+    return withExtendedLifetime(view) {
+      (try? view.get(.meta, BackendKey.compactionHash)).flatMap(CompactionHashRecord.init)
+    }
+  }
+
+  private func save(_ record: CompactionHashRecord) {
+    store.buffers.put(.meta, BackendKey.compactionHash, record.encoded)
+  }
+}

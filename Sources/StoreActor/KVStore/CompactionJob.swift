@@ -1,0 +1,166 @@
+import ApusActors
+import ApusBase
+import ApusScheduling
+import ApusStorage
+
+/// Hashes and then removes the records that a compaction has made superfluous.
+final class CompactionJob: StoreJob {
+  private let store: StoreState
+  private let committer: Committer
+  private let hashes: CompactionHashes
+  private let longReads: LongReads
+  private let space: SpaceKeeper
+
+  private(set) var isUnderWay = false
+  private var isPaused = false
+  /// When the compaction was accepted, and how many records had been removed until then.
+  private var began: (at: Instant, removed: UInt64) = (.zero, 0)
+  /// The compaction's last buffer, until it is in the file.
+  private var awaitedCommit: UInt64?
+  /// How many records had been removed when that buffer was sealed.
+  private var removedAtCommit: UInt64 = 0
+  /// The last compaction whose end has been stored and reported.
+  private var reportedRevision: Int64 = 0
+  /// The replies to physical compactions.
+  private var waiters: [(revision: Int64, reply: StoreReply)] = []
+  private var waitingDefragments: [UInt64] = []
+
+  init(
+    _ store: StoreState, _ committer: Committer, _ hashes: CompactionHashes, _ longReads: LongReads,
+    _ space: SpaceKeeper
+  ) {
+    self.store = store
+    self.committer = committer
+    self.hashes = hashes
+    self.longReads = longReads
+    self.space = space
+    resume()
+  }
+
+  func begin(_ compaction: AcceptedCompaction) {
+    longReads.hurryPinnedReads(before: compaction.revision)
+    if !isUnderWay { began = (Instant.now, store.machine.kv.removedRecords) }
+    isUnderWay = true
+    space.compactionBegan()
+    // Records that an earlier compaction is still removing would be missing from the hash. Then
+    // there is none, as in etcd.
+    guard let previous = compaction.completedBefore else { return }
+    hashes.begin(after: previous)
+    longReads.compactionHashChanged()
+  }
+
+  /// Holds a reply back until nothing superfluous is left in memory or in the file.
+  func replyWhenFinished(_ reply: StoreReply) {
+    waiters.append((store.machine.kv.compactRevision, reply))
+    isUnderWay = true
+    store.host.deferred(reply.id)
+  }
+
+  /// Has the file rewritten, after the compaction under way: the copy should not contain records
+  /// that are about to be removed.
+  func defragment(_ id: UInt64) {
+    guard !isUnderWay else { return waitingDefragments.append(id) }
+    // Commits that found the disk full come first, because they may remove records.
+    committer.retryFailedCommits()
+    committer.seal()
+    store.backendInbox.send(.defragment(id: id))
+  }
+
+  func endPause() { isPaused = false }
+
+  func committed(through id: UInt64) {
+    if let awaited = awaitedCommit, awaited <= id { awaitedCommit = nil }
+  }
+
+  func storeReplaced() {
+    hashes.resume()
+    longReads.compactionHashChanged()
+    space.storeReplaced()
+    resume()
+  }
+
+  // MARK: - Slices
+
+  var hasWork: Bool {
+    isUnderWay && (!isPaused || isUrgent) && !longReads.delayCompaction
+      && (awaitedCommit == nil || !fillsTransaction)
+  }
+
+  func step() {
+    guard hasWork else { return }
+    let start = Instant.now
+    let isDone = advance()
+    store.host.measured(.compactionStep(took: Instant.now - start))
+    isPaused = false
+    if isDone { return finish() }
+    if fillsTransaction, awaitedCommit == nil {
+      committer.seal()
+      awaitedCommit = committer.pending.last?.id
+      removedAtCommit = store.machine.kv.removedRecords
+    }
+    if let pause = store.settings.compactionPause, !isUrgent {
+      isPaused = true
+      store.host.pauseCompaction(for: pause)
+    }
+  }
+
+  private var batchSize: Int { max(1, store.settings.compactionBatch) }
+
+  private var fillsTransaction: Bool {
+    store.machine.kv.removedRecords - removedAtCommit
+      >= UInt64(Limits.compactionBatchesPerCommit * batchSize)
+  }
+
+  /// A caller waits for the end, so the configured pauses are skipped.
+  private var isUrgent: Bool {
+    !waiters.isEmpty || !waitingDefragments.isEmpty || longReads.awaitCompactionHash
+  }
+
+  /// - Returns: whether the compaction is complete.
+  private func advance() -> Bool {
+    guard hashes.revisionUnderWay == nil else {
+      hashes.step()
+      if hashes.revisionUnderWay == nil { longReads.compactionHashChanged() }
+      return false
+    }
+    return store.machine.kv.compactionStep(
+      keys: Limits.compactionKeysPerSlice, marks: Limits.compactionMarksPerSlice, drops: batchSize)
+  }
+
+  private func finish() {
+    isUnderWay = false
+    let finished = store.machine.kv.finishedCompactRevision
+    if finished > reportedRevision { report(finished) }
+    committer.replyWhenCommitted(waiters.filter { $0.revision <= finished }.map(\.reply))
+    waiters.removeAll { $0.revision <= finished }
+    for id in exchange(&waitingDefragments, with: []) { defragment(id) }
+  }
+
+  private func report(_ finished: Int64) {
+    reportedRevision = finished
+    store.buffers.put(
+      .meta, BackendKey.finishedCompactRevision, RevisionKey.bytes(Revision(main: finished)))
+    // LMDB reuses the pages that a transaction frees only two transactions later. The one in between
+    // is empty, or the file would grow by what it writes.
+    committer.seal()
+    committer.seal()
+    store.host.compactionFinished(
+      FinishedCompaction(
+        revision: finished, hash: hashes.hash(at: finished)?.hash, took: Instant.now - began.at,
+        records: store.machine.kv.removedRecords - began.removed,
+        sizeBytes: Int64(store.backend.sizeBytes),
+        sizeInUseBytes: Int64(store.backend.sizeInUseBytes)))
+    space.compactionFinished()
+  }
+
+  /// Continues with what a newly loaded store has left undone.
+  private func resume() {
+    awaitedCommit = nil
+    removedAtCommit = store.machine.kv.removedRecords
+    began = (Instant.now, removedAtCommit)
+    reportedRevision = store.machine.kv.finishedCompactRevision
+    isUnderWay =
+      reportedRevision < store.machine.kv.compactRevision || !waiters.isEmpty
+      || !waitingDefragments.isEmpty
+  }
+}

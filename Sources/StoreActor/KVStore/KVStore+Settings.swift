@@ -1,0 +1,36 @@
+public import ApusScheduling
+
+extension KVStore {
+  public struct Settings: Sendable {
+    /// Bytes beyond which this member raises the NOSPACE alarm; nil = no quota.
+    public var quotaBytes: Int64?
+    public var spacePolicy = SpacePolicy.manual
+    /// The time by which a new leader extends all leases.
+    public var electionTimeout: Duration
+    public var fragmentBytes: Int
+    /// Rounds of progress notifications, in ticks.
+    public var progressTicks: Int
+    /// The time beyond which applying a batch is reported as slow.
+    public var slowApply: Duration
+    /// Records that compaction removes in one slice.
+    public var compactionBatch: Int
+    /// The pause between two slices. Without one, compaction yields only to work that is waiting.
+    public var compactionPause: Duration?
+    public var memory = MemoryBudget()
+    /// The most that a commit is put off: ticks, and entries applied.
+    public var commitTicks = 1
+    public var commitEntries: UInt64 = 10_000
+
+    public init(
+      quotaBytes: Int64?, electionTimeout: Duration, fragmentBytes: Int,
+      progressTicks: Int, slowApply: Duration, compactionBatch: Int
+    ) {
+      self.compactionBatch = compactionBatch
+      self.slowApply = slowApply
+      self.quotaBytes = quotaBytes
+      self.electionTimeout = electionTimeout
+      self.fragmentBytes = fragmentBytes
+      self.progressTicks = progressTicks
+    }
+  }
+}

@@ -1,0 +1,170 @@
+public import ApusActors
+public import ApusBase
+public import ApusStorage
+import EtcdAPI
+import RaftActor
+import SwiftProtobuf
+
+/// The actor that holds the replicated state: it applies the log, answers reads and feeds watchers.
+///
+/// It lives on the STORE thread. Applying never writes to disk: values go to a buffer that the
+/// BACKEND thread commits, and the WAL covers what is not committed yet. Applying may read LMDB and
+/// so wait for a page, for example in a put with a lease or `prev_kv`.
+///
+/// The actor only dispatches its inputs. Each collaborator keeps its own state private, shares
+/// ``StoreState`` with the others, and knows only collaborators that are created before it.
+public actor KVStore {
+  /// The ID of the snapshot that the backup asks for. No call has it.
+  public static let backupExport: UInt64 = 0
+
+  private nonisolated let executor: any ActorExecutor
+  public nonisolated var unownedExecutor: UnownedSerialExecutor {
+    executor.asUnownedSerialExecutor()
+  }
+
+  public nonisolated let inbox: Inbox<StoreInput>
+  public nonisolated let settings: Settings
+  public nonisolated let leases: SharedLeases
+  private nonisolated let sharedStatus: SharedStoreStatus
+  /// The state as of the last batch. Any thread.
+  public nonisolated var status: StoreStatus { sharedStatus.value }
+
+  private let store: StoreState
+  private let committer: Committer
+  private let damage: DamageWatch
+  private let watches: WatchFeed
+  private let leaseKeeper: LeaseKeeper
+  private let space: SpaceKeeper
+  private let longReads: LongReads
+  private let reads: ReadQueue
+  private let compaction: CompactionJob
+  private let output: StoreOutput
+  private let applier: Applier
+  private let exporter: SnapshotExporter
+  private let installer: SnapshotInstaller
+  private let scheduler: JobScheduler
+
+  public init(
+    machine: sending StateMachine<DiskRecords>, backend: Backend,
+    inbox: Inbox<StoreInput> = makeInbox(), backendInbox: Inbox<BackendInput>, settings: Settings,
+    executor: any ActorExecutor, tokens: SharedTokens, host: any StoreHost,
+    clock: @escaping @Sendable () -> Instant = { Instant.now }
+  ) {
+    self.inbox = inbox
+    self.settings = settings
+    self.executor = executor
+    leases = SharedLeases(clock: clock)
+    store = StoreState(
+      machine: machine, backend: backend, backendInbox: backendInbox, settings: settings,
+      host: host, clock: clock)
+    let hashes = CompactionHashes(store)
+    committer = Committer(store)
+    damage = DamageWatch(store)
+    watches = WatchFeed(store)
+    leaseKeeper = LeaseKeeper(store, leases)
+    space = SpaceKeeper(store, committer)
+    longReads = LongReads(store, hashes)
+    reads = ReadQueue(store, longReads, leaseKeeper)
+    compaction = CompactionJob(store, committer, hashes, longReads, space)
+    output = StoreOutput(store, watches, hashes, space, damage)
+    applier = Applier(store, tokens, watches, leaseKeeper, space, longReads, compaction, output)
+    exporter = SnapshotExporter(store, committer)
+    installer = SnapshotInstaller(
+      store, committer, damage, watches, leaseKeeper, longReads, compaction)
+    scheduler = JobScheduler([reads, compaction, longReads, watches], inbox: inbox)
+    sharedStatus = output.status
+  }
+
+  /// For whoever has to know the inbox before there is a store.
+  public static func makeInbox() -> Inbox<StoreInput> { Inbox(name: "store") }
+
+  public nonisolated func start() {
+    inbox.connect(to: executor) { [weak self] batch in
+      self?.assumeIsolated { $0.receive(&batch) }
+    }
+    inbox.send(.work)
+  }
+
+  private func receive(_ batch: inout ContiguousArray<StoreInput>) {
+    let appliedBefore = store.machine.applied
+    for input in batch { handle(input) }
+    reads.finishBatch()
+    output.finishBatch(hasApplied: store.machine.applied != appliedBefore)
+    committer.finishBatch()
+    scheduler.finishBatch()
+  }
+
+  private func handle(_ input: StoreInput) {
+    switch input {
+    case .apply(let entries): applier.apply(entries)
+    case .read(let batch, let atLeast): reads.add(batch, atLeast: atLeast)
+    case .continueRead(let id): longReads.resume(id)
+    case .endRead(let id): reads.cancel(id)
+    case .watch(let commands): for command in commands { watches.handle(command) }
+    case .tick: tick()
+    case .role(let role):
+      store.role = role
+      leaseKeeper.roleChanged()
+    case .backend(let report): handle(report)
+    case .makeSnapshot(let member): exporter.makeSnapshot(for: member)
+    case .exportSnapshot(let id): exporter.export(id: id, isPortable: true)
+    case .exportForBackup: exporter.export(id: Self.backupExport, isPortable: false)
+    case .install(let snapshot, let path): installer.install(snapshot, path: path)
+    case .defragment(let id): compaction.defragment(id)
+    case .hash(let id):
+      committer.seal()
+      store.backendInbox.send(.hash(id: id))
+    case .work: scheduler.run()
+    case .compactionPauseEnded: compaction.endPause()
+    case .flush:
+      scheduler.stop()
+      space.stop()
+      committer.seal()
+    }
+  }
+
+  private func tick() {
+    store.ticks += 1
+    output.tick()
+    damage.check()
+    committer.tick()
+    watches.tick()
+    leaseKeeper.tick()
+    space.tick(isCompacting: compaction.isUnderWay)
+    if !compaction.isUnderWay, space.beginGivingBack() {
+      compaction.defragment(SpaceKeeper.ownDefragment)
+    }
+  }
+
+  private func handle(_ report: BackendReport) {
+    switch report {
+    case .committed(let id, let index, let took):
+      guard committer.committed(through: id) else { return }
+      compaction.committed(through: id)
+      space.committed(through: id)
+      store.host.measured(.commit(took: took))
+      store.host.stored(index)
+    case .failed(let error): committer.failed(error)
+    case .defragmentationBegan: store.host.measured(.defragmentationBegan)
+    case .defragmented(let id, let error): space.defragmented(id, error)
+    case .defragmentationEnded(let took, let error):
+      store.host.measured(.defragmentationEnded(took: took, error))
+    case .hashed(let id, let result, let took):
+      store.host.measured(.hashed(took: took))
+      answer(id, withHash: result)
+    case .pinned(let id, let result): exporter.pinned(id, result)
+    case .installed(let result): installer.installed(result)
+    }
+  }
+
+  private func answer(_ id: UInt64, withHash result: Result<UInt32, BackendError>) {
+    do {
+      var response = Etcdserverpb_HashResponse()
+      response.header = store.machine.header()
+      response.hash = try result.get()
+      store.answer(id, try response.serializedBytes())
+    } catch {
+      store.fail(id, EtcdError(.unknown, "\(error)"))
+    }
+  }
+}

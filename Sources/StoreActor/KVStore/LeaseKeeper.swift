@@ -1,0 +1,190 @@
+import ApusBase
+import EtcdAPI
+import FoundationEssentials
+import RaftActor
+import SwiftProtobuf
+
+/// Answers requests about leases, and at the leader proposes their expiry and checkpoints.
+final class LeaseKeeper {
+  private static let ticksBetweenLooks = 5
+
+  private let store: StoreState
+  private let shared: SharedLeases
+  /// Keepalives of expired leases, which are answered when the revocation has been applied.
+  private var expiring: [(id: UInt64, lease: LeaseID)] = []
+  /// Keepalives that wait for a checkpoint of their lease to be cleared.
+  private var awaitingCheckpoint: [(id: UInt64, lease: LeaseID)] = []
+  /// The term whose first entry has to be applied before leases count down here.
+  private var promotesAtTerm: Term?
+
+  init(_ store: StoreState, _ shared: SharedLeases) {
+    self.store = store
+    self.shared = shared
+    shareAll()
+  }
+
+  /// Only the leader's leases count down, from the first entry of its term on.
+  func roleChanged() {
+    guard store.role.role != .leader else {
+      promotesAtTerm = store.role.term
+      return applied(term: store.machine.appliedTerm)
+    }
+    promotesAtTerm = nil
+    if store.machine.lessor.isPrimary {
+      store.machine.lessor.demote()
+      shareAll()
+    }
+    // Only a leader learns of what these callers wait for.
+    for waiting in expiring + awaitingCheckpoint { store.fail(waiting.id, .notPrimaryLessor) }
+    expiring = []
+    awaitingCheckpoint = []
+  }
+
+  func applied(term: Term) {
+    guard promotesAtTerm == term else { return }
+    promotesAtTerm = nil
+    store.machine.lessor.promote(now: store.clock(), extend: store.settings.electionTimeout)
+    shareAll()
+  }
+
+  func tick() {
+    guard store.ticks % Self.ticksBetweenLooks == 0, store.machine.lessor.isPrimary else { return }
+    proposeRevocations()
+    proposeCheckpoints()
+  }
+
+  func shareAll() { shared.replaceAll(from: store.machine.lessor, term: store.role.term) }
+
+  /// Called before anybody is told of the entry that has changed them.
+  func share(_ changed: [LeaseID]) {
+    shared.synchronize(&store.machine.lessor) { lessor, table, _ in
+      for id in changed { table.update(id, from: lessor) }
+    }
+  }
+
+  /// Puts the end of leases whose time is up into the log, under the term that saw them expire: a
+  /// leader that was paused and deposed meanwhile cannot end a lease that its successor renewed.
+  private func proposeRevocations() {
+    let expired = shared.synchronize(&store.machine.lessor) { lessor, _, now in
+      lessor.expired(now: now)
+    }
+    guard !expired.isEmpty else { return }
+    let requests = expired.map { id in
+      var writer = ProtobufWriter()
+      writer.field(1, signed: id)
+      return (InternalRequestEnvelope.Kind.leaseRevoke, writer.bytes)
+    }
+    store.host.measured(.expired(leases: requests.count))
+    // Under root's name: the keys of an expired lease go, whoever may write them.
+    let caller =
+      store.machine.auth.isEnabled
+      ? AuthCaller(username: "root", revision: store.machine.auth.revision) : .anonymous
+    store.host.proposeAsLeader(store.role.term, caller, requests)
+  }
+
+  /// Puts the remaining time of long leases into the log now and then, so that a change of leader does
+  /// not give them all of it again.
+  ///
+  /// Also asks once more for the checkpoints that keepalives want to be taken back: the first request
+  /// may have been dropped.
+  private func proposeCheckpoints() {
+    let due = shared.synchronize(&store.machine.lessor) { lessor, table, now in
+      let due = lessor.dueCheckpoints(now: now)
+      for checkpoint in due { table.update(checkpoint.id, from: lessor) }
+      return due
+    }
+    let cleared = Set(awaitingCheckpoint.map(\.lease)).sorted().map {
+      LeaseCheckpoint(id: $0, remainingTTL: 0)
+    }
+    propose(due + cleared)
+  }
+
+  private func propose(_ checkpoints: [LeaseCheckpoint]) {
+    guard !checkpoints.isEmpty else { return }
+    var request = ProtobufWriter()
+    for checkpoint in checkpoints {
+      var item = ProtobufWriter()
+      item.field(1, signed: checkpoint.id)
+      item.field(2, signed: checkpoint.remainingTTL)
+      request.field(1, always: item.bytes)
+    }
+    store.host.proposeAsLeader(store.role.term, .anonymous, [(.leaseCheckpoint, request.bytes)])
+  }
+
+  func keepAlive(_ lease: LeaseID, id: UInt64) throws -> Bytes? {
+    let outcome = shared.synchronize(&store.machine.lessor) { lessor, table, now in
+      defer { table.update(lease, from: lessor) }
+      return lessor.renew(lease, now: now)
+    }
+    switch outcome {
+    case .renewed(let ttl):
+      store.machine.counts.renewals += 1
+      return renewal(of: lease, ttl: ttl)
+    case .notFound: return renewal(of: lease, ttl: 0)
+    case .expiredPendingRevoke:
+      expiring.append((id, lease))
+      return nil
+    case .clearCheckpointFirst:
+      // A leader that comes after this one would count from the checkpoint, and end the lease early.
+      if !awaitingCheckpoint.contains(where: { $0.lease == lease }) {
+        propose([LeaseCheckpoint(id: lease, remainingTTL: 0)])
+      }
+      awaitingCheckpoint.append((id, lease))
+      return nil
+    case .notPrimary: throw EtcdError.notPrimaryLessor
+    }
+  }
+
+  private func renewal(of lease: LeaseID, ttl: Int64) -> Bytes {
+    store.machine.responseEncoder.renewal(
+      of: lease, ttl: ttl, revision: store.machine.kv.currentRevision)
+  }
+
+  /// Renews the leases whose keepalives waited for this.
+  func checkpointsCleared(_ leases: [LeaseID]) {
+    guard !awaitingCheckpoint.isEmpty else { return }
+    let isCleared = Set(leases)
+    let waiting = awaitingCheckpoint.filter { isCleared.contains($0.lease) }
+    awaitingCheckpoint.removeAll { isCleared.contains($0.lease) }
+    for (id, lease) in waiting {
+      do {
+        guard let message = try keepAlive(lease, id: id) else { continue }
+        store.answer(id, message)
+      } catch {
+        store.fail(id, error as? EtcdError ?? .notPrimaryLessor)
+      }
+    }
+  }
+
+  /// The revocation that callers waited for is applied: the lease is gone.
+  func revoked(_ lease: LeaseID) {
+    if !awaitingCheckpoint.isEmpty { checkpointsCleared([lease]) }
+    guard !expiring.isEmpty else { return }
+    for waiting in expiring where waiting.lease == lease {
+      store.answer(waiting.id, renewal(of: lease, ttl: 0))
+    }
+    expiring.removeAll { $0.lease == lease }
+  }
+
+  func list() throws -> Bytes {
+    try Etcdserverpb_LeaseLeasesResponse.with {
+      $0.header = store.machine.header()
+      $0.leases = store.machine.lessor.leases.map { id in .with { $0.id = id } }
+    }.serializedBytes()
+  }
+
+  func timeToLive(_ lease: LeaseID, withKeys: Bool) throws -> Bytes {
+    let remaining = try shared.synchronize(&store.machine.lessor) { lessor, _, now in
+      try lessor.timeToLive(lease, now: now)
+    }
+    return try Etcdserverpb_LeaseTimeToLiveResponse.with {
+      $0.header = store.machine.header()
+      $0.id = lease
+      $0.ttl = remaining?.remaining ?? -1
+      $0.grantedTtl = remaining?.granted ?? 0
+      if withKeys, remaining != nil {
+        $0.keys = (store.machine.lessor.keys(of: lease) ?? []).map { .init($0) }
+      }
+    }.serializedBytes()
+  }
+}

@@ -1,0 +1,55 @@
+import ApusBase
+import RaftActor
+
+/// Has the processor load together what the next requests of a batch will touch (`KeyIndex.prefetch`).
+///
+/// The functions take the state machine as `inout`, because the compiler would otherwise copy it.
+enum Prefetch {
+  /// The memory of this many requests fits the processor's nearest cache.
+  static let groupSize = 16
+  /// Fewer gain less than the second search costs.
+  private static let groupSizeMin = 4
+
+  static func reads(_ reads: ArraySlice<StoreRead>, _ machine: inout StateMachine<DiskRecords>) {
+    guard reads.count >= groupSizeMin, reads.contains(where: \.isBrief) else { return }
+    var keys: [ShortKey] = []
+    keys.reserveCapacity(reads.count)
+    for read in reads {
+      if case .key(let key) = read.kind { keys.append(key) }
+    }
+    if !keys.isEmpty { machine.kv.prefetchValues(of: keys) }
+  }
+
+  static func entries(_ entries: ArraySlice<Entry>, _ machine: inout StateMachine<DiskRecords>) {
+    guard entries.count >= groupSizeMin else { return }
+    for position in entries.indices { entries[position].data.prefetch(0..<320) }
+    var keys: [ShortKey] = []
+    keys.reserveCapacity(entries.count)
+    for entry in entries {
+      entry.data.withUnsafeBytes {
+        if let key = firstKey(inEntry: $0) { keys.append(ShortKey(beginningOf: key)) }
+      }
+    }
+    machine.kv.prefetchChanges(of: keys)
+  }
+
+  /// Of a put, or of a transaction's first comparison.
+  private static func firstKey(inEntry data: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+    typealias Kind = InternalRequestEnvelope.Kind
+    if let put = content(Kind.put.rawValue, in: data) { return content(1, in: put) }
+    return content(Kind.txn.rawValue, in: data).flatMap { content(1, in: $0) }.flatMap {
+      content(3, in: $0)
+    }
+  }
+
+  /// Fields ascend, as everybody writes them.
+  private static func content(
+    _ number: Int, in message: UnsafeRawBufferPointer
+  ) -> UnsafeRawBufferPointer? {
+    var reader = ProtobufReader(message)
+    while let field = try? reader.next(), field.number <= number {
+      if field.number == number { return try? field.buffer() }
+    }
+    return nil
+  }
+}

@@ -1,0 +1,114 @@
+import ApusBase
+import ApusScheduling
+public import EtcdAPI
+
+/// Runs the reads that take more than one slice.
+final class LongReads: StoreJob {
+  private let store: StoreState
+  private let hashes: CompactionHashes
+  private var turns: LongReadTurns
+  /// The pinned reads that a compaction waits for.
+  private var overtaken: Set<UInt64> = []
+
+  init(_ store: StoreState, _ hashes: CompactionHashes) {
+    self.store = store
+    self.hashes = hashes
+    turns = LongReadTurns(responses: store.settings.memory.responses)
+  }
+
+  func add(_ read: LongRead) { turns.add(read) }
+
+  /// The client has taken most of what was sent.
+  func resume(_ id: UInt64) {
+    if let read = turns[id] { turns.resume(read) }
+  }
+
+  func end(_ id: UInt64) {
+    turns.remove(id)
+    overtaken.remove(id)
+  }
+
+  var hasWork: Bool { turns.hasReady }
+
+  func step() {
+    guard let read = turns.takeNext() else { return }
+    do {
+      try store.authorizeAgain(read)
+      guard read.byteCount <= store.settings.memory.responseBytesMax else {
+        throw EtcdError.responseExceedsMemory
+      }
+      if let rest = try read.step(in: store) { turns.add(rest) } else { end(read.id) }
+    } catch KVError.compacted where (read as? LongRange)?.restart(in: store) == true {
+      turns.add(read)
+    } catch {
+      store.fail(read.id, EtcdError(catching: error))
+      end(read.id)
+    }
+  }
+
+  // MARK: - Pinned reads
+
+  /// Takes the ranges of a transaction that has been applied.
+  func answerLater(_ reply: DeferredReply) {
+    turns.add(LongWrite(reply))
+    store.host.deferred(reply.id)
+  }
+
+  /// Whether a read still needs records that the current compaction removes.
+  var delayCompaction: Bool { !overtaken.isEmpty }
+
+  /// A compaction waits for the reads whose rows it would remove, so these no longer wait for their clients.
+  func hurryPinnedReads(before revision: Int64) {
+    for read in turns.reads(PinnedRead.self) where read.revision < revision {
+      read.isOvertaken = true
+      overtaken.insert(read.id)
+      turns.resume(read)
+    }
+  }
+
+  /// Called before the store is replaced.
+  func completePinnedReads() {
+    for read in turns.reads(PinnedRead.self) {
+      read.isOvertaken = true
+      do {
+        while try read.step(in: store) != nil {}
+      } catch {
+        store.fail(read.id, EtcdError(catching: error))
+      }
+      end(read.id)
+    }
+  }
+
+  // MARK: - Hashes
+
+  /// - Parameter isComputed: hash what the store holds now, even if a compaction has left a hash.
+  /// - Returns: the response, or nil if it comes later.
+  func hash(_ id: UInt64, at revision: Int64, isComputed: Bool) throws -> Bytes? {
+    if !isComputed, let hash = hashes.hash(at: revision) {
+      return try LongHash.response(hash, from: store)
+    }
+    let read = LongHash(
+      id: id, cursor: try store.machine.kv.beginHash(revision), known: isComputed ? nil : hashes)
+    read.isReady = !read.awaitsCompactionHash
+    turns.add(read)
+    return nil
+  }
+
+  var awaitCompactionHash: Bool {
+    hashes.revisionUnderWay != nil && turns.reads(LongHash.self).contains { !$0.isReady }
+  }
+
+  /// A compaction's hash has begun or ended.
+  func compactionHashChanged() {
+    for read in turns.reads(LongHash.self) {
+      if read.awaitsCompactionHash { read.isReady = false } else { turns.resume(read) }
+    }
+  }
+}
+
+extension EtcdError {
+  public static let responseExceedsMemory = EtcdError(
+    .resourceExhausted,
+    "apus: the response is too large for this member's memory: paginate the range request with a "
+      + "limit, or raise --memory-budget")
+}

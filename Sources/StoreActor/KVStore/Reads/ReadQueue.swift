@@ -1,0 +1,243 @@
+import ApusActors
+import ApusBase
+import ApusScheduling
+import EtcdAPI
+import RaftActor
+import SwiftProtobuf
+
+/// What is left of a slice for reads, in the time that it takes to look at a key. Counted, not timed, so that a simulation
+/// repeats.
+private struct ReadSlice {
+  // What a read is taken to cost beside its answer's bytes. A range may look at keys that it does not return.
+  static let visitsPerKey = 2
+  static let visitsPerRange = 16
+  static let bytesPerVisit = Limits.sliceBytes / Limits.sliceVisits
+
+  var visitsLeft = Limits.sliceVisits
+}
+
+extension StoreRead {
+  /// In whose line it waits if it has to; nil for what is brief and concerns leases, and the member's own.
+  fileprivate var line: ClientIdentity? {
+    switch kind {
+    case .key, .range, .txn, .leases, .leaseTimeToLive(_, keys: true): reader
+    default: nil
+    }
+  }
+}
+
+/// Answers reads once their entry has been applied, client by client, and hands long ones to ``LongReads``.
+final class ReadQueue: StoreJob {
+  private let store: StoreState
+  private let longReads: LongReads
+  private let leases: LeaseKeeper
+  /// Reads that wait for an entry, in the order of their arrival.
+  private var awaitingEntry: [(reads: [StoreRead], atLeast: LogIndex)] = []
+  /// Reads that wait for their client's turn.
+  private var lines = ReadLines()
+  /// Reads with large responses, which wait until clients have taken earlier ones.
+  private var awaitingMemory = ReadLines()
+  /// They are removed together at the end of the batch, because a client may leave thousands.
+  private var cancelled: Set<UInt64> = []
+
+  init(_ store: StoreState, _ longReads: LongReads, _ leases: LeaseKeeper) {
+    self.store = store
+    self.longReads = longReads
+    self.leases = leases
+  }
+
+  func add(_ reads: [StoreRead], atLeast index: LogIndex) {
+    if index <= store.machine.applied { serve(reads) } else { awaitingEntry.append((reads, index)) }
+  }
+
+  func cancel(_ id: UInt64) { cancelled.insert(id) }
+
+  func finishBatch() {
+    if !awaitingEntry.isEmpty {
+      for (reads, index) in exchange(&awaitingEntry, with: []) { add(reads, atLeast: index) }
+    }
+    guard !cancelled.isEmpty else { return }
+    lines.remove(cancelled)
+    awaitingMemory.remove(cancelled)
+    for id in cancelled.sorted() { longReads.end(id) }
+    cancelled = []
+  }
+
+  /// Answers reads for one slice. What clients ask of keys beyond that waits for their turns, as does what comes behind it.
+  private func serve(_ reads: [StoreRead]) {
+    var slice = ReadSlice()
+    if lines.isEmpty {
+      line(up: serve(reads[...], in: &slice), in: &slice)
+    } else {
+      line(up: reads[...], in: &slice)
+    }
+  }
+
+  /// Serves those that need not wait.
+  private func line(up reads: ArraySlice<StoreRead>, in slice: inout ReadSlice) {
+    var next = reads.startIndex
+    while next < reads.endIndex {
+      let reader = reads[next].line
+      var run = reads[next...].prefix { $0.line == reader }
+      next = run.endIndex
+      guard let reader else {
+        var unlimited = ReadSlice(visitsLeft: .max)
+        _ = serve(run, in: &unlimited)
+        continue
+      }
+      if !lines.contains(reader) { run = serve(run, in: &slice) }
+      if !run.isEmpty { lines.append(run, of: reader) }
+    }
+  }
+
+  var hasWork: Bool {
+    !lines.isEmpty || !awaitingMemory.isEmpty && !store.isShortOfMemory
+  }
+
+  /// One slice for those that wait for their turns, and one for those that have waited for memory.
+  func step() {
+    var slice = ReadSlice()
+    while slice.visitsLeft > 0, !store.isShortOfMemory, let (read, _) = awaitingMemory.popFirst() {
+      _ = serve(read, in: &slice)
+    }
+    slice = ReadSlice()
+    while slice.visitsLeft > 0, let (reads, reader) = lines.popFirst() {
+      let rest = serve(reads, in: &slice)
+      if !rest.isEmpty { lines.prepend(rest, of: reader) }
+    }
+  }
+
+  /// - Returns: those for which the slice had nothing left.
+  private func serve(
+    _ reads: ArraySlice<StoreRead>, in slice: inout ReadSlice
+  ) -> ArraySlice<StoreRead> {
+    guard slice.visitsLeft > 0 else { return reads }
+    var before = Instant.now
+    var next = reads.startIndex
+    while next < reads.endIndex, slice.visitsLeft > 0 {
+      if (next - reads.startIndex) % Prefetch.groupSize == 0 {
+        Prefetch.reads(reads[next...].prefix(Prefetch.groupSize), &store.machine)
+      }
+      let read = reads[next]
+      next += 1
+      let succeeded = answer(read, in: &slice)
+      // One look at the clock per read: the end of one is the beginning of the next.
+      let after = Instant.now
+      switch read.kind {
+      case .key, .range: store.host.rangeTook(succeeded, after - before)
+      default: break
+      }
+      before = after
+    }
+    store.host.measured(.applied(store.machine.takeCounts()))
+    return reads[next...]
+  }
+
+  /// - Returns: false if the key-value store has refused it.
+  private func answer(_ read: StoreRead, in slice: inout ReadSlice) -> Bool {
+    slice.visitsLeft -= read.isBrief ? ReadSlice.visitsPerKey : ReadSlice.visitsPerRange
+    do {
+      if let message = try serve(read) {
+        if message.count <= Limits.smallResponseBytes || !postpone(read) {
+          store.replies.append(message, to: read.id)
+        }
+        slice.visitsLeft -= message.count / ReadSlice.bytesPerVisit
+      } else {
+        slice.visitsLeft -= Limits.sliceVisits
+      }
+    } catch {
+      store.fail(read.id, EtcdError(catching: error))
+      return !(error is KVError)
+    }
+    return true
+  }
+
+  /// Has a client's read begin again later if memory is short. Only reading shows that a response
+  /// is large, so that attempt is wasted, but it took at most one slice.
+  private func postpone(_ read: StoreRead) -> Bool {
+    guard store.isShortOfMemory, read.connection != 0, let reader = read.reader
+    else { return false }
+    awaitingMemory.append([read], of: reader)
+    return true
+  }
+
+  /// - Returns: the answer, or nil if it comes later.
+  private func serve(_ read: StoreRead) throws -> Bytes? {
+    if store.machine.auth.isEnabled, let caller = read.caller {
+      try store.authorize(read.kind, caller)
+    }
+    switch read.kind {
+    case .key(let key):
+      store.machine.counts.ranges += 1
+      return try Self.read(key, &store.machine)
+    case .range(let request, let takesPieces):
+      store.machine.counts.ranges += 1
+      return try range(request, read, takesPieces: takesPieces)
+    case .rangeStream(let request):
+      store.machine.counts.ranges += 1
+      begin(StreamedRange(id: read.id, cursor: try store.machine.kv.openRange(request)), for: read)
+      return nil
+    case .txn(let request):
+      store.machine.counts.ranges += UInt64(request.success.count)
+      var cursor = try store.machine.kv.openReadOnlyTxn(request)
+      if try store.machine.kv.advance(&cursor, visits: Limits.sliceVisits, bytes: Limits.sliceBytes)
+      {
+        return store.machine.responseEncoder.encode(cursor.result)
+      }
+      begin(LongTxn(id: read.id, cursor: cursor), for: read)
+      return nil
+    case .hashKV(let revision, let isComputed):
+      // 0 is the current revision, and a compaction at 0 is possible, too.
+      return try longReads.hash(read.id, at: revision, isComputed: isComputed || revision <= 0)
+    case .leases: return try leases.list()
+    case .leaseTimeToLive(let id, let keys): return try leases.timeToLive(id, withKeys: keys)
+    case .leaseKeepAlive(let lease): return try leases.keepAlive(lease, id: read.id)
+    case .leaseAccess, .nothing: return []
+    }
+  }
+
+  private func begin(_ long: LongRead, for read: StoreRead) {
+    guard !postpone(read) else { return }
+    if store.machine.auth.isEnabled, let caller = read.caller {
+      long.authorization = (read.kind, caller, store.machine.auth.revision)
+    }
+    if let reader = read.reader { long.reader = reader }
+    longReads.add(long)
+  }
+
+  private func range(
+    _ request: RangeOperation, _ read: StoreRead, takesPieces: Bool
+  ) throws -> Bytes? {
+    if request.rangeEnd.isEmpty { return try Self.read(request, &store.machine) }
+    var cursor = try store.machine.kv.openRange(request)
+    if try store.machine.kv.advance(&cursor, visits: Limits.sliceVisits, bytes: Limits.sliceBytes) {
+      return store.machine.responseEncoder.encode(cursor.result)
+    }
+    let long = LongRange(id: read.id, request: request, takesPieces: takesPieces, cursor: cursor)
+    begin(long, for: read)
+    return nil
+  }
+
+  // These take the state machine as `inout`, because the compiler would otherwise copy it.
+
+  private static func read(_ key: ShortKey, _ machine: inout StateMachine<DiskRecords>)
+    throws(KVError) -> Bytes
+  {
+    let (encoder, revision) = (machine.responseEncoder, machine.kv.currentRevision)
+    guard let state = key.withBytes({ machine.kv.index.state(at: machine.kv.index.find($0)) })
+    else { return encoder.encode(RangeResult(revision: revision)) }
+    var response: Bytes = []
+    let damagedReads = machine.kv.store.damagedReads
+    machine.kv.store.withParts(at: state.revision) {
+      response = encoder.range(of: $0, revision: revision)
+    }
+    guard machine.kv.store.damagedReads == damagedReads else { throw .damagedValue }
+    return response
+  }
+
+  private static func read(
+    _ request: RangeOperation, _ machine: inout StateMachine<DiskRecords>
+  ) throws(KVError) -> Bytes {
+    machine.responseEncoder.encode(try machine.kv.range(request))
+  }
+}

@@ -1,0 +1,152 @@
+import ApusActors
+import ApusBase
+import ApusStorage
+import EtcdAPI
+
+/// Measures the store against its quota, and gives free space back to the file system.
+final class SpaceKeeper {
+  /// The ID of the defragmentations that the store begins by itself. No call has it.
+  static let ownDefragment: UInt64 = 0
+  /// Two WAL segments: with less free space, the disk counts as full.
+  private static let diskBytesMin: Int64 = 128 << 20
+  private static let ticksBetweenLooks = 10
+
+  private let store: StoreState
+  private let committer: Committer
+  private var quota: SpaceQuota
+  private var freeSpace = FreeSpace()
+  private var isGivingBack = false
+  private var isStopped = false
+  /// What puts had added to the store before the current batch, and when the last compaction began.
+  private var writtenBefore: Int64 = 0
+  private var writtenAtCompaction: Int64 = 0
+
+  init(_ store: StoreState, _ committer: Committer) {
+    self.store = store
+    self.committer = committer
+    quota = SpaceQuota(policy: store.settings.spacePolicy, bytes: store.settings.quotaBytes)
+  }
+
+  /// What the next write may take; nil without a quota.
+  var bytesLeft: Int64? { quota.left(used: usedBytes) }
+
+  var status: StoreSpace {
+    let (used, compactRevision) = (usedBytes, store.machine.kv.compactRevision)
+    return StoreSpace(
+      policy: quota.policy, usedBytes: used, quotaBytes: quota.bytes,
+      leftBytes: quota.left(used: used), keptBytes: quota.keptBytes,
+      shortage: quota.shortage(used: used, isUnderAlarm: store.machine.alarms.contains(.nospace)),
+      usefulRevision: quota.usefulRevision, compactRevision: compactRevision,
+      isCompacting: quota.measuredBuffer != nil
+        || store.machine.kv.finishedCompactRevision < compactRevision,
+      alarmIsRaised: store.hasOwnSpaceAlarm, diskHasRoom: quota.diskShortfall == 0)
+  }
+
+  func tick(isCompacting: Bool) {
+    if quota.policy == .auto { observeQuota(isCompacting: isCompacting) }
+    if store.backend.hasGarbage, !store.isInstalling, !isStopped { reclaim() }
+  }
+
+  /// The process is about to end.
+  func stop() { isStopped = true }
+
+  private var usedBytes: Int64 {
+    let sizes = store.buffers.sizes
+    return store.settings.spacePolicy == .auto ? sizes.inUse : sizes.taken
+  }
+
+  /// Unlimited if the file system does not report it.
+  private var freeDiskBytes: Int64 { Directory.freeBytes(at: store.backend.directory) ?? .max }
+
+  private func observeQuota(isCompacting: Bool) {
+    var alarm = SpaceQuota.Alarm.none
+    if store.machine.alarms.contains(.nospace) {
+      alarm = store.hasOwnSpaceAlarm ? .own : .other
+      quota.diskShortfall = max(0, Self.diskBytesMin - freeDiskBytes)
+    }
+    guard let quotaBytes = quota.bytes else { return }
+    quota.history.observe(
+      superseded: Int64(store.machine.kv.index.supersededBytes),
+      revision: store.machine.kv.currentRevision, compacted: store.machine.kv.compactRevision,
+      precision: quotaBytes / 200)
+    quota.observe(
+      used: usedBytes, alarm: alarm, isCompacting: isCompacting || quota.measuredBuffer != nil,
+      now: store.clock())
+  }
+
+  // MARK: - What a compaction frees
+
+  /// Takes the counts of a batch that has been applied.
+  func count(_ counts: ApplyCounts) { writtenBefore += counts.storedBytes }
+
+  func compactionBegan() { writtenAtCompaction = writtenBytes }
+
+  /// All removals are in sealed buffers, so the result can be measured once those are in the file.
+  func compactionFinished() {
+    guard quota.policy == .auto, quota.bytes != nil else { return }
+    quota.measuredBuffer = committer.pending.last?.id
+  }
+
+  func committed(through id: UInt64) {
+    guard let awaited = quota.measuredBuffer, awaited <= id else { return }
+    // Later writes may not be in the file yet, so this errs on the side of allowing writes.
+    let kept = Int64(store.backend.sizeInUseBytes) - (writtenBytes - writtenAtCompaction)
+    quota.compacted(keeping: max(0, kept))
+  }
+
+  func storeReplaced() {
+    quota.measuredBuffer = nil
+    quota.history = HistorySize()
+  }
+
+  private var writtenBytes: Int64 { writtenBefore + store.machine.counts.storedBytes }
+
+  // MARK: - Giving space back
+
+  /// - Returns: whether the store should now begin a defragmentation with ``ownDefragment``.
+  func beginGivingBack() -> Bool {
+    guard store.ticks % Self.ticksBetweenLooks == 0, !store.isInstalling, !isGivingBack else {
+      return false
+    }
+    let (size, used) = (Int64(store.backend.sizeBytes), Int64(store.backend.sizeInUseBytes))
+    let members = store.machine.membership.members.map(\.id).sorted()
+    let position = members.firstIndex(of: store.machine.settings.member) ?? 0
+    // Under the alarm no writes need space, and the copy may also use the store's reserve.
+    let margin =
+      store.machine.alarms.contains(.nospace) ? -Int64(Backend.reserveBytesMax) : Self.diskBytesMin
+    guard freeSpace.isDue(fileBytes: size, usedBytes: used, position: position, now: store.clock()),
+      freeDiskBytes >= used + margin
+    else { return false }
+    isGivingBack = true
+    store.host.measured(.givesBackSpace(freeBytes: size - used, sizeBytes: size))
+    return true
+  }
+
+  func defragmented(_ id: UInt64, _ error: BackendError?) {
+    reclaim()
+    if id == Self.ownDefragment {
+      isGivingBack = false
+      freeSpace.ended(succeeded: error == nil, now: store.clock())
+    } else if let error {
+      store.fail(id, EtcdError(.unknown, "\(error)"))
+    } else {
+      store.answer(id, [])
+    }
+  }
+
+  /// Releases the files that only the store's read view still holds, and has them deleted.
+  private func reclaim() {
+    do throws(BackendError) {
+      // During an installation the newest file is the snapshot's, which the index does not describe.
+      if !store.isInstalling { try store.buffers.renew() }
+    } catch {
+      store.stop(after: error)
+    }
+    store.backendInbox.send(.reclaim)
+  }
+}
+
+extension ApplyCounts {
+  /// About what the puts take in the store.
+  fileprivate var storedBytes: Int64 { Int64(putBytes) + Int64(puts) * 64 }
+}

@@ -1,0 +1,90 @@
+import ApusActors
+import ApusBase
+import ApusScheduling
+import ApusStorage
+import RaftActor
+import Synchronization
+
+/// The store's status, for other threads.
+final class SharedStoreStatus: Sendable {
+  private let status: Mutex<StoreStatus>
+
+  init(_ status: StoreStatus) { self.status = Mutex(status) }
+
+  var value: StoreStatus {
+    get { status.withLock { $0 } }
+    set { status.withLock { $0 = newValue } }
+  }
+}
+
+/// Tells the rest of the member what the store has done: first the status, then replies, then events.
+final class StoreOutput {
+  let status: SharedStoreStatus
+  private let store: StoreState
+  private let watches: WatchFeed
+  private let hashes: CompactionHashes
+  private let space: SpaceKeeper
+  private let damage: DamageWatch
+  /// Raft has not been told of all entries that were applied.
+  private var hasUnreportedEntries = false
+  private var isReportDue = false
+
+  init(
+    _ store: StoreState, _ watches: WatchFeed, _ hashes: CompactionHashes, _ space: SpaceKeeper,
+    _ damage: DamageWatch
+  ) {
+    self.store = store
+    self.watches = watches
+    self.hashes = hashes
+    self.space = space
+    self.damage = damage
+    status = SharedStoreStatus(Self.status(store, watches, hashes, space))
+  }
+
+  func tick() { isReportDue = true }
+
+  func finishBatch(hasApplied: Bool) {
+    flush()
+    if hasApplied { hasUnreportedEntries = true }
+    // A follower's Raft needs to know only now and then, and waking it for each batch is costly.
+    if hasUnreportedEntries, store.role.role == .leader || store.role.leader == 0 || isReportDue {
+      hasUnreportedEntries = false
+      store.host.applied(store.machine.applied)
+    }
+    isReportDue = false
+  }
+
+  /// Sends the replies and events that there are so far.
+  func flush() {
+    let events = watches.takeDeliveries()
+    // Whoever gets a reply and asks for the status finds there what the reply says.
+    var current = Self.status(store, watches, hashes, space)
+    current.valueDamage = damage.values
+    current.isBackendBacklogged = store.backendInbox.isBacklogged
+    status.value = current
+    if !store.replies.isEmpty {
+      if store.replies.longBytes > 0 {
+        store.replies.permit = SharedPermit(
+          of: store.settings.memory.responses, bytes: store.replies.longBytes)
+      }
+      store.host.reply(store.replies)
+      store.replies = StoreReplies(sizedLike: store.replies)
+    }
+    // Last, so that a writer does not wait for the watchers of its key.
+    if !events.isEmpty { watches.send(events) }
+  }
+
+  private static func status(
+    _ store: StoreState, _ watches: WatchFeed, _ hashes: CompactionHashes, _ space: SpaceKeeper
+  ) -> StoreStatus {
+    let sizes = store.buffers.sizes
+    return StoreStatus(
+      applied: store.machine.applied, appliedTerm: store.machine.appliedTerm,
+      revision: store.machine.kv.currentRevision, compactRevision: store.machine.kv.compactRevision,
+      sizeBytes: sizes.file, sizeInUseBytes: sizes.inUse, space: space.status,
+      alarms: store.machine.alarms.alarms, membership: store.machine.membership,
+      rules: store.machine.rules, auth: store.machine.auth, leaseCount: store.machine.lessor.count,
+      keyCount: store.machine.kv.index.liveCount, readViews: store.backend.openViews,
+      watch: watches.statistics, compactionHashes: hashes.taken)
+  }
+}

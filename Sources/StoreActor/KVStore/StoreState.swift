@@ -1,0 +1,64 @@
+import ApusActors
+import ApusBase
+import ApusScheduling
+import ApusStorage
+import EtcdAPI
+import RaftActor
+
+/// What all collaborators of ``KVStore`` share. It never leaves that actor.
+final class StoreState {
+  let backend: Backend
+  let backendInbox: Inbox<BackendInput>
+  let settings: KVStore.Settings
+  let host: any StoreHost
+  /// What leases count down by.
+  let clock: @Sendable () -> Instant
+
+  // These values know nothing of the actor, so no access to one can lead to another (docs/performance.md).
+  @exclusivity(unchecked) var machine: StateMachine<DiskRecords>
+  /// The replies that have not been sent yet.
+  @exclusivity(unchecked) var replies = StoreReplies()
+
+  var role = RaftCore.SoftState(role: .follower, leader: 0, term: 0)
+  var ticks = 0
+  /// The backend is replacing its file by a snapshot, which `machine` does not describe yet.
+  var isInstalling = false
+
+  init(
+    machine: StateMachine<DiskRecords>, backend: Backend, backendInbox: Inbox<BackendInput>,
+    settings: KVStore.Settings, host: any StoreHost, clock: @escaping @Sendable () -> Instant
+  ) {
+    self.machine = machine
+    self.backend = backend
+    self.backendInbox = backendInbox
+    self.settings = settings
+    self.host = host
+    self.clock = clock
+  }
+
+  var buffers: BufferedRecordStore { machine.kv.store.buffers }
+
+  /// Whether NOSPACE is raised in this member's name.
+  var hasOwnSpaceAlarm: Bool { machine.alarms.alarms.hasNoSpace(of: machine.settings.member) }
+
+  /// Whether clients have left so many responses unread that no large one should be added.
+  var isShortOfMemory: Bool { settings.memory.responses.available <= replies.longBytes }
+
+  func answer(_ id: UInt64, _ message: Bytes) {
+    replies.append(StoreReply(id: id, outcome: .message(message)))
+  }
+
+  func answer(_ id: UInt64, pieces: [Bytes]) {
+    replies.append(StoreReply(id: id, pieces: pieces))
+  }
+
+  func fail(_ id: UInt64, _ error: EtcdError) {
+    replies.append(StoreReply(id: id, outcome: .failure(error)))
+  }
+
+  /// Ends the member, because it is unknown what the file holds after this error.
+  func stop(after error: BackendError) -> Never {
+    if error.isDamage { machine.kv.store.failed(error) }
+    host.failed("\(error)")
+  }
+}
