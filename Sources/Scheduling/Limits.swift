@@ -91,6 +91,10 @@ public enum Limits {
 
   /// The proposals that may wait for a leader to be elected.
   public static let parkedProposalBytesMax = 64 << 20
+  /// The entries that may be on their way to one follower: enough for 1 Gbit/s at a round trip of 500 ms.
+  public static let inflightLogBytesMax = 64 << 20
+  /// The entries that may wait for a quorum at the leader. Further proposals are dropped.
+  public static let uncommittedLogBytesMax = 256 << 20
   /// The entries that may wait in memory while the WAL's disk is full.
   public static let unwrittenLogBytesMax = 64 << 20
   /// Every member keeps this much of the log in memory, since it may be the next leader. That is
@@ -145,7 +149,7 @@ public enum Limits {
   /// With this many unfinished commits the disk is the bottleneck, and the next buffer grows instead.
   public static let commitsInFlight = 2
   /// The changes that a follower with a full disk keeps in memory.
-  public static let uncommittedBytesMax = 256 << 20
+  public static let unstoredBytesMax = 256 << 20
   /// Compaction commits after this many times `--compaction-batch-limit` removals. That bounds the
   /// pages that LMDB copies, and lets later writes reuse the freed space.
   public static let compactionBatchesPerCommit = 3

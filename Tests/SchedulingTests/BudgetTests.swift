@@ -66,13 +66,14 @@ struct LimitsTests {
     #expect(smallest.queued.limit >= 2 * Limits.writeQueueBytes)
     #expect(smallest.responses.limit >= 2 * Limits.concurrentResponseBytes)
     #expect(Limits.writeQueueBytes < Limits.retainedLogBytes)
+    #expect(Limits.inflightLogBytesMax < Limits.uncommittedLogBytesMax)
     #expect(Limits.renewalsPerBatch * 11 < 64 << 10)
     #expect(Limits.snapshotResumeBytes < Limits.snapshotQueueBytes)
     #expect(Limits.readTimePerTurn <= Limits.workTimePerTurn)
     #expect(Limits.outputBytesPerTurn < Limits.socketBytesMax)
     #expect(Limits.catchUpBytes < Limits.watchQueueBytes)
     #expect(Limits.earlyCommitBytes < Limits.commitBytes)
-    #expect(Limits.commitBytes * (Limits.commitsInFlight + 1) < Limits.uncommittedBytesMax)
+    #expect(Limits.commitBytes * (Limits.commitsInFlight + 1) < Limits.unstoredBytesMax)
     let paced = Limits.pacedQueueBytes + Limits.pacedSliceBytes + Limits.pacedRangeBytesMin
     #expect(paced <= Limits.pacedResponseBytes)
   }

@@ -2,6 +2,9 @@
 
 import contextlib
 import json
+import os
+import pathlib
+import re
 import signal
 import socket
 import subprocess
@@ -61,41 +64,89 @@ def compaction(kind, scale):
         return f"written in {writing:.1f} s, compacted in {puts.seconds:.1f} s; p99 of the puts: {puts.times['p99'] / 1000:.0f} ms"
 
 
-def unread_json(kind, scale):
-    """20 clients request 100 MB each in JSON, and do not read."""
-    body = json.dumps({"key": "YmVuY2gv", "range_end": "YmVuY2gw"}).encode()
-    with Cluster((kind,), flags=LARGE_QUOTA) as cluster, contextlib.ExitStack() as stack:
-        (member,) = cluster.members
-        fill(member.endpoint, int(100_000 * scale), size=1000)
+@contextlib.contextmanager
+def unread_ranges(member, **options):
+    """20 clients request all keys in JSON, and do not read."""
+    body = json.dumps({"key": "YmVuY2gv", "range_end": "YmVuY2gw"} | options).encode()
+    with contextlib.ExitStack() as stack:
         for _ in range(20):
             client = stack.enter_context(socket.create_connection(("127.0.0.1", member.client_port)))
             client.sendall(b"POST /v3/kv/range HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
-        peak = 0
-        for _ in range(40):
-            time.sleep(0.25)
-            peak = max(peak, memory_mib(cluster, "RssAnon"))
-        return f"anonymous RSS up to {peak:,.0f} MiB"
+        yield
 
 
-def costly_requests(kind, _scale):
-    """One client keeps 200 JSON puts of 1 MB in flight, then 64 transactions of 2,000 puts. Another puts 100 times a second."""
+def post_large_puts(member, seconds):
+    """Keeps 200 JSON puts of 1 MB in flight."""
     body = b'{"key": "aw==", "value": "%s"}' % (b"dnZ2" * 333_000)
     request = b"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body)
+    end = time.monotonic() + seconds
 
-    def post(port, end):
-        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), timeout=30) as client:
+    def post():
+        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", member.client_port), timeout=30) as client:
             while time.monotonic() < end:
                 client.sendall(request)
                 client.recv(1 << 16)
 
+    posters = [threading.Thread(target=post) for _ in range(200)]
+    for action in (threading.Thread.start, threading.Thread.join):
+        for poster in posters:
+            action(poster)
+
+
+def peak_memory(cluster, seconds):
+    """The highest anonymous RSS of a single member, as text."""
+    peak = 0
+    for _ in range(seconds * 4):
+        time.sleep(0.25)
+        if cluster.members[0].process.poll() is not None:
+            return "killed"
+        peak = max(peak, memory_mib(cluster, "RssAnon"))
+    return f"anonymous RSS up to {peak:,.0f} MiB"
+
+
+def unread_json(kind, scale):
+    """20 clients request 100 MB each in JSON, and do not read."""
+    with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
+        (member,) = cluster.members
+        fill(member.endpoint, int(100_000 * scale), size=1000)
+        with unread_ranges(member):
+            return peak_memory(cluster, 10)
+
+
+def small_cgroup(kind, scale):
+    """In a cgroup of 1 GiB, clients leave 60 large ranges unread, and keep 200 JSON puts and 512 gRPC puts of 1 MB in flight."""
+    own = re.search(r":memory:(.*)", pathlib.Path("/proc/self/cgroup").read_text())
+    parent = pathlib.Path(f"/sys/fs/cgroup/memory{own[1] if own else '/none'}")
+    if not os.access(parent, os.W_OK):
+        return "not measured: it needs write access to the memory controller of cgroup v1"
+    group = parent / f"apus-measure-{os.getpid()}"
+    with contextlib.ExitStack() as stack:
+        group.mkdir()
+        stack.callback(group.rmdir)
+        (group / "memory.limit_in_bytes").write_text(str(1 << 30))
+        cluster = Cluster((kind,), flags=LARGE_QUOTA)
+        cluster.prefix = ["sh", "-c", 'echo $$ > "$0/cgroup.procs" && exec "$@"', str(group)]
+        (member,) = stack.enter_context(cluster).members
+        fill(member.endpoint, int(100_000 * scale), size=1000)
+        # Sorted responses cannot be streamed. The server builds the smaller ones, and refuses the others.
+        descending = {"sort_order": "DESCEND", "sort_target": "MOD"}
+        for options in ({}, descending, descending | {"limit": 30_000}):
+            with contextlib.suppress(OSError):
+                stack.enter_context(unread_ranges(member, **options))
+        stack.enter_context(loads(member.endpoint, "put --value-size=1000000 --key-space=100 --prefix=large/ -c 8 -s 64"))
+        poster = threading.Thread(target=post_large_puts, args=(member, 15))
+        poster.start()
+        stack.callback(poster.join)
+        return peak_memory(cluster, 15)
+
+
+def costly_requests(kind, _scale):
+    """One client keeps 200 JSON puts of 1 MB in flight, then 64 transactions of 2,000 puts. Another puts 100 times a second."""
     with Cluster((kind,) * 3, flags=[*LARGE_QUOTA, "--max-txn-ops=2000"]) as cluster:
         leader = cluster.leader()
         term = leader.status()["raftTerm"]
         with TimedCalls(leader.endpoint, 100) as beside_json:
-            posters = [threading.Thread(target=post, args=(leader.client_port, time.monotonic() + 4)) for _ in range(200)]
-            for action in (threading.Thread.start, threading.Thread.join):
-                for poster in posters:
-                    action(poster)
+            post_large_puts(leader, 4)
         settle(cluster, leader.endpoint)
         with loads(leader.endpoint, "txn --puts=2000 --value-size=8 -s 64"), TimedCalls(leader.endpoint, 100) as beside_txns:
             time.sleep(4)

@@ -1,5 +1,4 @@
 import ApusBase
-import ApusScheduling
 
 // Which entries are kept once they are in the store. Only slow followers need them.
 
@@ -18,7 +17,7 @@ extension RaftCore {
   ///   - stored: the last entry that the store's file holds; not below the base.
   ///   - expired: see ``lastExpired(byCount:)``.
   func lastUnneeded(stored: LogIndex, expired: LogIndex) -> LogIndex {
-    max(min(expired, stored), log.base(keeping: Limits.retainedLogBytes, through: stored))
+    max(min(expired, stored), log.base(keeping: configuration.retainedBytes, through: stored))
   }
 
   /// The WAL should keep the entries after this one, for followers that are catching up.

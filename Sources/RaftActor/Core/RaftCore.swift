@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusScheduling
 
 /// One member's part in Raft: a function of its inputs.
 ///
@@ -24,6 +25,8 @@ public struct RaftCore: Sendable {
     public var maxInflightBytes: Int
     /// Entry bytes that may wait for commit on a leader; beyond, proposals are dropped.
     public var maxUncommittedBytes: Int
+    /// Entry bytes that stay in memory after the store has them. Older entries are read from the WAL.
+    public var retainedBytes = Limits.retainedLogBytes
     /// Committed entry bytes in one effects batch.
     public var maxApplyBytes: Int
     /// Committed entry bytes that may wait to be applied on a follower. Beyond this it acknowledges
@@ -38,7 +41,8 @@ public struct RaftCore: Sendable {
     public init(
       id: MemberID, electionTicks: Int = 10, heartbeatTicks: Int = 1,
       maxMessageBytes: Int = 1 << 20, maxInflightMessages: Int = 512,
-      maxInflightBytes: Int = 64 << 20, maxUncommittedBytes: Int = 256 << 20,
+      maxInflightBytes: Int = Limits.inflightLogBytesMax,
+      maxUncommittedBytes: Int = Limits.uncommittedLogBytesMax,
       maxApplyBytes: Int = 1 << 20, preVote: Bool = true, announcesCommitLazily: Bool = false
     ) {
       precondition(id != 0, "a member id is never 0")

@@ -78,6 +78,7 @@ final class MemberNode {
   /// The folder of the present incarnation's store.
   var folder: String
   var actors: MemberActors?
+  var bugs: PlantedBugs?
   var incarnation = 0
   var pausedUntil: UInt64 = 0
   /// Until when its link to each other member is sending.

@@ -20,8 +20,8 @@ extension MemberWorld {
     let backendThread = ReplayExecutor(name: "backend")
     let storeInbox = KVStore.makeInbox()
     let backendInbox = BackendWriter.makeInbox()
-    let toServer = ServerLink(
-      inbox: Inbox(name: "server", limit: 1 << 20), bugs: plant.map(PlantedBugs.init))
+    node.bugs = plant.map(PlantedBugs.init)
+    let toServer = ServerLink(inbox: Inbox(name: "server", limit: 1 << 20), bugs: node.bugs)
 
     let raft = RaftNode(
       core: core,
@@ -33,7 +33,7 @@ extension MemberWorld {
       executor: loop)
     let logWriter = LogWriter(
       log: log, segmentsKept: options.hasLongValues ? 1 : 5, executor: logThread,
-      host: SimulatedLogHost(raft.inbox, outbox))
+      host: SimulatedLogHost(raft.inbox, outbox, retainsLog: plant != .logDroppedDuringSnapshot))
     let writer = BackendWriter(
       backend: backend, inbox: backendInbox, executor: backendThread,
       host: SimulatedBackendHost(writer: backendInbox, store: storeInbox, outbox: outbox))
@@ -49,7 +49,8 @@ extension MemberWorld {
       host: SimulatedStoreHost(raft.inbox, toServer, outbox), clock: { clock.now })
     let serverHost = SimulatedServerHost(raft, store, clock, outbox)
     let server = ClientServer.simulated(
-      node.id, toServer.inbox, serverHost, loop, options, incarnation: node.incarnation)
+      node.id, toServer.inbox, serverHost, loop, options, incarnation: node.incarnation,
+      plant: plant)
 
     serverHost.start(on: loop, toServer.bugs)
     server.start()

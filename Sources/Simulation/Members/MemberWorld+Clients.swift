@@ -17,6 +17,10 @@ extension MemberWorld {
       queue.add(.client(number), at: now + UInt64(draw(10...500)) * World.millisecond)
       return
     }
+    request(of: number, to: node)
+  }
+
+  func request(of number: Int, to node: MemberNode) {
     clients[number].operation += 1
     clients[number].isWaiting = true
     clients[number].since = now

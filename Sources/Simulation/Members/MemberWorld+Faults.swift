@@ -123,6 +123,17 @@ extension MemberWorld {
       if node.losesPower, node.actors != nil { crash(node, power: true, "loses power") }
       if node.actors == nil, !node.isRemoved { try start(node) }
     }
+    try converge()
+    if let drill = options.flow.drill {
+      try run(drill)
+      try converge()
+    }
+    try checkStates()
+  }
+
+  /// Runs until all clients are served and all members agree, and leaves the clients quiet.
+  private func converge() throws(Violation) {
+    isQuiet = false
     let writes = oracle.counts.writes
     let reads = oracle.counts.reads
     for _ in 0..<60 {
@@ -143,13 +154,13 @@ extension MemberWorld {
       isQuiet = true
       try checkPermitsReturn()
       // Leases may have expired meanwhile.
-      if isConverged { return try checkStates() }
+      if isConverged { return }
       isQuiet = false
     }
     throw Violation(.liveness, "no agreement after the faults ended:\n\(describeNodes())")
   }
 
-  private var leader: MemberNode? {
+  var leader: MemberNode? {
     nodes.filter { $0.soft.role == .leader && $0.actors != nil }
       .max { $0.soft.term < $1.soft.term }
   }
@@ -162,14 +173,7 @@ extension MemberWorld {
       return actors.raft.status.leader == leader.id && actors.store.status.applied == commit
         && nodes[slot].membership == leader.membership
     }
-    let last = oracle.model.revision
-    return agree
-      && watchers.allSatisfy { watcher in
-        watcher.next == 0 || watcher.next > last
-          || oracle.model.events(
-            from: watcher.from, to: watcher.to, first: watcher.next, last: last
-          ).isEmpty
-      }
+    return agree && !watchers.contains { lacksEvents($0, through: oracle.model.revision) }
   }
 
   /// All members give the same checksum of their history, and the model's keys.

@@ -11,9 +11,13 @@ extension MemberWorld {
   func arrive() {
     guard options.flow.openLoopRate > 0 else { return }
     queue.add(.arrival, at: now + World.second / UInt64(options.flow.openLoopRate))
+    act(idleOpenLoopClient())
+  }
+
+  func idleOpenLoopClient() -> Int {
     let idle = clients.indices.dropFirst(options.clients).first { !clients[$0].isWaiting }
     if idle == nil { clients.append(Client(number: clients.count)) }
-    act(idle ?? clients.count - 1)
+    return idle ?? clients.count - 1
   }
 
   /// The number of the connection that a client's calls come by.

@@ -43,10 +43,12 @@ extension MemberWorld {
       try? WholeFile.write(file, to: copy)
       queue.add(
         .deliver(MemberPacket(message, file: copy)),
-        at: now + 200_000 + delay(options.messageDelay))
+        at: now + snapshotTransferTime + 200_000 + delay(options.messageDelay))
       isSent = true
     }
-    node.actors?.raft.inbox.send(.snapshotSent(to: message.to, succeeded: isSent))
+    queue.add(
+      .snapshotSent(node.slot, incarnation: node.incarnation, to: message.to, succeeded: isSent),
+      at: now + snapshotTransferTime)
   }
 
   func deliver(_ packet: MemberPacket, _ event: Event) throws(Violation) {

@@ -151,18 +151,19 @@ extension MemberWorld {
       known.voters = found.entries.prefix { $0.kind == .configurationChange && $0.term == 1 }
         .compactMap { try? ConfChange(decoding: $0.data).nodeID }.sorted()
     }
+    var configuration = RaftCore.Configuration(
+      id: node.id, electionTicks: options.electionTicks, maxMessageBytes: options.maxMessageBytes,
+      maxInflightMessages: options.maxInflightMessages, preVote: options.preVote,
+      announcesCommitLazily: true)
+    if let bytes = options.flow.retainedLogBytes { configuration.retainedBytes = bytes }
     return RaftCore(
-      configuration: RaftCore.Configuration(
-        id: node.id, electionTicks: options.electionTicks,
-        maxMessageBytes: options.maxMessageBytes,
-        maxInflightMessages: options.maxInflightMessages, preVote: options.preVote,
-        announcesCommitLazily: true),
+      configuration: configuration,
       hardState: found.hardState, snapshot: found.snapshot, entries: found.entries,
       applied: applied, confState: known, generator: SeededGenerator(seed: random.next()))
   }
 
   /// Ends a process; with the power, what was not synced is lost in part.
-  func crash(_ node: MemberNode, power: Bool, _ reason: String) {
+  func crash(_ node: MemberNode, power: Bool, _ reason: String, downtime: UInt64? = nil) {
     trace.note(now, "\(node.id) \(reason)")
     oracle.counts.crashes += 1
     node.stop()
@@ -173,6 +174,7 @@ extension MemberWorld {
     node.files.setFull(false)
     node.files.restart(power: power)
     moveStore(node)
-    queue.add(.restart(node.slot), at: now + UInt64(draw(1...4000)) * World.millisecond)
+    queue.add(
+      .restart(node.slot), at: now + (downtime ?? UInt64(draw(1...4000)) * World.millisecond))
   }
 }

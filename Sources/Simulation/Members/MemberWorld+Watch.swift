@@ -23,7 +23,7 @@ extension MemberWorld {
   func act(watcher number: Int) {
     queue.add(.watcher(number), at: now + UInt64(draw(100...1000)) * World.millisecond)
     guard let slot = watchers[number].node, let stream = streams[number] else {
-      return connect(number)
+      return connect(number, to: anyNode)
     }
     let node = nodes[slot]
     guard node.pausedUntil <= now, node.actors != nil else { return }
@@ -44,8 +44,7 @@ extension MemberWorld {
     collect(node)
   }
 
-  private func connect(_ number: Int) {
-    let node = nodes[draw(0...nodes.count - 1)]
+  func connect(_ number: Int, to node: MemberNode) {
     guard node.actors != nil, node.pausedUntil <= now, node.membership[id: node.id] != nil else {
       return
     }
@@ -68,10 +67,16 @@ extension MemberWorld {
     collect(node)
   }
 
-  private func close(_ number: Int) {
+  func close(_ number: Int) {
     guard let stream = streams.removeValue(forKey: number) else { return }
     watchers[number].node = nil
     stream.node.onServer { server in if let rpc = stream.rpc { server.cancel(rpc) } }
+  }
+
+  func lacksEvents(_ watcher: Watcher, through last: Int64) -> Bool {
+    guard watcher.next > 0, watcher.next <= last else { return false }
+    return !oracle.model.events(from: watcher.from, to: watcher.to, first: watcher.next, last: last)
+      .isEmpty
   }
 
   func take(

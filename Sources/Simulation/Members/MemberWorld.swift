@@ -18,6 +18,7 @@ public final class MemberWorld: SimulatedWorld {
     case tick(Int, incarnation: Int)
     case deliver(MemberPacket)
     case persisted(Int, incarnation: Int, sequence: UInt64)
+    case snapshotSent(Int, incarnation: Int, to: MemberID, succeeded: Bool)
     case compactionPauseEnded(Int, incarnation: Int)
     case announce(Int, incarnation: Int)
     case question(Question, to: Int)
@@ -64,6 +65,7 @@ public final class MemberWorld: SimulatedWorld {
   /// The clients that have had a successful call since the faults ended.
   var servedClients: Set<Int> = []
   var isQuiet = false
+  var snapshotTransferTime: UInt64 = 0
   let root: String
   var filesMade = 0
   /// Files of snapshots that were made and not sent yet, by sender, receiver and index.
@@ -120,11 +122,16 @@ public final class MemberWorld: SimulatedWorld {
       node.actors?.raft.inbox.send(.tick)
       node.actors?.store.inbox.send(.tick)
       node.actors?.server.inbox.send(.tick)
+      if let held = node.bugs?.nextWatcher() { node.actors?.store.inbox.send(held) }
       collect(node)
     case .deliver(let packet): try deliver(packet, event)
     case .persisted(let slot, let incarnation, let sequence):
       guard let node = live(slot, incarnation, event) else { return }
       node.actors?.raft.inbox.send(.persisted(sequence))
+      collect(node)
+    case .snapshotSent(let slot, let incarnation, let member, let succeeded):
+      guard let node = live(slot, incarnation, event) else { return }
+      node.actors?.raft.inbox.send(.snapshotSent(to: member, succeeded: succeeded))
       collect(node)
     case .compactionPauseEnded(let slot, let incarnation):
       guard let node = live(slot, incarnation, event) else { return }
@@ -273,5 +280,4 @@ public final class MemberWorld: SimulatedWorld {
     oracle.leaders[soft.term] = (node.id, node.incarnation)
     oracle.counts.elections += 1
   }
-
 }

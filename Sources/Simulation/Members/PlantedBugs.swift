@@ -14,6 +14,8 @@ final class PlantedBugs: @unchecked Sendable {
   /// Watch streams whose next events are lost.
   private var forgetful: Set<UInt64> = []
   private var leaked: [StoreReplies] = []
+  private var heldCommands: [WatchCommand] = []
+  var isLeaderHung = false
 
   init(_ plant: Plant) { self.plant = plant }
 
@@ -25,8 +27,26 @@ final class PlantedBugs: @unchecked Sendable {
     case (.watchForgetsWhatWaited, .watch(let commands)):
       for case .ready(let stream) in commands { forgetful.insert(stream) }
       return input
+    case (.watchersScanAlone, .watch(let commands)):
+      heldCommands += commands
+      return .watch([])
     default: return input
     }
+  }
+
+  /// The held commands up to the next watcher, which finds the previous one's scan finished.
+  func nextWatcher() -> StoreInput? {
+    guard !heldCommands.isEmpty else { return nil }
+    let create = heldCommands.firstIndex { if case .create = $0 { true } else { false } }
+    let commands = Array(heldCommands[...(create ?? heldCommands.count - 1)])
+    heldCommands.removeFirst(commands.count)
+    return .watch(commands)
+  }
+
+  /// A server that misses the change of leader does not release the window of lost writes.
+  func hides(_ input: ServerInput) -> Bool {
+    guard case .softState = input else { return false }
+    return plant == .lostWritesKeepWindow && isLeaderHung
   }
 
   func toServer(_ input: ServerInput) -> ServerInput {

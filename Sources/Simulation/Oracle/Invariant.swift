@@ -60,6 +60,8 @@ public enum Invariant: Int, CaseIterable, Sendable {
   case singleCluster
   /// Removed members stay out, learners stay learners, and no voter with data is removed unasked.
   case operatorIntent
+  /// A healthy cluster overcomes each ``Drill`` within its bound.
+  case recoveryTime
 }
 
 /// Something that must never happen, and did.

@@ -49,6 +49,12 @@ public enum Plant: String, CaseIterable, Sendable {
   case renewalWithoutLeader
   /// Responses stay in memory after they were sent.
   case permitLeaked
+  /// Writes that were lost with a hung leader fill the write window until they time out.
+  case lostWritesKeepWindow
+  /// The leader drops the entries that a follower will need after the snapshot that it is receiving.
+  case logDroppedDuringSnapshot
+  /// Each watcher that resumes scans the history by itself.
+  case watchersScanAlone
 
   // Of continuous backup.
   /// A snapshot is read later than the position in its name (gardener/etcd-backup-restore #1044).
@@ -72,7 +78,8 @@ public enum Plant: String, CaseIterable, Sendable {
   public var layer: Layer {
     switch self {
     case .readBeforeApplied, .answersMixedUp, .droppedWriteAcknowledged, .writeRetried,
-      .watchForgetsWhatWaited, .renewalWithoutLeader, .permitLeaked:
+      .watchForgetsWhatWaited, .renewalWithoutLeader, .permitLeaked, .lostWritesKeepWindow,
+      .logDroppedDuringSnapshot, .watchersScanAlone:
       .member
     case .snapshotAheadOfItsName: .backup
     case .foundingOnSilence, .emptiedMemberKeepsID, .removedMemberReturns, .silentMemberRemoved,

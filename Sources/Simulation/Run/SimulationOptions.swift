@@ -125,6 +125,13 @@ public struct SimulationOptions: Sendable {
       readShare = 60
     case .watchForgetsWhatWaited: watchers = 3
     case .permitLeaked: hasLongValues = true
+    case .lostWritesKeepWindow:
+      (members, flow.drill, flow.writeWindowBytes) = (3, .hungLeader, 1_000)
+      flow.memoryBytes = .max
+    case .logDroppedDuringSnapshot:
+      (members, flow.drill, flow.retainedLogBytes) = (3, .slowSnapshot, 1_000)
+      hasLongValues = true
+    case .watchersScanAlone: (watchers, flow.drill) = (0, .resumingWatchers)
     case .renewalWithoutLeader:
       members = 3
       leaseShare = 60

@@ -116,7 +116,7 @@ final class Committer {
   /// up to a bound. A leader with a full disk speaks for the cluster and raises the alarm.
   private func waitForSpace(_ error: BackendError) {
     let bytes = store.buffers.pendingBytes
-    guard bytes < Limits.uncommittedBytesMax else {
+    guard bytes < Limits.unstoredBytesMax else {
       store.host.failed(
         "\(error), and \(bytes >> 20) MB of changes wait for room there. The member ends; the others go "
           + "on. Free space and start it again")

@@ -85,7 +85,7 @@ final class WatchFeed: StoreJob {
     do throws(KVError) {
       next = try store.machine.kv.changes(
         from: request.from, recordsMax: request.recordsMax, bytesMax: Limits.catchUpBytes,
-        matching: { _ in true }, into: &changes)
+        matching: hub.makeKeyFilter(), into: &changes)
     } catch {
       preconditionFailure("watchers behind the compaction were cancelled: \(error)")
     }

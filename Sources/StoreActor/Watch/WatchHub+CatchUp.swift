@@ -27,13 +27,26 @@ extension WatchHub {
       isSweep: pass.isSweep)
   }
 
+  /// A test of whether any watcher's range contains a key, so that other changes need not be copied
+  /// from the history. Drop it before the hub changes, or the hub must copy its index.
+  public func makeKeyFilter() -> (UnsafeRawBufferPointer) -> Bool {
+    var (key, groups): (Bytes, [Int]) = ([], [])
+    return { [index] buffer in
+      key.removeAll(keepingCapacity: true)
+      key.append(contentsOf: buffer)
+      groups.removeAll(keepingCapacity: true)
+      index.matchGroups(key, into: &groups)
+      return !groups.isEmpty
+    }
+  }
+
   /// Queues a slice of history for the watchers that asked for it. One that has everything up to
   /// `currentRevision` afterwards is synced again: the next `notify` continues without a gap.
   ///
   /// The slice may have been read some time ago: watchers that ended since are left out, and a
   /// compaction since has cancelled those that needed more than could be read.
   /// - Parameters:
-  ///   - changes: every change of `request.from...through`, ordered by revision.
+  ///   - changes: every watched change of `request.from...through`, ordered by revision.
   ///   - through: last revision read, inclusive; at most `request.through`.
   ///   - storeRevision: the store's revision when the slice was read: the header of its batches.
   ///   - previous: as for `notify`.
@@ -42,6 +55,7 @@ extension WatchHub {
     previous: (Change) -> Bytes?
   ) {
     precondition(through <= request.through, "history beyond the slice")
+    revisionsRead += max(0, through + 1 - request.from)
     var slice = MatchedChanges(changes, in: request.from..<through + 1, index)
     var bytesLeft = limits.bytesPerStreamMax
     var lowestNext = through + 1

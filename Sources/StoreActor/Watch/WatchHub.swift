@@ -91,6 +91,7 @@ public struct WatchHub: Sendable {
   var sweep = HistorySweep()
   var pendingEvents = 0
   var eventsDelivered: UInt64 = 0
+  var revisionsRead: Int64 = 0
   /// Reused by `notify`.
   var matched: [Int] = []
 
@@ -106,7 +107,7 @@ public struct WatchHub: Sendable {
   public var statistics: WatchStatistics {
     WatchStatistics(
       streams: streamSlots.count, watchers: index.count, slowWatchers: laggingCount,
-      pendingEvents: pendingEvents, eventsDelivered: eventsDelivered)
+      pendingEvents: pendingEvents, eventsDelivered: eventsDelivered, revisionsRead: revisionsRead)
   }
 
   // MARK: Streams

@@ -149,4 +149,6 @@ public struct WatchStatistics: Equatable, Sendable {
   public var pendingEvents: Int
   /// Events queued for watchers since the hub exists.
   public var eventsDelivered: UInt64
+  /// Revisions of the history that have been read for lagging watchers.
+  public var revisionsRead: Int64 = 0
 }

@@ -5,7 +5,8 @@ import Synchronization
 
 /// The watches of one Kubernetes API server. They resume at another member when theirs fails.
 final class WatchCache: Sendable {
-  private static let resources = ["leases", "minions"] + (3...57).map { "resource\($0)" }
+  private static let busyResources = ["leases", "minions"]
+  private static let quietResources = (3...57).map { "resource\($0)" }
   /// How long the watches may take to catch up after the last write.
   private static let patience: Duration = .seconds(30)
 
@@ -21,7 +22,7 @@ final class WatchCache: Sendable {
   init(_ client: EtcdClient, prefix: String, from first: Int64) {
     self.client = client
     self.first = first
-    watches = Self.resources.map { [received] resource in
+    let busy = Self.busyResources.map { [received] resource in
       let changes = client.watch(
         .prefix("\(prefix)\(resource)/"), from: first, returnsPrevious: true)
       return Task {
@@ -39,6 +40,18 @@ final class WatchCache: Sendable {
         }
       }
     }
+    watches =
+      busy
+      + Self.quietResources.map { resource in
+        Task {
+          // A quiet watch resumes at an old revision, which may be compacted. An API server then
+          // starts again at the current one.
+          while !Task.isCancelled {
+            do { for try await _ in client.watch(.prefix("\(prefix)\(resource)/")) {} } catch {}
+            try? await Task.sleep(for: .seconds(1))
+          }
+        }
+      }
   }
 
   /// Waits until every revision up to `last` has produced its event, then ends the watches.

@@ -68,8 +68,10 @@ final class SimulatedRaftHost: RaftHost {
 final class SimulatedLogHost: LogHost {
   private let raft: Inbox<RaftInput>
   private let outbox: MemberOutbox
+  private let retainsLog: Bool
 
-  init(_ raft: Inbox<RaftInput>, _ outbox: MemberOutbox) {
+  init(_ raft: Inbox<RaftInput>, _ outbox: MemberOutbox, retainsLog: Bool) {
+    self.retainsLog = retainsLog
     self.raft = raft
     self.outbox = outbox
   }
@@ -87,7 +89,7 @@ final class SimulatedLogHost: LogHost {
     raft.send(.entriesRead((try? result.get()) ?? [], for: request))
   }
 
-  func mayRetain(bytes: Int) -> Bool { true }
+  func mayRetain(bytes: Int) -> Bool { retainsLog }
 
   func measured(_ measure: LogMeasure) {}
 }

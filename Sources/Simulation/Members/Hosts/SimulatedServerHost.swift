@@ -67,7 +67,9 @@ struct ServerLink: Sendable {
   let inbox: Inbox<ServerInput>
   let bugs: PlantedBugs?
 
-  func send(_ input: ServerInput) { inbox.send(bugs?.toServer(input) ?? input) }
+  func send(_ input: ServerInput) {
+    if bugs?.hides(input) != true { inbox.send(bugs?.toServer(input) ?? input) }
+  }
 }
 
 /// What a member asks another one for a client of its own.
@@ -84,13 +86,15 @@ extension ClientServer {
 
   static func simulated(
     _ id: MemberID, _ inbox: Inbox<ServerInput>, _ host: SimulatedServerHost,
-    _ loop: ReplayExecutor, _ options: SimulationOptions, incarnation: Int
+    _ loop: ReplayExecutor, _ options: SimulationOptions, incarnation: Int, plant: Plant?
   ) -> ClientServer {
+    // After an election timeout, the server takes an unanswered write for lost.
+    let electionTicks = plant == .lostWritesKeepWindow ? 1_000 : options.electionTicks
     var settings = ServerSettings(
       member: id, cluster: World.cluster, maxRequestBytes: 1 << 20, maxTxnOps: 128,
       reportedQuota: 0,
       requestTimeout: .nanoseconds(options.requestTimeout),
-      electionTicks: options.electionTicks, tickInterval: .microseconds(options.tick),
+      electionTicks: electionTicks, tickInterval: .microseconds(options.tick),
       strictReconfigCheck: false,
       keepaliveMinTime: .zero, keepaliveInterval: .zero, keepaliveTimeout: .zero,
       slowRequest: .seconds(Int64.max), slowApply: .seconds(Int64.max), connectionsMax: 1,
