@@ -73,15 +73,15 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   // Loop thread only. Unchecked exclusivity: what is touched several times per turn costs one client a
   // fiftieth of its put to check, and no access to one of these spans a call of work or hooks.
   @exclusivity(unchecked) private var batch: ContiguousArray<WorkItem> = []
-  @exclusivity(unchecked) private var batchHead = 0
+  private var batchHead = 0
   @exclusivity(unchecked) private var hooks: ContiguousArray<() -> Void> = []
   /// Sockets read before what they brought is seen to. Fewer cost a sync of the log, and messages to
   /// followers, more often.
   public var readsBetweenHooksMax = 512
   /// Bytes read before what they say is seen to: other threads and members could be busy with it.
   public static let bytesBetweenHooksMax = 64 << 10
-  @exclusivity(unchecked) private var readsSinceHooks = 0
-  @exclusivity(unchecked) private var bytesSinceHooks = 0
+  private var readsSinceHooks = 0
+  private var bytesSinceHooks = 0
   private var resources: [UInt64: any LoopResource] = [:]
   private var lastResource: UInt64 = 0
   private let thread = Mutex<pthread_t?>(nil)

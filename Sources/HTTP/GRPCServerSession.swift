@@ -11,14 +11,14 @@ public final class GRPCServerSession: HTTP2Session {
 
   // Unchecked exclusivity: see ``HTTP2Session``.
   /// Held until ``close()``.
-  @exclusivity(unchecked) private(set) var delegate: (any GRPCServerDelegate)?
+  private(set) var delegate: (any GRPCServerDelegate)?
   /// Calls whose stream is open. Removal reorders them.
   @exclusivity(unchecked) private var calls: [ServerCall] = []
   /// What the owner counts for them: see ``ServerCall/weigh(_:)``.
   @exclusivity(unchecked) public internal(set) var weightOfCalls = 0
   /// The bytes of all calls' responses that wait for the peer.
   @exclusivity(unchecked) public private(set) var queuedBytes = 0
-  @exclusivity(unchecked) private(set) var now = Instant.zero
+  private(set) var now = Instant.zero
   /// The header block of which a part has arrived, from one ``receive(_:now:)`` to the next.
   private var incompleteHeaders: IncomingHeaders?
   @exclusivity(unchecked) private var headerBlocks: HeaderBlockReader
@@ -26,19 +26,19 @@ public final class GRPCServerSession: HTTP2Session {
   private var isBlockTooLarge = false
   /// Accounts for ``headerBlocks``.
   private var headerPermit: Permit
-  @exclusivity(unchecked) var emptyFrames = 0
-  @exclusivity(unchecked) private var lastRoute = 0
+  var emptyFrames = 0
+  private var lastRoute = 0
   @exclusivity(unchecked) private var pingPolicy: PingPolicy
   @exclusivity(unchecked) private var resets: TokenBucket
   private var refusals: TokenBucket
-  @exclusivity(unchecked) private var keepalive: Keepalive?
+  private var keepalive: Keepalive?
   private var writable: [ServerCall] = []
-  @exclusivity(unchecked) var compressing = FirstInFirstOut<ServerCall>()
+  var compressing = FirstInFirstOut<ServerCall>()
   /// Streams of plain requests that were answered before they had ended, and when they are reset:
   /// clients that read nothing behind a reset, curl among them, would not see the answer.
   private var unread: [(stream: Int32, until: Instant)] = []
   private var drain = Drain.none
-  @exclusivity(unchecked) private var isTerminating = false
+  private var isTerminating = false
 
   private enum Drain { case none, noticed(until: Instant), announced }
   private static let unreadTimeMax: Duration = .seconds(5)

@@ -10,11 +10,11 @@ public class HTTP2Session {
   final let connection: HTTP2Connection
   @exclusivity(unchecked) final var output: [UInt8] = []
   /// No further frame is started once `output` has grown to this.
-  @exclusivity(unchecked) private(set) final var outputBound = 0
+  private(set) final var outputBound = 0
   @exclusivity(unchecked) final var isClosed = false
   @exclusivity(unchecked) final var hasFailed = false
   /// nghttp2 is at work.
-  @exclusivity(unchecked) final var isInside = false
+  final var isInside = false
 
   init(_ connection: consuming HTTP2Connection) { self.connection = connection }
 

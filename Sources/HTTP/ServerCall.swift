@@ -63,33 +63,33 @@ public final class ServerCall: ReceivingCall {
   /// Free for the owner.
   public var tag = 0
 
-  // Unchecked exclusivity: run-time checks of these cost a tenth of a call. No access to one spans
+  // Unchecked exclusivity: run-time checks of the marked properties cost a tenth of a call. No access to one spans
   // a call to the delegate or into nghttp2, so none can overlap another.
   let kind: Kind
   let encoding: MessageEncoding
   @exclusivity(unchecked) var session: GRPCServerSession?
-  @exclusivity(unchecked) var slot = 0
+  var slot = 0
   @exclusivity(unchecked) var phase = Phase.open
   @exclusivity(unchecked) var inbox = MessageAssembler()
   @exclusivity(unchecked) var queue = MessageQueue()
   /// While answers wait for it.
-  @exclusivity(unchecked) var compressor: MessageCompressor?
-  @exclusivity(unchecked) var status: GRPCStatus?
+  var compressor: MessageCompressor?
+  var status: GRPCStatus?
   /// Of a local call, until it ends. It holds the call, and the call it.
   private var owner: (any LocalCallOwner)?
-  @exclusivity(unchecked) var withheldBytes = 0
+  var withheldBytes = 0
   /// Accounts for the message that is still arriving.
   @exclusivity(unchecked) var partialPermit: Permit
   /// This call's part of ``GRPCServerSession/queuedBytes``.
-  @exclusivity(unchecked) var countedBytes = 0
+  var countedBytes = 0
   @exclusivity(unchecked) var isReceivePaused = false
-  @exclusivity(unchecked) var isDispatching = false
-  @exclusivity(unchecked) var hasRemoteEnded = false
-  @exclusivity(unchecked) var hasSubmittedHeaders = false
-  @exclusivity(unchecked) var isDeferred = false
-  @exclusivity(unchecked) var wantsWritable = false
-  @exclusivity(unchecked) var wasAnnounced = false
-  @exclusivity(unchecked) var weight = 0
+  var isDispatching = false
+  var hasRemoteEnded = false
+  var hasSubmittedHeaders = false
+  var isDeferred = false
+  var wantsWritable = false
+  var wasAnnounced = false
+  var weight = 0
 
   init(
     id: Int32, kind: Kind, path: String, route: Int, deadline: Instant?, fields: HeaderFields,

@@ -111,10 +111,10 @@ public actor RaftNode {
     [(sequence: UInt64, messages: [Message], install: Snapshot?)] = []
   /// A hard state that differs from the log's in the commit index alone. It is not worth a write of
   /// its own: it goes with the next entries, or with the next tick.
-  @exclusivity(unchecked) private var unwrittenState: HardState?
+  private var unwrittenState: HardState?
   /// The last batch that the log was asked to write, and the last that it has written.
-  @exclusivity(unchecked) private var asked: UInt64 = 0
-  @exclusivity(unchecked) private var persisted: UInt64 = 0
+  private var asked: UInt64 = 0
+  private var persisted: UInt64 = 0
   @exclusivity(unchecked) private var keyWritesAhead = KeyWritesAhead()
   private var stall = LogStall()
   private var trimmedThrough: LogIndex

@@ -22,8 +22,7 @@ public final class ReadView {
   /// Of the newest record, once it was looked up: a key that is a page away from it is on another leaf.
   private var lastKey: UnsafeRawPointer?
   private var files: ValueFiles
-  /// Unchecked exclusivity: filled in one step that calls nobody.
-  @exclusivity(unchecked) private var joined = JoinedRecord()
+  private var joined = JoinedRecord()
 
   init(_ backend: Backend) throws(BackendError) {
     self.backend = backend

@@ -24,14 +24,14 @@ final class Turn {
   let log: EtcdLogger
   let requestTimes: RequestTimes
 
-  // Unchecked exclusivity: these are looked at in every call, and only ever read, replaced or appended to in one step.
+  // Unchecked exclusivity: the marked properties are used in every call, and only ever read, replaced or appended to in one step.
   /// The clock is not read for each of a thousand calls that come together.
-  @exclusivity(unchecked) private(set) var now: Instant
+  private(set) var now: Instant
   /// When requests that begin now have taken too long.
-  @exclusivity(unchecked) private(set) var deadline: Instant
-  @exclusivity(unchecked) private(set) var raftStatus: RaftCore.Status
-  @exclusivity(unchecked) private(set) var storeStatus: StoreStatus
-  @exclusivity(unchecked) private var wasLearner: Bool
+  private(set) var deadline: Instant
+  private(set) var raftStatus: RaftCore.Status
+  private(set) var storeStatus: StoreStatus
+  private var wasLearner: Bool
   /// Whether an actor is so far behind, for example on a disk that hangs, that new calls are refused.
   private(set) var isBacklogged = false
   /// 0 if there is none.
@@ -40,14 +40,14 @@ final class Turn {
   private var electedAt: Instant?
   var links = LinkTimes()
 
-  @exclusivity(unchecked) var ids: RequestIDGenerator
+  var ids: RequestIDGenerator
   @exclusivity(unchecked) var waiting = WaitingCalls()
   @exclusivity(unchecked) var proposals: (ids: [UInt64], payloads: [Bytes]) = ([], [])
   @exclusivity(unchecked) var reads = ReadBatches()
   @exclusivity(unchecked) var watchCommands: [WatchCommand] = []
   @exclusivity(unchecked) var readRounds: ReadCoordinator
   /// Since the last tick.
-  @exclusivity(unchecked) var hasReadLocally = false
+  var hasReadLocally = false
   @exclusivity(unchecked) var renewals: OpenRenewals
   var forwarded = ForwardedRenewals()
   /// Batches of keepalives from followers, as long as they may be unanswered.

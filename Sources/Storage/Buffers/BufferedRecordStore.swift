@@ -9,7 +9,7 @@ public import RaftActor
 public final class BufferedRecordStore {
   private let backend: Backend
   private let view: ReadView
-  // Unchecked exclusivity, as in ``KVStore``. That a record is not changed while somebody reads it in place
+  // Unchecked exclusivity (docs/performance.md). That a record is not changed while somebody reads it in place
   // the compiler sees to: the state machine holds this store as a value.
   @exclusivity(unchecked) private var active = WriteBuffer()
   /// Sealed and not known to be committed, oldest first.

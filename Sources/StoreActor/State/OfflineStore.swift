@@ -7,9 +7,8 @@ public import RaftActor
 /// callers. It writes to its backend only in ``commit()``.
 public final class OfflineStore {
   private let backend: Backend
-  // Unchecked exclusivity, for the same reason as in ``KVStore``.
-  @exclusivity(unchecked) private var machine: StateMachine<DiskRecords>
-  @exclusivity(unchecked) private var output = ApplyOutput()
+  private var machine: StateMachine<DiskRecords>
+  private var output = ApplyOutput()
 
   public init(backend: Backend, failed: @escaping @Sendable (BackendError) -> Never) throws {
     self.backend = backend

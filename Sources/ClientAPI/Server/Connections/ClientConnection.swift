@@ -34,10 +34,10 @@ final class ClientConnection: GRPCServerDelegate {
   /// Whether a request has begun since the last tick. Setting this costs less than a timestamp.
   private var hasNewRequest = false
   private var sniffedBytes = 0
-  // Unchecked exclusivity: these two are only ever read or changed in one step.
+  // Unchecked exclusivity: the marked properties are only ever read or changed in one step.
   @exclusivity(unchecked) private var pace = ReadPace()
   /// Of the last call.
-  @exclusivity(unchecked) private var client: ClientProfile?
+  private var client: ClientProfile?
   /// How often it was told of output since it was flushed; above 0 it waits for that.
   private(set) var touchCount = 0
   /// About what is left to send of answers that came in pieces.
