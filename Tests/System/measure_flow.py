@@ -134,10 +134,10 @@ def small_cgroup(kind, scale):
             with contextlib.suppress(OSError):
                 stack.enter_context(unread_ranges(member, **options))
         stack.enter_context(loads(member.endpoint, "put --value-size=1000000 --key-space=100 --prefix=large/ -c 8 -s 64"))
-        poster = threading.Thread(target=post_large_puts, args=(member, 15))
+        poster = threading.Thread(target=post_large_puts, args=(member, 40))
         poster.start()
         stack.callback(poster.join)
-        return peak_memory(cluster, 15)
+        return peak_memory(cluster, 40)
 
 
 def costly_requests(kind, _scale):

@@ -1,16 +1,17 @@
 import ApusActors
 import ApusBase
+import ApusScheduling
 import Synchronization
 
 /// Has the heap give back what a peak has left in it.
 ///
 /// By itself glibc gives back only the end of a heap, and one small block that lives on keeps everything before
 /// it. `malloc_trim` finds the rest (malloc_trim(3), "since glibc 2.8"), but makes threads that allocate wait for
-/// about 0.1 ms per MiB: so it is left for a calm moment.
+/// about 0.1 ms per MiB: so it is left for a calm moment, unless memory is running out.
 final class HeapTrimmer: Sendable {
   static let period: Duration = .seconds(1)
 
-  private let moment = Mutex(TrimMoment())
+  private let moment = Mutex(TrimMoment(limitBytes: MemoryLimit.bytes))
   private let executor: any ActorExecutor
 
   /// - Parameter executor: a thread that nobody waits for.
@@ -22,7 +23,11 @@ final class HeapTrimmer: Sendable {
     let isNow = moment.withLock {
       $0.isNow(ownBytes: ownBytes, processorTime: ProcessMemory.processorTime)
     }
-    if isNow { executor.execute { ProcessMemory.trimHeaps() } }
+    guard isNow else { return }
+    executor.execute { [self] in
+      ProcessMemory.trimHeaps()
+      if let left = ProcessMemory.ownBytes { moment.withLock { $0.trimmed(to: left) } }
+    }
   }
 }
 
@@ -37,16 +42,26 @@ struct TrimMoment {
   /// Seconds before each try: what is in use at one may be free at the next. What is left after the last stays.
   static let pauses = [0, 4, 16, 64]
 
+  /// What the process may use in all.
+  private let limitBytes: Int
+  private var bytesAfterTrim = 0
   private var lowestBytes = Int.max
   private var processorTime: Duration = .zero
   private var tries = 0
   /// Since the growth, or since the last try.
   private var seconds = 0
 
+  init(limitBytes: Int = .max) { self.limitBytes = limitBytes }
+
+  mutating func trimmed(to ownBytes: Int) { bytesAfterTrim = ownBytes }
+
   mutating func isNow(ownBytes: Int, processorTime: Duration) -> Bool {
     let isCalm = processorTime - self.processorTime < Self.calm
     self.processorTime = processorTime
     lowestBytes = min(lowestBytes, ownBytes)
+    // Large requests can leave more free memory in the threads' heaps than is in use, and the kernel
+    // counts it against the limit.
+    if ownBytes > limitBytes / 2, ownBytes - bytesAfterTrim >= Self.growthBytes { return true }
     guard ownBytes - lowestBytes >= max(Self.growthBytes, lowestBytes / 4) else {
       (tries, seconds) = (0, 0)
       return false

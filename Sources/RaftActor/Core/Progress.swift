@@ -101,7 +101,7 @@ struct Progress: Sendable {
   /// catch-up must not cost another snapshot.
   private static let catchUpChecks = 10
 
-  /// The member is receiving a snapshot, or entries that have left the leader's memory.
+  /// The member has needed a snapshot or entries from the WAL, and still lacks committed entries.
   var isCatchingUp: Bool { state == .snapshot || catchUpChecksLeft > 0 }
 
   mutating func beginCatchUp() { catchUpChecksLeft = Self.catchUpChecks }

@@ -197,7 +197,8 @@ extension RaftCore {
     let isNews = members[slot].acknowledge(message.index)
     let probe = members[slot].state == .probe && members[slot].match == message.index
     guard isNews || probe else { return }
-    if message.index >= log.baseIndex { members[slot].endCatchUp() }
+    // Reaching the log in memory is not enough, because that may be kept only for this member.
+    if message.index >= commit { members[slot].endCatchUp() }
     switch members[slot].state {
     case .probe:
       members[slot].becomeReplicate()

@@ -16,6 +16,18 @@ struct HeapTrimmerTests {
     }
   }
 
+  @Test func aBusyMemberNearItsLimitTrimsWheneverItHasGrown() {
+    var moment = TrimMoment(limitBytes: 1000 << 20)
+    var used = Duration.zero
+    func isDue(atMiB size: Int) -> Bool {
+      used += .seconds(1)
+      return moment.isNow(ownBytes: size << 20, processorTime: used)
+    }
+    #expect([100, 500, 501].map(isDue) == [false, false, true])
+    moment.trimmed(to: 600 << 20)
+    #expect([600, 620, 640].map(isDue) == [false, false, true])
+  }
+
   @Test func afterAPeakInTheFirstCalmSecond() {
     var (moment, time) = (TrimMoment(), UInt64(0))
     #expect(seconds(&moment, 3, ownBytes: 1 << 20, isBusy: false, &time).isEmpty)
