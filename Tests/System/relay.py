@@ -12,11 +12,12 @@ PROCESSES = multiprocessing.get_context("spawn")
 
 
 async def carry(reader, writer, delay, data, rate):
-    """One direction of a connection, beginning with `data`. `rate` gives bytes per second, or 0 for no limit."""
+    """One direction of a connection, beginning with `data`. `rate` gives a snapshot's bytes per second, or 0 for no limit."""
     loop = asyncio.get_running_loop()
     queue = asyncio.Queue(maxsize=256 if delay else 1)
 
     async def deliver():
+        is_snapshot = False
         while True:
             due, chunk = await queue.get()
             await asyncio.sleep(due - loop.time())
@@ -24,7 +25,9 @@ async def carry(reader, writer, delay, data, rate):
                 return
             writer.write(chunk)
             await writer.drain()
-            if limit := rate():
+            # etcd sends a snapshot on a connection that has carried other requests.
+            is_snapshot |= chunk.startswith(b"POST /raft/snapshot ")
+            if is_snapshot and (limit := rate()):
                 await asyncio.sleep(len(chunk) / limit)
 
     async def receive():
@@ -54,8 +57,7 @@ def serve(ports, round_trip, snapshot_rate, listening):
         except OSError:
             writer.close()
             return
-        is_snapshot = head.startswith(b"POST /raft/snapshot ")
-        await asyncio.gather(carry(reader, onward, round_trip / 2, head, lambda: is_snapshot and snapshot_rate.value),
+        await asyncio.gather(carry(reader, onward, round_trip / 2, head, lambda: snapshot_rate.value),
                              carry(back, writer, round_trip / 2, b"", lambda: 0))
 
     async def run():
