@@ -5,7 +5,7 @@ import re
 import subprocess
 
 SOURCES = pathlib.Path(__file__).parents[2] / "Sources"
-BASE = ["Base/Identifiers.swift", "Base/NumberText.swift", "Base/ProtobufCoding.swift", "Base/WithBuffer.swift"]
+BASE = ["Base/BufferRange.swift", "Base/Identifiers.swift", "Base/NumberText.swift", "Base/ProtobufCoding.swift", "Base/WithBuffer.swift"]
 STORE = ["StoreActor/MVCC/KVError.swift", "StoreActor/MVCC/PutOperation.swift"]
 
 PROGRAM = """
