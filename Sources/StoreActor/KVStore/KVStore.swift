@@ -75,7 +75,7 @@ public actor KVStore {
     sharedStatus = output.status
   }
 
-  /// For whoever has to know the inbox before there is a store.
+  /// Other actors need the inbox before the store exists.
   public static func makeInbox() -> Inbox<StoreInput> { Inbox(name: "store") }
 
   public nonisolated func start() {

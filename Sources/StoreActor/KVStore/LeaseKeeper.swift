@@ -75,7 +75,7 @@ final class LeaseKeeper {
       return (InternalRequestEnvelope.Kind.leaseRevoke, writer.bytes)
     }
     store.host.measured(.expired(leases: requests.count))
-    // Under root's name: the keys of an expired lease go, whoever may write them.
+    // Revoking as root deletes the lease's keys regardless of their permissions.
     let caller =
       store.machine.auth.isEnabled
       ? AuthCaller(username: "root", revision: store.machine.auth.revision) : .anonymous

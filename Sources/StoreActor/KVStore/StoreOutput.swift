@@ -57,7 +57,7 @@ final class StoreOutput {
   /// Sends the replies and events that there are so far.
   func flush() {
     let events = watches.takeDeliveries()
-    // Whoever gets a reply and asks for the status finds there what the reply says.
+    // The status goes first, so that it is never older than a reply that a client has received.
     var current = Self.status(store, watches, hashes, space)
     current.valueDamage = damage.values
     current.isBackendBacklogged = store.backendInbox.isBacklogged

@@ -6,7 +6,7 @@ class LongRead {
   let id: UInt64
   /// What was allowed, and under which revision of users and roles; nil if nobody was asked.
   var authorization: (kind: StoreRead.Kind, caller: AuthCaller, revision: UInt64)?
-  /// With whose reads it takes turns.
+  /// The client in whose fair queue it waits.
   var reader: ClientIdentity
   /// It waits for nothing but its turn.
   var isReady = true
