@@ -19,7 +19,7 @@ final class PacedRead: CallObserver {
 extension KVService {
   /// The store has read more of a long range.
   func received(_ answer: AnswerPieces) {
-    guard let call = turn.waiting[answer.id]?.call else { return }
+    guard let call = turn.waiting[answer.id]?.call else { return turn.endRead(answer.id) }
     if let bytes = answer.announces {
       turn.countLongRead(bytes: bytes, of: call)
       call.observer = PacedRead(id: answer.id, turn)

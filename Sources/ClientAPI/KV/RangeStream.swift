@@ -29,7 +29,7 @@ extension KVService {
 
   /// The store has read one part of a range.
   func received(part message: Bytes, of id: UInt64) {
-    guard let call = turn.waiting[id]?.call else { return }
+    guard let call = turn.waiting[id]?.call else { return turn.endRead(id) }
     call.send(message)
     if call.takesMore { turn.store.send(.continueRead(id: id)) }
   }

@@ -50,10 +50,11 @@ struct ReadCoordinator: Sendable {
   func askedAt(id: UInt64) -> Instant? { lastID == id ? round?.askedAt : nil }
 
   /// Raft has confirmed `id`.
-  /// - Returns: the reads that may be served at that index; empty for an id of an older round.
-  mutating func confirmed(id: UInt64) -> [StoreRead] {
-    guard let current = round, current.ids.contains(id) else { return [] }
+  /// - Returns: the wanted reads that may be served at that index; none for an older round.
+  mutating func confirmed(id: UInt64, isWanted: (UInt64) -> Bool = { _ in true }) -> [StoreRead] {
+    guard var current = round, current.ids.contains(id) else { return [] }
     round = nil
+    current.reads.removeAll { !isWanted($0.id) }
     return current.reads
   }
 

@@ -14,6 +14,8 @@ struct RequestTable<Value> {
 
   private func isRecent(_ id: UInt64) -> Bool { count > 0 && recent[Self.place(of: id)]?.id == id }
 
+  func contains(_ id: UInt64) -> Bool { isRecent(id) || older[id] != nil }
+
   subscript(id: UInt64) -> Value? { isRecent(id) ? recent[Self.place(of: id)]?.value : older[id] }
 
   /// Replaces what the id has.

@@ -207,13 +207,20 @@ extension Turn {
     if let askedAt = readRounds.askedAt(id: id) {
       admission.window.measured(roundTrip: now - askedAt, now: now)
     }
-    let ready = readRounds.confirmed(id: id)
+    let ready = readRounds.confirmed(id: id) { waiting.contains($0) }
     if !ready.isEmpty { store.send(.read(ready, atLeast: state.index)) }
   }
 
   /// Nobody waits for the answer any more.
   func giveUpRead(_ id: UInt64) {
-    if waiting.take(id) != nil { store.send(.endRead(id: id)) }
+    if waiting.take(id) != nil { endRead(id) }
+  }
+
+  /// Has the store drop a read and its memory. The store ignores an ID that it does not know yet,
+  /// so this must not overtake the read.
+  func endRead(_ id: UInt64) {
+    sendUnconfirmedReads()
+    store.send(.endRead(id: id))
   }
 
   /// Asks for the confirmation of a round again, under a new id.
@@ -278,7 +285,9 @@ extension Turn {
   /// What this id writes is applied; from here on it is a long read: no time limit of the member, and an end with its
   /// client.
   func deferred(_ id: UInt64) {
-    guard let call = waiting[id]?.call else { return }
+    guard let waiter = waiting[id] else { return endRead(id) }
+    guard let call = waiter.call else { return }
+    guard !call.isOver else { return giveUpRead(id) }
     waiting.keepWithoutDeadline(id)
     call.longRead = id
   }

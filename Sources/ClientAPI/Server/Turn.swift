@@ -175,15 +175,20 @@ final class Turn {
       readRounds.begin(id: id, now: now)
       raft.send(.readIndex(id: id))
     }
+    sendUnconfirmedReads()
+    guard !watchCommands.isEmpty else { return }
+    store.send(.watch(watchCommands))
+    watchCommands = []
+  }
+
+  /// Sends the reads that need no confirmation from Raft.
+  func sendUnconfirmedReads() {
     if !reads.local.isEmpty {
       store.send(.read(reads.local, atLeast: 0))
       reads.local = []
       hasReadLocally = true
     }
     if !reads.ofLeases.isEmpty || !reads.renewals.isEmpty { sendReadsOfLeases() }
-    guard !watchCommands.isEmpty else { return }
-    store.send(.watch(watchCommands))
-    watchCommands = []
   }
 
   /// What another member has told a client of a lease is known here once all that is committed is applied.

@@ -91,6 +91,8 @@ struct WaitingCalls {
     head = 0
   }
 
+  func contains(_ id: UInt64) -> Bool { entries.contains(id) }
+
   subscript(id: UInt64) -> Waiter? { entries[id]?.waiter }
 
   /// Calls whose own deadline has passed, in the order of their ids. Looks at all that are open.

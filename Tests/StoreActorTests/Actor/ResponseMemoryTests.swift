@@ -44,6 +44,17 @@ struct ResponseMemoryTests {
     #expect(memory.responses.used == 0)
   }
 
+  @Test func aReadThatIsCancelledBeforeItsEntryIsAppliedHoldsNothing() throws {
+    let request = Etcdserverpb_RangeRequest.with("k", "l") { _ in }.operation
+    let next = harness.store.status.applied + 1
+    let id = harness.read(.range(request, takesPieces: true), atLeast: next)
+    harness.store.inbox.send(.endRead(id: id))
+    harness.settle()
+    try harness.put("next")
+    harness.settle()
+    #expect(harness.record.pieces.isEmpty && memory.responses.used == 0)
+  }
+
   /// Together they need more than there is, and each has begun.
   @Test func longResponsesDoNotWaitForEachOther() {
     let reads = (0..<5).map { _ in read("k", to: "l") }

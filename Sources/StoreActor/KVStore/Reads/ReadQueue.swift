@@ -57,6 +57,10 @@ final class ReadQueue: StoreJob {
       for (reads, index) in exchange(&awaitingEntry, with: []) { add(reads, atLeast: index) }
     }
     guard !cancelled.isEmpty else { return }
+    for position in awaitingEntry.indices {
+      awaitingEntry[position].reads.removeAll { cancelled.contains($0.id) }
+    }
+    awaitingEntry.removeAll { $0.reads.isEmpty }
     lines.remove(cancelled)
     awaitingMemory.remove(cancelled)
     for id in cancelled.sorted() { longReads.end(id) }
