@@ -10,6 +10,7 @@ public struct BackupConfiguration: Sendable, Equatable {
   public let s3Region: String?
   public let s3CAFile: String?
   public let s3Addressing: String
+  public let s3KMSKeyID: String?
 
   /// Returns nil if backup is off.
   init?(_ values: FlagValues) {
@@ -24,6 +25,7 @@ public struct BackupConfiguration: Sendable, Equatable {
     s3Endpoint = given("backup-s3-endpoint")
     s3Region = given("backup-s3-region")
     s3CAFile = given("backup-s3-ca-file")
+    s3KMSKeyID = given("backup-s3-kms-key-id")
     s3Addressing = values.text("backup-s3-addressing")
   }
 

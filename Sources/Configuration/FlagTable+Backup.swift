@@ -6,7 +6,8 @@ extension FlagTable {
         + "Give all members the same value. Empty disables continuous backup."),
     FlagSpec(
       "backup-retention", .duration, default: "168h0m0s",
-      "How far back the backup can be restored. Older files are deleted. 0 keeps all files."),
+      "How far back the backup can be restored. Older files are deleted. 0 keeps all files. "
+        + "After changing it on all members, run 'apusctl backup reconfigure'."),
     FlagSpec(
       "backup-snapshot-interval", .duration, default: "6h0m0s",
       "Interval between full snapshots in the backup. An idle cluster takes none."),
@@ -21,5 +22,8 @@ extension FlagTable {
     FlagSpec(
       "backup-s3-addressing", .choice(["auto", "path", "virtual"]), default: "auto",
       "Whether the bucket's name is sent in the path or in the host name ('virtual')."),
+    FlagSpec(
+      "backup-s3-kms-key-id", .text,
+      "ID, ARN or alias of the KMS key with which S3 encrypts new files (SSE-KMS)."),
   ]
 }

@@ -91,7 +91,19 @@ extension Checkup {
         "the writes of the last \(NumberText.time(seconds: highest("lag_seconds"))) are not in the "
           + "backup", advice)
     }
-    if highest("restorable") == 0 {
+    let differing = enabled.filter { $0.metrics?.isSet("apus_backup_settings_differ") == true }
+    if !differing.isEmpty {
+      outcome.warn(
+        "the backup is not written by \(differing.labels), whose key or retention differs from the target's",
+        "the server log names the setting; correct it, or give all members the new one and run "
+          + "apusctl backup reconfigure")
+    }
+    if highest("read_back_failed") > 0 {
+      outcome.warn(
+        "a file that a restore of the newest writes needs cannot be read back",
+        "apusctl backup check gives the reason; after a lost or damaged file, a new snapshot follows"
+      )
+    } else if highest("restorable") == 0, differing.count < enabled.count {
       outcome.warn(
         "the newest writes cannot be restored, because the backup has no full snapshot for them",
         "wait for the snapshot if the backup has just started; otherwise \(advice)")
@@ -119,6 +131,11 @@ extension Checkup {
       : "nothing has been archived yet"
     if snapshot > 0 {
       outcome.seen += "; the newest full snapshot is \(figures.age(of: snapshot)) old"
+    }
+    if case let time = highest("last_read_back_timestamp_seconds"), time > 0 {
+      outcome.seen += "; the files were read back \(figures.age(of: time)) ago"
+    } else {
+      outcome.unseen = ["no member has read the backup's files back yet"]
     }
     if highest("gaps_total") > 0 { outcome.seen += "; apusutl backup list shows the backup's gaps" }
     return outcome

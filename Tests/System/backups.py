@@ -3,12 +3,34 @@
 import json
 import subprocess
 
-from harness import APUSUTL, until
+from harness import APUSCTL, APUSUTL, until
 
 
 def backup(*arguments, environment=None, timeout=120):
     return subprocess.run([str(APUSUTL), "backup", *map(str, arguments)], capture_output=True, text=True,
                           env=environment, timeout=timeout, check=False)
+
+
+def control(cluster, *arguments, code=0):
+    """Runs `apusctl backup`, and returns its output."""
+    done = subprocess.run([APUSCTL, "--endpoints", cluster.endpoints[0], "--command-timeout=60s", "backup", *arguments],
+                          capture_output=True, text=True, env={}, timeout=120, check=False)
+    assert done.returncode == code, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+class Mount:
+    """A backup folder that can go away. `direct` reaches it even then."""
+
+    def __init__(self, folder):
+        self.folder, self.url, self.direct = folder, f"file://{folder}/mount/backup", f"file://{folder}/volume/backup"
+        (folder / "volume").mkdir()
+        self.set_away(False)
+
+    def set_away(self, is_away):
+        # Every path through a link to itself fails with ELOOP, even for root.
+        (self.folder / "new").symlink_to("mount" if is_away else "volume")
+        (self.folder / "new").rename(self.folder / "mount")
 
 
 def backup_json(*arguments, **settings):

@@ -1,5 +1,6 @@
-"""S3 servers on loopback that check signatures, and a mock of AWS's token service."""
+"""S3 servers on loopback that check signatures, and mocks of AWS's sources of credentials."""
 
+import base64
 import contextlib
 import hashlib
 import http.server
@@ -16,7 +17,7 @@ from ports import free_ports
 
 KEY_ID, SECRET = "apus-test", "not/a+real=secret"
 KEYS = {"AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET}
-BUCKET = "backups"
+BUCKET, KMS_KEY = "backups", "backup-key"
 
 
 class S3Server:
@@ -64,7 +65,8 @@ def minio(folder, authority=None):
     command = [programs.find("minio"), "server", "--quiet", "--address", f"127.0.0.1:{port}",
                "--console-address", f"127.0.0.1:{console}", "--certs-dir", "certs", "data"]
     environment = {"MINIO_ROOT_USER": KEY_ID, "MINIO_ROOT_PASSWORD": SECRET, "MINIO_DOMAIN": "s3.localhost",
-                   "MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_CALLHOME_ENABLE": "off"}
+                   "MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_CALLHOME_ENABLE": "off",
+                   "MINIO_KMS_SECRET_KEY": f"{KMS_KEY}:{base64.b64encode(bytes(32)).decode()}"}
     endpoint = f"{'https' if authority else 'http'}://127.0.0.1:{port}"
     return _running(folder, command, environment, endpoint, authority and authority.root)
 
@@ -101,7 +103,39 @@ def token_service(server, token, role):
         def log_message(self, *_):
             pass
 
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as mock:
+    with serving(Handler) as url:
+        yield url
+
+
+def role_service(server, token):
+    """Hands out temporary credentials of a MinIO server as the Pod Identity agent and IMDSv2 do. Both insist on `token`."""
+    session = server.request("POST", "/", "Action=AssumeRole&Version=2011-06-15", service="sts").decode()
+    values = dict(re.findall(r"<(\w+)>([^<]+)</", session))
+    document, roles = json.dumps(values | {"Token": values["SessionToken"]}), "/latest/meta-data/iam/security-credentials/"
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def reply(self, body):
+            self.send_response(200 if body else 401)
+            self.end_headers()
+            self.wfile.write((body or "").encode())
+
+        def do_PUT(self):
+            self.reply(self.path == "/latest/api/token" and self.headers["X-aws-ec2-metadata-token-ttl-seconds"] and token)
+
+        def do_GET(self):
+            header = "Authorization" if self.path == "/v1/credentials" else "X-aws-ec2-metadata-token"
+            self.reply(self.headers[header] == token and {"/v1/credentials": document, roles: "role", roles + "role": document}[self.path])
+
+        def log_message(self, *_):
+            pass
+
+    return serving(Handler)
+
+
+@contextlib.contextmanager
+def serving(handler):
+    """Yields the URL of a server on loopback."""
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as mock:
         threading.Thread(target=mock.serve_forever, args=(0.05,), daemon=True).start()
         try:
             yield f"http://127.0.0.1:{mock.server_port}"

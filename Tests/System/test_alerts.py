@@ -23,7 +23,7 @@ HEALTHY = {
     "apus_certificate_expiry_timestamp_seconds": 30 * DAY,
     "apus_store_damaged": 0, "apus_wal_damaged": 0, "apus_repair_last_timestamp_seconds": 0, "apus_hash_mismatch": 0,
     "apus_backup_enabled": 1, "apus_backup_restorable": 1, "apus_backup_lag_seconds": 10, "apus_backup_gaps_total": 1,
-    "apus_backup_failures_total": 50,
+    "apus_backup_failures_total": 50, "apus_backup_read_back_failed": 0, "apus_backup_settings_differ": 0,
 }
 DOWN = dict.fromkeys(HEALTHY) | {"up": 0}
 NO_BACKUP = {"apus_backup_enabled": 0, "apus_backup_restorable": 0}
@@ -52,6 +52,8 @@ CASES = [
     (3, {"apus_backup_restorable": 0}, "BackupNotRestorable"),
     (1, {"apus_backup_failures_total": "0+2x120"}, "BackupFailing"),
     (1, {"apus_backup_gaps_total": "0x100 1x19"}, "BackupGap"),
+    (1, {"apus_backup_read_back_failed": 1}, "BackupUnreadable"),
+    (1, {"apus_backup_settings_differ": 1}, "BackupSettingsDiffer"),
     (1, NO_BACKUP, "BackupNotOnAllMembers"),
 ]
 

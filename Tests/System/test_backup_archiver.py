@@ -5,7 +5,7 @@ import shutil
 import subprocess
 
 import pytest
-from backups import backup, backup_json, wait_archived
+from backups import Mount, backup, backup_json, wait_archived
 from harness import APUSUTL, PROGRAMS, ROOT, Cluster, until
 from test_apusutl import held, ours, restored
 from test_launcher import Local
@@ -58,25 +58,18 @@ def test_one_history_continues_through_a_stop_and_a_crash(tmp_path):
 
 
 def test_a_long_outage_of_the_target_leaves_a_gap_and_a_new_snapshot(tmp_path):
-    link, url = tmp_path / "mount", f"file://{tmp_path}/mount/backup"
-
-    def point_link_at(name):
-        (tmp_path / "new").symlink_to(name)
-        (tmp_path / "new").rename(link)
-
-    (tmp_path / "volume").mkdir()
-    point_link_at("volume")
+    mount = Mount(tmp_path)
+    url = mount.url
     with Cluster(("apus",), flags=[f"--backup-to={url}", f"--backup-buffer-bytes={1 << 20}"]) as cluster:
         [member] = cluster.members
         wait_archived(member, url)
-        # Every path through a link to itself fails with ELOOP, even for root.
-        point_link_at("mount")
+        mount.set_away(True)
         for _ in range(4):
             cluster.ctl("put", "large", stdin="x" * 400_000, check=True)
         until(lambda: member.metric("apus_backup_failures_total") and member.metric("apus_backup_lag_seconds"), 60, "lag")
         assert member.metric("apus_backup_buffered_bytes") <= 1 << 20
         member.wait_log("too many levels of symbolic links")
-        point_link_at("volume")
+        mount.set_away(False)
         wait_archived(member, url)
         until(lambda: member.metric("apus_backup_gaps_total"), 60, "reported gap")
         assert revision_ranges(url) == [[(1, 1), (5, 5)]]
@@ -97,7 +90,6 @@ def test_wrong_settings_are_refused_before_any_data_is_written(flag, message, tm
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.extended
 def test_a_follower_writes_while_etcd_leads(tmp_path):
     url = f"file://{tmp_path}/backup"
     with Cluster(("apus", "etcd35", "etcd35")) as cluster:
@@ -117,7 +109,6 @@ def test_a_follower_writes_while_etcd_leads(tmp_path):
         assert_restores(url, held(cluster), tmp_path)
 
 
-@pytest.mark.extended
 def test_a_member_that_caught_up_by_snapshot_continues_the_history(tmp_path):
     url = f"file://{tmp_path}/backup"
     with Cluster(flags=[f"--backup-to={url}", "--snapshot-count=10", "--snapshot-catchup-entries=5"]) as cluster:
@@ -137,7 +128,6 @@ def test_a_member_that_caught_up_by_snapshot_continues_the_history(tmp_path):
         assert revision_ranges(url) == [[(1, 83)]]
 
 
-@pytest.mark.extended
 def test_the_history_continues_while_the_autopilot_replaces_a_member(tmp_path):
     url = f"file://{tmp_path}/backup"
     with Cluster(flags=[f"--backup-to={url}", "--membership=auto"]) as cluster:
@@ -152,7 +142,6 @@ def test_the_history_continues_while_the_autopilot_replaces_a_member(tmp_path):
         assert revision_ranges(url) == [[(1, 2)]]
 
 
-@pytest.mark.extended
 def test_retention_deletes_old_files_and_keeps_the_rest_restorable(tmp_path):
     url = f"file://{tmp_path}/backup"
     with Cluster(("apus",), flags=[f"--backup-to={url}", "--backup-retention=3s", "--backup-snapshot-interval=1s"]) as cluster:
@@ -169,7 +158,6 @@ def test_retention_deletes_old_files_and_keeps_the_rest_restorable(tmp_path):
     assert_restores(url, state, tmp_path)
 
 
-@pytest.mark.extended
 def test_cluster_conf_turns_the_backup_on(tmp_path):
     url = f"file://{tmp_path}/backup"
     local = Local(members=1, extra=f"defaults:\n  backup-to: {url}\n  backup-retention: 24h")

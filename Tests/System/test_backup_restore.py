@@ -182,7 +182,6 @@ def test_an_interrupted_replay_leaves_no_copy_of_the_data(story, ending, tmp_pat
     assert os.listdir(tmp_path) == []
 
 
-@pytest.mark.extended
 def test_changes_of_leader_expiry_and_a_revision_larger_than_a_request(tmp_path):
     url = f"file://{tmp_path}/backup"
     flags = [f"--backup-to={url}", "--backup-snapshot-interval=2s", "--max-request-bytes=20000"]
@@ -224,7 +223,6 @@ def test_changes_of_leader_expiry_and_a_revision_larger_than_a_request(tmp_path)
     assert result["hashes"] > 0
 
 
-@pytest.mark.extended
 def test_a_restored_cluster_has_a_history_of_its_own(story, tmp_path):
     url = f"file://{shutil.copytree(story.folder, tmp_path / 'copy')}"
     [old] = backup_json("restore", url, "--output", tmp_path / "old.db", "--to-time", story.before.point["time"])
@@ -238,6 +236,7 @@ def test_a_restored_cluster_has_a_history_of_its_own(story, tmp_path):
     assert done.returncode == 1 and "has several histories" in done.stderr and old["history"] in done.stderr
     [new] = backup_json("restore", url, "--output", tmp_path / "new.db", "--to-revision", newest)
     assert new["history"] != old["history"]
+    assert backup_json("restore", url, "--output", tmp_path / "newest.db", "--history=newest")[0]["history"] == new["history"]
     [end] = backup_json("restore", url, "--output", tmp_path / "end.db", "--history", old["history"])
     assert end["revision"] == story.after.point["revision"]
     assert len(backup_json("verify", url)) == 2

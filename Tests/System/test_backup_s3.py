@@ -10,6 +10,7 @@ import types
 import grpc
 import pytest
 import s3_servers
+from backups import control
 from certificates import Authority
 from harness import APUSUTL, Cluster, until
 from s3_servers import BUCKET, KEYS, SECRET
@@ -25,7 +26,8 @@ def minio(tmp_path_factory):
 def settings(server, **more):
     """The variables that a member and apusutl both read."""
     trust = {"ETCD_BACKUP_S3_CA_FILE": server.ca_file} if server.ca_file else {}
-    return {"ETCD_BACKUP_S3_ENDPOINT": server.endpoint, "AWS_ENDPOINT_URL_STS": server.endpoint} | trust | more
+    endpoints = dict.fromkeys(("ETCD_BACKUP_S3_ENDPOINT", "AWS_ENDPOINT_URL_STS", "AWS_EC2_METADATA_SERVICE_ENDPOINT"), server.endpoint)
+    return endpoints | {"AWS_EC2_METADATA_DISABLED": "true"} | trust | more
 
 
 def archiving(url, environment):
@@ -79,7 +81,7 @@ def check_multipart_backup(server, api, tmp_path, **more):
 
 
 def test_an_encrypted_backup_in_minio_restores(minio, api, tmp_path):
-    written = check_multipart_backup(minio, api, tmp_path)
+    written = check_multipart_backup(minio, api, tmp_path, ETCD_BACKUP_S3_KMS_KEY_ID=s3_servers.KMS_KEY)
     for change, reason in [
         ({"AWS_SECRET_ACCESS_KEY": "wrong-" + SECRET}, "SignatureDoesNotMatch"),
         ({"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": ""}, "no S3 credentials"),
@@ -116,6 +118,29 @@ def test_web_identity_with_the_bucket_in_the_host_name(minio, tmp_path):
     assert restored_revision(url, settings(minio, HOME=str(tmp_path)), tmp_path) == revision
 
 
+def test_credentials_of_the_pod_and_of_the_instance(minio, tmp_path):
+    url, token = f"s3://{BUCKET}/role", tmp_path / "token"
+    token.write_text("pod-token\n")
+    with s3_servers.role_service(minio, "pod-token") as service:
+        # MinIO cannot serve as a proxy, so these requests succeed only if they use none.
+        pod = settings(minio, AWS_CONTAINER_CREDENTIALS_FULL_URI=f"{service}/v1/credentials",
+                       AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=str(token), http_proxy=minio.endpoint)
+        with archiving(url, pod) as cluster:
+            revision = put_and_archive(cluster, "key")
+        instance = settings(minio, AWS_EC2_METADATA_SERVICE_ENDPOINT=service, http_proxy=minio.endpoint)
+        assert "no S3 credentials were found" in backup(instance, "list", url).stderr
+        assert restored_revision(url, instance | {"AWS_EC2_METADATA_DISABLED": "false"}, tmp_path) == revision
+        token.write_text("expired")
+        assert "HTTP status 401" in backup(pod, "list", url).stderr
+
+
+def test_nothing_is_stored_with_a_kms_key_that_the_server_lacks(minio):
+    with archiving(f"s3://{BUCKET}/kms", settings(minio, ETCD_BACKUP_S3_KMS_KEY_ID="absent", **KEYS)) as cluster:
+        cluster.members[0].wait_log("failed to record the settings", timeout=60)
+        control(cluster, "check", "--timeout=1s", code=1)
+    assert not any(name.startswith("kms/") for name in minio.names())
+
+
 @pytest.mark.parametrize("flags, environment", [
     (["--backup-to", "s3://id:hunter2@bucket", "--backup-s3-endpoint=http://127.0.0.1:1?secret=hunter2"], {}),
     (["--backup-to=s3://bucket"], {"ETCD_BACKUP_S3_ENDPOINT": "id:hunter2@127.0.0.1:1"}),
@@ -124,12 +149,11 @@ def test_a_password_in_a_url_is_refused_and_not_logged(flags, environment):
     with Cluster(()) as cluster:
         member = cluster.new_member("apus", "m1")
         cluster.members, cluster.initial_cluster = [member], f"m1={member.peer_url}"
-        member.flags, member.environment = flags, environment
+        member.flags, member.environment = flags, environment | {"AWS_EC2_METADATA_DISABLED": "true"}
         assert member.start().process.wait(60) == 1
         assert "must have the form" in member.log_text() and "hunter2" not in member.log_text()
 
 
-@pytest.mark.extended
 def test_a_server_that_hangs_delays_neither_writes_nor_a_stop(tmp_path):
     url = f"s3://{BUCKET}/hang"
     with s3_servers.minio(tmp_path / "server") as server, archiving(url, settings(server, **KEYS)) as cluster:

@@ -12,7 +12,8 @@ from harness import PROGRAMS, ROOT
 
 CHART = ROOT / "packaging/helm/apus"
 S3 = {"to": "s3://bucket/$(POD_NAME)", "retention": "24h", "snapshotInterval": "1h", "encryptionKeySecret": "key",
-      "s3": {"endpoint": "https://s3.example.com", "region": "north", "addressing": "path", "caSecret": "ca", "webIdentity": {"roleARN": "arn:role"}}}
+      "s3": {"endpoint": "https://s3.example.com", "region": "north", "addressing": "path", "kmsKeyID": "alias/backup",
+             "caSecret": "ca", "webIdentity": {"roleARN": "arn:role"}}}
 EVERYTHING = {
     "replicaCount": 3, "shrinkFrom": 5, "backup": S3, "tls": {"issuer": "cert-manager", "dnsNames": ["store.example.com"]},
     "auth": {"users": [{"name": "alice", "certificateSecret": "alice", "passwordSecret": "password"}]},

@@ -132,7 +132,7 @@ def test_what_is_in_it(image):
 def test_libcurl_loads_in_it(image, tmp_path):
     """Credentials are looked for only after libcurl has been loaded, and without them nothing is sent."""
     command = ("apusutl", "backup", "list", "s3://bucket", "--s3-endpoint=http://127.0.0.1:1")
-    with Container(image, tmp_path).entry(*command) as container:
+    with Container(image, tmp_path, variables={"AWS_EC2_METADATA_DISABLED": "true"}).entry(*command) as container:
         container.process.wait(60)
         assert "no S3 credentials were found" in container.told()
 

@@ -6,11 +6,13 @@ import datetime
 import json
 import os
 import pty
+import shutil
 import subprocess
 import time
 
 import grpc
 import pytest
+from backups import Mount, backup_json
 from harness import APUSCTL, Cluster, until
 
 
@@ -77,6 +79,13 @@ class Store:
 def running(api, kind="apus", flags=()):
     with Cluster((kind,), flags=flags) as cluster, grpc.insecure_channel(cluster.endpoints[0]) as channel:
         yield Store(cluster, api, channel)
+
+
+def enable_authentication(cluster, prefix):
+    """The user `app` may read and write only the prefix."""
+    for command in ("user add root:secret", "user grant-role root root", "user add app:secret", "role add app",
+                    f"role grant-permission app --prefix readwrite {prefix}", "user grant-role app app", "auth enable"):
+        cluster.ctl(*command.split(), check=True)
 
 
 @pytest.fixture(scope="module", params=["apus", "etcd35"])
@@ -216,6 +225,53 @@ def test_changes_during_the_replay_are_kept_despite_a_compaction(api, tmp_path):
         assert store.contents("g/") == {"g/quiet": ("old", 0), "g/busy": ("theirs", 0)}
 
 
+def test_a_backup_that_lags_is_not_taken_for_a_later_time(api, tmp_path):
+    mount = Mount(tmp_path)
+    with running(api, flags=["--backup-to", mount.url]) as store:
+        store.wait_until_archived(store.put("i/old"))
+        arguments = ["--prefix", "i/", "--to-time=now", "--from", mount.direct, "--work-dir", tmp_path, "--yes"]
+        assert "nothing to write" in store.undo(*arguments)
+        mount.set_away(True)
+        revision = store.put("i/good")
+        assert "the cluster is at revision 3" in store.undo(*arguments, code=1) and store.revision() == revision
+
+
+def test_the_history_of_a_rehearsal_is_used_only_by_name(api, tmp_path):
+    url = f"file://{tmp_path}/backup"
+    with running(api, flags=["--backup-to", url]) as store:
+        member = store.cluster.members[0]
+
+        def swap_data(away, back):
+            member.stop()
+            shutil.move(member.data, tmp_path / away)
+            if back:
+                shutil.move(tmp_path / back, member.data)
+            member.start().wait_ready()
+            store.wait_until_archived(until(store.revision, 60, "connection", grpc.RpcError))
+
+        store.wait_until_archived(store.put("j/key", "real"))
+        swap_data("real", None)
+        store.wait_until_archived(store.put("j/key", "rehearsed"))
+        swap_data("rehearsal", "real")
+        store.delete("j/")
+        real, rehearsal = (each["history"] for each in backup_json("list", url)[0]["histories"])
+        arguments = ["--prefix", "j/", "--to-revision=2", "--from", url, "--work-dir", tmp_path, "--yes"]
+        assert "must be named in full" in store.undo(*arguments, "--history=newest", code=1)
+        assert real in store.undo(*arguments) and store.contents("j/") == {"j/key": ("real", 0)}
+        assert "Warning" in store.undo(*arguments, "--history", rehearsal) and store.contents("j/") == {"j/key": ("rehearsed", 0)}
+
+
+def test_a_key_whose_lease_is_shared_with_a_forbidden_key_is_named(api):
+    with running(api) as store:
+        lease = store.grant()
+        for key, attached in {"k/a": 0, "k/shared": lease, "k/z": 0, "elsewhere": lease}.items():
+            revision = store.put(key, lease=attached)
+        store.delete("k/")
+        enable_authentication(store.cluster, "k/")
+        output = store.undo("--user=app:secret", "--prefix", "k/", "--to-revision", revision, "--yes", code=1)
+        assert '"k/shared": permission denied' in output and "Wrote 2 of 3" in output
+
+
 @pytest.mark.extended
 @pytest.mark.parametrize("kind", ["apus", "etcd34"])
 def test_a_killed_run_is_continued_by_a_user_with_only_that_prefix(api, kind):
@@ -231,9 +287,7 @@ def test_a_killed_run_is_continued_by_a_user_with_only_that_prefix(api, kind):
             until(lambda: store.revision() > start, 120, "first write")
             process.kill()
         assert len(store.contents("h/")) < len(before)
-        for command in ("user add root:secret", "user grant-role root root", "user add app:secret", "role add app",
-                        "role grant-permission app --prefix readwrite h/", "user grant-role app app", "auth enable"):
-            store.cluster.ctl(*command.split(), check=True)
+        enable_authentication(store.cluster, "h/")
         assert "permission denied" in store.undo("--user=app:secret", "--prefix", "", *arguments, code=1)
         store.undo("--user=app:secret", *arguments)
         store.cluster.ctl("--user=root:secret", "auth", "disable", check=True)

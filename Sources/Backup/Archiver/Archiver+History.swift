@@ -6,26 +6,29 @@
 import ApusBase
 
 extension Archiver {
-  /// The leader surveys this many times less often. It only looks for deleted or foreign files.
-  private static let leaderSurveyFactor = 12
+  /// A follower surveys this many times less often once it has seen the leader write as many times.
+  private static let steadySurveyFactor = 3
+  /// Even an idle member looks at the whole history after so many routine intervals.
+  private static let fullSurveyFactor = 5
 
   // MARK: - Roles
 
   /// A former leader keeps writing until it sees files of its successor, which may be an etcd.
   mutating func leaderChanged(to new: MemberID, now: Instant) {
     guard new != leader else { return }
-    leader = new
+    (leader, leaderStreak) = (new, 0)
+    clock.probeSoon()
     nextSurvey = min(nextSurvey, now + settings.surveyInterval)
     if isLeader {
       // Even a writer must learn where the previous leader stopped.
-      (isWriter, needsSurvey) = (true, true)
+      (isWriter, needsSurvey) = (conflict == nil, true)
     } else if progress == nil {
       isWriter = false
     }
   }
 
   mutating func startWriting() {
-    if !isWriter { (isWriter, needsSurvey) = (true, true) }
+    if !isWriter { (isWriter, needsSurvey) = (conflict == nil, true) }
   }
 
   /// Whether a member with a better claim has written since this member's previous survey.
@@ -36,10 +39,10 @@ extension Archiver {
     }
   }
 
-  /// Whether the archive has not grown for a whole interval although entries were pending.
+  /// Whether the archive has not grown for a whole interval although it lacks entries.
   private mutating func hasStalled(_ histories: [HistorySurvey], now: Instant) -> Bool {
     let ends = histories.map(\.end).filter { backlog.relation(to: $0) != .differs }
-    guard pendingSince != nil else {
+    guard pendingSince != nil || progress == nil else {
       stall = nil
       return false
     }
@@ -54,7 +57,42 @@ extension Archiver {
     guard canFindHistory else { return false }
     let isUnsettled =
       pendingSince != nil || hasWrittenSinceSurvey || progress?.isRestorable != true
-    return needsSurvey || (isUnsettled && now >= nextSurvey)
+    return needsSurvey || (isUnsettled && now >= nextSurvey) || now >= nextFullSurvey
+  }
+
+  mutating func beginSurvey(now: Instant) {
+    let isRoutine =
+      !needsSurvey && !(isLeader && isWriter) && now < nextFullSurvey
+      && progress?.isRestorable == true
+      && lastSurvey?.tail.last?.folder == progress?.folder
+      && lastSurvey?.snapshot?.position == progress?.snapshot
+    if !isRoutine {
+      nextFullSurvey =
+        now + settings.routineInterval * (conflict == nil ? Self.fullSurveyFactor : 1)
+    }
+    logJob = .survey(missed: nil)
+    actions.append(
+      .survey(
+        Survey(
+          cluster: settings.cluster, oldest: progress?.history, known: isRoutine ? lastSurvey : nil,
+          segmentsPerFolder: settings.segmentsPerFolder)))
+  }
+
+  /// Must be called before the backlog is trimmed, whose size shows how long a follower may wait.
+  private mutating func scheduleSurvey(after own: HistorySurvey?, now: Instant) {
+    let hasLeaderWritten = own?.tail.last.map {
+      $0.writer == leader && $0.last.index > surveyedIndex
+    }
+    leaderStreak = hasLeaderWritten == true ? leaderStreak + 1 : 0
+    let isSteady =
+      leaderStreak > Self.steadySurveyFactor
+      && backlog.bytes < settings.bufferBytes / (2 * Self.steadySurveyFactor)
+    let interval =
+      isLeader && conflict == nil
+      ? settings.routineInterval
+      : settings.surveyInterval * (isSteady ? Self.steadySurveyFactor : 1)
+    // The random part keeps two followers from stepping in at the same moment.
+    nextSurvey = now + interval * Double.random(in: 1..<1.25, using: &random)
   }
 
   mutating func surveyed(_ histories: [HistorySurvey]?, now: Instant) {
@@ -62,20 +100,19 @@ extension Archiver {
     logJob = nil
     guard let histories else { return logJobFailed(now: now) }
     (needsSurvey, hasWrittenSinceSurvey) = (false, false)
-    // The random part keeps two followers from stepping in at the same moment.
-    let interval = settings.surveyInterval * (isLeader ? Self.leaderSurveyFactor : 1)
-    nextSurvey = now + interval * Double.random(in: 1..<1.25, using: &random)
     let own = histories.last { isOwn($0, isCurrent: false) }
-    guard adopt(own) else { return }
-    if let missed { noteSnapshot(missed) }
-    let mustWrite = hasStalled(histories, now: now) || isLeader || isStopping
-    isWriter = mustWrite || (isWriter && progress != nil && !(own.map(hasOtherWriter) ?? false))
+    compareSettings(with: histories, own: own)
+    scheduleSurvey(after: own, now: now)
+    guard adopt(own, missed: missed) else { return }
+    let mustWrite = hasStalled(histories, now: now) || isLeader || isStopping || mayReconfigure
+    let keepsWriting = isWriter && progress != nil && !(own.map(hasOtherWriter) ?? false)
+    isWriter = conflict == nil && (mustWrite || keepsWriting)
     surveyedIndex = archivedIndex
     // A history that is ahead is either this cluster's, if this member lags, or another one's.
     if isWriter, progress == nil || archivedIndex > backlog.end.index {
       logJob = .confirm(histories)
       actions.append(.confirm)
-    } else if !isWriter || pendingSince == nil {
+    } else if !isWriter || (pendingSince == nil && agreedSettings != nil) {
       logRetry = Backoff()
     }
   }
@@ -86,9 +123,9 @@ extension Archiver {
     logJob = nil
     guard succeeded else { return logJobFailed(now: now) }
     logRetry = Backoff()
-    guard adopt(histories.last { isOwn($0, isCurrent: true) }), progress == nil, isWriter else {
-      return
-    }
+    let own = histories.last { isOwn($0, isCurrent: true) }
+    compareSettings(with: histories, own: own)
+    guard adopt(own), progress == nil, isWriter else { return }
     guard canFindHistory else { return forgetHistory() }
     let highest = histories.map(\.id.number).max() ?? 0
     let history = HistoryID(
@@ -115,16 +152,24 @@ extension Archiver {
   }
 
   /// Takes the target's word for the progress. Returns false if the history has been lost.
-  private mutating func adopt(_ history: HistorySurvey?) -> Bool {
+  private mutating func adopt(_ history: HistorySurvey?, missed: SnapshotName? = nil) -> Bool {
+    lastSurvey = history
     guard let history else {
       guard progress?.hasFiles == true else { return true }
       loseHistory()
       return false
     }
     if history.id != progress?.history { actions.append(.report(.historyFound(history.id))) }
+    let before = history.id == progress?.history ? progress : nil
     progress = Progress(
       history: history.id, end: history.end, folder: history.tail.last?.folder,
-      segmentsInFolder: history.tail.count, snapshot: history.snapshots.last?.position)
+      segmentsInFolder: history.tail.count, snapshot: history.snapshot?.position,
+      settingsFile: history.settingsFiles.last,
+      highestIndex: before.map { max($0.highestIndex, $0.lastIndex) } ?? 0)
+    if let missed { noteSnapshot(missed) }
+    if let before, let progress, progress.lastIndex < before.lastIndex {
+      actions.append(.report(.damaged("the files after \(history.end.text) are no longer listed")))
+    }
     trimBacklog()
     return true
   }

@@ -6,7 +6,7 @@ extension Archiver {
   private static let segmentDelay = Duration.milliseconds(600)
   /// A backlog of this size is written without waiting.
   private static let earlySegmentBytes = 4 << 20
-  private static let segmentBytesMax = 16 << 20
+  static let segmentBytesMax = 16 << 20
 
   func isSegmentDue(now: Instant) -> Bool {
     guard isWriter, let progress, let pendingSince,
@@ -20,17 +20,21 @@ extension Archiver {
   }
 
   private var snapshotIndex: LogIndex {
-    if case .write(let name, _) = snapshotJob { name.position.index } else { 0 }
+    if case .write(let name, _) = snapshotJob {
+      name.position.index
+    } else {
+      progress?.snapshot?.index ?? 0
+    }
   }
 
   mutating func beginSegment() {
     guard let progress else { return }
     if let end = progress.end, backlog.relation(to: end) == .differs { return loseHistory() }
     let previous = max(archivedIndex, backlog.base.index)
-    let (batches, last) = backlog.batches(after: previous, limit: Self.segmentBytesMax)
+    let (batches, last, timing) = backlog.batches(after: previous, limit: Self.segmentBytesMax)
     let name = SegmentName(
       folder: folder(for: previous + 1, progress), first: previous + 1, last: last,
-      writer: settings.member)
+      writer: settings.member, timing: timing)
     logJob = .write(name)
     actions.append(
       .writeSegment(

@@ -18,10 +18,19 @@ public struct Archiver {
     var segmentsInFolder = 0
     /// The newest snapshot.
     var snapshot: LogPosition?
+    var settingsFile: SettingsFile?
+    /// The highest entry that the history has ever been seen to hold.
+    var highestIndex: LogIndex = 0
+
+    var lastIndex: LogIndex { max(end?.index ?? 0, snapshot?.index ?? 0) }
 
     var hasFiles: Bool { end != nil || snapshot != nil }
 
-    var isRestorable: Bool { snapshot.map { $0.index + 1 >= folder?.since ?? 0 } ?? false }
+    /// As far as the names of the newest files show.
+    var isRestorable: Bool {
+      guard let snapshot else { return false }
+      return snapshot.index + 1 >= folder?.since ?? 0 && lastIndex >= highestIndex
+    }
   }
 
   /// Surveys and segments take turns, so that a survey sees all segments of this member.
@@ -29,6 +38,7 @@ public struct Archiver {
     /// A snapshot that is completed during the survey may be missing from its result.
     case survey(missed: SnapshotName?)
     case confirm([HistorySurvey])
+    case writeSettings(SettingsFile)
     case write(SegmentName)
   }
 
@@ -37,6 +47,8 @@ public struct Archiver {
     case pin
     case write(SnapshotName, began: Instant)
     case prune
+    case merge(HistoryID)
+    case readBack(HistoryID, expected: LogIndex, isFull: Bool)
   }
 
   /// A batch cannot be split among segments, because the revisions within it are not known.
@@ -45,7 +57,12 @@ public struct Archiver {
   let settings: Settings
   var random: SeededGenerator
   var backlog: Backlog
-  var progress: Progress?
+  var clock: ApplyClock
+  var progress: Progress? {
+    didSet {
+      if progress?.history != oldValue?.history { (inspection, nextToMerge) = (Inspection(), nil) }
+    }
+  }
   var leader: MemberID = 0
   var isWriter = false
   var isStopping = false
@@ -59,6 +76,11 @@ public struct Archiver {
   var needsSurvey = true
   var hasWrittenSinceSurvey = false
   var nextSurvey = Instant.zero
+  /// Until then, a follower's survey may list only the last folder of `lastSurvey`.
+  var nextFullSurvey = Instant.zero
+  var lastSurvey: HistorySurvey?
+  /// How many surveys in a row have found new files of the leader.
+  var leaderStreak = 0
   /// The last archived entry as of the previous survey.
   var surveyedIndex: LogIndex = 0
   /// The ends of the archive, since a survey found them while entries were pending.
@@ -67,12 +89,28 @@ public struct Archiver {
   var snapshotJob: SnapshotJob?
   var snapshotRetry = Backoff()
   var nextPrune = Instant.zero
+  var nextRepair = Instant.zero
+  /// A snapshot with an earlier key or format, which needs a successor.
+  var outdatedSnapshot: LogPosition?
+  /// See ``LogMerge/from``.
+  var nextToMerge: LogIndex?
+  var mergeRetry = Backoff()
+  var inspection = Inspection()
+
+  /// How this member's settings differ from the target's.
+  var conflict: String?
+  /// The operator has asked this member to replace the target's settings with its own.
+  var mayReconfigure = false
+  /// The entries up to which the operator has asked for a snapshot, and for a read-back.
+  var requestedSnapshot: LogIndex = 0
+  var requestedCheck: LogIndex = 0
 
   var hashes = HashSchedule()
 
   public init(settings: Settings, generator: SeededGenerator) {
     self.settings = settings
     random = generator
+    clock = ApplyClock(process: .random(in: 1...UInt32.max, using: &random))
     backlog = Backlog(bytesMax: settings.bufferBytes)
   }
 
@@ -80,14 +118,18 @@ public struct Archiver {
 
   /// Whether a member that is shutting down has nothing more to wait for.
   public var isFinished: Bool {
-    isStopping && (progress == nil || pendingSince == nil || logRetry.hasFailed)
+    isStopping && (progress == nil || pendingSince == nil || logRetry.hasFailed || conflict != nil)
   }
 
   public func status(now: Instant) -> Status {
-    Status(
-      isWriter: isWriter, isRestorable: progress?.isRestorable ?? false,
+    let hasFailed = isWriter && (damage != nil || inspection.hasFailed)
+    return Status(
+      isWriter: isWriter,
+      isRestorable: progress?.isRestorable == true && conflict == nil && !hasFailed,
       lag: canFindHistory ? now - (pendingSince ?? now) : .zero, end: progress?.end,
-      snapshot: progress?.snapshot, bufferedBytes: backlog.bytes)
+      snapshot: progress?.snapshot, bufferedBytes: backlog.bytes, history: progress?.history,
+      conflict: conflict, damage: isWriter ? damage : nil, hasReadBackFailed: hasFailed,
+      readBackAge: inspection.intactAt.map { now - $0 }, checkedIndex: inspection.checkedIndex)
   }
 
   /// The entries of a restarted member's WAL that it passes in first, as one batch.
@@ -116,6 +158,11 @@ public struct Archiver {
     case .snapshotWritten(let succeeded): snapshotWritten(succeeded, now: now)
     case .hashed(let hash): hashes.finish(hash, now: now)
     case .pruned(let isComplete): pruned(isComplete, now: now)
+    case .probed(let began): clock.probed(began: began)
+    case .settingsWritten(let succeeded): settingsWritten(succeeded, now: now)
+    case .merged(let next): merged(next: next, now: now)
+    case .readBack(let result): readBack(result, now: now)
+    case .request(let request): accept(request)
     case .stop:
       // If all members stop together, none of them can rely on another.
       isStopping = true
@@ -126,13 +173,23 @@ public struct Archiver {
 
   /// Begins the work that is due. Call it after inputs, and about ten times a second.
   public mutating func takeActions(now: Instant) -> [Action] {
+    if leader != 0, !isStopping, clock.beginProbe(now: now) { actions.append(.probe(began: now)) }
     if logJob == nil, logRetry.allows(now) { beginLogJob(now: now) }
-    if isWriter, !isStopping, let progress {
-      if snapshotJob == nil { beginSnapshotJob(progress, now: now) }
+    if isWriter, !isStopping, let progress, let agreedSettings {
+      if snapshotJob == nil { beginSnapshotJob(progress, agreedSettings, now: now) }
       if pendingSince != nil, !logRetry.hasFailed, hashes.begin(now: now) { actions.append(.hash) }
     }
     defer { actions = [] }
     return actions
+  }
+
+  private mutating func accept(_ request: BackupRequest) {
+    switch request.action {
+    case .report: break
+    case .check: if isWriter { requestedCheck = request.index }
+    case .snapshot: if isWriter { requestedSnapshot = request.index }
+    case .reconfigure: (mayReconfigure, needsSurvey) = (true, true)
+    }
   }
 
   private mutating func append(_ batch: AppliedBatch, appliedAt: Instant) {
@@ -144,7 +201,7 @@ public struct Archiver {
       batch.entries.removeFirst(last + 1)
       if batch.entries.isEmpty { return }
     }
-    backlog.append(batch, at: appliedAt)
+    backlog.append(batch, at: appliedAt, timing: clock.timing(of: batch, appliedAt: appliedAt))
     if pendingSince == nil, batch.lastIndex > archivedIndex { pendingSince = appliedAt }
   }
 
@@ -155,11 +212,12 @@ public struct Archiver {
   }
 
   private mutating func beginLogJob(now: Instant) {
-    if !needsSurvey, isSegmentDue(now: now) {
+    if !needsSurvey, isWriter, let progress, agreedSettings == nil {
+      beginSettingsFile(progress)
+    } else if !needsSurvey, isSegmentDue(now: now) {
       beginSegment()
     } else if isSurveyDue(now: now) {
-      logJob = .survey(missed: nil)
-      actions.append(.survey(from: progress?.history))
+      beginSurvey(now: now)
     }
   }
 

@@ -22,7 +22,7 @@ public protocol ArchiverHost: Sendable {
 /// Steps an ``Archiver`` and carries out its actions.
 ///
 /// The actor never blocks. Two further threads wait for the target: one for surveys and segments,
-/// and one for snapshots and retention. So memory stays bounded while the target hangs.
+/// and one for snapshots and the upkeep of older files. So memory stays bounded while the target hangs.
 public actor ArchiverActor: InboxActor {
   public enum Input: Sendable {
     case tick
@@ -83,14 +83,18 @@ public actor ArchiverActor: InboxActor {
   private func perform(_ action: Archiver.Action, _ source: SnapshotSource?) {
     let (target, host, inbox) = (target, host, inbox)
     switch action {
-    case .survey(let oldest):
-      let cluster = archiver.settings.cluster
+    case .survey(let survey):
       run("list the backup", on: logThread, answer: { .surveyed($0) }) {
-        try target.survey(cluster: cluster, from: oldest)
+        try survey.run(on: target)
+      }
+    case .writeSettings(let file):
+      run("record the settings", on: logThread, answer: { .settingsWritten($0 ?? false) }) {
+        try file.write(to: target)
+        return true
       }
     case .writeSegment(let segment):
       run("archive entries", on: logThread, answer: { .segmentWritten($0 ?? false) }) {
-        let file = segment.encoded()
+        let file = segment.withoutSecrets().encoded()
         try target.store(file, as: segment.name.path)
         host.wrote(bytes: file.count)
         return true
@@ -104,10 +108,19 @@ public actor ArchiverActor: InboxActor {
         host.wrote(bytes: upload.byteCount)
         return true
       }
-    case .prune(let retention, let history):
+    case .prune(let retention, let settings):
       run("delete expired files", on: snapshotThread, answer: { .pruned(isComplete: $0) }) {
-        try retention.prune(target, upTo: history, now: WallClock.now.archiveTime)
+        try retention.prune(target, under: settings, now: WallClock.now.archiveTime)
       }
+    case .merge(let merge):
+      run("merge small files", on: snapshotThread, answer: { .merged(next: $0) }) {
+        try merge.run(on: target)
+      }
+    case .readBack(let pass):
+      run("read the backup back", on: snapshotThread, answer: { .readBack($0) }) {
+        try pass.run(on: target)
+      }
+    case .probe(let began): host.confirm { if $0 { inbox.send(.step(.probed(began: began))) } }
     case .confirm: host.confirm { inbox.send(.step(.confirmed($0))) }
     case .hash: host.hash { inbox.send(.step(.hashed($0))) }
     case .pin: host.pin()

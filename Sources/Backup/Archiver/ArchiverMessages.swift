@@ -18,6 +18,15 @@ extension Archiver {
     public var forcedAt: LogIndex = 0
     /// The default is the number of names in one page of an S3 listing.
     public var segmentsPerFolder = 1000
+    /// See ``BackupTarget/keyIDs``.
+    public var keyIDs = [HistorySettings.noKey]
+
+    public var shared: HistorySettings {
+      HistorySettings(keyID: keyIDs[0], retention: retention?.window)
+    }
+
+    /// How often the writer looks for lost and foreign files: a minute, with default flags.
+    var routineInterval: Duration { surveyInterval * 12 }
 
     public init(
       member: MemberID, cluster: ClusterID, apply: ApplySettings, retention: Duration?,
@@ -33,18 +42,23 @@ extension Archiver {
     }
   }
 
-  /// Each action but `report` is answered by one ``Input``, however long that takes.
+  /// Each action but `report` and `probe` is answered by one ``Input``, however long that takes.
   public enum Action: Sendable {
-    case survey(from: HistoryID?)
+    case survey(Survey)
     /// Make a linearizable read. All entries that the member applied before its result must be
     /// passed in before the answer.
     case confirm
+    /// Like `confirm`, but answered only if it succeeds.
+    case probe(began: Instant)
+    case writeSettings(SettingsFile)
     case writeSegment(Segment)
     /// Open a view of the store. It can be closed unless `writeSnapshot` follows the answer at once.
     case pin
     case writeSnapshot(SnapshotName)
     case hash
-    case prune(Retention, upTo: HistoryID)
+    case prune(Retention, under: SettingsFile)
+    case merge(LogMerge)
+    case readBack(ReadBack)
     case report(Event)
   }
 
@@ -58,12 +72,17 @@ extension Archiver {
     case leader(MemberID)
     case surveyed([HistorySurvey]?)
     case confirmed(Bool)
+    case probed(began: Instant)
+    case settingsWritten(Bool)
     case segmentWritten(Bool)
     /// The last entry that the view contains.
     case pinned(LogIndex?)
     case snapshotWritten(Bool)
     case hashed(KeyValueHash?)
     case pruned(isComplete: Bool?)
+    case merged(next: LogIndex?)
+    case readBack(ReadBack.Result?)
+    case request(BackupRequest)
     /// The member is shutting down.
     case stop
   }
@@ -76,16 +95,31 @@ extension Archiver {
     case historyLost(HistoryID)
     case gap(missing: ClosedRange<LogIndex>)
     case snapshotWritten(SnapshotName)
+    case damaged(String)
+    case settingsWritten(HistorySettings)
+    case settingsDiffer(String)
+    case settingsAgree
   }
 
   public struct Status: Equatable, Sendable {
     public var isWriter: Bool
-    /// Whether a snapshot leads to the end of the archive.
+    /// Whether a snapshot leads to the end of the archive, and reading back has not failed.
     public var isRestorable: Bool
     /// The age of the oldest entry that is not known to be archived.
     public var lag: Duration
     public var end: LogPosition?
     public var snapshot: LogPosition?
     public var bufferedBytes: Int
+    /// The history that is proved to be this cluster's.
+    public var history: HistoryID?
+    /// How this member's settings differ from the target's.
+    public var conflict: String?
+    /// The missing or damaged file that the writer has found.
+    public var damage: String?
+    public var hasReadBackFailed: Bool
+    /// The time since this member last found the files intact.
+    public var readBackAge: Duration?
+    /// The last entry that a pass over all files has reached.
+    public var checkedIndex: LogIndex
   }
 }

@@ -17,12 +17,9 @@ struct Backlog {
     let batch: AppliedBatch
     let end: LogPosition
     let arrival: Instant
+    let timing: SegmentTiming
     let bytes: Int
   }
-
-  /// The memory of an entry besides its data: its slot in the batch, and the array's header.
-  private static let entryOverhead = 80
-  private static let batchOverhead = 128
 
   private let bytesMax: Int
   private var items: [Item] = []
@@ -37,13 +34,13 @@ struct Backlog {
   // MARK: - Adding and removing
 
   /// The first batch after a start may have any index.
-  mutating func append(_ batch: AppliedBatch, at arrival: Instant) {
+  mutating func append(_ batch: AppliedBatch, at arrival: Instant, timing: SegmentTiming) {
     if batch.firstIndex != end.index + 1 { restart(after: batch.firstIndex - 1) }
     let position = LogPosition(
       index: batch.lastIndex, revision: batch.revision, time: batch.time,
       mark: end.mark.advanced(over: batch.entries[...]))
-    let size = batch.entries.reduce(Self.batchOverhead) { $0 + $1.data.count + Self.entryOverhead }
-    items.append(Item(batch: batch, end: position, arrival: arrival, bytes: size))
+    let size = batch.memoryBytes
+    items.append(Item(batch: batch, end: position, arrival: arrival, timing: timing, bytes: size))
     bytes += size
     if bytes > bytesMax { dropOldest() }
   }
@@ -99,18 +96,27 @@ struct Backlog {
   func arrival(after index: LogIndex) -> Instant? { surroundings(of: index).next?.arrival }
 
   /// The entries after `index`, in whole batches of about `limit` bytes in all, and where they end.
+  /// They end early where their timing changes.
   ///
   /// - Precondition: `index` is at least the base's, and below the end's.
-  func batches(after index: LogIndex, limit: Int) -> (batches: [AppliedBatch], end: LogPosition) {
+  func batches(after index: LogIndex, limit: Int) -> (
+    batches: [AppliedBatch], end: LogPosition, timing: SegmentTiming
+  ) {
     var size = 0
+    var timing = items[firstItem(after: index)].timing
     let taken = items[firstItem(after: index)...].prefix { item in
       defer { size += item.bytes }
-      return size < limit
+      return size < limit && item.timing.matches(timing)
     }
     var batches = taken.map(\.batch)
     let known = Int(index + 1 - batches[0].firstIndex)
     if known > 0 { batches[0].entries.removeFirst(known) }
-    return (batches, taken[taken.endIndex - 1].end)
+    if timing.kind == .late,
+      !batches.contains(where: { $0.entries.contains(where: \.affectsRestore) })
+    {
+      timing.kind = .idle
+    }
+    return (batches, taken[taken.endIndex - 1].end, timing)
   }
 
   /// The batch with the entry after `index`, and the position before that batch.
@@ -121,5 +127,15 @@ struct Backlog {
 
   private func firstItem(after index: LogIndex) -> Int {
     items.firstIndex { $0.end.index > index } ?? items.count
+  }
+}
+
+extension AppliedBatch {
+  /// The memory of an entry besides its data: its slot in the batch, and the array's header.
+  private static let entryOverhead = 80
+  private static let batchOverhead = 152
+
+  var memoryBytes: Int {
+    entries.reduce(Self.batchOverhead) { $0 + $1.data.count + Self.entryOverhead }
   }
 }

@@ -1,62 +1,64 @@
-public import ApusBase
+import ApusBase
 
-/// What a member needs to know to continue a history. Finding it takes three listings, however many
+/// What a member needs to know to continue a history. Finding it takes four listings, however many
 /// segments the history has.
 public struct HistorySurvey: Sendable {
   let id: HistoryID
-  /// Oldest first.
-  let snapshots: [SnapshotName]
-  let folders: [LogFolder]
+  /// Oldest first. A history of format 1 has none.
+  let settingsFiles: [SettingsFile]
+  /// Whether the history has no settings file, and this member's keys do not open its files.
+  private(set) var needsOtherKey = false
+  /// The newest one.
+  let snapshot: SnapshotName?
   /// The segments of the last folder that has any, in the order of their last entries.
-  let tail: [SegmentName]
+  fileprivate(set) var tail: [SegmentName] = []
   /// Where the archived log ends. A snapshot can be slightly ahead of it.
-  let end: LogPosition
+  fileprivate(set) var end: LogPosition
+
+  /// Returns nil if the history has no snapshot and no segment.
+  fileprivate init?(_ id: HistoryID, in target: any BackupTarget) throws(TargetError) {
+    self.id = id
+    for folder in try target.logFolders(of: id).reversed() where tail.isEmpty {
+      tail = try target.segments(in: folder)
+    }
+    let (last, snapshot) = (tail.last, try target.snapshots(of: id).last)
+    guard let end = last?.last ?? snapshot?.position, let sample = snapshot?.path ?? last?.path
+    else { return nil }
+    (self.snapshot, self.end) = (snapshot, end)
+    settingsFiles = try target.settingsFiles(of: id)
+    guard settingsFiles.isEmpty else { return }
+    do { _ = try target.open(sample) } catch {
+      guard error.kind == .wrongKey || error.kind == .damaged else { throw error }
+      needsOtherKey = error.kind == .wrongKey
+    }
+  }
 }
 
-extension BackupTarget {
-  /// The histories of a cluster that have files, oldest first.
-  ///
-  /// - Parameter oldest: histories before this one are skipped.
-  public func survey(
-    cluster: ClusterID, from oldest: HistoryID? = nil
-  ) throws(TargetError) -> [HistorySurvey] {
-    let ids = try folderNames(in: cluster.paddedHex).compactMap {
-      HistoryID(cluster: cluster, name: $0)
+/// A look at the target for the histories of a cluster.
+public struct Survey: Sendable {
+  let cluster: ClusterID
+  /// Histories before this one are skipped.
+  let oldest: HistoryID?
+  /// An earlier result. If its last folder has grown and has room left, nothing else is listed.
+  let known: HistorySurvey?
+  let segmentsPerFolder: Int
+
+  /// The histories that have files, oldest first.
+  public func run(on target: any BackupTarget) throws(TargetError) -> [HistorySurvey] {
+    if var history = known, let folder = history.tail.last?.folder {
+      let tail = try target.segments(in: folder)
+      // A folder that has shrunk was merged, so the log has left it.
+      if let end = tail.last?.last, end.index > history.end.index,
+        tail.count > history.tail.count, tail.count < segmentsPerFolder
+      {
+        (history.tail, history.end) = (tail, end)
+        return [history]
+      }
     }
     var histories: [HistorySurvey] = []
-    for id in ids.sorted() where id >= oldest ?? id {
-      if let history = try survey(id) { histories.append(history) }
+    for id in try target.histories(of: cluster) where id >= oldest ?? id {
+      if let history = try HistorySurvey(id, in: target) { histories.append(history) }
     }
     return histories
-  }
-
-  func segments(in folder: LogFolder) throws(TargetError) -> [SegmentName] {
-    try files(in: folder.path).compactMap { if case .segment(let name) = $0 { name } else { nil } }
-      .sorted(by: SegmentName.endsBefore)
-  }
-
-  private func survey(_ id: HistoryID) throws(TargetError) -> HistorySurvey? {
-    let folders = try folderNames(in: id.logFolder)
-      .compactMap { LogFolder(history: id, name: $0) }
-      .sorted { ($0.first, $0.since) < ($1.first, $1.since) }
-    var tail: [SegmentName] = []
-    for folder in folders.reversed() where tail.isEmpty { tail = try segments(in: folder) }
-    let snapshots = try files(in: id.snapshotFolder)
-      .compactMap { if case .snapshot(let name) = $0 { name } else { nil } }
-      .sorted(by: SnapshotName.precedes)
-    guard let end = tail.last?.last ?? snapshots.last?.position else { return nil }
-    return HistorySurvey(id: id, snapshots: snapshots, folders: folders, tail: tail, end: end)
-  }
-
-  private func files(in folder: String) throws(TargetError) -> [ArchiveName] {
-    try list(prefix: folder + "/", recursive: false).objects.compactMap {
-      ArchiveName(path: $0.name)
-    }
-  }
-
-  private func folderNames(in folder: String) throws(TargetError) -> [Substring] {
-    try list(prefix: folder + "/", recursive: false).folders.compactMap {
-      $0.split(separator: "/").last
-    }
   }
 }

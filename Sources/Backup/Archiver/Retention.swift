@@ -16,25 +16,28 @@ public struct Retention: Sendable {
     self.snapshotInterval = snapshotInterval
   }
 
-  /// Deletes expired files of `history` and of the cluster's older histories. It never touches
-  /// foreign files, other clusters or newer histories.
+  /// Deletes the expired files of one history, if `settings` are still in force there.
+  ///
+  /// It never touches another history. One that has stopped growing may belong to an idle cluster
+  /// with the same ID, or be the only copy of the data that this cluster has lost.
   ///
   /// - Returns: false if expired files are left for another pass.
-  public func prune(
-    _ target: any BackupTarget, upTo history: HistoryID, now: ArchiveTime
-  ) throws(TargetError) -> Bool {
-    let histories = try target.survey(cluster: history.cluster).filter { $0.id <= history }
-    guard let base = oldestNeeded(of: histories.flatMap(\.snapshots), now: now) else { return true }
+  public func prune(_ target: any BackupTarget, under settings: SettingsFile, now: ArchiveTime)
+    throws -> Bool
+  {
+    let snapshots = try target.snapshots(of: settings.history)
+    guard let base = oldestNeeded(of: snapshots, now: now) else { return true }
+    let kept = base.position.index
+    let expired = snapshots.filter { $0.position.index < kept }
+    // The older files are redundant only if the snapshot that replaces them can be read.
+    if !expired.isEmpty { try target.check(base.path) }
+    guard try target.settingsFiles(of: settings.history).last == settings else { return true }
     var budget = Self.deletionsMax
-    for history in histories {
-      guard let kept = firstKept(in: history, base: base) else { continue }
-      // Snapshots go first, so that an interrupted pass leaves no gap in the catalog.
-      let snapshots = history.snapshots.filter { $0.position.index < kept }
-      guard try delete(snapshots.map(\.path), from: target, &budget) else { return false }
-      for folder in history.folders where folder.first < kept {
-        let segments = try target.segments(in: folder).filter { $0.last.index < kept }
-        guard try delete(segments.map(\.path), from: target, &budget) else { return false }
-      }
+    // Snapshots go first, so that an interrupted pass leaves no gap in the catalog.
+    guard try delete(expired.map(\.path), from: target, &budget) else { return false }
+    for folder in try target.logFolders(of: settings.history) where folder.first < kept {
+      let segments = try target.segments(in: folder).filter { $0.last.index < kept }
+      guard try delete(segments.map(\.path), from: target, &budget) else { return false }
     }
     return true
   }
@@ -54,13 +57,6 @@ public struct Retention: Sendable {
       if age >= window, .milliseconds(now) - time >= window { return snapshot }
     }
     return nil
-  }
-
-  /// The index below which a history's files have expired; nil if none has.
-  private func firstKept(in history: HistorySurvey, base: SnapshotName) -> LogIndex? {
-    if history.id == base.history { return base.position.index }
-    // An older history with newer entries belongs to a copy of the cluster that is still running.
-    return history.id < base.history && history.end.time <= base.position.time ? .max : nil
   }
 
   /// Returns false if the budget did not suffice.

@@ -5,16 +5,16 @@ import CApusZstd
 
 /// The format's number and the file's own path, in a frame that `zstd -d` skips (RFC 8878, 3.1.2).
 enum ArchiveHeader {
-  static let format: UInt32 = 1
+  static let format: UInt32 = 2
   private static let skippableFrame: UInt32 = 0x184D_2A50
   private static let signature = Bytes("APUS".utf8)
 
-  static func bytes(path: String) -> Bytes {
+  static func bytes(path: String, format: UInt32 = ArchiveHeader.format) -> Bytes {
     let content = signature + littleEndian(format) + path.utf8
     return littleEndian(skippableFrame) + littleEndian(UInt32(content.count)) + content
   }
 
-  /// Explains why the first bytes of a file are not those of ``bytes(path:)``.
+  /// Explains why the first bytes of a file are not those of ``bytes(path:format:)``.
   static func mismatch(_ found: Bytes, path: String) -> ArchiveError {
     guard found.count >= 16, found.starts(with: littleEndian(skippableFrame)),
       found[8..<12].elementsEqual(signature)
@@ -91,7 +91,9 @@ public final class ArchiveDecoder {
     let headerPart = piece.prefix(expectedHeader.count - header.count)
     header += headerPart
     guard header.count == expectedHeader.count else { return }
-    guard header == expectedHeader else { throw ArchiveHeader.mismatch(header, path: path) }
+    guard header == expectedHeader || header == ArchiveHeader.bytes(path: path, format: 1) else {
+      throw ArchiveHeader.mismatch(header, path: path)
+    }
     try withZstdBuffers(piece) { (input, output) in
       input.pos = headerPart.count
       // A full output buffer means that zstd may hold more (zstd.h, "Streaming decompression").

@@ -23,7 +23,10 @@ public enum ArchiveName: Hashable, Sendable {
       guard let folder = LogFolder(history: history, name: parts[3]),
         let first = LogIndex(fields[5], radix: 16), first > 0, first <= position.index
       else { return nil }
-      self = .segment(SegmentName(folder: folder, first: first, last: position, writer: writer))
+      self = .segment(
+        SegmentName(
+          folder: folder, first: first, last: position, writer: writer,
+          timing: SegmentTiming(fields: Array(fields.dropFirst(6)))))
     }
     guard self.path == path else { return nil }
   }
@@ -65,8 +68,14 @@ public struct SegmentName: Hashable, Sendable {
   public let first: LogIndex
   public let last: LogPosition
   public let writer: MemberID
+  /// Nil in format 1.
+  public let timing: SegmentTiming?
 
-  public init(folder: LogFolder, first: LogIndex, last: LogPosition, writer: MemberID) {
+  public init(
+    folder: LogFolder, first: LogIndex, last: LogPosition, writer: MemberID,
+    timing: SegmentTiming? = nil
+  ) {
+    self.timing = timing
     self.folder = folder
     self.first = first
     self.last = last
@@ -75,7 +84,10 @@ public struct SegmentName: Hashable, Sendable {
 
   public var history: HistoryID { folder.history }
 
-  public var path: String { "\(folder.path)/\(last.fields)-\(writer.hex)-\(first.hex).log.zst" }
+  public var path: String {
+    let suffix = timing.map { "-" + $0.fields } ?? ""
+    return "\(folder.path)/\(last.fields)-\(writer.hex)-\(first.hex)\(suffix).log.zst"
+  }
 }
 
 /// A folder of segments. Members find the end of a history by listing only its last folder.
@@ -113,9 +125,9 @@ extension LogPosition {
   }
 
   fileprivate init?(fields: [Substring]) {
-    // The limit on the index leaves room for arithmetic with it.
+    // The limits on the index and the time leave room for arithmetic with them.
     guard let index = LogIndex(fields[0], radix: 16), index <= LogIndex(Int64.max),
-      let revision = Int64(fields[1]), let time = ArchiveTime(fields[2]),
+      let revision = Int64(fields[1]), let time = ArchiveTime(fields[2]), time < .max / 2,
       let mark = UInt32(fields[3], radix: 16)
     else { return nil }
     self.init(index: index, revision: revision, time: time, mark: EntryMark(rawValue: mark))

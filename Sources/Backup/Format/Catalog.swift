@@ -1,3 +1,5 @@
+import ApusBase
+
 /// What can be restored from an archive, as the names of its files show.
 public struct Catalog: Sendable {
   /// Ordered by cluster ID, and the histories of one cluster from the oldest to the newest.
@@ -33,14 +35,12 @@ extension Catalog {
     fileprivate init(id: HistoryID, snapshots: [SnapshotName], segments: [SegmentName]) {
       self.id = id
       var snapshots = snapshots.sorted(by: SnapshotName.precedes)[...]
-      var segments = segments.sorted {
-        ($0.first, $0.last.index, $0.writer) < ($1.first, $1.last.index, $1.writer)
-      }[...]
+      var segments = segments.sorted(by: SegmentName.beginsBefore)[...]
       let positions = [snapshots.last?.position, segments.max(by: SegmentName.endsBefore)?.last]
       end = positions.compactMap(\.self).sorted { $0.index > $1.index }[0]
       var ranges: [RestorableRange] = []
       while let base = snapshots.first {
-        let chain = Self.takeChain(after: base.position, from: &segments)
+        let chain = segments.takeChain(after: base.position.index)
         let last = chain.last?.last ?? base.position
         let covered = snapshots.prefix { $0.position.index <= last.index }
         snapshots = snapshots.dropFirst(covered.count)
@@ -48,33 +48,44 @@ extension Catalog {
       }
       self.ranges = ranges
     }
+  }
+}
 
-    /// The fewest segments that continue `start` as far as possible.
-    private static func takeChain(
-      after start: LogPosition, from segments: inout ArraySlice<SegmentName>
-    ) -> [SegmentName] {
-      var (chain, reached) = ([SegmentName](), start.index)
-      while true {
-        let adjacent = segments.prefix { $0.first <= reached + 1 }
-        segments = segments.dropFirst(adjacent.count)
-        guard let best = adjacent.max(by: SegmentName.endsBefore), best.last.index > reached else {
-          return chain
-        }
-        chain.append(best)
-        reached = best.last.index
+extension ArraySlice<SegmentName> {
+  /// Removes the segments that continue the entry `start`, and returns the fewest that reach as far.
+  ///
+  /// - Precondition: the segments are sorted by their first entries.
+  mutating func takeChain(after start: LogIndex) -> [SegmentName] {
+    var (chain, reached) = ([SegmentName](), start)
+    while true {
+      let adjacent = prefix { $0.first <= reached + 1 }
+      self = dropFirst(adjacent.count)
+      guard let best = adjacent.max(by: SegmentName.endsBefore), best.last.index > reached else {
+        return chain
       }
+      chain.append(best)
+      reached = best.last.index
     }
   }
 }
 
 extension SnapshotName {
   static func precedes(_ left: Self, _ right: Self) -> Bool {
-    (left.position.index, left.writer) < (right.position.index, right.writer)
+    (left.position.index, left.position.time, left.writer) < (
+      right.position.index, right.position.time, right.writer
+    )
   }
 }
 
 extension SegmentName {
-  static func endsBefore(_ left: Self, _ right: Self) -> Bool {
-    (left.last.index, left.writer) < (right.last.index, right.writer)
+  static func beginsBefore(_ left: Self, _ right: Self) -> Bool {
+    left.first == right.first ? endsBefore(left, right) : left.first < right.first
+  }
+
+  /// Of two files with the same end, the one with exact times comes last, so that it is preferred.
+  static func endsBefore(_ left: Self, _ right: Self) -> Bool { left.rank < right.rank }
+
+  private var rank: (LogIndex, Int, MemberID, ArchiveTime) {
+    (last.index, timing?.kind == .exact ? 1 : 0, writer, last.time)
   }
 }

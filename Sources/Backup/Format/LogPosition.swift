@@ -40,20 +40,30 @@ public struct EntryMark: Hashable, Sendable {
 
   /// The mark of the last of `entries`, which follow the entry with this mark.
   public func advanced(over entries: ArraySlice<Entry>) -> EntryMark {
-    // Only the last entry with data counts, and the empty entries of new leaders after it.
-    let start = entries.lastIndex { !$0.data.isEmpty } ?? entries.startIndex
-    return entries[start...].reduce(self) { $0.advanced(over: $1) }
+    advanced(over: entries) { $0.checksum }
   }
 
-  private func advanced(over entry: Entry) -> EntryMark {
+  func advanced(over entries: ArraySlice<Entry>, checksum: (Entry) -> UInt32) -> EntryMark {
+    // Only the last entry with data counts, and the empty entries of new leaders after it.
+    let start = entries.lastIndex { !$0.data.isEmpty } ?? entries.startIndex
+    return entries[start...].reduce(self) { $0.advanced(over: $1, checksum: checksum($1)) }
+  }
+
+  private func advanced(over entry: Entry, checksum: UInt32) -> EntryMark {
     if entry.data.isEmpty ? self == .unknown : entry.foundsCluster { return .unknown }
     let place = entry.index.bigEndianBytes + entry.term.bigEndianBytes
-    let start = entry.data.isEmpty ? rawValue : CRC32C.extend(0, entry.data)
+    let start = entry.data.isEmpty ? rawValue : checksum
     return EntryMark(rawValue: max(1, CRC32C.extend(start, place)))
   }
 }
 
 extension Entry {
+  /// Whether a restored snapshot may depend on this entry. It has members of its own, and no tokens.
+  public var affectsRestore: Bool {
+    guard let request else { return false }
+    return ![.authenticate, .clusterVersionSet, .clusterMemberAttributesSet].contains(request.kind)
+  }
+
   /// Whether this is a membership change that nobody requested. Apus and etcd write those when they
   /// found a cluster, restore one, or run with `--force-new-cluster`.
   var foundsCluster: Bool {

@@ -23,6 +23,7 @@ extension Segment {
       for entry in batch.entries {
         writer.lengthPrefix(5, entry.encodedCount)
         entry.encode(into: &writer)
+        if let checksum = checksums[entry.index] { writer.field(8, always: UInt64(checksum)) }
         guard writer.bytes.count >= Self.pieceBytes else { continue }
         file += encoder.encode(writer.bytes, isLast: false)
         writer = ProtobufWriter(reserving: 2 * Self.pieceBytes)
@@ -82,6 +83,7 @@ extension Segment {
         guard !entries.isEmpty else { throw mismatch }
         batches.append(AppliedBatch(entries: entries, time: time, revision: try field.int64()))
         entries = []
+      case 8: checksums[next - 1] = UInt32(truncatingIfNeeded: try field.uint64())
       default: break
       }
     }

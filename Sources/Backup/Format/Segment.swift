@@ -42,6 +42,8 @@ public struct Segment: Equatable, Sendable {
   /// hash's revision and has the hash's compact revision.
   public var hashes: [KeyValueHash]
   public var batches: [AppliedBatch]
+  /// The original checksums of the entries from which secrets were removed, for their marks.
+  var checksums: [LogIndex: UInt32] = [:]
 
   public init(
     name: SegmentName, previousMark: EntryMark, settings: ApplySettings, hashes: [KeyValueHash],
@@ -64,7 +66,7 @@ public struct Segment: Equatable, Sendable {
     var rest: [AppliedBatch] = []
     for var batch in batches {
       let known = batch.entries.prefix { $0.index <= position.index }
-      mark = mark.advanced(over: known)
+      mark = mark.advanced(over: known) { checksums[$0.index] ?? CRC32C.extend(0, $0.data) }
       guard known.count < batch.entries.count else { continue }
       if !known.isEmpty { batch.entries.removeFirst(known.count) }
       rest.append(batch)

@@ -4,7 +4,7 @@ import ApusBase
 public struct HistoryFiles {
   public let id: HistoryID
   /// The newest archived entry, even if its file is unusable.
-  public let end: LogPosition
+  public private(set) var end: LogPosition
   /// What the usable files can restore.
   public private(set) var ranges: [RestorableRange]
   /// The files that are not known to be unusable.
@@ -13,9 +13,14 @@ public struct HistoryFiles {
   private(set) var discarded: [(name: ArchiveName, reason: String)] = []
 
   /// Returns nil if there is no file.
-  init?(_ listing: HistoryListing) {
+  ///
+  /// - Parameter point: lists only what a restore of this point normally needs.
+  public init?(_ id: HistoryID, in target: any BackupTarget, for point: RestorePoint? = nil)
+    throws(TargetError)
+  {
+    let listing = try HistoryListing(id, in: target, for: point)
     guard let history = listing.catalog else { return nil }
-    (id, end, ranges) = (history.id, history.end, history.ranges)
+    (self.id, end, ranges) = (history.id, history.end, history.ranges)
     self.listing = listing
   }
 
@@ -30,10 +35,41 @@ public struct HistoryFiles {
     return true
   }
 
-  mutating func discard(_ name: ArchiveName, reason: String) {
+  /// - Parameter now: the reader's clock, if it is not this machine's.
+  public func timeline(now: ArchiveTime? = nil) -> Timeline {
+    Timeline(listing, now: now ?? WallClock.now.archiveTime)
+  }
+
+  /// The stretches of the restorable ranges that can be reached only by revision.
+  public var uncertainTimes: [Timeline.Doubt] {
+    timeline().doubts.filter { doubt in
+      doubt.cause == .clock || ranges.contains { doubt.overlaps($0.first.time, $0.last.time) }
+    }
+  }
+
+  /// Lists all files again. The end never moves back, so that a loss there shows as a gap.
+  mutating func relist(in target: any BackupTarget) throws(TargetError) {
+    listing = try HistoryListing(id, in: target, for: nil)
+    for (name, _) in discarded { listing.remove(name) }
+    let history = listing.catalog
+    ranges = history?.ranges ?? []
+    if let newest = history?.end, newest.index > end.index { end = newest }
+  }
+
+  /// Stops using a file that could not be read.
+  ///
+  /// - Returns: false if it was deleted after the listing, as retention and merging do. If it is
+  ///   still needed, a gap shows that.
+  @discardableResult
+  mutating func discard(_ name: ArchiveName, after error: any Error, in target: any BackupTarget)
+    throws(TargetError) -> Bool
+  {
+    if listing.isPartial || (error as? TargetError)?.kind == .missing { try relist(in: target) }
+    guard listing.contains(name) else { return false }
     listing.remove(name)
-    discarded.append((name, reason))
+    discarded.append((name, "\(error)"))
     ranges = listing.catalog?.ranges ?? []
+    return true
   }
 
   /// The segments that continue the log after an entry.
@@ -48,10 +84,13 @@ public struct HistoryFiles {
 
   /// The newest snapshot from which the usable files lead to `point`.
   ///
+  /// - Parameter request: what the user asked for, if `point` was derived from it.
   /// - Throws: why there is none, and which points can be restored instead.
-  func snapshot(for point: RestorePoint) throws(ReplayError) -> SnapshotName {
+  func snapshot(for point: RestorePoint, request: RestorePoint? = nil) throws(ReplayError)
+    -> SnapshotName
+  {
     func refusal(_ reason: String) -> ReplayError {
-      ReplayError("cannot restore \(point): \(reason)")
+      ReplayError("cannot restore \(request ?? point): \(reason)")
     }
     if case .revision(let revision) = point, revision > end.revision {
       throw refusal("the backup ends at \(end.text)")
@@ -59,7 +98,6 @@ public struct HistoryFiles {
     guard let range = ranges.last(where: { !point.precedes($0.first) }),
       let snapshot = range.snapshots.last(where: { !point.precedes($0.position) })
     else { throw refusal(lackOfSnapshot(for: point)) }
-    // A cluster archives nothing while it is idle, so its last state also holds for later times.
     guard point.follows(range.last), let gap = gap(after: range) else { return snapshot }
     let later = gap.before.map { ". The backup resumes at \($0.text)" } ?? ""
     throw refusal(

@@ -28,36 +28,52 @@ extension HistoryReader {
   public func readChanges(
     prefix: Bytes, times: ClosedRange<ArchiveTime>, _ body: ([KeyChange]) -> Void
   ) throws -> Bool {
-    var isComplete = true
+    let doubts = files.uncertainTimes.filter { $0.cause == .late || $0.cause == .clock }
+    var isComplete = warn(of: doubts, within: times)
+    // After a wrong clock the times are out of order, so any part of the log may have matches.
+    let searched = doubts.contains { $0.cause == .clock } ? 0 ... .max : times
     var reached: LogPosition?
     var changes: [KeyChange] = []
-    while let snapshot = try nextSnapshot(after: reached, since: times.lowerBound) {
+    while let snapshot = try nextSnapshot(after: reached, since: searched.lowerBound) {
       guard let restored = try load(snapshot) else { continue }
       if reached == nil, snapshot.position.time >= times.lowerBound {
         // The beginning of the backup is worth a warning only if earlier changes were asked for.
-        isComplete = files.discarded.isEmpty
-        if !isComplete || times.lowerBound > 0 {
+        if !files.discarded.isEmpty { isComplete = false }
+        if !files.discarded.isEmpty || times.lowerBound > 0 {
           observer.warn(
             "changes up to \(snapshot.position.text) are not shown: the backup begins there")
         }
       }
       let store = restored.replay.store
-      let hasStopped = try advance(restored, to: .time(times.upperBound)) { entry, time in
-        if time >= times.lowerBound { store.report(entry, at: time, prefix: prefix, to: &changes) }
+      let hasStopped = try advance(restored, to: .time(searched.upperBound)) { entry, time in
+        if times.contains(time) { store.report(entry, at: time, prefix: prefix, to: &changes) }
       } didReplay: { _ in
         if !changes.isEmpty { body(changes) }
         changes.removeAll()
       }
       reached = restored.position
-      guard !hasStopped, let range = files.range(containing: restored.position.index),
-        let gap = files.gap(after: range), gap.after.time <= times.upperBound
+      if hasStopped { break }
+      guard let range = files.range(containing: restored.position.index) else {
+        observer.warn("some changes after \(restored.position.text) expired while they were read")
+        isComplete = false
+        continue
+      }
+      guard let gap = files.gap(after: range), gap.after.time <= searched.upperBound
       else { break }
-      guard gap.before?.time ?? .max >= times.lowerBound else { continue }
+      guard gap.before?.time ?? .max >= searched.lowerBound else { continue }
       let end = gap.before.map { " up to \($0.text)" } ?? ""
       observer.warn("changes after \(gap.after.text)\(end) are not shown: \(gap.cause)")
       isComplete = false
     }
     return isComplete
+  }
+
+  /// Returns false if a change within `times` may carry a time outside of them.
+  private func warn(of doubts: [Timeline.Doubt], within times: ClosedRange<ArchiveTime>) -> Bool {
+    let relevant = doubts.filter { $0.overlaps(times.lowerBound, times.upperBound) }
+    for doubt in relevant { observer.warn("the times are not reliable \(doubt.text)") }
+    return times == 0 ... .max
+      || relevant.allSatisfy { $0.cause == .late && $0.to ?? .max <= times.upperBound }
   }
 
   /// The last snapshot before `since` at the start, and then the first one of each later range.

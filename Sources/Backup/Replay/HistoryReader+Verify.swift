@@ -17,9 +17,15 @@ extension HistoryReader {
   public func verify() throws -> Verification {
     var result = Verification(fileCount: files.snapshotCount + files.segmentCount)
     var unread = UnreadFiles(files.listing)
+    var hasReplayed = false
     while let snapshot = unread.firstSnapshot(of: files) {
       unread.snapshots.remove(snapshot)
-      guard let store = try load(snapshot, checksEveryCompaction: true) else { continue }
+      guard let store = try load(snapshot, checksEveryCompaction: true) else {
+        // If all listed snapshots expire before they are read, their successors are verified.
+        if !hasReplayed { unread = UnreadFiles(files.listing) }
+        continue
+      }
+      hasReplayed = true
       do {
         try verifyRange(from: store, unread: &unread)
       } catch let error as ReplayMismatch {
@@ -30,15 +36,20 @@ extension HistoryReader {
       result.hashCount += store.replay.comparedHashes
     }
     let reasons = files.discarded.map(\.reason)
-    // A gap that the cluster could not avoid is no fault of the files, once a snapshot has ended it.
-    let gaps = files.ranges.compactMap(files.gap(after:)).filter { $0.isLoss || $0.before == nil }
-    result.problems += reasons + gaps.map(\.cause).filter { !reasons.contains($0) }
+    // A listing that raced with retention or a merge shows gaps that do not exist.
+    if !faultyGaps.isEmpty { try files.relist(in: target) }
+    result.problems += reasons + faultyGaps.map(\.cause).filter { !reasons.contains($0) }
     if files.ranges.isEmpty {
       result.problems.append("the history has no usable full snapshot")
     } else {
       result.problems += try problems(of: files.listing.segments.filter(unread.segments.contains))
     }
     return result
+  }
+
+  /// A gap that the cluster could not avoid is no fault of the files, once a snapshot has ended it.
+  private var faultyGaps: [HistoryFiles.Gap] {
+    files.ranges.compactMap(files.gap(after:)).filter { $0.isLoss || $0.before == nil }
   }
 
   private func verifyRange(from store: RestoredStore, unread: inout UnreadFiles) throws {
@@ -62,6 +73,9 @@ extension HistoryReader {
       defer { observer.advance(1) }
       do {
         _ = try downloads.first(of: segments[index...])
+        return nil
+      } catch let error as TargetError where error.kind == .missing {
+        // It has expired or was merged, and no replay needs it.
         return nil
       } catch let error where error.concernsOneFile {
         return "\(error)"

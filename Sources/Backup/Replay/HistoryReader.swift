@@ -8,7 +8,7 @@ import StoreActor
 ///
 /// The store is kept on disk, so memory holds its key index and a few segments.
 public final class HistoryReader {
-  public private(set) var files: HistoryFiles
+  public internal(set) var files: HistoryFiles
   let observer: any ReplayObserver
   let failed: @Sendable (BackendError) -> Never
   let target: any BackupTarget
@@ -35,24 +35,63 @@ public final class HistoryReader {
   /// - Parameter checksHash: compares the result with the newest hash that the cluster recorded.
   /// - Throws: ``ReplayError`` if the usable files do not lead there.
   public func restore(to point: RestorePoint, checksHash: Bool = true) throws -> RestoredStore {
-    let store = try loadSnapshot(for: point)
-    // The log may have ended early at a file that proved unusable. The search then throws as well.
-    if try !advance(store, to: point) { _ = try files.snapshot(for: point) }
-    try store.replay.finish()
-    if checksHash { try store.replay.compareHash() }
-    if case .time = point, point.follows(files.end) {
-      observer.warn(
-        "the backup ends earlier, at \(files.end.text). Either the cluster was idle from then on, "
-          + "or its later writes were not archived")
+    var goal = point
+    if case .time(let time) = point { goal = .index(try lastEntry(at: time)) }
+    // Each round has discarded a file or found a newer snapshot, until the search throws.
+    while true {
+      guard let store = try load(try snapshot(for: goal, request: point)),
+        try reach(goal, with: store, request: point)
+      else { continue }
+      try store.replay.finish()
+      if checksHash { try store.replay.compareHash() }
+      return store
     }
-    return store
   }
 
-  private func loadSnapshot(for point: RestorePoint) throws -> RestoredStore {
-    // Each failure discards a snapshot, until the search for another one throws.
-    while true {
-      if let store = try load(try files.snapshot(for: point)) { return store }
+  private func lastEntry(at time: ArchiveTime) throws -> LogIndex {
+    if files.listing.isPartial { try files.relist(in: target) }
+    while let name = files.timeline().segment(at: time) {
+      let index = try unlessUnusable(.segment(name)) { try target.lastEntry(at: time, in: name) }
+      guard let index else { continue }
+      if name.timing == nil {
+        observer.warn(
+          "this part of the backup has format 1, in which entries that were archived after a restart "
+            + "carry the time of that restart. Check the revision with \"apusutl backup log\"")
+      }
+      return index
     }
+    let doubt = files.timeline().doubt(at: time)
+    // If files are missing, this names them.
+    if doubt?.cause != .clock, doubt?.cause != .late { _ = try files.snapshot(for: .time(time)) }
+    let advice =
+      doubt?.cause == .end
+      ? "For the end of the backup, use --to-revision \(files.end.revision)"
+      : "Find the revision with \"apusutl backup log\", and use --to-revision"
+    throw ReplayError(
+      "cannot restore \(TimeText.precise(time)): the backup does not show the state at that time. "
+        + "It lies \(doubt?.text ?? "before the first entry"). \(advice)")
+  }
+
+  /// One listing does not prove that there is no way: it may be partial, or have raced with a merge.
+  private func snapshot(for goal: RestorePoint, request: RestorePoint) throws -> SnapshotName {
+    if let found = try? files.snapshot(for: goal) { return found }
+    try files.relist(in: target)
+    return try files.snapshot(for: goal, request: request)
+  }
+
+  /// Returns false if the files have changed so that only another snapshot leads to `goal`.
+  private func reach(_ goal: RestorePoint, with store: RestoredStore, request: RestorePoint) throws
+    -> Bool
+  {
+    while goal != .index(store.position.index), try !advance(store, to: goal),
+      store.position.index < files.end.index, goal != .index(store.position.index)
+    {
+      try files.relist(in: target)
+      guard files.segments(after: store.position.index).isEmpty else { continue }
+      return try files.snapshot(for: goal, request: request).position.index <= store.position.index
+        && !goal.follows(store.position)
+    }
+    return true
   }
 
   /// Makes a store of a snapshot. Returns nil if the file is unusable.
@@ -124,8 +163,7 @@ public final class HistoryReader {
     do {
       return try body()
     } catch let error where error.concernsOneFile {
-      files.discard(name, reason: "\(error)")
-      observer.warn("\(error)")
+      if try files.discard(name, after: error, in: target) { observer.warn("\(error)") }
       return nil
     }
   }

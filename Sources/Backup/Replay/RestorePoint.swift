@@ -32,7 +32,7 @@ public enum RestorePoint: Equatable, Sendable, CustomStringConvertible {
   }
 
   /// Whether this point comes after `position`.
-  func follows(_ position: LogPosition) -> Bool {
+  public func follows(_ position: LogPosition) -> Bool {
     switch self {
     case .end: true
     case .revision(let revision): revision > position.revision

@@ -27,6 +27,12 @@ public enum TimeText {
     try parse(text, now: WallClock.now.wholeMilliseconds, zoneOffset: WallClock.zoneOffset)
   }
 
+  /// Reads a server's RFC 3339 time, which may be ahead of this machine's clock.
+  static func timestamp(_ text: String) -> ArchiveTime? {
+    var parser = TimeParser(text, now: 0) { _ in 0 }
+    return try? parser.moment()
+  }
+
   /// - Parameter zoneOffset: by how many seconds local time is ahead of UTC at a Unix time.
   static func parse(
     _ text: String, now: ArchiveTime, zoneOffset: @escaping (Int64) -> Int

@@ -5,6 +5,9 @@ public import ApusBase
 /// A name is a relative path such as `a/b/c`. None of its parts is empty or begins with a dot.
 /// Every call blocks. Several threads may use a target at once, but not the same reader or writer.
 public protocol BackupTarget: Sendable, CustomStringConvertible {
+  /// The keys whose files can be read, perhaps with ``HistorySettings/noKey``. The first one writes.
+  var keyIDs: [String] { get }
+
   /// Begins an object. Nobody sees it before ``ObjectWriter/finish()``.
   func create(_ name: String) throws(TargetError) -> any ObjectWriter
 
@@ -62,14 +65,19 @@ public struct StoredObject: Equatable, Sendable {
   public let name: String
   /// The space that the object takes in the target, which encryption increases slightly.
   public let byteCount: Int64
+  /// When the object was stored, by the target's clock.
+  public let time: ArchiveTime?
 
-  public init(name: String, byteCount: Int64) {
+  public init(name: String, byteCount: Int64, time: ArchiveTime? = nil) {
+    self.time = time
     self.name = name
     self.byteCount = byteCount
   }
 }
 
 extension BackupTarget {
+  public var keyIDs: [String] { [HistorySettings.noKey] }
+
   /// The objects whose names begin with `prefix`, at any depth.
   public func list(prefix: String) throws(TargetError) -> [StoredObject] {
     try list(prefix: prefix, recursive: true).objects

@@ -1,7 +1,7 @@
 import ApusBase
 import CApusOpenSSL
 
-/// SHA-256 and its HMAC, from OpenSSL.
+/// Hashes and their text forms, from OpenSSL.
 enum Digest {
   static let byteCount = 32
 
@@ -12,12 +12,25 @@ enum Digest {
     return digest
   }
 
+  /// Nil if OpenSSL runs in FIPS mode, which has no MD5.
+  static func md5(_ message: Bytes) -> Bytes? {
+    var digest = Bytes(repeating: 0, count: 16)
+    defer { ERR_clear_error() }
+    return EVP_Digest(message, message.count, &digest, nil, EVP_md5(), nil) == 1 ? digest : nil
+  }
+
   static func hmac(_ message: some Sequence<UInt8>, key: Bytes) -> Bytes {
     let message = Bytes(message)
     var digest = Bytes(repeating: 0, count: byteCount)
     let result = HMAC(EVP_sha256(), key, Int32(key.count), message, message.count, &digest, nil)
     precondition(result != nil, "OpenSSL cannot compute HMAC-SHA-256")
     return digest
+  }
+
+  static func base64(_ bytes: Bytes) -> String {
+    var text = Bytes(repeating: 0, count: (bytes.count + 2) / 3 * 4 + 1)
+    let count = EVP_EncodeBlock(&text, bytes, Int32(bytes.count))
+    return String(decoding: text.prefix(Int(count)), as: UTF8.self)
   }
 
   static func hex(_ bytes: some Sequence<UInt8>) -> String {

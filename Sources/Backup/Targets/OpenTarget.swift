@@ -19,6 +19,10 @@ public struct TargetOptions: Sendable, Equatable {
   public var s3Region = ""
   public var s3CAFile = ""
   public var s3Addressing = S3Addressing.auto
+  /// The KMS key with which the server is to encrypt new objects; empty for the bucket's default.
+  public var s3KMSKeyID = ""
+  /// Waits longer for a failing server. A member tries again later anyway, but a command cannot.
+  public var isPatient = false
   /// The source of the `AWS_*` variables and of `HOME`.
   public var environment: [String: String]
 
@@ -43,6 +47,10 @@ private func openPlainTarget(
 ) throws(TargetError) -> any BackupTarget {
   switch URLText.split(url.withoutOuterBlanks) {
   case ("file", let rest)? where rest.hasPrefix("/") || rest.hasPrefix("localhost/"):
+    guard options.s3KMSKeyID.isEmpty else {
+      throw TargetError(
+        .invalid, "a KMS key needs an s3:// URL. To encrypt a folder, give a key file")
+    }
     return FolderTarget(path: PercentCoding.decode(rest.drop { $0 != "/" }.utf8))
   case ("s3", let rest)?:
     let location = try S3Location(rest, options: options)
@@ -51,7 +59,7 @@ private func openPlainTarget(
     return S3Target(
       client: S3Client(
         location, environment: options.environment, transport: transport,
-        cancellation: cancellation))
+        cancellation: cancellation, laterDelays: options.isPatient ? S3Client.longBackoff : []))
   default:
     throw TargetError(
       .invalid,

@@ -9,6 +9,14 @@ enum SettingsText {
     try WholeFile.read(path, bytesMax: bytesMax)
   }
 
+  static func token(in path: String, named name: String) throws(TargetError) -> String {
+    let bytes: Bytes
+    do { bytes = try read(path) } catch {
+      throw TargetError(.refused, "cannot read the \(name): \(error)")
+    }
+    return try lines(bytes, of: path).joined().withoutOuterBlanks
+  }
+
   /// Accepts UTF-8, and UTF-16 or UTF-32 with a byte-order mark. Settings are ASCII, so an 8-bit
   /// encoding in a comment does no harm.
   static func lines(_ bytes: Bytes, of path: String) throws(TargetError) -> [Substring] {

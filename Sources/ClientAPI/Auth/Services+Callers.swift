@@ -16,9 +16,9 @@ extension APIMethod {
   var requiredRight: RequiredRight {
     switch self {
     case .compact, .memberRemove, .memberUpdate, .memberPromote, .defragment, .hash, .hashKV,
-      .snapshot, .moveLeader, .downgrade:
+      .snapshot, .moveLeader, .downgrade, .backupControl:
       .root
-    case .status, .memberList, .leaseRevoke, .leaseTimeToLive, .leaseLeases: .user
+    case .status, .memberList, .leaseRevoke, .leaseTimeToLive, .leaseLeases, .backupHistory: .user
     default: .none
     }
   }

@@ -14,6 +14,7 @@ enum APIMethod: Int, CaseIterable {
   case campaign, proclaim, leader, observe, resign
   case lock, unlock
   case healthCheck, healthWatch, healthList
+  case backupHistory, backupControl
 
   var path: String {
     let (service, method) = name
@@ -77,6 +78,8 @@ enum APIMethod: Int, CaseIterable {
     case .healthCheck: ("grpc.health.v1.Health", "Check")
     case .healthWatch: ("grpc.health.v1.Health", "Watch")
     case .healthList: ("grpc.health.v1.Health", "List")
+    case .backupHistory: ("apuspb.Backup", "History")
+    case .backupControl: ("apuspb.Backup", "Control")
     }
   }
 

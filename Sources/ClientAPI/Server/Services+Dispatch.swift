@@ -39,6 +39,7 @@ extension Services {
     case .snapshot: maintenance.snapshot(call)
     case .moveLeader: try maintenance.moveLeader(call, message)
     case .downgrade: try downgrades.downgrade(call, message)
+    case .backupHistory, .backupControl: try serveBackup(call, message)
 
     case .lock: try lock.lock(call, message)
     case .unlock: try lock.unlock(call, message)

@@ -43,6 +43,8 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
   case roleDelete
   case roleGrantPermission
   case roleRevokePermission
+  case backupHistory
+  case backupControl
 
   var path: StaticString {
     switch self {
@@ -87,6 +89,8 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
     case .roleDelete: "/etcdserverpb.Auth/RoleDelete"
     case .roleGrantPermission: "/etcdserverpb.Auth/RoleGrantPermission"
     case .roleRevokePermission: "/etcdserverpb.Auth/RoleRevokePermission"
+    case .backupHistory: "/apuspb.Backup/History"
+    case .backupControl: "/apuspb.Backup/Control"
     }
   }
 
@@ -100,7 +104,7 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
       .leaseKeepAlive,
       .memberList, .alarm, .status, .hashKV, .watch, .snapshot, .authStatus, .authenticate,
       .userGet,
-      .userList, .roleGet, .roleList:
+      .userList, .roleGet, .roleList, .backupHistory, .backupControl:
       true
     case .put, .deleteRange, .txn, .compact, .memberAdd, .memberRemove, .memberUpdate,
       .memberPromote, .defragment, .moveLeader, .downgrade, .authEnable, .authDisable, .userAdd,

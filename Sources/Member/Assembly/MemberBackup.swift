@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBackup
 import ApusBase
+import ApusClientAPI
 import ApusConfiguration
 import ApusObservability
 import Glibc
@@ -18,6 +19,7 @@ final class MemberBackup: Sendable {
   private let configuration: BackupConfiguration
   private let log: EtcdLogger
   private let archiver = Mutex<ArchiverActor?>(nil)
+  private let host = Mutex<MemberArchiverHost?>(nil)
   let feed = ArchiveFeed()
 
   /// Checks the flags, but does not contact the target: a member starts while its target is away.
@@ -27,6 +29,7 @@ final class MemberBackup: Sendable {
     options.s3Region = configuration.s3Region ?? ""
     options.s3CAFile = configuration.s3CAFile ?? ""
     options.s3Addressing = S3Addressing(rawValue: configuration.s3Addressing) ?? .auto
+    options.s3KMSKeyID = configuration.s3KMSKeyID ?? ""
     target = try openBackupTarget(configuration.url, options: options)
     self.configuration = configuration
     self.log = log.named("backup")
@@ -35,14 +38,17 @@ final class MemberBackup: Sendable {
   /// Must be called before the store applies an entry.
   func start(_ wiring: MemberWiring) throws {
     // The WAL may hold entries that were applied but not archived before the restart. It has no
-    // times, so they get the time of this start, which is never too early.
+    // times, so they get the time of this start, and the archiver marks them as late.
     let storage = wiring.storage
     feed.applied(
       Archiver.recoverable(from: storage.entries, applied: storage.applied),
       revision: storage.revision, began: .now)
+    let settings = settings(wiring.configuration, storage)
+    let host = MemberArchiverHost(wiring, settings: settings)
+    self.host.withLock { $0 = host }
     let archiver = try ArchiverActor(
-      settings: settings(wiring.configuration, storage), feed: feed, target: target,
-      scratchDirectory: wiring.snapshotDirectory, host: MemberArchiverHost(wiring))
+      settings: settings, feed: feed, target: target,
+      scratchDirectory: wiring.snapshotDirectory, host: host)
     self.archiver.withLock { $0 = archiver }
     archiver.start()
     LoopTimer(loop: wiring.loop) { [feed] in feed.inbox.send(.tick) }
@@ -50,6 +56,8 @@ final class MemberBackup: Sendable {
     wiring.metrics.backup.isEnabled.set(true)
     log.info("continuous backup is enabled", ("target", target.description))
   }
+
+  fileprivate var report: BackupReport? { host.withLock { $0 }?.latest.withLock { $0 } }
 
   /// Archives the last entries. The store must have stopped.
   func finish() {
@@ -76,7 +84,31 @@ final class MemberBackup: Sendable {
       retention: configuration.retention, snapshotInterval: configuration.snapshotInterval,
       bufferBytes: configuration.bufferBytes,
       surveyInterval: member.electionTimeout * Self.electionTimeoutsPerSurvey)
+    settings.keyIDs = target.keyIDs
     if member.forceNewCluster { settings.forcedAt = storage.hardState.commit }
     return settings
+  }
+}
+
+/// Answers `apusctl backup` and `apusctl undo`, also on a member without `--backup-to`.
+struct MemberBackupService: BackupService {
+  private let backup: MemberBackup?
+  private let identity: BackupReport
+
+  init(_ wiring: MemberWiring) {
+    backup = wiring.backup
+    identity = BackupReport(cluster: wiring.storage.cluster, member: wiring.storage.member)
+  }
+
+  func history() -> Bytes {
+    var report = identity
+    report.history = backup?.report?.history ?? ""
+    return report.encoded
+  }
+
+  func control(_ message: UnsafeRawBufferPointer) -> Bytes? {
+    guard let request = BackupRequest(decoding: message) else { return nil }
+    backup?.feed.inbox.send(.step(.request(request)))
+    return (backup?.report ?? identity).encoded
   }
 }

@@ -23,6 +23,7 @@ extension MemberWiring {
       supervisor: supervisorInbox, jsonThread: jsonThread, metricsThread: metricsThread,
       servers: servers, busy: ServersWithConnections(servers.inboxes.count))
     var settings = serverSettings
+    settings.backup = MemberBackupService(self)
     settings.memory = store.settings.memory
     return zip(servers.inboxes, serverLoops).enumerated().map { number, place in
       ClientServer(

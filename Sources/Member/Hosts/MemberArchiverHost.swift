@@ -16,8 +16,12 @@ final class MemberArchiverHost: ArchiverHost {
   private let metrics: BackupMetrics
   private let log: EtcdLogger
   private let nextWarning = Mutex<[String: Instant]>([:])
+  let latest: Mutex<BackupReport>
 
-  init(_ wiring: MemberWiring) {
+  init(_ wiring: MemberWiring, settings: Archiver.Settings) {
+    var report = BackupReport(cluster: settings.cluster, member: settings.member)
+    report.settings = settings.shared.description
+    latest = Mutex(report)
     servers = wiring.servers
     store = wiring.storeInbox
     metrics = wiring.metrics.backup
@@ -53,6 +57,19 @@ final class MemberArchiverHost: ArchiverHost {
         "the backup has a gap, because no member could archive these Raft entries in time; "
           + "it continues from a new snapshot",
         ("first-index", missing.lowerBound), ("last-index", missing.upperBound))
+    case .damaged(let reason):
+      log.warn(
+        "a file of the backup is missing or damaged; a new full snapshot will follow",
+        ("reason", reason))
+    case .settingsWritten(let settings):
+      log.info("recorded this member's settings in the backup", ("settings", settings.description))
+    case .settingsDiffer(let reason):
+      log.warn(
+        "this member writes no backup, because its settings differ from the target's; correct them, "
+          + "or give all members the new settings and run apusctl backup reconfigure",
+        ("reason", reason))
+    case .settingsAgree:
+      log.info("this member's backup settings no longer differ from the target's")
     case .snapshotWritten(let name):
       log.info(
         "archived a full snapshot", ("revision", name.position.revision), ("path", name.path))
@@ -60,6 +77,11 @@ final class MemberArchiverHost: ArchiverHost {
   }
 
   func publish(_ status: Archiver.Status) {
+    latest.withLock { $0.update(status) }
+    metrics.settingsDiffer.set(status.conflict != nil)
+    metrics.hasReadBackFailed.set(status.hasReadBackFailed)
+    metrics.lastReadBackTime.set(
+      status.readBackAge.map { (WallClock.now - $0).components.seconds } ?? 0)
     metrics.isWriter.set(status.isWriter)
     metrics.isRestorable.set(status.isRestorable)
     metrics.lag.set(status.lag.components.seconds)
@@ -73,6 +95,10 @@ final class MemberArchiverHost: ArchiverHost {
 
   func failed(to operation: String, _ error: any Error) {
     metrics.failures.increment()
+    latest.withLock {
+      $0.failureCount += 1
+      $0.lastFailure = "failed to \(operation): \(error)"
+    }
     let isDue = nextWarning.withLock { next in
       guard Instant.now >= next[operation] ?? .zero else { return false }
       next[operation] = .now + Self.warningInterval

@@ -3,6 +3,9 @@ public struct BackupMetrics: Sendable {
   public let isEnabled: Gauge
   public let isWriter: Gauge
   public let isRestorable: Gauge
+  public let settingsDiffer: Gauge
+  public let hasReadBackFailed: Gauge
+  public let lastReadBackTime: Gauge
   public let lag: Gauge
   public let lastEntryTime: Gauge
   public let lastRevision: Gauge
@@ -19,7 +22,16 @@ public struct BackupMetrics: Sendable {
       "apus_backup_writer", "1 while this member is the one that writes the backup, otherwise 0.")
     isRestorable = registry.gauge(
       "apus_backup_restorable",
-      "1 if the newest archived entry can be restored, or 0 while it lacks a full snapshot.")
+      "1 if the newest archived entry can be restored, as far as this member knows, otherwise 0.")
+    settingsDiffer = registry.gauge(
+      "apus_backup_settings_differ",
+      "1 while this member writes nothing, because its key or retention is not the target's.")
+    hasReadBackFailed = registry.gauge(
+      "apus_backup_read_back_failed",
+      "1 while the writer cannot read back a file that a restore of the newest state needs.")
+    lastReadBackTime = registry.gauge(
+      "apus_backup_last_read_back_timestamp_seconds",
+      "Unix time at which this member last read the backup back and found it intact, or 0.")
     lag = registry.gauge(
       "apus_backup_lag_seconds",
       "Age of the oldest applied entry that this member does not know to be archived, or 0.")
@@ -36,7 +48,7 @@ public struct BackupMetrics: Sendable {
     gaps = registry.counter(
       "apus_backup_gaps_total", "Times that this member continued the backup after a gap.")
     failures = registry.counter(
-      "apus_backup_failures_total", "Listings, uploads and deletions that failed.")
+      "apus_backup_failures_total", "Listings, uploads, downloads and deletions that failed.")
     writtenBytes = registry.counter(
       "apus_backup_written_bytes_total", "Compressed bytes that this member has archived.")
   }

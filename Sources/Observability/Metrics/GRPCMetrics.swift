@@ -130,6 +130,7 @@ public struct GRPCMetrics: Sendable {
       "v3electionpb.Election",
       unary("Campaign", "Proclaim", "Leader", "Resign") + [("Observe", .serverStream)]
     ),
+    ("apuspb.Backup", unary("History", "Control")),
     ("v3lockpb.Lock", unary("Lock", "Unlock")),
     ("grpc.health.v1.Health", unary("Check", "List") + [("Watch", .serverStream)]),
   ]

@@ -6,6 +6,8 @@ import Synchronization
 final class MemoryTarget: BackupTarget {
   private struct State {
     var objects: [String: Bytes] = [:]
+    var storedAt: [String: ArchiveTime] = [:]
+    var now: ArchiveTime = 0
     var callsLeft = Int.max
   }
 
@@ -30,11 +32,12 @@ final class MemoryTarget: BackupTarget {
   let description = "memory"
   private let state = Mutex(State())
 
-  var catalog: Catalog { Catalog(paths: state.withLock { Array($0.objects.keys) }) }
+  var paths: [String] { state.withLock { $0.objects.keys.sorted() } }
+  var catalog: Catalog { Catalog(paths: paths) }
 
   /// Runs `body`, during which only the first `calls` calls succeed. Returns nil if it throws.
-  func failing<Value>(after calls: Int, _ body: () throws -> Value) -> Value? {
-    state.withLock { $0.callsLeft = calls }
+  func failing<Value>(after calls: Int, at now: ArchiveTime, _ body: () throws -> Value) -> Value? {
+    state.withLock { ($0.callsLeft, $0.now) = (calls, now) }
     defer { state.withLock { $0.callsLeft = .max } }
     return try? body()
   }
@@ -42,6 +45,7 @@ final class MemoryTarget: BackupTarget {
   func create(_ name: String) -> any ObjectWriter {
     Writer { (bytes) throws(TargetError) in
       try self.call { $0[name] = $0[name] ?? bytes }
+      self.state.withLock { $0.storedAt[name] = $0.storedAt[name] ?? $0.now }
     }
   }
 
@@ -60,7 +64,9 @@ final class MemoryTarget: BackupTarget {
         let folder = String(name[...slash])
         if listing.folders.last != folder { listing.folders.append(folder) }
       } else {
-        listing.objects.append(StoredObject(name: name, byteCount: Int64(bytes.count)))
+        listing.objects.append(
+          StoredObject(
+            name: name, byteCount: Int64(bytes.count), time: state.withLock { $0.storedAt[name] }))
       }
     }
     return listing

@@ -9,7 +9,7 @@ import StoreActor
 extension World {
   var wallClock: ArchiveTime { backup.epoch + ArchiveTime(now / Self.millisecond) }
 
-  /// Runs a cluster with the same IDs first, as if this one had been restored or founded again.
+  /// Runs a cluster with the same IDs first, as if this one were its rehearsal. Both then go on.
   func runPredecessor() throws(Violation) {
     guard options.backup?.hasPredecessor == true else { return }
     var earlier = options
@@ -19,7 +19,8 @@ extension World {
     try predecessor.run()
     backup.target = predecessor.backup.target
     backup.epoch = predecessor.wallClock + 1
-    backup.foreign = Set(backup.target.catalog.histories.map(\.id))
+    predecessor.isQuiet = chance(3, of: 4)
+    backup.predecessor = predecessor
   }
 
   // MARK: - Inputs
@@ -31,16 +32,24 @@ extension World {
     // Request IDs carry the time of the start, as those of `RequestIDGenerator` do.
     node.nextRequest = max(node.nextRequest, node.id << 48 | UInt64(wallClock) << 8)
     guard isApus else { return }
+    let hasWrongSettings = !isHealing && chance(options.wrongSettings, of: 1000)
+    let hasWrongKey = hasWrongSettings && chance(1, of: 2)
+    let hours = chance(options.wrongClock, of: 1000) ? draw(-3...3) : 0
+    if hours != 0 { backup.hadWrongClock = true }
     var settings = Archiver.Settings(
       member: node.id, cluster: Self.cluster,
       apply: ApplySettings(
         maxLearners: node.machine.settings.maxLearners, leaseTTLMin: node.machine.lessor.ttlMin),
-      retention: options.retention, snapshotInterval: options.snapshotInterval,
+      retention: hasWrongSettings && !hasWrongKey ? .milliseconds(1) : options.retention,
+      snapshotInterval: options.snapshotInterval,
       bufferBytes: options.bufferBytes,
       surveyInterval: .nanoseconds(electionTimeout) * options.electionTimeoutsPerSurvey)
     settings.segmentsPerFolder = options.segmentsPerFolder
+    if hasWrongKey { settings.keyIDs = ["other"] }
     node.backup = SimulatedBackup.Member(
       archiver: Archiver(settings: settings, generator: SeededGenerator(seed: random.next())),
+      settings: settings.shared, hasWrongSettings: hasWrongSettings,
+      clockError: ArchiveTime(hours) * 3_600_000,
       batch: Archiver.recoverable(from: log.entries, applied: node.machine.applied))
     try finishBatch(on: node)
   }
@@ -56,7 +65,11 @@ extension World {
     guard let entries = node.backup?.batch, !entries.isEmpty else { return }
     node.backup?.batch = []
     let batch = AppliedBatch(
-      entries: entries, time: wallClock, revision: node.machine.kv.currentRevision)
+      entries: entries, time: wallClock + (node.backup?.clockError ?? 0),
+      revision: node.machine.kv.currentRevision)
+    if plant == .lateEntriesKeepTheirTime {
+      try stepArchiver(.probed(began: instant(on: node)), on: node)
+    }
     try stepArchiver(.applied(batch, at: instant(on: node)), on: node)
   }
 
@@ -64,6 +77,10 @@ extension World {
     if let read = node.backup?.read, node.machine.applied >= read.index || now > read.deadline {
       node.backup?.read = nil
       try stepArchiver(.confirmed(node.machine.applied >= read.index), on: node)
+    }
+    while let probe = node.backup?.probes.first, node.machine.applied >= probe.index {
+      node.backup?.probes.removeFirst()
+      try stepArchiver(.probed(began: probe.began), on: node)
     }
     try stepArchiver(nil, on: node)
   }
@@ -83,9 +100,15 @@ extension World {
   private func perform(_ action: Archiver.Action, on node: Node) throws(Violation) {
     let target = backup.target
     switch action {
-    case .survey(let oldest):
+    case .survey(let survey):
       callTarget(for: node, answer: { .surveyed($0) }) {
-        try target.survey(cluster: Self.cluster, from: oldest)
+        try survey.run(on: target)
+      }
+    case .writeSettings(let file):
+      try checkHistory(file.history, of: node)
+      callTarget(for: node, answer: { .settingsWritten($0 ?? false) }) {
+        try file.write(to: target)
+        return true
       }
     case .writeSegment(let segment):
       try checkWritten(segment, by: node)
@@ -100,15 +123,25 @@ extension World {
       }
       try checkHistory(name.history, of: node)
       images.append(image)
-      let file = Self.imageData(images.count - 1)
+      let file = ArchiveEncoder(path: name.path).encode(
+        Self.imageData(images.count - 1), isLast: true)
       callTarget(for: node, answer: { .snapshotWritten($0 ?? false) }) {
         try target.store(file, as: name.path)
         return true
       }
-    case .prune(let retention, let history):
+    case .prune(let retention, let file):
+      try checkHistory(file.history, of: node)
+      let clockError = node.backup?.clockError ?? 0
       callTarget(for: node, deletes: true, answer: { .pruned(isComplete: $0) }) { [unowned self] in
-        try retention.prune(target, upTo: history, now: wallClock)
+        try retention.prune(target, under: file, now: wallClock + clockError)
       }
+    case .merge(let merge):
+      callTarget(for: node, deletes: true, answer: { .merged(next: $0) }) {
+        try merge.run(on: target)
+      }
+    case .readBack(let pass):
+      callTarget(for: node, answer: { .readBack($0) }) { try pass.run(on: target) }
+    case .probe(let began): node.backup?.probes.append((oracle.ruledCommit, began))
     case .confirm: node.backup?.read = (oracle.ruledCommit, now + 3 * Self.second)
     case .pin:
       node.backup?.pinned = currentImage(node)
@@ -116,6 +149,7 @@ extension World {
     case .hash: answer(.hashed(try? node.machine.kv.hashKV(0)), to: node, after: delay(20_000))
     case .report(let event):
       trace.note(now, "backup at \(node.id): \(event)")
+      if case .historyBegun(let history) = event { backup.own.insert(history) }
       if case .gap = event { oracle.counts.backupGaps += 1 }
     }
   }
@@ -139,8 +173,8 @@ extension World {
       let isAway = backup.awayUntil[node.slot, default: 0] > now && !isHealing
       let fails = isAway || chance(options.backup?.failure ?? 0, of: 1000)
       let calls = isAway ? 0 : fails ? draw(0...12) : .max
-      let before = deletes ? backup.target.catalog : nil
-      let result = backup.target.failing(after: calls, work)
+      let before = deletes ? backup.target.paths : nil
+      let result = backup.target.failing(after: calls, at: wallClock, work)
       if let before { try checkRetention(since: before) }
       queue.add(
         .archiver(node.slot, incarnation: incarnation, answer(fails ? nil : result)),
@@ -158,7 +192,30 @@ extension World {
       let slots = chance(1, of: 3) ? [anyNode.slot] : Array(0..<Self.membersMax)
       for slot in slots { backup.awayUntil[slot] = until }
       trace.note(now, "the target is away for slots \(slots) until \(until / Self.millisecond) ms")
+      for node in nodes where chance(options.restartInOutage, of: 1000) {
+        let restart = { [unowned self] () throws(Violation) in
+          if node.isRunning, !isHealing {
+            crash(node, power: false, "is restarted during the outage")
+          }
+        }
+        queue.add(.target(restart), at: until - 1)
+      }
+    }
+    if strikes(options.loss) { loseFiles() }
+    if let other = backup.predecessor, other.wallClock < wallClock {
+      try other.run(until: other.now + UInt64(wallClock - other.wallClock) * Self.millisecond)
     }
     if strikes(300) { try checkRestores() }
+  }
+
+  private func loseFiles() {
+    let files = backup.target.paths.compactMap(ArchiveName.init).filter {
+      backup.own.contains($0.history)
+    }
+    guard !files.isEmpty else { return }
+    for file in chance(1, of: 8) ? files : [files[draw(0...files.count - 1)]] {
+      trace.note(now, "the target loses \(file.path)")
+      try? backup.target.delete(file.path)
+    }
   }
 }

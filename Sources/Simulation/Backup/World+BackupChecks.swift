@@ -18,18 +18,37 @@ extension World {
 
   func checkHistory(_ history: HistoryID, of node: Node) throws(Violation) {
     try require(
-      !backup.foreign.contains(history), .backup,
+      backup.own.contains(history), .backup,
       "\(node.id) continues history \(history), which is another cluster's")
+    guard !backup.isReconfigured, let recorded = recordedSettings(of: history) else { return }
+    try require(
+      recorded == node.backup?.settings, .backup,
+      "\(node.id) changes history \(history), which has other settings")
+  }
+
+  private func recordedSettings(of history: HistoryID) -> HistorySettings? {
+    try? backup.target.settingsFiles(of: history).last?.settings
   }
 
   /// An entry that could be restored still can, unless it is older than the retention window.
-  func checkRetention(since before: Catalog) throws(Violation) {
-    let window = options.backup?.retention.map { ArchiveTime($0.wholeMilliseconds) } ?? wallClock
-    let expired = backup.appliedAt.indices.partitionPoint {
-      backup.appliedAt[$0] <= wallClock - window
-    }
-    let after = ownRanges(backup.target.catalog)
-    for range in ownRanges(before) where range.last.index > expired {
+  func checkRetention(since before: [String]) throws(Violation) {
+    let deleted = Set(before).subtracting(backup.target.paths)
+    guard !deleted.isEmpty else { return }
+    try require(
+      deleted.allSatisfy { ArchiveName(path: $0).map { backup.own.contains($0.history) } == true },
+      .backup,
+      "files of another cluster were deleted")
+    let (ranges, after) = (ownRanges(Catalog(paths: before)), ownRanges(backup.target.catalog))
+    for range in ranges {
+      let window = recordedSettings(of: range.history)?.retention.wholeMilliseconds ?? 0
+      var expired = backup.appliedAt.indices.partitionPoint {
+        window > 0 && backup.appliedAt[$0] <= wallClock - window
+      }
+      // Whatever the clocks say, the newest snapshot stays, with everything after it.
+      let newest = Int(
+        ranges.last { $0.history == range.history }?.snapshots.last?.position.index ?? 0)
+      expired = backup.hadWrongClock && window > 0 ? newest : min(expired, newest)
+      guard range.last.index >= expired else { continue }
       let first = max(range.first.index, LogIndex(expired))
       try require(
         after.contains { $0.first.index <= first && $0.last.index >= range.last.index }, .backup,
@@ -39,6 +58,11 @@ extension World {
 
   /// Restores every point that the catalog offers, and compares it with the cluster's state.
   func checkRestores() throws(Violation) {
+    for history in backup.own.sorted() {
+      do { try checkTimes(of: history) } catch {
+        throw Violation(.backup, "a restore of \(history) to a time fails: \(error)")
+      }
+    }
     for range in ownRanges(backup.target.catalog) {
       let ends = range.snapshots.dropFirst().map(\.position.index) + [range.last.index]
       for (snapshot, end) in zip(range.snapshots, ends) {
@@ -51,10 +75,33 @@ extension World {
     }
   }
 
+  /// Every time that is not refused leads to an entry that was the cluster's last at about that time.
+  private func checkTimes(of history: HistoryID) throws {
+    guard let timeline = try HistoryFiles(history, in: backup.target)?.timeline(now: wallClock)
+    else { return }
+    // The members' monotonic clocks drift.
+    let tolerance = SegmentTiming.tolerance * ArchiveTime(1000 + 2 * options.drift) / 1000
+    for time in stride(from: wallClock, through: backup.epoch, by: -250) {
+      guard let name = timeline.segment(at: time) else { continue }
+      let count = Int(try backup.target.lastEntry(at: time, in: name))
+      let omitted = backup.appliedAt.indices.dropFirst(count).first {
+        oracle.committed[$0].affectsRestore
+      }
+      try require(
+        backup.appliedAt[count - 1] <= time
+          && omitted.map { backup.appliedAt[$0] >= time - tolerance } != false, .backup,
+        "\(time) leads to entry \(count) of \(backup.appliedAt[count - 1]), in \(name.path)")
+    }
+  }
+
   private func restore(_ range: RestorableRange, from snapshot: SnapshotName, through end: LogIndex)
     throws
   {
-    guard let number = Self.imageNumber(try backup.target.contents(of: snapshot.path)) else {
+    var content = Bytes()
+    try ArchiveDecoder(path: snapshot.path).decode(backup.target.contents(of: snapshot.path)) {
+      content += $0
+    }
+    guard let number = Self.imageNumber(content) else {
       throw Violation(.backup, "it is not a snapshot")
     }
     let (image, position) = (images[number], snapshot.position)
@@ -65,7 +112,7 @@ extension World {
       .backup, "it holds entry \(image.applied), revision \(node.machine.kv.currentRevision)")
     var replay = LogReplay(store: CheckedStore(node, in: self), at: position)
     for name in range.segments where name.last.index > position.index {
-      let segment = try Segment(decoding: backup.target.contents(of: name.path), name: name)
+      let segment = try backup.target.segment(name)
       if try replay.replay(segment, to: .index(end)) { break }
       try replay.compareHash()
     }
@@ -75,7 +122,7 @@ extension World {
   }
 
   private func ownRanges(_ catalog: Catalog) -> [RestorableRange] {
-    catalog.histories.filter { !backup.foreign.contains($0.id) }.flatMap(\.ranges)
+    catalog.histories.filter { backup.own.contains($0.id) }.flatMap(\.ranges)
   }
 
   // MARK: - After the faults
@@ -83,6 +130,9 @@ extension World {
   /// The archive must catch up with the cluster, and then stay within one second of it.
   func healBackup() throws(Violation) {
     guard options.backup != nil else { return }
+    for node in nodes where node.backup?.hasWrongSettings == true {
+      crash(node, power: false, "is restarted with the right settings")
+    }
     // Ticks and answers that a pause has postponed stay postponed, for up to ten seconds.
     isQuiet = true
     try run(until: now + 10 * Self.second)
@@ -101,6 +151,11 @@ extension World {
     let index = try writeAndFallQuiet(on: leader)
     for _ in 0..<150 {
       try run(until: now + Self.second)
+      // A member with wrong settings may have begun the history.
+      for node in nodes where node.backup?.archiver.status(now: instant(on: node)).conflict != nil {
+        backup.isReconfigured = true
+        try stepArchiver(.request(BackupRequest(.reconfigure)), on: node)
+      }
       let status = leader.backup?.archiver.status(now: instant(on: leader))
       let isSettled = status.map { $0.lag == .zero && $0.isRestorable } ?? true
       if isSettled, ownRanges(backup.target.catalog).contains(where: { $0.last.index >= index }) {
@@ -119,10 +174,18 @@ extension World {
   private func checkDelay(on leader: Node) throws(Violation) {
     let index = try writeAndFallQuiet(on: leader)
     try run(until: now + Self.second)
-    let histories = backup.target.catalog.histories.filter { !backup.foreign.contains($0.id) }
+    let histories = backup.target.catalog.histories.filter { backup.own.contains($0.id) }
     try require(
       histories.contains { $0.end.index >= index }, .backup,
       "entry \(index) is not archived one second after the leader applied it")
+    // Refusing every time would be safe, but useless.
+    guard !backup.hadWrongClock, options.drift == 0,
+      let history = histories.last(where: { $0.end.index >= index })
+    else { return }
+    let timeline = try? HistoryFiles(history.id, in: backup.target)?.timeline(now: wallClock)
+    try require(
+      timeline?.segment(at: history.end.time) != nil, .backup,
+      "the time of entry \(index) is not known")
   }
 
   /// Returns the last entry that the leader has applied when the clients stop.

@@ -59,6 +59,8 @@ public enum Plant: String, CaseIterable, Sendable {
   // Of continuous backup.
   /// A snapshot is read later than the position in its name (gardener/etcd-backup-restore #1044).
   case snapshotAheadOfItsName
+  /// Entries that a member applies after a restart count as committed at that moment.
+  case lateEntriesKeepTheirTime
 
   // Of automatic membership.
   /// A member without data founds a cluster if nobody responds (Bitnami's start script).
@@ -81,7 +83,7 @@ public enum Plant: String, CaseIterable, Sendable {
       .watchForgetsWhatWaited, .renewalWithoutLeader, .permitLeaked, .lostWritesKeepWindow,
       .logDroppedDuringSnapshot, .watchersScanAlone:
       .member
-    case .snapshotAheadOfItsName: .backup
+    case .snapshotAheadOfItsName, .lateEntriesKeepTheirTime: .backup
     case .foundingOnSilence, .emptiedMemberKeepsID, .removedMemberReturns, .silentMemberRemoved,
       .deadMemberKept, .everyLearnerPromoted:
       .autopilot

@@ -1,5 +1,5 @@
 public import ApusBackup
-public import ApusBase
+import ApusBase
 public import ApusCommandKit
 public import ApusStorage
 import Glibc
@@ -29,13 +29,11 @@ public final class BackupSource {
   private let call: Invocation
   private var scratch: ScratchDirectory?
 
-  /// Lists the backup's files.
   public init(url: String, _ call: Invocation) throws(CommandFailure) {
     let options = try Self.options(call)
     let progress = ReplayProgress(console: call.console)
-    defer { progress.clear() }
     archive = try CommandFailure.translating {
-      try Archive(listing: try openBackupTarget(url, options: options), observer: progress)
+      Archive(try openBackupTarget(url, options: options), observer: progress)
     }
     self.progress = progress
     self.call = call
@@ -43,25 +41,25 @@ public final class BackupSource {
 
   /// The histories that `--history` selects.
   public func histories() throws(CommandFailure) -> [HistoryFiles] {
-    try CommandFailure.translating { try archive.histories(named: call.flags.string("history")) }
+    try listing { try $0.histories(named: call.flags.string("history")) }
   }
 
   /// The history that `--history` selects, or else the only one that `fits`.
   public func history(where fits: (HistoryFiles) -> Bool) throws(CommandFailure) -> HistoryFiles {
-    try CommandFailure.translating {
-      try archive.history(named: call.flags.string("history"), where: fits)
-    }
+    try listing { try $0.history(named: call.flags.string("history"), where: fits) }
   }
 
   /// The history from which to restore `point`.
-  ///
-  /// - Parameter cluster: a running cluster. Without `--history`, its newest history is preferred.
-  public func history(
-    for point: RestorePoint, preferring cluster: ClusterID? = nil
-  ) throws(CommandFailure) -> HistoryFiles {
-    let own = call.flags.string("history").isEmpty ? cluster.flatMap(archive.newestHistory) : nil
-    if let own { return own }
-    return try history { $0.spans(point) }
+  public func history(for point: RestorePoint) throws(CommandFailure) -> HistoryFiles {
+    try listing {
+      try $0.history(named: call.flags.string("history"), for: point) { $0.spans(point) }
+    }
+  }
+
+  /// Lists files with a progress bar.
+  public func listing<Result>(_ body: (Archive) throws -> Result) throws(CommandFailure) -> Result {
+    defer { progress.clear() }
+    return try CommandFailure.translating { try body(archive) }
   }
 
   /// Runs a replay with progress bars.
@@ -96,6 +94,7 @@ public final class BackupSource {
     }
     var options = TargetOptions(
       keyFile: value("key-file", "KEY_FILE"), environment: call.environment)
+    options.isPatient = true
     options.s3Endpoint = value("s3-endpoint", "S3_ENDPOINT")
     options.s3Region = value("s3-region", "S3_REGION")
     options.s3CAFile = value("s3-ca-file", "S3_CA_FILE")

@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusStorage
 import CApusCrypt
 import Glibc
 
@@ -31,6 +32,17 @@ public enum Bcrypt {
     }
     guard made != nil else { return nil }
     return compute(password, setting).map(withGoName)
+  }
+
+  /// The hash of a password that is in the Raft log in clear, where etcd 3.4 leaves the hashing to
+  /// each member. The salt comes from the entry's position, because it must be unique but not secret.
+  ///
+  /// A password with a zero byte, which only etcd can hash, gets an empty hash that never matches.
+  public static func hash(logged password: Bytes, index: LogIndex, term: UInt64) -> Bytes {
+    let position = index.bigEndianBytes + term.bigEndianBytes
+    let salt = position.withUnsafeBytes { SHA256Stream.hash($0) }.prefix(saltByteCount)
+    return hash(Bytes(password.prefix(passwordBytesMax)), cost: defaultCost, salt: Bytes(salt))
+      ?? []
   }
 
   /// Whether `password` has this hash; false for a hash that is none. As slow as ``hash``.

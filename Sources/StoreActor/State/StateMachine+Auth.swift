@@ -81,10 +81,12 @@ extension StateMachine {
     output: inout ApplyOutput
   ) throws -> Bytes {
     let request = try AuthRequest(body)
-    let salt = index.bigEndianBytes + appliedTerm.bigEndianBytes
-    let rules = rules
+    let (rules, term) = (rules, appliedTerm)
     let hash = { (password: Bytes) throws(EtcdError) -> Bytes in
-      try Self.lateHash(password, salt, rules)
+      if rules.refusesLongPasswords, password.count > Bcrypt.passwordBytesMax {
+        throw .passwordTooLong
+      }
+      return Bcrypt.hash(logged: password, index: index, term: term)
     }
     switch kind {
     case .authUserAdd:
@@ -121,22 +123,6 @@ extension StateMachine {
         $0.users = auth.userNames
       }.serializedBytes()
     }
-  }
-
-  /// The hash of a password that is in the log in clear, as members of etcd 3.4 put it there and leave
-  /// it to everybody to hash it with a salt of his own. Ours comes from the entry's position: it has to
-  /// be unlike others, not secret.
-  ///
-  /// A password with a zero byte, which only etcd can hash, is one that never fits here.
-  private static func lateHash(
-    _ password: Bytes, _ position: Bytes, _ rules: ApplyRules
-  ) throws(EtcdError) -> Bytes {
-    if rules.refusesLongPasswords, password.count > Bcrypt.passwordBytesMax {
-      throw .passwordTooLong
-    }
-    let salt = position.withUnsafeBytes { SHA256Stream.hash($0) }.prefix(Bcrypt.saltByteCount)
-    let part = Bytes(password.prefix(Bcrypt.passwordBytesMax))
-    return Bcrypt.hash(part, cost: Bcrypt.defaultCost, salt: Bytes(salt)) ?? []
   }
 
   private mutating func applyRoleRequest(

@@ -23,8 +23,8 @@ enum Commands {
   ]
 
   private static let cluster = [
-    AlarmCommand.spec, DefragCommand.spec, DoctorCommand.spec, DowngradeCommand.spec,
-    EndpointCommand.spec,
+    AlarmCommand.spec, BackupCommand.spec, DefragCommand.spec, DoctorCommand.spec,
+    DowngradeCommand.spec, EndpointCommand.spec,
     MemberCommand.spec, MoveLeaderCommand.spec, SnapshotCommand.spec, TopCommand.spec,
   ]
 

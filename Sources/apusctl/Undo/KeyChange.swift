@@ -17,6 +17,7 @@ struct KeyChange: Equatable {
     case leaseExpired = "lease_expired"
     case changedMeanwhile = "changed_meanwhile"
     case tooLarge = "too_large"
+    case permissionDenied = "permission_denied"
   }
 
   let action: Action

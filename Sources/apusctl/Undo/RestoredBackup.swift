@@ -9,21 +9,67 @@ import SwiftProtobuf
 
 /// A temporary copy of the store as it was at a point of the backup.
 final class RestoredBackup {
+  /// The backup normally follows the cluster within a second.
+  private static let catchUpTimeout = Duration.seconds(3)
+
+  /// Whether the history is the cluster's own, as opposed to another one that the user has named.
+  let isOwn: Bool
   /// Owns the directory of the store.
   private let source: BackupSource
   private let store: RestoredStore
 
+  /// - Parameter cluster: its ID and its revision.
   init(
-    url: String, at point: RestorePoint, for cluster: ClusterID, _ call: Invocation
-  ) throws(CommandFailure) {
-    source = try BackupSource(url: url, call)
-    let history = try source.history(for: point, preferring: cluster)
-    store = try source.replay(history) { try $0.restore(to: point) }
-    call.console.printError("Using \(store.position.text) of history \(store.history.fullName).")
-    if store.history.cluster != cluster {
-      call.console.printError(
-        "Warning: that history is not of this cluster, whose ID is \(cluster.paddedHex).", .bad)
+    at point: RestorePoint, for cluster: Etcdserverpb_ResponseHeader, _ session: Session,
+    _ call: Invocation
+  ) async throws(CommandFailure) {
+    let source = try BackupSource(url: call.flags.string("from"), call)
+    let own = try await BackupMembers.histories(session, cluster: cluster.clusterID)
+    func select() throws(CommandFailure) -> HistoryFiles {
+      try source.listing {
+        try Self.history(in: $0, named: call.flags.string("history"), own: own, for: point)
+      }
     }
+    var (history, goal) = (try select(), point)
+    isOwn = own.contains(history.id.fullName)
+    let deadline = Instant.now + Self.catchUpTimeout
+    while isOwn, point.follows(history.end), history.end.revision < cluster.revision {
+      guard Instant.now < deadline else {
+        throw CommandFailure(
+          CommandFailure.Code.error,
+          "the backup does not reach \(point): it ends at \(history.end.text), and the cluster is at "
+            + "revision \(cluster.revision). Nothing was written. Find out why with \"apusctl backup "
+            + "check\", or undo from the cluster's history with --to-revision and without --from")
+      }
+      try? await Task.sleep(for: .milliseconds(500))
+      history = try select()
+    }
+    // The cluster shows what the backup alone cannot: that no key has changed since its end.
+    if isOwn, case .time = point, point.follows(history.end) { goal = .revision(cluster.revision) }
+    self.source = source
+    store = try source.replay(history) { try $0.restore(to: goal) }
+    call.console.printError("Using \(store.position.text) of history \(store.history.fullName).")
+    if !isOwn {
+      call.console.printError(
+        "Warning: the cluster does not confirm that this history is its own.", .bad)
+    }
+  }
+
+  /// A cluster ID proves nothing, because a rehearsal with the same flags has the same one.
+  private static func history(
+    in archive: Archive, named name: String, own: Set<String>, for point: RestorePoint
+  ) throws -> HistoryFiles {
+    if Archive.isExplicit(name) {
+      return try archive.history(named: name, for: point) { _ in true }
+    }
+    // Members whose folder is not shared have a history each.
+    let selection = name.isEmpty && own.count == 1 ? own.joined() : name
+    let selected = try archive.histories(named: selection, for: point)
+    if let proved = selected.last(where: { own.contains($0.id.fullName) }) { return proved }
+    throw archive.choice(
+      "has no \(name.isEmpty ? "" : "such ")history that the members confirm as this cluster's. Another "
+        + "cluster's history would overwrite good keys, so it must be named in full",
+      among: try archive.histories(named: "", for: .end))
   }
 
   var revision: Int64 { store.position.revision }

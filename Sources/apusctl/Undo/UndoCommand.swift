@@ -37,7 +37,7 @@ enum UndoCommand {
     let point = try point(call)
     let session = try await call.connect()
     guard [.simple, .json].contains(session.format) else { throw session.unsupported }
-    var plan = try await plan(call, to: point, client: session.client)
+    var plan = try await plan(call, to: point, session)
     let isJSON = session.format == .json
     defer { if isJSON { call.console.print(plan.json) } }
     if !isJSON { plan.preview(on: call.console) }
@@ -57,11 +57,14 @@ enum UndoCommand {
         throw failure
       }
     }
-    let missed = plan.changes.count { [.changedMeanwhile, .tooLarge].contains($0.state) }
+    let missed = plan.changes.count {
+      [.changedMeanwhile, .tooLarge, .permissionDenied].contains($0.state)
+    }
     guard missed == 0 else {
       throw CommandFailure(
         CommandFailure.Code.error,
-        "\(missed) of the keys changed meanwhile or are too large, and were left as they are")
+        "\(missed) of the keys changed meanwhile, are too large or may not be written, and "
+          + "were left as they are")
     }
   }
 
@@ -86,8 +89,9 @@ enum UndoCommand {
   }
 
   private static func plan(
-    _ call: Invocation, to point: RestorePoint, client: EtcdClient
+    _ call: Invocation, to point: RestorePoint, _ session: Session
   ) async throws(CommandFailure) -> UndoPlan {
+    let client = session.client
     let prefixes = UndoPlan.disjoint(call.flags.strings("prefix").map { Data(RawText.bytes($0)) })
     let start = try await currentHeader(client, prefix: prefixes[0])
     var backup: RestoredBackup?
@@ -100,8 +104,7 @@ enum UndoCommand {
       }
       revision = given
     } else {
-      let restored = try RestoredBackup(
-        url: call.flags.string("from"), at: point, for: start.clusterID, call)
+      let restored = try await RestoredBackup(at: point, for: start, session, call)
       (backup, revision) = (restored, restored.revision)
     }
 
@@ -114,6 +117,15 @@ enum UndoCommand {
           ?? ClusterKeys(client, prefix: prefix, revision: revision),
         present: ClusterKeys(
           client, prefix: prefix, revision: start.revision, survivesCompaction: true))
+    }
+    // Two copies of one data directory share a history until they notice each other.
+    if backup?.isOwn == true,
+      let stray = plan.changes.first(where: { (1...revision).contains($0.seenRevision) })
+    {
+      throw CommandFailure(
+        CommandFailure.Code.error,
+        "the backup is not this cluster's past: \(GoText.quote(stray.key)) has not changed since "
+          + "revision \(stray.seenRevision), but differs from the backup. Nothing was written")
     }
     plan.note(expiredLeases: try await client.expired(among: plan.leases))
     return plan

@@ -55,6 +55,9 @@ extension KeyChange {
     case .leaseExpired: "skip     \(name): its lease \(Shown.lease(lease)) has expired"
     case .changedMeanwhile: "skip     \(name): it has changed since this command began"
     case .tooLarge: "skip     \(name): it exceeds the size limit of a request"
+    case .permissionDenied:
+      "skip     \(name): permission denied"
+        + (lease == 0 ? "" : " for it or for another key of its lease \(Shown.lease(lease))")
     }
   }
 

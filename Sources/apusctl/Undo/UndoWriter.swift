@@ -62,6 +62,8 @@ struct UndoWriter {
       return changes[0].isFulfilled(by: present.kvs.first) ? .written : .changedMeanwhile
     } catch {
       if error.reason == .leaseNotFound { return .leaseExpired }
+      // A put with a lease needs permission to write every key of that lease.
+      if error.code == .permissionDenied { return .permissionDenied }
       guard error.exceedsRequestLimit else { throw error }
       return .tooLarge
     }

@@ -24,13 +24,6 @@ import Testing
     #expect(leader.status.lag == .zero && leader.status.bufferedBytes == 0)
   }
 
-  @Test func anIdleMemberLeavesTheTargetAlone() {
-    leader.wait(milliseconds: 100_000)
-    let calls = leader.targetCalls
-    leader.wait(milliseconds: 4_000_000)
-    #expect(leader.targetCalls == calls)
-  }
-
   @Test func aShortOutageLeavesNoGap() throws {
     leader.isTargetAway = true
     leader.apply(6...20)
@@ -80,9 +73,68 @@ import Testing
 
   @Test func aDeletedArchiveIsBegunAgain() throws {
     for object in try target.list(prefix: "") { try target.delete(object.name) }
+    leader.wait(milliseconds: 61_000)
+    #expect(try target.restorableEntries() == [[5...5]])
+  }
+
+  // MARK: - Reading back
+
+  /// The files are three segments and the snapshot.
+  @Test(arguments: 1...3, [true, false])
+  func anIdleMemberReplacesALostOrDamagedFile(file: Int, isLost: Bool) throws {
     leader.apply(6...7)
-    leader.wait(milliseconds: 80_000)
-    #expect(try target.restorableEntries() == [[7...7]])
+    leader.wait(milliseconds: 70_000)
+    let path = try target.paths(endingIn: ".zst")[file]
+    if isLost { try target.delete(path) } else { try target.flipBit(in: path) }
+    leader.wait(milliseconds: 61_000)
+    #expect(leader.events.contains { if case .damaged = $0 { true } else { false } })
+    #expect(leader.status.snapshot?.index == 7 && leader.status.isRestorable)
+  }
+
+  @Test func aSnapshotIsReplacedAgainOnlyAfterAPause() throws {
+    leader.step(.request(BackupRequest(.snapshot, index: 5)))
+    try target.flipBit(in: try target.paths(endingIn: ".db.zst")[1])
+    leader.wait(milliseconds: 61_000)
+    try target.flipBit(in: try #require(try target.paths(endingIn: ".db.zst").dropFirst(2).first))
+    leader.apply(6...6)
+    leader.step(.request(BackupRequest(.check, index: 6)))
+    leader.wait(milliseconds: 1000)
+    #expect(
+      !leader.status.isRestorable && leader.status.damage != nil && leader.status.checkedIndex == 5)
+    leader.wait(milliseconds: 60_000)
+    #expect(leader.status.isRestorable && leader.status.checkedIndex == 6)
+  }
+
+  // MARK: - Settings
+
+  @Test(arguments: [true, false])
+  func aLeaderWithOtherSettingsChangesNothingUntilItIsTold(hasOtherKey: Bool) throws {
+    let before = try target.paths()
+    let other = ScriptedMember(2, leader: 2, on: target) {
+      if hasOtherKey { $0.keyIDs = ["k2"] } else { $0.retention = nil }
+    }
+    other.apply(1...8)
+    other.wait(milliseconds: 100_000)
+    #expect(try target.paths() == before && other.prunes == 0)
+    #expect(other.status.conflict != nil && !other.status.isRestorable)
+    other.step(.request(BackupRequest(.reconfigure)))
+    #expect(try target.restorableEntries() == [[1...8]] && other.status.conflict == nil)
+  }
+
+  @Test func aNewHistoryIsNoWayAroundTheKey() throws {
+    let before = try target.paths()
+    ScriptedMember(2, leader: 2, on: target) { $0.keyIDs = ["k2"] }.apply(20...21)
+    #expect(try target.paths() == before)
+  }
+
+  @Test func aKeyIsRotatedForwardsOnly() throws {
+    let members = [["k2", "none"], ["k3", "k2"], ["k2", "k3"]].map { keys in
+      let member = ScriptedMember(2, leader: 2, on: target) { $0.keyIDs = keys }
+      member.apply(1...5)
+      return member
+    }
+    #expect(members.map(\.status.isWriter) == [true, true, false])
+    #expect(try target.paths(endingIn: ".db.zst").count == 3)
   }
 
   // MARK: - Several members

@@ -25,20 +25,26 @@ import Testing
       try target.store(
         [], as: SegmentName(folder: log, first: first, last: position, writer: index).path)
       guard index.isMultiple(of: 10) else { continue }
-      try target.store(
-        [], as: SnapshotName(history: history, position: position, writer: index).path)
+      try target.storeEmpty(SnapshotName(history: history, position: position, writer: index))
     }
+    try settings(history).write(to: target)
     return history
   }
 
+  private func settings(_ history: HistoryID, number: UInt32 = 1) -> SettingsFile {
+    SettingsFile(
+      history: history, number: number,
+      settings: HistorySettings(keyID: "none", retention: retention.window * number))
+  }
+
   private func prune(_ history: HistoryID, second: ArchiveTime) throws {
-    #expect(try retention.prune(target, upTo: history, now: second * 1000))
+    #expect(try retention.prune(target, under: settings(history), now: second * 1000))
   }
 
   @Test func theWholeWindowStaysRestorable() throws {
     try prune(try write(1, 10...65), second: 64)
     #expect(try target.restorableEntries() == [[30...65]])
-    #expect(try target.list(prefix: "").count == 4 + 8)
+    #expect(try target.list(prefix: "").count == 1 + 4 + 8)
   }
 
   /// Retention cannot tell a cluster that has long been idle from a clock that has jumped.
@@ -52,13 +58,26 @@ import Testing
     #expect(try target.restorableEntries() == [[10...65]])
   }
 
-  @Test func anOlderHistoryStaysUntilTheWindowHasPassedIt() throws {
-    try write(1, 10...35)
-    let history = try write(2, 40...65)
-    try prune(history, second: 60)
-    #expect(try target.restorableEntries() == [[30...35], [40...65]])
+  @Test func anOlderHistoryStaysBecauseItsClusterMayBeIdle() throws {
+    try write(1, 10...25)
+    try prune(try write(2, 30...65), second: 65)
+    #expect(try target.restorableEntries() == [[10...25], [40...65]])
+  }
+
+  @Test func nothingIsDeletedUnderOutdatedSettings() throws {
+    let history = try write(1, 10...65)
+    try settings(history, number: 2).write(to: target)
     try prune(history, second: 65)
-    #expect(try target.restorableEntries() == [[40...65]])
+    #expect(try target.restorableEntries() == [[10...65]])
+  }
+
+  @Test func nothingIsDeletedInFavourOfADamagedSnapshot() throws {
+    let history = try write(1, 10...65)
+    try target.flipBit(in: try target.snapshots(of: history)[3].path)
+    #expect(throws: ArchiveError.self) {
+      try retention.prune(target, under: settings(history), now: 65_000)
+    }
+    #expect(try target.restorableEntries() == [[10...65]])
   }
 
   @Test func filesOfOthersStay() throws {

@@ -10,20 +10,26 @@ final class ScriptedMember {
 
   private(set) var archiver: Archiver
   private(set) var events: [Archiver.Event] = []
-  private(set) var targetCalls = 0
   private(set) var prunes = 0
   private(set) var now = Instant.zero
   var isTargetAway = false
+  var isCutOff = false
+  /// The wall clock at the start.
+  var epoch: ArchiveTime = 0
   private let target: any BackupTarget
   private var applied: LogIndex = 0
 
-  init(_ id: MemberID, leader: MemberID = 1, on target: any BackupTarget, forcedAt: LogIndex = 0) {
+  init(
+    _ id: MemberID, leader: MemberID = 1, on target: any BackupTarget, forcedAt: LogIndex = 0,
+    change: (inout Archiver.Settings) -> Void = { _ in }
+  ) {
     self.target = target
     var settings = Archiver.Settings(
       member: id, cluster: Self.cluster, apply: ApplySettings(maxLearners: 1, leaseTTLMin: 2),
       retention: .seconds(86400), snapshotInterval: .seconds(3600), bufferBytes: 100_000,
       surveyInterval: .seconds(5))
     settings.forcedAt = forcedAt
+    change(&settings)
     archiver = Archiver(settings: settings, generator: SeededGenerator(seed: id))
     step(.leader(leader))
   }
@@ -38,7 +44,7 @@ final class ScriptedMember {
 
   func apply(_ entries: [Entry]) {
     applied = entries[entries.count - 1].index
-    let time = ArchiveTime(now.nanoseconds / 1_000_000)
+    let time = epoch + ArchiveTime(now.nanoseconds / 1_000_000)
     step(.applied(AppliedBatch(entries: entries, time: time, revision: Int64(applied)), at: now))
   }
 
@@ -58,10 +64,15 @@ final class ScriptedMember {
 
   private func perform(_ action: Archiver.Action) -> Archiver.Input? {
     switch action {
-    case .survey(let oldest):
-      return .surveyed(call { try target.survey(cluster: Self.cluster, from: oldest) })
-    case .writeSegment(let segment): return .segmentWritten(store(segment.name.path))
-    case .writeSnapshot(let name): return .snapshotWritten(store(name.path))
+    case .survey(let survey): return .surveyed(call { try survey.run(on: target) })
+    case .writeSettings(let file): return .settingsWritten(succeeds { try file.write(to: target) })
+    case .writeSegment(let segment):
+      return .segmentWritten(
+        succeeds { try target.store(segment.encoded(), as: segment.name.path) })
+    case .writeSnapshot(let name): return .snapshotWritten(succeeds { try target.storeEmpty(name) })
+    case .merge(let merge): return .merged(next: call { try merge.run(on: target) })
+    case .readBack(let pass): return .readBack(call { try pass.run(on: target) })
+    case .probe(let began): return isCutOff ? nil : .probed(began: began)
     case .confirm: return .confirmed(true)
     case .pin: return .pinned(applied)
     case .hash: return .hashed(nil)
@@ -74,17 +85,29 @@ final class ScriptedMember {
     }
   }
 
-  private func store(_ path: String) -> Bool {
-    call { try target.store([], as: path) }.map { true } ?? false
-  }
+  private func succeeds(_ body: () throws -> Void) -> Bool { call(body) != nil }
 
   private func call<Value>(_ body: () throws -> Value) -> Value? {
-    targetCalls += 1
-    return isTargetAway ? nil : try? body()
+    isTargetAway ? nil : try? body()
   }
 }
 
 extension BackupTarget {
+  func storeEmpty(_ name: SnapshotName) throws {
+    try store(ArchiveEncoder(path: name.path).encode([], isLast: true), as: name.path)
+  }
+
+  func flipBit(in path: String) throws {
+    var file = try contents(of: path)
+    file[file.count - 10] ^= 1
+    try delete(path)
+    try store(file, as: path)
+  }
+
+  func paths(endingIn suffix: String = "") throws -> [String] {
+    try list(prefix: "").map(\.name).filter { $0.hasSuffix(suffix) }
+  }
+
   /// The restorable entries of each history.
   func restorableEntries() throws -> [[ClosedRange<LogIndex>]] {
     Catalog(paths: try list(prefix: "").map(\.name)).histories.map { history in

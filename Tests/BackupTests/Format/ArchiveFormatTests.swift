@@ -94,8 +94,8 @@ import Testing
 
   @Test func aNewerFormatIsNamed() {
     var file = segment.encoded()
-    file[12] = 2
-    #expect(throws: ArchiveError.newerFormat(path: segment.name.path, format: 2)) {
+    file[12] = 3
+    #expect(throws: ArchiveError.newerFormat(path: segment.name.path, format: 3)) {
       try Segment(decoding: file, name: segment.name)
     }
   }
@@ -107,6 +107,22 @@ import Testing
     #expect(throws: ArchiveError.diverges(path: segment.name.path, index: index)) {
       try segment.batches(after: Self.position(index, salt: 1))
     }
+  }
+
+  @Test(
+    arguments: [.authenticate, .authUserAdd, .authUserChangePassword]
+      as [InternalRequestEnvelope.Kind])
+  func aSecretIsRemovedAndTheMarksStillAgree(kind: InternalRequestEnvelope.Kind) throws {
+    var (original, request, position) = (segment, ProtobufWriter(), Self.position(7))
+    request.field(1, "ann".utf8)
+    request.field(kind == .authenticate ? 3 : 2, "hunter2".utf8)
+    original.batches[0].entries[2].data = InternalRequestEnvelope.wrap(
+      kind, payload: request.bytes, requestID: 1)
+    position.mark = original.previousMark.advanced(over: original.batches[0].entries[...])
+    let read = try Segment(decoding: original.withoutSecrets().encoded(), name: segment.name)
+    let data = String(decoding: read.batches[0].entries[2].data, as: UTF8.self)
+    #expect(data.contains("ann") && !data.contains("hunter2"))
+    #expect(try read.batches(after: position) == [segment.batches[1]])
   }
 
   // MARK: - The catalog

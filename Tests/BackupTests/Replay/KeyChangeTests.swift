@@ -54,7 +54,7 @@ import Testing
 
   @Test func withoutASnapshotTheLogFailsRatherThanBeingEmpty() throws {
     try cluster.archivePuts("a")
-    try cluster.flipBit(in: try cluster.archive().histories[0].ranges[0].snapshots[0].path)
+    try cluster.flipBit(in: try cluster.reader().files.ranges[0].snapshots[0].path)
     #expect(throws: ReplayError.self) { try changes() }
   }
 

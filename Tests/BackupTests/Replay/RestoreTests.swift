@@ -37,8 +37,45 @@ import Testing
     #expect(try cluster.restoredHash(.time(first.time)).revision == first.revision)
     #expect(try cluster.restoredHash(.time(second.time - 1)).revision == first.revision)
     #expect(cluster.observer.warnings.isEmpty)
-    #expect(try cluster.restoredHash(.time(second.time + 1)).revision == second.revision)
-    #expect(cluster.observer.warnings.first?.contains("the backup ends earlier") == true)
+    #expect(try cluster.restoredHash(.time(second.time)).revision == second.revision)
+    #expect(cluster.refusal(.time(second.time + 1)).contains("use --to-revision 5"))
+  }
+
+  @Test func aRestoreFollowsFilesThatAreMergedWhileItRuns() throws {
+    let names = try ["a", "b", "c", "d"].map { try cluster.archivePuts($0) }
+    let readers = try (0..<3).map { _ in try cluster.reader() }
+    try cluster.merge()
+    #expect(try cluster.reader().files.segmentCount == 2)
+    #expect(try readers[0].restore(to: .end).position.revision == 6)
+    #expect(try readers[1].restore(to: .time(names[2].last.time - 1)).position.revision == 4)
+    #expect(try readers[2].verify().problems == [] && cluster.observer.warnings == [])
+  }
+
+  @Test func aMergeDoesNotHideADamagedFile() throws {
+    let names = try ["a", "b", "c", "d", "e", "f"].map { try cluster.archivePuts($0) }
+    try cluster.flipBit(in: names[2].path)
+    try cluster.merge()
+    #expect(try cluster.reader().files.segmentCount == 4)
+    #expect(cluster.refusal(.end).contains("\(names[2].path) is damaged"))
+  }
+
+  @Test func theLastFileIsMissedIfItIsLostDuringARestore() throws {
+    let names = try ["a", "b"].map { try cluster.archivePuts($0) }
+    let reader = try cluster.reader()
+    try cluster.target.delete(names[1].path)
+    #expect(throws: ReplayError.self) { try reader.restore(to: .end) }
+  }
+
+  @Test func theNewestHistoryMayHaveAnotherClusterID() throws {
+    try ScriptedCluster(
+      history: 2, cluster: 7, start: cluster.position.time, scratch: cluster.scratch
+    ).writeSnapshot()
+    func newest() -> ClusterID? {
+      try? cluster.archive().history(named: "newest") { _ in true }.id.cluster
+    }
+    #expect(newest() == 7)
+    try cluster.archivePuts("both", "are", "running")
+    #expect(newest() == nil)
   }
 
   @Test func aLeaseKeepsItsKeysAndEndsOnlyWhereTheLogEndsIt() throws {
@@ -167,7 +204,7 @@ import Testing
     for name in ["notes.txt", "c1/other/file", "00000000000000c1/0001-00000007/log/readme"] {
       try cluster.target.store([1], as: name)
     }
-    let archive = try cluster.archive()
+    let archive = cluster.archive()
     func number(_ name: String, _ point: RestorePoint = .end) -> UInt32? {
       try? archive.history(named: name) { $0.spans(point) }.id.number
     }

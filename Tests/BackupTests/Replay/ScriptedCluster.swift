@@ -29,9 +29,13 @@ final class ScriptedCluster {
   private(set) var hashes: [Int64: KeyValueHash] = [:]
   private(set) var position = LogPosition(index: 0, revision: 1, time: 1_000_000, mark: .unknown)
 
-  init(history number: UInt32 = 1, scratch: ScratchFolder = ScratchFolder()) throws {
+  init(
+    history number: UInt32 = 1, cluster: ClusterID = 0xC1, start: ArchiveTime = 1_000_000,
+    scratch: ScratchFolder = ScratchFolder()
+  ) throws {
     self.scratch = scratch
-    history = HistoryID(cluster: 0xC1, number: number, nonce: 7)
+    history = HistoryID(cluster: cluster, number: number, nonce: 7)
+    position.time = start
     target = try scratch.open()
     try DurableDirectory.make(scratch.path)
     backend = try Backend.open(
@@ -78,13 +82,15 @@ final class ScriptedCluster {
   ) throws -> SegmentName {
     let first = first ?? archived + 1
     let earlier = batches.flatMap(\.entries).prefix(Int(first - 1))
+    let written = batches.filter { $0.entries[0].index >= first }
     var segment = Segment(
       name: SegmentName(
         folder: LogFolder(history: history, first: since, since: since), first: first,
-        last: position, writer: writer),
+        last: position, writer: writer,
+        timing: SegmentTiming(kind: .exact, begin: written[0].time, clock: ClockID(process: 1))),
       previousMark: EntryMark.unknown.advanced(over: earlier),
       settings: ApplySettings(maxLearners: 1, leaseTTLMin: 1), hashes: [try store.hashKV(0)],
-      batches: batches.filter { $0.entries[0].index >= first })
+      batches: written)
     change(&segment)
     try target.store(segment.encoded(), as: segment.name.path)
     archived = position.index
@@ -106,14 +112,19 @@ final class ScriptedCluster {
     return name
   }
 
-  func flipBit(in path: String) throws {
-    var file = try target.contents(of: path)
-    file[file.count - 10] ^= 1
-    try target.delete(path)
-    try target.store(file, as: path)
+  func flipBit(in path: String) throws { try target.flipBit(in: path) }
+
+  /// Merges the first folder, as the writer does once it has begun another.
+  func merge() throws {
+    let file = SettingsFile(
+      history: history, number: 1, settings: HistorySettings(keyID: "none", retention: nil))
+    try file.write(to: target)
+    _ = try LogMerge(
+      settings: file, from: nil, current: LogFolder(history: history, first: .max, since: 1)
+    ).run(on: target)
   }
 
-  func archive() throws -> Archive { try Archive(listing: target, observer: observer) }
+  func archive() -> Archive { Archive(target, observer: observer) }
 
   func reader() throws -> HistoryReader {
     let directory = "\(scratch.path)/replay-\(UInt64.random(in: 0 ... .max))"

@@ -58,6 +58,19 @@ import Testing
     #expect(try problems().map { String($0.prefix { $0 != " " }) } == damaged)
   }
 
+  @Test func filesThatExpireMeanwhileAreNoProblem() throws {
+    let expired = try cluster.archivePuts("a")
+    let reader = try cluster.reader()
+    try cluster.archivePuts("b")
+    try cluster.writeSnapshot()
+    try cluster.archivePuts("c")
+    for path in [reader.files.ranges[0].snapshots[0].path, expired.path] {
+      try cluster.target.delete(path)
+    }
+    let result = try reader.verify()
+    #expect(result.problems == [] && result.entryCount == 1)
+  }
+
   @Test func aLostFileIsAProblem() throws {
     let lost = try cluster.archivePuts("a")
     try cluster.archivePuts("b")

@@ -40,7 +40,7 @@ func targetError(_ body: () throws -> Any) -> TargetError? {
     #expect(try target.list(prefix: "").isEmpty)
     #expect(targetError { try target.open("a/b") }?.kind == .missing)
     try writer.finish()
-    #expect(try target.list(prefix: "") == [StoredObject(name: "a/b", byteCount: 2_800_000)])
+    #expect(try target.list(prefix: "").map { "\($0.name) \($0.byteCount)" } == ["a/b 2800000"])
     #expect(try target.contents(of: "a/b").equals(content + content + content + content))
   }
 
@@ -68,7 +68,7 @@ func targetError(_ body: () throws -> Any) -> TargetError? {
     #expect(try target.list(prefix: "a").map(\.name) == ["a-", "a/b/1", "a/b/2", "a/bc"])
     #expect(try target.list(prefix: "a/b/").map(\.name) == ["a/b/1", "a/b/2"])
     #expect(
-      try target.list(prefix: "a/", recursive: false)
+      try target.list(prefix: "a/", recursive: false).withoutTimes
         == TargetListing(objects: [StoredObject(name: "a/bc", byteCount: 0)], folders: ["a/b/"]))
     for name in ["a/b/1", "a/b/2", "a/b/2"] { try target.delete(name) }
     #expect(try Directory.names(scratch.path + "/backup/a") == ["bc"])
@@ -95,5 +95,13 @@ func targetError(_ body: () throws -> Any) -> TargetError? {
     }
     #expect(targetError { try target.contents(of: "fifo") }?.kind == .cancelled)
     #expect(targetError { try target.list(prefix: "") }?.kind == .cancelled)
+  }
+}
+
+extension TargetListing {
+  fileprivate var withoutTimes: TargetListing {
+    TargetListing(
+      objects: objects.map { StoredObject(name: $0.name, byteCount: $0.byteCount) },
+      folders: folders)
   }
 }

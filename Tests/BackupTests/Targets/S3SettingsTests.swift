@@ -21,7 +21,8 @@ import Testing
     -> CredentialSource
   {
     CredentialSource(
-      environment: environment, tokenService: try ServiceAddress("http://sts.test", service: "STS"),
+      environment: environment.merging(["AWS_EC2_METADATA_DISABLED": "true"]) { $1 },
+      tokenService: try ServiceAddress("http://sts.test", service: "STS"),
       transport: server)
   }
 
@@ -95,6 +96,29 @@ import Testing
     for (environment, reason) in cases {
       #expect(
         targetError { try source(environment).current() }?.description.contains(reason) == true)
+    }
+  }
+
+  /// This only reads settings: it has no transport with which to send anything.
+  @Test func aRoleEndpointIsSelectedOnlyWhereItIsSafe() throws {
+    func endpoint(_ environment: [String: String]) throws -> RoleEndpoint? {
+      try RoleEndpoint(try AWSSettings(environment: environment), isAmazon: false)
+    }
+    let local = "http://127.0.0.1:1"
+    #expect(try endpoint([:]) == nil)
+    #expect(
+      try endpoint(["AWS_EC2_METADATA_SERVICE_ENDPOINT": local + "/"]) == .instance(origin: local))
+    #expect(
+      try endpoint([
+        "AWS_EC2_METADATA_SERVICE_ENDPOINT": local, "AWS_EC2_METADATA_DISABLED": "TRUE",
+      ]) == nil)
+    for url in [local + "/a?b=c", "http://[::1]/a", "https://agent.test/a"] {
+      #expect(try endpoint(["AWS_CONTAINER_CREDENTIALS_FULL_URI": url]) == .container(url: url))
+    }
+    for url in ["http://agent.test/a", "http://127.0.0.1.test/a", "agent.test"] {
+      #expect(throws: TargetError.self) {
+        try endpoint(["AWS_CONTAINER_CREDENTIALS_FULL_URI": url])
+      }
     }
   }
 

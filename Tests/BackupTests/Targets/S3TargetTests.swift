@@ -44,6 +44,32 @@ import Testing
     }
   }
 
+  @Test func aCommandWaitsLongerOnlyForAServerThatHasResponded() throws {
+    let later = [Duration](repeating: .zero, count: 5)
+    try ScriptedS3(.failure(503, "SlowDown"), nil, nil, nil, .ok()).target(laterDelays: later)
+      .delete("a")
+    let away = ScriptedS3()
+    #expect(
+      targetError { try away.target(laterDelays: later).delete("a") } != nil
+        && away.requests.count == 3)
+  }
+
+  @Test func uploadsCarryAChecksumAndBeginWithTheKMSKey() throws {
+    let server = ScriptedS3(
+      .ok(), started, part, part, .ok("<CompleteMultipartUploadResult/>"), .ok())
+    let target = try server.target(kmsKeyID: "alias/a")
+    for content in [Bytes("abc".utf8), large] { try target.store(content, as: "a") }
+    _ = try target.open("a")
+    func values(_ name: String) -> [String?] { server.requests.map { $0.headers[name] } }
+    #expect(values("content-md5")[0] == "kAFQmDzST7DWlj99KOF/cg==")
+    #expect(values("content-md5").map { $0 != nil } == [true, false, true, true, false, false])
+    #expect(values("x-amz-server-side-encryption") == ["aws:kms", "aws:kms", nil, nil, nil, nil])
+    #expect(
+      values("x-amz-server-side-encryption-aws-kms-key-id") == [
+        "alias/a", "alias/a", nil, nil, nil, nil,
+      ])
+  }
+
   @Test func writesToAServerWithoutConditionalWrites() throws {
     let server = ScriptedS3(.failure(501, "NotImplemented"), .ok(), .ok())
     let target = try server.target()
@@ -107,11 +133,14 @@ import Testing
     }
     let first = page(
       "<IsTruncated>true</IsTruncated><NextContinuationToken>a&amp;b</NextContinuationToken>"
-        + "<Contents><Key>p/</Key></Contents><Contents><Key>p/a+%2B</Key><Size>7</Size></Contents>")
+        + "<Contents><Key>p/</Key></Contents><Contents><Key>p/a+%2B</Key><Size>7</Size>"
+        + "<LastModified>2026-03-01T14:30:00.250Z</LastModified></Contents>")
     let server = ScriptedS3(first, page("<CommonPrefixes><Prefix>p/d/</Prefix></CommonPrefixes>"))
     #expect(
       try server.target().list(prefix: "", recursive: false)
-        == TargetListing(objects: [StoredObject(name: "a +", byteCount: 7)], folders: ["d/"]))
+        == TargetListing(
+          objects: [StoredObject(name: "a +", byteCount: 7, time: 1_772_375_400_250)],
+          folders: ["d/"]))
     #expect(server.lines[1].hasPrefix("GET /b?continuation-token=a%26b&delimiter=%2F&"))
     #expect(
       targetError { try ScriptedS3(first, first).target().list(prefix: "") }?.kind == .refused)

@@ -29,13 +29,16 @@ final class ScriptedS3: HTTPTransport {
   }
 
   /// The target `s3://b/p`, which makes three attempts.
-  func target(environment: [String: String] = keys) throws -> S3Target {
+  func target(
+    environment: [String: String] = keys, kmsKeyID: String = "", laterDelays: [Duration] = []
+  ) throws -> S3Target {
     var options = TargetOptions(environment: environment)
     options.s3Endpoint = "http://s3.test"
+    options.s3KMSKeyID = kmsKeyID
     return S3Target(
       client: S3Client(
         try S3Location("b/p", options: options), environment: environment, transport: self,
-        cancellation: Cancellation(), delays: [.zero, .zero]))
+        cancellation: Cancellation(), delays: [.zero, .zero], laterDelays: laterDelays))
   }
 }
 

@@ -135,11 +135,14 @@ import Testing
         == #"{"hash":5}"#)
   }
 
-  /// Every method of the API has its path, but for the one that has none and health.
+  /// Every method of the API has its path, but for the one that has none, health and backup.
   @Test func everyMethodHasARoute() {
     let reached = Set(JSONRoute.paths.compactMap { JSONRoute.find($0)?.method })
     let without = APIMethod.allCases.filter { !reached.contains($0) }
-    #expect(without == [.rangeStream, .healthCheck, .healthWatch, .healthList])
+    #expect(
+      without == [
+        .rangeStream, .healthCheck, .healthWatch, .healthList, .backupHistory, .backupControl,
+      ])
     #expect(JSONRoute.paths.count == 51)
   }
 

@@ -119,6 +119,20 @@ groups:
         annotations:
           summary: The backup of {{ $labels.job }} has no full snapshot from which to reach its newest entries.
           description: The server log says why the snapshot fails.
+      - alert: ApusBackupUnreadable
+        expr: max by (namespace, job) (apus_backup_read_back_failed{job="apus"}) == 1
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: A file that a restore of {{ $labels.job }} needs cannot be read back from the backup.
+          description: Run `apusctl backup check` for the reason.
+      - alert: ApusBackupSettingsDiffer
+        expr: apus_backup_settings_differ{job="apus"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The member {{ $labels.instance }} writes no backup, because its key or retention is not the target's.
+          description: Correct its settings, or give all members the new ones and run `apusctl backup reconfigure`.
       - alert: ApusBackupFailing
         expr: sum by (namespace, job) (increase(apus_backup_failures_total{job="apus"}[15m])) > 10
         for: 15m

@@ -61,7 +61,7 @@ backup:
   to: ""
   # A PersistentVolumeClaim that all pods mount at /backup. It needs ReadWriteMany.
   claimName: ""
-  # Durations such as 168h. Empty for the server's defaults.
+  # Durations such as 168h. Empty for the server's defaults. After changing the retention, run `apusctl backup reconfigure`.
   retention: ""
   snapshotInterval: ""
   # A Secret whose key `key` has the encryption key. Empty disables encryption.
@@ -72,6 +72,8 @@ backup:
     region: ""
     # auto, path or virtual.
     addressing: ""
+    # The ID, ARN or alias of a KMS key for server-side encryption.
+    kmsKeyID: ""
     # A Secret whose key `ca.crt` verifies the endpoint.
     caSecret: ""
     # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.

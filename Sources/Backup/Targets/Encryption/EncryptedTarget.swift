@@ -8,6 +8,10 @@ struct EncryptedTarget: BackupTarget {
 
   var description: String { base.description }
 
+  var keyIDs: [String] {
+    keys.keys.map { Digest.hex($0.id) } + (keys.acceptsPlainFiles ? base.keyIDs : [])
+  }
+
   func create(_ name: String) throws(TargetError) -> any ObjectWriter {
     guard let key = keys.keys.first else { return try base.create(name) }
     return try EncryptingWriter(try base.create(name), name: name, key: key)

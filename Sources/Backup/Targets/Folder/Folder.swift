@@ -98,7 +98,9 @@ struct Folder: Sendable {
           try collect(below: name + "/", prefix: prefix, recursive: recursive, into: &listing)
         }
       } else if matches, status.st_mode & S_IFMT == S_IFREG {
-        listing.objects.append(StoredObject(name: name, byteCount: Int64(status.st_size)))
+        let time = ArchiveTime(status.st_mtim.tv_sec &* 1000 &+ status.st_mtim.tv_nsec / 1_000_000)
+        listing.objects.append(
+          StoredObject(name: name, byteCount: Int64(status.st_size), time: max(time, 0)))
       }
     }
   }

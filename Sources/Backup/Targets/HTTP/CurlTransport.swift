@@ -47,6 +47,8 @@ private final class CurlHandle: @unchecked Sendable {
   private static let connectTimeoutSeconds = 10
   /// A transfer fails when no byte has moved for this long.
   private static let stallTimeoutSeconds = 30
+  private static let localConnectTimeoutSeconds = 1
+  private static let localTimeoutSeconds = 5
 
   private let curl: apus_curl
   private let easy: UnsafeMutableRawPointer
@@ -73,6 +75,11 @@ private final class CurlHandle: @unchecked Sendable {
       withExtendedLifetime(transfer) {}
     }
     setLimits()
+    if request.isLocal {
+      set(CURLOPT_NOPROXY, "*")
+      set(CURLOPT_CONNECTTIMEOUT, number: Self.localConnectTimeoutSeconds)
+      set(CURLOPT_TIMEOUT, number: Self.localTimeoutSeconds)
+    }
     set(CURLOPT_URL, request.url)
     set(CURLOPT_CUSTOMREQUEST, request.method)
     set(CURLOPT_USERAGENT, "apus/" + ProductVersion.apus)

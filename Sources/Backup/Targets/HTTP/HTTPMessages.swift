@@ -6,6 +6,8 @@ struct HTTPRequest {
   /// Names are in lower case.
   var headers: [String: String] = [:]
   var body: Bytes?
+  /// The server is on this machine or its link: no proxy is used, and the timeouts are short.
+  var isLocal = false
 }
 
 struct HTTPResponse {

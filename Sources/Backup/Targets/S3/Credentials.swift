@@ -23,19 +23,28 @@ struct Credentials: Equatable {
   var secrets: [String] { [secret] + (sessionToken.map { [$0] } ?? []) }
 }
 
-/// Finds credentials in the order of AWS's SDKs: variables, web identity, shared files.
+/// Finds credentials in the order of AWS's SDKs: variables, web identity, shared files, and the role of
+/// the container or the instance.
 final class CredentialSource: Sendable {
   /// Files are read again after this time, so that keys can be rotated without a restart.
   private static let fileLifetime = Duration.seconds(60)
   /// A session lasts an hour unless the request says otherwise, and at least 15 minutes.
   private static let sessionLifetime = Duration.seconds(600)
+  /// EC2 offers new credentials at least five minutes before the old ones expire (Amazon EC2 User
+  /// Guide, "IAM roles for Amazon EC2").
+  private static let roleLifetime = Duration.seconds(120)
 
   private let environment: [String: String]
   private let tokenService: ServiceAddress
+  private let isAmazon: Bool
   private let transport: any HTTPTransport
   private let cached = Mutex<(credentials: Credentials, renewal: Instant)?>(nil)
 
-  init(environment: [String: String], tokenService: ServiceAddress, transport: any HTTPTransport) {
+  init(
+    environment: [String: String], tokenService: ServiceAddress, isAmazon: Bool = false,
+    transport: any HTTPTransport
+  ) {
+    self.isAmazon = isAmazon
     self.environment = environment
     self.tokenService = tokenService
     self.transport = transport
@@ -67,8 +76,14 @@ final class CredentialSource: Sendable {
     let inProfile = { (key: String) in settings.profile["aws_" + key] ?? settings.profile[key] }
     if let found = try find(in: profile, inProfile) { return found }
     let others = ["credential_process", "source_profile", "credential_source", "sso_account_id"]
+    let unsupported = others.first { settings.profile[$0] != nil }
+    // A profile that cannot be used must not be replaced by another identity.
+    let isAbsent = settings.profile.isEmpty && settings.profileName != "default"
+    if unsupported == nil, !isAbsent, let role = try RoleEndpoint(settings, isAmazon: isAmazon) {
+      return (try role.credentials(settings, over: transport), Self.roleLifetime)
+    }
     let reason =
-      if let key = others.first(where: { settings.profile[$0] != nil }) {
+      if let key = unsupported {
         "\(profile) uses \(key), which is not supported"
       } else {
         "no S3 credentials were found"
@@ -99,11 +114,7 @@ final class CredentialSource: Sendable {
   private func assumeRole(
     _ role: String?, session: String, tokenFile: String
   ) throws(TargetError) -> Credentials {
-    let bytes: Bytes
-    do { bytes = try SettingsText.read(tokenFile) } catch {
-      throw TargetError(.refused, "cannot read the web identity token: \(error)")
-    }
-    let token = try SettingsText.lines(bytes, of: tokenFile).joined().withoutOuterBlanks
+    let token = try SettingsText.token(in: tokenFile, named: "web identity token")
     var form = [
       "Action": "AssumeRoleWithWebIdentity", "Version": "2011-06-15", "RoleSessionName": session,
       "WebIdentityToken": token,

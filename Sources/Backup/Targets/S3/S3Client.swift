@@ -16,6 +16,8 @@ struct S3Request {
 final class S3Client: Sendable {
   /// The delays before the second and later attempts, before jitter.
   static let backoff: [Duration] = [200, 400, 800, 1600].map { .milliseconds($0) }
+  /// About two minutes in all.
+  static let longBackoff: [Duration] = Array(repeating: .seconds(4), count: 30)
 
   let location: S3Location
   let cancellation: Cancellation
@@ -23,24 +25,30 @@ final class S3Client: Sendable {
   private let credentials: CredentialSource
   private let delays: [Duration]
   private let hasConditionalWrites = Atomic(true)
+  private let laterDelays: [Duration]
+  private let hasResponded = Atomic(false)
 
+  /// `laterDelays` apply only once the server has responded, so that a wrong endpoint fails soon.
   init(
     _ location: S3Location, environment: [String: String], transport: any HTTPTransport,
-    cancellation: Cancellation, delays: [Duration] = S3Client.backoff
+    cancellation: Cancellation, delays: [Duration] = S3Client.backoff, laterDelays: [Duration] = []
   ) {
     self.location = location
     self.cancellation = cancellation
     self.transport = transport
     self.delays = delays
+    self.laterDelays = laterDelays
     credentials = CredentialSource(
-      environment: environment, tokenService: location.tokenService, transport: transport)
+      environment: environment, tokenService: location.tokenService,
+      isAmazon: location.address.isAmazon, transport: transport)
   }
 
   func send(_ request: S3Request, retries: Bool = true) throws(TargetError) -> HTTPResponse {
-    var delays = retries ? delays[...] : []
+    var delays = retries ? (delays + laterDelays)[...] : []
     while true {
       do { return try attempt(request) } catch {
-        guard error.kind == .unreachable, let delay = delays.popFirst() else {
+        let mayWait = delays.count > laterDelays.count || hasResponded.load(ordering: .relaxed)
+        guard error.kind == .unreachable, mayWait, let delay = delays.popFirst() else {
           throw error.prefixed(describe(request))
         }
         try cancellation.sleep(delay * Double.random(in: 0.75...1.25))
@@ -86,6 +94,7 @@ final class S3Client: Sendable {
   {
     let used = try credentials.current()
     let response = try transport.send(signed(request, with: used))
+    hasResponded.store(true, ordering: .relaxed)
     if request.expectedStatuses.contains(response.status) { return response }
     // The completion of an upload can fail after its status 200 was sent.
     let failedLate = request.method == "POST" && XMLElement.root(of: response.body)?.name == "Error"
@@ -107,6 +116,11 @@ final class S3Client: Sendable {
       headers: request.headers, body: request.body)
     signed.headers["host"] = location.address.host
     if request.body != nil { signed.headers["content-type"] = "application/octet-stream" }
+    // A bucket with an Object Lock period refuses objects and parts without a checksum header
+    // (Amazon S3 API Reference, PutObject). Unlike `x-amz-checksum-*`, all servers know this one.
+    if request.method == "PUT" {
+      signed.headers["content-md5"] = Digest.md5(request.body ?? []).map(Digest.base64)
+    }
     SignatureV4(credentials: credentials, region: location.region)
       .sign(&signed, path: path, query: query, at: WallClock.seconds)
     return signed

@@ -10,6 +10,7 @@ struct S3Location: CustomStringConvertible {
   let address: ServiceAddress
   let tokenService: ServiceAddress
   let caFile: String?
+  let kmsKeyID: String?
 
   /// - Parameter text: what follows `s3://`. As in AWS's tools, it is not percent-encoded. Errors do
   ///   not quote it, as it may contain a password.
@@ -35,6 +36,11 @@ struct S3Location: CustomStringConvertible {
       .lowercased() ?? "us-east-1"
     guard region.isAlphanumeric(or: "-_") else {
       throw TargetError(.invalid, "\(region.goQuoted) is not the name of an S3 region")
+    }
+    kmsKeyID = options.s3KMSKeyID.isEmpty ? nil : options.s3KMSKeyID.withoutOuterBlanks
+    guard kmsKeyID?.isAlphanumeric(or: "-_:/.") != false else {
+      throw TargetError(
+        .invalid, "\(options.s3KMSKeyID.goQuoted) is not the ID, ARN or alias of a KMS key")
     }
     caFile = setting(options.s3CAFile, settings.variable("AWS_CA_BUNDLE"), "ca_bundle")
     if let caFile {

@@ -55,7 +55,8 @@ struct S3Target: BackupTarget {
     for entry in page.all("Contents") {
       guard let name = name(entry["Key"]), ObjectName.isValid(name) else { continue }
       let byteCount = Int64(entry["Size"]?.text ?? "") ?? 0
-      listing.objects.append(StoredObject(name: name, byteCount: byteCount))
+      let time = entry["LastModified"].flatMap { TimeText.timestamp($0.text) }
+      listing.objects.append(StoredObject(name: name, byteCount: byteCount, time: time))
     }
     listing.folders += page.all("CommonPrefixes").compactMap { name($0["Prefix"]) }
       .filter { ObjectName.isValid(String($0.dropLast())) }

@@ -42,11 +42,19 @@ final class S3Writer: ObjectWriter {
   func finish() throws(TargetError) {
     try close()
     guard let uploadID else {
-      _ = try client.create(S3Request(method: "PUT", name: name, body: buffer))
+      _ = try client.create(S3Request(method: "PUT", name: name, headers: encryption, body: buffer))
       return
     }
     try sendPart()
     try complete(uploadID)
+  }
+
+  /// For the request that begins an object. Parts inherit it (Amazon S3 API Reference, UploadPart).
+  private var encryption: [String: String] {
+    guard let key = client.location.kmsKeyID else { return [:] }
+    return [
+      "x-amz-server-side-encryption": "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id": key,
+    ]
   }
 
   /// Only a write that succeeds opens the writer again, so a part can never be left out.
@@ -71,7 +79,8 @@ final class S3Writer: ObjectWriter {
 
   private func startedUpload() throws(TargetError) -> String {
     if let uploadID { return uploadID }
-    let request = S3Request(method: "POST", name: name, query: ["uploads": ""], body: [])
+    let request = S3Request(
+      method: "POST", name: name, query: ["uploads": ""], headers: encryption, body: [])
     uploadID = try client.document("InitiateMultipartUploadResult", for: request)["UploadId"]?.text
     guard let uploadID else { throw client.malformedResponse(to: request) }
     return uploadID

@@ -1,6 +1,6 @@
 import ApusBase
 
-/// Where S3 or STS is reached.
+/// Where S3 or a source of credentials is reached.
 struct ServiceAddress: Equatable {
   let scheme: String
   /// With the port, unless that is the scheme's default. It is signed as the `Host` header.
@@ -31,6 +31,8 @@ struct ServiceAddress: Equatable {
     if host.hasSuffix(defaultPort) { host.removeLast(defaultPort.count) }
     (self.scheme, self.host, self.path) = (scheme, host, path)
   }
+
+  var isAmazon: Bool { [".amazonaws.com", ".amazonaws.com.cn"].contains(where: host.hasSuffix) }
 
   var origin: String { "\(scheme)://\(host)" }
 }

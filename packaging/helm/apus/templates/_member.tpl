@@ -53,6 +53,7 @@ auth-file: /etc/apus/auth/auth.yaml
 {{- range $flag, $value := dict
   "to" $backup.to "retention" $backup.retention "snapshot-interval" $backup.snapshotInterval
   "s3-endpoint" $backup.s3.endpoint "s3-region" $backup.s3.region "s3-addressing" $backup.s3.addressing
+  "s3-kms-key-id" $backup.s3.kmsKeyID
   "s3-ca-file" (and $backup.s3.caSecret "/etc/apus/backup-ca/ca.crt")
   "key-file" (and $backup.encryptionKeySecret "/etc/apus/backup-key/key") }}
 {{- with $value }}

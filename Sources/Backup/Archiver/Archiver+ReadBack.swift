@@ -1,0 +1,69 @@
+// When the writer reads the backup back, and what it does about damage.
+
+import ApusBase
+
+extension Archiver {
+  /// What this member has learnt of one history by reading it back.
+  struct Inspection {
+    var last: ReadBack.Result?
+    /// Whether the target failed during the last pass.
+    var hasFailed = false
+    var intactAt: Instant?
+    /// The last entry that a pass over all files has reached.
+    var checkedIndex: LogIndex = 0
+    var next = Instant.zero
+    var nextFull = Instant.zero
+  }
+
+  /// Files that were read before are read again at these average rates, which bounds the cost.
+  private static let rereadBytesPerSecond = 100_000
+  private static let rereadFilesPerSecond = 1
+  private static let rereadPauseMax = Duration.seconds(86_400)
+  private static let foldersPerRoutineInterval = 3
+
+  /// Why the newest snapshot does not lead to the newest state. A new snapshot ends that.
+  var damage: String? {
+    guard let last = inspection.last, last.snapshot?.position == progress?.snapshot else {
+      return nil
+    }
+    return last.damage
+  }
+
+  /// Returns false if no pass is due.
+  mutating func beginReadBack(_ progress: Progress, now: Instant) -> Bool {
+    let isRequested =
+      requestedCheck > inspection.checkedIndex && requestedCheck <= archivedIndex && damage == nil
+      && !inspection.hasFailed && !needsSurvey
+    guard progress.isRestorable, isRequested || now >= inspection.next else { return false }
+    let isFull =
+      isRequested || now >= inspection.nextFull || inspection.last?.damage != nil
+      || inspection.last?.snapshot?.position != progress.snapshot
+    snapshotJob = .readBack(progress.history, expected: archivedIndex, isFull: isFull)
+    actions.append(
+      .readBack(ReadBack(history: progress.history, known: isFull ? nil : inspection.last)))
+    return true
+  }
+
+  mutating func readBack(_ result: ReadBack.Result?, now: Instant) {
+    guard case .readBack(let history, let expected, let isFull) = snapshotJob else {
+      preconditionFailure("no read-back was begun")
+    }
+    snapshotJob = nil
+    guard history == progress?.history else { return }
+    inspection.hasFailed = result == nil
+    guard let result else { return inspection.next = now + settings.surveyInterval }
+    if let found = result.damage, found != damage { actions.append(.report(.damaged(found))) }
+    inspection.last = result
+    inspection.next =
+      now + settings.routineInterval * max(1, result.listedFolders / Self.foldersPerRoutineInterval)
+    let isIntact = result.damage == nil && result.index >= expected
+    if !isIntact || result.snapshot?.position != progress?.snapshot { needsSurvey = true }
+    guard isIntact else { return }
+    inspection.intactAt = now
+    guard isFull else { return }
+    inspection.checkedIndex = result.index
+    let seconds =
+      result.byteCount / Self.rereadBytesPerSecond + result.fileCount / Self.rereadFilesPerSecond
+    inspection.nextFull = now + min(.seconds(seconds), Self.rereadPauseMax)
+  }
+}

@@ -1,0 +1,12 @@
+// The service `apuspb.Backup`. Its messages are passed as bytes, because the backup module has them.
+
+extension EtcdClient {
+  package func backupCall(
+    _ method: EtcdMethod, _ message: [UInt8], endpoint: Endpoint, timeout: Duration
+  ) async throws(EtcdClientError) -> [UInt8] {
+    var request = CallRequest(method, message)
+    request.endpoint = endpoint
+    request.deadline = deadline(.after(timeout))
+    return try await core.unary(request)
+  }
+}

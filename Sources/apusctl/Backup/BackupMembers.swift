@@ -1,0 +1,82 @@
+import ApusBackup
+import ApusBase
+import ApusCommandKit
+import EtcdAPI
+import EtcdClient
+
+/// The members of a cluster that respond and have `--backup-to`.
+struct BackupMembers {
+  struct Member: Sendable {
+    let endpoint: Endpoint
+    let report: BackupReport
+  }
+
+  /// A member answers from memory, so one that takes longer is taken to be down.
+  private static let timeout = Duration.seconds(2)
+
+  private let client: EtcdClient
+  private let list: Etcdserverpb_MemberListResponse
+  /// As they reported at the start. Only these get requests, so that none goes to another cluster.
+  let members: [Member]
+
+  init(_ session: Session) async throws(CommandFailure) {
+    client = session.client
+    list = try await reporting { () async throws(EtcdClientError) in
+      try await session.client.memberList(linearizable: false)
+    }
+    // Behind a port-forward, a member is reachable only at the endpoint that was given.
+    let advertised = list.members.flatMap(\.clientUrls).compactMap { try? Endpoint($0) }
+    let endpoints =
+      session.endpoints
+      + advertised.filter { url in !session.endpoints.contains { $0.address == url.address } }
+    members = try await Self.call(
+      .backupControl, BackupRequest(.report).encoded, at: endpoints, in: list.header.clusterID,
+      client
+    )
+    .filter { !$0.report.settings.isEmpty }
+  }
+
+  func name(of member: Member) -> String {
+    let name = list.members.first { $0.id == member.report.member }?.name
+    return Shown.printable(name ?? member.endpoint.description)
+  }
+
+  /// The histories that the members at the given endpoints have proved to be their cluster's.
+  ///
+  /// Advertised URLs are not asked: those of a rehearsal may lead to the cluster that it copies.
+  static func histories(_ session: Session, cluster: ClusterID) async throws(CommandFailure) -> Set<
+    String
+  > {
+    let members = try await call(
+      .backupHistory, [], at: session.endpoints, in: cluster, session.client)
+    return Set(members.map(\.report.history)).subtracting([""])
+  }
+
+  func send(_ request: BackupRequest) async throws(CommandFailure) -> [Member] {
+    try await Self.call(
+      .backupControl, request.encoded, at: members.map(\.endpoint), in: list.header.clusterID,
+      client)
+  }
+
+  /// Leaves out members that are down or lack the service, as etcd and learners do.
+  private static func call(
+    _ method: EtcdMethod, _ message: Bytes, at endpoints: [Endpoint], in cluster: ClusterID,
+    _ client: EtcdClient
+  ) async throws(CommandFailure) -> [Member] {
+    let calls = endpoints.map { endpoint in
+      Task { try await client.backupCall(method, message, endpoint: endpoint, timeout: timeout) }
+    }
+    var members: [Member] = []
+    for (endpoint, call) in zip(endpoints, calls) {
+      do {
+        let report = try await call.value.withUnsafeBytes { try BackupReport(decoding: $0) }
+        if report.cluster == cluster { members.append(Member(endpoint: endpoint, report: report)) }
+      } catch let error as EtcdClientError
+        where [.permissionDenied, .unauthenticated, .invalidArgument].contains(error.code)
+      {
+        throw CommandFailure(error)
+      } catch { continue }
+    }
+    return members
+  }
+}

@@ -1,0 +1,110 @@
+import ApusBackup
+import ApusBase
+import ApusCommandKit
+import EtcdClient
+
+/// Repeats a request to all members until the writer has fulfilled it, so it survives a failover.
+struct BackupOperation {
+  private typealias Member = BackupMembers.Member
+
+  private static let pollInterval = Duration.milliseconds(200)
+  /// A member has already retried each request that it reports as failed.
+  private static let failuresMax: UInt64 = 5
+  /// Longer than a follower needs to step in.
+  private static let writerTimeout = Duration.seconds(60)
+
+  private let cluster: BackupMembers
+  private let deadline: Instant
+  /// Of the writer, if it is known.
+  let endpoint: Endpoint
+
+  init(_ cluster: BackupMembers, timeout: Duration) throws(CommandFailure) {
+    guard let member = cluster.members.first(where: \.report.isWriter) ?? cluster.members.first
+    else {
+      throw Self.failure("no member that responds runs this release of Apus with --backup-to")
+    }
+    (self.cluster, endpoint, deadline) = (cluster, member.endpoint, .now + timeout)
+  }
+
+  func reconfigure() async throws(CommandFailure) {
+    guard Set(cluster.members.map(\.report.settings)).count == 1 else {
+      let lines = Set(cluster.members.map { "\n  " + line($0, \.settings) }).sorted()
+      throw Self.failure(
+        "the members have different settings. Give all the same, and restart them:\(lines.joined())"
+      )
+    }
+    _ = try await cluster.send(BackupRequest(.reconfigure))
+    _ = try await wait(BackupRequest(.report), for: "the new settings") { members in
+      members.allSatisfy(\.report.conflict.isEmpty) ? members.first : nil
+    }
+  }
+
+  func snapshot(through index: LogIndex) async throws(CommandFailure) {
+    _ = try await wait(BackupRequest(.snapshot, index: index), for: "the snapshot") {
+      (members) throws(CommandFailure) in
+      if !members.contains(where: \.report.conflict.isEmpty) { try requireAgreement(members) }
+      return members.first { $0.report.snapshotIndex >= index }
+    }
+  }
+
+  func check(through index: LogIndex, toleratesConflict: Bool) async throws(CommandFailure)
+    -> BackupReport
+  {
+    try await wait(BackupRequest(.check, index: index), for: "the marker") {
+      (members) throws(CommandFailure) in
+      if !toleratesConflict { try requireAgreement(members) }
+      if let member = members.first(where: { !$0.report.damage.isEmpty }) {
+        throw Self.failure(
+          "\(line(member, \.damage)). A new snapshot will follow. \"apusutl backup verify\" shows which points are lost"
+        )
+      }
+      return members.first { $0.report.checkedIndex >= index }
+    }
+  }
+
+  private func requireAgreement(_ members: [Member]) throws(CommandFailure) {
+    guard let member = members.first(where: { !$0.report.conflict.isEmpty }) else { return }
+    throw Self.failure(
+      "\(line(member, \.conflict)). Correct its settings, or give all members the new ones and run "
+        + "\"apusctl backup reconfigure\"")
+  }
+
+  private func wait(
+    _ request: BackupRequest, for subject: String,
+    until finished: ([Member]) throws(CommandFailure) -> Member?
+  ) async throws(CommandFailure) -> BackupReport {
+    var writerSeenAt = Instant.now
+    while true {
+      let members = try await cluster.send(request)
+      if let member = try finished(members) { return member.report }
+      if let member = members.first(where: { newFailures(of: $0) >= Self.failuresMax }) {
+        throw Self.failure(line(member, \.lastFailure))
+      }
+      if members.contains(where: \.report.isWriter) { writerSeenAt = .now }
+      guard Instant.now - writerSeenAt < Self.writerTimeout else {
+        throw Self.failure(
+          "no member that responds writes the backup. Give the leader with --endpoints")
+      }
+      guard Instant.now < deadline else {
+        let reason = members.first { newFailures(of: $0) > 0 }.map { line($0, \.lastFailure) }
+        throw Self.failure(
+          "timed out waiting for \(subject). \(reason ?? "Check the target, or raise --timeout")")
+      }
+      try? await Task.sleep(for: Self.pollInterval)
+    }
+  }
+
+  private func newFailures(of member: Member) -> UInt64 {
+    let before = cluster.members.first { $0.report.member == member.report.member }
+    return member.report.failureCount
+      - min((before ?? member).report.failureCount, member.report.failureCount)
+  }
+
+  private func line(_ member: Member, _ text: KeyPath<BackupReport, String>) -> String {
+    "\(cluster.name(of: member)): \(Shown.printable(member.report[keyPath: text]))"
+  }
+
+  private static func failure(_ text: String) -> CommandFailure {
+    CommandFailure(CommandFailure.Code.error, text)
+  }
+}
