@@ -18,11 +18,15 @@ extension Checkup {
       : spare == 0
         ? "one more failure will lose quorum and stop all writes"
         : "the cluster tolerates the loss of \(spare) more"
+    // A membership change is a write, so it needs a quorum and a leader.
+    let canChange = spare >= 0 && figures.members.contains { $0.answer?.leader ?? 0 != 0 }
     for member in figures.members {
       if member.name.isEmpty {
         outcome.warn(
           "member \(member.label) was added and has never started",
-          "start it, or remove it: apusctl member remove \(member.label)")
+          canChange
+            ? "start it, or remove it: apusctl member remove \(member.label)"
+            : "start it; it cannot be removed until the cluster has a quorum")
       } else if member.isOpaque {
         outcome.unseen.append(
           "\(member.label) is running, but does not report to the web UI; use apusctl doctor")
@@ -36,7 +40,7 @@ extension Checkup {
               + "address that leads to it in --endpoints"
             : "check that it is running and reachable from this host; \(tolerance)",
           isCritical: spare < 0 && !isRunning)
-      } else if member.isLearner, let behind = figures.lag(of: member),
+      } else if canChange, member.isLearner, let behind = figures.lag(of: member),
         behind < Self.lagEntriesMax
       {
         outcome.warn(

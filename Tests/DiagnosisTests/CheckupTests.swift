@@ -372,3 +372,20 @@ private func whatIsWrongIsNamedWithItsFigure(_ wrong: Case) throws {
     ])
   #expect(!checkup.outcomes.contains { $0.state == .unseen && $0.unseen.isEmpty })
 }
+
+@Test(arguments: [true, false]) func noMembershipChangeIsAdvisedWithoutAQuorum(isVoterDown: Bool) {
+  let figures = cluster { figures in
+    figures.members[2].isLearner = true
+    figures.members.append(
+      MemberFigures(id: 9, name: "", endpoint: "", status: .failure(Unseen("no URL"))))
+    if isVoterDown {
+      figures.members[1] = MemberFigures(
+        id: 2, name: "m2", endpoint: "", status: .failure(Unseen("refused")))
+    } else {
+      for slot in 0..<3 { edit(&figures.members[slot]) { $0.leader = 0 } }
+    }
+  }
+  let findings = "\(Checkup(figures).findings)"
+  #expect(
+    findings.contains("until the cluster has a quorum") && !findings.contains("apusctl member"))
+}
