@@ -1,6 +1,7 @@
 """Damage to a member's store is detected and contained: nothing wrong is served, and no process dies."""
 
 import base64
+import http.client
 import json
 import os
 import subprocess
@@ -120,6 +121,24 @@ def test_a_file_that_is_cut_under_a_running_member_is_no_bus_error():
         os.truncate(member.store_tree, 0)
         cluster.ctl("--command-timeout=1s", "get", "short")
         wait_for_standby(member)
+
+
+def test_a_watch_does_not_skip_a_record_that_has_vanished_from_its_page():
+    with Cluster(("apus",)) as cluster:
+        member = cluster.members[0]
+        cluster.ctl("txn", stdin="\nput first 1\nput vanishing 2\n\n\n", check=True)
+        member.stop()
+        member.start().wait_ready()
+        content = member.store_tree.read_bytes()
+        # Bytes 12 and 13 of an LMDB page say where its list of records ends.
+        at = content.index(b"vanishing") // 4096 * 4096 + 12
+        with open(member.store_tree, "r+b") as file:
+            os.pwrite(file.fileno(), bytes([content[at] - 2]), at)
+        watch = {"create_request": {"key": "AA==", "range_end": "AA==", "start_revision": 1}}
+        with pytest.raises((OSError, http.client.HTTPException)):
+            request(member, "/v3/watch", watch)
+        wait_for_standby(member)
+        assert "a record of the revisions 1 to 2 is missing" in member.log_since_start()
 
 
 def test_a_leader_that_cannot_make_a_snapshot_hands_over():

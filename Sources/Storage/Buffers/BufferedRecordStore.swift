@@ -145,6 +145,11 @@ public final class BufferedRecordStore {
     view.environment.damaged("the record of revision \(revision.main) is missing")
   }
 
+  public func missing(among revisions: Range<Int64>) -> BackendError {
+    view.environment.damaged(
+      "a record of the revisions \(revisions.lowerBound) to \(revisions.upperBound - 1) is missing")
+  }
+
   public func prefetch(_ revisions: [Revision]) { view.prefetch(revisions) }
 
   public func prefetch(behind position: Int, of revisions: UnsafeBufferPointer<Revision>) {

@@ -14,6 +14,7 @@ extension KeyValueMachine {
     if revision <= compactRevision { throw .compacted }
     if revision > currentRevision { throw .futureRevision }
     compactRevision = revision
+    recordCounts.forget(before: revision)
   }
 
   /// Removes records that compaction has made unreachable, a slice at a time.

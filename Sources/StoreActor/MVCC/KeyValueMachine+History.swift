@@ -19,6 +19,7 @@ extension KeyValueMachine {
   ) throws(KVError) -> Int64 {
     if first < compactRevision { throw .compacted }
     var read = 0
+    var uncompacted = 0
     var bytes = 0
     var main: Int64 = 0
     var next = currentRevision + 1
@@ -33,6 +34,7 @@ extension KeyValueMachine {
       }
       main = revision.main
       read += 1
+      if main > compactRevision { uncompacted += 1 }
       bytes += record.count
       let fields = StoredKeyValue(trusted: record)
       let key = UnsafeRawBufferPointer(rebasing: record[fields.key])
@@ -46,6 +48,9 @@ extension KeyValueMachine {
       }
       return true
     }
+    // A damaged page can hide a record, and then there is no checksum that could fail.
+    let scanned = min(max(first, compactRevision + 1), next)..<next
+    if uncompacted != recordCounts.count(in: scanned) { store.lostRecord(in: scanned) }
     changes += found
     return max(next, first)
   }

@@ -74,6 +74,7 @@ extension KeyValueMachine {
     let record = Self.record(
       state, put: put, keeping: put.ignoreValue ? old : nil, lease: lease)
     index.put(key, at: location, state, recordBytes: record.count)
+    recordCounts.add(at: revision.main)
     store.append(revision, isTombstone: false, record: record)
     if oldLease != lease {
       if oldLease != 0 { effects.leases.append(.detach(oldLease, key: key)) }
@@ -126,6 +127,7 @@ extension KeyValueMachine {
   ) {
     let revision = step.next()
     index.delete(key, at: location, revision: revision)
+    recordCounts.add(at: revision.main)
     store.append(
       revision, isTombstone: true, record: StoredKeyValue.encodeTombstone(key: key))
     let deletion = StoredKeyValue.encodeDeletion(key: key, at: revision.main)

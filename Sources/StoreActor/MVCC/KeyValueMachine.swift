@@ -20,6 +20,8 @@ public struct KeyValueMachine<Store: RecordStore> {
   public var store: Store
   public internal(set) var index = KeyIndex()
   var compaction: CompactionPass?
+  /// Valid for the revisions above ``compactRevision``.
+  var recordCounts = RecordCounts()
   /// Records that compactions have removed since this machine exists.
   public internal(set) var removedRecords: UInt64 = 0
 
@@ -45,6 +47,7 @@ public struct KeyValueMachine<Store: RecordStore> {
     var index = KeyIndex()
     var batch = RestoreBatch()
     var newest: Int64 = 1
+    var counts = RecordCounts()
     var unreadable: Revision?
     let all = Revision(main: .max, sub: .max)
     store.forEachRecord(from: Revision(main: 0), through: all, reading: .edges) {
@@ -58,6 +61,7 @@ public struct KeyValueMachine<Store: RecordStore> {
         return false
       }
       newest = revision.main
+      if newest > finishedCompactRevision { counts.add(at: newest) }
       let key = UnsafeRawBufferPointer(rebasing: record[fields.key])
       let change = KeyEntry(
         latest: Mark(revision, isTombstone: isTombstone, isLeased: fields.lease != 0),
@@ -70,6 +74,7 @@ public struct KeyValueMachine<Store: RecordStore> {
     batch.flush(into: &index)
     index.finishRestore()
     self.index = index
+    recordCounts = counts
     self.finishedCompactRevision = finishedCompactRevision
     compactRevision = max(finishedCompactRevision, scheduledCompactRevision)
     currentRevision = max(newest, compactRevision, 1)

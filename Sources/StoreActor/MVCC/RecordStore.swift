@@ -51,6 +51,9 @@ public protocol RecordStore {
     from first: Revision, through last: Revision, reading part: RecordPart,
     _ body: (Revision, Bool, UnsafeRawBufferPointer) -> Bool)
 
+  /// A scan of these revisions has not found the records that were written. The member cannot go on.
+  func lostRecord(in revisions: Range<Int64>) -> Never
+
   /// Forgets a record that exists.
   mutating func remove(_ revision: Revision, isTombstone: Bool)
 }
@@ -59,6 +62,10 @@ extension RecordStore {
   public func fields(at revision: Revision) -> Bytes { record(at: revision) }
 
   public var damagedReads: Int { 0 }
+
+  public func lostRecord(in revisions: Range<Int64>) -> Never {
+    preconditionFailure("a record of the revisions \(revisions) is missing")
+  }
 
   /// A copy of a record for a response; see ``damagedReads``.
   func copy(at revision: Revision) -> Bytes { withRecord(at: revision) { Bytes($0) } }

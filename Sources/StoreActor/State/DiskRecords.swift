@@ -89,6 +89,10 @@ public struct DiskRecords: RecordStore {
     }
   }
 
+  public func lostRecord(in revisions: Range<Int64>) -> Never {
+    failed(buffers.missing(among: revisions))
+  }
+
   public mutating func remove(_ revision: Revision, isTombstone: Bool) {
     buffers.remove(revision)
   }
