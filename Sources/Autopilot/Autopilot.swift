@@ -22,10 +22,12 @@ public struct Autopilot: Sendable {
 
   /// What this member is waiting for, and on behalf of which member.
   public private(set) var waiting: (name: String, obstacle: Obstacle)?
+  /// The members that are known to be unfit to lead. Only the leader learns of all of them.
+  public private(set) var unfitToLead: [MemberID] = []
   private let settings: AutopilotSettings
   /// The processes that have asked to join or leave, by name.
   private var applicants: [String: (report: ApplicantReport, since: Instant, at: Instant)] = [:]
-  /// When a member last reported that it wants to leave or to lead.
+  /// When a member last reported that it wants to leave or to lead, or is unfit to lead.
   private var memberAskedAt: Instant?
   private var responses: [String: (report: Report, at: Instant)] = [:]
   private var pendingPolls: Set<String> = []
@@ -60,10 +62,11 @@ public struct Autopilot: Sendable {
     return report(observation)
   }
 
-  /// Whether ``step(_:now:)`` has nothing to do: no flag asks for anything, and no member has.
+  /// Whether ``step(_:now:)`` has nothing to do for a member that is fit to lead: no flag asks for
+  /// anything, and no member has.
   public var isDormant: Bool {
     !settings.isAutomatic && settings.priority == AutopilotSettings.defaultPriority
-      && memberAskedAt == nil
+      && memberAskedAt == nil && unfitToLead.isEmpty
   }
 
   public mutating func received(_ request: Report, now: Instant) {
@@ -75,7 +78,9 @@ public struct Autopilot: Sendable {
       }
       applicants[report.address.name] = (report, known?.since ?? now, now)
     case .member(let report):
-      if report.pilot?.isLeaving == true || report.priority > settings.priority {
+      if report.pilot?.isLeaving == true || report.pilot?.canLead == false
+        || report.priority > settings.priority
+      {
         memberAskedAt = now
       }
     }
@@ -92,6 +97,9 @@ public struct Autopilot: Sendable {
     forget(observation, now)
     var output = Output()
     let reports = Reports(responses.mapValues(\.report), cluster: observation.view.cluster)
+    unfitToLead = observation.view.voters.filter {
+      $0.id == observation.id ? !observation.canLead : reports.member($0)?.pilot?.canLead == false
+    }.map(\.id)
     let urls: [String]
     if observation.isLeader {
       (output.action, urls) = lead(observation, reports, now)
@@ -155,7 +163,9 @@ public struct Autopilot: Sendable {
     let wantsToLead =
       observation.canLead
       && settings.priority > max(leaderPriority ?? 0, AutopilotSettings.defaultPriority)
-    guard settings.isLeaving || wantsToLead, let leader = observation.view[id: observation.leader]
+    // The leader must know who is unfit before it has to choose a successor.
+    guard settings.isLeaving || wantsToLead || !observation.canLead,
+      let leader = observation.view[id: observation.leader]
     else { return (nil, []) }
     let report = reports.member(leader)
     leaderPriority = report?.priority ?? leaderPriority

@@ -4,7 +4,8 @@ import StoreActor
 
 /// A membership change that ``Autopilot`` asks for. Each is one of etcd's ordinary changes.
 public enum MembershipChange: Equatable, Sendable {
-  case add(ClusterView.Member)
+  /// An extra learner exceeds `--max-learners` until it is promoted.
+  case add(ClusterView.Member, isExtra: Bool = false)
   case promote(ClusterView.Member)
   case remove(ClusterView.Member, RemovalReason)
 
@@ -17,10 +18,10 @@ public enum MembershipChange: Equatable, Sendable {
   /// The content of the Raft entry, still without a request ID.
   public var confChange: ConfChange {
     switch self {
-    case .add(let member):
+    case .add(let member, let isExtra):
       ConfChange(
         kind: member.isLearner ? .addLearnerNode : .addNode, nodeID: member.id,
-        context: MemberContext(record: member.record).encoded())
+        context: MemberContext(record: member.record, isExtraLearner: isExtra).encoded())
     case .promote(let member):
       ConfChange(
         kind: .addNode, nodeID: member.id,

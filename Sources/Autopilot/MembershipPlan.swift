@@ -129,7 +129,7 @@ struct MembershipPlan {
       }
     }
     if applicant.isLeaving { return predecessors.first.map { removal(of: $0, .leaving) } }
-    return admit(applicant, replacing: predecessors)
+    return admit(applicant, replacing: predecessors, isOverdue: request.isOverdue)
   }
 
   private mutating func isAllowed(_ address: MemberAddress) -> Bool {
@@ -140,8 +140,8 @@ struct MembershipPlan {
 
   /// Two members cannot share a peer URL, so the predecessor is removed first, but only when
   /// nothing else prevents the addition.
-  private func admit(
-    _ applicant: ApplicantReport, replacing predecessors: [ClusterView.Member]
+  private mutating func admit(
+    _ applicant: ApplicantReport, replacing predecessors: [ClusterView.Member], isOverdue: Bool
   ) -> Verdict {
     let asksForVote = ChosenID.asksForVote(applicant.id)
     guard predecessors.first?.isMeantToVote ?? asksForVote == asksForVote else {
@@ -149,21 +149,29 @@ struct MembershipPlan {
     }
     let others = view.members.filter { !predecessors.contains($0) }
     let learners = others.filter(\.isLearner)
-    let joinsAsLearner = learners.count < settings.maxLearners
     if let joining = learners.first(where: \.isMeantToVote) {
       if health.isGone(joining.id) { return removal(of: joining, .abandoned) }
       return .wait(.admission)
     }
-    if !joinsAsLearner {
-      // The operator's own learners must not prevent a repair. The applicant can vote from the
-      // start if the other voters are a quorum without it.
-      let voters = others.filter { !$0.isLearner }
-      guard asksForVote, health.hasQuorum(voters, of: voters.count + 1) else {
-        return .wait(.learnerLimit)
+    // The operator's own learners must not prevent a repair, and a member without data must not count
+    // for the quorum. So a future voter may exceed the limit, if every member would apply that.
+    let isExtra = learners.count >= settings.maxLearners
+    if isExtra {
+      guard asksForVote else { return .wait(.learnerLimit) }
+      needsMemberReports = true
+      guard others.allSatisfy(acceptsExtraLearner) else {
+        return .wait(isOverdue ? .learnerLimit : .admission)
       }
     }
     if let predecessor = predecessors.first { return removal(of: predecessor, .replaced) }
     return .change(
-      .add(ClusterView.Member(id: applicant.id, applicant.address, isLearner: joinsAsLearner)))
+      .add(
+        ClusterView.Member(id: applicant.id, applicant.address, isLearner: true), isExtra: isExtra))
+  }
+
+  /// A member whose URL has passed to an applicant has lost its data, and applies no more entries.
+  private func acceptsExtraLearner(_ member: ClusterView.Member) -> Bool {
+    member.id == leader || reports.member(member)?.pilot?.acceptsExtraLearner == true
+      || reports.applicant(at: MemberAddress(name: member.name, peerURLs: member.peerURLs)) != nil
   }
 }

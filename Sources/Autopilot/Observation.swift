@@ -20,7 +20,7 @@ public struct Observation: Sendable {
   /// Whether `view` includes every membership change in the Raft log, and no leadership transfer is
   /// in progress.
   var isSettled = false
-  /// False while the store is damaged or the member shuts down.
+  /// See ``LeaderFitness``.
   public var canLead = true
   /// Empty unless this member leads.
   var progress: [MemberID: Progress] = [:]

@@ -73,10 +73,12 @@ public struct PilotReport: Codable, Equatable, Sendable {
   public var isAutomatic: Bool
   public var isLeaving: Bool
   public var priority: Int
-  /// False while the member's store is damaged or it shuts down.
+  /// See ``LeaderFitness``.
   public var canLead: Bool
   /// Its `--initial-cluster`.
   public var listed: [MemberAddress]
   /// On the leader: why it does not grant a request to join or leave, by member name.
   public var refusals: [String: Obstacle]
+  /// Whether it applies the addition of a learner beyond `--max-learners`. Nil in earlier releases.
+  public var acceptsExtraLearner: Bool? = true
 }

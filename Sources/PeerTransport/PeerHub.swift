@@ -40,12 +40,12 @@ final class PeerHub {
   /// Back onto the loop from another thread.
   let post: @Sendable (PeerInput) -> Void
   /// Headers of every Raft request, of every answer to one, and of other requests.
-  let raftHeaders: [HTTPField]
+  private(set) var raftHeaders: [HTTPField] = []
   /// etcd reads no status of an answer that does not say a version (rafthttp/stream.go, `dial`): a member
   /// that was removed would never learn of it.
   let answerHeaders: [HTTPField]
   private let clusterHeaders: [HTTPField]
-  private let router: PeerRouter
+  private var router: PeerRouter
   private let scratch = TLSScratch()
 
   private var listeners: [Listener] = []
@@ -89,10 +89,17 @@ final class PeerHub {
     clusterHeaders = [HTTPField("X-Etcd-Cluster-ID", configuration.clusterID.hex)]
     answerHeaders =
       clusterHeaders + [HTTPField("X-Server-Version", configuration.serverVersion)]
+    requireVersion(configuration.peerVersionMin)
+  }
+
+  /// The router refuses an older peer's requests, and the header makes that peer refuse this member's
+  /// (`checkVersionCompatibility` in etcd's server/etcdserver/api/rafthttp/util.go).
+  private func requireVersion(_ minimum: String) {
+    router.peerVersionMin = PeerVersion(minimum) ?? .minimumCluster
     raftHeaders = [
       HTTPField("X-Server-From", configuration.id.hex),
       HTTPField("X-Server-Version", configuration.serverVersion),
-      HTTPField("X-Min-Cluster-Version", "3.0.0"),
+      HTTPField("X-Min-Cluster-Version", minimum),
       HTTPField("X-Etcd-Cluster-ID", configuration.clusterID.hex),
       HTTPField("X-PeerURLs", configuration.advertisedURLs.joined(separator: ",")),
     ]
@@ -218,7 +225,7 @@ final class PeerHub {
     guard case .command(let command) = input else { return }
     switch command {
     case .post(_, let question), .get(_, let question): question.completion(.failure(.stopped))
-    case .send, .snapshotBody, .members, .stop: break
+    case .send, .snapshotBody, .members, .peerVersionMin, .stop: break
     }
   }
 
@@ -227,6 +234,7 @@ final class PeerHub {
     case .send(let messages): for message in messages { send(message) }
     case .snapshotBody(let member, let body): peer(member)?.announceSnapshot(body)
     case .members(let members, let removed): setMembers(members, removed)
+    case .peerVersionMin(let version): requireVersion(version)
     case .post(let member, let question): post(question, to: member)
     case .get(let url, let question): get(question, from: url)
     case .stop: stop()
@@ -401,6 +409,16 @@ final class PeerHub {
   private func logRefusal(_ refusal: PeerRefusal, _ head: HTTP1RequestHead) {
     guard now >= refusalLogDue else { return }
     refusalLogDue = now + Self.refusalLogInterval
+    if refusal == .incompatibleVersion, router.isOutdated(head.headers) {
+      log(
+        .error,
+        "a peer runs an etcd release that is older than the cluster version, and would diverge; "
+          + "start Apus on its original data directory again, or stop and export all members",
+        [
+          ("remote-peer-id", head.headers.first("X-Server-From") ?? ""),
+          ("remote-peer-version", head.headers.first("X-Server-Version") ?? ""),
+        ])
+    }
     log(
       .warn, "refused request of remote peer",
       [

@@ -14,6 +14,8 @@ public enum PeerCommand: Sendable {
   case snapshotBody(to: MemberID, any SnapshotBody)
   /// The whole membership as it is now (the own id may be in it), and every id ever removed.
   case members([PeerMember], removed: [MemberID])
+  /// A new value of ``PeerConfiguration/peerVersionMin``.
+  case peerVersionMin(String)
   /// See ``PeerTransport/post(to:path:body:contentType:headers:isFrequent:completion:)``.
   case post(to: MemberID, PeerQuestion)
   /// See ``PeerTransport/get(_:path:body:headers:completion:)``.
@@ -113,6 +115,8 @@ public struct PeerConfiguration: Sendable {
   public var snapshotDirectory: String
   /// Strict `X.Y.Z`: etcd breaks off when it meets anything else.
   public var serverVersion = "3.7.1"
+  /// No Raft messages are exchanged with a peer of an earlier minor version.
+  public var peerVersionMin = "3.0.0"
   public var electionTimeout: Duration = .seconds(1)
   /// Largest body of a request that goes to ``PeerHost/requested(_:)``.
   var requestBodyBytesMax = 64 << 10

@@ -35,6 +35,8 @@ public enum RaftInput: Sendable {
   /// The store's file contains everything up to this entry, durably.
   case stored(LogIndex)
   case transferLeader(to: MemberID)
+  /// The members to avoid when a successor is chosen. Elections do not depend on it.
+  case unfitToLead([MemberID])
   case unreachable(MemberID)
   /// Entries from the WAL for a lagging member; none if the WAL cannot supply them.
   indirect case entriesRead([Entry], for: EntryRequest)
@@ -76,11 +78,15 @@ public actor RaftNode {
     public var limitsCatchUp: Bool
     /// Ticks after which a proposal that found no leader is given up.
     public var parkedTicksMax: Int
+    /// Whether any member that joins later can apply an entry. Once the Raft log holds an entry for
+    /// which this is false, new members get a snapshot instead of the log from its beginning.
+    public var isPortable: @Sendable (Entry) -> Bool
 
     public init(
       entriesBetween: UInt64, catchUpEntries: UInt64, limitsCatchUp: Bool = false,
-      parkedTicksMax: Int
+      parkedTicksMax: Int, isPortable: @escaping @Sendable (Entry) -> Bool = { _ in true }
     ) {
+      self.isPortable = isPortable
       self.limitsCatchUp = limitsCatchUp
       self.entriesBetween = entriesBetween
       self.catchUpEntries = catchUpEntries
@@ -133,6 +139,8 @@ public actor RaftNode {
   private var announcement: LogIndex?
   /// A member that is alone need not wait for anybody's silence before it leads.
   private var campaignsWhenReady = false
+  private var unfitToLead: [MemberID] = []
+  private var hasUnportableEntry: Bool
 
   public init(core: RaftCore, policy: LogPolicy, executor: any ActorExecutor) {
     self.core = core
@@ -140,6 +148,9 @@ public actor RaftNode {
     self.executor = executor
     trimmedThrough = core.status.firstIndex - 1
     latestStatus = Mutex(core.status)
+    hasUnportableEntry =
+      core.canSendWholeLog
+      && !core.log.entries(from: core.log.firstIndex).allSatisfy(policy.isPortable)
   }
 
   /// Connects the node to the rest of the member; before this it does nothing.
@@ -155,11 +166,13 @@ public actor RaftNode {
   private func receive(_ batch: inout ContiguousArray<RaftInput>) {
     let committed = core.commit
     for input in batch { step(input) }
+    if hasUnportableEntry { core.withholdFirstEntry() }
     deliverEffects()
     if core.commit != committed { announceLater() }
     var status = Self.status(of: &core)
     status.keyWritesAhead = keyWritesAhead.count(
       in: core.log, commit: status.commit, durable: status.durable)
+    status.unfitToLead = unfitToLead
     latestStatus.withLock { $0 = status }
   }
 
@@ -204,6 +217,7 @@ public actor RaftNode {
       core.applyConfChange(change)
     case .stored(let index): trimLog(stored: index)
     case .transferLeader(let target): core.transferLeader(to: target)
+    case .unfitToLead(let members): unfitToLead = members
     case .unreachable(let member):
       if member == core.leader { silentLeader = member }
       core.reportUnreachable(member)
@@ -225,7 +239,8 @@ public actor RaftNode {
   }
 
   private func giveWayIfStalled() {
-    let status = Self.status(of: &core)
+    var status = Self.status(of: &core)
+    status.unfitToLead = unfitToLead
     guard let successor = stall.tick(status, ticksMax: core.configuration.electionTicks) else {
       return
     }
@@ -311,6 +326,9 @@ public actor RaftNode {
         afterSync.append((asked, effects.sendAfterSync, effects.snapshot))
       }
       if !effects.committed.isEmpty { host.apply(effects.committed) }
+      if core.canSendWholeLog, !effects.committed.allSatisfy(policy.isPortable) {
+        hasUnportableEntry = true
+      }
       if !effects.readStates.isEmpty { host.confirmReads(effects.readStates) }
       if let soft = effects.softState {
         host.softStateChanged(soft)

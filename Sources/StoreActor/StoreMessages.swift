@@ -150,6 +150,8 @@ public struct StoreStatus: Sendable {
   public var valueDamage: ValueDamage?
   /// Whether so many requests wait for the backend writer that new calls must be refused.
   public var isBackendBacklogged = false
+  /// Whether the last commit has failed because the disk or the map is full.
+  public var lacksDiskSpace = false
 }
 
 /// Facts for the metrics.

@@ -56,6 +56,20 @@ import Testing
     #expect(scene.run(seconds: 3).first == .change(.add(added)))
   }
 
+  @Test func aFutureVoterExceedsTheLearnerLimitOnlyIfAllMembersAcceptThat() {
+    let names = ["a", "b", "c", "d"]
+    var scene = Scene(settings("a", listed: names))
+    scene.observation.view.members[2].isLearner = true
+    scene.followers[2] = settings("b")
+    scene.start(settings("d", listed: names))
+    #expect(scene.run(seconds: 10).isEmpty)
+    #expect(scene.applicant?.obstacle == .learnerLimit)
+    scene.followers[3] = settings("c")
+    let added = ClusterView.Member(
+      id: scene.applicant?.ticket.id ?? 0, address("d"), isLearner: true)
+    #expect(scene.run(seconds: 3).first == .change(.add(added, isExtra: true)))
+  }
+
   @Test func aMemberDoesNotLeaveAtTheCostOfTheQuorum() {
     var scene = Scene()
     scene.followers[3] = settings("c")
@@ -106,6 +120,18 @@ import Testing
     withStalledDisk.stalled = [3]
     #expect(scene.run(seconds: 5).first == .transferLeadership(to: 3))
     #expect(withStalledDisk.run(seconds: 5).first == .transferLeadership(to: 2))
+  }
+
+  @Test func anUnfitMemberIsPassedOverUntilItHasRecovered() {
+    var scene = Scene(flags("a", priority: 1))
+    scene.followers = [2: flags("b", priority: 1)]
+    scene.unfit = [2, 3]
+    #expect(scene.run(seconds: 1).isEmpty && scene.leader.unfitToLead == [2])
+    scene.followers[3] = flags("c", priority: 3)
+    #expect(scene.run(seconds: 20).isEmpty && scene.leader.unfitToLead == [2, 3])
+    scene.unfit = []
+    #expect(scene.run(seconds: 5).first == .transferLeadership(to: 3))
+    #expect(scene.leader.unfitToLead.isEmpty)
   }
 
   @Test func equalPrioritiesMoveNothing() {

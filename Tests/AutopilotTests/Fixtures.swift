@@ -33,6 +33,7 @@ struct Scene {
   var isApplicantReachable = true
   /// The flags of the followers that respond to requests, by ID.
   var followers: [MemberID: AutopilotSettings] = [:]
+  var unfit: Set<MemberID> = []
   private var now = Instant.zero
 
   init(_ flags: AutopilotSettings = settings("a"), _ view: ClusterView = view()) {
@@ -58,7 +59,7 @@ struct Scene {
     var reports: [String: Report] = [:]
     for (id, flags) in followers {
       let report = Autopilot(settings: flags).report(
-        Observation(id: id, view: observation.view, leader: 1))
+        Observation(id: id, view: observation.view, leader: 1, canLead: !unfit.contains(id)))
       leader.received(report, now: now)
       reports[flags.address.peerURLs[0]] = report
     }

@@ -169,6 +169,17 @@ private final class NodeHarness {
     #expect(harness.receivers(of: .timeoutNow) == [3])
   }
 
+  @Test(arguments: [([3], 2), ([2, 3], 3)] as [([MemberID], MemberID)])
+  func anUnfitSuccessorIsTheLastResort(unfit: [MemberID], successor: MemberID) {
+    let harness = NodeHarness()
+    harness.lead()
+    harness.beat(1)
+    harness.send(.unfitToLead(unfit), .propose(ids: [1], payloads: [[1]]))
+    for member: MemberID in [2, 3] { harness.acknowledge(2, by: member) }
+    harness.beat(12)
+    #expect(harness.receivers(of: .timeoutNow) == [successor])
+  }
+
   @Test func aLeaderThatIsBehindButWritesGoesOn() {
     let harness = NodeHarness()
     harness.lead()

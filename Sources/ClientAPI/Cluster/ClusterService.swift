@@ -62,8 +62,8 @@ final class ClusterService {
 
   /// Who shall lead instead of the present leader: whoever is known to be at work.
   private var successor: MemberID? {
-    guard turn.isLeader else { return turn.settings.member }
-    return turn.raftStatus.successor
+    if turn.isLeader { return turn.raftStatus.successor }
+    return turn.raftStatus.unfitToLead.contains(turn.settings.member) ? nil : turn.settings.member
   }
 
   func update(_ call: Call, _ message: UnsafeRawBufferPointer) throws {

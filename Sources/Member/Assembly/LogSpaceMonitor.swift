@@ -23,6 +23,7 @@ actor LogSpaceMonitor: InboxActor {
   private let raft: RaftNode
   private let store: KVStore
   private let quota: Inbox<QuotaInput>
+  private let autopilot: Inbox<AutopilotInput>
   private let log: EtcdLogger
   private let retry: LoopTimer
   private var warnedAt: ContinuousClock.Instant?
@@ -34,11 +35,13 @@ actor LogSpaceMonitor: InboxActor {
     self.raft = raft
     self.store = store
     quota = wiring.quotaInbox
+    autopilot = wiring.autopilotInbox
     log = wiring.log
     retry = LoopTimer(loop: wiring.loop) { logWriter.retry() }
   }
 
   func handle(_ shortage: LogShortage) {
+    autopilot.send(.walLacksSpace)
     if shortage.waitingBytes > 0, !retry.isArmed {
       retry.schedule(after: Self.retryInterval)
     }

@@ -4,6 +4,7 @@ import ApusConfiguration
 import ApusObservability
 import ApusPeerTransport
 import RaftActor
+import StoreActor
 
 /// Raft, its log and its peers.
 extension MemberWiring {
@@ -23,7 +24,8 @@ extension MemberWiring {
         limitsCatchUp: configuration.limitsCatchUp,
         parkedTicksMax: Int(
           configuration.requestTimeout.wholeNanoseconds
-            / configuration.heartbeatInterval.wholeNanoseconds)),
+            / configuration.heartbeatInterval.wholeNanoseconds),
+        isPortable: { $0.isPortable }),
       executor: loop)
   }
 
@@ -43,6 +45,7 @@ extension MemberWiring {
       listen: configuration.listenPeerURLs.map(\.listenAddress), dialing: security.dialing,
       snapshotDirectory: snapshotDirectory)
     peers.serverVersion = ProductVersion.etcd
+    peers.peerVersionMin = storage.membership.peerVersionMin
     peers.electionTimeout = configuration.electionTimeout
     peers.frequentConnectionsMax = DescriptorLimit.leaseConnectionsMax
     let (security, loop) = (security, loop)

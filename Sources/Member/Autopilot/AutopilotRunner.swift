@@ -1,6 +1,7 @@
 import ApusActors
 import ApusAutopilot
 import ApusBase
+import ApusConfiguration
 import ApusHTTP
 import ApusObservability
 import ApusPeerTransport
@@ -15,6 +16,9 @@ enum AutopilotInput: Sendable {
   /// The report is nil if the request has failed.
   case response(Report?, url: String)
   case shutdownBegan
+  /// See ``LeaderFitness/freeBytes``.
+  case measuredDisks(freeBytes: Int64?)
+  case walLacksSpace
 }
 
 /// The actor around ``Autopilot``: observes the member, exchanges reports, and passes decisions to
@@ -32,7 +36,13 @@ actor AutopilotRunner: InboxActor {
   private var obstacles: ObstacleLog
   /// No client waits for these IDs, but a change without one would mark the start of a new cluster.
   private var ids: RequestIDGenerator
-  private var isShuttingDown = false
+  private let directory: MemberDirectory
+  private let exportThread: ThreadExecutor
+  private let electionTimeout: Duration
+  private var fitness = LeaderFitness()
+  private var objection: String?
+  private var measurementDue = Instant.zero
+  private var walLacksSpaceUntil = Instant.zero
 
   init(_ wiring: MemberWiring, _ raft: RaftNode, _ store: KVStore, _ peers: PeerTransport) {
     executor = wiring.loop
@@ -42,6 +52,9 @@ actor AutopilotRunner: InboxActor {
     self.store = store
     self.peers = peers
     metrics = wiring.metrics
+    directory = wiring.configuration.directory
+    exportThread = wiring.exportThread
+    electionTimeout = wiring.configuration.electionTimeout
     log = wiring.log.named("autopilot")
     autopilot = Autopilot(settings: AutopilotSettings(wiring.configuration))
     ids = RequestIDGenerator(member: ~wiring.storage.member, startedAt: WallClock.now, origin: 1)
@@ -50,10 +63,35 @@ actor AutopilotRunner: InboxActor {
 
   func handle(_ input: AutopilotInput) {
     switch input {
-    case .tick: if !autopilot.isDormant, !isShuttingDown { step() }
+    case .tick:
+      guard !fitness.isShuttingDown else { return }
+      checkFitness()
+      if !autopilot.isDormant || objection != nil { step() }
     case .request(let request): respond(to: request)
     case .response(let report, let url): autopilot.responded(report, at: url, now: .now)
-    case .shutdownBegan: isShuttingDown = true
+    case .shutdownBegan: fitness.isShuttingDown = true
+    case .measuredDisks(let freeBytes):
+      (fitness.freeBytes, measurementDue) = (freeBytes, .now + electionTimeout)
+    case .walLacksSpace: walLacksSpaceUntil = .now + electionTimeout * 10
+    }
+  }
+
+  private func checkFitness() {
+    if Instant.now >= measurementDue { measureDisks() }
+    fitness.isDamaged =
+      metrics.damage.isDamaged.value != 0 || metrics.damage.isWALDamaged.value != 0
+    fitness.hasRefusedWrite = store.status.lacksDiskSpace || Instant.now < walLacksSpaceUntil
+    guard fitness.objection != objection else { return }
+    objection = fitness.objection
+    guard let objection else { return log.info("this member is fit to lead again") }
+    log.warn("the leadership will not be moved to this member", ("reason", objection))
+  }
+
+  /// On another thread, because a file system that hangs must not block the event loop.
+  private func measureDisks() {
+    measurementDue = .never
+    exportThread.execute { [inbox, paths = [directory.wal, directory.store]] in
+      inbox.send(.measuredDisks(freeBytes: paths.compactMap { Directory.freeBytes(at: $0) }.min()))
     }
   }
 
@@ -62,14 +100,16 @@ actor AutopilotRunner: InboxActor {
     var observation = Observation(
       raft.status, cluster: cluster, stored.membership,
       applied: (stored.applied, stored.appliedTerm))
-    let damage = [metrics.damage.isDamaged, metrics.damage.isWALDamaged]
-    observation.canLead = !isShuttingDown && damage.allSatisfy { $0.value == 0 }
+    observation.canLead = fitness.objection == nil
     return observation
   }
 
   private func step() {
     let observation = observe()
     let output = autopilot.step(observation, now: .now)
+    if autopilot.unfitToLead != raft.status.unfitToLead {
+      raft.inbox.send(.unfitToLead(autopilot.unfitToLead))
+    }
     obstacles.note(autopilot.waiting)
     for url in output.polls { poll(url, autopilot.request(observation)) }
     switch output.action {
@@ -85,7 +125,7 @@ actor AutopilotRunner: InboxActor {
   private func propose(_ change: MembershipChange) {
     let (kind, member, reason) =
       switch change {
-      case .add(let member): ("add", member, "it has asked to join")
+      case .add(let member, _): ("add", member, "it has asked to join")
       case .promote(let member): ("promote", member, "it has caught up")
       case .remove(let member, let reason): ("remove", member, reason.rawValue)
       }

@@ -130,6 +130,7 @@ final class MemberStoreHost: StoreHost {
 
   func membershipChanged(_ membership: Membership) {
     peers.submit(.members(joining.peers(of: membership), removed: membership.removed))
+    peers.submit(.peerVersionMin(membership.peerVersionMin))
     controller.send(.membership(membership))
     peerMetrics.update(members: membership.members.map(\.id))
     measures.clusterVersion(membership.clusterVersion)

@@ -72,6 +72,7 @@ struct PeerRouter {
   let id: MemberID
   let clusterID: ClusterID
   let version: PeerVersion
+  var peerVersionMin = PeerVersion.minimumCluster
 
   func decide(
     _ head: HTTP1RequestHead, standing: (MemberID) -> Standing
@@ -92,6 +93,7 @@ struct PeerRouter {
       return PeerDecision(route: .refuse(.wrongVerb(allow: "POST")))
     }
     if let refusal = incompatibility(head.headers) { return PeerDecision(route: .refuse(refusal)) }
+    if isOutdated(head.headers) { return PeerDecision(route: .refuse(.incompatibleVersion)) }
     let sender = head.headers.first("X-Server-From").flatMap(Self.memberID)
     return PeerDecision(route: route, remember: sender.flatMap { Self.sender($0, head.headers) })
   }
@@ -119,10 +121,18 @@ struct PeerRouter {
         404, "error sender not found", remember: Self.sender(from, head.headers))
     case .member: break
     }
+    // A removed member must learn of its removal, even if the cluster version has risen since.
+    if isOutdated(head.headers) { return PeerDecision(route: .refuse(.incompatibleVersion)) }
     guard head.headers.first("X-Raft-To") == id.hex else {
       return refuse(412, "to field mismatch")
     }
     return PeerDecision(route: .stream(kind, from: from))
+  }
+
+  /// Whether the sender states a version that the cluster has left behind.
+  func isOutdated(_ headers: HTTP1Headers) -> Bool {
+    headers.first("X-Server-Version").flatMap { PeerVersion($0) }?
+      .isOlderMinor(than: peerVersionMin) ?? false
   }
 
   private func incompatibility(_ headers: HTTP1Headers) -> PeerRefusal? {

@@ -111,15 +111,22 @@ extension RaftCore {
     public var peers: [PeerStatus]
     /// See ``KeyWritesAhead``; filled in by ``RaftNode``, as the core does not look into entries.
     public var keyWritesAhead: UInt64 = 0
+    /// The members that are known to be unfit to lead; filled in by ``RaftNode``.
+    public var unfitToLead: [MemberID] = []
   }
 }
 
 extension RaftCore.Status {
   /// Who should lead next: of the other voters that answer, one with the longest log.
+  /// A voter that is unfit to lead is chosen only if there is no other.
   ///
   /// After each quorum check nobody counts as heard for a round trip; then those will do whose entries flow.
   public var successor: MemberID? {
     let voters = peers.filter { $0.id != id && !$0.isLearner }
+    return Self.best(of: voters.filter { !unfitToLead.contains($0.id) }) ?? Self.best(of: voters)
+  }
+
+  private static func best(of voters: [RaftCore.PeerStatus]) -> MemberID? {
     let heard = voters.filter(\.recentActive)
     let able = heard.isEmpty ? voters.filter { $0.state == .replicate } : heard
     return able.max { ($0.match, $0.id) < ($1.match, $1.id) }?.id

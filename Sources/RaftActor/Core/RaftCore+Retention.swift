@@ -25,5 +25,13 @@ extension RaftCore {
     followers.filter(\.isCatchingUp).compactMap(\.resumesAfter).min()
   }
 
+  /// Whether a member with an empty log would be sent entries rather than a snapshot.
+  var canSendWholeLog: Bool { log.droppedTerms.term(at: 0) != nil }
+
+  /// Makes members with an empty log start from a snapshot. Other followers are not affected.
+  mutating func withholdFirstEntry() {
+    if canSendWholeLog, applied > 0 { compact(through: 1, readableAfter: 1) }
+  }
+
   private var followers: [Progress] { role == .leader ? members.filter { $0.id != id } : [] }
 }

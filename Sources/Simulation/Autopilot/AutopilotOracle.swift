@@ -64,7 +64,7 @@ struct AutopilotOracle {
     }
     var voters = before.confState.voters
     switch change {
-    case .add(let member), .promote(let member):
+    case .add(let member, _), .promote(let member):
       try require(
         !barredNames.contains(member.name), .operatorIntent,
         "\(member.name) was removed by hand and returns")

@@ -75,6 +75,7 @@ final class Committer {
   /// - Returns: false if the commit went to a file that a snapshot is replacing.
   func committed(through id: UInt64) -> Bool {
     pending.removeAll { $0.id <= id }
+    store.lacksDiskSpace = false
     guard !store.isInstalling else { return false }
     do throws(BackendError) {
       try store.buffers.didCommit(through: id)
@@ -91,8 +92,12 @@ final class Committer {
   /// A full disk is no reason to stop, because reads can go on. Nor is a shortage that passes.
   func failed(_ error: BackendError) {
     switch error {
-    case .diskFull where store.role.role != .leader: waitForSpace(error)
-    case .diskFull, .mapFull: store.host.diskFull(store.hasOwnSpaceAlarm, "\(error)")
+    case .diskFull where store.role.role != .leader:
+      store.lacksDiskSpace = !pending.isEmpty
+      waitForSpace(error)
+    case .diskFull, .mapFull:
+      store.lacksDiskSpace = !pending.isEmpty
+      store.host.diskFull(store.hasOwnSpaceAlarm, "\(error)")
     case _ where error.mayPass: break
     default: store.stop(after: error)
     }

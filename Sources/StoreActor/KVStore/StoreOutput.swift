@@ -61,6 +61,7 @@ final class StoreOutput {
     var current = Self.status(store, watches, hashes, space)
     current.valueDamage = damage.values
     current.isBackendBacklogged = store.backendInbox.isBacklogged
+    current.lacksDiskSpace = store.lacksDiskSpace
     status.value = current
     if !store.replies.isEmpty {
       if store.replies.longBytes > 0 {

@@ -23,6 +23,8 @@ final class StoreState {
   var ticks = 0
   /// The backend is replacing its file by a snapshot, which `machine` does not describe yet.
   var isInstalling = false
+  /// See ``StoreStatus/lacksDiskSpace``.
+  var lacksDiskSpace = false
 
   init(
     machine: StateMachine<DiskRecords>, backend: Backend, backendInbox: Inbox<BackendInput>,

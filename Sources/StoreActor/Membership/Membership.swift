@@ -121,7 +121,7 @@ public struct Membership: Equatable, Sendable {
       if context.isPromote {
         try promote(change.nodeID)
       } else {
-        try add(context.record, maxLearners: maxLearners)
+        try add(context.record, maxLearners: context.isExtraLearner ? .max : maxLearners)
       }
     case .removeNode:
       guard let position = position(of: change.nodeID) else { throw .idNotFound }

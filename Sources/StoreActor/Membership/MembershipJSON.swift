@@ -6,9 +6,13 @@ public struct MemberContext: Equatable, Sendable {
   public let record: MemberRecord
   /// Tells a promotion from an addition: the kind of change is the same.
   public let isPromote: Bool
+  /// The learner is added although `--max-learners` is reached, because it is about to become a
+  /// voter. Only Apus reads this, so a leader sets it only if all members report that they do.
+  public let isExtraLearner: Bool
 
-  public init(record: MemberRecord, isPromote: Bool = false) {
+  public init(record: MemberRecord, isPromote: Bool = false, isExtraLearner: Bool = false) {
     self.record = record
+    self.isExtraLearner = isExtraLearner
     self.isPromote = isPromote
   }
 
@@ -17,15 +21,17 @@ public struct MemberContext: Equatable, Sendable {
       let decoded = try JSONDecoder().decode(Wire.self, from: Data(json))
       record = decoded.record
       isPromote = decoded.isPromote ?? false
+      isExtraLearner = decoded.isExtraLearner ?? false
     } catch {
       throw .malformed("\(error)")
     }
   }
 
   public func encoded() -> Bytes {
-    MemberRecord.json(
+    let json = MemberRecord.json(
       id: record.id, peerURLs: isPromote ? nil : record.peerURLs, name: record.name,
       clientURLs: record.clientURLs, isLearner: record.isLearner, isPromote: isPromote)
+    return isExtraLearner ? Bytes(json.dropLast()) + Bytes(#","isExtraLearner":true}"#.utf8) : json
   }
 
   fileprivate struct Wire: Decodable {
@@ -35,6 +41,7 @@ public struct MemberContext: Equatable, Sendable {
     var clientURLs: [String]?
     var isLearner: Bool?
     var isPromote: Bool?
+    var isExtraLearner: Bool?
 
     var record: MemberRecord {
       MemberRecord(

@@ -51,6 +51,17 @@ public struct ApplyRules: Equatable, Sendable {
 }
 
 extension Membership {
+  /// Whether the cluster has reached the version of Apus, and is not being downgraded. Otherwise it
+  /// may have members of older etcd releases.
+  public var excludesOlderReleases: Bool {
+    downgrade?.isEnabled != true
+      && clusterVersion.flatMap(Release.init) ?? Release(3, 0) >= Release(3, 7)
+  }
+
+  /// The oldest release that may take part in Raft. etcd checks the cluster version itself, but
+  /// an exported data directory has none.
+  public var peerVersionMin: String { excludesOlderReleases ? "3.7.0" : "3.0.0" }
+
   /// By the oldest member that is there: its release as far as it is known, else the cluster's version.
   public var applyRules: ApplyRules {
     // 3.0 says that not all members could be asked, nothing about their age.

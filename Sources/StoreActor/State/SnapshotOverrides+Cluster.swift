@@ -10,8 +10,9 @@ extension SnapshotOverrides {
 
   /// Lets every etcd from 3.4 on use the file: each takes a storage version up to its own, and from 3.4.32
   /// on none before 3.5. A cluster's version would keep older members out.
-  public mutating func setPortableVersion() {
+  public mutating func setPortableVersion(keepsClusterVersion: Bool = false) {
     set(.meta, BackendKey.storageVersion, Bytes("3.5.0".utf8))
+    guard !keepsClusterVersion else { return }
     remove(.cluster, BackendKey.clusterVersion)
     remove(.cluster, BackendKey.downgrade)
   }

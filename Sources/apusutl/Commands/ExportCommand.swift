@@ -16,6 +16,9 @@ enum ExportCommand {
       FlagSpec("output-dir", .string, "", "Required. Data directory to create").required,
       FlagSpec(
         "output-wal-dir", .string, "", "WAL directory to create (default: inside --output-dir)"),
+      FlagSpec(
+        "keep-cluster-version", .bool, "false",
+        "Make etcd releases that are older than the cluster version refuse the directory"),
     ], action: run)
 
   @Sendable
@@ -25,7 +28,8 @@ enum ExportCommand {
     }
     let export = EtcdExport(
       source: directory("data-dir", "wal-dir"), target: directory("output-dir", "output-wal-dir"),
-      timeout: call.flags.duration("timeout"), log: ConsoleLog(console: call.console))
+      timeout: call.flags.duration("timeout"),
+      keepsClusterVersion: call.flags.bool("keep-cluster-version"), console: call.console)
     try export.run()
   }
 }

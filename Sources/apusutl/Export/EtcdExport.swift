@@ -18,61 +18,51 @@ struct EtcdExport {
   let source: MemberDirectory
   let target: MemberDirectory
   let timeout: Duration
-  let log: ConsoleLog
+  let keepsClusterVersion: Bool
+  let console: Console
+
+  private var log: ConsoleLog { ConsoleLog(console: console) }
 
   func run() throws(CommandFailure) {
     let builder = DirectoryBuilder(target)
     try builder.checkPlace()
     log.info("exporting", ("data-dir", source.path), ("output-dir", target.path))
-    var exported: (owner: WALMetadata, index: LogIndex)?
+    var exported: (owner: WALMetadata, plan: ExportPlan)?
     try builder.build { (place) throws(CommandFailure) in
       let member = StoppedMember(layout: source, timeout: timeout)
       try member.withStore(scratch: place.path + "/store.tmp") { directory, backend in
         if let problem = directory.problem { throw StorageError(problem) }
         let recovered = try WALReader(directory: source.wal)
           .recover(from: backend.progress.consistentIndex, isCopy: directory.isEtcds)
-        let snapshot = try self.snapshot(backend, recovered)
-        try buildStore(backend, snapshot, in: place)
-        try buildLog(recovered, behind: snapshot.metadata, in: place.wal)
-        exported = (recovered.metadata, snapshot.metadata.index)
+        let plan = try ExportPlan(
+          wal: recovered, applied: backend.progress.consistentIndex,
+          stored: StoreLoader.membership(backend: backend, position: recovered.snapshot),
+          keepsClusterVersion: keepsClusterVersion)
+        try buildStore(backend, plan, in: place)
+        try buildLog(of: recovered.metadata, plan, in: place.wal)
+        exported = (recovered.metadata, plan)
       }
     }
-    guard let (owner, index) = exported else { return }
+    guard let (owner, plan) = exported else { return }
+    if let version = plan.membership.clusterVersion {
+      log.info("etcd must support the cluster version", ("cluster-version", version))
+    } else if plan.membership.members.count > 1 {
+      log.info("for an etcd release before 3.7, all members must be stopped and exported")
+    }
     log.info(
       "exported", ("output-dir", target.path), ("member-id", owner.nodeID.hex),
-      ("cluster-id", owner.clusterID.hex), ("consistent-index", "\(index)"))
+      ("cluster-id", owner.clusterID.hex), ("consistent-index", "\(plan.position.index)"))
   }
 
-  /// Raft's position in the store, and the members as etcd up to 3.5 looks them up.
-  private func snapshot(
-    _ backend: Backend, _ recovered: WALRecovered
-  ) throws(CommandFailure) -> Snapshot {
-    let (index, term) = backend.progress
-    guard index > 0 else {
-      throw CommandFailure(
-        CommandFailure.Code.error,
-        "the store has not applied any entry yet. Start the member once and stop it, then export again"
-      )
+  private func buildStore(_ backend: Backend, _ plan: ExportPlan, in place: MemberDirectory) throws
+  {
+    var overrides = try StoreLoader.replay(plan.committed, on: backend) { [console] in
+      console.exit(with: $0)
     }
-    var membership: Membership
-    do {
-      membership = try StoreLoader.membership(backend: backend, position: recovered.snapshot)
-    } catch {
-      throw CommandFailure(CommandFailure.Code.error, "\(error)")
-    }
-    // An etcd older than the cluster's version would not start; it is found anew.
-    membership.clusterVersion = nil
-    return Snapshot(
-      metadata: SnapshotMetadata(index: index, term: term, confState: membership.confState),
-      data: membership.v2StoreJSON())
-  }
-
-  private func buildStore(
-    _ backend: Backend, _ snapshot: Snapshot, in place: MemberDirectory
-  ) throws(CommandFailure) {
-    var overrides = SnapshotOverrides()
-    overrides.setConfState(snapshot.metadata.confState)
-    overrides.setPortableVersion()
+    overrides.setConfState(plan.position.confState)
+    overrides.setPortableVersion(keepsClusterVersion: plan.membership.clusterVersion != nil)
+    // etcd up to 3.5 reads the members from the snapshot's data.
+    let snapshot = Snapshot(metadata: plan.position, data: plan.membership.v2StoreJSON())
     let progress = GrowingFile(
       "exporting \(source.path)", path: place.etcdStore, total: backend.sizeInUseBytes)
     defer { progress.stop() }
@@ -82,15 +72,12 @@ struct EtcdExport {
   }
 
   private func buildLog(
-    _ recovered: WALRecovered, behind position: SnapshotMetadata, in directory: String
+    of owner: WALMetadata, _ plan: ExportPlan, in directory: String
   ) throws(CommandFailure) {
     do throws(WALError) {
-      let log = try WriteAheadLog.create(directory: directory, metadata: recovered.metadata)
-      var state = recovered.hardState
-      state.commit = max(state.commit, position.index)
-      log.append(snapshot: position)
-      log.append(
-        hardState: state, entries: recovered.entries.filter { $0.index > position.index })
+      let log = try WriteAheadLog.create(directory: directory, metadata: owner)
+      log.append(snapshot: plan.position)
+      log.append(hardState: plan.hardState, entries: plan.uncommitted)
       try log.close()
     } catch {
       throw CommandFailure(CommandFailure.Code.error, error.description)

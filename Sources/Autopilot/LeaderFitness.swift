@@ -1,0 +1,25 @@
+/// The one test of whether a member is fit to lead. Every transfer that Apus makes by itself uses it.
+///
+/// A follower's trouble stays its own, but a leader with a full disk raises NOSPACE for the whole
+/// cluster, and a damaged leader cannot send a snapshot.
+public struct LeaderFitness: Sendable {
+  /// With less, the WAL cannot preallocate its next segment, nor the store fill a value file.
+  static let freeBytesMin: Int64 = 64 << 20
+
+  public var isShuttingDown = false
+  public var isDamaged = false
+  /// The least free space among the disks of the WAL and the store; nil if it is unknown.
+  public var freeBytes: Int64?
+  /// A write was refused for lack of space. A disk quota does that although space is free.
+  public var hasRefusedWrite = false
+
+  public init() {}
+
+  /// Why the member should not be given the leadership; nil if it is fit.
+  public var objection: String? {
+    if isShuttingDown { return "it is shutting down" }
+    if isDamaged { return "its data is damaged" }
+    if hasRefusedWrite || freeBytes ?? .max < Self.freeBytesMin { return "its disk is nearly full" }
+    return nil
+  }
+}
