@@ -110,7 +110,7 @@ public final class Backend: Sendable {
     return try Backend(directory, options, owner, environment)
   }
 
-  private static func openExisting(
+  static func openExisting(
     _ directory: String, _ options: BackendOptions, _ owner: DirectoryLock,
     _ progress: ReadProgress?
   ) throws(BackendError) -> Environment {
@@ -244,14 +244,7 @@ public final class Backend: Sendable {
       precondition(consistentIndex >= state.consistentIndex, "consistent index goes back")
       precondition(term >= state.term, "term goes back")
       guard !state.isUnusable else { throw .unusable(file: environment.path) }
-      var stored = batch
-      do throws(BackendError) {
-        stored = try state.values.separate(batch, through: consistentIndex)
-      } catch {
-        state.values.discard()
-        // On a full disk the tree may have free pages: it takes whole records, too.
-        if !error.mayPass { throw error }
-      }
+      let stored = try separated(batch, through: consistentIndex, state)
       try write(stored, progress: (consistentIndex, term), &state)
       state.consistentIndex = consistentIndex
       state.term = term
@@ -260,6 +253,18 @@ public final class Backend: Sendable {
       entryPlaces?.forget(through: consistentIndex)
       if let buffer { state.committedBuffer = buffer }
       try publish(state)
+    }
+  }
+
+  /// Writes the batch's long values to value files, and returns what the tree is to hold.
+  func separated(
+    _ batch: WriteBatch, through index: LogIndex, _ state: WriterState
+  ) throws(BackendError) -> WriteBatch {
+    do throws(BackendError) { return try state.values.separate(batch, through: index) } catch {
+      state.values.discard()
+      // On a full disk the tree may have free pages: it takes whole records, too.
+      if !error.mayPass { throw error }
+      return batch
     }
   }
 

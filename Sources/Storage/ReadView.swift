@@ -21,7 +21,7 @@ public final class ReadView {
   @exclusivity(unchecked) private var cache = RecordCache()
   /// Of the newest record, once it was looked up: a key that is a page away from it is on another leaf.
   private var lastKey: UnsafeRawPointer?
-  private var files: ValueFiles
+  private(set) var files: ValueFiles
   private var joined = JoinedRecord()
 
   init(_ backend: Backend) throws(BackendError) {

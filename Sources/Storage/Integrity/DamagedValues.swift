@@ -8,6 +8,9 @@ public final class DamagedValues: Sendable {
   private struct State {
     var revisions: Set<Revision> = []
     var newest: BackendError?
+    /// Mended in the file, but an older read view still shows the damage.
+    var mended: Set<Revision> = []
+    var hasIntactPeer = false
   }
 
   private let state = Mutex(State())
@@ -20,7 +23,27 @@ public final class DamagedValues: Sendable {
   public var summary: ValueDamage? {
     state.withLock { state in
       guard let newest = state.newest, !state.revisions.isEmpty else { return nil }
-      return ValueDamage(count: state.revisions.count, newest: newest)
+      return ValueDamage(
+        count: state.revisions.count, newest: newest, hasIntactPeer: state.hasIntactPeer)
+    }
+  }
+
+  /// The records for which a copy is needed, in no order.
+  public var unmended: [Revision] { state.withLock { Array($0.revisions.subtracting($0.mended)) } }
+
+  /// See ``ValueDamage/hasIntactPeer``.
+  public func note(hasIntactPeer: Bool) { state.withLock { $0.hasIntactPeer = hasIntactPeer } }
+
+  func noteMended(_ revisions: [Revision]) {
+    state.withLock { $0.mended.formUnion($0.revisions.intersection(revisions)) }
+  }
+
+  /// Forgets the mended records. If there were any, the caller must renew its read view.
+  public func forgetMended() -> Bool {
+    state.withLock { state in
+      defer { state.mended = [] }
+      state.revisions.subtract(state.mended)
+      return !state.mended.isEmpty
     }
   }
 
@@ -37,6 +60,8 @@ public struct ValueDamage: Equatable, Sendable {
   public let count: Int
   /// Names the file and the place of the one that was found last.
   public let newest: BackendError
+  /// Whether another voter is known to serve all keys. Only then should clients be sent away.
+  public let hasIntactPeer: Bool
 
   /// For `/health`, which anybody may read: it names no file.
   public var healthReason: String { "STORE DAMAGED: damaged values: \(count)" }

@@ -92,6 +92,19 @@ struct SeparatedRecord {
       tail: record[value.upperBound...])
   }
 
+  /// `record` as it would be stored if its value lay at the file and offset that `stored` names.
+  /// The rest of `stored` may be damaged.
+  static func encode(
+    _ record: UnsafeRawBufferPointer, placedLike stored: UnsafeRawBufferPointer
+  ) -> Bytes? {
+    guard stored.count >= headerBytes, let value = value(of: record, atLeast: 1) else { return nil }
+    let place = ValuePlace(
+      file: stored.littleEndian(UInt32.self, at: 4),
+      offset: Int(stored.littleEndian(UInt32.self, at: 8)), byteCount: value.count,
+      checksum: CRC32C.extend(0, UnsafeRawBufferPointer(rebasing: record[value])))
+    return encode(record, without: value, at: place)
+  }
+
   private static func encode(
     _ place: ValuePlace, head: Slice<UnsafeRawBufferPointer>, tail: Slice<UnsafeRawBufferPointer>
   ) -> Bytes {

@@ -77,6 +77,13 @@ final class Applier {
         store.buffers.delete(write.bucket, write.key)
       }
     }
+    if !result.writes.isEmpty {
+      let changesAuth = result.writes.contains {
+        $0.bucket == .auth || $0.bucket == .authUsers || $0.bucket == .authRoles
+      }
+      store.digests.applied(
+        entry.index, leases: store.machine.lessor.digest, changesAuth: changesAuth)
+    }
     if !result.effects.changes.isEmpty { watches.notify(result.effects.changes) }
     if let change = result.configurationChange {
       store.host.configurationApplied(change, entry.index)

@@ -16,7 +16,10 @@ final class DamageWatch {
   func check() {
     let (backend, buffers) = (store.backend, store.buffers)
     if let error = backend.damage { store.stop(after: error) }
-    guard let found = backend.damagedValues.summary else { return }
+    if !store.isInstalling, backend.damagedValues.forgetMended() {
+      do throws(BackendError) { try buffers.renew() } catch { store.stop(after: error) }
+    }
+    guard let found = backend.damagedValues.summary else { return values = nil }
     let finished = store.machine.kv.finishedCompactRevision
     guard found != values || finished != checkedCompaction else { return }
     backend.damagedValues.forget { $0.main <= finished && (try? buffers.fields(at: $0)) == nil }

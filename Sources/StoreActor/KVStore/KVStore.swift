@@ -25,6 +25,7 @@ public actor KVStore {
   public nonisolated let inbox: Inbox<StoreInput>
   public nonisolated let settings: Settings
   public nonisolated let leases: SharedLeases
+  public nonisolated let digests: TableDigests
   private nonisolated let sharedStatus: SharedStoreStatus
   /// The state as of the last batch. Any thread.
   public nonisolated var status: StoreStatus { sharedStatus.value }
@@ -57,6 +58,7 @@ public actor KVStore {
     store = StoreState(
       machine: machine, backend: backend, backendInbox: backendInbox, settings: settings,
       host: host, clock: clock)
+    digests = store.digests
     let hashes = CompactionHashes(store)
     committer = Committer(store)
     damage = DamageWatch(store)

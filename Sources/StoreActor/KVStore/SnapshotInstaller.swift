@@ -55,6 +55,7 @@ final class SnapshotInstaller {
     }
     current = nil
     damage.storeReplaced()
+    store.digests.reset(at: store.machine.applied, leases: store.machine.lessor.digest)
     leases.shareAll()
     ReceivedStore.remove(path)
     store.backendInbox.send(.reclaim)

@@ -11,6 +11,7 @@ final class StoreState {
   let backendInbox: Inbox<BackendInput>
   let settings: KVStore.Settings
   let host: any StoreHost
+  let digests = TableDigests()
   /// What leases count down by.
   let clock: @Sendable () -> Instant
 
@@ -36,6 +37,7 @@ final class StoreState {
     self.settings = settings
     self.host = host
     self.clock = clock
+    digests.reset(at: machine.applied, leases: machine.lessor.digest)
   }
 
   var buffers: BufferedRecordStore { machine.kv.store.buffers }

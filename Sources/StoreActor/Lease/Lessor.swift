@@ -39,6 +39,8 @@ public struct Lessor: Sendable {
   private var leaseByKey: [Bytes: LeaseID] = [:]
   /// That stored keys name.
   public private(set) var missingLeases: Set<LeaseID> = []
+  /// Of the IDs and TTLs of all leases; see ``TableDigests``.
+  private(set) var digest: UInt32 = 0
   private var incarnations: UInt64 = 0
   /// Whether this member is the leader and keeps clocks.
   public private(set) var isPrimary = false
@@ -86,6 +88,7 @@ public struct Lessor: Sendable {
     guard table[id] == nil else { throw .exists }
     let granted = max(ttl, ttlMin)
     table[id] = makeLease(ttl: granted)
+    digest &+= TableDigests.digest(lease: id, ttl: granted)
     if isPrimary {
       setDeadline(id, now + .seconds(granted))
       scheduleCheckpoint(id, now: now)
@@ -97,6 +100,7 @@ public struct Lessor: Sendable {
   /// - Throws: `notFound`.
   public mutating func revoke(_ id: LeaseID) throws(LeaseError) -> LeaseRevocation {
     guard let lease = table.removeValue(forKey: id) else { throw .notFound }
+    digest &-= TableDigests.digest(lease: id, ttl: lease.ttl)
     let keys = lease.keys.all
     for key in keys { leaseByKey[key] = nil }
     pruneHeaps()
@@ -172,6 +176,7 @@ public struct Lessor: Sendable {
       lease.remainingTTL = min(max(0, record.remainingTTL), lease.ttl)
       table[record.id] = lease
     }
+    digest = table.reduce(0) { $0 &+ TableDigests.digest(lease: $1.key, ttl: $1.value.ttl) }
   }
 
   // MARK: The leader's clocks

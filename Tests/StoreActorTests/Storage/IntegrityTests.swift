@@ -99,6 +99,53 @@ struct IntegrityTests {
     #expect(try view.fields(at: Revision(main: main)) != nil)
   }
 
+  @Test(arguments: [5, 10] as [Int64]) func aValueIsMendedOnlyByItsOriginal(main: Int64) throws {
+    let store = try Fixture()
+    let revision = Revision(main: main)
+    do {
+      let backend = try store.open()
+      let copies = try backend.copies(of: [revision], bytesMax: .max)
+      try store.flip("value \(main).", in: main == 5 ? store.tree : store.values)
+      #expect(try backend.copies(of: [revision], bytesMax: .max).isEmpty)
+      let other = RecordCopy(revision: revision, record: Bytes(copies[0].record.dropLast()) + [2])
+      #expect(try backend.mend(with: [other]).isEmpty)
+      // The defragmentation has copied the damage already.
+      try backend.beginDefragment()
+      _ = try backend.continueDefragment(maxBytes: 4096)
+      #expect(try backend.mend(with: copies) == [revision])
+      while try !backend.continueDefragment(maxBytes: 1 << 20) {}
+      try backend.finishDefragment()
+    }
+    #expect(try contents(store.open()) == store.written)
+  }
+
+  @Test func mendingBringsNoCompactedRecordBack() throws {
+    let store = try Fixture()
+    let (backend, revision) = (try store.open(), Revision(main: 5))
+    let copies = try backend.copies(of: [revision], bytesMax: .max)
+    var batch = WriteBatch()
+    batch.removeRecord(revision)
+    try backend.commit(batch, consistentIndex: 8, term: 2)
+    _ = try backend.mend(with: copies)
+    #expect(try backend.makeReadView().record(at: revision) == nil)
+  }
+
+  /// Revision 10 has a header of 22 bytes, which says where its value lies.
+  @Test(arguments: [(5, -2), (5, 0), (10, -24), (10, -20), (10, -16), (10, -8), (10, 0)])
+  func aRecordWithDamagedFieldsIsMended(main: Int, distanceFromKey: Int) throws {
+    let store = try Fixture()
+    let revisions = [Revision(main: Int64(main))]
+    let copies = try store.open().copies(of: revisions, bytesMax: .max)
+    try store.flip(
+      store.offset(of: "key \(main).", in: store.tree) + distanceFromKey, in: store.tree)
+    do {
+      let damaged = try DamagedStore(directory: store.directory)
+      #expect(try damaged.damagedRevisions() == revisions)
+      #expect(try damaged.mend(with: copies) == revisions)
+    }
+    #expect(try contents(store.open()) == store.written)
+  }
+
   @Test func aScrubNotesEveryDamagedValueAndStopsAtOtherDamage() throws {
     let store = try Fixture()
     let backend = try store.open()
