@@ -155,6 +155,15 @@ let package = Package(
         "ApusConfiguration", "RaftActor",
       ],
       path: "Sources/PeerTransport", swiftSettings: settings),
+    // Finds damage and divergence in a member's data, and repairs them from other members.
+    .target(
+      name: "ApusIntegrity",
+      dependencies: [
+        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusHTTP", "ApusObservability",
+        "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor", "ApusDataDirectory",
+        "ApusPeerTransport", protobuf,
+      ],
+      path: "Sources/Integrity", swiftSettings: settings),
     // Decides membership changes and leadership transfers, without I/O.
     .target(
       name: "ApusAutopilot", dependencies: ["ApusBase", "RaftActor", "StoreActor"],
@@ -179,7 +188,7 @@ let package = Package(
         "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP",
         "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
         "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
-        "CApusIntrinsics", protobuf,
+        "ApusIntegrity", "CApusIntrinsics", protobuf,
       ],
       path: "Sources/Member", swiftSettings: settings),
     .target(
@@ -344,6 +353,13 @@ let package = Package(
         "ApusScheduling", "ApusClientAPI", "ApusConfiguration", "ApusObservability", "ApusBase",
         "ApusActors", "ApusHTTP", "RaftActor", "ApusStorage", "StoreActor", "EtcdAPI",
         "ApusTestSupport", protobuf,
+      ],
+      swiftSettings: settings),
+    .testTarget(
+      name: "IntegrityTests",
+      dependencies: [
+        "ApusIntegrity", "ApusPeerTransport", "ApusBase", "ApusHTTP", "RaftActor", "StoreActor",
+        "ApusTestSupport",
       ],
       swiftSettings: settings),
     .testTarget(

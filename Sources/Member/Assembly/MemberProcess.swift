@@ -4,6 +4,7 @@ import ApusClientAPI
 import ApusConfiguration
 import ApusDataDirectory
 import ApusHTTP
+import ApusIntegrity
 import ApusObservability
 import EtcdAPI
 import Glibc
@@ -168,15 +169,5 @@ final class MemberProcess {
     try BootstrapProbe(log: log, dialing: security.dialing).refuseSecondLife(of: identities)
     log.info("bootstrapping cluster", ("members", identities.members.map { $0.id.hex }))
     return try loader.bootstrap(identities, in: directory)
-  }
-}
-
-/// The end of a process that must not go on: what it would do next could be a lie.
-struct FatalExit: Sendable {
-  let log: EtcdLogger
-
-  func end(_ reason: String) -> Never {
-    log.fatal("the member stops", ("error", reason))
-    _exit(1)
   }
 }

@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 public import ApusConfiguration
+import ApusIntegrity
 public import ApusObservability
 import ApusStorage
 import Glibc

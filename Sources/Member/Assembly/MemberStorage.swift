@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusConfiguration
 import ApusDataDirectory
+import ApusIntegrity
 import ApusObservability
 import ApusPeerTransport
 import ApusStorage

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusClientAPI
 import ApusConfiguration
+import ApusIntegrity
 import ApusObservability
 import ApusPeerTransport
 import EtcdAPI
@@ -58,8 +59,9 @@ struct MemberWiring {
     secondLife?.start(asking: peers)
     let backendWriter = makeBackendWriter()
     let store = makeStore(backendWriter, MemberStoreHost(self, raft.inbox, peers, peerMetrics))
-    let corruption = CorruptionChecker(self, raft, store, peers)
-    let damage = DamageMonitor(self, raft, store, peers)
+    let integrity = MemberIntegrityHost(self, raft, store, peers)
+    let corruption = CorruptionChecker(inbox: corruptionInbox, host: integrity)
+    let damage = DamageMonitor(inbox: damageInbox, host: integrity)
     let streamer = makeStreamer()
     let servers = makeServers(raft, store, peers, streamer)
     let compactor = makeCompactor()

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusClientAPI
 import ApusHTTP
+import ApusIntegrity
 import ApusPeerTransport
 import EtcdAPI
 import FoundationEssentials

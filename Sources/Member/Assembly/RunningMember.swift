@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusClientAPI
 import ApusConfiguration
+import ApusIntegrity
 import ApusObservability
 import ApusPeerTransport
 import RaftActor

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusDataDirectory
 import ApusHTTP
+import ApusIntegrity
 import ApusObservability
 import ApusPeerTransport
 import RaftActor

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBackup
 import ApusBase
 import ApusClientAPI
+import ApusIntegrity
 import ApusObservability
 import StoreActor
 import Synchronization

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusIntegrity
 import ApusStorage
 import RaftActor
 import StoreActor

@@ -46,13 +46,13 @@ actor SnapshotDonor: InboxActor {
   private var transfers: [MemberID: Transfer] = [:]
   private var isExpiryScheduled = false
 
-  init(_ wiring: MemberWiring, _ raft: RaftNode, _ peers: PeerTransport) {
-    executor = wiring.exportThread
-    loop = wiring.loop
-    backend = wiring.storage.backend
-    log = wiring.log
-    self.raft = raft
-    self.peers = peers
+  init(_ host: any IntegrityHost) {
+    executor = host.exportThread
+    loop = host.loop
+    backend = host.backend
+    log = host.log
+    raft = host.raft
+    peers = host.peers
   }
 
   func handle(_ input: Input) {

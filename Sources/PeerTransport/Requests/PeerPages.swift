@@ -1,23 +1,29 @@
 import ApusActors
-import ApusBase
-import ApusConfiguration
-import ApusHTTP
-import ApusPeerTransport
+package import ApusBase
+package import ApusConfiguration
+package import ApusHTTP
 
 /// Pages of other members' peer ports, read before this member's own actors run.
-enum PeerPages {
-  struct Page {
+package enum PeerPages {
+  package struct Page {
     var url: EtcdURL
     var target: String
-    var headers: [HTTPField] = []
+    var headers: [HTTPField]
     /// Sent along if there is one.
-    var body: Bytes = []
+    var body: Bytes
+
+    package init(url: EtcdURL, target: String, headers: [HTTPField] = [], body: Bytes = []) {
+      self.url = url
+      self.target = target
+      self.headers = headers
+      self.body = body
+    }
   }
 
   /// Blocks until all are answered or the time is over.
   ///
   /// - Returns: one answer per page, in the same order; nil if there was none.
-  static func get(
+  package static func get(
     _ pages: [Page], dialing: PeerDialer, timeout: Duration
   ) throws -> [PeerResponse?] {
     guard !pages.isEmpty else { return [] }

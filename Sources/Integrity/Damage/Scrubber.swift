@@ -18,15 +18,15 @@ struct Scrubber: Sendable {
   private let quotaBytes: Int64?
   private let metrics: DamageMetrics
   private let log: EtcdLogger
-  private let fatal: FatalExit
+  private let host: any IntegrityHost
 
-  init(_ wiring: MemberWiring) {
-    directory = wiring.configuration.directory
-    backend = wiring.storage.backend
-    quotaBytes = wiring.quotaBytes
-    metrics = wiring.metrics.damage
-    log = wiring.log
-    fatal = wiring.fatal
+  init(_ host: any IntegrityHost) {
+    directory = host.configuration.directory
+    backend = host.backend
+    quotaBytes = host.store.settings.quotaBytes
+    metrics = host.metrics
+    log = host.log
+    self.host = host
   }
 
   private var timePath: String { directory.member + "/scrubbed" }
@@ -56,7 +56,7 @@ struct Scrubber: Sendable {
       }
       try backend.scrubRecords { progress($0) }
     } catch {
-      if error.isLoss { fatal.end(error) }
+      if error.isLoss { host.stop(for: Damage(error)) }
       log.warn("the scrubber cannot read the store", ("error", "\(error)"))
       return walDamage
     }

@@ -1,15 +1,15 @@
-import ApusBase
+package import ApusBase
 import ApusConfiguration
 import ApusDataDirectory
 import ApusHTTP
-import ApusObservability
-import ApusPeerTransport
+package import ApusObservability
+package import ApusPeerTransport
 import RaftActor
-import StoreActor
+package import StoreActor
 
 /// Compares a restarted member's data with its peers' before it takes part again
 /// (feature gate `InitialCorruptCheck`).
-struct InitialCorruptCheck {
+package struct InitialCorruptCheck {
   let member: MemberID
   let cluster: ClusterID
   /// The member's own hash at its newest revision.
@@ -17,10 +17,20 @@ struct InitialCorruptCheck {
   let log: EtcdLogger
   let dialing: PeerDialer
 
+  package init(
+    member: MemberID, cluster: ClusterID, hash: KeyValueHash, log: EtcdLogger, dialing: PeerDialer
+  ) {
+    self.member = member
+    self.cluster = cluster
+    self.hash = hash
+    self.log = log
+    self.dialing = dialing
+  }
+
   /// Blocks for the answers. Peers that do not answer, or hold another part of history, are passed
   /// over.
   /// - Throws: `StorageError` if a peer holds other data.
-  func run(peers: [PeerMember], timeout: Duration) throws {
+  package func run(peers: [PeerMember], timeout: Duration) throws {
     log.info("starting initial corruption check", ("local-member-id", member.hex))
     let question = PeerHashAnswer.question(hash.revision, isComputed: true)
     var asked: [MemberID] = []

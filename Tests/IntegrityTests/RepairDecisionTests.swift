@@ -2,7 +2,7 @@ import ApusBase
 import StoreActor
 import Testing
 
-@testable import ApusMember
+@testable import ApusIntegrity
 
 private let position = HashRound(index: 50, revision: 40)
 

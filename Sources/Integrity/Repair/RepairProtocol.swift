@@ -5,9 +5,9 @@ import FoundationEssentials
 import StoreActor
 
 /// The endpoints on the peer port with which members compare and repair their stores.
-enum RepairEndpoint {
-  static let condition = "/repair/condition"
-  static let snapshot = "/repair/snapshot"
+package enum RepairEndpoint {
+  package static let condition = "/repair/condition"
+  package static let snapshot = "/repair/snapshot"
 
   /// The size of the whole snapshot with its SHA-256, in every piece.
   static let sizeHeader = "X-Apus-Snapshot-Bytes"
@@ -36,7 +36,7 @@ struct RepairRequest: Codable, Sendable {
 }
 
 /// What a member reports about itself at ``RepairEndpoint/condition``.
-struct MemberCondition: Codable, Sendable {
+package struct MemberCondition: Codable, Sendable {
   var id: MemberID
   var members: [MemberRecord]
   /// The last entry applied, and the revision after it.
@@ -54,7 +54,7 @@ struct MemberCondition: Codable, Sendable {
 }
 
 /// A peer's response to a request for its condition.
-enum PeerCondition: Sendable {
+package enum PeerCondition: Sendable {
   case reported(MemberCondition)
   /// It runs, but is etcd or an earlier release of Apus.
   case unsupported

@@ -1,17 +1,17 @@
 import ApusBase
-import ApusConfiguration
+package import ApusConfiguration
 import ApusDataDirectory
-import ApusObservability
-import ApusPeerTransport
+package import ApusObservability
+package import ApusPeerTransport
 import Glibc
 import RaftActor
 import StoreActor
 
-/// Repairs the data directory of a member in ``DamageStandby``, and then restarts the member.
+/// Repairs the data directory of a member in standby, and then restarts the member.
 ///
 /// A damaged store is replaced by a peer's. With a damaged WAL the member may have forgotten a vote
 /// or an acknowledged entry, so it can only rejoin under a new ID.
-struct StandbyRepair {
+package struct StandbyRepair {
   private static let retryDelayMin: Duration = .milliseconds(250)
   private static let retryDelayMax: Duration = .seconds(10)
   /// How long the repair is tried if the member has an alternative to waiting.
@@ -22,6 +22,7 @@ struct StandbyRepair {
   private let dialing: PeerDialer
   private let metrics: DamageMetrics
   private let log: EtcdLogger
+  private let host: any StandbyHost
   private let replacement: StoreReplacement
   private var journal: RepairJournal
   private var obstacles: ObstacleReport
@@ -29,15 +30,16 @@ struct StandbyRepair {
   private var local: (owner: WALMetadata, base: LogIndex, peers: [EtcdURL])?
   private var walDamage: String?
 
-  init(
+  package init(
     _ configuration: MemberConfiguration, _ damage: Damage, dialing: PeerDialer,
-    metrics: DamageMetrics, log: EtcdLogger
+    metrics: DamageMetrics, log: EtcdLogger, host: any StandbyHost
   ) {
     self.configuration = configuration
     self.damage = damage
     self.dialing = dialing
     self.metrics = metrics
     self.log = log
+    self.host = host
     replacement = StoreReplacement(configuration.directory)
     journal = RepairJournal(configuration.directory)
     journal.publish(to: metrics)
@@ -46,13 +48,13 @@ struct StandbyRepair {
   }
 
   /// Blocks until it replaces the process.
-  mutating func run() -> Never {
+  package mutating func run() -> Never {
     let start = Instant.now
     var delay = Self.retryDelayMin
     while true {
       do {
         try attempt()
-        DamageStandby.restartAsMember(log: log)
+        host.restartAsMember()
       } catch {
         obstacles.update(error as? RepairObstacle ?? .failed("\(error)"))
       }
@@ -75,7 +77,7 @@ struct StandbyRepair {
       // service again and again.
       guard walDamage == nil, (try? record(succeeded: false)) != nil else { return }
       log.warn("the repair has failed; the member resumes service with its damaged values")
-      DamageStandby.restartAsMember(log: log)
+      host.restartAsMember()
     }
   }
 
@@ -90,11 +92,9 @@ struct StandbyRepair {
       metrics.isWALDamaged.set(true)
       walDamage = "\(error)"
     }
-    guard let rejoin = Rejoin(configuration: configuration, log: log) else {
-      throw RepairObstacle.walDamaged
-    }
-    try? record(succeeded: true)
-    rejoin.restart(because: walDamage ?? damage.reason)
+    if configuration.membership == .auto { try? record(succeeded: true) }
+    host.rejoin(because: walDamage ?? damage.reason)
+    throw RepairObstacle.walDamaged
   }
 
   private mutating func replaceStore() throws {
@@ -147,9 +147,7 @@ struct StandbyRepair {
       .compactMap { try? EtcdURL($0) }
     // The flags may name former members, so they count only if the store has lost its list.
     if !members.contains(where: { $0.id == wal.metadata.nodeID }) {
-      let flags = (try? InitialClusterSource(configuration: configuration, log: log).expected())
-      urls += (flags?.initialCluster ?? []).filter { $0.name != configuration.name }
-        .flatMap(\.peerURLs)
+      urls += host.listedPeers()
     }
     return (wal.metadata, wal.snapshot.index, Array(Set(urls)))
   }

@@ -1,16 +1,16 @@
 import ApusBase
 import FoundationEssentials
-import StoreActor
+package import StoreActor
 
 /// What a member says about its store.
-struct MemberHash: Equatable, Sendable {
-  var hash: KeyValueHash
+package struct MemberHash: Equatable, Sendable {
+  package var hash: KeyValueHash
   /// The member's newest revision when it answered.
-  var current: Int64
+  package var current: Int64
 }
 
 /// A member's answer to the question for its hash at a revision.
-enum PeerHashAnswer: Equatable, Sendable {
+package enum PeerHashAnswer: Equatable, Sendable {
   case hash(MemberHash)
   /// It has not come to this revision yet.
   case behind

@@ -4,7 +4,7 @@ import ApusTestSupport
 import StoreActor
 import Testing
 
-@testable import ApusMember
+@testable import ApusIntegrity
 @testable import ApusPeerTransport
 
 struct HashComparisonTests {

@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusConfiguration
+import ApusIntegrity
 import ApusObservability
 import Glibc
 
@@ -31,12 +32,6 @@ struct DamageStandby {
     ProcessRestart.execute(setting: [variable: "\(damage.kind.rawValue):\(damage.reason)"])
   }
 
-  static func restartAsMember(log: EtcdLogger) -> Never {
-    log.sink.flush()
-    ProcessRestart.execute()
-    FatalExit(log: log).end("cannot restart the program: \(SystemText.error(errno))")
-  }
-
   let configuration: MemberConfiguration
   let log: EtcdLogger
   let damage: Damage
@@ -62,10 +57,28 @@ struct DamageStandby {
     // The thread is not joined, because the repair survives an exit at any point.
     try ThreadExecutor(name: "apus-repair").execute { [dialing = server.security.dialing] in
       var repair = StandbyRepair(
-        configuration, damage, dialing: dialing, metrics: metrics.damage, log: log)
+        configuration, damage, dialing: dialing, metrics: metrics.damage, log: log, host: self)
       repair.run()
     }
     loop.run()
     return received
+  }
+}
+
+extension DamageStandby: StandbyHost {
+  func listedPeers() -> [EtcdURL] {
+    let flags = try? InitialClusterSource(configuration: configuration, log: log).expected()
+    return (flags?.initialCluster ?? []).filter { $0.name != configuration.name }.flatMap(
+      \.peerURLs)
+  }
+
+  func restartAsMember() -> Never {
+    log.sink.flush()
+    ProcessRestart.execute()
+    FatalExit(log: log).end("cannot restart the program: \(SystemText.error(errno))")
+  }
+
+  func rejoin(because reason: String) {
+    Rejoin(configuration: configuration, log: log)?.restart(because: reason)
   }
 }

@@ -1,6 +1,6 @@
-import ApusBase
+package import ApusBase
 import ApusHTTP
-import ApusPeerTransport
+package import ApusPeerTransport
 import FoundationEssentials
 import StoreActor
 
@@ -23,7 +23,7 @@ extension PeerHashAnswer {
 
   /// What the page is asked, as etcd writes it, and whether the answer is to come from the data that the member
   /// holds now: what a compaction left says nothing about them. Members of etcd pass over that.
-  static func question(_ revision: Int64, isComputed: Bool) -> Bytes {
+  package static func question(_ revision: Int64, isComputed: Bool) -> Bytes {
     Bytes("{\"revision\":\(revision)\(isComputed ? ",\"computed\":true" : "")}".utf8)
   }
 
@@ -54,7 +54,7 @@ extension PeerHashAnswer {
 
   /// - Parameter cluster: an address may have passed to a member of another one, whose data say nothing.
   ///   etcd before 3.5.10 answers without a look at who asks.
-  init(_ result: Result<PeerResponse, PeerError>, cluster: ClusterID) {
+  package init(_ result: Result<PeerResponse, PeerError>, cluster: ClusterID) {
     switch result {
     case .success(let response):
       if let other = response.headers.first("X-Etcd-Cluster-ID"), other != cluster.hex {

@@ -1,17 +1,16 @@
-import ApusActors
-import ApusBase
-import ApusClientAPI
+package import ApusActors
+package import ApusBase
 import ApusConfiguration
 import ApusObservability
 import ApusPeerTransport
 import EtcdAPI
 import FoundationEssentials
 import RaftActor
-import StoreActor
+package import StoreActor
 import SwiftProtobuf
 
 /// What the corruption checker hears.
-enum CorruptionInput: Sendable {
+package enum CorruptionInput: Sendable {
   /// One heartbeat interval has passed.
   case tick
   /// This member's hash at its newest revision; nil if it could not be taken. `id` is the check's.
@@ -21,7 +20,7 @@ enum CorruptionInput: Sendable {
 
 /// The actor that looks, on the leader, for members whose data is not the cluster's, and raises the
 /// CORRUPT alarm for them through the log.
-actor CorruptionChecker: InboxActor {
+package actor CorruptionChecker: InboxActor {
   /// How often a member that is a little behind is asked again, a tick apart.
   private static let triesMax = 20
 
@@ -44,12 +43,12 @@ actor CorruptionChecker: InboxActor {
     var again: [MemberID] = []
   }
 
-  nonisolated let executor: any ActorExecutor
-  nonisolated let inbox: Inbox<CorruptionInput>
+  package nonisolated let executor: any ActorExecutor
+  package nonisolated let inbox: Inbox<CorruptionInput>
   private let member: MemberID
   private var schedule: CorruptionSchedule
   private let cluster: ClusterID
-  private let servers: ServerInboxes
+  private let host: any IntegrityHost
   private let raft: RaftNode
   private let store: KVStore
   private let peers: PeerTransport
@@ -59,27 +58,25 @@ actor CorruptionChecker: InboxActor {
   /// Compactions up to here were found equal on all members.
   private var comparedThrough: Int64 = 0
 
-  init(
-    _ wiring: MemberWiring, _ raft: RaftNode, _ store: KVStore, _ peers: PeerTransport
-  ) {
-    member = wiring.storage.member
-    cluster = wiring.storage.cluster
-    let configuration = wiring.configuration
+  package init(inbox: Inbox<CorruptionInput>, host: any IntegrityHost) {
+    member = host.owner.nodeID
+    cluster = host.owner.clusterID
+    let configuration = host.configuration
     schedule = CorruptionSchedule(
       hashes: configuration.corruptCheckTime,
       compactions: configuration.featureGates.isEnabled(.compactHashCheck)
         ? configuration.compactHashCheckTime : .zero,
       now: .now)
-    inbox = wiring.corruptionInbox
-    executor = wiring.loop
-    servers = wiring.servers
-    self.raft = raft
-    self.store = store
-    self.peers = peers
-    log = wiring.log.named("corruption")
+    self.inbox = inbox
+    executor = host.loop
+    self.host = host
+    raft = host.raft
+    store = host.store
+    peers = host.peers
+    log = host.log.named("corruption")
   }
 
-  func handle(_ input: CorruptionInput) {
+  package func handle(_ input: CorruptionInput) {
     switch input {
     case .tick: tick()
     case .own(let id, let hash): if check?.id == id { hashed(hash) }
@@ -113,10 +110,9 @@ actor CorruptionChecker: InboxActor {
   // MARK: - Questions
 
   private func hashOwn(isLinearizable: Bool) {
-    servers.send(
-      .read(.hashKV(revision: 0), linearizable: isLinearizable) { [inbox, checks] outcome in
-        inbox.send(.own(checks, MemberHash(outcome)))
-      })
+    host.read(.hashKV(revision: 0), linearizable: isLinearizable) { [inbox, checks] outcome in
+      inbox.send(.own(checks, MemberHash(outcome)))
+    }
   }
 
   private func ask(_ record: MemberRecord, _ revision: Int64) {
@@ -256,7 +252,7 @@ actor CorruptionChecker: InboxActor {
     request.field(1, UInt64(Etcdserverpb_AlarmRequest.AlarmAction.activate.rawValue))
     request.field(2, suspect)
     request.field(3, UInt64(Etcdserverpb_AlarmType.corrupt.rawValue))
-    servers.send(.propose(.alarm, request.bytes) { _ in })
+    host.propose(alarm: request.bytes)
   }
 }
 
@@ -264,7 +260,7 @@ actor CorruptionChecker: InboxActor {
 
 extension MemberHash {
   /// Nil if the store refused.
-  init?(_ outcome: StoreReply.Outcome) {
+  package init?(_ outcome: StoreReply.Outcome) {
     guard case .message(let bytes) = outcome,
       let response = try? Etcdserverpb_HashKVResponse(serializedBytes: bytes)
     else { return nil }

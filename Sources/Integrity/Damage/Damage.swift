@@ -1,14 +1,13 @@
 import ApusBase
-import ApusConfiguration
+package import ApusConfiguration
 import ApusDataDirectory
-import ApusObservability
-import ApusStorage
+package import ApusStorage
 import RaftActor
 import StoreActor
 
-/// Why a member has left service for the ``DamageStandby``.
-struct Damage: Error, Equatable {
-  enum Kind: String {
+/// Why a member has left service for the standby.
+package struct Damage: Error, Equatable {
+  package enum Kind: String, Sendable {
     /// The store cannot apply entries as its peers do.
     case store
     /// Only values are damaged. The member can resume service if the repair fails.
@@ -25,20 +24,25 @@ struct Damage: Error, Equatable {
     reason: "the store's hash differs from the majority's. If no intact member is left, start "
       + "this one with --repair-attempts=0 to use its data as it is")
 
-  let kind: Kind
-  let reason: String
+  package let kind: Kind
+  package let reason: String
 
-  var subject: String { kind == .wal ? "WAL" : "store" }
+  package init(kind: Kind, reason: String) {
+    self.kind = kind
+    self.reason = reason
+  }
+
+  package var subject: String { kind == .wal ? "WAL" : "store" }
 }
 
 extension Damage {
   /// - Precondition: `error.isLoss`.
-  init(_ error: BackendError) {
+  package init(_ error: BackendError) {
     self.init(kind: error.isDamage ? .store : .missingFiles, reason: "\(error)")
   }
 
   /// The damage behind an error at the start; nil if the member should exit instead.
-  init?(atStart error: any Error, _ configuration: MemberConfiguration) {
+  package init?(atStart error: any Error, _ configuration: MemberConfiguration) {
     guard !configuration.forceNewCluster else { return nil }
     let mayRepair = configuration.repairAttemptsPerHour > 0
     let hasLostWAL = (error as? StorageError)?.isLoss ?? (error as? WALError)?.isLoss ?? false
@@ -53,27 +57,11 @@ extension Damage {
   }
 
   /// - Throws: ``divergence`` if an earlier run has found it and the repair is still due.
-  static func requireNoDivergence(_ configuration: MemberConfiguration) throws {
+  package static func requireNoDivergence(_ configuration: MemberConfiguration) throws {
     let store = StoreReplacement(configuration.directory)
     guard store.hasDiverged else { return }
     if configuration.repairAttemptsPerHour > 0 { throw divergence }
     // The data is now the new cluster's only truth.
     if configuration.forceNewCluster { try store.clearDivergence() }
-  }
-}
-
-extension FatalExit {
-  /// Damage leads to the standby; any other failure of the store ends the process.
-  func end(_ error: BackendError) -> Never {
-    if error.isLoss { end(Damage(error)) }
-    end("\(error)")
-  }
-
-  func end(_ damage: Damage) -> Never {
-    log.error(
-      "the \(damage.subject) is damaged; the member stops serving", ("error", damage.reason))
-    log.sink.flush()
-    DamageStandby.enter(because: damage)
-    end(damage.reason)
   }
 }

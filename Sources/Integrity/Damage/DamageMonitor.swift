@@ -1,17 +1,16 @@
-import ApusActors
-import ApusBase
-import ApusClientAPI
+package import ApusActors
+package import ApusBase
 import ApusConfiguration
 import ApusDataDirectory
 import ApusHTTP
 import ApusObservability
-import ApusPeerTransport
+package import ApusPeerTransport
 import ApusStorage
 import FoundationEssentials
-import RaftActor
-import StoreActor
+package import RaftActor
+package import StoreActor
 
-enum DamageInput: Sendable {
+package enum DamageInput: Sendable {
   /// One heartbeat interval has passed.
   case tick
   /// A request to a ``RepairEndpoint``.
@@ -25,26 +24,25 @@ enum DamageInput: Sendable {
 
 /// Looks for damage in a running member, reports it, and takes the member out of service for a
 /// repair when the cluster can spare it.
-actor DamageMonitor: InboxActor {
+package actor DamageMonitor: InboxActor {
   private static let pollInterval: Duration = .milliseconds(500)
   /// A damaged segment stops mattering once a later snapshot record exists.
   private static let walRecheckInterval: Duration = .seconds(60)
 
-  nonisolated let executor: any ActorExecutor
-  nonisolated let inbox: Inbox<DamageInput>
+  package nonisolated let executor: any ActorExecutor
+  package nonisolated let inbox: Inbox<DamageInput>
   private let configuration: MemberConfiguration
   private let owner: WALMetadata
   private let raft: RaftNode
   private let store: KVStore
   private let peers: PeerTransport
-  private let servers: ServerInboxes
+  private let host: any IntegrityHost
   private let donor: SnapshotDonor
   private let scrubber: Scrubber
   private let exportThread: ThreadExecutor
   private let journal: RepairJournal
   private let metrics: DamageMetrics
   private let log: EtcdLogger
-  private let fatal: FatalExit
 
   private var values: ValueDamage?
   private var walDamage: WALError?
@@ -66,22 +64,21 @@ actor DamageMonitor: InboxActor {
   private var unanswered: Set<MemberID> = []
   private var answers: [MemberID: PeerCondition] = [:]
 
-  init(_ wiring: MemberWiring, _ raft: RaftNode, _ store: KVStore, _ peers: PeerTransport) {
-    executor = wiring.loop
-    inbox = wiring.damageInbox
-    configuration = wiring.configuration
-    owner = WALMetadata(nodeID: wiring.storage.member, clusterID: wiring.storage.cluster)
-    self.raft = raft
-    self.store = store
-    self.peers = peers
-    servers = wiring.servers
-    exportThread = wiring.exportThread
-    metrics = wiring.metrics.damage
-    log = wiring.log
-    fatal = wiring.fatal
-    donor = SnapshotDonor(wiring, raft, peers)
+  package init(inbox: Inbox<DamageInput>, host: any IntegrityHost) {
+    executor = host.loop
+    self.inbox = inbox
+    configuration = host.configuration
+    owner = host.owner
+    raft = host.raft
+    store = host.store
+    peers = host.peers
+    self.host = host
+    exportThread = host.exportThread
+    metrics = host.metrics
+    log = host.log
+    donor = SnapshotDonor(host)
     donor.start()
-    scrubber = Scrubber(wiring)
+    scrubber = Scrubber(host)
     journal = RepairJournal(configuration.directory)
     journal.publish(to: metrics)
     exchange = HashExchange(
@@ -97,7 +94,7 @@ actor DamageMonitor: InboxActor {
     }
   }
 
-  func handle(_ input: DamageInput) {
+  package func handle(_ input: DamageInput) {
     switch input {
     case .tick: tick()
     case .request(let request): serve(request)
@@ -127,10 +124,9 @@ actor DamageMonitor: InboxActor {
     if let revision = exchange.tick(
       now: now, position: status.position, storeBytes: status.sizeInUseBytes)
     {
-      servers.send(
-        .read(.hashKV(revision: revision, isComputed: true), linearizable: false) { [inbox] in
-          inbox.send(.hashed(MemberHash($0)?.hash))
-        })
+      host.read(.hashKV(revision: revision, isComputed: true), linearizable: false) { [inbox] in
+        inbox.send(.hashed(MemberHash($0)?.hash))
+      }
     }
     if exchange.isOpen || isDamaged, unanswered.isEmpty, now >= pollDue { poll(status) }
   }
@@ -293,7 +289,7 @@ actor DamageMonitor: InboxActor {
       {
         log.warn("cannot record that the store has diverged", ("error", "\(error)"))
       }
-      fatal.end(Damage.divergence)
+      host.stop(for: Damage.divergence)
     }
   }
 
@@ -319,12 +315,12 @@ actor DamageMonitor: InboxActor {
     guard obstacle == nil, raft.status.role != .leader || transfers.attempts > voters.count else {
       return
     }
-    if let walDamage { fatal.end(Damage(kind: .wal, reason: "\(walDamage)")) }
+    if let walDamage { host.stop(for: Damage(kind: .wal, reason: "\(walDamage)")) }
     // A value may lie in a WAL segment, and a member cannot return from the standby without its WAL.
     guard let walCheckedAt, Instant.now - walCheckedAt < Self.walRecheckInterval else {
       return checkWAL()
     }
-    if let values { fatal.end(Damage(kind: .values, reason: "\(values.newest)")) }
+    if let values { host.stop(for: Damage(kind: .values, reason: "\(values.newest)")) }
   }
 }
 
