@@ -53,6 +53,7 @@ extension DataDirectory {
       directory: layout.wal, from: isEtcds ? .max : facts.wal?.base.index ?? .max,
       isCopy: facts.wal?.shortfall != nil)
     var recovered = opened.recovered
+    try KeptFiles(layout).forgetDescriptionsInUse()
     if let torn = recovered.tornTail {
       log.warn(
         "cut off the end of the log, which was written but never synced",
@@ -98,7 +99,7 @@ extension DataDirectory {
     _ recovered: WALRecovered, maxLearners: Int, options: BackendOptions, log: EtcdLogger
   ) throws {
     if facts.store != nil {
-      let moved = try Self.moveAside(layout.store)
+      let moved = try KeptFiles.markObsolete(layout.store)
       log.warn(
         "etcd's files were put back over this directory, so the store of Apus is obsolete and was "
           + "moved aside",
@@ -122,7 +123,7 @@ extension DataDirectory {
       try Directory.removeAll(file)
       return try DurableDirectory.syncName(of: file)
     }
-    let moved = try Self.moveAside(file)
+    let moved = try KeptFiles.markObsolete(file)
     log.warn(
       "etcd's store is no longer updated and was renamed. It still holds the data of the takeover, "
         + "including keys deleted since. Make backups with \"snapshot save\"",
@@ -173,20 +174,6 @@ extension DataDirectory {
     guard access(path, W_OK | X_OK) == 0 else {
       throw StorageError("cannot write to \(what): \(path): \(SystemText.error(errno))")
     }
-  }
-
-  /// Renames a file or directory to the first free name of `path.obsolete`, `path.obsolete-2`, and so on.
-  private static func moveAside(_ path: String) throws -> String {
-    var (target, number) = (path + ".obsolete", 1)
-    while Path.exists(target) {
-      number += 1
-      target = "\(path).obsolete-\(number)"
-    }
-    guard rename(path, target) == 0 else {
-      throw StorageError("cannot rename \(path) to \(target): \(SystemText.error(errno))")
-    }
-    try DurableDirectory.syncName(of: target)
-    return target
   }
 
   /// Removes snapshot files that were being sent or received when the process exited.

@@ -1,4 +1,4 @@
-public import ApusBase
+import ApusBase
 import RaftActor
 
 /// How Apus's store relates to the WAL beside it.
@@ -74,9 +74,4 @@ enum Pairing: Equatable {
     let isOld = store.term < term && (store.term == 0 || store.index == wal.newestSnapshot)
     return store.term == term || isOld ? nil : term
   }
-}
-
-extension Term {
-  /// The term of the entries that a bootstrap or a restore writes. Leaders have later terms.
-  public static let founding: UInt64 = 1
 }

@@ -2,8 +2,8 @@ public import ApusBase
 public import ApusConfiguration
 import ApusStorage
 import Glibc
-import RaftActor
-public import StoreActor
+public import RaftActor
+import StoreActor
 
 /// Replaces the store of a stopped member by a snapshot of a peer's store.
 ///
@@ -12,13 +12,20 @@ public import StoreActor
 /// installs it.
 public struct StoreReplacement: Sendable {
   /// What the WAL must record so that the member continues from a snapshot.
-  struct Plan: Equatable {
-    let hardState: HardState
+  public struct Plan: Equatable {
+    public let hardState: HardState
 
     /// - Parameter donorTerm: the Raft term of the member that the snapshot came from.
-    init(
-      _ snapshot: SnapshotMetadata, donorTerm: Term, wal: WALRecovered
+    public init(
+      _ snapshot: Lineage, donorTerm: Term, wal: WALRecovered, replacing copy: DataCopy
     ) throws(StorageError) {
+      guard copy.coverage(by: snapshot, of: wal.metadata.clusterID) != .conflict else {
+        throw StorageError("the snapshot has other entries than this member has committed")
+      }
+      // The WAL supplies what a donor that is behind lacks.
+      guard max(snapshot.index, wal.lastIndex) >= copy.commit else {
+        throw StorageError("neither the snapshot nor the WAL reaches entry \(copy.commit)")
+      }
       guard snapshot.index >= wal.snapshot.index else {
         throw StorageError(
           "the snapshot ends at entry \(snapshot.index), and the WAL begins after "
@@ -37,7 +44,7 @@ public struct StoreReplacement: Sendable {
       let old = wal.hardState
       let term = max(old.term, donorTerm, snapshot.term)
       hardState = HardState(
-        term: term, vote: term == old.term ? old.vote : 0, commit: max(old.commit, snapshot.index))
+        term: term, vote: term == old.term ? old.vote : 0, commit: max(copy.commit, snapshot.index))
     }
   }
 
@@ -48,31 +55,21 @@ public struct StoreReplacement: Sendable {
   /// Where the snapshot is to be downloaded. A start removes what is left there.
   public var download: String { layout.snapshots + "/tmp-repair" }
 
-  /// Where the files of the most recently replaced store are kept.
-  public var damagedStore: String { layout.store + "/damaged" }
-
-  /// The members that can still be read in the store.
-  public func readableMembers() -> [MemberRecord] {
-    var members: [MemberRecord] = []
-    try? ReadableRecords(directory: layout.store).scan([.members], lost: { _ in }) { _, _, value in
-      if let member = try? MemberRecord(decodingJSON: Bytes(value)) { members.append(member) }
-    }
-    return members
-  }
-
   /// Verifies the downloaded snapshot, which must be durable, and puts it in the store's place.
   ///
   /// After a crash at any step, the next start finds either the old store or the snapshot.
-  /// - Returns: the index of the snapshot's last entry.
-  public func install(donorTerm: Term) throws -> LogIndex {
+  /// - Returns: the index of the snapshot's last entry, and where the old files are.
+  public func install(donorTerm: Term) throws -> (index: LogIndex, kept: String) {
     let contents = try SnapshotFile.inspect(download)
     guard contents.hadHash else { throw StorageError("the snapshot has no checksum") }
     let members = try contents.members.map { try MemberRecord(decodingJSON: $0.value) }
     let snapshot = SnapshotMetadata(
       index: contents.consistentIndex, term: contents.term ?? 0,
       confState: Membership(members: members, removed: [], clusterVersion: nil).confState)
+    let lineage = Lineage(stored: contents.lineage, index: snapshot.index, term: snapshot.term)
+    let copy = DataCopy(reading: layout)
     let (wal, recovered) = try WriteAheadLog.open(directory: layout.wal)
-    let plan = try Plan(snapshot, donorTerm: donorTerm, wal: recovered)
+    let plan = try Plan(lineage, donorTerm: donorTerm, wal: recovered, replacing: copy)
     let received = layout.receivedSnapshot(snapshot.index)
     guard rename(download, received) == 0 else { throw StorageError.system("rename", download) }
     try DurableDirectory.syncName(of: received)
@@ -80,9 +77,10 @@ public struct StoreReplacement: Sendable {
     try wal.flush(sync: true)
     wal.append(hardState: plan.hardState, entries: [])
     try wal.close()
-    try Backend.setAside(directory: layout.store, into: damagedStore)
+    // Being outvoted does not prove that the majority's data is the right one.
+    let kept = try KeptFiles(layout).setStoreAside(hasDiverged ? nil : copy)
     try clearDivergence()
-    return snapshot.index
+    return (snapshot.index, kept)
   }
 
   // MARK: - Divergence

@@ -25,5 +25,5 @@ public protocol RaftHost: AnyObject, Sendable {
   /// Send ``RaftInput/announcementDue`` in two milliseconds or so.
   func announceLater()
   /// The member must end, at once and without a further promise.
-  func fail(_ reason: String) -> Never
+  func fail(_ failure: RaftFailure) -> Never
 }

@@ -311,13 +311,7 @@ public actor RaftNode {
 
   private func deliverEffects() {
     guard let host else { return }
-    if let index = core.lostEntry {
-      host.fail(
-        "data loss detected: this member acknowledged Raft entry \(index), but its WAL ends at "
-          + "entry \(core.log.lastIndex). Was the data directory restored from an older copy? "
-          + "Exiting, because a vote from this member could lose committed writes. Move the data "
-          + "directory aside and replace the member (member remove, member add)")
-    }
+    if let failure = core.failure { host.fail(failure) }
     releasePromises(to: host)
     while let effects = core.takeEffects() {
       if !effects.sendNow.isEmpty { host.send(effects.sendNow) }

@@ -49,6 +49,8 @@ public enum BackendKey {
   public static let compactionHash = Bytes("compactionHash".utf8)
   /// Apus's own: names the WAL that this store belongs to. It is never part of a snapshot.
   public static let walTie = Bytes("walTie".utf8)
+  /// Apus's own: the `Lineage` of the entries that the store has applied.
+  public static let lineage = Bytes("lineage".utf8)
   /// In `cluster`: the cluster's version as text.
   public static let clusterVersion = Bytes("clusterVersion".utf8)
   /// In `cluster`: what was last said about a downgrade, as JSON.

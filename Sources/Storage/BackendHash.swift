@@ -6,7 +6,7 @@ extension ReadView {
   public func hashBackend() throws(BackendError) -> UInt32 {
     let ignored = [
       BackendKey.consistentIndex, BackendKey.term, BackendKey.storageVersion,
-      BackendKey.compactionHash, BackendKey.walTie,
+      BackendKey.compactionHash, BackendKey.walTie, BackendKey.lineage,
     ]
     var crc: UInt32 = 0
     for bucket in BackendBucket.allCases {

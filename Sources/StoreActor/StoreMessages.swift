@@ -146,6 +146,7 @@ public struct StoreStatus: Sendable {
   public var watch: WatchStatistics
   /// Of the last compactions, oldest first; empty unless they are to be compared.
   public var compactionHashes: [KeyValueHash]
+  public var lineage = Lineage()
   /// Nil unless damaged values were found, and are still in the store.
   public var valueDamage: ValueDamage?
   /// Whether so many requests wait for the backend writer that new calls must be refused.

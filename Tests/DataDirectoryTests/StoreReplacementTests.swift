@@ -14,12 +14,18 @@ import Testing
 
   private func state(index: LogIndex, term: Term, donorTerm: Term) -> HardState? {
     try? StoreReplacement.Plan(
-      SnapshotMetadata(index: index, term: term), donorTerm: donorTerm, wal: wal
+      Lineage(index: index, term: term), donorTerm: donorTerm, wal: wal,
+      replacing: DataCopy(store: nil, storeOwner: nil, members: [], wal: wal, isWALWhole: true)
     ).hardState
   }
 
   @Test func aDonorThatIsBehindChangesNothing() {
     #expect(state(index: 11, term: 3, donorTerm: 3) == wal.hardState)
+  }
+
+  @Test func aNewerTermReplacesOnlyEntriesThatAreNotCommitted() {
+    #expect(state(index: 12, term: 5, donorTerm: 5) == nil)
+    #expect(state(index: 13, term: 5, donorTerm: 5) == HardState(term: 5, vote: 0, commit: 13))
   }
 
   @Test func theVoteIsKeptWithinItsTerm() {

@@ -20,7 +20,7 @@ private final class NodeHarness {
       refused.withLock { $0 += ids }
     }
     func announceLater() { announcements.withLock { $0 += 1 } }
-    func fail(_ reason: String) -> Never { fatalError(reason) }
+    func fail(_ failure: RaftFailure) -> Never { fatalError("\(failure)") }
 
     func apply(_ entries: [Entry]) {}
     func confirmReads(_ reads: [RaftCore.ReadState]) {}

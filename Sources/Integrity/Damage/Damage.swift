@@ -1,4 +1,4 @@
-import ApusBase
+package import ApusBase
 package import ApusConfiguration
 import ApusDataDirectory
 package import ApusStorage
@@ -17,12 +17,26 @@ package struct Damage: Error, Equatable {
     case missingFiles
     /// The member may have lost a vote or an entry that it has acknowledged.
     case wal
+    /// The files are intact, but the cluster has committed other entries. Only a person can choose.
+    case history
   }
 
   static let divergence = Damage(
     kind: .store,
     reason: "the store's hash differs from the majority's. If no intact member is left, start "
       + "this one with --repair-attempts=0 to use its data as it is")
+
+  package static let historyAdvice =
+    "Members have returned from older copies, from a restore or from a forced start, and each side "
+    + "may hold writes that the other lacks. Keep all data directories, and see "
+    + "docs/operate/disaster-recovery.md#members-have-different-histories"
+
+  package static func otherHistory(leader: MemberID) -> Damage {
+    Damage(
+      kind: .history,
+      reason:
+        "the leader \(leader.hex) lacks entries that this member has committed. \(historyAdvice)")
+  }
 
   package let kind: Kind
   package let reason: String
@@ -32,7 +46,14 @@ package struct Damage: Error, Equatable {
     self.reason = reason
   }
 
-  package var subject: String { kind == .wal ? "WAL" : "store" }
+  /// Completes "the ..." in the server log.
+  package var summary: String {
+    switch kind {
+    case .history: "history differs from the leader's"
+    case .wal: "WAL is damaged"
+    case .store, .values, .missingFiles: "store is damaged"
+    }
+  }
 }
 
 extension Damage {

@@ -302,7 +302,11 @@ package actor DamageMonitor: InboxActor {
     do throws(RepairObstacle) {
       try StandbyRepair.requireSpace(
         forStoreOf: store.status.sizeInUseBytes, in: configuration.directory)
-    } catch { return error }
+    } catch {
+      // The standby deletes the files of earlier repairs, once a donor has proved them redundant.
+      let kept = KeptFiles(configuration.directory)
+      if kept.redundant(beside: store.status.lineage, of: owner.clusterID).isEmpty { return error }
+    }
     return answers.values.contains { $0.report?.canDonate == true } ? nil : .noDonor
   }
 

@@ -8,6 +8,7 @@ enum RepairObstacle: Error, Equatable, CustomStringConvertible {
   case noQuorumWithoutMember
   case noDonor
   case donorsDiffer
+  case otherHistory
   case waitsFor(MemberID)
   case noSpace(neededBytes: Int64)
   case failed(String)
@@ -51,6 +52,8 @@ enum RepairObstacle: Error, Equatable, CustomStringConvertible {
       "no reachable member has an intact store and can send it (etcd and earlier releases of Apus "
         + "cannot); start such a member, replace this one, or restore a backup"
     case .donorsDiffer: "the other members' hashes differ, and no majority shows which is right"
+    case .otherHistory:
+      "the other members lack entries that this member has committed. \(Damage.historyAdvice)"
     case .waitsFor(let member): "member \(member.hex) is repaired first"
     case .noSpace(let bytes): "the repair needs \(bytes) bytes of free disk space"
     case .failed(let reason): reason

@@ -27,7 +27,7 @@ package struct StandbyRepair {
   private var journal: RepairJournal
   private var obstacles: ObstacleReport
   /// What the data directory says. It is read once, because retries may continue for days.
-  private var local: (owner: WALMetadata, base: LogIndex, peers: [EtcdURL])?
+  private var local: (owner: WALMetadata, base: LogIndex, peers: [EtcdURL], copy: DataCopy)?
   private var walDamage: String?
 
   package init(
@@ -68,7 +68,7 @@ package struct StandbyRepair {
   /// Returns if the member can only wait for the repair.
   private mutating func fallBack() {
     switch damage.kind {
-    case .store, .wal: break
+    case .store, .wal, .history: break
     case .missingFiles:
       log.fatal("the member cannot start", ("error", damage.reason))
       _exit(1)
@@ -108,6 +108,15 @@ package struct StandbyRepair {
       owner: local.owner, dialing: dialing, timeout: configuration.electionTimeout + .seconds(1),
       log: log)
     let donor = try client.choose(among: local.peers)
+    // `install` checks the snapshot itself. This check saves the download.
+    if let history = try HistoryReport.fetch(
+      from: [donor.url.description], dialing: dialing, timeout: client.timeout
+    ).first {
+      let conflicts = local.copy.coverage(by: history.lineage, of: history.cluster) == .conflict
+      metrics.historiesDiffer.set(conflicts)
+      if conflicts { throw RepairObstacle.otherHistory }
+      try KeptFiles(layout).deleteRedundant(beside: history.lineage, of: history.cluster, log: log)
+    }
     try Self.requireSpace(forStoreOf: donor.condition.sizeBytes, in: layout)
     obstacles.update(nil)
     metrics.isRepairing.set(true)
@@ -118,15 +127,16 @@ package struct StandbyRepair {
     let donorField = ("remote-peer-id", donor.condition.id.hex)
     log.info("repairing the store with a snapshot from another member", donorField)
     let term = try client.download(from: donor, indexMin: local.base, to: replacement.download)
-    let index: LogIndex
-    do { index = try replacement.install(donorTerm: term) } catch {
+    let installed: (index: LogIndex, kept: String)
+    do { installed = try replacement.install(donorTerm: term) } catch {
       try? record(succeeded: false)
       throw error
     }
     try? record(succeeded: true)
     log.warn(
-      "repaired the store; the damaged files were kept", donorField, ("snapshot-index", index),
-      ("path", replacement.damagedStore))
+      "repaired the store; the damaged files were kept", donorField,
+      ("snapshot-index", installed.index),
+      ("path", installed.kept))
   }
 
   /// The snapshot and the store that is built from it exist at the same time.
@@ -140,16 +150,15 @@ package struct StandbyRepair {
     }
   }
 
-  private func readDirectory() throws -> (WALMetadata, LogIndex, [EtcdURL]) {
+  private func readDirectory() throws -> (WALMetadata, LogIndex, [EtcdURL], DataCopy) {
     let wal = try WALReader(directory: configuration.directory.wal).recover()
-    let members = replacement.readableMembers()
-    var urls = members.filter { $0.id != wal.metadata.nodeID }.flatMap(\.peerURLs)
-      .compactMap { try? EtcdURL($0) }
+    let copy = DataCopy(reading: configuration.directory)
+    var urls = copy.peers.flatMap(\.peerURLs).compactMap { try? EtcdURL($0) }
     // The flags may name former members, so they count only if the store has lost its list.
-    if !members.contains(where: { $0.id == wal.metadata.nodeID }) {
+    if !copy.members.contains(where: { $0.id == wal.metadata.nodeID }) {
       urls += host.listedPeers()
     }
-    return (wal.metadata, wal.snapshot.index, Array(Set(urls)))
+    return (wal.metadata, wal.snapshot.index, Array(Set(urls)), copy)
   }
 
   private mutating func record(succeeded: Bool) throws {

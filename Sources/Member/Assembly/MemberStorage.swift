@@ -20,6 +20,8 @@ struct MemberStorage {
   /// What the store holds.
   let applied: LogIndex
   let revision: Int64
+  /// Of the entries that the store and the WAL show to be committed.
+  let committed: Lineage
   let membership: Membership
   let hardState: HardState
   /// The position before the first entry of the log in memory.
@@ -226,6 +228,7 @@ struct StorageLoader {
     }
     let revision = machine.kv.currentRevision
     let membership = machine.membership
+    let committed = machine.lineage.following(entries, through: hardState.commit)
     let isChecked = !isNew && configuration.featureGates.isEnabled(.initialCorruptCheck)
     // A store with a damaged value has no hash, and reports that once it runs.
     let hash = isChecked ? try? machine.kv.hashKV(0) : nil
@@ -236,7 +239,8 @@ struct StorageLoader {
     machine.setWALTie(try WALTie.renew(in: log, previous: previous, origin: origin)?.encoded)
     return MemberStorage(
       member: member, cluster: cluster, log: Handover(log), backend: backend,
-      machine: Handover(machine), applied: applied, revision: revision, membership: membership,
+      machine: Handover(machine), applied: applied, revision: revision, committed: committed,
+      membership: membership,
       hardState: hardState, base: base, entries: entries,
       confState: confState, isNew: isNew,
       joins: joins, initialHash: hash, founding: founding, origin: origin)

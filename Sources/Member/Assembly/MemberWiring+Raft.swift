@@ -36,9 +36,7 @@ extension MemberWiring {
       host: MemberLogHost(self, raft.inbox))
   }
 
-  func makePeers(
-    _ raft: RaftNode, _ metrics: PeerMetrics, _ secondLife: SecondLifeGuard?
-  ) -> PeerTransport {
+  func makePeers(_ host: MemberPeerHost, _ metrics: PeerMetrics) -> PeerTransport {
     var peers = PeerConfiguration(
       id: storage.member, clusterID: storage.cluster,
       advertisedURLs: configuration.advertisePeerURLs.map(\.description),
@@ -51,7 +49,6 @@ extension MemberWiring {
     let (security, loop) = (security, loop)
     peers.secureListeners = { security.peerListeners(loop: loop) }
     return PeerTransport(
-      configuration: peers, host: MemberPeerHost(self, raft.inbox, secondLife),
-      metrics: metrics, log: log, loop: loop)
+      configuration: peers, host: host, metrics: metrics, log: log, loop: loop)
   }
 }

@@ -42,6 +42,7 @@ struct MemberWiring {
   let supervisorInbox = Inbox<SupervisorInput>(name: "supervisor")
   let corruptionInbox = Inbox<CorruptionInput>(name: "corruption")
   let damageInbox = Inbox<DamageInput>(name: "damage")
+  let historyInbox = Inbox<HistoryMonitor.Input>(name: "history")
   let logShortageInbox = Inbox<LogShortage>(name: "log space")
   let autopilotInbox = Inbox<AutopilotInput>(name: "autopilot")
 
@@ -55,11 +56,15 @@ struct MemberWiring {
     let secondLife = SecondLifeGuard(self, raft.inbox)
     let peerMetrics = PeerMetrics(
       local: storage.member, network: metrics.network, disk: metrics.disk)
-    let peers = makePeers(raft, peerMetrics, secondLife)
+    let history = HistoryMonitor(
+      HistoryGuard(committed: storage.committed, electionTicks: configuration.electionTicks),
+      inbox: historyInbox, loop: loop)
+    let peers = makePeers(MemberPeerHost(self, raft.inbox, secondLife, history), peerMetrics)
     secondLife?.start(asking: peers)
     let backendWriter = makeBackendWriter()
     let store = makeStore(backendWriter, MemberStoreHost(self, raft.inbox, peers, peerMetrics))
     let integrity = MemberIntegrityHost(self, raft, store, peers)
+    historyInbox.send(.begin(integrity))
     let corruption = CorruptionChecker(inbox: corruptionInbox, host: integrity)
     let damage = DamageMonitor(inbox: damageInbox, host: integrity)
     let streamer = makeStreamer()
@@ -91,6 +96,7 @@ struct MemberWiring {
     services.start()
     corruption.start()
     damage.start()
+    history.start()
     logSpace.start()
     autopilot.start()
     raft.start(MemberRaftHost(self, raft.inbox, logWriter, store, peers))

@@ -30,6 +30,7 @@ final class RunningMember: SupervisedMember {
   private let heartbeatInterval: Duration
   private let heap: HeapTrimmer
   private let damage: Inbox<DamageInput>
+  private let history: Inbox<HistoryMonitor.Input>
   private let initialCluster: InitialClusterMonitor?
   private let endedBy = Atomic<Int32>(0)
 
@@ -55,6 +56,7 @@ final class RunningMember: SupervisedMember {
     heartbeatInterval = wiring.configuration.heartbeatInterval
     heap = HeapTrimmer(executor: wiring.exportThread)
     damage = wiring.damageInbox
+    history = wiring.historyInbox
     initialCluster = InitialClusterMonitor(wiring)
   }
 
@@ -77,6 +79,7 @@ final class RunningMember: SupervisedMember {
     controller.send(.tick)
     corruption.send(.tick)
     damage.send(.tick)
+    history.send(.tick)
     autopilot.send(.tick)
     tickStore(count)
     if count % ticks(in: DescriptorMonitor.period) == 0 {

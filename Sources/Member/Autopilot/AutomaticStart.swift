@@ -54,7 +54,8 @@ struct AutomaticStart {
   }
 
   private func replaceData() throws -> DataDirectory {
-    let moved = try configuration.directory.moveDataAside()
+    let moved = try KeptFiles(configuration.directory).setMemberAside(
+      DataCopy(reading: configuration.directory))
     if !moved.isEmpty {
       log.warn(
         "moved the data of the former member aside; delete it when you no longer need it",

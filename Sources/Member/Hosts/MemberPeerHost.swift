@@ -3,6 +3,7 @@ import ApusAutopilot
 import ApusBase
 import ApusClientAPI
 import ApusConfiguration
+import ApusIntegrity
 import ApusObservability
 import ApusPeerTransport
 import RaftActor
@@ -17,6 +18,7 @@ final class MemberPeerHost: PeerHost {
   private let autopilot: Inbox<AutopilotInput>
   private let supervisor: Inbox<SupervisorInput>
   private let secondLife: SecondLifeGuard?
+  private let history: HistoryMonitor
   /// Reads received snapshots.
   private let examiner: ThreadExecutor
   /// The last entry of the snapshot that it reads; 0 = none.
@@ -25,9 +27,13 @@ final class MemberPeerHost: PeerHost {
   /// Ticks of an election timeout that a member need not wait for once its first peer is there; taken once.
   private let ticksToSkip: Mutex<Int?>
 
-  init(_ wiring: MemberWiring, _ raft: Inbox<RaftInput>, _ secondLife: SecondLifeGuard?) {
+  init(
+    _ wiring: MemberWiring, _ raft: Inbox<RaftInput>, _ secondLife: SecondLifeGuard?,
+    _ history: HistoryMonitor
+  ) {
     self.raft = raft
     self.secondLife = secondLife
+    self.history = history
     servers = wiring.servers
     pages = wiring.servicesInbox
     autopilot = wiring.autopilotInbox
@@ -42,6 +48,7 @@ final class MemberPeerHost: PeerHost {
 
   func received(_ messages: [Message]) {
     var messages = secondLife?.pass(messages) ?? messages
+    messages = history.assumeIsolated { [messages] in $0.pass(messages) }
     // Raft would reject what follows a snapshot that it has not heard of yet, and the leader would make another one.
     let index = examined.load(ordering: .acquiring)
     if index != 0 { messages.removeAll { $0.kind == .append && $0.index == index } }
@@ -60,11 +67,14 @@ final class MemberPeerHost: PeerHost {
     guard let snapshot = message.snapshot else { return }
     examined.store(snapshot.metadata.index, ordering: .releasing)
     examiner.execute { [self] in
-      defer { examined.store(0, ordering: .releasing) }
+      defer { history.executor.execute { [self] in examined.store(0, ordering: .releasing) } }
       do {
-        try ReceivedStore.examine(path, snapshot)
+        let lineage = try ReceivedStore.examine(path, snapshot)
         log.info("received database snapshot", ("path", path), ("from", message.from.hex))
-        raft.send(.messages([message]))
+        history.executor.execute { [self] in
+          history.assumeIsolated { $0.checkSnapshot(lineage, from: message.from) }
+          raft.send(.messages([message]))
+        }
       } catch {
         log.warn(
           "a received database snapshot is invalid", ("path", path), ("from", message.from.hex),
@@ -75,10 +85,10 @@ final class MemberPeerHost: PeerHost {
   }
 
   func requested(_ request: PeerRequest) {
-    if request.path == Report.path {
-      autopilot.send(.request(request))
-    } else {
-      pages.send(.request(request))
+    switch request.path {
+    case Report.path: autopilot.send(.request(request))
+    case HistoryReport.path: history.inbox.send(.request(request))
+    default: pages.send(.request(request))
     }
   }
 
@@ -86,6 +96,7 @@ final class MemberPeerHost: PeerHost {
     servers.send(.linkChanged(member, isActive: isActive))
     guard isActive else { return }
     secondLife?.connected(member)
+    history.inbox.send(.connected(member))
     if let ticks = ticksToSkip.withLock({ $0.take() }) { raft.send(.advance(ticks: ticks)) }
   }
 

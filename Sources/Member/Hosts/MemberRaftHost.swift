@@ -2,6 +2,7 @@ import ApusActors
 import ApusBackup
 import ApusBase
 import ApusClientAPI
+import ApusIntegrity
 import ApusObservability
 import ApusPeerTransport
 import RaftActor
@@ -95,8 +96,12 @@ final class MemberRaftHost: RaftHost {
 
   func announceLater() { announcement.schedule(after: Self.announcementDelay) }
 
-  func fail(_ reason: String) -> Never {
+  func fail(_ failure: RaftFailure) -> Never {
+    if case .replacedEntry(_, let leader) = failure {
+      log.error("\(failure)")
+      fatal.end(.otherHistory(leader: leader))
+    }
     rejoin?.restart(because: "the WAL lacks entries that this member has acknowledged")
-    fatal.end(reason)
+    fatal.end("\(failure)")
   }
 }

@@ -39,7 +39,13 @@ struct DamageStandby {
   /// - Returns: the signal that has ended it.
   func run() throws -> Int32 {
     let metrics = MemberMetrics(extensive: false)
-    (damage.kind == .wal ? metrics.damage.isWALDamaged : metrics.damage.isDamaged).set(true)
+    let (gauge, label) =
+      switch damage.kind {
+      case .history: (metrics.damage.historiesDiffer, "OTHER HISTORY")
+      case .wal: (metrics.damage.isWALDamaged, "WAL DAMAGED")
+      case .store, .values, .missingFiles: (metrics.damage.isDamaged, "STORE DAMAGED")
+      }
+    gauge.set(true)
     let loop = try EventLoop()
     var received: Int32 = 0
     let server = try StandbyServer(configuration: configuration, log: log, loop: loop) { signal in
@@ -48,17 +54,19 @@ struct DamageStandby {
     }
     let condition = StandbyServer.Condition(
       failedCheck: "data_corruption",
-      reason: "\(damage.subject.uppercased()) DAMAGED: the member is in standby")
+      reason: "\(label): the member is in standby")
     try server.listenForClients(metrics: metrics) { condition }
     log.error(
-      "the member is in standby because its \(damage.subject) is damaged; it serves only health "
+      "the member is in standby because its \(damage.summary); it serves only health "
         + "checks and metrics", ("error", damage.reason))
-    ServiceManager.current?.notify("READY=1\nSTATUS=In standby: the \(damage.subject) is damaged")
-    // The thread is not joined, because the repair survives an exit at any point.
-    try ThreadExecutor(name: "apus-repair").execute { [dialing = server.security.dialing] in
-      var repair = StandbyRepair(
-        configuration, damage, dialing: dialing, metrics: metrics.damage, log: log, host: self)
-      repair.run()
+    ServiceManager.current?.notify("READY=1\nSTATUS=In standby: the \(damage.summary)")
+    if damage.kind != .history {
+      // The thread is not joined, because the repair survives an exit at any point.
+      try ThreadExecutor(name: "apus-repair").execute { [dialing = server.security.dialing] in
+        var repair = StandbyRepair(
+          configuration, damage, dialing: dialing, metrics: metrics.damage, log: log, host: self)
+        repair.run()
+      }
     }
     loop.run()
     return received

@@ -22,7 +22,7 @@ extension FatalExit {
 
   func end(_ damage: Damage) -> Never {
     log.error(
-      "the \(damage.subject) is damaged; the member stops serving", ("error", damage.reason))
+      "the \(damage.summary); the member stops serving", ("error", damage.reason))
     log.sink.flush()
     DamageStandby.enter(because: damage)
     end(damage.reason)

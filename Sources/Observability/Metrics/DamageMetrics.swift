@@ -11,6 +11,7 @@ public struct DamageMetrics: Sendable {
   public let scrubbedBytes: Counter
   public let lastHashCheck: Gauge
   public let hashesDiffer: Gauge
+  public let historiesDiffer: Gauge
 
   init(_ registry: MetricsRegistry) {
     isDamaged = registry.gauge(
@@ -39,6 +40,9 @@ public struct DamageMetrics: Sendable {
     lastHashCheck = registry.gauge(
       "apus_hash_check_last_success_timestamp_seconds",
       "Unix time at which this member's hash last equalled that of a majority, or 0.")
+    historiesDiffer = registry.gauge(
+      "apus_history_conflict",
+      "1 if this member and another have committed different entries, otherwise 0.")
     hashesDiffer = registry.gauge(
       "apus_hash_mismatch",
       "1 if this member's last comparison found members with different hashes, otherwise 0.")

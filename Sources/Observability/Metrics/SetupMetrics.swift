@@ -4,6 +4,8 @@ import Synchronization
 /// The program, disks and flags with which a member runs. etcd has no such series.
 public struct SetupMetrics: Sendable {
   public let unknownInitialMembers: Gauge
+  public let unlistedMembers: Gauge
+  public let hasForceFlag: Gauge
   private let directories: Directories
 
   init(_ registry: MetricsRegistry) {
@@ -12,6 +14,11 @@ public struct SetupMetrics: Sendable {
     unknownInitialMembers = registry.gauge(
       "apus_initial_cluster_unknown_members",
       "Members in --initial-cluster that have never belonged to this member's cluster.")
+    unlistedMembers = registry.gauge(
+      "apus_initial_cluster_unlisted_members",
+      "Members that --initial-cluster omits, if this member could found a cluster without them.")
+    hasForceFlag = registry.gauge(
+      "apus_force_new_cluster", "1 if this member runs with --force-new-cluster, otherwise 0.")
     let directories = Directories()
     self.directories = directories
     registry.computedGauges(

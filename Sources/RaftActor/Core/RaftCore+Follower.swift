@@ -22,6 +22,7 @@ extension RaftCore {
   private mutating func onAppend(_ message: Message) {
     guard isContiguous(message) else { return }
     if message.index < commit {
+      compareCommitted(with: message)
       if !isBacklogged { acceptAppend(of: message, index: commit) }
     } else if log.matches(index: message.index, term: message.logTerm) {
       let last = message.index + LogIndex(message.entries.count)
@@ -29,8 +30,31 @@ extension RaftCore {
       raiseCommit(to: min(message.commit, last))
       if !isBacklogged { acceptAppend(of: message, index: last) }
     } else {
+      compareCommitted(with: message)
       rejectAppend(of: message)
     }
+  }
+
+  /// A leader holds every committed entry (Raft, section 5.4), unless a majority has lost entries.
+  private mutating func compareCommitted(with message: Message) {
+    compareCommitted(index: message.index, term: message.logTerm)
+    for entry in message.entries where entry.index <= commit && failure == nil {
+      compareCommitted(index: entry.index, term: entry.term)
+      // Members that have gone back in time use their terms a second time, so equal terms are not
+      // enough. Founders write their first membership changes themselves, with different names.
+      if entry.kind == .normal, entry.index > log.baseIndex,
+        log.entries(from: entry.index, through: entry.index) != [entry]
+      {
+        failure = .replacedEntry(entry.index, leader: leader)
+      }
+    }
+  }
+
+  private mutating func compareCommitted(index: LogIndex, term: Term) {
+    guard index <= commit, let own = log.term(at: index) ?? log.droppedTerms.term(at: index),
+      own != term
+    else { return }
+    failure = .replacedEntry(index, leader: leader)
   }
 
   /// An acknowledgement that is left out need not be remembered: after each heartbeat, a leader
@@ -80,7 +104,7 @@ extension RaftCore {
   private mutating func onHeartbeat(_ message: Message) {
     // A leader names no commit beyond what this member has acknowledged to it.
     guard message.commit <= log.lastIndex else {
-      lostEntry = message.commit
+      failure = .lostEntry(message.commit, lastIndex: log.lastIndex)
       return
     }
     raiseCommit(to: message.commit)
@@ -90,6 +114,7 @@ extension RaftCore {
 
   private mutating func onSnapshot(_ message: Message) {
     guard let snapshot = message.snapshot, snapshot.metadata.index > 0 else { return }
+    compareCommitted(index: snapshot.metadata.index, term: snapshot.metadata.term)
     let last = accept(snapshot) ? log.lastIndex : commit
     acceptAppend(of: message, index: last)
   }

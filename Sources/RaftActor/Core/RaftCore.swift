@@ -127,9 +127,8 @@ public struct RaftCore: Sendable {
   var lastSoftState: SoftState
   var sequence: UInt64 = 0
   var pendingWrites: [PendingWrite] = []
-  /// An entry that this member has acknowledged to the leader, and that its log lacks: the owner must
-  /// end the member before any further effect.
-  var lostEntry: LogIndex?
+  /// Once it is set, the owner must stop the member without taking further effects.
+  public internal(set) var failure: RaftFailure?
   /// Reused by quorum counting.
   var scratch: [UInt64] = []
 

@@ -34,6 +34,18 @@ public struct WALRecovered: Equatable, Sendable {
   /// The runs that have left a mark in the segments that were read.
   public var runs: Set<RunID> = []
 
+  public init(
+    metadata: WALMetadata, hardState: HardState, snapshot: SnapshotMetadata, entries: [Entry],
+    tornTail: WALTornTail? = nil, runs: Set<RunID> = []
+  ) {
+    self.metadata = metadata
+    self.hardState = hardState
+    self.snapshot = snapshot
+    self.entries = entries
+    self.tornTail = tornTail
+    self.runs = runs
+  }
+
   public var lastIndex: LogIndex { entries.last?.index ?? snapshot.index }
 }
 

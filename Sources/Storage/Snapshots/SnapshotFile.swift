@@ -9,6 +9,7 @@ public struct SnapshotContents: Sendable, Equatable {
   public var term: Term?
   public var confState: Bytes?
   public var storageVersion: Bytes?
+  public var lineage: Bytes?
   public var clusterVersion: Bytes?
   /// Hexadecimal id and JSON of each member. Stale in files written by etcd before 3.5.24.
   public var members: [Entry] = []
@@ -56,6 +57,7 @@ public struct SnapshotContents: Sendable, Equatable {
         return .badEntry(bucket: "meta", reason: "a number that has not eight bytes")
       }
       if key == BackendKey.term { term = number } else { consistentIndex = number }
+    case BackendKey.lineage: lineage = Bytes(value)
     case BackendKey.confState: confState = Bytes(value)
     case BackendKey.storageVersion: storageVersion = Bytes(value)
     default: break

@@ -49,6 +49,7 @@ final class Committer {
   func seal() {
     // What is buffered beside an arriving snapshot is part of it, and older.
     guard !store.isInstalling else { return }
+    store.buffers.put(.meta, BackendKey.lineage, store.machine.lineage.encoded)
     let sealed = store.buffers.seal(
       consistentIndex: store.machine.applied, term: store.machine.appliedTerm)
     sealedIndex = store.machine.applied

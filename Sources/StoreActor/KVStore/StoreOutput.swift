@@ -86,6 +86,6 @@ final class StoreOutput {
       alarms: store.machine.alarms.alarms, membership: store.machine.membership,
       rules: store.machine.rules, auth: store.machine.auth, leaseCount: store.machine.lessor.count,
       keyCount: store.machine.kv.index.liveCount, readViews: store.backend.openViews,
-      watch: watches.statistics, compactionHashes: hashes.taken)
+      watch: watches.statistics, compactionHashes: hashes.taken, lineage: store.machine.lineage)
   }
 }

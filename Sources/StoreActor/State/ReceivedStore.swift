@@ -17,19 +17,28 @@ public enum ReceivedStore {
   /// Members before 3.6 keep the truth about the membership in the message. Reads the whole file: not
   /// on the loop.
   /// - Throws: what is wrong with it, as text for the log.
-  public static func examine(_ path: String, _ snapshot: Snapshot) throws {
-    try check(path, endsAt: snapshot.metadata.index)
-    guard let told = try? Membership(decodingV2Store: snapshot.data), told.isLegacy else { return }
+  /// - Returns: the history that the file belongs to.
+  @discardableResult
+  public static func examine(_ path: String, _ snapshot: Snapshot) throws -> Lineage {
+    let (index, term) = (snapshot.metadata.index, snapshot.metadata.term)
+    let lineage = Lineage(stored: try check(path, endsAt: index).lineage, index: index, term: term)
+    guard let told = try? Membership(decodingV2Store: snapshot.data), told.isLegacy else {
+      return lineage
+    }
     let file = try OwnedFile(path: path + membersSuffix, flags: O_RDWR | O_CREAT | O_TRUNC)
     try snapshot.data.withUnsafeBytes { try file.write($0, at: 0) }
     try file.sync()
     try DurableDirectory.sync(Path.directory(of: path))
+    return lineage
   }
 
   /// Checks that the file is whole and holds the store as of that entry.
-  public static func check(_ path: String, endsAt index: LogIndex) throws {
-    let held = try SnapshotFile.inspect(path).consistentIndex
+  @discardableResult
+  public static func check(_ path: String, endsAt index: LogIndex) throws -> SnapshotContents {
+    let contents = try SnapshotFile.inspect(path)
+    let held = contents.consistentIndex
     guard held == index else { throw Mismatch(path: path, holds: held, says: index) }
+    return contents
   }
 
   struct Mismatch: Error, CustomStringConvertible {

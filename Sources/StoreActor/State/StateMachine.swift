@@ -125,6 +125,7 @@ public struct StateMachine<Records: RecordStore> {
   /// The last entry applied, and its term.
   public private(set) var applied: LogIndex
   public private(set) var appliedTerm: Term { didSet { responseEncoder.raftTerm = appliedTerm } }
+  public internal(set) var lineage: Lineage
   public private(set) var responseEncoder: ResponseEncoder
   private let callerBits: UInt64
   /// What was applied since they were last taken.
@@ -145,6 +146,7 @@ public struct StateMachine<Records: RecordStore> {
     self.auth = auth
     self.applied = applied
     self.appliedTerm = appliedTerm
+    lineage = Lineage(index: applied, term: appliedTerm)
     responseEncoder = ResponseEncoder(
       clusterID: settings.cluster, memberID: settings.member, raftTerm: appliedTerm)
     callerBits = settings.member & 0xffff
@@ -164,6 +166,7 @@ public struct StateMachine<Records: RecordStore> {
       entry.index == applied + 1, "entry \(entry.index) does not follow \(applied)")
     applied = entry.index
     appliedTerm = entry.term
+    lineage.follow(entry)
     switch entry.kind {
     case .normal: try applyNormal(entry, hasSpace: hasSpace, output: &output)
     case .configurationChange: try applyConfiguration(entry, output: &output)

@@ -46,13 +46,19 @@ public enum StoreLoader {
     }
     if let tie = settings.walTie { buffers.put(.meta, BackendKey.walTie, tie) }
     let progress = backend.progress
-    return StateMachine(
+    var machine = StateMachine(
       settings: settings, kv: kv, lessor: lessor, alarms: AlarmSet(alarms),
       membership: try membership(
         backend: backend, legacyMembership: legacyMembership, position: position),
       auth: auth,
       applied: progress.consistentIndex,
       appliedTerm: progress.term == 0 ? term : progress.term)
+    // etcd 3.4 leaves an old term in the file, so Raft's term counts wherever it is known.
+    let known = position.index == machine.applied ? position.term : term
+    machine.lineage = Lineage(
+      stored: try view.get(.meta, BackendKey.lineage).map { Bytes($0) }, index: machine.applied,
+      term: known == 0 ? progress.term : known)
+    return machine
   }
 
   /// Who belongs to the cluster. The parameters are those of `load`.

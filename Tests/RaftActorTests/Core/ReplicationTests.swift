@@ -267,7 +267,7 @@ import Testing
     var core = makeCore(
       1, members: [1, 2], hardState: HardState(term: 1, commit: 2), entries: log(1, 1))
     core.step(Message(kind: .heartbeat, to: 1, from: 2, term: 1, commit: 3))
-    #expect(core.lostEntry == 3)
+    #expect(core.failure == .lostEntry(3, lastIndex: core.log.lastIndex))
     #expect(core.commit == 2)
     #expect(take(&core)?.sendAfterSync.isEmpty ?? true)
   }

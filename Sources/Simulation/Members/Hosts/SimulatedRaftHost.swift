@@ -61,7 +61,7 @@ final class SimulatedRaftHost: RaftHost {
 
   func announceLater() { outbox.add(.announceLater) }
 
-  func fail(_ reason: String) -> Never { fatalError(reason) }
+  func fail(_ failure: RaftFailure) -> Never { fatalError("\(failure)") }
 }
 
 /// The member around a simulated ``LogWriter``.

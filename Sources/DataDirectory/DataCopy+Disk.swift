@@ -1,0 +1,57 @@
+import ApusBase
+public import ApusConfiguration
+import ApusStorage
+import RaftActor
+import StoreActor
+
+extension DataCopy {
+  /// Reads a directory whose store is not open, however damaged it is. It changes no file.
+  public init(reading layout: MemberDirectory) {
+    let store = ReadableStore(layout)
+    let reader = WALReader(directory: layout.wal)
+    let whole = try? reader.recover()
+    let (index, term) = (store.index ?? 0, store.term)
+    let wal =
+      whole ?? (try? reader.recover(isCopy: true))
+      ?? (try? reader.readablePrefix(after: index, term: term))
+    // etcd 3.4 leaves an old term in a store that it sends.
+    let knownTerm = wal.flatMap { $0.snapshot.index == index ? $0.snapshot.term : nil } ?? term
+    self.init(
+      store: store.index.map { Lineage(stored: store.lineage, index: $0, term: knownTerm) },
+      storeOwner: store.owner, members: store.members, wal: wal, isWALWhole: whole != nil)
+  }
+}
+
+/// The records that say where a store stands.
+private struct ReadableStore {
+  /// Nil if it cannot be read.
+  var index: LogIndex?
+  var term: Term = 0
+  var lineage: Bytes?
+  var owner: WALMetadata?
+  var members: [MemberRecord] = []
+
+  init(_ layout: MemberDirectory) {
+    var isWhole = !Path.exists(layout.etcdStore)
+    if Backend.exists(directory: layout.store) {
+      do {
+        try ReadableRecords(directory: layout.store)
+          .scan([.members, .meta], lost: { _ in isWhole = false }) { take($0, Bytes($1), $2) }
+      } catch { isWhole = false }
+    }
+    if index == nil, isWhole { index = 0 }
+  }
+
+  private mutating func take(_ table: BackendBucket, _ key: Bytes, _ value: UnsafeRawBufferPointer)
+  {
+    switch (table, key) {
+    case (.members, _):
+      if let member = try? MemberRecord(decodingJSON: Bytes(value)) { members.append(member) }
+    case (_, BackendKey.consistentIndex): index = UInt64(bigEndianBytes: value)
+    case (_, BackendKey.term): term = UInt64(bigEndianBytes: value) ?? 0
+    case (_, BackendKey.lineage): lineage = Bytes(value)
+    case (_, BackendKey.walTie): owner = WALTie(decoding: Bytes(value))?.owner
+    default: break
+    }
+  }
+}

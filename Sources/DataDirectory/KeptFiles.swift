@@ -1,0 +1,138 @@
+public import ApusBase
+public import ApusConfiguration
+public import ApusObservability
+import ApusStorage
+import Glibc
+public import RaftActor
+
+/// The files that repairs and rejoins have set aside.
+///
+/// Nothing overwrites them. A directory holds a description of its content, and is deleted only when
+/// that proves it redundant. One without a description stays until an operator removes it.
+public struct KeptFiles: Sendable {
+  private let layout: MemberDirectory
+
+  public init(_ layout: MemberDirectory) { self.layout = layout }
+
+  private var memberStem: String { layout.member + ".replaced" }
+  private var walStem: String? { layout.walDirectory.map { $0 + "/replaced" } }
+  private var storeStem: String { layout.store + "/damaged" }
+
+  private static func description(in directory: String) -> StateFile<DataCopy> {
+    StateFile(directory + "/contents.json")
+  }
+
+  // MARK: - Setting aside
+
+  /// Leaves a blank store.
+  ///
+  /// - Parameter copy: nil if the files must never be deleted automatically.
+  /// - Returns: the directory that holds them now.
+  func setStoreAside(_ copy: DataCopy?) throws -> String {
+    let target = storeStem + Self.freeSuffix(of: [storeStem])
+    try Backend.setAside(directory: layout.store, into: target)
+    if let copy { try? Self.description(in: target).write(copy) }
+    return target
+  }
+
+  /// Empties the directory for a new member. The files of a `--wal-dir` stay inside it, because it may
+  /// be a mount point. After a crash, calling it again completes the work.
+  ///
+  /// - Returns: the directories that hold the files now.
+  public func setMemberAside(_ copy: DataCopy) throws -> [String] {
+    let suffix = Self.freeSuffix(of: [memberStem, walStem].compactMap { $0 })
+    // `copy` describes neither the files of earlier repairs nor those of an interrupted call.
+    var isDescribed = Self.directories(of: storeStem).isEmpty && !hasObsoleteFiles
+    var moves = [(source: layout.member, target: memberStem + suffix)]
+    if let walStem, Path.exists(layout.wal) {
+      let staging = layout.wal + "/replacing"
+      if Path.exists(staging) {
+        try Self.move(staging, to: staging + Self.freeSuffix(of: [staging]))
+        isDescribed = false
+      }
+      for name in try Directory.names(layout.wal)
+      where [".wal", ".tmp", ".broken"].contains(where: name.hasSuffix) {
+        try DurableDirectory.make(staging)
+        try Self.move("\(layout.wal)/\(name)", to: "\(staging)/\(name)")
+      }
+      moves.insert((staging, walStem + suffix), at: 0)
+    }
+    moves.removeAll { !Path.exists($0.source) }
+    for (source, target) in moves { try Self.move(source, to: target) }
+    guard isDescribed else { return moves.map(\.target) }
+    for (_, target) in moves {
+      if copy.holdsWrites {
+        try? Self.description(in: target).write(copy)
+      } else {
+        try Directory.removeAll(target)
+      }
+    }
+    return moves.map(\.target).filter(Path.exists)
+  }
+
+  private var hasObsoleteFiles: Bool {
+    [layout.store, layout.etcdStore].contains { !Self.directories(of: $0 + ".obsolete").isEmpty }
+  }
+
+  /// Renames a file or directory to the first free name of `path.obsolete`, `path.obsolete-2`, and so on.
+  static func markObsolete(_ path: String) throws -> String {
+    let target = path + ".obsolete" + freeSuffix(of: [path + ".obsolete"])
+    try move(path, to: target)
+    return target
+  }
+
+  /// Must be called before a member runs. An operator may have moved its files back from a kept
+  /// directory, and their description is about to become wrong.
+  func forgetDescriptionsInUse() throws {
+    for directory in [layout.member, layout.wal, layout.store] {
+      try Self.description(in: directory).remove()
+    }
+  }
+
+  // MARK: - Deleting
+
+  /// The directories whose content a member with this history provably holds.
+  public func redundant(beside lineage: Lineage, of cluster: ClusterID) -> [String] {
+    [memberStem, walStem, storeStem].compactMap { $0 }.flatMap(Self.directories)
+      .filter { Self.description(in: $0).read()?.isRedundant(beside: lineage, of: cluster) == true }
+  }
+
+  public func deleteRedundant(beside lineage: Lineage, of cluster: ClusterID, log: EtcdLogger)
+    throws
+  {
+    for directory in redundant(beside: lineage, of: cluster) {
+      try Directory.removeAll(directory)
+      log.info(
+        "deleted the files of an earlier repair, because the cluster holds all their writes",
+        ("path", directory))
+    }
+  }
+
+  // MARK: - Names
+
+  /// `stem`, `stem-2` and so on. A directory that an operator has given another name is left alone.
+  private static func directories(of stem: String) -> [String] {
+    let name = stem.split(separator: "/").last ?? ""
+    return ((try? Directory.names(Path.directory(of: stem))) ?? [])
+      .filter { $0.hasPrefix(name) }.map { $0.dropFirst(name.count) }
+      .filter { $0.isEmpty || $0.hasPrefix("-") && UInt8($0.dropFirst()) != nil }
+      .map { stem + $0 }
+  }
+
+  private static func freeSuffix(of stems: [String]) -> String {
+    var (suffix, number) = ("", 1)
+    while stems.contains(where: { Path.exists($0 + suffix) }) {
+      number += 1
+      suffix = "-\(number)"
+    }
+    return suffix
+  }
+
+  private static func move(_ source: String, to target: String) throws {
+    guard rename(source, target) == 0 else {
+      throw StorageError("cannot rename \(source) to \(target): \(SystemText.error(errno))")
+    }
+    try DurableDirectory.syncName(of: target)
+    try DurableDirectory.syncName(of: source)
+  }
+}
