@@ -5,8 +5,8 @@ import StoreActor
 
 /// What `--force-new-cluster` makes of a member's log: a cluster of this member alone, with all data.
 ///
-/// Entries that no quorum is known to have are dropped, and the removal of every other member is put
-/// behind the rest as if it had been decided. Identity and data stay.
+/// Every entry counts as committed, because the commit index on a disk lags behind the acknowledged
+/// writes. The removal of the other members follows in a new term, which begins a new ``Lineage``.
 struct ForcedCluster: Equatable {
   let hardState: HardState
   /// What stays of the log.
@@ -24,8 +24,19 @@ struct ForcedCluster: Equatable {
     applied: LogIndex, hardState: HardState, base: SnapshotMetadata, entries: [Entry]
   ) throws(StorageError) {
     let commit = max(hardState.commit, applied, base.index)
-    kept = entries.filter { $0.index <= commit }
-    let membership = Self.membership(after: kept, from: applied, membership)
+    // Its own removal would leave no member, so the entries after it move up.
+    func isOwnRemoval(_ entry: Entry) -> Bool {
+      guard entry.index > commit, entry.kind == .configurationChange,
+        let change = try? ConfChange(decoding: entry.data)
+      else { return false }
+      return change.kind == .removeNode && change.nodeID == member
+    }
+    kept = Array(entries.prefix { !isOwnRemoval($0) })
+    let moved = entries[kept.count...].filter { $0.kind == .normal }
+    var membership = membership
+    for entry in kept where entry.kind == .configurationChange && entry.index > applied {
+      membership.follow(entry, maxLearners: .max)
+    }
     guard !membership.removed.contains(member) else {
       throw StorageError(
         "member \(member.hex) was removed from the cluster, and its id cannot be used again; "
@@ -38,7 +49,8 @@ struct ForcedCluster: Equatable {
     if let own = membership[id: member] {
       if own.isLearner {
         let context = MemberContext(record: own, isPromote: true)
-        changes.append(ConfChange(kind: .addNode, nodeID: member, context: context.encoded()))
+        changes.insert(
+          ConfChange(kind: .addNode, nodeID: member, context: context.encoded()), at: 0)
       }
     } else {
       let record = MemberRecord(id: member, peerURLs: advertised, name: name)
@@ -47,31 +59,16 @@ struct ForcedCluster: Equatable {
           kind: .addNode, nodeID: member, context: MemberContext(record: record).encoded()))
     }
     let last = kept.last.map { ($0.index, $0.term) } ?? (base.index, base.term)
-    let term = max(hardState.term, last.1)
-    var appended = changes.enumerated().map { position, change in
-      Entry(
-        term: term, index: last.0 + LogIndex(position + 1), kind: .configurationChange,
-        data: change.encoded())
+    var tail =
+      changes.map { (Entry.Kind.configurationChange, $0.encoded()) }
+      + moved.map { ($0.kind, $0.data) }
+    if tail.isEmpty, kept.count < entries.count { tail = [(.normal, [])] }
+    let term = max(hardState.term, last.1) + (tail.isEmpty ? 0 : 1)
+    appended = tail.enumerated().map { position, entry in
+      Entry(term: term, index: last.0 + LogIndex(position + 1), kind: entry.0, data: entry.1)
     }
-    if appended.isEmpty, kept.count < entries.count {
-      // An entry without effect takes the place of those that are dropped.
-      appended = [Entry(term: term, index: last.0 + 1)]
-    }
-    self.appended = appended
     self.hardState = HardState(
       term: term, vote: hardState.term == term ? hardState.vote : 0,
       commit: appended.last?.index ?? last.0)
-  }
-
-  /// Changes that the log refuses are refused here alike.
-  private static func membership(
-    after entries: [Entry], from applied: LogIndex, _ membership: Membership
-  ) -> Membership {
-    var membership = membership
-    for entry in entries where entry.kind == .configurationChange && entry.index > applied {
-      guard let change = try? ConfChange(decoding: entry.data) else { continue }
-      try? membership.apply(change, maxLearners: .max)
-    }
-    return membership
   }
 }

@@ -146,15 +146,9 @@ struct StorageLoader {
         return try bootstrap(identities, log: log, backend: backend)
       }
     }
-    var hardState = recovered.hardState
-    if isForced {
-      hardState.commit = recovered.lastCommitted(
-        after: backend.progress.consistentIndex,
-        try StoreLoader.membership(backend: backend, position: recovered.snapshot))
-    }
     return try assemble(
       log: log, backend: backend, member: recovered.metadata.nodeID,
-      cluster: recovered.metadata.clusterID, hardState: hardState,
+      cluster: recovered.metadata.clusterID, hardState: recovered.hardState,
       base: recovered.snapshot, entries: recovered.entries, confState: nil, isNew: false,
       isAtFounding: recovered.isAtFounding && !isForced, previous: directory.tie)
   }
@@ -259,7 +253,7 @@ struct StorageLoader {
         + "--force-new-cluster the next time, and the other members never again with their old data",
       ("local-member-id", member.hex), ("commit-index", forced.hardState.commit),
       ("removed-members", forced.removed.map(\.hex)),
-      ("discarded-entries", entries.count - forced.kept.count))
+      ("adopted-entries", entries.count { $0.index > max(hardState.commit, applied) }))
     return forced
   }
 

@@ -25,13 +25,13 @@ import Testing
     range.map { Entry(term: term, index: $0, data: [1]) }
   }
 
-  @Test func othersAreRemovedBehindWhatIsCommitted() throws {
+  @Test func othersAreRemovedBehindTheWholeLogInANewTerm() throws {
     let forced = try force(three, commit: 13, applied: 12, entries: entries(11...15))
-    #expect(forced.kept.map(\.index) == [11, 12, 13])
-    #expect(forced.appended.map(\.index) == [14, 15])
-    #expect(forced.appended.allSatisfy { $0.term == 4 && $0.kind == .configurationChange })
+    #expect(forced.kept.map(\.index) == [11, 12, 13, 14, 15])
+    #expect(forced.appended.map(\.index) == [16, 17])
+    #expect(forced.appended.allSatisfy { $0.term == 5 && $0.kind == .configurationChange })
     #expect(forced.removed == [1, 3])
-    #expect(forced.hardState == HardState(term: 4, vote: 3, commit: 15))
+    #expect(forced.hardState == HardState(term: 5, vote: 0, commit: 17))
     var after = three
     for entry in forced.appended {
       try after.apply(try ConfChange(decoding: entry.data), maxLearners: 1)
@@ -39,9 +39,15 @@ import Testing
     #expect(after.members.map(\.id) == [2])
   }
 
-  @Test func whatTheStoreHoldsCountsAsCommitted() throws {
-    let forced = try force(three, commit: 11, applied: 14, entries: entries(11...15))
-    #expect(forced.kept.map(\.index) == [11, 12, 13, 14])
+  @Test func itsOwnRemovalIsDroppedUnlessItIsCommitted() throws {
+    var log = entries(11...13)
+    log[1] = Entry(
+      term: 3, index: 12, kind: .configurationChange,
+      data: ConfChange(kind: .removeNode, nodeID: 2).encoded())
+    let forced = try force(three, commit: 11, applied: 11, entries: log)
+    #expect(forced.kept.map(\.index) == [11])
+    #expect(forced.appended.last == Entry(term: 5, index: 14, data: [1]))
+    #expect(throws: StorageError.self) { try force(three, commit: 12, applied: 11, entries: log) }
   }
 
   @Test func changesThatWaitAreCounted() throws {
@@ -53,14 +59,14 @@ import Testing
     var log = entries(11...12)
     log[1] = Entry(term: 3, index: 12, kind: .configurationChange, data: joined.encoded())
     #expect(try force(three, commit: 12, applied: 11, entries: log).removed == [1, 3, 5])
-    #expect(try force(three, commit: 11, applied: 11, entries: log).removed == [1, 3])
+    #expect(try force(three, commit: 11, applied: 11, entries: log).removed == [1, 3, 5])
   }
 
-  @Test func aMemberAloneOnlyLosesWhatIsUncertain() throws {
+  @Test func aMemberAloneKeepsItsLog() throws {
     let alone = Membership(
       members: [MemberRecord(id: 2, peerURLs: ["http://p2:1"])], removed: [], clusterVersion: nil)
-    let cut = try force(alone, commit: 11, applied: 11, entries: entries(11...13))
-    #expect(cut.appended == [Entry(term: 4, index: 12)])
+    let forced = try force(alone, commit: 11, applied: 11, entries: entries(11...13))
+    #expect(forced.appended.isEmpty && forced.hardState.commit == 13)
     #expect(try force(alone, commit: 13, applied: 11, entries: entries(11...13)).appended.isEmpty)
   }
 
