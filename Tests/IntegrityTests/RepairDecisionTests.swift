@@ -47,6 +47,22 @@ private func report(
     #expect(verdict(hash(8), nil, hash(8)) == .split)
   }
 
+  @Test func aMajorityMustAgreeOnKeysAndTablesTogether() {
+    func verdict(_ others: (keys: UInt32, tables: UInt32?)...) -> HashExchange.Verdict? {
+      var exchange = hashed()
+      exchange.tables = 100
+      let reports = others.enumerated().map { slot, other in
+        var condition = report(MemberID(slot + 2), RoundHash(hash(other.keys)))
+        condition.tables = other.tables
+        return condition
+      }
+      return exchange.polled(reports, voters: [2, 3], now: .zero)
+    }
+    #expect(verdict((7, 200), (7, 200)) == .diverged)
+    #expect(verdict((7, 200), (8, 200)) == .split)
+    #expect(verdict((7, nil), (7, nil)) == .confirmed(differing: []))
+  }
+
   @Test func theIntervalGrowsWithTheStoreAndNothingIsHashedWithoutAPartner() {
     var exchange = HashExchange(member: 1, interval: .seconds(60), now: .zero)
     let bytes = 10 * HashExchange.bytesPerInterval

@@ -52,15 +52,30 @@ def remove_checksums(member):
         transaction.delete(b"summary")
 
 
-def flip(member, text):
-    """Flips a bit wherever the store's files have this text, in place."""
+def flip(member, text, distance=0):
+    """Flips a bit wherever the store's files have this text, or `distance` bytes further on, in place."""
     count = 0
     for path in [member.store_tree, *member.store_tree.parent.glob("values-*.packed")]:
         content = path.read_bytes()
         with open(path, "r+b") as file:
             at = -1
             while (at := content.find(text.encode(), at + 1)) >= 0:
-                file.seek(at)
-                file.write(bytes([content[at] ^ 1]))
+                file.seek(at + distance)
+                file.write(bytes([content[at + distance] ^ 1]))
                 count += 1
     assert count, f"the store does not have {text}"
+
+
+def flip_beyond_mending(member, value):
+    """Damages a short value without a lease, and also the checksum by which a copy would be recognized."""
+    flip(member, value, len(value) + 4)
+    flip(member, value)
+
+
+def remove_with_summary(member, name):
+    """Empties a table other than that of the keys, so that no local check notices."""
+    with writing(member) as (environment, transaction):
+        transaction.drop(environment.open_db(name, transaction, create=False), delete=False)
+        summary, at = bytearray(transaction.get(b"summary")[:-4]), 4 + 16 * TABLES.index(name)
+        summary[at:at + 16] = bytes(16)
+        transaction.put(b"summary", bytes(summary) + struct.pack("<I", crc32c(0, summary)))

@@ -62,7 +62,7 @@ def test_a_damaged_value_fails_only_what_needs_it_and_is_compacted_away():
         compare = {"compare": [{"key": encoded("long"), "target": "VALUE", "value": ""}]}
         assert request(member, "/v3/kv/txn", compare)[0] == 503
         until(lambda: member.metric("apus_store_damaged_values") == 2)
-        assert request(member, "/health")[0] == request(member, "/readyz")[0] == 503
+        assert (request(member, "/health")[0], request(member, "/readyz")[0]) == (503, 200)
         assert "values-00000001.packed is damaged" in member.log_since_start()
 
         watch = json.dumps({"create_request": {"key": encoded("long"), "start_revision": 1}}).encode()
@@ -142,7 +142,7 @@ def test_a_watch_does_not_skip_a_record_that_has_vanished_from_its_page():
 
 
 def test_a_leader_that_cannot_make_a_snapshot_hands_over():
-    flags = ["--snapshot-count=10", "--experimental-snapshot-catchup-entries=1"]
+    flags = ["--snapshot-count=10", "--experimental-snapshot-catchup-entries=1", "--repair-attempts=0"]
     with Cluster(("apus",) * 3, flags=flags) as cluster:
         leader, away = cluster.leader(), cluster.followers()[0]
         cluster.ctl("put", "long", LONG, check=True)
@@ -154,6 +154,7 @@ def test_a_leader_that_cannot_make_a_snapshot_hands_over():
         away.start().wait_log("applied snapshot", timeout=40)
         assert get(away, "long") == LONG
         assert "transferring leadership because the store is damaged" in leader.log_text()
+        until(lambda: request(leader, "/readyz")[0] == 503, what="unreadiness beside an intact member")
 
 
 def test_a_store_without_checksums_gets_them_at_the_start():

@@ -127,7 +127,9 @@ struct HealthPages {
     switch check {
     case .dataCorruption:
       let isCorrupt = turn.storeStatus.alarms.contains { $0.kind == .corrupt }
-      done(isCorrupt ? "alarm activated: CORRUPT" : turn.storeStatus.valueDamage?.healthReason)
+      // Without a better member, a load balancer must keep the intact keys reachable here.
+      let damage = turn.storeStatus.valueDamage.flatMap { $0.hasIntactPeer ? $0 : nil }
+      done(isCorrupt ? "alarm activated: CORRUPT" : damage?.healthReason)
     case .serializableRead, .linearizableRead:
       readOnce(serializable: check == .serializableRead) { error in
         done(error.map { "range error: \($0.message)" })

@@ -6,7 +6,6 @@ import ApusHTTP
 import ApusObservability
 package import ApusPeerTransport
 import ApusStorage
-import FoundationEssentials
 package import RaftActor
 package import StoreActor
 
@@ -19,6 +18,8 @@ package enum DamageInput: Sendable {
   case hashed(KeyValueHash?)
   case scrubbed(walDamage: WALError?)
   case walChecked(WALError?)
+  /// The numbers of records that a ``MendPass`` has mended, and has not.
+  case mendingEnded(mended: Int, left: Int)
   case shutdown
 }
 
@@ -26,8 +27,6 @@ package enum DamageInput: Sendable {
 /// repair when the cluster can spare it.
 package actor DamageMonitor: InboxActor {
   private static let pollInterval: Duration = .milliseconds(500)
-  /// A damaged segment stops mattering once a later snapshot record exists.
-  private static let walRecheckInterval: Duration = .seconds(60)
 
   package nonisolated let executor: any ActorExecutor
   package nonisolated let inbox: Inbox<DamageInput>
@@ -38,6 +37,7 @@ package actor DamageMonitor: InboxActor {
   private let peers: PeerTransport
   private let host: any IntegrityHost
   private let donor: SnapshotDonor
+  private let mender: RecordMender
   private let scrubber: Scrubber
   private let exportThread: ThreadExecutor
   private let journal: RepairJournal
@@ -48,15 +48,13 @@ package actor DamageMonitor: InboxActor {
   private var walDamage: WALError?
   private var verdict: HashExchange.Verdict?
   private var exchange: HashExchange
-  private var transfers: TransferSchedule
+  private var policy: DamagePolicy
   private var obstacles: ObstacleReport
   /// Created for the first scrub.
   private var scrubThread: ThreadExecutor?
   private var scrubDue = Instant.never
   private var walCheckDue = Instant.never
   private var isCheckingWAL = false
-  /// When the WAL was last checked for the sake of a repair.
-  private var walCheckedAt: Instant?
   /// The standby would not know that the process was asked to exit.
   private var isShuttingDown = false
   private var pollDue = Instant.zero
@@ -78,12 +76,15 @@ package actor DamageMonitor: InboxActor {
     log = host.log
     donor = SnapshotDonor(host)
     donor.start()
+    mender = RecordMender(host, monitor: inbox)
+    mender.start()
     scrubber = Scrubber(host)
     journal = RepairJournal(configuration.directory)
     journal.publish(to: metrics)
     exchange = HashExchange(
       member: owner.nodeID, interval: configuration.repair.hashCheckInterval, now: .now)
-    transfers = TransferSchedule(electionTicks: configuration.electionTicks)
+    policy = DamagePolicy(
+      mayMend: configuration.repairAttemptsPerHour > 0, electionTicks: configuration.electionTicks)
     obstacles = ObstacleReport(metrics, log)
     let (interval, lastScrub) = (configuration.repair.scrubInterval, scrubber.lastCompleted)
     metrics.lastScrub.set(lastScrub ?? 0)
@@ -106,24 +107,30 @@ package actor DamageMonitor: InboxActor {
       scrubDue = .now + configuration.repair.scrubInterval
       report(wal: damage)
     case .walChecked(let damage):
-      (isCheckingWAL, walCheckedAt) = (false, .now)
+      (isCheckingWAL, policy.walCheckedAt) = (false, .now)
       report(wal: damage)
+    case .mendingEnded(let mended, let left):
+      policy.mendingEnded(left: left, now: .now)
+      // A large value can share its bytes with the WAL, which is then still damaged.
+      if mended > 0 { checkWAL() }
     case .shutdown: isShuttingDown = true
     }
   }
 
-  private var isDamaged: Bool { values != nil || walDamage != nil }
+  private var isDamaged: Bool { policy.isDamaged }
 
   private func tick() {
     guard !isShuttingDown else { return }
     let (status, now) = (store.status, Instant.now)
     if status.valueDamage != values { report(values: status.valueDamage) }
-    if isDamaged { avoidLeading() }
+    if policy.beginsMending(now: now) { mender.inbox.send(.begin) }
+    avoidLeading()
     if now >= scrubDue { scrub() }
     if now >= walCheckDue { checkWAL() }
     if let revision = exchange.tick(
       now: now, position: status.position, storeBytes: status.sizeInUseBytes)
     {
+      exchange.tables = exchange.round.flatMap { store.digests.digest(at: $0.index, status) }
       host.read(.hashKV(revision: revision, isComputed: true), linearizable: false) { [inbox] in
         inbox.send(.hashed(MemberHash($0)?.hash))
       }
@@ -153,19 +160,23 @@ package actor DamageMonitor: InboxActor {
   }
 
   private func report(values damage: ValueDamage?) {
+    let isNews = damage?.newest != values?.newest
     values = damage
+    policy.hasDamagedValues = damage != nil
     metrics.isDamaged.set(damage != nil || verdict == .diverged)
     metrics.values.set(damage?.count ?? 0)
     guard let damage else { return recovered("the store no longer has damaged values") }
+    guard isNews else { return }
     log.error(
       "found a damaged value in the store; requests that need it fail on this member",
       ("damaged-values", damage.count), ("error", "\(damage.newest)"))
   }
 
   private func report(wal damage: WALError?) {
-    walCheckDue = damage == nil ? .never : .now + Self.walRecheckInterval
+    walCheckDue = damage == nil ? .never : .now + DamagePolicy.walRecheckInterval
     guard damage != walDamage else { return }
     walDamage = damage
+    policy.hasDamagedWAL = damage != nil
     metrics.isWALDamaged.set(damage != nil)
     guard let damage else { return recovered("the member no longer needs the damaged WAL segment") }
     log.error(
@@ -175,18 +186,20 @@ package actor DamageMonitor: InboxActor {
   private func recovered(_ message: String) {
     log.info(message)
     guard !isDamaged else { return }
-    transfers.reset()
     obstacles.update(nil)
+  }
+
+  /// The voters that could take over from a damaged leader.
+  private var successors: [MemberID] {
+    let status = raft.status
+    guard isDamaged, status.role == .leader else { return [] }
+    return status.peers.filter { $0.id != status.id && !$0.isLearner && $0.state == .replicate }
+      .map(\.id).filter { !status.unfitToLead.contains($0) }
   }
 
   /// A damaged member could not send a snapshot or old entries to a follower that needs them.
   private func avoidLeading() {
-    let status = raft.status
-    let voters = status.peers.filter {
-      $0.id != status.id && !$0.isLearner && $0.state == .replicate
-    }
-    guard let successor = transfers.tick(among: status.role == .leader ? voters.map(\.id) : [])
-    else { return }
+    guard let successor = policy.successor(among: successors) else { return }
     log.warn(
       "transferring leadership because the \(values == nil ? "WAL" : "store") is damaged",
       ("to", successor.hex))
@@ -222,14 +235,16 @@ package actor DamageMonitor: InboxActor {
     {
       act(on: verdict)
     }
-    if isDamaged { considerRepair(voters: voters) }
+    host.backend.damagedValues.note(
+      hasIntactPeer: voters.contains { answers[$0]?.servesAllKeys == true })
+    if policy.needsRepair { considerRepair(voters: voters) }
   }
 
   private func serve(_ request: PeerRequest) {
     func refuse(_ status: Int, _ text: String) {
       peers.respond(to: request.id, status: status, text: text)
     }
-    guard let asked = try? JSONDecoder().decode(RepairRequest.self, from: Data(request.body)) else {
+    guard let asked = RepairRequest(decoding: request.body) else {
       return refuse(400, "error unmarshalling request")
     }
     guard asked.cluster == owner.clusterID else {
@@ -244,6 +259,9 @@ package actor DamageMonitor: InboxActor {
       peers.respond(
         id: request.id, status: 200, headers: [HTTPField("Content-Type", "application/json")],
         body: condition(status).encoded)
+    } else if request.path == RepairEndpoint.records {
+      guard let wanted = asked.records else { return refuse(400, "no records were requested") }
+      mender.inbox.send(.request(id: request.id, wanted))
     } else if let piece = asked.piece, canDonate {
       donor.inbox.send(.request(id: request.id, from: asked.member, piece))
     } else {
@@ -257,7 +275,8 @@ package actor DamageMonitor: InboxActor {
     MemberCondition(
       id: owner.nodeID, members: status.membership.members, position: status.position,
       sizeBytes: status.sizeInUseBytes, hasLeader: raft.status.leader != 0, canDonate: canDonate,
-      wantsRepair: isDamaged && localObstacle == nil, round: exchange.round, hash: exchange.own)
+      wantsRepair: policy.needsRepair && localObstacle == nil, round: exchange.round,
+      hash: exchange.own, tables: exchange.tables)
   }
 
   // MARK: - Repair
@@ -280,7 +299,8 @@ package actor DamageMonitor: InboxActor {
       guard isNew else { return }
       log.error(
         "the members' data differs, and no majority shows which is right; compare them with "
-          + "\"apusctl endpoint hashkv --cluster\"", revision)
+          + "\"apusctl endpoint hashkv --cluster\", and if those are equal, their leases, users and roles",
+        revision)
     case .diverged:
       if isNew { log.error("this member's data differs from the majority's", revision) }
       guard configuration.repairAttemptsPerHour > 0 else { return obstacles.update(.disabled) }
@@ -315,16 +335,14 @@ package actor DamageMonitor: InboxActor {
       localObstacle
       ?? .toLeaving(owner.nodeID, applied: appliedAtPoll, voters: voters, peers: answers)
     obstacles.update(obstacle)
-    // A leader that left would interrupt writes for an election timeout.
-    guard obstacle == nil, raft.status.role != .leader || transfers.attempts > voters.count else {
-      return
+    guard obstacle == nil else { return }
+    switch policy.departure(successors: successors, now: .now) {
+    case .wait: break
+    case .checkWAL: checkWAL()
+    case .leave(let kind):
+      let reason = walDamage?.description ?? values?.newest.description
+      host.stop(for: Damage(kind: kind, reason: reason ?? ""))
     }
-    if let walDamage { host.stop(for: Damage(kind: .wal, reason: "\(walDamage)")) }
-    // A value may lie in a WAL segment, and a member cannot return from the standby without its WAL.
-    guard let walCheckedAt, Instant.now - walCheckedAt < Self.walRecheckInterval else {
-      return checkWAL()
-    }
-    if let values { host.stop(for: Damage(kind: .values, reason: "\(values.newest)")) }
   }
 }
 

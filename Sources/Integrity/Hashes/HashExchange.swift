@@ -53,6 +53,8 @@ struct HashExchange {
   private let interval: Duration
   private(set) var round: HashRound?
   private(set) var own = RoundHash.pending
+  /// The digest of this member's leases, users and roles as of the round's entry.
+  var tables: UInt32?
   /// Whether the peers are still polled for their hashes.
   private(set) var isOpen = false
   private var startedAt: Instant
@@ -60,8 +62,8 @@ struct HashExchange {
   private var hasPartner = false
   /// The round whose hash the store is computing.
   private var computing: HashRound?
-  /// The revision at which all voters last had the same hash.
-  private var agreedRevision: Int64?
+  /// The entry at which all voters last had the same hash.
+  private var agreedIndex: LogIndex?
 
   /// - Parameter interval: with zero, the member computes hashes for its peers and compares none.
   init(member: MemberID, interval: Duration, now: Instant) {
@@ -75,7 +77,7 @@ struct HashExchange {
   mutating func tick(now: Instant, position: HashRound, storeBytes: Int64) -> Int64? {
     let period = interval * max(1, storeBytes / Self.bytesPerInterval)
     if interval > .zero, now - startedAt >= period, computing == nil, !isOpen,
-      position.revision != agreedRevision
+      position.index != agreedIndex
     {
       if round.map({ $0 < position }) ?? true { begin(position, now: now) }
       (isOpen, startedAt) = (true, now)
@@ -116,10 +118,8 @@ struct HashExchange {
     }
     isOpen = false
     guard let hash = own.value else { return nil }
-    var comparison = HashComparison(memberCount: voters.count + 1, own: member, hash: hash)
-    for partner in partners {
-      if let hash = partner.hash.value { comparison.add(partner.id, hash) }
-    }
+    let comparison = HashComparison(
+      memberCount: voters.count + 1, own: member, hash: hash, tables: tables, others: partners)
     return verdict(of: comparison)
   }
 
@@ -127,10 +127,10 @@ struct HashExchange {
   static let patience: Duration = .seconds(30)
 
   private mutating func verdict(of comparison: HashComparison) -> Verdict? {
-    agreedRevision = nil
+    agreedIndex = nil
     switch comparison.verdict {
     case .equal(let compared):
-      if comparison.isComplete { agreedRevision = comparison.own.hash.revision }
+      if comparison.isComplete { agreedIndex = round?.index }
       return compared + 1 > comparison.memberCount / 2 ? .confirmed(differing: []) : nil
     case .corrupt([0]): return .split
     case .corrupt(let differing):
@@ -140,6 +140,28 @@ struct HashExchange {
 
   private mutating func begin(_ round: HashRound, now: Instant) {
     (self.round, own, hasPartner) = (round, .pending, false)
+    tables = nil
     (isOpen, startedAt) = (interval > .zero, now)
+  }
+}
+
+extension HashComparison {
+  /// Compares the keys, and also leases, users and roles if every member has a digest of them.
+  ///
+  /// Both go into one number, so that a majority must agree on everything. Two separate votes could
+  /// take two of three members out of service.
+  init(
+    memberCount: Int, own: MemberID, hash: KeyValueHash, tables: UInt32?, others: [MemberCondition]
+  ) {
+    let hasTables = tables != nil && others.allSatisfy { $0.hash.value == nil || $0.tables != nil }
+    func combined(_ keys: KeyValueHash, _ tables: UInt32?) -> KeyValueHash {
+      guard hasTables, let tables else { return keys }
+      return KeyValueHash(
+        hash: keys.hash &+ tables, revision: keys.revision, compactRevision: keys.compactRevision)
+    }
+    self.init(memberCount: memberCount, own: own, hash: combined(hash, tables))
+    for other in others {
+      if let keys = other.hash.value { add(other.id, combined(keys, other.tables)) }
+    }
   }
 }

@@ -59,12 +59,11 @@ struct DonorClient {
       pause = min(pause * 2, .seconds(1))
     }
     let newest = donors.compactMap(\.condition.round).max()
-    let hashes = donors.filter { $0.condition.round == newest }.compactMap { donor in
-      donor.condition.hash.value.map { (id: donor.condition.id, hash: $0) }
-    }
-    guard let first = hashes.first else { return donors }
-    var comparison = HashComparison(memberCount: hashes.count, own: first.id, hash: first.hash)
-    for other in hashes.dropFirst() { comparison.add(other.id, other.hash) }
+    let hashed = donors.map(\.condition).filter { $0.round == newest && $0.hash.value != nil }
+    guard let first = hashed.first, let hash = first.hash.value else { return donors }
+    let comparison = HashComparison(
+      memberCount: hashed.count, own: first.id, hash: hash, tables: first.tables,
+      others: Array(hashed.dropFirst()))
     switch comparison.verdict {
     case .equal: return donors
     case .corrupt([0]): throw RepairObstacle.donorsDiffer

@@ -45,6 +45,11 @@ struct RepairJournal: Codable, Equatable, Sendable {
     metrics.lastRepair.set(lastRepair)
   }
 
+  /// Mending interrupts no service, so it does not count against the limit of attempts.
+  mutating func addMending(now: Int64 = WallClock.seconds) {
+    (repairs, lastRepair) = (repairs &+ 1, now)
+  }
+
   /// The clock may have been set back, so the window extends to both sides.
   private func recentAttempts(now: Int64) -> [Int64] {
     attempts.filter { now - Self.windowSeconds < $0 && $0 < now + Self.windowSeconds }

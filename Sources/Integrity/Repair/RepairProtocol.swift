@@ -8,6 +8,7 @@ import StoreActor
 package enum RepairEndpoint {
   package static let condition = "/repair/condition"
   package static let snapshot = "/repair/snapshot"
+  package static let records = "/repair/records"
 
   /// The size of the whole snapshot with its SHA-256, in every piece.
   static let sizeHeader = "X-Apus-Snapshot-Bytes"
@@ -31,8 +32,16 @@ struct RepairRequest: Codable, Sendable {
   /// The comparison that the receiver is asked to join.
   var round: HashRound?
   var piece: Piece?
+  var records: RecordExchange.Wanted?
 
   var encoded: Bytes { Bytes((try? JSONEncoder().encode(self)) ?? Data()) }
+}
+
+extension RepairRequest {
+  init?(decoding body: Bytes) {
+    guard let request = try? JSONDecoder().decode(Self.self, from: Data(body)) else { return nil }
+    self = request
+  }
 }
 
 /// What a member reports about itself at ``RepairEndpoint/condition``.
@@ -49,6 +58,8 @@ package struct MemberCondition: Codable, Sendable {
   var wantsRepair: Bool
   var round: HashRound?
   var hash: RoundHash
+  /// The digest of its leases, users and roles in that round, if it has one.
+  var tables: UInt32?
 
   var encoded: Bytes { Bytes((try? JSONEncoder().encode(self)) ?? Data()) }
 }
@@ -67,6 +78,14 @@ package enum PeerCondition: Sendable {
       self = .reported(condition)
     } else {
       self = response?.status == 404 ? .unsupported : .unknown
+    }
+  }
+
+  var servesAllKeys: Bool {
+    switch self {
+    case .reported(let report): report.canDonate && report.hasLeader
+    case .unsupported: true
+    case .unknown: false
     }
   }
 

@@ -24,15 +24,17 @@ package struct StandbyRepair {
   private let log: EtcdLogger
   private let host: any StandbyHost
   private let replacement: StoreReplacement
+  private let mender: StandbyMender
   private var journal: RepairJournal
   private var obstacles: ObstacleReport
   /// What the data directory says. It is read once, because retries may continue for days.
-  private var local: (owner: WALMetadata, base: LogIndex, peers: [EtcdURL], copy: DataCopy)?
+  private var local:
+    (identity: StandbyMender.Identity, base: LogIndex, peers: [EtcdURL], copy: DataCopy)?
   private var walDamage: String?
 
   package init(
     _ configuration: MemberConfiguration, _ damage: Damage, dialing: PeerDialer,
-    metrics: DamageMetrics, log: EtcdLogger, host: any StandbyHost
+    metrics: DamageMetrics, log: EtcdLogger, mender: StandbyMender, host: any StandbyHost
   ) {
     self.configuration = configuration
     self.damage = damage
@@ -40,6 +42,7 @@ package struct StandbyRepair {
     self.metrics = metrics
     self.log = log
     self.host = host
+    self.mender = mender
     replacement = StoreReplacement(configuration.directory)
     journal = RepairJournal(configuration.directory)
     journal.publish(to: metrics)
@@ -105,9 +108,18 @@ package struct StandbyRepair {
     let local = try local ?? readDirectory()
     self.local = local
     let client = DonorClient(
-      owner: local.owner, dialing: dialing, timeout: configuration.electionTimeout + .seconds(1),
+      owner: local.identity.owner, dialing: dialing,
+      timeout: configuration.electionTimeout + .seconds(1),
       log: log)
-    let donor = try client.choose(among: local.peers)
+    let donor: DonorClient.Donor
+    do { donor = try client.choose(among: local.peers) } catch RepairObstacle.noDonor {
+      guard damage.kind == .store, !local.peers.isEmpty,
+        try mender.mend(layout.store, of: local.identity, from: local.peers, by: client)
+      else { throw RepairObstacle.noDonor }
+      try? record(succeeded: true)
+      return log.warn("repaired the store with records from other members")
+    }
+    mender.close()
     // `install` checks the snapshot itself. This check saves the download.
     if let history = try HistoryReport.fetch(
       from: [donor.url.description], dialing: dialing, timeout: client.timeout
@@ -150,7 +162,7 @@ package struct StandbyRepair {
     }
   }
 
-  private func readDirectory() throws -> (WALMetadata, LogIndex, [EtcdURL], DataCopy) {
+  private func readDirectory() throws -> (StandbyMender.Identity, LogIndex, [EtcdURL], DataCopy) {
     let wal = try WALReader(directory: configuration.directory.wal).recover()
     let copy = DataCopy(reading: configuration.directory)
     var urls = copy.peers.flatMap(\.peerURLs).compactMap { try? EtcdURL($0) }
@@ -158,7 +170,11 @@ package struct StandbyRepair {
     if !copy.members.contains(where: { $0.id == wal.metadata.nodeID }) {
       urls += host.listedPeers()
     }
-    return (wal.metadata, wal.snapshot.index, Array(Set(urls)), copy)
+    let lineage = Lineage(index: wal.snapshot.index, term: wal.snapshot.term)
+      .following(wal.entries, through: wal.hardState.commit)
+    let identity = StandbyMender.Identity(
+      owner: wal.metadata, lineage: lineage, peers: copy.peers.map(\.id))
+    return (identity, wal.snapshot.index, Array(Set(urls)), copy)
   }
 
   private mutating func record(succeeded: Bool) throws {

@@ -61,7 +61,8 @@ actor PeerServices: InboxActor {
     case (LeaseForwarding.batchPath, "POST"): renewBatch(request)
     case (LeaseForwarding.timeToLivePath, "POST"): timeToLive(request)
     case ("/members/hashkv", "GET"): hash(request)
-    case (RepairEndpoint.condition, "GET"), (RepairEndpoint.snapshot, "GET"):
+    case (RepairEndpoint.condition, "GET"), (RepairEndpoint.snapshot, "GET"),
+      (RepairEndpoint.records, "GET"):
       damage.send(.request(request))
     case ("/members", _), ("/version", _), ("/downgrade/enabled", _), ("/members/hashkv", _),
       (LeaseForwarding.renewalPath, _), (LeaseForwarding.batchPath, _),

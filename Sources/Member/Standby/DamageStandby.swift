@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusConfiguration
+import ApusHTTP
 import ApusIntegrity
 import ApusObservability
 import Glibc
@@ -61,15 +62,29 @@ struct DamageStandby {
         + "checks and metrics", ("error", damage.reason))
     ServiceManager.current?.notify("READY=1\nSTATUS=In standby: the \(damage.summary)")
     if damage.kind != .history {
+      let mender = StandbyMender()
+      if damage.kind == .store { offerRecords(of: mender, on: server) }
       // The thread is not joined, because the repair survives an exit at any point.
       try ThreadExecutor(name: "apus-repair").execute { [dialing = server.security.dialing] in
         var repair = StandbyRepair(
-          configuration, damage, dialing: dialing, metrics: metrics.damage, log: log, host: self)
+          configuration, damage, dialing: dialing, metrics: metrics.damage, log: log,
+          mender: mender, host: self)
         repair.run()
       }
     }
     loop.run()
     return received
+  }
+
+  private func offerRecords(of mender: StandbyMender, on server: StandbyServer) {
+    do {
+      try server.listenForPeers { request, body in
+        let (status, body) = mender.respond(path: request.path, body: body)
+        return .init(status: status, body: body, contentType: "application/octet-stream")
+      }
+    } catch {
+      log.warn("cannot offer intact records to other members", ("error", "\(error)"))
+    }
   }
 }
 

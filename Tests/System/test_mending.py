@@ -1,0 +1,67 @@
+"""Members that are all damaged mend each other record by record, and they compare more than their keys."""
+
+import pytest
+from harness import Cluster, until
+from store_files import flip, remove_with_summary
+from test_damage import get, request
+from test_repair import PATIENCE, RESTARTING
+
+VALUES = {"key-one": "value-one", "key-two": "value-two" + "x" * 2000, "key-three": "value-three"}
+
+
+@pytest.fixture
+def filled():
+    with Cluster(flags=["--hash-check-interval=300ms"]) as cluster:
+        for key, value in VALUES.items():
+            cluster.ctl("put", key, value, check=True)
+        until(lambda: all(b"value-three" in each.store_tree.read_bytes() for each in cluster.members), PATIENCE)
+        yield cluster
+
+
+def wait_intact(cluster):
+    for member in cluster.members:
+        until(lambda member=member: {key: get(member, key) for key in VALUES} == VALUES
+              and request(member, "/health")[0] == 200, PATIENCE, despite=RESTARTING)
+
+
+def test_values_are_mended_in_service_and_a_lost_one_makes_nobody_unready(filled):
+    for member, value in zip(filled.members, VALUES.values()):
+        flip(member, value)
+    wait_intact(filled)
+    for member in filled.members:
+        member.wait_log("repaired the store with records")
+        assert "standby" not in member.log_text()
+
+    for member in filled.members:
+        member.kill()
+        flip(member, "value-one")
+    filled.start()
+    assert [get(member, "key-one") for member in filled.members] == [503] * 3
+    for member in filled.members:
+        member.wait_log("no reachable member has an intact store", PATIENCE)
+        until(lambda member=member: request(member, "/readyz")[0] == 200, PATIENCE)
+        assert member.metric("apus_repairs_total") >= 1
+        until(lambda member=member: get(member, "key-two") == VALUES["key-two"], PATIENCE)
+
+
+def test_members_that_are_all_in_standby_mend_each_other(filled):
+    for member, key in zip(filled.members, VALUES):
+        member.kill()
+        flip(member, key)
+    for member in filled.members:
+        member.start().wait_log("in standby")
+    wait_intact(filled)
+
+
+def test_a_member_that_lacks_a_lease_or_a_user_is_outvoted(filled):
+    lease = filled.ctl("lease", "grant", "3600", check=True).stdout.split()[1]
+    filled.ctl("user", "add", "alice", "--no-password", check=True)
+    member = filled.followers()[0]
+    for table, command, expected in ((b"lease", "lease", lease), (b"authUsers", "user", "alice")):
+        wait_intact(filled)
+        member.stop()
+        remove_with_summary(member, table)
+        member.start().wait_log("repaired the store", PATIENCE)
+        assert "differs from the majority's" in member.log_since_start()
+        wait_intact(filled)
+        assert expected in filled.ctl(command, "list", endpoints=[member.endpoint], check=True).stdout
