@@ -168,6 +168,15 @@ let package = Package(
     .target(
       name: "ApusAutopilot", dependencies: ["ApusBase", "RaftActor", "StoreActor"],
       path: "Sources/Autopilot", swiftSettings: settings + unoptimised),
+    // How a process becomes a member: it founds, joins, rejoins, restarts or is forced.
+    .target(
+      name: "ApusBootstrap",
+      dependencies: [
+        "ApusBase", "ApusActors", "ApusHTTP", "ApusObservability", "ApusConfiguration", "RaftActor",
+        "ApusStorage", "StoreActor", "ApusDataDirectory", "ApusPeerTransport", "ApusIntegrity",
+        "ApusAutopilot",
+      ],
+      path: "Sources/Bootstrap", swiftSettings: settings),
     // Judges a cluster by its figures, for apusctl and the page.
     .target(
       name: "ApusDiagnosis", dependencies: ["ApusBase"], path: "Sources/Diagnosis",
@@ -188,7 +197,7 @@ let package = Package(
         "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP",
         "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
         "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
-        "ApusIntegrity", "CApusIntrinsics", protobuf,
+        "ApusIntegrity", "ApusBootstrap", "CApusIntrinsics", protobuf,
       ],
       path: "Sources/Member", swiftSettings: settings),
     .target(
@@ -228,7 +237,7 @@ let package = Package(
       dependencies: [
         "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusHTTP", "ApusObservability",
         "RaftActor", "ApusStorage", "StoreActor", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
-        protobuf,
+        "ApusDataDirectory", "ApusIntegrity", "ApusBootstrap", protobuf,
       ],
       path: "Sources/Simulation", swiftSettings: settings),
 
@@ -360,6 +369,13 @@ let package = Package(
       dependencies: [
         "ApusIntegrity", "ApusPeerTransport", "ApusBase", "ApusHTTP", "RaftActor", "StoreActor",
         "ApusTestSupport",
+      ],
+      swiftSettings: settings),
+    .testTarget(
+      name: "BootstrapTests",
+      dependencies: [
+        "ApusBootstrap", "ApusPeerTransport", "ApusConfiguration", "ApusDataDirectory",
+        "ApusObservability", "ApusBase", "ApusActors", "RaftActor", "StoreActor",
       ],
       swiftSettings: settings),
     .testTarget(

@@ -29,13 +29,14 @@ public struct Applicant: Sendable {
   /// The founders as they last responded, all without data, and when they first did so.
   private var blankFounders: (members: [ClusterView.Member], since: Instant)?
 
-  public init(settings: AutopilotSettings, ticket: Ticket, seed: UInt64) {
+  /// - Parameter asksForVote: false if the process was a learner that an operator had added.
+  public init(settings: AutopilotSettings, ticket: Ticket, asksForVote: Bool = true, seed: UInt64) {
     self.settings = settings
     self.ticket = ticket
     generator = SeededGenerator(seed: seed)
     obstacle = ticket.knowsCluster ? .cluster : .founders
     // Another owner means that the ticket was copied from a process that may use the same ID.
-    if ticket.owner != settings.address { chooseID(asksForVote: true) }
+    if ticket.owner != settings.address { chooseID(asksForVote: asksForVote) }
   }
 
   public var report: Report {

@@ -17,6 +17,11 @@ public enum Obstacle: String, Codable, CaseIterable, Sendable {
   case lastVoter = "last_voter"
   case catchUp = "catch_up"
   case left
+  case unusableData = "unusable_data"
+  case otherHistory = "other_history"
+  case unproven
+  case noSpace = "no_space"
+  case repairAttempts = "repair_attempts"
 
   /// Whether this is a normal step, which needs nobody's attention.
   public var isRoutine: Bool { [.founders, .admission, .catchUp, .left].contains(self) }
@@ -65,6 +70,22 @@ public enum Obstacle: String, Codable, CaseIterable, Sendable {
       "the change would leave too few healthy voters for a quorum; start the members that are down"
     case .lastVoter:
       "the last voter cannot leave the cluster; remove its name from --leaving-members"
+    case .unusableData:
+      "the member cannot run on its files, and no cluster can replace them now. If a volume is not "
+        + "mounted, mount it; the member then continues by itself. Otherwise start the other members. "
+        + "If none has intact data, \"apusutl salvage\" saves what these files hold"
+    case .otherHistory:
+      "the leader lacks entries that this member holds, as after --force-new-cluster or a restore on "
+        + "another member. These files may be their only copy, so the member does not join. See "
+        + "docs/operate/disaster-recovery.md#members-have-different-histories"
+    case .unproven:
+      "the leader has not shown that it holds everything that this member has committed. If it runs "
+        + "an earlier release, upgrade it, or replace this member by hand (member remove, member add)"
+    case .noSpace:
+      "the disk has no space for a new copy of the data beside the old files. Free twice the store's "
+        + "size plus 64 MiB, or move the directory \"member\" to another disk"
+    case .repairAttempts:
+      "the member has used up its --repair-attempts for this hour; check its disk and memory"
     case .catchUp: "a new member is promoted when it has caught up with the leader"
     case .left: "the member has left the cluster, as --leaving-members asks, and can be stopped"
     }

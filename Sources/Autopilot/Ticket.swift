@@ -10,17 +10,7 @@ public struct Ticket: Codable, Equatable, Sendable {
   public var id: MemberID = 0
   /// Whether the process has held data or seen a running member. It then never founds a cluster.
   public var knowsCluster = false
-  /// Whether the data in the directory must not be used. It is moved aside after admission.
-  public var replacesData = false
 
   /// The ticket of a process that starts with an empty directory.
   public init() {}
-
-  /// The ticket of a member that gives up its ID and its data.
-  public static var rejoining: Ticket {
-    var ticket = Ticket()
-    ticket.knowsCluster = true
-    ticket.replacesData = true
-    return ticket
-  }
 }

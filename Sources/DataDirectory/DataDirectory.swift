@@ -1,6 +1,7 @@
-import ApusBase
+public import ApusBase
 public import ApusConfiguration
 public import ApusStorage
+public import RaftActor
 import StoreActor
 
 /// A member's data directory, examined: the one place that says what a directory is and what may be
@@ -30,6 +31,14 @@ public struct DataDirectory: Sendable {
 
   /// Why a member cannot continue normally from the directory, and what to do. Nil if it can.
   public var problem: String? { verdict.problem(facts, layout) }
+
+  /// Whether a start converts the directory, so that the program that wrote it cannot use it again.
+  public var needsConversion: Bool { isEtcds || backend?.format ?? .current != .current }
+
+  /// Nil if there is no WAL.
+  public var wal: (owner: MemberID, hardState: HardState, lastIndex: LogIndex)? {
+    facts.wal.map { ($0.owner.nodeID, $0.hardState, $0.lastIndex) }
+  }
 
   public var tie: WALTie? { facts.store?.index == 0 || isEtcds ? nil : facts.store?.tie }
 }

@@ -47,6 +47,11 @@ enum Verdict: Equatable, Sendable {
     switch self {
     case .incompleteCopy, .refused(.gap), .refused(.walMissing), .refused(.storeMissing): true
     case .refused(.walUnreadable): facts.walError?.isLoss ?? false
+    case .refused(.foreignWAL):
+      // A volume that is mounted after a rejoin brings back the files of the member's former ID.
+      facts.store?.tie.map {
+        $0.owner.clusterID == facts.wal?.owner.clusterID && $0.owner != facts.wal?.owner
+      } ?? false
     case .empty, .etcd, .own, .refused: false
     }
   }

@@ -50,6 +50,23 @@ extension Checkup {
         "the flag is ignored because the data directory was created with other settings; the "
           + "member's log names the absent members and says how to proceed")
     }
+    if let count = metrics["apus_initial_cluster_unlisted_members"], count > 0 {
+      outcome.warn(
+        "the --initial-cluster of \(name) omits \(counted(count, "member"))",
+        "after the loss of its disk it could found a second cluster; list all members, or set "
+          + "--initial-cluster-state=existing")
+    }
+    if metrics.isSet("apus_force_new_cluster") {
+      outcome.warn(
+        "\(name) runs with --force-new-cluster",
+        "remove the flag, or a later start may split the cluster")
+    }
+    if metrics.isSet("apus_history_conflict") {
+      outcome.warn(
+        "\(name) and other members have different histories",
+        "each side may hold writes that the other lacks; keep all data directories, and see "
+          + "docs/operate/disaster-recovery.md#members-have-different-histories", isCritical: true)
+    }
     if let reason = metrics.autopilotWait, !routineWaits.contains(reason) {
       outcome.warn(
         "\(name) cannot complete an automatic membership change (\(reason))",
@@ -89,10 +106,11 @@ extension Metrics {
 
   /// Why the process with these metrics serves no requests, if they show it.
   var outage: String? {
+    if isSet("apus_history_conflict") { return "its history differs from the leader's" }
+    if let autopilotWait { return "it is not a member of a cluster (\(autopilotWait))" }
     if isSet("apus_store_damaged") || isSet("apus_wal_damaged") {
       return "it is in standby because its data is damaged"
     }
-    if let autopilotWait { return "it is not a member of a cluster (\(autopilotWait))" }
     return self["etcd_server_has_leader"] == 0 ? "it has no leader" : nil
   }
 }

@@ -36,8 +36,7 @@ extension Checkup {
           "\(member.label) (\(member.endpoint)) does not answer: "
             + (member.metricsOnly?.outage ?? error.reason),
           isRunning
-            ? "other members are connected to it, so check the route from this host, or pass an "
-              + "address that leads to it in --endpoints"
+            ? advice(forConnected: member, figures)
             : "check that it is running and reachable from this host; \(tolerance)",
           isCritical: spare < 0 && !isRunning)
       } else if canChange, member.isLearner, let behind = figures.lag(of: member),
@@ -63,6 +62,21 @@ extension Checkup {
       outcome.seen += " within \(NumberText.time(seconds: slowest))"
     }
     return outcome
+  }
+
+  /// A member serves no clients before it has caught up, so the network need not be at fault.
+  private static func advice(forConnected member: MemberFigures, _ figures: ClusterFigures)
+    -> String
+  {
+    let route = "check the route from this host, or pass an address that leads to it in --endpoints"
+    let failures = figures.reports.flatMap {
+      $0.metrics.series("etcd_network_snapshot_send_failures")
+    }
+    .filter { $0["To"] == String(member.id, radix: 16) }.reduce(0) { $0 + $1.value }
+    guard failures > 1 else { return "other members are connected to it, so \(route)" }
+    return
+      "\(counted(failures, "snapshot")) for \(member.label) failed, so its disk may lack space; its "
+      + "server log has the error. If that says it is ready, \(route)"
   }
 
   static func leader(_ figures: ClusterFigures) -> Outcome {

@@ -401,6 +401,9 @@ final class PeerHub {
       return peer(id) == nil ? .unknown : .member
     }
     if let sender = decision.remember { remember(sender) }
+    if decision.route == .refuse(.clusterMismatch), let urls = head.headers.first("X-PeerURLs") {
+      host.calledByOtherCluster(at: urls.split(separator: ",").map(String.init))
+    }
     if case .refuse(let refusal) = decision.route { logRefusal(refusal, head) }
     return decision
   }

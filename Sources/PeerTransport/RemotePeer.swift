@@ -10,6 +10,7 @@ final class RemotePeer {
   /// Time for the last messages to a removed member: they tell it so.
   private static let graceTime: Duration = .seconds(1)
   private static let snapshotsMax = 4
+  private static let snapshotBackoffRange: ClosedRange<Duration> = .seconds(1) ... .seconds(30)
   private static let refusalLogInterval: Duration = .seconds(5)
 
   let id: MemberID
@@ -24,6 +25,9 @@ final class RemotePeer {
   /// Announced for the next snapshot message.
   private var announced: (body: any SnapshotBody, until: Instant)?
   private var snapshotSenders: [SnapshotSender] = []
+  /// How long the report of the next failed snapshot is delayed, and when the delayed ones are due.
+  private var snapshotBackoff = Duration.zero
+  private var failureReports: [Instant] = []
 
   private(set) var isActive = false
   private var unreachableReported = false
@@ -118,6 +122,27 @@ final class RemotePeer {
       guard let self else { return }
       snapshotSenders.removeAll { $0 === sender }
       if succeeded { activate() } else { addresses.failed(sender.url) }
+      reportSnapshot(succeeded: succeeded)
+    }
+  }
+
+  /// Raft sends the next snapshot as soon as it hears of a failure. A member whose disk is too small
+  /// would get the whole store several times a second, so repeated failures are reported late.
+  private func reportSnapshot(succeeded: Bool) {
+    if succeeded || snapshotBackoff == .zero {
+      hub.host.snapshotSent(to: id, succeeded: succeeded)
+    } else {
+      failureReports.append(hub.now + snapshotBackoff)
+    }
+    let range = Self.snapshotBackoffRange
+    snapshotBackoff =
+      succeeded ? .zero : min(max(snapshotBackoff * 2, range.lowerBound), range.upperBound)
+  }
+
+  private func reportFailedSnapshots(dueBy time: Instant) {
+    while let due = failureReports.first, due <= time {
+      failureReports.removeFirst()
+      hub.host.snapshotSent(to: id, succeeded: false)
     }
   }
 
@@ -190,6 +215,8 @@ final class RemotePeer {
     heard()
     if isActive { return }
     isActive = true
+    // It may have been restarted with more space.
+    reportFailedSnapshots(dueBy: .never)
     hub.log(.info, "peer became active", [("peer-id", id.hex)])
     changed()
   }
@@ -289,6 +316,7 @@ final class RemotePeer {
     frequentRequests.tick(now: now)
     if let until = announced?.until, now >= until { announced = nil }
     for sender in snapshotSenders { sender.tick(now: now) }
+    reportFailedSnapshots(dueBy: now)
     probe(now: now)
   }
 
@@ -307,6 +335,7 @@ final class RemotePeer {
     frequentRequests.stop()
     for sender in snapshotSenders { sender.abort() }
     snapshotSenders = []
+    reportFailedSnapshots(dueBy: .never)
     announced = nil
     if isActive {
       isActive = false

@@ -39,7 +39,9 @@ import Testing
   @Test mutating func foundingNeedsEveryFounderBlankWithTheSameFlags() {
     #expect(decide([:]) == .wait(.founders))
     #expect(decide(with(c: [:])) == .wait(.founders))
-    #expect(decide(with(c: blank(settings("c"), ticket: .rejoining, seed: 3))) == .wait(.cluster))
+    var rejoining = Ticket()
+    rejoining.knowsCluster = true
+    #expect(decide(with(c: blank(settings("c"), ticket: rejoining, seed: 3))) == .wait(.cluster))
     #expect(
       decide(with(c: blank(settings("c", listed: ["a", "c"]), seed: 3))) == .wait(.foundersDiffer))
     guard case .found(let view, let id) = decide(others) else {

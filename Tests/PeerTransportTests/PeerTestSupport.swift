@@ -60,6 +60,7 @@ final class TestPeer: Sendable {
     func peerChanged(_ member: MemberID, isActive: Bool) {
       news.withLock { $0.active[member] = isActive }
     }
+    func calledByOtherCluster(at urls: [String]) {}
     func removedFromCluster() { news.withLock { $0.removed += 1 } }
   }
 

@@ -1,5 +1,7 @@
 import fcntl
+import os
 import pathlib
+import subprocess
 import sys
 
 import pytest
@@ -45,3 +47,15 @@ def apus():
     """A running cluster of three Apus members, shared by the tests of a module."""
     with Cluster(("apus", "apus", "apus")) as cluster:
         yield cluster
+
+
+@pytest.fixture
+def disk(tmp_path):
+    """A small file system of its own."""
+    mount = tmp_path / "disk"
+    mount.mkdir()
+    if os.geteuid() != 0 or subprocess.run(["mount", "-t", "tmpfs", "-o", "size=300m", "tmpfs", mount],
+                                           check=False, capture_output=True).returncode:
+        pytest.skip("needs the right to mount")
+    yield mount
+    subprocess.run(["umount", "-l", mount], check=False)

@@ -22,6 +22,7 @@ HEALTHY = {
     'apus_disk_free_bytes,use="data"': 2e9, 'apus_disk_free_bytes,use="wal"': 2e9, "process_open_fds": 100, "process_max_fds": 1000,
     "apus_certificate_expiry_timestamp_seconds": 30 * DAY,
     "apus_store_damaged": 0, "apus_wal_damaged": 0, "apus_repair_last_timestamp_seconds": 0, "apus_hash_mismatch": 0,
+    "apus_history_conflict": 0,
     "apus_backup_enabled": 1, "apus_backup_restorable": 1, "apus_backup_lag_seconds": 10, "apus_backup_gaps_total": 1,
     "apus_backup_failures_total": 50, "apus_backup_read_back_failed": 0, "apus_backup_settings_differ": 0,
 }
@@ -47,6 +48,7 @@ CASES = [
     (1, {"apus_wal_damaged": 1}, "DataDamaged"),
     (1, {"apus_repair_last_timestamp_seconds": (MINUTES - 5) * 60}, "MemberRepaired"),
     (1, {"apus_hash_mismatch": 1}, "HashMismatch"),
+    (1, {"apus_history_conflict": 1}, "HistoryConflict"),
     (3, {"apus_backup_lag_seconds": "0+60x120"}, "BackupLagging"),
     (2, {"apus_backup_restorable": 0}, ""),
     (3, {"apus_backup_restorable": 0}, "BackupNotRestorable"),

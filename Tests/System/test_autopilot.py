@@ -1,95 +1,32 @@
 """--membership=auto and --leader-priority with real processes. Every member is always started with the same flags."""
 
-import contextlib
 import json
 import shutil
 import signal
 import socket
 import subprocess
-import urllib.error
 import urllib.request
 
 import pytest
+from automatic import (
+    AUTO,
+    PATIENCE,
+    QUICK,
+    eventually,
+    has,
+    leads,
+    lose_disk,
+    newcomer,
+    page,
+    put,
+    restart,
+    settles,
+    unstarted,
+    waits,
+)
 from certificates import Authority
-from harness import APUSUTL, Cluster, until
+from harness import APUSUTL, Cluster
 from test_launcher import Local
-
-AUTO = ["--membership=auto"]
-PATIENCE = 90
-extended = pytest.mark.extended
-
-
-def page(member, path):
-    try:
-        with urllib.request.urlopen(member.client_url + path, timeout=20) as response:
-            return response.status, response.read().decode()
-    except urllib.error.HTTPError as error:
-        return error.code, error.read().decode()
-
-
-def eventually(condition, what):
-    # A member closes its ports for a moment when it begins or ends to be one.
-    return until(condition, PATIENCE, what, despite=(OSError, AssertionError, subprocess.TimeoutExpired))
-
-
-def waits(member, reason):
-    eventually(lambda: f'apus_autopilot_waiting{{reason="{reason}"}} 1' in member.metrics(), f"wait of {member.name} for {reason}")
-
-
-def settles(cluster, voters, learners=()):
-    """Waits until exactly these members run and all of them know it. Returns their IDs by name."""
-    expected = {member.name: False for member in voters} | {member.name: True for member in learners}
-
-    def ids():
-        lists = [cluster.listed([member.endpoint]) for member in voters]
-        running = {member.name: member.status() for member in (*voters, *learners)}
-        found = {name: status["header"]["member_id"] for name, status in running.items() if status}
-        return all({name: each.get("isLearner", False) for name, each in listed.items() if each.get("clientURLs")} == expected
-                   and {name: each["ID"] for name, each in listed.items()} == found for listed in lists) and found
-
-    return eventually(ids, f"membership {expected}")
-
-
-def put(cluster, member, key):
-    eventually(lambda: cluster.ctl("put", key, "kept", endpoints=[member.endpoint], check=True), "put")
-
-
-def has(cluster, member, key):
-    done = eventually(lambda: cluster.ctl("get", key, "--print-value-only", endpoints=[member.endpoint], check=True), "get")
-    return done.stdout == "kept\n"
-
-
-def lose_disk(*members):
-    for member in members:
-        member.kill()
-        shutil.rmtree(member.data)
-
-
-def restart(member, *flags):
-    member.stop()
-    member.flags = list(flags)
-    return member.start()
-
-
-def newcomer(cluster, name, kind="apus"):
-    """A member whose --initial-cluster lists all members so far, and itself."""
-    member = cluster.new_member(kind, name)
-    cluster.members.append(member)
-    member.initial_cluster = ",".join(f"{each.name}={each.peer_url}" for each in cluster.members)
-    return member
-
-
-def leads(member):
-    eventually(lambda: member.metric("etcd_server_is_leader") == 1, f"leadership of {member.name}")
-
-
-@contextlib.contextmanager
-def unstarted(*arguments, **settings):
-    cluster = Cluster(*arguments, **settings)
-    try:
-        yield cluster
-    finally:
-        cluster.__exit__()
 
 
 @pytest.fixture
@@ -131,12 +68,10 @@ def test_leadership_follows_the_priorities_in_manual_mode():
         leads(m3.start())
 
 
-@extended
 def test_silence_founds_no_cluster_and_a_lost_majority_waits_for_a_person(cluster):
     m1, m2, m3 = cluster.members
     assert has(cluster, m3, "first")
-    # After a kill it might not know that its last entry is committed, and --force-new-cluster would discard that.
-    m3.stop()
+    m3.kill()
     lose_disk(m1, m2)
     for member in (m1, m2):
         member.start().wait_log("automatic membership is waiting")
@@ -155,7 +90,6 @@ def test_silence_founds_no_cluster_and_a_lost_majority_waits_for_a_person(cluste
     settles(cluster, [m1, m2])
 
 
-@extended
 def test_a_sole_founder_returns_to_the_cluster_that_has_grown_and_shrinks_again(tmp_path):
     authority = Authority(tmp_path)
     authority.sign("peer")
@@ -186,7 +120,6 @@ def test_a_sole_founder_returns_to_the_cluster_that_has_grown_and_shrinks_again(
         assert (m2.data / "member.replaced" / "wal").is_dir()
 
 
-@extended
 def test_without_certificates_only_listed_members_of_the_same_cluster_join(cluster):
     m4 = newcomer(cluster, "m4").start()
     waits(m4, "not_allowed")
@@ -198,7 +131,6 @@ def test_without_certificates_only_listed_members_of_the_same_cluster_join(clust
     settles(cluster, cluster.members)
 
 
-@extended
 def test_a_removed_member_stays_out_until_it_is_added_and_a_learner_stays_one(cluster):
     m1, m2, m3 = cluster.members
     cluster.remove("m3", endpoints=[m1.endpoint])
@@ -223,7 +155,6 @@ def test_a_removed_member_stays_out_until_it_is_added_and_a_learner_stays_one(cl
     settles(cluster, [m1, m2, m4], [m3])
 
 
-@extended
 def test_two_of_five_lose_their_disks_and_get_snapshots():
     with Cluster(("apus",) * 5, flags=[*AUTO, "--snapshot-count=2", "--snapshot-catchup-entries=1"]) as cluster:
         before = settles(cluster, cluster.members)
@@ -237,7 +168,6 @@ def test_two_of_five_lose_their_disks_and_get_snapshots():
         assert all(has(cluster, member, "first") and "applied snapshot" in member.log_since_start() for member in lost)
 
 
-@extended
 def test_a_member_that_is_put_back_from_a_copy_gets_a_new_id(tmp_path):
     with unstarted(flags=AUTO) as cluster:
         m1, _, m3 = cluster.members
@@ -245,6 +175,7 @@ def test_a_member_that_is_put_back_from_a_copy_gets_a_new_id(tmp_path):
         cluster.start()
         leads(m1)
         before = settles(cluster, cluster.members)
+        put(cluster, m3, "early")
         folders = [m3.data, cluster.folder / "wal"]
         m3.stop()
         for folder in folders:
@@ -262,7 +193,6 @@ def test_a_member_that_is_put_back_from_a_copy_gets_a_new_id(tmp_path):
         assert list((cluster.folder / "wal" / "replaced").glob("*.wal"))
 
 
-@extended
 def test_waiting_members_join_a_restored_cluster_of_one(cluster, tmp_path):
     m1, m2, m3 = cluster.members
     assert has(cluster, m2, "first")
@@ -278,9 +208,8 @@ def test_waiting_members_join_a_restored_cluster_of_one(cluster, tmp_path):
     assert has(cluster, m1, "first")
 
 
-@extended
 def test_beside_etcd():
-    with Cluster(("apus", "etcd35", "etcd35", "apus")) as cluster:
+    with Cluster(("apus", "etcd35", "etcd35", "apus"), flags=QUICK) as cluster:
         m1, m2, m3, m4 = cluster.members
         put(cluster, m1, "first")
         restart(m4, *AUTO, "--leader-priority=0")
@@ -300,7 +229,6 @@ def test_beside_etcd():
         waits(m4, "manual_leader")
 
 
-@extended
 def test_invalid_reports_change_nothing(cluster):
     before = settles(cluster, cluster.members)
     waiting = newcomer(cluster, "m4").start()
@@ -317,7 +245,6 @@ def test_invalid_reports_change_nothing(cluster):
     assert settles(cluster, cluster.members[:3]) == before
 
 
-@extended
 def test_the_launcher_starts_a_member_that_has_lost_its_data():
     local = Local(extra="defaults: {membership: auto}")
     try:

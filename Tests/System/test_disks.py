@@ -1,7 +1,6 @@
 """What ordinary disks, folders and copies of them do to a member."""
 
 import ctypes
-import os
 import pathlib
 import shutil
 import subprocess
@@ -24,18 +23,6 @@ code = lmdb.mdb_env_open(env, sys.argv[1].encode(), READ_ONLY | NO_FOLDER, 0o600
 print(code or lmdb.mdb_txn_begin(env, None, READ_ONLY, ctypes.byref(txn)), flush=True)
 time.sleep(60)
 """
-
-
-@pytest.fixture
-def disk(tmp_path):
-    """A small file system of its own."""
-    mount = tmp_path / "disk"
-    mount.mkdir()
-    if os.geteuid() != 0 or subprocess.run(["mount", "-t", "tmpfs", "-o", "size=300m", "tmpfs", mount],
-                                           check=False, capture_output=True).returncode:
-        pytest.skip("needs the right to mount")
-    yield mount
-    subprocess.run(["umount", "-l", mount], check=False)
 
 
 def log_bytes(member):

@@ -93,7 +93,6 @@ def test_a_member_that_has_diverged_is_outvoted_and_writes_continue():
         assert cluster.ctl("alarm", "list", check=True).stdout == ""
 
 
-@pytest.mark.extended
 def test_a_member_with_a_damaged_wal_rejoins():
     with Cluster(flags=["--membership=auto", *OFTEN]) as cluster:
         fill(cluster)
@@ -104,7 +103,6 @@ def test_a_member_with_a_damaged_wal_rejoins():
         assert ids(cluster)[member.name] != before[member.name]
 
 
-@pytest.mark.extended
 def test_a_wal_that_is_damaged_at_the_start_leads_to_a_rejoin():
     with Cluster(flags=["--membership=auto"]) as cluster:
         fill(cluster)
@@ -114,7 +112,6 @@ def test_a_wal_that_is_damaged_at_the_start_leads_to_a_rejoin():
         wait_repaired(member.start())
 
 
-@pytest.mark.extended
 def test_a_damaged_wal_is_only_reported_in_manual_mode():
     with Cluster(flags=OFTEN) as cluster:
         fill(cluster)
@@ -126,7 +123,6 @@ def test_a_damaged_wal_is_only_reported_in_manual_mode():
         assert get(member, "short") == SHORT
 
 
-@pytest.mark.extended
 def test_a_member_stays_while_the_quorum_needs_it():
     with Cluster(flags=OFTEN) as cluster:
         fill(cluster)
@@ -140,7 +136,6 @@ def test_a_member_stays_while_the_quorum_needs_it():
         wait_repaired(damaged)
 
 
-@pytest.mark.extended
 def test_two_damaged_members_are_repaired_one_after_the_other():
     with Cluster(flags=OFTEN) as cluster:
         fill(cluster)
@@ -150,7 +145,6 @@ def test_two_damaged_members_are_repaired_one_after_the_other():
             wait_repaired(member)
 
 
-@pytest.mark.extended
 def test_a_large_store_without_its_value_files_is_fetched_in_pieces():
     with Cluster() as cluster:
         for number in range(20):
@@ -164,7 +158,6 @@ def test_a_large_store_without_its_value_files_is_fetched_in_pieces():
         assert get(member, "large19") == "19" * 500_000
 
 
-@pytest.mark.extended
 def test_without_a_majority_nobody_is_repaired_or_copied():
     with Cluster(flags=["--hash-check-interval=300ms"]) as cluster:
         fill(cluster)
@@ -180,7 +173,6 @@ def test_without_a_majority_nobody_is_repaired_or_copied():
         assert not any("repairing the store" in each.log_text() for each in cluster.members)
 
 
-@pytest.mark.extended
 def test_divergence_is_remembered_across_a_restart():
     with Cluster(flags=["--hash-check-interval=300ms", "--repair-attempts=1"]) as cluster:
         fill(cluster)
@@ -196,7 +188,6 @@ def test_divergence_is_remembered_across_a_restart():
         assert get(member, "other") == 503
 
 
-@pytest.mark.extended
 def test_etcd_abstains_and_counts_for_the_quorum():
     with Cluster(("apus", "apus", "etcd35")) as cluster:
         damaged, donor, _ = cluster.members
@@ -211,7 +202,6 @@ def test_etcd_abstains_and_counts_for_the_quorum():
         wait_repaired(damaged)
 
 
-@pytest.mark.extended
 def test_no_false_alarm_during_writes_compactions_and_defragmentations():
     with Cluster(flags=["--scrub-interval=10ms", "--hash-check-interval=10ms", "--snapshot-count=50"]) as cluster:
         for number in range(600):
@@ -227,7 +217,6 @@ def test_no_false_alarm_during_writes_compactions_and_defragmentations():
             assert not any(text in log for text in ("damage", "differs", "scrubber cannot"))
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("etcd", ["etcd34", "etcd35"])
 def test_stores_of_different_origins_have_equal_hashes(etcd):
     """One was taken over from etcd, which drops the tombstone at a compaction's revision. One has not finished

@@ -1,5 +1,5 @@
 import ApusBase
-import ApusConfiguration
+package import ApusConfiguration
 import ApusDataDirectory
 import ApusObservability
 import FoundationEssentials
@@ -7,7 +7,7 @@ import Glibc
 
 /// The repairs of a data directory. It lies outside `member`, which a rejoin replaces, and does not
 /// exist before the first attempt.
-struct RepairJournal: Codable, Equatable, Sendable {
+package struct RepairJournal: Codable, Equatable, Sendable {
   private static let windowSeconds: Int64 = 3600
 
   private(set) var repairs: UInt64 = 0
@@ -18,7 +18,7 @@ struct RepairJournal: Codable, Equatable, Sendable {
   init() {}
 
   /// A journal that is missing or unreadable is empty: damage to it must not prevent a repair.
-  init(_ directory: MemberDirectory) {
+  package init(_ directory: MemberDirectory) {
     let bytes = (try? WholeFile.read(Self.path(in: directory))) ?? []
     self = (try? JSONDecoder().decode(Self.self, from: Data(bytes))) ?? RepairJournal()
   }
@@ -28,13 +28,15 @@ struct RepairJournal: Codable, Equatable, Sendable {
     return recentAttempts(now: now).count >= limit ? .tooManyAttempts : nil
   }
 
-  mutating func addAttempt(succeeded: Bool, now: Int64 = WallClock.seconds) {
+  package func hasAttemptsLeft(of limit: Int) -> Bool { obstacle(limit: limit) == nil }
+
+  package mutating func addAttempt(succeeded: Bool, now: Int64 = WallClock.seconds) {
     attempts = recentAttempts(now: now) + [now]
     if succeeded { (repairs, lastRepair) = (repairs &+ 1, now) }
   }
 
   /// It is not synced, because a power cut that loses it only allows a few more attempts.
-  func save(in directory: MemberDirectory) throws {
+  package func save(in directory: MemberDirectory) throws {
     let path = Self.path(in: directory)
     try WholeFile.write(Bytes(try JSONEncoder().encode(self)), to: path + ".tmp")
     guard rename(path + ".tmp", path) == 0 else { throw StorageError.system("rename", path) }
@@ -62,7 +64,7 @@ struct RepairJournal: Codable, Equatable, Sendable {
 
 extension MemberConfiguration {
   /// A forced cluster shares its IDs with the cluster that it has left, and must not copy from it.
-  var repairAttemptsPerHour: Int { forceNewCluster ? 0 : repair.attemptsPerHour }
+  package var repairAttemptsPerHour: Int { forceNewCluster ? 0 : repair.attemptsPerHour }
 }
 
 /// Reports why a repair waits: in the metrics, and once per reason in the server log.

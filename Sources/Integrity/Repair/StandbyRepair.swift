@@ -95,7 +95,6 @@ package struct StandbyRepair {
       metrics.isWALDamaged.set(true)
       walDamage = "\(error)"
     }
-    if configuration.membership == .auto { try? record(succeeded: true) }
     host.rejoin(because: walDamage ?? damage.reason)
     throw RepairObstacle.walDamaged
   }

@@ -1,16 +1,8 @@
-import FoundationEssentials
 import StoreActor
 
 // What the versions of the members say about the cluster's.
 
 extension Release {
-  /// The server's version in the body of `/version`.
-  static func server(in body: String) -> Release? {
-    struct Answer: Decodable { var etcdserver: String }
-    let answer = try? JSONDecoder().decode(Answer.self, from: Data(body.utf8))
-    return answer.flatMap { Release($0.etcdserver) }
-  }
-
   /// Whether the lowest version of all members takes the place of the cluster's.
   func isDue(after current: Release, downgrade: DowngradeInfo?) -> Bool {
     guard let downgrade, downgrade.isEnabled else { return self > current }

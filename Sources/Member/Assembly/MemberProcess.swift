@@ -1,5 +1,7 @@
 import ApusActors
+import ApusAutopilot
 import ApusBase
+import ApusBootstrap
 import ApusClientAPI
 import ApusConfiguration
 import ApusDataDirectory
@@ -15,18 +17,23 @@ import Synchronization
 /// One member from start to end: opens its data, creates its threads, and runs the event loop until
 /// it is asked to stop. ``MemberWiring`` places the actors on those threads and connects them.
 final class MemberProcess {
-  private let configuration: MemberConfiguration
+  /// Without `--force-new-cluster` if that is not meant for this start.
+  private(set) var configuration: MemberConfiguration
+  private let forceFlag: ForceFlag
   private let log: EtcdLogger
   private let metrics: MemberMetrics
 
   /// - Throws: what keeps the member from starting, as text for the log.
   init(configuration: MemberConfiguration, log: EtcdLogger) {
     self.configuration = configuration
+    forceFlag = ForceFlag(configuration)
+    if ProcessRestart.hasHappened { self.configuration.forceNewCluster = false }
     self.log = log
     metrics = MemberMetrics(extensive: configuration.extensiveMetrics)
     metrics.server.quotaBackendBytes.set(configuration.quotaBackendBytes)
     metrics.setup.setDirectories(
       data: configuration.directory.store, wal: configuration.directory.wal)
+    metrics.setup.hasForceFlag.set(configuration.forceNewCluster)
     metrics.autopilot.isEnabled.set(configuration.membership == .auto)
     metrics.autopilot.leaderPriority.set(configuration.leaderPriority)
     for gate in FeatureGates.Gate.allCases {
@@ -43,26 +50,21 @@ final class MemberProcess {
     let fatal = FatalExit(log: log)
     let security = try MemberSecurity(configuration: configuration, log: log)
     let backup = try configuration.backup.map { try MemberBackup($0, log: log) }
-    let initialCluster = InitialClusterSource(configuration: configuration, log: log)
+    if configuration.forceNewCluster, try forceFlag.isLeftOver(dialing: security.dialing, log: log)
+    {
+      configuration.forceNewCluster = false
+    }
     let loader = StorageLoader(
-      configuration: configuration, initialCluster: initialCluster, log: log,
-      failed: { fatal.end($0) })
-    let storage = try open(loader, security)
-    try TicketFile(configuration.directory).remove()
+      configuration: configuration, log: log, dialing: security.dialing, failed: { fatal.end($0) })
+    let storage = try open(loader)
+    try configuration.directory.forgetApplication()
+    forceFlag.record()
     log.info(
       storage.isNew ? "starting local member" : "restarting local member",
       ("local-member-id", storage.member.hex), ("cluster-id", storage.cluster.hex),
       ("commit-index", storage.hardState.commit), ("applied-index", storage.applied),
       ("current-revision", storage.revision))
     metrics.info.setMemberID(storage.member.hex)
-    if let hash = storage.initialHash {
-      try InitialCorruptCheck(
-        member: storage.member, cluster: storage.cluster, hash: hash, log: log,
-        dialing: security.dialing
-      ).run(
-        peers: storage.membership.peers,
-        timeout: configuration.requestTimeout)
-    }
 
     let loop = try EventLoop()
     let threads = ClientThreads(wanted: configuration.ioThreads, processors: Processors.count)
@@ -76,7 +78,8 @@ final class MemberProcess {
     let metricsThread = try ThreadExecutor(name: "apus-metrics")
     security.monitor.start(metrics.certificates, loop: loop, worker: metricsThread)
     let wiring = MemberWiring(
-      configuration: configuration, storage: storage, snapshotDirectory: loader.snapshotDirectory,
+      configuration: configuration, storage: storage,
+      snapshotDirectory: configuration.directory.snapshots,
       loop: loop, clientLoops: clientLoops, logThread: logThread, storeThread: storeThread,
       backendThread: backendThread,
       exportThread: exportThread, jsonThread: jsonThread, metricsThread: metricsThread,
@@ -145,29 +148,42 @@ final class MemberProcess {
       ("quota-backend-bytes", configuration.quotaBackendBytes))
   }
 
-  private func open(
-    _ loader: StorageLoader, _ security: MemberSecurity
-  ) throws -> MemberStorage {
-    let automatic = try AutomaticStart(loader, metrics: metrics, dialing: security.dialing)
-    if let automatic, automatic.replacesData { return try automatic.run(in: nil) }
-    let directory = try loader.prepare()
-    if !directory.isEmpty {
-      log.info("server has already been initialized")
-      return try loader.restart(directory)
+  private func open(_ loader: StorageLoader) throws -> MemberStorage {
+    let observed = MemberProcessHost.takeCause()
+    let disk = MemberDisk(loader, isWALDamaged: observed?.isDamage == true)
+    if configuration.membership == .auto,
+      let start = try AutomaticStart(
+        settings: AutopilotSettings(configuration), observed: observed,
+        isForced: configuration.forceNewCluster, mayRepair: configuration.repairAttemptsPerHour > 0,
+        host: disk, seed: .random(in: 0 ... .max))
+    {
+      let application = Application(start, configuration: configuration, metrics: metrics, log: log)
+      return try loader.create(for: try application.waitForAdmission())
     }
-    if let automatic { return try automatic.run(in: directory) }
-    if configuration.initialClusterState == .existing {
-      let cluster = try ExistingClusterProbe(
-        configuration: try loader.initialCluster.expected(), log: log, dialing: security.dialing
-      ).find()
-      log.info(
-        "joining a running cluster", ("cluster-id", cluster.id.hex),
-        ("members", cluster.members.map { $0.id.hex }))
-      return try loader.join(cluster, in: directory)
+    let directory = try disk.takeDirectory() ?? loader.prepare()
+    guard !directory.isEmpty else { return try loader.create(in: directory) }
+    log.info("server has already been initialized")
+    if directory.needsConversion || configuration.forceNewCluster { try requirePorts() }
+    return try loader.restart(directory)
+  }
+
+  /// Opens and closes all ports, so that a start that must fail does so before it changes the data.
+  private func requirePorts() throws {
+    let loop = try EventLoop()
+    defer {
+      loop.stop()
+      loop.run()
     }
-    let identities = try loader.initialCluster.newCluster()
-    try BootstrapProbe(log: log, dialing: security.dialing).refuseSecondLife(of: identities)
-    log.info("bootstrapping cluster", ("members", identities.members.map { $0.id.hex }))
-    return try loader.bootstrap(identities, in: directory)
+    let reusesPorts = configuration.socketReusePort
+    for (urls, reusePort) in [
+      (configuration.listenClientURLs, reusesPorts),
+      (configuration.listenClientHTTPURLs, reusesPorts),
+      (configuration.listenMetricsURLs, false), (configuration.listenPeerURLs, false),
+    ] {
+      for address in urls.listenAddresses {
+        _ = try Listener.listen(
+          on: address, loop: loop, options: .init(reusePort: reusePort), onAccept: { $0.close() })
+      }
+    }
   }
 }

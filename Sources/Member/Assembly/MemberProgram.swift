@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusBootstrap
 public import ApusConfiguration
 import ApusIntegrity
 public import ApusObservability
@@ -28,18 +29,21 @@ public enum MemberProgram {
       return 1
     }
     MappedFaults.onUnguardedFault { FatalExit(log: log).end($0) }
+    let process = MemberProcess(configuration: configuration, log: log)
     do {
       let signal =
         if let damage = DamageStandby.takeDamage() {
-          try DamageStandby(configuration: configuration, log: log, damage: damage).run()
+          try DamageStandby(configuration: process.configuration, log: log, damage: damage).run()
         } else {
-          try MemberProcess(configuration: configuration, log: log).run()
+          try process.run()
         }
       guard signal == 0 else { return end(bySignal: signal, log) }
-      Rejoin(configuration: configuration, log: log)?.restart(because: "the member was removed")
+      MemberProcessHost(configuration: configuration, log: log).rejoin(.removed)
       return 0
     } catch {
-      if let damage = Damage(atStart: error, configuration) { FatalExit(log: log).end(damage) }
+      if let damage = Damage(atStart: error, process.configuration) {
+        FatalExit(log: log).end(damage)
+      }
       log.fatal("the member cannot start", ("error", "\(error)"))
       return 1
     }

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusBootstrap
 import ApusClientAPI
 import ApusConfiguration
 import ApusIntegrity
@@ -46,23 +47,25 @@ struct MemberWiring {
   let logShortageInbox = Inbox<LogShortage>(name: "log space")
   let autopilotInbox = Inbox<AutopilotInput>(name: "autopilot")
 
-  /// Nil in manual mode.
-  var rejoin: Rejoin? { Rejoin(configuration: configuration, log: log) }
+  var process: MemberProcessHost { MemberProcessHost(configuration: configuration, log: log) }
 
   /// Starts everything; what the loop runs from here on is events.
   func start() throws -> RunningMember {
     let raft = makeRaft()
     let logWriter = makeLogWriter(raft)
-    let secondLife = SecondLifeGuard(self, raft.inbox)
+    let secondLife = SecondLifeGuard(storage, raft.inbox, process: process)
+    let rivals = RivalClusterGuard(storage, configuration, process: process)
     let peerMetrics = PeerMetrics(
       local: storage.member, network: metrics.network, disk: metrics.disk)
     let history = HistoryMonitor(
       HistoryGuard(committed: storage.committed, electionTicks: configuration.electionTicks),
       inbox: historyInbox, loop: loop)
-    let peers = makePeers(MemberPeerHost(self, raft.inbox, secondLife, history), peerMetrics)
+    let peers = makePeers(
+      MemberPeerHost(self, raft.inbox, secondLife, rivals, history), peerMetrics)
     secondLife?.start(asking: peers)
     let backendWriter = makeBackendWriter()
     let store = makeStore(backendWriter, MemberStoreHost(self, raft.inbox, peers, peerMetrics))
+    rivals?.start(store, peers)
     let integrity = MemberIntegrityHost(self, raft, store, peers)
     historyInbox.send(.begin(integrity))
     let corruption = CorruptionChecker(inbox: corruptionInbox, host: integrity)
@@ -142,23 +145,5 @@ struct MemberWiring {
 extension StoreReply.Outcome {
   var isMessage: Bool {
     if case .message = self { true } else { false }
-  }
-}
-
-extension Membership {
-  /// Whom to connect to, and how.
-  var peers: [PeerMember] { members.map { PeerMember(id: $0.id, urls: $0.peerURLs) } }
-
-  /// The same before the first entries are applied, which name the members of a new cluster.
-  func peers(beside storage: MemberStorage) -> [PeerMember] {
-    guard members.isEmpty, storage.joins.isEmpty else {
-      return JoiningPeers(local: storage.member, told: storage.joins).peers(of: self)
-    }
-    return storage.entries.prefix { $0.kind == .configurationChange }.compactMap { entry in
-      guard let change = try? ConfChange(decoding: entry.data),
-        let context = try? MemberContext(decoding: change.context)
-      else { return nil }
-      return PeerMember(id: context.record.id, urls: context.record.peerURLs)
-    }
   }
 }

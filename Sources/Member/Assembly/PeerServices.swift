@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusBootstrap
 import ApusClientAPI
 import ApusHTTP
 import ApusIntegrity

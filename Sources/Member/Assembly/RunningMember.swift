@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusBootstrap
 import ApusClientAPI
 import ApusConfiguration
 import ApusIntegrity
@@ -57,7 +58,8 @@ final class RunningMember: SupervisedMember {
     heap = HeapTrimmer(executor: wiring.exportThread)
     damage = wiring.damageInbox
     history = wiring.historyInbox
-    initialCluster = InitialClusterMonitor(wiring)
+    initialCluster = InitialClusterMonitor(
+      wiring.storage, wiring.configuration, metrics: metrics.setup, log: log)
   }
 
   /// The signal that ended the member, 0 if the cluster did.
@@ -66,7 +68,7 @@ final class RunningMember: SupervisedMember {
   func startSupervisor(_ wiring: MemberWiring) {
     let supervisor = MemberSupervisor(
       tickInterval: heartbeatInterval, inbox: wiring.supervisorInbox, executor: loop,
-      member: self, rejoins: wiring.rejoin != nil, log: log)
+      member: self, rejoins: wiring.process.rejoins, log: log)
     self.supervisor.withLock { $0 = supervisor }
     supervisor.start()
   }

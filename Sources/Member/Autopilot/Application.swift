@@ -1,72 +1,73 @@
 import ApusActors
 import ApusAutopilot
 import ApusBase
+import ApusBootstrap
 import ApusConfiguration
 import ApusHTTP
+import ApusIntegrity
 import ApusObservability
 import ApusPeerTransport
 import Glibc
 import Synchronization
 
-/// Runs an ``Applicant`` until it may found or join a cluster. Meanwhile another thread responds to
+/// Runs an ``AutomaticStart`` until it may found or join a cluster. Meanwhile another thread responds to
 /// peers, health checks and metrics requests, and ends the process on a signal.
 final class Application: Sendable {
-  /// A place in a cluster.
-  struct Admission {
-    let view: ClusterView
-    let id: MemberID
-    let isFounder: Bool
-  }
-
   private let configuration: MemberConfiguration
   private let settings: AutopilotSettings
   private let metrics: MemberMetrics
   private let log: EtcdLogger
-  private let applicant: Mutex<Applicant>
+  private let start: Mutex<AutomaticStart>
 
   init(
-    configuration: MemberConfiguration, ticket: Ticket, metrics: MemberMetrics, log: EtcdLogger
+    _ start: AutomaticStart, configuration: MemberConfiguration, metrics: MemberMetrics,
+    log: EtcdLogger
   ) {
+    self.start = Mutex(start)
     self.configuration = configuration
     self.metrics = metrics
     self.log = log.named("autopilot")
     settings = AutopilotSettings(configuration)
-    applicant = Mutex(
-      Applicant(settings: settings, ticket: ticket, seed: UInt64.random(in: 0...UInt64.max)))
   }
 
-  var ticket: Ticket { applicant.withLock { $0.ticket } }
-
   /// Blocks. All ports are closed again when it returns.
-  func waitForAdmission() throws -> Admission {
-    let file = TicketFile(configuration.directory)
+  func waitForAdmission() throws -> AutomaticStart.Admission {
+    let cause = start.withLock { $0.cause }
+    if let cause {
+      log.warn(
+        "the member cannot run on its data; it rejoins once a leader holds all of that data",
+        ("reason", cause.reason))
+    }
+    metrics.damage.isWALDamaged.set(cause?.isDamage == true)
     let loop = try EventLoop()
-    let server = try listen(on: loop)
-    var saved = ticket
-    try file.write(saved)
+    let dialing = try listen(on: loop).security.dialing
     try loop.start(name: "apus-standby")
-    defer { loop.stopAndJoin() }
     var obstacles = ObstacleLog(metrics: metrics.autopilot, log: log)
-    defer { obstacles.note(nil) }
+    defer {
+      loop.stopAndJoin()
+      obstacles.note(nil)
+      metrics.damage.isWALDamaged.set(false)
+      metrics.damage.historiesDiffer.set(false)
+    }
     while true {
-      let (urls, request) = applicant.withLock { ($0.beginRound(now: .now), $0.report) }
-      let responses = try ask(urls, request, server.security.dialing)
-      let decision = try applicant.withLock { applicant in
-        let decision = applicant.endRound(responses: responses, now: .now)
-        // Under the lock, so that no peer learns an ID that a crash could make this process forget.
-        if applicant.ticket != saved { try file.write(applicant.ticket) }
-        saved = applicant.ticket
-        return decision
-      }
-      switch decision {
-      case .found(let view, let id): return Admission(view: view, id: id, isFounder: true)
-      case .join(let view, let id): return Admission(view: view, id: id, isFounder: false)
+      let (urls, request) = start.withLock { ($0.beginRound(now: .now), $0.report) }
+      let responses = try ask(urls, request, dialing)
+      let histories = try HistoryReport.fetch(
+        from: cause == nil ? [] : urls.filter { responses[$0]?.member != nil }, dialing: dialing,
+        timeout: settings.pollTimeout)
+      switch try start.withLock({
+        try $0.endRound(responses: responses, histories: histories, now: .now)
+      }) {
+      case .admitted(let admission): return admission
+      case .examineAgain:
+        log.info("the files in the data directory have changed; examining them again")
+        ProcessRestart.executeOrExit(log: log)
       case .wait(let obstacle):
         if obstacle == .left { ServiceManager.current?.notify("READY=1") }
-        obstacles.note(
-          (configuration.name, obstacle), silent: urls.filter { responses[$0] == nil })
+        metrics.damage.historiesDiffer.set(obstacle == .otherHistory)
+        obstacles.note((configuration.name, obstacle), silent: urls.filter { responses[$0] == nil })
       }
-      usleep(UInt32(settings.pollInterval.wholeMilliseconds) * 1000)
+      blockThread(for: settings.pollInterval)
     }
   }
 
@@ -100,7 +101,7 @@ final class Application: Sendable {
     }
     try server.listenForPeers(respond: respond)
     try server.listenForClients(metrics: metrics) { [self] in
-      let obstacle = applicant.withLock { $0.obstacle }
+      let obstacle = start.withLock { $0.obstacle }
       // An orchestrator waits for readiness before it deletes a member that was asked to leave.
       return StandbyServer.Condition(
         failedCheck: obstacle == .left ? nil : "membership",
@@ -112,10 +113,10 @@ final class Application: Sendable {
   private func respond(to request: HTTP1RequestHead, _ body: Bytes) -> StandbyServer.Response {
     if request.path == Report.path {
       return .init(
-        status: 200, body: applicant.withLock { $0.report }.json, contentType: "application/json")
+        status: 200, body: start.withLock { $0.report }.json, contentType: "application/json")
     }
     if request.path.hasPrefix("/raft"), let urls = request.headers.first("X-PeerURLs") {
-      applicant.withLock {
+      start.withLock {
         $0.called(byMemberAt: urls.split(separator: ",").map(String.init), now: .now)
       }
     }

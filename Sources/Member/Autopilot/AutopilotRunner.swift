@@ -1,6 +1,7 @@
 import ApusActors
 import ApusAutopilot
 import ApusBase
+import ApusBootstrap
 import ApusConfiguration
 import ApusHTTP
 import ApusObservability

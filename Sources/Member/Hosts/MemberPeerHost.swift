@@ -1,6 +1,7 @@
 import ApusActors
 import ApusAutopilot
 import ApusBase
+import ApusBootstrap
 import ApusClientAPI
 import ApusConfiguration
 import ApusIntegrity
@@ -18,6 +19,7 @@ final class MemberPeerHost: PeerHost {
   private let autopilot: Inbox<AutopilotInput>
   private let supervisor: Inbox<SupervisorInput>
   private let secondLife: SecondLifeGuard?
+  private let rivals: RivalClusterGuard?
   private let history: HistoryMonitor
   /// Reads received snapshots.
   private let examiner: ThreadExecutor
@@ -29,10 +31,11 @@ final class MemberPeerHost: PeerHost {
 
   init(
     _ wiring: MemberWiring, _ raft: Inbox<RaftInput>, _ secondLife: SecondLifeGuard?,
-    _ history: HistoryMonitor
+    _ rivals: RivalClusterGuard?, _ history: HistoryMonitor
   ) {
     self.raft = raft
     self.secondLife = secondLife
+    self.rivals = rivals
     self.history = history
     servers = wiring.servers
     pages = wiring.servicesInbox
@@ -99,6 +102,8 @@ final class MemberPeerHost: PeerHost {
     history.inbox.send(.connected(member))
     if let ticks = ticksToSkip.withLock({ $0.take() }) { raft.send(.advance(ticks: ticks)) }
   }
+
+  func calledByOtherCluster(at urls: [String]) { rivals?.called(byMemberAt: urls) }
 
   func removedFromCluster() { supervisor.send(.removed) }
 }

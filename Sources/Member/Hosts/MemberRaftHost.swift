@@ -1,7 +1,9 @@
 import ApusActors
 import ApusBackup
 import ApusBase
+import ApusBootstrap
 import ApusClientAPI
+import ApusConfiguration
 import ApusIntegrity
 import ApusObservability
 import ApusPeerTransport
@@ -25,7 +27,8 @@ final class MemberRaftHost: RaftHost {
   private let metrics: MemberMetrics
   private let log: EtcdLogger
   private let fatal: FatalExit
-  private let rejoin: Rejoin?
+  private let process: MemberProcessHost
+  private let member: MemberID
   private let announcement: LoopTimer
   private let electionLines: Mutex<ElectionLines>
 
@@ -44,7 +47,8 @@ final class MemberRaftHost: RaftHost {
     metrics = wiring.metrics
     log = wiring.log.named("raft")
     fatal = wiring.fatal
-    rejoin = wiring.rejoin
+    process = wiring.process
+    member = wiring.storage.member
     announcement = LoopTimer(loop: wiring.loop) { raft.send(.announcementDue) }
     electionLines = Mutex(ElectionLines(member: wiring.storage.member))
   }
@@ -84,7 +88,7 @@ final class MemberRaftHost: RaftHost {
 
   func installSnapshot(_ snapshot: Snapshot) {
     metrics.server.snapshotApplyInProgress.set(true)
-    let path = StorageLoader.receivedSnapshot(snapshot.metadata.index, in: snapshotDirectory)
+    let path = MemberDirectory.receivedSnapshot(snapshot.metadata.index, in: snapshotDirectory)
     store.inbox.send(.install(snapshot, path: path))
   }
 
@@ -97,11 +101,13 @@ final class MemberRaftHost: RaftHost {
   func announceLater() { announcement.schedule(after: Self.announcementDelay) }
 
   func fail(_ failure: RaftFailure) -> Never {
-    if case .replacedEntry(_, let leader) = failure {
+    switch failure {
+    case .lostEntry(let index, _):
+      process.retire(Retirement(member: member, lostEntry: index))
+      fatal.end("\(failure)")
+    case .replacedEntry(_, let leader):
       log.error("\(failure)")
       fatal.end(.otherHistory(leader: leader))
     }
-    rejoin?.restart(because: "the WAL lacks entries that this member has acknowledged")
-    fatal.end("\(failure)")
   }
 }

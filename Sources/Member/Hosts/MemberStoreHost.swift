@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBackup
 import ApusBase
+import ApusBootstrap
 import ApusClientAPI
 import ApusConfiguration
 import ApusObservability

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusBootstrap
 import ApusClientAPI
 import ApusConfiguration
 import ApusObservability

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusBootstrap
 import ApusConfiguration
 import ApusHTTP
 import ApusIntegrity
@@ -95,13 +96,10 @@ extension DamageStandby: StandbyHost {
       \.peerURLs)
   }
 
-  func restartAsMember() -> Never {
-    log.sink.flush()
-    ProcessRestart.execute()
-    FatalExit(log: log).end("cannot restart the program: \(SystemText.error(errno))")
-  }
+  func restartAsMember() -> Never { ProcessRestart.executeOrExit(log: log) }
 
   func rejoin(because reason: String) {
-    Rejoin(configuration: configuration, log: log)?.restart(because: reason)
+    MemberProcessHost(configuration: configuration, log: log).rejoin(
+      RejoinCause(reason, isDamage: true))
   }
 }

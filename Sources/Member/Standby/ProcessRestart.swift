@@ -1,8 +1,20 @@
 import ApusBase
+import ApusObservability
 import Glibc
 
 /// Replaces the process by a new run of the same program with the same arguments.
 enum ProcessRestart {
+  private static let variable = "APUS_RESTARTED"
+
+  /// Whether the program has started this run itself, and not an operator.
+  static var hasHappened: Bool { getenv(variable) != nil }
+
+  static func executeOrExit(setting variables: [String: String?] = [:], log: EtcdLogger) -> Never {
+    log.sink.flush()
+    execute(setting: variables)
+    FatalExit(log: log).end("cannot restart the program: \(SystemText.error(errno))")
+  }
+
   /// Returns only if it fails. Any thread.
   ///
   /// execve(2) stops all threads at once, so nothing is written or answered afterwards, and the files
@@ -11,6 +23,8 @@ enum ProcessRestart {
   /// - Parameter variables: changes of the environment; nil removes a variable.
   static func execute(setting variables: [String: String?] = [:]) {
     guard let program = realpath("/proc/self/exe", nil) else { return }
+    var variables = variables
+    variables[variable] = "1"
     let environment =
       ProcessEnvironment.entries.filter { variables[String($0.prefix { $0 != "=" })] == nil }
       + variables.compactMap { name, value in value.map { "\(name)=\($0)" } }

@@ -46,7 +46,7 @@ final class SnapshotSender {
     progress = (0, hub.now)
   }
 
-  /// - Parameter onEnd: called once, after the host was told, never from within this call.
+  /// - Parameter onEnd: called once, never from within this call.
   func start(_ onEnd: @escaping (SnapshotSender, Bool) -> Void) {
     self.onEnd = onEnd
     hub.metrics.snapshotSendBegan(to: member)
@@ -185,7 +185,6 @@ final class SnapshotSender {
     }
     hub.metrics.snapshotSendEnded(
       to: member, succeeded: failure == nil, seconds: seconds)
-    hub.host.snapshotSent(to: member, succeeded: failure == nil)
     onEnd(self, failure == nil)
   }
 }

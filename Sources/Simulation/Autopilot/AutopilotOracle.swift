@@ -12,11 +12,16 @@ struct AutopilotOracle {
   private(set) var membership = Membership()
   private(set) var lastChange: LogIndex = 0
   private(set) var barredNames: Set<String> = []
+  /// After a forced start or a disk from an older copy, Raft promises nothing any more. Only
+  /// ``Invariant/lastCopy`` is checked then.
+  var mayHaveForked = false
+  /// The writes that a member of any history has applied.
+  private var acknowledged: Set<Bytes> = []
   private var leaders: [Term: MemberID] = [:]
 
   /// A new cluster may only come into being when nothing is left of the previous one.
   mutating func starts(_ cluster: ClusterID, among machines: [Machine]) throws(Violation) {
-    guard cluster != self.cluster else { return }
+    guard cluster != self.cluster, !mayHaveForked else { return }
     let holders = machines.filter { $0.data != nil }.map(\.name)
     try require(
       holders.isEmpty, .singleCluster, "a second cluster begins while \(holders) have data")
@@ -24,6 +29,7 @@ struct AutopilotOracle {
   }
 
   mutating func elected(_ id: MemberID, in term: Term, log: [Entry]) throws(Violation) {
+    guard !mayHaveForked else { return }
     try require(leaders[term, default: id] == id, .electionSafety, "term \(term) has two leaders")
     leaders[term] = id
     // The votes for an old term may arrive after a newer leader has committed entries.
@@ -35,6 +41,8 @@ struct AutopilotOracle {
 
   /// - Returns: whether the entry is newly committed.
   mutating func applied(_ entry: Entry, _ after: Membership) throws(Violation) -> Bool {
+    if entry.data.first == 0 { acknowledged.insert(entry.data) }
+    guard !mayHaveForked else { return false }
     guard entry.index > committed.count else {
       try require(
         committed[Int(entry.index) - 1] == entry, .committedImmutable,
@@ -52,6 +60,17 @@ struct AutopilotOracle {
     return true
   }
 
+  /// A machine deletes, overwrites or abandons these entries, and relies on one of `logs` instead.
+  func givesUp(_ entries: ArraySlice<Entry>, on machine: Machine, for logs: [[Entry]])
+    throws(Violation)
+  {
+    let writes = acknowledged.intersection(entries.map(\.data))
+    let missing = logs.map { writes.subtracting($0.map(\.data)).count }.min() ?? writes.count
+    try require(
+      missing == 0, .lastCopy,
+      "\(machine.name) gives up \(missing) acknowledged writes that its new data lacks")
+  }
+
   /// Checks a change that a leader makes by itself.
   ///
   /// - Parameter responsive: the members from which the leader has had a message recently.
@@ -59,6 +78,7 @@ struct AutopilotOracle {
     _ change: MembershipChange, of before: Membership, responsive: Set<MemberID>,
     among machines: [Machine]
   ) throws(Violation) {
+    guard !mayHaveForked else { return }
     func machine(_ member: ClusterView.Member) -> Machine? {
       machines.first { member.peerURLs == [$0.url] }
     }

@@ -13,6 +13,7 @@ extension AutopilotWorld {
     after(20 * World.millisecond) { [self] in injectFaults() }
     if strikes(options.crash / 2) { restart(anyMachine) }
     if strikes(options.lostDisk) { loseDisk(of: anyMachine) }
+    injectHazards()
     if strikes(options.membership) { operate() }
     if strikes(options.pause / 2) { anyMachine.pausedUntil = now + delay(5_000_000) }
     if strikes(options.partition / 2) {
@@ -26,13 +27,14 @@ extension AutopilotWorld {
   func heal() {
     trace.note(now, "the faults end")
     options.heal()
+    hazards = []
     for machine in machines {
-      machine.side = 0
+      (machine.side, machine.isDiskFull) = (0, false)
       restart(machine)
     }
   }
 
-  private func restart(_ machine: Machine) {
+  func restart(_ machine: Machine) {
     note(machine, "stops")
     counts.crashes += 1
     machine.stop()
@@ -59,15 +61,19 @@ extension AutopilotWorld {
       && data.hardState.commit >= oracle.lastChange
   }
 
-  private func loseDisk(of machine: Machine) {
+  func mayLoseData(_ machine: Machine) -> Bool {
     let rest = machines.count { $0 !== machine && $0.staysVoter && isCurrent($0) }
     // Between the removal and the addition, only its ticket says that a learner is to stay one.
     let isSurvivable =
       rest > electorate.count / 2 && (machine.purpose != .learner || isCurrent(machine))
-    guard isCatastrophic || isSurvivable else { return }
-    if machine.data != nil, chance(1, of: 4) { return rejoin(machine) }
+    return isCatastrophic || isSurvivable
+  }
+
+  private func loseDisk(of machine: Machine) {
+    guard mayLoseData(machine) else { return }
+    if machine.data != nil, chance(1, of: 4) { return damage(machine) }
     note(machine, "loses its disk")
-    (machine.data, machine.ticket) = (nil, nil)
+    (machine.data, machine.ticket, machine.kept) = (nil, nil, [])
     restart(machine)
   }
 

@@ -1,24 +1,26 @@
 import ApusAutopilot
 import ApusBase
+import ApusBootstrap
 import RaftActor
 import StoreActor
 
 /// The planted bugs of this layer. Each function returns its first argument unless one is planted.
 extension AutopilotWorld {
   func planted(
-    _ decision: Applicant.Decision, _ machine: Machine, _ responses: [String: Report]
-  ) -> Applicant.Decision {
+    _ decision: AutomaticStart.Step, _ machine: Machine, _ responses: [String: Report]
+  ) -> AutomaticStart.Step {
     guard case .wait = decision, let ticket = machine.ticket else { return decision }
     let views = responses.sorted { $0.key < $1.key }.compactMap { $0.value.member?.view }
     if plant == .foundingOnSilence, views.isEmpty, oracle.committed.count > machines.count {
       let record = MemberRecord(id: ticket.id, peerURLs: [machine.url], name: machine.name)
       let alone = Membership(members: [record], removed: [], clusterVersion: nil)
-      return .found(ClusterView(cluster: ticket.id, alone), as: ticket.id)
+      return .admitted(
+        .init(view: ClusterView(cluster: ticket.id, alone), id: ticket.id, isFounder: true))
     }
     if plant == .emptiedMemberKeepsID, let view = views.first,
       let former = view.members.first(where: { $0.name == machine.name })
     {
-      return .join(view, as: former.id)
+      return .admitted(.init(view: view, id: former.id, isFounder: false))
     }
     return decision
   }

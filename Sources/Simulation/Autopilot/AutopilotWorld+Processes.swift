@@ -1,104 +1,26 @@
 import ApusAutopilot
 import ApusBase
+import ApusBootstrap
+import ApusIntegrity
 import RaftActor
 import StoreActor
 
-/// What a process does around the code under test, as in `Sources/Member/Autopilot`.
+/// What a running member does around the code under test.
 extension AutopilotWorld {
-  private static let foundingTerm: Term = 1
-
-  func start(_ machine: Machine, after time: UInt64) {
-    after(time) { [self] in if !machine.isRunning { try start(machine) } }
-  }
-
-  private func start(_ machine: Machine) throws {
-    machine.run += 1
-    if let data = machine.usableData {
-      guard !data.entries.isEmpty || data.hardState.vote != 0 else { return rejoin(machine) }
-      return try startMember(machine, data)
-    }
-    note(machine, "starts without data")
-    machine.applicant = Applicant(
-      settings: machine.flags, ticket: machine.ticket ?? Ticket(), seed: random.next())
-    machine.ticket = machine.applicant?.ticket
-    beginRound(machine, machine.flags)
-  }
-
-  func rejoin(_ machine: Machine) {
-    note(machine, "gives up its ID")
-    machine.stop()
-    machine.ticket = .rejoining
-    start(machine, after: delay(100_000))
-  }
-
-  // MARK: - Applicants
-
-  private func beginRound(_ machine: Machine, _ flags: AutopilotSettings) {
-    guard let urls = machine.applicant?.beginRound(now: instant),
-      let request = machine.applicant?.report
-    else { return }
-    var (responses, pending) = ([String: Report](), urls.count)
-    if urls.isEmpty { after(0, in: machine) { [self] in try endRound(machine, flags, [:]) } }
-    for url in urls {
-      ask(url, request, from: machine, timeout: flags.pollTimeout) { [self] response in
-        responses[url] = response
-        pending -= 1
-        if pending == 0 { try endRound(machine, flags, responses) }
-      }
-    }
-  }
-
-  private func endRound(
-    _ machine: Machine, _ flags: AutopilotSettings, _ responses: [String: Report]
-  ) throws {
-    let before = machine.applicant?.obstacle
-    guard let decision = machine.applicant?.endRound(responses: responses, now: instant) else {
-      return
-    }
-    machine.ticket = machine.applicant?.ticket
-    switch planted(decision, machine, responses) {
-    case .wait(let obstacle):
-      if obstacle != before { note(machine, "waits: \(obstacle)") }
-      after(UInt64(flags.pollInterval.wholeNanoseconds), in: machine) { [self] in
-        beginRound(machine, flags)
-      }
-    case .join(let view, let id):
-      note(machine, "joins as \(id.hex)")
-      try becomeMember(machine, Machine.Data(id: id, cluster: view.cluster), view)
-    case .found(let view, let id):
-      note(machine, "founds \(view.cluster.hex) as \(id.hex)")
-      var data = Machine.Data(id: id, cluster: view.cluster)
-      data.entries = view.members.enumerated().map { position, member in
-        Entry(
-          term: Self.foundingTerm, index: LogIndex(position + 1), kind: .configurationChange,
-          data: MembershipChange.add(member).confChange.encoded())
-      }
-      data.hardState = HardState(term: Self.foundingTerm, commit: LogIndex(data.entries.count))
-      try becomeMember(machine, data, view)
-    }
-  }
-
-  private func becomeMember(_ machine: Machine, _ data: Machine.Data, _ view: ClusterView) throws {
-    try oracle.starts(data.cluster, among: machines)
-    machine.stop()
-    machine.data = data
-    try startMember(machine, data)
-    machine.member?.told = view.members.map(\.id)
-  }
-
-  // MARK: - Members
-
-  private func startMember(_ machine: Machine, _ data: Machine.Data) throws {
+  func startMember(_ machine: Machine, _ data: MemberFiles) throws {
     note(machine, "runs as \(data.id.hex)")
     machine.ticket = nil
+    machine.data?.retirement = nil
+    machine.data?.hadForceFlag = machine.hasForceFlag
     let core = RaftCore(
       configuration: .init(
         id: data.id, electionTicks: options.electionTicks, preVote: options.preVote),
       hardState: data.hardState, snapshot: SnapshotMetadata(), entries: data.entries,
-      applied: data.stored.index, confState: data.stored.membership.confState,
+      applied: data.stored.lineage.index, confState: data.stored.membership.confState,
       generator: SeededGenerator(seed: random.next()))
     let member = Machine.Member(
-      core: core, membership: data.stored.membership, autopilot: Autopilot(settings: machine.flags))
+      core: core, data, autopilot: Autopilot(settings: machine.flags),
+      electionTicks: options.electionTicks)
     machine.member = member
     try tick(machine, member)
   }
@@ -106,6 +28,9 @@ extension AutopilotWorld {
   private func tick(_ machine: Machine, _ member: Machine.Member) throws {
     after(UInt64(options.tick) * 1000, in: machine) { [self] in try tick(machine, member) }
     member.ticks += 1
+    try step(member.history.tick(leader: member.core.leader), machine, member)
+    guard machine.member === member else { return }
+    compareHistories(machine, member)
     member.core.tick()
     if member.core.role == .leader, chance(1, of: 3) {
       _ = member.core.propose([[0] + random.next().bigEndianBytes])
@@ -113,7 +38,7 @@ extension AutopilotWorld {
     try deliverEffects(machine, member)
     try stepAutopilot(machine, member)
     if member.ticks % 3 == 0 {
-      machine.data?.stored = (member.core.applied, member.membership)
+      machine.data?.stored = (member.lineage, member.membership)
       publish(machine, member)
       dialPeers(machine, member)
     }
@@ -123,7 +48,7 @@ extension AutopilotWorld {
   private func publish(_ machine: Machine, _ member: Machine.Member) {
     guard member.membership[id: member.core.id]?.clientURLs.isEmpty == true else { return }
     let published = PublishedMember(id: member.core.id, name: machine.name, clientURLs: ["client"])
-    _ = member.core.propose([[1] + published.encoded])
+    _ = member.core.propose([[1] + random.next().bigEndianBytes + published.encoded])
   }
 
   /// A stream request tells a process without data that a cluster exists, and its response tells a
@@ -138,7 +63,7 @@ extension AutopilotWorld {
         guard peer.data?.cluster == cluster, peer.member?.membership.removed.contains(id) == true,
           machine.run == run
         else { return }
-        send(from: peer, to: machine) { [self] in rejoin(machine) }
+        send(from: peer, to: machine) { [self] in rejoin(machine, .removed) }
       }
     }
   }
@@ -167,7 +92,9 @@ extension AutopilotWorld {
       try oracle.check(
         change, of: member.membership, responsive: Set(responsive.keys).union([member.core.id]),
         among: machines)
-      _ = member.core.proposeConfChange(planted(change).encoded())
+      var entry = planted(change)
+      entry.id = random.next()
+      _ = member.core.proposeConfChange(entry.encoded())
     case .transferLeadership(let successor):
       note(machine, "transfers the leadership to \(successor.hex)")
       member.core.transferLeader(to: successor)
@@ -200,13 +127,25 @@ extension AutopilotWorld {
       guard let member = receiver.member, member.core.id == message.to,
         receiver.data?.cluster == cluster, !member.membership.removed.contains(message.from)
       else { return }
-      // "Data loss detected": the leader remembers an acknowledgement that this log lacks.
-      if message.kind == .heartbeat, message.commit > member.core.log.lastIndex {
-        return rejoin(receiver)
+      if member.history.admits(message) {
+        try step([message], receiver, member)
+      } else {
+        compareHistories(receiver, member)
       }
+    }
+  }
+
+  func step(_ messages: [Message], _ machine: Machine, _ member: Machine.Member) throws {
+    for message in messages {
       member.heardAt[message.from] = now
       member.core.step(message)
-      try deliverEffects(receiver, member)
+      switch member.core.failure {
+      case .lostEntry(let index, _):
+        machine.data?.retirement = Retirement(member: member.core.id, lostEntry: index)
+        return rejoin(machine, .lostEntries)
+      case .replacedEntry: return try standBy(machine)
+      case nil: try deliverEffects(machine, member)
+      }
     }
   }
 
@@ -219,15 +158,16 @@ extension AutopilotWorld {
         homes[change.nodeID] = machines.first { [$0.url] == urls }
       }
     } else if entry.data.first == 1,
-      let told = try? PublishedMember(decoding: Bytes(entry.data.dropFirst()))
+      let told = try? PublishedMember(decoding: Bytes(entry.data.dropFirst(9)))
     {
       member.membership.publish(id: told.id, name: told.name, clientURLs: told.clientURLs)
     }
+    member.lineage.follow(entry)
     member.core.applied(through: entry.index)
     guard try oracle.applied(entry, member.membership) else { return }
     counts.commits += 1
     if entry.data.first == 0 { counts.writes += 1 }
-    if entry.kind == .configurationChange, entry.term > Self.foundingTerm {
+    if entry.kind == .configurationChange, entry.term > Term.founding {
       counts.membershipChanges += 1
       installLearnerIfAdded()
       note(machine, "commits a change: \(member.membership.members.map(\.name))")

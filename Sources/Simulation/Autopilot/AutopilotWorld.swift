@@ -1,10 +1,12 @@
 import ApusAutopilot
 import ApusBase
+import ApusBootstrap
 import RaftActor
 import StoreActor
 
-/// The `autopilot` layer: machines that run ``Applicant``, ``Autopilot``, `RaftCore` and `Membership`
-/// while they lose disks, and while an operator grows and shrinks their cluster.
+/// The `autopilot` layer: machines that run ``AutomaticStart``, ``Autopilot``, `HistoryGuard`, `RaftCore`
+/// and `Membership` while they lose disks and meet ``Hazard``s, and while an operator grows and shrinks
+/// their cluster.
 final class AutopilotWorld: RandomWorld {
   typealias Event = () throws -> Void
 
@@ -24,6 +26,7 @@ final class AutopilotWorld: RandomWorld {
   var homes: [MemberID: Machine] = [:]
   /// Whether any disk may be lost at any time. Such a run must be safe, but need not recover.
   private(set) var isCatastrophic = false
+  var hazards: [Hazard] = []
   private var queue = EventQueue<Event>()
 
   init(seed: UInt64, options: SimulationOptions, plant: Plant?, storyLines: Int) {
@@ -38,7 +41,7 @@ final class AutopilotWorld: RandomWorld {
 
   func result() -> RunResult {
     var violation: Violation?
-    do { try run() } catch { violation = error as? Violation }
+    do { try run() } catch { violation = error as? Violation ?? Violation(.recovery, "\(error)") }
     // The events refer to this world.
     queue = EventQueue()
     return RunResult(
@@ -47,7 +50,10 @@ final class AutopilotWorld: RandomWorld {
   }
 
   private func run() throws {
-    isCatastrophic = chance(1, of: 3)
+    hazards = drawHazards()
+    // Hazards need data to act on.
+    if !hazards.isEmpty { options.lostDisk /= 10 }
+    isCatastrophic = chance(1, of: 3) || hazards.contains(where: \.forks)
     let verifiesPeers = chance(1, of: 2)
     for _ in 0..<options.members { install().flags.verifiesPeers = verifiesPeers }
     for machine in machines { start(machine, after: delay(3_000_000)) }

@@ -62,6 +62,8 @@ public enum Invariant: Int, CaseIterable, Sendable {
   case operatorIntent
   /// A healthy cluster overcomes each ``Drill`` within its bound.
   case recoveryTime
+  /// No repair, rejoin or forced start gives up an acknowledged write that the new data lacks.
+  case lastCopy
 }
 
 /// Something that must never happen, and did.

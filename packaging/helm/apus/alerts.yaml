@@ -89,6 +89,12 @@ groups:
         annotations:
           summary: The member {{ $labels.instance }} has damaged data that it has not repaired.
           description: Its server log gives the reason. See docs/operate/corruption.md.
+      - alert: ApusHistoryConflict
+        expr: apus_history_conflict{job="apus"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The member {{ $labels.instance }} and others have committed different entries.
+          description: Keep all data directories. See docs/operate/disaster-recovery.md.
       - alert: ApusMemberRepaired
         expr: time() - apus_repair_last_timestamp_seconds{job="apus"} < 3600
         labels: {severity: warning}

@@ -1,12 +1,10 @@
 import ApusBase
-import ApusClientAPI
 import ApusConfiguration
 import ApusHTTP
 import ApusObservability
 import ApusPeerTransport
-import EtcdAPI
 import FoundationEssentials
-import StoreActor
+package import StoreActor
 
 /// A running cluster that this member is about to join, as one of its members tells it.
 struct ExistingCluster: Equatable {
@@ -164,6 +162,13 @@ enum ClusterVersionWindow {
 }
 
 extension Release {
+  /// The server's version in the body of `/version`.
+  package static func server(in body: String) -> Release? {
+    struct Answer: Decodable { var etcdserver: String }
+    let answer = try? JSONDecoder().decode(Answer.self, from: Data(body.utf8))
+    return answer.flatMap { Release($0.etcdserver) }
+  }
+
   /// The cluster's version in the body of `/version`; nil while none is decided.
   static func cluster(in body: String) -> Release? {
     struct Answer: Decodable { var etcdcluster: String }

@@ -1,8 +1,8 @@
 import ApusActors
 import Testing
 
+@testable import ApusBootstrap
 @testable import ApusConfiguration
-@testable import ApusMember
 @testable import ApusObservability
 
 @Suite struct ServiceDiscoveryTests {

@@ -2,9 +2,8 @@ import ApusBase
 import StoreActor
 import Testing
 
-@testable import ApusClientAPI
+@testable import ApusBootstrap
 @testable import ApusConfiguration
-@testable import ApusMember
 @testable import ApusPeerTransport
 
 @Suite struct ExistingClusterTests {

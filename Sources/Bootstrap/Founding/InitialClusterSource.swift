@@ -1,17 +1,22 @@
 import ApusActors
 import ApusBase
-import ApusConfiguration
-import ApusObservability
+package import ApusConfiguration
+package import ApusObservability
 
 /// Who belongs to the cluster that this member makes or joins: what the flags say, or DNS where they
 /// leave it to that. Blocks; only for a member without a log.
-struct InitialClusterSource {
+package struct InitialClusterSource: Sendable {
   let configuration: MemberConfiguration
   let log: EtcdLogger
 
+  package init(configuration: MemberConfiguration, log: EtcdLogger) {
+    self.configuration = configuration
+    self.log = log
+  }
+
   /// The configuration with all members of the cluster in it.
   /// - Throws: ``ConfigurationError`` in etcd's words.
-  func expected() throws(ConfigurationError) -> MemberConfiguration {
+  package func expected() throws(ConfigurationError) -> MemberConfiguration {
     guard let domain = configuration.serviceDomain else { return configuration }
     var configuration = configuration
     configuration.initialCluster = try ServiceDiscovery(

@@ -1,60 +1,13 @@
 import ApusActors
 import ApusBase
-import ApusConfiguration
-import ApusDataDirectory
+package import ApusConfiguration
+package import ApusDataDirectory
 import ApusIntegrity
-import ApusObservability
-import ApusPeerTransport
-import ApusStorage
+package import ApusObservability
+package import ApusPeerTransport
+package import ApusStorage
 import RaftActor
 import StoreActor
-import Synchronization
-
-/// What a member has on disk when it starts: its identity, its log and its store.
-struct MemberStorage {
-  let member: MemberID
-  let cluster: ClusterID
-  let log: Handover<WriteAheadLog>
-  let backend: Backend
-  let machine: Handover<StateMachine<DiskRecords>>
-  /// What the store holds.
-  let applied: LogIndex
-  let revision: Int64
-  /// Of the entries that the store and the WAL show to be committed.
-  let committed: Lineage
-  let membership: Membership
-  let hardState: HardState
-  /// The position before the first entry of the log in memory.
-  let base: SnapshotMetadata
-  let entries: [Entry]
-  let confState: ConfState
-  let isNew: Bool
-  /// The members of a running cluster that this one joins; empty at any other start.
-  let joins: [PeerMember]
-  /// Of the newest revision, if it is to be compared with the peers' before the member goes on.
-  let initialHash: KeyValueHash?
-  /// Set for a founder of a cluster of several members that has not taken part in it yet.
-  let founding: FoundingData?
-  /// The fingerprint of the data with which this member founded its cluster, if it is known.
-  let origin: UInt64?
-}
-
-/// Carries a value from the thread that made it to the one that will own it: taken once.
-final class Handover<Value>: Sendable {
-  private let slot: Mutex<Value?>
-
-  init(_ value: sending Value) { slot = Mutex(value) }
-
-  func take() -> sending Value {
-    let value = slot.withLock { slot in
-      let value = slot
-      slot = nil
-      return value
-    }
-    guard let value else { preconditionFailure("handed over twice") }
-    return value
-  }
-}
 
 extension WALRecovered {
   /// Whether the WAL holds nothing but its owner.
@@ -64,21 +17,26 @@ extension WALRecovered {
 }
 
 /// Builds a member's state from its ``DataDirectory``.
-struct StorageLoader {
+package struct StorageLoader: Sendable {
   let configuration: MemberConfiguration
   let initialCluster: InitialClusterSource
   let log: EtcdLogger
+  let dialing: PeerDialer
   let failed: @Sendable (BackendError) -> Never
 
-  var snapshotDirectory: String { configuration.directory.snapshots }
-
-  /// Where the peer transport puts a store that was received for this entry.
-  static func receivedSnapshot(_ index: LogIndex, in directory: String) -> String {
-    MemberDirectory.receivedSnapshot(index, in: directory)
+  package init(
+    configuration: MemberConfiguration, log: EtcdLogger, dialing: PeerDialer,
+    failed: @escaping @Sendable (BackendError) -> Never
+  ) {
+    self.configuration = configuration
+    initialCluster = InitialClusterSource(configuration: configuration, log: log)
+    self.log = log
+    self.dialing = dialing
+    self.failed = failed
   }
 
   /// - Throws: ``StorageError`` if the member must not start from its directory.
-  func prepare() throws -> DataDirectory {
+  package func prepare() throws -> DataDirectory {
     try DataDirectory.prepare(
       configuration.directory, options: options, isForced: configuration.forceNewCluster)
   }
@@ -95,6 +53,7 @@ struct StorageLoader {
   func bootstrap(_ identities: InitialIdentities, in directory: DataDirectory) throws
     -> MemberStorage
   {
+    self.log.info("bootstrapping cluster", ("members", identities.members.map(\.id.hex)))
     let log = try WriteAheadLog.create(
       directory: directory.layout.wal,
       metadata: WALMetadata(nodeID: identities.localID, clusterID: identities.clusterID))
@@ -117,6 +76,9 @@ struct StorageLoader {
   /// The first start of a member of a running cluster: its log is empty, and so is its membership,
   /// which keeps it from voting before it has learnt who the others are.
   func join(_ cluster: ExistingCluster, in directory: DataDirectory) throws -> MemberStorage {
+    self.log.info(
+      "joining a running cluster", ("cluster-id", cluster.id.hex),
+      ("members", cluster.members.map(\.id.hex)))
     let backend = try directory.store(options: options)
     let log = try WriteAheadLog.create(
       directory: directory.layout.wal,
@@ -129,16 +91,11 @@ struct StorageLoader {
   }
 
   /// Every later start: the WAL says who this member is and where it was.
-  func restart(_ directory: DataDirectory) throws -> MemberStorage {
+  package func restart(_ directory: DataDirectory) throws -> MemberStorage {
     try Damage.requireNoDivergence(configuration)
     let isForced = configuration.forceNewCluster
     let (log, recovered, backend) = try directory.open(
       options: options, isForced: isForced, maxLearners: configuration.maxLearners, log: self.log)
-    if recovered.entries.isEmpty, recovered.snapshot.index == 0, recovered.hardState.vote == 0 {
-      // It knows no peer, so it would never learn that the cluster has given up on it.
-      Rejoin(configuration: configuration, log: self.log)?
-        .restart(because: "the member was stopped before it had received any data")
-    }
     if configuration.initialClusterState == .new, recovered.isUntouched {
       // The first start was interrupted between creating the WAL and writing its first entries.
       let identities = try initialCluster.newCluster()
@@ -188,7 +145,6 @@ struct StorageLoader {
     oldestRelease: Release? = nil
   ) throws -> MemberStorage {
     log.places = backend.entryPlaces
-    try backend.upgradeFormat(log: self.log)
     try defragmentAtStart(backend)
     let electionTimeout = configuration.electionTimeout
     let lessor = Lessor(
@@ -200,6 +156,14 @@ struct StorageLoader {
       backend: backend,
       settings: .init(member: member, cluster: cluster, maxLearners: configuration.maxLearners),
       lessor: lessor, position: base, failed: failed)
+    // A store with a damaged value has no hash, and reports that once it runs.
+    if !isNew, configuration.featureGates.isEnabled(.initialCorruptCheck),
+      let hash = try? machine.kv.hashKV(0)
+    {
+      try InitialCorruptCheck(
+        member: member, cluster: cluster, hash: hash, log: self.log, dialing: dialing
+      ).run(peers: machine.membership.peers, timeout: configuration.requestTimeout)
+    }
     let applied = machine.applied
     var (hardState, entries) = (hardState, entries)
     if configuration.forceNewCluster, !isNew {
@@ -210,6 +174,9 @@ struct StorageLoader {
       hardState = forced.hardState
       entries = forced.kept + forced.appended
     }
+    // Only now, because the previous release must still be able to start after a failure above.
+    try backend.upgradeFormat(log: self.log)
+    try machine.kv.store.buffers.renew()
     machine.assume(oldestRelease: oldestRelease)
     if !machine.lessor.missingLeases.isEmpty {
       self.log.warn(
@@ -223,10 +190,7 @@ struct StorageLoader {
     let revision = machine.kv.currentRevision
     let membership = machine.membership
     let committed = machine.lineage.following(entries, through: hardState.commit)
-    let isChecked = !isNew && configuration.featureGates.isEnabled(.initialCorruptCheck)
-    // A store with a damaged value has no hash, and reports that once it runs.
-    let hash = isChecked ? try? machine.kv.hashKV(0) : nil
-    let confState = confState ?? bootConfState(membership, applied, entries)
+    let confState = confState ?? membership.confState(applied: applied, entries: entries)
     let founding =
       isAtFounding && confState.voters.count > 1 ? try FoundingData(machine, backend) : nil
     let origin = founding?.fingerprint ?? previous?.origin
@@ -237,7 +201,7 @@ struct StorageLoader {
       membership: membership,
       hardState: hardState, base: base, entries: entries,
       confState: confState, isNew: isNew,
-      joins: joins, initialHash: hash, founding: founding, origin: origin)
+      joins: joins, founding: founding, origin: origin)
   }
 
   private func force(
@@ -255,17 +219,5 @@ struct StorageLoader {
       ("removed-members", forced.removed.map(\.hex)),
       ("adopted-entries", entries.count { $0.index > max(hardState.commit, applied) }))
     return forced
-  }
-
-  /// The configuration as of the store. Before the first entries are applied there is none there, but
-  /// the bootstrap entries, which all members share, tell it.
-  private func bootConfState(
-    _ membership: Membership, _ applied: LogIndex, _ entries: [Entry]
-  ) -> ConfState {
-    let known = membership.confState
-    guard known.voters.isEmpty, applied == 0 else { return known }
-    let voters = entries.prefix { $0.kind == .configurationChange && $0.term == Term.founding }
-      .compactMap { try? ConfChange(decoding: $0.data).nodeID }
-    return ConfState(voters: voters.sorted())
   }
 }

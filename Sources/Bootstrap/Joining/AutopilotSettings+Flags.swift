@@ -1,8 +1,8 @@
-import ApusAutopilot
-import ApusConfiguration
+package import ApusAutopilot
+package import ApusConfiguration
 
 extension AutopilotSettings {
-  init(_ configuration: MemberConfiguration) {
+  package init(_ configuration: MemberConfiguration) {
     self.init(
       address: MemberAddress(
         name: configuration.name, peerURLs: configuration.advertisePeerURLs.map(\.description)),

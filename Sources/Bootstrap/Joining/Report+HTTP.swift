@@ -1,21 +1,21 @@
-import ApusAutopilot
-import ApusBase
+package import ApusAutopilot
+package import ApusBase
 import ApusConfiguration
 import ApusHTTP
-import ApusPeerTransport
+package import ApusPeerTransport
 import FoundationEssentials
 import StoreActor
 
 /// How reports travel on the peer port (docs/formats/peer.md).
 extension Report {
-  static let path = "/autopilot"
+  package static let path = "/autopilot"
   /// Asked if ``path`` is not found: etcd and earlier releases of Apus only list their members.
-  static let fallbackPath = "/members"
+  package static let fallbackPath = "/members"
 
-  var json: Bytes { (try? JSONEncoder().encode(self)).map { Bytes($0) } ?? [] }
+  package var json: Bytes { (try? JSONEncoder().encode(self)).map { Bytes($0) } ?? [] }
 
   /// Returns nil unless `json` is a valid report.
-  init?(json: Bytes) {
+  package init?(json: Bytes) {
     guard let report = try? JSONDecoder().decode(Report.self, from: Data(json)),
       report.applicant?.isValid ?? true
     else { return nil }
@@ -23,7 +23,7 @@ extension Report {
   }
 
   /// Reads the response to a request for ``path`` or ``fallbackPath``.
-  init?(_ response: PeerResponse) {
+  package init?(_ response: PeerResponse) {
     guard response.status == 200 else { return nil }
     guard let records = MemberRecord.list(decodingJSON: response.body) else {
       self.init(json: response.body)

@@ -1,11 +1,11 @@
-import ApusActors
-import ApusBase
+package import ApusActors
+package import ApusBase
 import ApusDataDirectory
 import ApusHTTP
 import ApusIntegrity
 import ApusObservability
-import ApusPeerTransport
-import RaftActor
+package import ApusPeerTransport
+package import RaftActor
 import StoreActor
 import Synchronization
 
@@ -15,7 +15,7 @@ import Synchronization
 /// lose committed writes. If the other founders began with other data (``FoundingData``), the members
 /// would diverge. ``BootstrapProbe`` only reaches peers that are already running, so this guard asks each
 /// peer as soon as it is connected, and holds its Raft messages until it has answered. Any thread.
-final class SecondLifeGuard: Sendable {
+package final class SecondLifeGuard: Sendable {
   private enum Finding {
     case compatible
     case knowsThisMember
@@ -45,8 +45,7 @@ final class SecondLifeGuard: Sendable {
   /// Of the members that are known at the start.
   private let urls: [MemberID: [String]]
   private let raft: Inbox<RaftInput>
-  private let fatal: FatalExit
-  private let rejoin: Rejoin?
+  private let process: any ProcessHost
   private let log: EtcdLogger
   private let transport = Mutex<PeerTransport?>(nil)
   private let isOver = Atomic(false)
@@ -54,8 +53,7 @@ final class SecondLifeGuard: Sendable {
   private let publishes = Atomic(false)
 
   /// Nil for a member that has run before, joins, or is alone.
-  init?(_ wiring: MemberWiring, _ raft: Inbox<RaftInput>) {
-    let storage = wiring.storage
+  package init?(_ storage: MemberStorage, _ raft: Inbox<RaftInput>, process: any ProcessHost) {
     guard let data = storage.founding else { return nil }
     self.data = data
     member = storage.member
@@ -65,22 +63,21 @@ final class SecondLifeGuard: Sendable {
       storage.membership.peers(beside: storage).map { ($0.id, $0.urls) },
       uniquingKeysWith: { first, _ in first })
     self.raft = raft
-    fatal = wiring.fatal
-    rejoin = wiring.rejoin
-    log = wiring.log
+    self.process = process
+    log = process.log
   }
 
   /// Called before any peer is connected.
-  func start(asking peers: PeerTransport) { transport.withLock { $0 = peers } }
+  package func start(asking peers: PeerTransport) { transport.withLock { $0 = peers } }
 
   /// A connection to a member was established. A foreign peer may have been given other data since.
-  func connected(_ other: MemberID) {
+  package func connected(_ other: MemberID) {
     guard !isOver.load(ordering: .relaxed) else { return }
     ask(other, ifIn: [.unknown, .foreign])
   }
 
   /// Returns the messages that may go to Raft at once.
-  func pass(_ messages: [Message]) -> [Message] {
+  package func pass(_ messages: [Message]) -> [Message] {
     guard !isOver.load(ordering: .relaxed) else { return messages }
     return messages.filter { message in
       let passes = peers.withLock { peers in
@@ -99,10 +96,10 @@ final class SecondLifeGuard: Sendable {
   }
 
   /// This member is about to publish its client URLs.
-  func willPublish() { publishes.store(true, ordering: .relaxed) }
+  package func willPublish() { publishes.store(true, ordering: .relaxed) }
 
   /// The member has applied everything that the cluster had when it published.
-  func joined() { isOver.store(true, ordering: .relaxed) }
+  package func joined() { isOver.store(true, ordering: .relaxed) }
 
   // MARK: - Questions
 
@@ -172,8 +169,8 @@ final class SecondLifeGuard: Sendable {
   private func conclude(_ other: MemberID, _ finding: Finding) {
     switch finding {
     case .knowsThisMember:
-      rejoin?.restart(because: "the cluster has known this member with other data")
-      fatal.end(BootstrapProbe.secondLife(of: member))
+      process.rejoin(RejoinCause("the cluster has known this member with other data"))
+      process.exit(BootstrapProbe.secondLife(of: member))
     case .compatible:
       let held = settle(other, .cleared)
       if !held.isEmpty { raft.send(.messages(held)) }
@@ -187,7 +184,7 @@ final class SecondLifeGuard: Sendable {
       let canFormQuorum = voterCount - foreign > voterCount / 2
       // A member that has published is part of a quorum with equal data.
       if !publishes.load(ordering: .relaxed), !isGuarded || !canFormQuorum {
-        fatal.end(Self.otherData(member, other))
+        process.exit(Self.otherData(member, other))
       }
       log.error(
         "ignoring a member that began with other data", ("remote-peer-id", other.hex),

@@ -8,9 +8,9 @@ import StoreActor
 ///
 /// The Raft log begins with the same entries in both cases, so Raft cannot tell founders with different
 /// data apart. They would apply the same writes to different stores.
-struct FoundingData: Sendable {
+package struct FoundingData: Sendable {
   /// The header in which a member sends its ``fingerprint`` with its member list.
-  static let header = "X-Apus-Origin"
+  package static let header = "X-Apus-Origin"
 
   let hash: KeyValueHash
   let hasLeases: Bool

@@ -4,7 +4,7 @@ import RaftActor
 import StoreActor
 import Testing
 
-@testable import ApusMember
+@testable import ApusBootstrap
 
 @Suite struct ForcedClusterTests {
   private let three = Membership(

@@ -1,25 +1,25 @@
-import ApusBase
-import ApusDataDirectory
-import RaftActor
-import StoreActor
+package import ApusBase
+package import ApusDataDirectory
+package import RaftActor
+package import StoreActor
 
 /// What `--force-new-cluster` makes of a member's log: a cluster of this member alone, with all data.
 ///
 /// Every entry counts as committed, because the commit index on a disk lags behind the acknowledged
 /// writes. The removal of the other members follows in a new term, which begins a new ``Lineage``.
-struct ForcedCluster: Equatable {
-  let hardState: HardState
+package struct ForcedCluster: Equatable {
+  package let hardState: HardState
   /// What stays of the log.
-  let kept: [Entry]
+  package let kept: [Entry]
   /// What is written behind it, committed.
-  let appended: [Entry]
+  package let appended: [Entry]
   let removed: [MemberID]
 
   /// - Parameters:
   ///   - membership: as of `applied`.
   ///   - advertised: peer URLs for a member that its own log does not know.
   /// - Throws: `StorageError` if the member was removed: its id cannot come back.
-  init(
+  package init(
     member: MemberID, name: String, advertised: [String], membership: Membership,
     applied: LogIndex, hardState: HardState, base: SnapshotMetadata, entries: [Entry]
   ) throws(StorageError) {

@@ -1,0 +1,50 @@
+package import ApusBase
+package import ApusPeerTransport
+package import ApusStorage
+package import RaftActor
+package import StoreActor
+import Synchronization
+
+/// What a member has on disk when it starts: its identity, its log and its store.
+package struct MemberStorage {
+  package let member: MemberID
+  package let cluster: ClusterID
+  package let log: Handover<WriteAheadLog>
+  package let backend: Backend
+  package let machine: Handover<StateMachine<DiskRecords>>
+  /// What the store holds.
+  package let applied: LogIndex
+  package let revision: Int64
+  /// Of the entries that the store and the WAL show to be committed.
+  package let committed: Lineage
+  package let membership: Membership
+  package let hardState: HardState
+  /// The position before the first entry of the log in memory.
+  package let base: SnapshotMetadata
+  package let entries: [Entry]
+  package let confState: ConfState
+  package let isNew: Bool
+  /// The members of a running cluster that this one joins; empty at any other start.
+  package let joins: [PeerMember]
+  /// Set for a founder of a cluster of several members that has not taken part in it yet.
+  let founding: FoundingData?
+  /// The fingerprint of the data with which this member founded its cluster, if it is known.
+  package let origin: UInt64?
+}
+
+/// Carries a value from the thread that made it to the one that will own it: taken once.
+package final class Handover<Value>: Sendable {
+  private let slot: Mutex<Value?>
+
+  init(_ value: sending Value) { slot = Mutex(value) }
+
+  package func take() -> sending Value {
+    let value = slot.withLock { slot in
+      let value = slot
+      slot = nil
+      return value
+    }
+    guard let value else { preconditionFailure("handed over twice") }
+    return value
+  }
+}

@@ -1,0 +1,161 @@
+package import ApusAutopilot
+package import ApusBase
+package import ApusConfiguration
+import ApusDataDirectory
+package import ApusIntegrity
+import StoreActor
+
+/// The start of a member with `--membership=auto` that has no data to run on.
+///
+/// The caller exchanges reports with the other members in rounds, as for an ``Applicant``. Files that
+/// are in the directory stay in place, and the cluster is not asked to remove their owner, until a
+/// ``ReplacementProof`` allows it.
+package struct AutomaticStart: Sendable {
+  /// A place in a cluster.
+  package struct Admission: Sendable {
+    package let view: ClusterView
+    package let id: MemberID
+    package let isFounder: Bool
+
+    package init(view: ClusterView, id: MemberID, isFounder: Bool) {
+      self.view = view
+      self.id = id
+      self.isFounder = isFounder
+    }
+
+    package func founders() throws -> InitialIdentities {
+      let members = try view.members.map {
+        InitialIdentities.Member(
+          id: $0.id, name: $0.name, peerURLs: try $0.peerURLs.map { try EtcdURL($0) })
+      }
+      return InitialIdentities(clusterID: view.cluster, localID: id, members: members)
+    }
+  }
+
+  package enum Step: Sendable {
+    case wait(Obstacle)
+    /// The files have changed, so the start must begin again.
+    case examineAgain
+    /// The directory is empty now.
+    case admitted(Admission)
+  }
+
+  private let host: any BootstrapHost
+  private let settings: AutopilotSettings
+  private let former: (copy: DataCopy, cause: RejoinCause)?
+  private let examined: [String]
+  private var lastSeen: [String]
+  private var applicant: Applicant
+  /// What keeps the member from giving up its files.
+  private var objection: Obstacle?
+
+  /// Returns nil if the member may run on its data.
+  ///
+  /// - Parameters:
+  ///   - observed: what the member found out just before it restarted itself.
+  ///   - isForced: `--force-new-cluster`, with which an operator overrules a ``Retirement``.
+  /// - Throws: ``StorageError`` if only an operator can help.
+  package init?(
+    settings: AutopilotSettings, observed: RejoinCause?, isForced: Bool, mayRepair: Bool,
+    host: any BootstrapHost, seed: UInt64
+  ) throws {
+    let examined = host.fingerprint
+    let state = try host.examine()
+    let cause = RejoinCause(state, observed: observed, retirement: isForced ? nil : host.retirement)
+    if case .whole = state, cause == nil { return nil }
+    let copy = host.readCopy()
+    if let cause, cause.isDamage {
+      guard mayRepair, !isForced else { throw StorageError(cause.reason) }
+      guard !copy.peers.isEmpty || settings.listed.contains(where: { $0 != settings.address })
+      else {
+        throw StorageError(
+          "\(cause.reason). There is no other member to rejoin. If the files cannot be put back, "
+            + "\"apusutl salvage\" saves what is readable")
+      }
+    }
+    var ticket = host.ticket ?? Ticket()
+    // Files beside the ticket of their own ID are from a first start that was interrupted.
+    if cause != nil, copy.holdsWrites || !copy.owners.contains(ticket.id) {
+      ticket.knowsCluster = true
+    }
+    self.host = host
+    self.settings = settings
+    self.examined = examined
+    lastSeen = examined
+    former = cause.map { (copy, $0) }
+    let staysLearner = copy.members.contains {
+      copy.owners.contains($0.id) && $0.isLearner && !ChosenID.asksForVote($0.id)
+    }
+    applicant = Applicant(
+      settings: settings, ticket: ticket, asksForVote: !staysLearner, seed: seed)
+    try host.save(applicant.ticket)
+  }
+
+  /// Nil if the directory is empty.
+  package var cause: RejoinCause? { former?.cause }
+
+  package var obstacle: Obstacle {
+    let isStranded = applicant.obstacle == .cluster && cause?.isDamage == true
+    return objection ?? (isStranded ? .unusableData : applicant.obstacle)
+  }
+
+  package var report: Report {
+    guard objection != nil, var report = applicant.report.applicant else { return applicant.report }
+    report.cluster = nil
+    return .applicant(report)
+  }
+
+  package mutating func called(byMemberAt urls: [String], now: Instant) {
+    applicant.called(byMemberAt: urls, now: now)
+  }
+
+  /// - Returns: the URLs to send ``report`` to.
+  package mutating func beginRound(now: Instant) -> [String] {
+    let known = obstacle == .left ? [] : former?.copy.peers.flatMap(\.peerURLs) ?? []
+    return Set(applicant.beginRound(now: now) + known).subtracting(settings.address.peerURLs)
+      .sorted()
+  }
+
+  /// No peer may see ``report`` during the call, or it could learn an ID that is not on the disk yet.
+  ///
+  /// - Parameter histories: of the members that have responded. They are needed only with a ``cause``.
+  package mutating func endRound(
+    responses: [String: Report], histories: [HistoryReport], now: Instant
+  ) throws -> Step {
+    let seen = host.fingerprint
+    defer { lastSeen = seen }
+    guard seen == examined else {
+      objection = obstacle
+      // Files that are still being copied are left alone.
+      return seen == lastSeen ? .examineAgain : .wait(obstacle)
+    }
+    let saved = applicant.ticket
+    let decision = applicant.endRound(responses: responses, now: now)
+    if applicant.ticket != saved { try host.save(applicant.ticket) }
+    objection = try object(to: decision, responses, histories)
+    guard objection == nil, let admission = decision.admission else { return .wait(obstacle) }
+    if let former { try host.setAside(former.copy, because: former.cause) }
+    return .admitted(admission)
+  }
+
+  private func object(
+    to decision: Applicant.Decision, _ responses: [String: Report], _ histories: [HistoryReport]
+  ) throws -> Obstacle? {
+    guard let (copy, cause) = former, let own = applicant.report.applicant else { return nil }
+    let proof = ReplacementProof(
+      copy, decision, applicant: own,
+      members: responses.sorted { $0.key < $1.key }.compactMap(\.value.member), histories: histories
+    )
+    if let owner = proof.removedOwner, !cause.isDamage, host.retirement == nil {
+      try host.save(Retirement(member: owner, lostEntry: nil))
+    }
+    // A member that leaves keeps its files where they are.
+    guard !settings.isLeaving else { return nil }
+    if let obstacle = proof.obstacle { return obstacle }
+    guard own.cluster != nil else { return nil }
+    if cause.isDamage, !host.hasAttemptsLeft { return .repairAttempts }
+    guard let witness = proof.witness else { return nil }
+    try host.deleteKeptFiles(heldBy: witness)
+    return host.hasSpace(forStoreOf: witness.sizeBytes) ? nil : .noSpace
+  }
+}

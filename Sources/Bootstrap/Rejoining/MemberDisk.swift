@@ -1,0 +1,116 @@
+package import ApusAutopilot
+package import ApusBase
+package import ApusConfiguration
+package import ApusDataDirectory
+package import ApusIntegrity
+import ApusObservability
+import ApusStorage
+import Glibc
+import RaftActor
+import Synchronization
+
+/// The ``BootstrapHost`` of a real data directory.
+package final class MemberDisk: BootstrapHost {
+  private let loader: StorageLoader
+  private let layout: MemberDirectory
+  /// A damaged store alone is repaired under the same ID, in standby.
+  private let isWALDamaged: Bool
+  private let opened = Mutex<DataDirectory?>(nil)
+
+  package init(_ loader: StorageLoader, isWALDamaged: Bool) {
+    self.loader = loader
+    self.isWALDamaged = isWALDamaged
+    layout = loader.configuration.directory
+  }
+
+  /// The directory as ``examine()`` has opened it, so that a start reads its WAL no more often.
+  package func takeDirectory() -> DataDirectory? { opened.withLock { $0.take() } }
+
+  package func examine() throws -> DirectoryState {
+    do {
+      let directory = try loader.prepare()
+      opened.withLock { $0 = directory }
+      return directory.wal.map { .whole(owner: $0.owner, $0.hardState, lastIndex: $0.lastIndex) }
+        ?? .empty
+    } catch let error as StorageError where error.isLoss {
+      return .incomplete(reason: error.description)
+    } catch let error as BackendError where error.isLoss && isWALDamaged {
+      return .incomplete(reason: error.description)
+    }
+  }
+
+  package var fingerprint: [String] {
+    let paths = [(layout.wal, ".wal"), (layout.store, ".lmdb")].flatMap { directory, suffix in
+      ((try? Directory.names(directory)) ?? []).filter { $0.hasSuffix(suffix) }.map {
+        "\(directory)/\($0)"
+      }
+    }
+    return (paths + [layout.etcdStore]).compactMap { path in
+      var file = stat()
+      guard stat(path, &file) == 0 else { return nil }
+      // Opening a store may touch its file.
+      let changed = path.hasSuffix(".lmdb") ? timespec() : file.st_mtim
+      return
+        "\(path) \(file.st_dev) \(file.st_ino) \(file.st_size) \(changed.tv_sec) \(changed.tv_nsec)"
+    }
+  }
+
+  package func readCopy() -> DataCopy {
+    _ = takeDirectory()
+    return DataCopy(reading: layout)
+  }
+
+  package var ticket: Ticket? {
+    guard layout.ticket.exists else { return nil }
+    // A damaged ticket may have said that a cluster exists.
+    var fallback = Ticket()
+    fallback.knowsCluster = true
+    return layout.ticket.read() ?? fallback
+  }
+
+  package func save(_ ticket: Ticket) throws {
+    try DurableDirectory.make(layout.path)
+    try layout.ticket.write(ticket)
+  }
+
+  package var retirement: Retirement? { layout.retirement.read() }
+
+  package func save(_ retirement: Retirement) throws { try layout.retirement.write(retirement) }
+
+  package var hasAttemptsLeft: Bool {
+    RepairJournal(layout).hasAttemptsLeft(of: loader.configuration.repairAttemptsPerHour)
+  }
+
+  /// The leader's snapshot and the store that is built from it exist at the same time.
+  package func hasSpace(forStoreOf bytes: Int64) -> Bool {
+    let wal = layout.walDirectory == nil ? Int64(WriteAheadLog.Options().segmentBytes) : 0
+    return Directory.freeBytes(at: layout.path).map { ($0 - wal) / 2 >= bytes } ?? true
+  }
+
+  package func deleteKeptFiles(heldBy witness: HistoryReport) throws {
+    try KeptFiles(layout).deleteRedundant(
+      beside: witness.lineage, of: witness.cluster, log: loader.log)
+  }
+
+  package func setAside(_ copy: DataCopy, because cause: RejoinCause) throws {
+    let kept = try KeptFiles(layout).setMemberAside(copy)
+    loader.log.warn(
+      "the member gives up its ID, and joins without its former data", ("reason", cause.reason),
+      ("moved-to", kept))
+    guard cause.isDamage else { return }
+    var journal = RepairJournal(layout)
+    journal.addAttempt(succeeded: true)
+    try? journal.save(in: layout)
+  }
+}
+
+extension MemberDirectory {
+  var ticket: StateFile<Ticket> { StateFile(path + "/joining") }
+  package var retirement: StateFile<Retirement> { StateFile(member + "/retired") }
+
+  /// Must be called before Raft starts, in every mode.
+  package func forgetApplication() throws(PathError) {
+    try ticket.remove()
+    try retirement.remove()
+  }
+}

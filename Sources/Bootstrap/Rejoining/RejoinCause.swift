@@ -1,0 +1,66 @@
+package import ApusBase
+package import RaftActor
+
+/// What a start finds in the data directory.
+package enum DirectoryState: Sendable {
+  case empty
+  /// A store and its WAL.
+  case whole(owner: MemberID, HardState, lastIndex: LogIndex)
+  /// Files are damaged or missing. A volume that is not mounted yet looks the same.
+  case incomplete(reason: String)
+}
+
+/// Why a member does not run on the files in its directory.
+///
+/// It is derived again at every start, because what it rests on may change: a volume is mounted, or the
+/// peer that has called the member removed is stopped.
+package struct RejoinCause: Equatable, Sendable {
+  package let reason: String
+  /// Whether the rejoin counts as a repair.
+  package let isDamage: Bool
+
+  package init(_ reason: String, isDamage: Bool = false) {
+    self.reason = reason
+    self.isDamage = isDamage
+  }
+
+  package static let removed = RejoinCause("the member was removed")
+  package static let lostEntries = RejoinCause(
+    "the WAL lacks entries that this member has acknowledged")
+
+  /// Returns nil if the directory is empty, or if the member may run on it.
+  ///
+  /// - Parameter observed: what the member found out just before it restarted itself.
+  init?(_ state: DirectoryState, observed: RejoinCause?, retirement: Retirement?) {
+    switch state {
+    case .empty: return nil
+    case .incomplete(let reason): self.init(reason, isDamage: true)
+    case .whole(let owner, let hardState, let lastIndex):
+      if let observed {
+        self = observed
+      } else if let retirement, retirement.member == owner, lastIndex < retirement.lostEntry ?? .max
+      {
+        self = retirement.lostEntry == nil ? .removed : .lostEntries
+      } else if hardState.commit == 0, hardState.vote == 0 {
+        // It knows no peer, so it would never learn that the cluster has given up on it.
+        self.init("the member was stopped before it had received any data")
+      } else {
+        return nil
+      }
+    }
+  }
+}
+
+/// The proof that a member must not vote with these files. It is stored, because the peer that gave
+/// it may not be there to repeat it.
+package struct Retirement: Codable, Equatable, Sendable {
+  let member: MemberID
+  /// An entry that the member has acknowledged. The proof does not apply to a WAL that has it. Nil if
+  /// a leader that holds all of the member's writes has removed it.
+  let lostEntry: LogIndex?
+
+  package init(member: MemberID, lostEntry: LogIndex?) {
+    self.member = member
+    self.lostEntry = lostEntry
+  }
+}
