@@ -8,7 +8,7 @@ import time
 
 import pytest
 from harness import Cluster, until
-from store_files import flip
+from store_files import flip_beyond_mending
 from test_corruption import damage as change_with_checksums
 from test_damage import LONG, SHORT, encoded, get, request
 
@@ -48,11 +48,11 @@ def test_the_scrubber_finds_a_value_and_the_leader_repairs_it_under_its_own_id()
     with Cluster(flags=OFTEN) as cluster:
         fill(cluster)
         before, leader = ids(cluster), cluster.leader()
-        flip(leader, "long-secret")
+        flip_beyond_mending(leader, SHORT)
         leader.wait_log("repaired the store", PATIENCE)
         wait_repaired(leader)
         assert ids(cluster) == before
-        assert b"mong-secret" in b"".join(each.read_bytes() for each in (leader.store_tree.parent / "damaged").iterdir())
+        assert b"rhort-secret" in b"".join(each.read_bytes() for each in (leader.store_tree.parent / "damaged").iterdir())
         until(lambda: leader.metric("apus_scrub_last_completed") and leader.metric("apus_hash_check_last"), PATIENCE)
         assert not any("is damaged" in each.log_text() for each in cluster.members if each is not leader)
 
@@ -129,7 +129,7 @@ def test_a_member_stays_while_the_quorum_needs_it():
         leader = cluster.leader()
         damaged, away = cluster.followers()
         away.stop()
-        flip(damaged, "long-secret")
+        flip_beyond_mending(damaged, SHORT)
         damaged.wait_log("would have no quorum", PATIENCE)
         cluster.ctl("put", "meanwhile", "written", endpoints=[leader.endpoint], check=True)
         away.start()
@@ -140,7 +140,7 @@ def test_two_damaged_members_are_repaired_one_after_the_other():
     with Cluster(flags=OFTEN) as cluster:
         fill(cluster)
         for member in cluster.members[:2]:
-            flip(member, "long-secret")
+            flip_beyond_mending(member, SHORT)
         for member in cluster.members[:2]:
             wait_repaired(member)
 
@@ -198,7 +198,7 @@ def test_etcd_abstains_and_counts_for_the_quorum():
         for key, value in (("short", SHORT), ("long", LONG), ("other", "precious")):
             cluster.ctl("put", key, value, check=True)
         until(lambda: b"precious" in damaged.store_tree.read_bytes(), PATIENCE)
-        flip(damaged, "long-secret")
+        flip_beyond_mending(damaged, SHORT)
         wait_repaired(damaged)
 
 
