@@ -74,7 +74,9 @@ extension Checkup {
     let enabled = reporting.filter { $0.metrics?.isSet("apus_backup_enabled") == true }
     guard !enabled.isEmpty else {
       if reporting.contains(where: { $0.apusVersion != nil }) {
-        outcome.seen = "continuous backup is off (--backup-to)"
+        outcome.unseen = [
+          "continuous backup is off (--backup-to), so there may be no backup at all"
+        ]
       } else {
         outcome.unseen = ["no member reports on backups"]
       }

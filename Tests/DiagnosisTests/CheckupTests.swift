@@ -62,7 +62,7 @@ private func edit(_ member: inout MemberFigures, _ change: (inout MemberFigures.
 }
 
 @Test func aHealthyClusterHasEveryCheckSeen() {
-  let checkup = Checkup(cluster())
+  let checkup = Checkup(cluster { backUp(&$0, "apus_backup_restorable 1") })
   #expect(checkup.findings == [])
   #expect(checkup.outcomes.filter { $0.state != .ok } == [])
   #expect(checkup.json["healthy"]?.flag == true)
@@ -153,6 +153,12 @@ private let cases: [Case] = [
     backUp(&$0, "apus_backup_restorable 1\napus_backup_lag_seconds 300")
   },
   Case("backup", "the newest writes cannot be restored") { backUp(&$0, "") },
+  Case("backup", "the backup is not written by m1") {
+    backUp(&$0, "apus_backup_settings_differ 1")
+  },
+  Case("backup", "a file that a restore of the newest writes needs cannot be read back") {
+    backUp(&$0, "apus_backup_restorable 1\napus_backup_read_back_failed 1")
+  },
   Case("backup", "2 backup requests of m1 failed") {
     backUp(&$0, "apus_backup_failures_total 5", before: "apus_backup_failures_total 3")
   },

@@ -41,6 +41,7 @@ def test_a_healthy_cluster(kind):
         assert checks["clocks"]["seen"] == "the clocks of 3 members agree within about two seconds"
         assert checks["values"]["seen"].endswith("30 changes; the largest value is 145 B")
         assert checks["alarms"]["seen"] == "no active alarms"
+        assert checks["backup"]["state"] == "unseen"
         # What could not be seen is said.
         assert all(check["seen"] or check["unseen"] for check in checks.values())
 

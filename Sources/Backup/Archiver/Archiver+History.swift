@@ -169,6 +169,9 @@ extension Archiver {
     if let missed { noteSnapshot(missed) }
     if let before, let progress, progress.lastIndex < before.lastIndex {
       actions.append(.report(.damaged("the files after \(history.end.text) are no longer listed")))
+    } else if let lost = before?.snapshot, progress?.snapshot?.index ?? 0 < lost.index {
+      actions.append(.report(.damaged("the snapshot of \(lost.text) is no longer listed")))
+      outdatedSnapshot = progress?.snapshot
     }
     trimBacklog()
     return true

@@ -13,6 +13,8 @@ extension Archiver {
     // A new history has its own retention. But it must not be a way around the backup's key.
     let reference = own ?? (progress == nil ? histories.last : nil)
     var found = reference.flatMap(keyConflict) ?? own.flatMap(retentionConflict)
+    // The loss of the backup does not make wrong settings right.
+    if reference == nil { found = conflict }
     if found == nil { mayReconfigure = false }
     if mayReconfigure { found = nil }
     if found != conflict {

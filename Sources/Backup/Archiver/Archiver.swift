@@ -90,7 +90,7 @@ public struct Archiver {
   var snapshotRetry = Backoff()
   var nextPrune = Instant.zero
   var nextRepair = Instant.zero
-  /// A snapshot with an earlier key or format, which needs a successor.
+  /// A snapshot that needs a successor: it has an earlier key or format, or its successor was lost.
   var outdatedSnapshot: LogPosition?
   /// See ``LogMerge/from``.
   var nextToMerge: LogIndex?

@@ -123,8 +123,12 @@ import Testing
 
   @Test func aNewHistoryIsNoWayAroundTheKey() throws {
     let before = try target.paths()
-    ScriptedMember(2, leader: 2, on: target) { $0.keyIDs = ["k2"] }.apply(20...21)
+    let other = ScriptedMember(2, leader: 2, on: target) { $0.keyIDs = ["k2"] }
+    other.apply(20...21)
     #expect(try target.paths() == before)
+    for path in before { try target.delete(path) }
+    other.wait(milliseconds: 70_000)
+    #expect(try target.paths() == [])
   }
 
   @Test func aKeyIsRotatedForwardsOnly() throws {
