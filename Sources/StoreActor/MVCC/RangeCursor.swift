@@ -73,6 +73,8 @@ public struct RangeCursor: Sendable {
 
   /// By a read in key order, at most.
   var rowsWanted: Int { limit - rowsFound }
+  /// Whether the limit is reached, so that at most counting is left.
+  var isPageFull: Bool { rowsRead >= limit }
   var hasAll: Bool { countIsKnown && (sorter?.hasAll ?? (rowsFound >= limit)) }
 
   /// The count is final from the start, so that reading may stop at the limit.

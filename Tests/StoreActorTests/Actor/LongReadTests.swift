@@ -242,6 +242,27 @@ struct LongReadTests {
     #expect(harness.reply(to: read) == nil)
   }
 
+  @Test(arguments: [10, 30, 70] as [Int64], [false, true])
+  func theLastRowsOfAStreamedPageComeWithTheCount(limit: Int64, keysOnly: Bool) throws {
+    let harness = try StoreHarness()
+    try harness.fill("k", 500)
+    let revision = harness.store.status.revision
+    try harness.put("later")
+    let read = harness.read(
+      .rangeStream(
+        .with("k", "l") { ($0.revision, $0.limit, $0.keysOnly) = (revision, limit, keysOnly) }))
+    while harness.reply(to: read) == nil {
+      harness.settle()
+      harness.store.inbox.send(.continueRead(id: read))
+    }
+    let parts = try harness.record.parts.map {
+      try Etcdserverpb_RangeStreamResponse(serializedBytes: $0).rangeResponse
+    }
+    let last = try #require(parts.last)
+    #expect(!last.kvs.isEmpty && last.count == 500 && last.more)
+    #expect(parts.flatMap(\.kvs).count == Int(limit))
+  }
+
   @Test func streamsComeInGrowingParts() throws {
     let harness = try StoreHarness()
     try harness.fill("k", Self.keys)

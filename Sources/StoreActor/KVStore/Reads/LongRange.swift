@@ -79,9 +79,11 @@ final class StreamedRange: LongRead {
   }
 
   override func step(in store: StoreState) throws -> LongRead? {
-    let missing = max(1, partRows - cursor.rows.count)
+    let missing = cursor.isPageFull ? .max : max(1, partRows - cursor.rows.count)
     let isLast = try store.machine.kv.advance(
       &cursor, visits: min(missing, Limits.sliceVisits), bytes: Limits.sliceBytes)
+    // Kubernetes stops reading when its page is full, so the last rows wait for the count.
+    guard isLast || !cursor.isPageFull else { return self }
     guard isLast || cursor.rows.count >= partRows || cursor.rows.byteCount >= Limits.streamPartBytes
     else { return self }
     let part = store.machine.responseEncoder.streamPart(cursor.result, isLast: isLast)
