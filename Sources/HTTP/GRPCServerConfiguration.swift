@@ -11,6 +11,9 @@ public struct GRPCServerConfiguration: Sendable {
   /// Announced and enforced size of a request's header list (names + values + 32 each).
   public var headerListBytesMax = 65_536
   public var streamWindowBytes = 1 << 20
+  /// If set, a message that exceeds `streamWindowBytes` waits for ``ServerCall/widenWindow()``,
+  /// which gives its stream a window of this size.
+  public var wideWindowBytes: Int?
   public var connectionWindowBytes = 16 << 20
   /// Queued bytes of a call at which `callWritable` is due once they have been exceeded.
   public var writableLowBytes = 64 << 10
@@ -49,6 +52,8 @@ public struct GRPCServerConfiguration: Sendable {
 public protocol GRPCServerDelegate: AnyObject {
   /// A gRPC request's headers have arrived.
   func callStarted(_ call: ServerCall)
+  /// A message has begun whose rest waits for ``ServerCall/widenWindow()``. At most once per call.
+  func call(_ call: ServerCall, announced byteCount: Int)
   /// One whole message, decompressed; the memory is valid only during this call.
   func call(_ call: ServerCall, received message: UnsafeRawBufferPointer)
   /// The client has sent its last message.
@@ -65,4 +70,8 @@ public protocol GRPCServerDelegate: AnyObject {
   func httpRequest(_ request: ServerCall, received bytes: UnsafeRawBufferPointer)
   /// The end of such a request's body, unless it is answered already.
   func httpRequestEnded(_ request: ServerCall)
+}
+
+extension GRPCServerDelegate {
+  public func call(_ call: ServerCall, announced byteCount: Int) { call.widenWindow() }
 }

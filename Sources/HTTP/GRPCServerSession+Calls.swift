@@ -17,9 +17,36 @@ extension GRPCServerSession: MessageReceiving {
       nghttp2_session_consume_connection(connection.raw, bytes.count)
       return
     }
-    nghttp2_session_consume(connection.raw, call.id, bytes.count)
+    if call.window == .awaitingOwner {
+      // The connection's window stays open, or the messages that have memory could not finish.
+      nghttp2_session_consume_connection(connection.raw, bytes.count)
+      call.withheldBytes += bytes.count
+    } else {
+      nghttp2_session_consume(connection.raw, call.id, bytes.count)
+    }
+    // A plain request's body has no prefix that would announce its size.
+    if call.kind == .http { widenWindow(of: call) }
     collect(call, bytes)
     noteHeld(call)
+    if call.partialPermit.bytes > 0, call.window == .initial { announceLargeMessage(of: call) }
+  }
+
+  private func announceLargeMessage(of call: ServerCall) {
+    guard context.configuration.wideWindowBytes != nil, call.phase == .open, !call.isReceivePaused,
+      let count = call.inbox.partial.withUnsafeBytes(GRPCMessageFramer.parsePrefix)?.count,
+      count > context.configuration.streamWindowBytes
+    else { return }
+    call.window = .awaitingOwner
+    delegate?.call(call, announced: count)
+  }
+
+  func widenWindow(of call: ServerCall) {
+    guard call.window != .wide, let bytes = context.configuration.wideWindowBytes else { return }
+    call.window = .wide
+    nghttp2_session_set_local_window_size(
+      connection.raw, UInt8(NGHTTP2_FLAG_NONE.rawValue), call.id, Int32(clamping: bytes))
+    guard !call.isReceivePaused else { return }
+    nghttp2_session_consume_stream(connection.raw, call.id, exchange(&call.withheldBytes, with: 0))
   }
 
   /// Tells the budget what a call holds; a call for which there is no room ends.

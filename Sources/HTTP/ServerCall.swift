@@ -43,6 +43,7 @@ extension LocalCallOwner {
 public final class ServerCall: ReceivingCall {
   enum Kind { case grpc, http }
   enum Phase { case open, finished }
+  enum Window { case initial, awaitingOwner, wide }
 
   /// The HTTP/2 stream id, unique within the session.
   public let id: Int32
@@ -78,6 +79,7 @@ public final class ServerCall: ReceivingCall {
   /// Of a local call, until it ends. It holds the call, and the call it.
   private var owner: (any LocalCallOwner)?
   var withheldBytes = 0
+  @exclusivity(unchecked) var window = Window.initial
   /// Accounts for the message that is still arriving.
   @exclusivity(unchecked) var partialPermit: Permit
   /// This call's part of ``GRPCServerSession/queuedBytes``.
@@ -199,6 +201,9 @@ public final class ServerCall: ReceivingCall {
     if let session { return session.finish(self, status) }
     finishLocally(status)
   }
+
+  /// Lets the client send the rest of a large message.
+  public func widenWindow() { session?.widenWindow(of: self) }
 
   /// Stops delivery of messages and the refill of the stream's window.
   public func pauseReceiving() { isReceivePaused = true }

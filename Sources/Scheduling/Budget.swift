@@ -38,6 +38,13 @@ public struct Permit: ~Copyable, Sendable {
   /// - Parameter budget: nil if there is no limit.
   public init(of budget: Budget? = nil) { self.budget = budget }
 
+  /// Takes `bytes` even if that overdraws the budget.
+  public init(of budget: Budget?, bytes: Int) {
+    self.budget = budget
+    self.bytes = bytes
+    budget?.add(bytes)
+  }
+
   deinit { if bytes > 0 { budget?.add(-bytes) } }
 
   /// Accounts for memory that is in use already, even if that overdraws the budget.
@@ -63,8 +70,6 @@ public final class SharedPermit: Sendable {
   private let permit: Permit
 
   public init(of budget: Budget, bytes: Int) {
-    var permit = Permit(of: budget)
-    permit.resize(to: bytes)
-    self.permit = permit
+    permit = Permit(of: budget, bytes: bytes)
   }
 }

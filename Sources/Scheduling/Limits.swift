@@ -16,6 +16,13 @@ public enum Limits {
   /// What a client may write in one round of the fair queue: a few small writes, and far less than
   /// a share.
   public static let writeQuantum = 2 * operationCost
+  /// A full window is drained this rarely to measure the disks again. That leaves them idle for
+  /// about two unloaded latencies, and so costs about 5 % of the throughput.
+  public static let latenciesBetweenProbes = 30
+  public static let probeIntervalMin: Duration = .seconds(1)
+  /// Writes may always queue for this long inside the window, so that one client with very short
+  /// deadlines cannot shrink it for all.
+  public static let windowDelayMin: Duration = .milliseconds(500)
 
   // MARK: - Memory
 
@@ -27,6 +34,10 @@ public enum Limits {
   /// would take longer than a request may last. It leaves room for other clients beside one that
   /// has filled its own queue.
   public static let requestMemoryBytesMax = 2 * clientQueueBytes
+  /// So many large requests can wait for memory at once, each with its first HTTP/2 window, unless
+  /// that would make the window smaller than the protocol's default (RFC 9113, 6.9.2).
+  public static let waitingUploads = 2048
+  public static let firstWindowBytesMin = 65_535
   /// The default of `--read-window`. With 256, a client that keeps 1,024 reads in flight gets a
   /// fifth fewer responses.
   public static let readWindow = 1024
@@ -106,7 +117,7 @@ public enum Limits {
   /// The bytes of an arriving snapshot that may wait for the disk, and the level at which reading resumes.
   public static let snapshotQueueBytes = 8 << 20
   public static let snapshotResumeBytes = 2 << 20
-  /// Writes are refused while more entries than this are committed but not applied, as in etcd,
+  /// Writes wait while more entries than this are committed but not applied, as in etcd,
   /// but only if the store has been behind for `applyLagPatience`.
   public static let applyLagEntriesMax: UInt64 = 5000
   public static let applyLagPatience: Duration = .milliseconds(500)

@@ -6,6 +6,9 @@ public struct MemoryBudget: Sendable {
 
   /// Requests that are still arriving or being decoded. Beyond it they are refused.
   public let incoming: Budget
+  /// Reserved for large requests, from their first bytes to their response. Beyond it HTTP/2 makes
+  /// their senders wait. What is reserved fits into `incoming`, and later into one client's queue.
+  public let uploads: Budget
   /// Requests that wait for their turn or their result. Beyond it they are refused.
   public let queued: Budget
   /// Responses that are being built or that clients have not read yet. Beyond it large responses
@@ -13,6 +16,8 @@ public struct MemoryBudget: Sendable {
   public let responses: Budget
   /// The largest response that may be built in memory as a whole.
   public let responseBytesMax: Int
+  /// Changes that are applied but not yet in the store's file. Beyond it writes wait.
+  public let unstoredBytesMax: Int
 
   /// - Parameter requestBytesMax: the size of the largest request, several of which always fit.
   public init(bytes: Int = .max, requestBytesMax: Int = 0) {
@@ -22,7 +27,15 @@ public struct MemoryBudget: Sendable {
     queued = Budget(limit: forRequests)
     responses = Budget(limit: bytes / 2)
     responseBytesMax = bytes
+    uploads = Budget(limit: forRequests / 4)
+    // The commits in flight and the buffer behind them must fit.
+    unstoredBytesMax = max(
+      min(bytes / 4, Limits.unstoredBytesMax), 2 * Limits.commitsInFlight * Limits.commitBytes)
   }
+
+  /// What is left for watch events. They may overdraw `responses` by a quarter, because reads that
+  /// take all memory as soon as it is free would otherwise starve them.
+  public var availableForEvents: Int { responses.available + responses.limit / 4 }
 
   /// The default leaves three quarters for the key index, the Raft log, the store's write buffer,
   /// the page cache, and one response of the largest size.

@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusScheduling
 public import ApusStorage
 public import EtcdAPI
 public import RaftActor
@@ -151,6 +152,10 @@ public struct StoreStatus: Sendable {
   public var valueDamage: ValueDamage?
   /// Whether so many requests wait for the backend writer that new calls must be refused.
   public var isBackendBacklogged = false
+  /// Whether so many changes wait for the store's disk that further writes must wait.
+  public var isWriteBufferFull = false
+  /// For how many ticks the oldest unfinished commit has been running.
+  public var commitWaitTicks = 0
   /// Whether the last commit has failed because the disk or the map is full.
   public var lacksDiskSpace = false
 }
@@ -196,4 +201,6 @@ public struct StreamDelivery: Sendable {
   /// Answers to requests of the client.
   public var control = 0
   public var progress = 0
+  /// Accounts for large messages until the receiver has passed them to their connection.
+  var permit: SharedPermit?
 }

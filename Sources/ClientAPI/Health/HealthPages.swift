@@ -62,6 +62,11 @@ struct HealthPages {
   }
 
   private func readOnce(serializable: Bool, _ done: @escaping (EtcdError?) -> Void) {
+    // Reads are served from memory meanwhile, so they would not show it. Liveness probes are left
+    // alone, because a restart does not help a disk.
+    if !serializable, turn.isStoreStalled {
+      return done(EtcdError(.unavailable, "apus: the disk of the store completes no write"))
+    }
     let request = Etcdserverpb_RangeRequest.with {
       $0.key = .init("health".utf8)
       $0.limit = 1

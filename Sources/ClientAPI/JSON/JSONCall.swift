@@ -55,7 +55,7 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     services: Services
   ) {
     requestMemory = Permit(of: services.turn.settings.memory.incoming)
-    responseMemory = Permit(of: exchange.connection?.unread.budget)
+    responseMemory = Permit(of: exchange.connection?.account.responses)
     self.exchange = exchange
     self.route = route
     self.metadata = metadata

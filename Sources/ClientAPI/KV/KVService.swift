@@ -12,7 +12,7 @@ struct KVService {
 
   func put(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let request = try PutFields(parsing: message)
-    if request.prevKv, !turn.admits(call, message, weight: AnswerWeight.value) { return }
+    if request.prevKv, !turn.admission.admits(call, message, weight: AnswerWeight.value) { return }
     guard turn.hasSpace(for: Int64(QuotaCost.bytes(request))) else {
       return turn.refuseForSpace(call)
     }
@@ -24,23 +24,22 @@ struct KVService {
     let bytes = Bytes(message)
     call.remember(bytes)
     if let read = KeyRead(decoding: message), !turn.isLearner {
-      guard turn.admits(call, message, weight: AnswerWeight.value) else { return }
+      guard turn.admission.admits(call, message, weight: AnswerWeight.value) else { return }
       try turn.read(.key(read.key), read.isSerializable ? .local : .linearizable, for: call)
       return
     }
     let request = try RangeOperation(decoding: bytes[...])
     try RequestValidation.validate(request)
     if !request.serializable, turn.isLearner { throw EtcdError.learnerUnsupported }
-    guard turn.admits(call, message, weight: AnswerWeight.of(request)) else { return }
+    guard turn.admission.admits(call, message, weight: AnswerWeight.of(request)) else { return }
     let kind = StoreRead.Kind.range(request, takesPieces: call.rpc.takesPieces)
-    let id = try turn.read(kind, request.freshness, for: call)
-    if !request.rangeEnd.isEmpty { call.longRead = id }
+    try turn.read(kind, request.freshness, for: call)
   }
 
   func deleteRange(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let request = try Etcdserverpb_DeleteRangeRequest(copying: message)
     try RequestValidation.validate(request)
-    guard turn.admits(call, message, weight: AnswerWeight.of(request)) else { return }
+    guard turn.admission.admits(call, message, weight: AnswerWeight.of(request)) else { return }
     let caller = try turn.caller(of: call)
     if turn.storeStatus.appliesWithoutRights {
       try turn.storeStatus.auth.checkDelete(caller, request)
@@ -53,7 +52,7 @@ struct KVService {
     let cost = Int64(QuotaCost.bytes(request))
     guard turn.hasSpace(for: cost) else { return turn.refuseForSpace(call) }
     try RequestValidation.validate(request, maxOps: turn.settings.maxTxnOps)
-    guard turn.admits(call, message, weight: AnswerWeight.of(request)) else { return }
+    guard turn.admission.admits(call, message, weight: AnswerWeight.of(request)) else { return }
     guard TxnRules.isReadOnly(request) else {
       let caller = try turn.caller(of: call)
       try checkRights(request, of: caller)
@@ -71,7 +70,7 @@ struct KVService {
     }
     call.remember(Bytes(message))
     let freshness = TxnRules.isSerializable(request) ? Freshness.local : .linearizable
-    call.longRead = try turn.read(.txn(request), freshness, for: call)
+    try turn.read(.txn(request), freshness, for: call)
   }
 
   /// Members of older releases do not check everything when they apply a transaction.

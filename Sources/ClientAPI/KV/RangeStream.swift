@@ -16,14 +16,14 @@ extension KVService {
     guard !RangeCursor.hasFilter(request) else {
       throw EtcdError(.unimplemented, "RangeStream does not support revision filters")
     }
-    guard turn.admits(call, message, weight: AnswerWeight.of(request)) else { return }
+    guard turn.admission.admits(call, message, weight: AnswerWeight.of(request)) else { return }
     let id = turn.read(
       .rangeStream(request), request.freshness, for: call, caller: try turn.caller(of: call),
       isLimited: false
     ) { outcome in
       if case .failure(let error) = outcome { call.fail(error) } else { call.finish(.ok) }
     }
-    call.longRead = id
+    call.pendingID = id
     call.observer = PacedRead(id: id, turn)
   }
 

@@ -39,7 +39,7 @@ final class LeaseService {
   }
 
   func leases(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
-    guard turn.admits(call, message, weight: AnswerWeight.list) else { return }
+    guard turn.admission.admits(call, message, weight: AnswerWeight.list) else { return }
     try turn.read(.leases, .local, for: call)
   }
 
@@ -47,7 +47,7 @@ final class LeaseService {
 
   func timeToLive(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let request = try Etcdserverpb_LeaseTimeToLiveRequest(copying: message)
-    if request.keys, !turn.admits(call, message, weight: AnswerWeight.list) { return }
+    if request.keys, !turn.admission.admits(call, message, weight: AnswerWeight.list) { return }
     let caller = try turn.caller(of: call)
     guard !turn.isLeader else {
       let kind = StoreRead.Kind.leaseTimeToLive(request.id, keys: request.keys)

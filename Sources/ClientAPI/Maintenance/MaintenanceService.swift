@@ -73,7 +73,8 @@ final class MaintenanceService {
   func hashKV(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let revision = try Etcdserverpb_HashKVRequest(copying: message).revision
     // In nobody's name: a hash takes long, and a change of users in the meantime must not end it.
-    turn.read(.hashKV(revision: revision), .local, for: call, isLimited: false) { outcome in
+    call.pendingID = turn.read(.hashKV(revision: revision), .local, for: call, isLimited: false) {
+      outcome in
       Waiter.call(call).answer(outcome)
     }
   }

@@ -48,7 +48,7 @@ final class MemberRelay {
 
   /// This member's own are asked for in the same way.
   fileprivate func sendForMetrics(_ request: RelayedRequest) {
-    guard turn.admits(request.exchange) else { return }
+    guard turn.admission.admits(request.exchange) else { return }
     guard request.member == turn.settings.member else { return send(request, []) }
     services.metricsPage.withDatedText(for: request.exchange) { request.answered(status: 200, $0) }
   }

@@ -43,7 +43,7 @@ final class MetricsPage {
 
   /// Any method will do, as in etcd.
   func serve(_ exchange: HTTPExchange) {
-    guard turn.admits(exchange) else { return }
+    guard turn.admission.admits(exchange) else { return }
     let accepted = exchange.headers.all("accept-encoding").flatMap { $0.split(separator: ",") }
     let takesGzip = accepted.contains { $0.drop { $0 == " " }.prefix { $0 != ";" } == "gzip" }
     let requests = turn.metrics.http.metricsRequests

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import ApusObservability
+import ApusScheduling
 import EtcdAPI
 import StoreActor
 import SwiftProtobuf
@@ -38,8 +39,8 @@ final class Call {
   let counters: GRPCMetrics.Method
 
   var observer: (any CallObserver)?
-  /// A read that may take long, which the store gives up when the call ends.
-  var longRead: UInt64?
+  /// The read or queued write that is given up when the call ends.
+  @exclusivity(unchecked) var pendingID: UInt64?
 
   /// The request of a call that takes one has arrived.
   var hasRequest = false
@@ -54,8 +55,12 @@ final class Call {
   var isParked = false
   var hasCaughtUp = false
   var behindParked: [Bytes] = []
-  /// It has stood in line among ``HeldReads``.
-  var wasHeld = false
+  /// When it left its connection's queue of reads, if it had to wait there.
+  @exclusivity(unchecked) var dequeuedAt: Instant?
+  /// Memory was reserved for its request; see ``UploadStage``.
+  @exclusivity(unchecked) var hasUpload = false
+  /// Its write was refused by admission control.
+  var wasShed = false
 
   init(_ rpc: ServerCall, _ method: APIMethod, on connection: ClientConnection?, _ turn: Turn) {
     self.rpc = rpc
@@ -77,6 +82,12 @@ final class Call {
     if turn.storeStatus.auth.isEnabled, !caller.isAnonymous { return "user:\(caller.name)" }
     if let name = connection?.certificateName { return "certificate:\(name)" }
     return "address:\(HTTPSettings.hostName(connection?.stream.peerAddress ?? ""))"
+  }
+
+  var clientName: String { clientName((try? turn.caller(of: self)) ?? .anonymous) }
+
+  func isTooLate(for serviceTime: ServiceTime, now: Instant) -> Bool {
+    deadline.map { serviceTime.isTooLate(arrivedAt: startedAt, deadline: $0, now: now) } ?? false
   }
 
   var deadline: Instant? { rpc.deadline }
@@ -127,14 +138,6 @@ final class Call {
       .resourceExhausted,
       "grpc: trying to send message larger than max (\(bytes) vs. \(Self.answerBytesMax))")
     status.hint = "paginate the range request with a limit"
-    finish(status)
-  }
-
-  func refuseFullQueue(of requests: String) {
-    var status = GRPCStatus(.tooManyRequests)
-    status.hint =
-      "too many \(requests) of this client are queued: send fewer concurrently, or raise "
-      + "--client-queue-bytes"
     finish(status)
   }
 
@@ -204,7 +207,11 @@ final class Call {
 
   private func release() {
     rpc.userData = nil
-    if let longRead { turn.giveUpRead(longRead) }
+    if let pendingID { turn.giveUp(pendingID) }
+    if hasUpload { turn.admission.endUpload(of: self, now: turn.now) }
+    if let dequeuedAt {
+      connection?.account.serviceTime.finished(begunAt: dequeuedAt, now: turn.now)
+    }
     guard let observer else { return }
     self.observer = nil
     observer.ended()

@@ -1,4 +1,5 @@
 import ApusBase
+import RaftActor
 import StoreActor
 
 /// Linearizable reads on their way to a confirmed index: all that wait when a round begins share it.
@@ -18,6 +19,8 @@ struct ReadCoordinator: Sendable {
   private var waiting: [StoreRead] = []
   private var waitingSince = Instant.never
   private var round: Round?
+  /// Confirmed reads that wait in the store until it has applied their index.
+  private var awaitingStore = FirstInFirstOut<(reads: [StoreRead], index: LogIndex, at: Instant)>()
   /// Between two tries of a round, and the longest that one may take.
   private let retryAfter: Duration
   private let giveUpAfter: Duration
@@ -56,6 +59,23 @@ struct ReadCoordinator: Sendable {
     round = nil
     current.reads.removeAll { !isWanted($0.id) }
     return current.reads
+  }
+
+  /// Confirmed reads have gone to the store.
+  mutating func sent(_ reads: [StoreRead], atLeast index: LogIndex, applied: LogIndex, now: Instant)
+  {
+    while let first = awaitingStore.first, first.index <= applied { _ = awaitingStore.popFirst() }
+    if index > applied { awaitingStore.append((reads, index, now)) }
+  }
+
+  /// The confirmed reads whose index was not applied in time, for example because the disk hangs.
+  mutating func unapplied(applied: LogIndex, now: Instant) -> [StoreRead] {
+    var reads: [StoreRead] = []
+    while let first = awaitingStore.first, first.index <= applied || now - first.at >= giveUpAfter {
+      if first.index > applied { reads += first.reads }
+      _ = awaitingStore.popFirst()
+    }
+    return reads
   }
 
   /// Whether the round under way should be asked again with a new id: see `retry`.

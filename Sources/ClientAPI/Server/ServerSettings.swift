@@ -26,7 +26,7 @@ public struct ServerSettings: Sendable {
   public var slowApply: Duration
   /// A fixed size of the ``WriteWindow``; nil adapts it to the network.
   public var writeWindowBytes: Int?
-  /// The responses that a connection may have pending, by their ``AnswerWeight``. Further calls wait (``HeldReads``).
+  /// The responses that a connection may have pending, by their ``AnswerWeight``. Further calls wait.
   public var readWindow = Limits.readWindow
   /// What one client may have waiting in either queue.
   public var clientQueueBytes = Limits.clientQueueBytes
@@ -87,7 +87,11 @@ extension GRPCServerConfiguration {
       timeout: settings.keepaliveTimeout)
     // Within the time that a shutdown has.
     drainNoticeTime = .seconds(1)
-    streamWindowBytes = max(1 << 20, receiveMessageBytesMax + (1 << 16))
+    streamWindowBytes = min(
+      max(Limits.firstWindowBytesMin, settings.memory.incoming.limit / Limits.waitingUploads),
+      1 << 20)
+    // Well below HTTP/2's largest window, because a late acknowledgement of our settings adds to it.
+    wideWindowBytes = min(max(1 << 20, receiveMessageBytesMax + (1 << 16)), 1 << 30)
     acceptsHTTP = true
     routes = APIMethod.routes
     receiveBudget = settings.memory.incoming

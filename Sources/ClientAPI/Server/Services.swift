@@ -41,6 +41,7 @@ final class Services {
   private(set) var isShuttingDown = false
   private var ticks = 0
   private var leaderlessTicks = 0
+  private var nextTransferAt = Instant.zero
 
   let auth: ServerAuth
 
@@ -105,7 +106,7 @@ final class Services {
     }
     if !client.hasValidVersion { return GRPCStatus(.invalidClientAPIVersion) }
     if client.requiresLeader, turn.leader == 0 { return GRPCStatus(.noLeader) }
-    if turn.isBacklogged { return GRPCStatus(.tooManyRequests) }
+    if turn.admission.refusesCalls { return GRPCStatus(.tooManyRequests) }
     return nil
   }
 
@@ -266,6 +267,7 @@ final class Services {
       turn.endOverdue()
       turn.releaseWindowOfLostWrites()
     }
+    if number == 0 { giveWayIfStoreIsStalled() }
     watch.endOverdue()
     leaderlessTicks = turn.leader == 0 ? leaderlessTicks + 1 : 0
     if leaderlessTicks >= 3 * turn.settings.electionTicks {
@@ -280,6 +282,19 @@ final class Services {
     guard ticks % 10 == 0 else { return }
     auth.tokens.change { $0.expire(now: now) }
     metricsPage.update()
+  }
+
+  /// A leader whose store cannot write must refuse the proposals of all members, which a follower
+  /// need not. The pause keeps leadership from circling quickly if all disks hang.
+  private func giveWayIfStoreIsStalled() {
+    guard turn.isLeader, turn.isStoreStalled, turn.storeStatus.isWriteBufferFull,
+      turn.now >= nextTransferAt, let successor = turn.raftStatus.successor
+    else { return }
+    nextTransferAt = turn.now + turn.settings.requestTimeout
+    turn.log.warn(
+      "transferring leadership, because the disk of the store completes no write",
+      ("transferee-member-id", String(successor, radix: 16)))
+    turn.raft.send(.transferLeader(to: successor))
   }
 
   /// Takes no more calls; those that are running may finish, streams are ended.

@@ -32,28 +32,24 @@ extension Turn {
   ) throws {
     let caller = try caller(of: call)
     if takesSpace, isUnderSpaceAlarm { return proposeUnderAlarm(kind, Bytes(message), for: call) }
-    try refuseBacklog()
     let id = ids.next()
     let entry = InternalRequestEnvelope.wrap(
       field: kind.rawValue, payload: message, requestID: id, username: caller.name.bytes,
       authRevision: caller.revisionInLog(under: storeStatus.rules))
     call.remember(entry: entry)
     guard entry.count <= settings.maxRequestBytes else { throw EtcdError.requestTooLarge }
-    let client = ClientIdentity(caller, call.connectionNumber)
-    let write = WriteAdmission.Write(id: id, entry: entry, operations: operations)
-    let permit = admission.admit(write, of: client, now: now)
-    if permit != nil {
-      propose(entry, id)
-    } else {
-      guard hasRoomInQueue(holding: admission.queuedBytes(of: client)) else {
-        return refuseFullQueue(call, of: caller)
-      }
-      admission.enqueue(write, of: client)
+    switch admission.admitWrite(
+      kind, id: id, entry: entry, operations: operations,
+      of: ClientIdentity(caller, call.connectionNumber),
+      deadline: min(deadline, call.deadline ?? .never), now: now)
+    {
+    case .refused(let refusal): refuseWrite(call, refusal)
+    case .accepted(let write):
+      waiting.add(id, .call(call), bytes: entry.count, write: write, now: now, deadline: deadline)
+      guard write.stage == .queued else { return propose(entry, id) }
+      call.pendingID = id
       metrics.clients.countHeldWrite(of: call.clientName(caller))
     }
-    waiting.add(
-      id, .call(call), bytes: entry.count, isWrite: true, permit: permit, now: now,
-      deadline: deadline)
   }
 
   func propose(
@@ -69,12 +65,12 @@ extension Turn {
     _ kind: InternalRequestEnvelope.Kind, _ payload: Bytes, caller: AuthCaller = .anonymous,
     then step: @escaping (StoreReply.Outcome) -> Void
   ) throws(EtcdError) {
-    try refuseBacklog()
     let id = ids.next()
     let entry = InternalRequestEnvelope.wrap(
       kind, payload: payload, requestID: id, username: caller.name.bytes,
       authRevision: caller.revisionInLog(under: storeStatus.rules))
     guard entry.count <= settings.maxRequestBytes else { throw .requestTooLarge }
+    guard admission.allowsAtOnce(kind, bytes: entry.count) else { throw .tooManyRequests }
     add(entry, id, bytes: entry.count, then: step)
   }
 
@@ -98,40 +94,25 @@ extension Turn {
     proposals.payloads.append(entry)
   }
 
-  private func refuseBacklog() throws(EtcdError) {
-    guard !applyLag.refuses(commit: raftStatus.commit, applied: storeStatus.applied),
-      queueMemoryLeft > 0
-    else { throw .tooManyRequests }
+  private func refuseWrite(_ call: Call, _ refusal: Refusal) {
+    metrics.clients.countRefusedWrite(of: call.clientName)
+    call.wasShed = true
+    call.finish(refusal.status)
   }
 
-  /// However high its limit, a client's queue holds no more than it leaves for other clients.
-  func hasRoomInQueue(holding bytes: Int) -> Bool {
-    bytes < min(settings.clientQueueBytes, queueMemoryLeft)
-  }
-
-  private func refuseFullQueue(_ call: Call, of caller: AuthCaller) {
-    metrics.clients.countRefusedWrite(of: call.clientName(caller))
-    call.refuseFullQueue(of: "writes")
-  }
-
-  /// A proposal can be lost without a change of leader: with a broken connection, or when the
-  /// leader refuses it, which Raft does not report to a follower. So a write that has had no answer
-  /// for an election timeout no longer holds up the queued ones. If commits merely take that long,
-  /// another window is admitted each time, up to the limits in `refuseBacklog`.
   func releaseWindowOfLostWrites() {
-    guard admission.hasQueued else { return }
-    waiting.releaseWindow(proposedThrough: now - settings.electionTimeout)
+    guard admission.hasQueuedWrites else { return }
+    waiting.releaseWindow(proposedThrough: admission.lostThrough(now: now))
   }
 
-  /// Lets as many into the log as there is room for.
-  func admitQueuedWrites() {
-    while let (write, permit) = admission.admitNext(now: now) {
-      // Whoever has gone, or was told that it took too long, does not expect it any more.
-      if waiting[write.id]?.call?.isOver == false {
-        waiting.setPermit(permit, of: write.id)
-        propose(write.entry, write.id)
-      } else {
-        _ = waiting.take(write.id)
+  /// Proposes the queued writes for which there is room, and ends those that have no time left.
+  func dequeueWrites(evenIfFull: Bool) {
+    while let next = admission.dequeueWrite(now: now, evenIfFull: evenIfFull) {
+      switch next {
+      case .admitted(let id, let entry): propose(entry, id)
+      case .refused(let id):
+        if let call = waiting.take(id)?.waiter.call { refuseWrite(call, .tooLate) }
+      case .timedOut(let id): timeOut(id)
       }
     }
   }
@@ -140,17 +121,16 @@ extension Turn {
 
   /// Reads for a client, who is told the answer as it is. However long that takes, it is the client's deadline that
   /// counts.
-  @discardableResult
-  func read(_ kind: StoreRead.Kind, _ freshness: Freshness, for call: Call) throws -> UInt64 {
+  func read(_ kind: StoreRead.Kind, _ freshness: Freshness, for call: Call) throws {
     let read = begin(kind, freshness, caller: try caller(of: call), .call(call), isLimited: false)
     send(read, freshness)
-    return read.id
+    call.pendingID = read.id
   }
 
   /// - Parameters:
   ///   - call: whose client waits, if one does.
   ///   - caller: on whose behalf; nil = the member's own, which nobody has to allow.
-  ///   - isLimited: whether a local read may take no longer than any request.
+  ///   - isLimited: whether it may take no longer than any request.
   @discardableResult
   func read(
     _ kind: StoreRead.Kind, _ freshness: Freshness, for call: Call? = nil,
@@ -171,8 +151,8 @@ extension Turn {
     if caller != nil {
       admission.noteRequest(of: ClientIdentity(caller, read.connection), now: now)
     }
-    // A round has a time limit of its own; a long range may take longer than that.
-    let hasDeadline = freshness == .leases || freshness == .local && isLimited
+    // `readRounds` limits how long any linearizable read waits to begin. A long range may then take longer.
+    let hasDeadline = freshness == .leases || isLimited
     waiting.add(read.id, waiter, now: now, deadline: hasDeadline ? deadline : nil)
     return read
   }
@@ -205,15 +185,32 @@ extension Turn {
     let id = state.requestID
     stall.confirmed(id: id)
     if let askedAt = readRounds.askedAt(id: id) {
-      admission.window.measured(roundTrip: now - askedAt, now: now)
+      admission.measured(roundTrip: now - askedAt, now: now)
     }
     let ready = readRounds.confirmed(id: id) { waiting.contains($0) }
-    if !ready.isEmpty { store.send(.read(ready, atLeast: state.index)) }
+    guard !ready.isEmpty else { return }
+    store.send(.read(ready, atLeast: state.index))
+    readRounds.sent(ready, atLeast: state.index, applied: storeStatus.applied, now: now)
   }
 
-  /// Nobody waits for the answer any more.
-  func giveUpRead(_ id: UInt64) {
-    if waiting.take(id) != nil { endRead(id) }
+  /// Nobody waits for the answer any more. A write that is in the log still takes the cluster's
+  /// time, so it keeps its place in the window.
+  func giveUp(_ id: UInt64) {
+    guard waiting.contains(id) else { return }
+    if let write = waiting.write(id) {
+      admission.abandoned(write, now: now)
+      if write.stage == .proposed { return }
+    }
+    _ = withdraw(id)
+  }
+
+  /// Removes a request that has no answer yet.
+  private func withdraw(_ id: UInt64) -> WaitingCalls.Entry? {
+    guard let entry = waiting.take(id) else { return nil }
+    // Cancellations must not overflow the inbox of a store that hangs. Only a paced read, whose call
+    // has an observer, would never end by itself.
+    if entry.write == nil, entry.waiter.call?.observer != nil || !store.isBacklogged { endRead(id) }
+    return entry
   }
 
   /// Has the store drop a read and its memory. The store ignores an ID that it does not know yet,
@@ -247,8 +244,8 @@ extension Turn {
     then step: @escaping (StoreReply.Outcome) -> Void
   ) {
     waiting.add(
-      id, .step(call, step), bytes: bytes, isWrite: true,
-      permit: admission.admitAtOnce(bytes: bytes, now: now), now: now,
+      id, .step(call, step), bytes: bytes,
+      write: admission.admitAtOnce(id: id, bytes: bytes, deadline: deadline, now: now), now: now,
       deadline: isLimited ? deadline : nil)
   }
 
@@ -256,7 +253,7 @@ extension Turn {
 
   func answer(_ reply: StoreReply) {
     guard let entry = waiting.take(reply.id) else { return }
-    if let permit = entry.permit { admission.applied(permit, now: now) }
+    if let write = entry.write { admission.applied(write, now: now) }
     let waiter = entry.waiter
     switch (waiter, reply.outcome) {
     case (.call(let call), .message(let first)):
@@ -271,11 +268,7 @@ extension Turn {
   }
 
   func countLongRead(bytes: Int, of call: Call) {
-    metrics.clients.countLongRead(bytes: bytes, of: clientName(of: call))
-  }
-
-  func clientName(of call: Call) -> String {
-    call.clientName((try? caller(of: call)) ?? .anonymous)
+    metrics.clients.countLongRead(bytes: bytes, of: call.clientName)
   }
 
   func fail(_ id: UInt64, _ error: EtcdError) {
@@ -287,9 +280,9 @@ extension Turn {
   func deferred(_ id: UInt64) {
     guard let waiter = waiting[id] else { return endRead(id) }
     guard let call = waiter.call else { return }
-    guard !call.isOver else { return giveUpRead(id) }
-    waiting.keepWithoutDeadline(id)
-    call.longRead = id
+    if let write = waiting.write(id) { admission.applied(write, now: now) }
+    waiting.keepAsRead(id)
+    if call.isOver { giveUp(id) } else { call.pendingID = id }
   }
 
   // MARK: - Time
@@ -297,7 +290,6 @@ extension Turn {
   /// One heartbeat interval has passed.
   func tick() {
     stall.tick(now: now, id: ids.next())
-    applyLag.tick(now: now, commit: raftStatus.commit, applied: storeStatus.applied)
     if readRounds.wantsRetry(now: now, leaderChanged: false) {
       metrics.server.slowReadIndexes.increment()
       retryReadRound()
@@ -307,8 +299,9 @@ extension Turn {
     }
     answerOverdueRenewals()
     answerOverdueBatches()
+    dequeueWrites(evenIfFull: true)
     expire()
-    if admission.tick() { measureRoundTrip() }
+    if admission.tick(now: now) { measureRoundTrip() }
     if hasReadLocally || storeStatus.watch.watchers > 0 { raft.send(.observed) }
     hasReadLocally = false
   }
@@ -321,10 +314,8 @@ extension Turn {
 
   /// Fails what has waited too long.
   private func expire() {
-    for entry in waiting.expired(now: now) {
-      if entry.isWrite { metrics.server.proposalsFailed.increment() }
-      entry.waiter.answer(.failure(timeoutCause.error(startedAt: entry.startedAt)))
-    }
+    for id in waiting.expired(now: now) { timeOut(id) }
+    for read in readRounds.unapplied(applied: storeStatus.applied, now: now) { timeOut(read.id) }
     let reads = readRounds.expired(now: now)
     if !reads.isEmpty { metrics.server.readIndexesFailed.increment() }
     for read in reads {
@@ -332,12 +323,19 @@ extension Turn {
     }
   }
 
+  private func timeOut(_ id: UInt64) {
+    guard let entry = withdraw(id) else { return }
+    if entry.isWrite { metrics.server.proposalsFailed.increment() }
+    entry.waiter.answer(.failure(timeoutCause.error(startedAt: entry.startedAt)))
+  }
+
   /// Ends calls whose own deadline has passed. The outcome of a write is unknown then: its client must not be told so
   /// with a status that it takes as leave to send it again.
   func endOverdue() {
     for (id, call, isWrite) in waiting.overdue(now: now) {
       call.fail(isWrite ? .timeout : .deadlineExceeded)
-      _ = waiting.take(id)
+      // A client's write that is in the log stays until it is applied, or until `expire`.
+      if waiting.write(id)?.account == nil { _ = waiting.take(id) }
     }
   }
 }

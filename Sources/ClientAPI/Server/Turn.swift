@@ -32,8 +32,6 @@ final class Turn {
   private(set) var raftStatus: RaftCore.Status
   private(set) var storeStatus: StoreStatus
   private var wasLearner: Bool
-  /// Whether an actor is so far behind, for example on a disk that hangs, that new calls are refused.
-  private(set) var isBacklogged = false
   /// 0 if there is none.
   private(set) var leader: MemberID = 0
   /// When this member became leader, if it is.
@@ -53,10 +51,7 @@ final class Turn {
   /// Batches of keepalives from followers, as long as they may be unanswered.
   var servedBatches: [ServedBatch] = []
   var stall: StallGuard
-  var applyLag = ApplyLag()
-  @exclusivity(unchecked) var admission: WriteAdmission
-  /// Accounts for the writes in `waiting`, as of the end of the last turn.
-  private var writeMemory: Permit
+  let admission: AdmissionController
   /// What waits for the NOSPACE alarm.
   var refusedForSpace: [Waiter] = []
   var authenticator: Authenticator
@@ -85,10 +80,7 @@ final class Turn {
     wasLearner = storeStatus.membership.isLearner(settings.member)
     ids = RequestIDGenerator(
       member: settings.member, startedAt: startedAt, origin: number)
-    admission = WriteAdmission(
-      window: WriteWindow(
-        fixedBytes: settings.writeWindowBytes, latencyMax: settings.electionTimeout / 2))
-    writeMemory = Permit(of: settings.memory.queued)
+    admission = AdmissionController(settings: settings, metrics: metrics.clients)
     renewals = OpenRenewals(tickInterval: settings.tickInterval)
     stall = StallGuard(tickInterval: settings.tickInterval)
     readRounds = ReadCoordinator(giveUpAfter: settings.requestTimeout)
@@ -105,9 +97,9 @@ final class Turn {
     return wasLearner
   }
 
-  /// What is left of the member's memory for requests that wait.
-  var queueMemoryLeft: Int {
-    settings.memory.queued.available - (waiting.writeMemoryBytes - writeMemory.bytes)
+  /// Whether a commit of the store has been waiting for its disk for longer than a request may take.
+  var isStoreStalled: Bool {
+    settings.tickInterval * storeStatus.commitWaitTicks >= settings.requestTimeout
   }
 
   func refreshTime() {
@@ -119,7 +111,10 @@ final class Turn {
     raftStatus = host.raftStatus
     storeStatus = host.storeStatus
     wasLearner = storeStatus.membership.isLearner(settings.member)
-    isBacklogged = store.isBacklogged || streamer.isBacklogged || storeStatus.isBackendBacklogged
+    admission.observe(
+      commit: raftStatus.commit, applied: storeStatus.applied,
+      isStoreFull: storeStatus.isWriteBufferFull,
+      isBacklogged: store.isBacklogged || streamer.isBacklogged || storeStatus.isBackendBacklogged)
   }
 
   /// The leader, the term or this member's role has changed. Requests that were sent to the
@@ -131,7 +126,7 @@ final class Turn {
     if isAnother {
       self.leader = leader
       electedAt = isLeader ? now : nil
-      admission.window.forgetRoundTrips()
+      admission.leaderChanged()
     }
     if leader != 0 { waiting.releaseWindow(proposedThrough: now) }
     recallForwardedRenewals()
@@ -164,8 +159,8 @@ final class Turn {
   func end() {
     if renewals.hasUnsent { answerUnsentRenewals() }
     if forwarded.hasUnsent { sendRenewalsToLeader() }
-    if admission.hasQueued { admitQueuedWrites() }
-    writeMemory.resize(to: waiting.writeMemoryBytes)
+    if admission.hasQueuedWrites { dequeueWrites(evenIfFull: false) }
+    admission.dequeueUploads(now: now)
     if !proposals.ids.isEmpty {
       raft.send(.propose(ids: proposals.ids, payloads: proposals.payloads))
       proposals = ([], [])

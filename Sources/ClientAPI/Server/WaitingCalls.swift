@@ -1,5 +1,4 @@
 import ApusBase
-import ApusScheduling
 import EtcdAPI
 import StoreActor
 
@@ -32,10 +31,10 @@ struct WaitingCalls {
     var waiter: Waiter
     /// Bytes in the log that this request accounts for.
     var bytes: Int
-    var isWrite: Bool
     var startedAt: Instant
-    /// A write's place in the window; nil while it is queued, and once it may be lost.
-    var permit: WriteAdmission.Permit?
+    /// Nil for reads, and once a write is applied.
+    var write: PendingWrite?
+    var isWrite: Bool
   }
 
   private var entries = RequestTable<Entry>()
@@ -46,19 +45,19 @@ struct WaitingCalls {
   private(set) var writeBytes = 0
 
   var count: Int { entries.count }
-  var writeMemoryBytes: Int { writeBytes + writes * Limits.callOverheadBytes }
 
   /// - Parameter deadline: when to give up; nil = never.
   mutating func add(
-    _ id: UInt64, _ waiter: Waiter, bytes: Int = 0, isWrite: Bool = false,
-    permit: WriteAdmission.Permit? = nil, now: Instant, deadline: Instant?
+    _ id: UInt64, _ waiter: Waiter, bytes: Int = 0, write: PendingWrite? = nil, now: Instant,
+    deadline: Instant?
   ) {
+    let isWrite = write != nil
     if isWrite {
       writes += 1
       writeBytes += bytes
     }
     entries.insert(
-      Entry(waiter: waiter, bytes: bytes, isWrite: isWrite, startedAt: now, permit: permit), at: id)
+      Entry(waiter: waiter, bytes: bytes, startedAt: now, write: write, isWrite: isWrite), at: id)
     if let deadline { order.append((id, deadline)) }
   }
 
@@ -67,26 +66,26 @@ struct WaitingCalls {
     if entry.isWrite {
       writes -= 1
       writeBytes -= entry.bytes
+      entry.write?.end()
     }
     return entry
   }
 
-  mutating func setPermit(_ permit: WriteAdmission.Permit?, of id: UInt64) {
-    guard var entry = entries[id] else { return }
-    entry.permit = permit
-    entries.insert(entry, at: id)
-  }
+  func write(_ id: UInt64) -> PendingWrite? { entries[id]?.write }
 
   /// Returns the window of all writes that were proposed at or before `time`, because they may be
   /// lost. Their callers keep waiting: such a write may still be committed.
-  mutating func releaseWindow(proposedThrough time: Instant) {
-    for (id, _) in entries.filter({ $0.permit?.admittedAt ?? .never <= time }) {
-      setPermit(nil, of: id)
+  func releaseWindow(proposedThrough time: Instant) {
+    for (_, entry) in entries.filter({ $0.write?.admittedAt ?? .never <= time }) {
+      entry.write?.releaseWindow()
     }
   }
 
-  /// What waits under `id` is under way for as long as it takes.
-  mutating func keepWithoutDeadline(_ id: UInt64) {
+  /// The write under `id` is applied. What it reads takes as long as it takes.
+  mutating func keepAsRead(_ id: UInt64) {
+    guard var entry = entries[id] else { return }
+    entry.write.take()?.end()
+    entries.insert(entry, at: id)
     order.removeAll { $0.id == id }
     head = 0
   }
@@ -102,11 +101,11 @@ struct WaitingCalls {
     }
   }
 
-  /// Removes and returns what has waited too long.
-  mutating func expired(now: Instant) -> [Entry] {
-    var expired: [Entry] = []
+  /// The requests that have waited too long. Each is returned once.
+  mutating func expired(now: Instant) -> [UInt64] {
+    var expired: [UInt64] = []
     while head < order.count, order[head].deadline <= now {
-      if let entry = take(order[head].id) { expired.append(entry) }
+      if contains(order[head].id) { expired.append(order[head].id) }
       head += 1
     }
     // Answered entries before the first open one are of no use either.

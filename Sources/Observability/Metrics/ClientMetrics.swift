@@ -29,7 +29,7 @@ public struct ClientMetrics: Sendable {
       labels: ["client"])
     refusedWrites = registry.counters(
       "apus_client_refused_writes_total",
-      "Writes rejected because the client's queue was full.",
+      "Writes rejected because the client's queue was full or too slow for their deadline.",
       labels: ["client"])
     heldReads = registry.counters(
       "apus_client_held_reads_total",
@@ -37,7 +37,7 @@ public struct ClientMetrics: Sendable {
       labels: ["client"])
     refusedReads = registry.counters(
       "apus_client_refused_reads_total",
-      "Reads rejected because the connection's queue was full.",
+      "Reads rejected because the connection's queue was full or too slow for their deadline.",
       labels: ["client"])
     longReadBytes = registry.counters(
       "apus_client_long_read_bytes_total",

@@ -53,6 +53,10 @@ extension RaftCore {
     // A single proposal of any size passes when nothing else waits.
     // What followers committed without this member's disk waits here, too.
     let waiting = log.bytes(after: min(commit, durable))
+    // Followers keep forwarding writes while this member's store is stalled. The limit is wider than
+    // theirs, because a burst may be committed at once.
+    let unapplied = log.bytes(after: applied) - log.bytes(after: commit)
+    if unapplied / 2 > configuration.maxUnappliedBytes { return .overloaded }
     return waiting > 0 && waiting + bytes > configuration.maxUncommittedBytes ? .overloaded : nil
   }
 

@@ -20,10 +20,19 @@ final class Committer {
   private var sealedAtTick = 0
   private var retryAtTick: Int?
   private var warningAtTick = 0
+  /// A full disk is not waited for like a slow one, because the writes that free space must go on.
+  private var hasFailed = false
+  /// For how many ticks the oldest pending commit has been running.
+  private(set) var waitTicks = 0
 
   init(_ store: StoreState) {
     self.store = store
     sealedIndex = store.machine.applied
+  }
+
+  var isBufferFull: Bool {
+    !pending.isEmpty && !hasFailed
+      && store.buffers.pendingBytes > store.settings.memory.unstoredBytesMax
   }
 
   // MARK: - Sealing
@@ -37,6 +46,7 @@ final class Committer {
   }
 
   func tick() {
+    waitTicks = pending.isEmpty || hasFailed ? 0 : waitTicks + 1
     if let due = retryAtTick, store.ticks >= due { retryFailedCommits() }
     let isEarly = pending.isEmpty && store.buffers.pendingBytes > Limits.earlyCommitBytes
     if isEarly || store.ticks >= sealedAtTick + store.settings.commitTicks { sealUnlessBehind() }
@@ -76,6 +86,7 @@ final class Committer {
   /// - Returns: false if the commit went to a file that a snapshot is replacing.
   func committed(through id: UInt64) -> Bool {
     pending.removeAll { $0.id <= id }
+    (hasFailed, waitTicks) = (false, 0)
     store.lacksDiskSpace = false
     guard !store.isInstalling else { return false }
     do throws(BackendError) {
@@ -102,6 +113,7 @@ final class Committer {
     case _ where error.mayPass: break
     default: store.stop(after: error)
     }
+    hasFailed = true
     retryAtTick = store.ticks + Self.retryTicks
   }
 

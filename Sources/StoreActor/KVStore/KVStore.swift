@@ -68,7 +68,7 @@ public actor KVStore {
     longReads = LongReads(store, hashes)
     reads = ReadQueue(store, longReads, leaseKeeper)
     compaction = CompactionJob(store, committer, hashes, longReads, space)
-    output = StoreOutput(store, watches, hashes, space, damage)
+    output = StoreOutput(store, watches, hashes, space, damage, committer)
     applier = Applier(store, tokens, watches, leaseKeeper, space, longReads, compaction, output)
     exporter = SnapshotExporter(store, committer)
     installer = SnapshotInstaller(

@@ -25,19 +25,21 @@ final class StoreOutput {
   private let hashes: CompactionHashes
   private let space: SpaceKeeper
   private let damage: DamageWatch
+  private let committer: Committer
   /// Raft has not been told of all entries that were applied.
   private var hasUnreportedEntries = false
   private var isReportDue = false
 
   init(
     _ store: StoreState, _ watches: WatchFeed, _ hashes: CompactionHashes, _ space: SpaceKeeper,
-    _ damage: DamageWatch
+    _ damage: DamageWatch, _ committer: Committer
   ) {
     self.store = store
     self.watches = watches
     self.hashes = hashes
     self.space = space
     self.damage = damage
+    self.committer = committer
     status = SharedStoreStatus(Self.status(store, watches, hashes, space))
   }
 
@@ -47,7 +49,10 @@ final class StoreOutput {
     flush()
     if hasApplied { hasUnreportedEntries = true }
     // A follower's Raft needs to know only now and then, and waking it for each batch is costly.
-    if hasUnreportedEntries, store.role.role == .leader || store.role.leader == 0 || isReportDue {
+    // While the buffer is full Raft is not told, so that it stops taking entries from other members.
+    if hasUnreportedEntries, store.role.role == .leader || store.role.leader == 0 || isReportDue,
+      !committer.isBufferFull
+    {
       hasUnreportedEntries = false
       store.host.applied(store.machine.applied)
     }
@@ -62,6 +67,8 @@ final class StoreOutput {
     current.valueDamage = damage.values
     current.isBackendBacklogged = store.backendInbox.isBacklogged
     current.lacksDiskSpace = store.lacksDiskSpace
+    current.isWriteBufferFull = committer.isBufferFull
+    current.commitWaitTicks = committer.waitTicks
     status.value = current
     if !store.replies.isEmpty {
       if store.replies.longBytes > 0 {

@@ -10,6 +10,11 @@ final class WatchFeed: StoreJob {
   private var encoder: WatchResponseEncoder
   /// False from a pass that found no lagging watcher able to take events, until that may have changed.
   private var mayCatchUp = true
+  /// Responses that wait for memory, by stream. Watchers share their events until these are encoded,
+  /// so a large revision is in memory once here, however many watchers get it.
+  private var held = FairQueue<WatchHub.StreamID, WatchDelivery>()
+  /// False once the clients of all held responses were found to be blocked, until that may have changed.
+  private var maySendHeld = false
 
   init(_ store: StoreState) {
     self.store = store
@@ -26,7 +31,9 @@ final class WatchFeed: StoreJob {
   func handle(_ command: WatchCommand) {
     switch command {
     case .open(let stream): hub.openStream(id: stream)
-    case .close(let stream): hub.closeStream(id: stream)
+    case .close(let stream):
+      hub.closeStream(id: stream)
+      if held.contains(stream) { held.update { $0.stream == stream ? nil : $0 } }
     case .create(let stream, let request, let caller):
       // etcd gives the reason in the form of a Go gRPC error.
       let refusal = store.refusal(of: request, caller).map {
@@ -36,7 +43,9 @@ final class WatchFeed: StoreJob {
     case .cancel(let stream, let watchID): hub.cancel(stream: stream, watchID: watchID)
     case .progress(let stream): hub.requestProgress(stream: stream)
     case .blocked(let stream): hub.streamBlocked(id: stream)
-    case .ready(let stream): hub.streamReady(id: stream)
+    case .ready(let stream):
+      hub.streamReady(id: stream)
+      maySendHeld = !held.isEmpty
     }
     mayCatchUp = true
   }
@@ -68,10 +77,11 @@ final class WatchFeed: StoreJob {
 
   // MARK: - Catching up
 
-  var hasWork: Bool { hub.hasUnsynced && mayCatchUp }
+  var hasWork: Bool { hub.hasUnsynced && mayCatchUp || canSendHeld }
 
   /// Makes one pass over the history for lagging watchers, and more if the writes require it.
   func step() {
+    if canSendHeld { sendHeld() }
     guard hub.hasUnsynced else { return }
     repeat {
       guard let request = hub.nextCatchUp() else { return mayCatchUp = false }
@@ -112,17 +122,62 @@ final class WatchFeed: StoreJob {
     return intact + cancellations
   }
 
-  /// Encodes on this thread, so that the client server only has to send.
+  /// Sends what is small or has memory, and holds the rest.
   func send(_ outputs: [WatchDelivery]) {
-    let term = store.machine.appliedTerm
-    store.host.deliver(
-      outputs.map { output in
-        var delivery = StreamDelivery(
-          stream: output.stream, messages: encoder.framed(output, term: term))
-        for response in output.outputs { delivery.count(response) }
-        return delivery
-      })
+    var deliveries: [StreamDelivery] = []
+    deliveries.reserveCapacity(outputs.count)
+    for output in outputs {
+      let fits =
+        output.eventBytes <= Limits.smallResponseBytes
+        || output.eventBytes <= store.settings.memory.availableForEvents && !maySendHeld
+      if fits, !held.contains(output.stream) {
+        deliveries.append(encode(output))
+      } else {
+        hold(output)
+      }
+    }
+    if !deliveries.isEmpty { store.host.deliver(deliveries) }
     mayCatchUp = true
+  }
+
+  /// Response by response, because one stream may have many watchers.
+  private func hold(_ delivery: WatchDelivery) {
+    for output in delivery.outputs {
+      let bytes = if case .events(let batch) = output { batch.bytes } else { 0 }
+      let single = WatchDelivery(
+        stream: delivery.stream, outputs: [output], eventBytes: bytes,
+        cancelReason: delivery.cancelReason)
+      held.append(single, of: delivery.stream)
+    }
+    hub.setHeld(held.contains(delivery.stream), delivery.stream)
+    maySendHeld = true
+  }
+
+  private var canSendHeld: Bool { maySendHeld && store.settings.memory.availableForEvents > 0 }
+
+  private func sendHeld() {
+    var (deliveries, bytes): ([StreamDelivery], Int) = ([], 0)
+    while canSendHeld, bytes < Limits.watchQueueBytes {
+      let next = held.popFirst(where: { !hub.isBlocked($0.stream) })?.element
+      maySendHeld = next != nil && !held.isEmpty
+      guard let next else { break }
+      deliveries.append(encode(next))
+      bytes += next.eventBytes
+      hub.setHeld(held.contains(next.stream), next.stream)
+    }
+    if !deliveries.isEmpty { store.host.deliver(deliveries) }
+    mayCatchUp = true
+  }
+
+  /// Encodes on this thread, so that the client server only has to send.
+  private func encode(_ output: WatchDelivery) -> StreamDelivery {
+    var delivery = StreamDelivery(
+      stream: output.stream, messages: encoder.framed(output, term: store.machine.appliedTerm))
+    for response in output.outputs { delivery.count(response) }
+    if output.eventBytes > Limits.smallResponseBytes {
+      delivery.permit = SharedPermit(of: store.settings.memory.responses, bytes: output.eventBytes)
+    }
+    return delivery
   }
 
   private func withoutDamagedEvents(_ delivery: WatchDelivery) -> WatchDelivery {

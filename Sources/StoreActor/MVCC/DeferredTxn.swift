@@ -4,7 +4,7 @@ public enum TxnReads: Sendable {
   case atOnce
   /// Never: nobody wants the answer.
   case skipped
-  /// Those of more keys than this later, in slices, at the revision that they see.
+  /// Those of more keys than this, or of large values, later, in slices, at the revision that they see.
   case later(keys: Int)
 }
 

@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusScheduling
 import ApusStorage
 import EtcdAPI
 import FoundationEssentials
@@ -206,12 +207,28 @@ extension KeyValueMachine {
     case .skipped: return .empty
     case .later(let keys)
     where !range.rangeEnd.isEmpty && (revision < step.main || reader.writesLeft == 0)
-      && looksAt(range, at: revision, newest: newest) > keys:
+      && isLong(range, at: revision, newest: newest, keysMax: keys):
       reader.put(off: cursor(range, at: revision, newest: newest), at: place + [number])
       return .empty
     case .atOnce, .later:
       return .range(executeRange(range, at: revision, newest: newest))
     }
+  }
+
+  /// Whether a range has many keys or large values. The index knows the sizes of current values.
+  private func isLong(_ range: RangeOperation, at revision: Int64, newest: Int64, keysMax: Int)
+    -> Bool
+  {
+    var keys = looksAt(range, at: revision, newest: newest)
+    guard keys > 0, keys <= keysMax, !range.keysOnly else { return keys > keysMax }
+    if range.limit > 0 { keys = min(keys, Int(clamping: range.limit)) }
+    var bytes = 0
+    _ = index.scan(KeyBounds(KeyRange(range)), at: revision, visitsMax: .max) { visible in
+      bytes += Int(visible.entry.recordBytes)
+      keys -= 1
+      return keys > 0 && bytes <= Limits.sliceBytes
+    }
+    return bytes > Limits.sliceBytes
   }
 
   /// About how many keys reading a range looks at: the index knows how many there are now.

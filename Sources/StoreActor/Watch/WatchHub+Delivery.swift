@@ -137,7 +137,8 @@ extension WatchHub {
 
   /// Whether events of one more revision may be queued on the stream.
   func takesEvents(_ stream: Int) -> Bool {
-    !streams[stream].isBlocked && streams[stream].queuedBytes < limits.bytesPerStreamMax
+    !streams[stream].isBlocked && !streams[stream].isHeld
+      && streams[stream].queuedBytes < limits.bytesPerStreamMax
   }
 
   /// Whether the watcher's last batch is still queued, open and small enough.

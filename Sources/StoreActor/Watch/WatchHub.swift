@@ -27,6 +27,8 @@ public struct WatchHub: Sendable {
     /// Batches before this position are closed: a progress report follows them.
     var mergeFrom = 0
     var isBlocked = false
+    /// Earlier output still waits for memory.
+    var isHeld = false
     var laggingCount = 0
     /// Without reserved ids.
     var watcherCount = 0
@@ -145,6 +147,13 @@ public struct WatchHub: Sendable {
   /// The stream takes events again; watchers that fell behind are served by the next catch-ups.
   public mutating func streamReady(id: StreamID) {
     if let slot = streamSlots[id] { streams[slot].isBlocked = false }
+  }
+
+  func isBlocked(_ id: StreamID) -> Bool { streamSlots[id].map { streams[$0].isBlocked } ?? false }
+
+  /// Like blocking, for an owner that has not been able to send the stream's earlier output yet.
+  mutating func setHeld(_ isHeld: Bool, _ id: StreamID) {
+    if let slot = streamSlots[id] { streams[slot].isHeld = isHeld }
   }
 
   // MARK: Watchers

@@ -110,6 +110,8 @@ import Testing
     server.wait(.seconds(1))
     #expect(write.error == "etcdserver: request timed out")
     #expect(read.status?.code == .deadlineExceeded)
+    #expect(server.turn.waiting.count == 1, "the write is in the log, and keeps its window")
+    server.wait(.seconds(6))
     #expect(server.turn.waiting.count == 0)
   }
 

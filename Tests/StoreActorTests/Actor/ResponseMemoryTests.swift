@@ -1,6 +1,8 @@
 import ApusActors
+import ApusBase
 import ApusScheduling
 import EtcdAPI
+import FoundationEssentials
 import RaftActor
 import SwiftProtobuf
 import Testing
@@ -53,6 +55,48 @@ struct ResponseMemoryTests {
     try harness.put("next")
     harness.settle()
     #expect(harness.record.pieces.isEmpty && memory.responses.used == 0)
+  }
+
+  @Test func rangesOfTransactionsThatWriteWaitForMemory() throws {
+    var unread = Permit(of: memory.responses, bytes: memory.responses.limit)
+    let request = Etcdserverpb_TxnRequest.when(then: [.put("mine", "v"), .range("k", to: "l")])
+    let ids = try (0..<4).map { _ in try harness.apply(.txn, request) }
+    harness.store.inbox.send(.endRead(id: ids[1]))
+    #expect(!areAnswered(ids).contains(true))
+    #expect(memory.responses.used == memory.responses.limit)
+    unread.resize(to: 0)
+    #expect(areAnswered(ids) == [true, false, true, true] && memory.responses.used == 0)
+  }
+
+  @Test(arguments: [1, 6] as [UInt64]) func aLargeRevisionReachesWatchersAsMemoryAllows(
+    streams: UInt64
+  ) throws {
+    let create = WatchCreate(key: Bytes("k".utf8), rangeEnd: Bytes("l".utf8), prevKV: true)
+    harness.store.inbox.send(.watch((0..<streams).map { .open($0) }))
+    harness.store.inbox.send(.watch((0..<6).map { .create($0 % streams, create) }))
+    try harness.apply(
+      .deleteRange,
+      Etcdserverpb_DeleteRangeRequest.with {
+        ($0.key, $0.rangeEnd) = (.init(create.key), .init(create.rangeEnd))
+      })
+    harness.settle()
+    try harness.put("k")
+    var events: [[Int64]: [Int]] = [:]
+    for _ in 0..<6 {
+      harness.halfASecond()
+      let deliveries = harness.record.deliveries
+      #expect(deliveries.reduce(0) { $0 + $1.messages.messageBytes } < 16 << 20)
+      for delivery in deliveries {
+        for message in delivery.messages {
+          let response = try Etcdserverpb_WatchResponse(serializedBytes: message)
+          events[[Int64(delivery.stream), response.watchID], default: []].append(
+            response.events.count)
+        }
+      }
+      harness.forget()
+    }
+    #expect(Array(events.values) == Array(repeating: [0, 100, 1], count: 6))
+    #expect(memory.responses.used == 0)
   }
 
   /// Together they need more than there is, and each has begun.

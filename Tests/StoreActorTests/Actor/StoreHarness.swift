@@ -20,6 +20,7 @@ final class StoreHarness {
     var replies: [StoreReply] = []
     var parts: [Bytes] = []
     var pieces: [AnswerPieces] = []
+    var deliveries: [StreamDelivery] = []
     var compactionPauses = 0
     /// Calls that may take as long as they want.
     var deferred: [UInt64] = []
@@ -263,7 +264,9 @@ private final class RecordingHost: StoreHost {
   func measured(_ measure: StoreMeasure) { told.value.withLock { $0.measures.append(measure) } }
   func failed(_ reason: String) -> Never { fatalError(reason) }
 
-  func deliver(_ deliveries: [StreamDelivery]) {}
+  func deliver(_ deliveries: [StreamDelivery]) {
+    told.value.withLock { $0.deliveries += deliveries }
+  }
   func applied(_ index: LogIndex) {}
   func applied(_ entries: [Entry], revision: Int64, began: Instant) {}
   func configurationApplied(_ change: ConfChange, _ index: LogIndex) {}

@@ -35,15 +35,13 @@ final class ClientConnection: GRPCServerDelegate {
   private var hasNewRequest = false
   private var sniffedBytes = 0
   // Unchecked exclusivity: the marked properties are only ever read or changed in one step.
-  @exclusivity(unchecked) private var pace = ReadPace()
+  @exclusivity(unchecked) var account: ConnectionAccount
   /// Of the last call.
   private var client: ClientProfile?
   /// How often it was told of output since it was flushed; above 0 it waits for that.
   private(set) var touchCount = 0
   /// About what is left to send of answers that came in pieces.
   var longAnswerBytes = 0
-  @exclusivity(unchecked) var heldReads: HeldReads
-  private(set) var unread: UnreadResponses
   private var isClosed = false
   /// Everything is answered, and the client has been asked to go: it may still be sending, and would lose what it has
   /// not read yet if the socket were closed on that (RFC 9293, 3.6.1).
@@ -56,10 +54,8 @@ final class ClientConnection: GRPCServerDelegate {
     clientNumber = id
     self.stream = stream
     self.endpoint = endpoint
-    let memory = endpoint.services.turn.settings.memory
-    heldReads = HeldReads(budget: memory.queued)
-    unread = UnreadResponses(within: memory.responses)
-    stream.readBytesPerTurn = pace.bytesPerTurn
+    account = ConnectionAccount(endpoint.services.turn.settings.memory)
+    stream.readBytesPerTurn = account.input.bytesPerTurn
   }
 
   /// What a call says of its client. Calls of one connection nearly always say the same, and share the
@@ -75,14 +71,14 @@ final class ClientConnection: GRPCServerDelegate {
     guard !isClosed, !isLingering else { return }
     guard sniffer == nil else { return sniff(bytes, now: now) }
     defer {
-      pace.received(byteCount: bytes.count, took: endpoint.services.turn.host.now - now)
-      stream.readBytesPerTurn = pace.bytesPerTurn
+      account.input.received(byteCount: bytes.count, took: endpoint.services.turn.host.now - now)
+      stream.readBytesPerTurn = account.input.bytesPerTurn
     }
     if let session {
       if !session.receive(bytes, now: now) { return sessionEnded(session) }
       // Most requests are answered later, and then tell of themselves.
       if session.wantsWrite { touch() }
-      serveHeldReads()
+      serveQueuedReads()
     } else {
       http1?.receive(bytes, now: now)
       touch()
@@ -128,7 +124,7 @@ final class ClientConnection: GRPCServerDelegate {
     guard !isClosed else { return }
     defer {
       countUnread()
-      serveHeldReads()
+      serveQueuedReads()
     }
     if let session {
       session.compressSlice()
@@ -148,12 +144,16 @@ final class ClientConnection: GRPCServerDelegate {
   }
 
   private func countUnread() {
-    unread.setQueued(bytes: isClosed ? 0 : (session?.queuedBytes ?? 0) + stream.queuedBytes)
+    account.setUnread(bytes: isClosed ? 0 : (session?.queuedBytes ?? 0) + stream.queuedBytes)
   }
 
   /// Streams may have ended.
-  private func serveHeldReads() {
-    if !heldReads.isEmpty { endpoint.services.serveHeldReads(of: self) }
+  private func serveQueuedReads() {
+    guard account.queuedBytes > 0 else { return }
+    let services = endpoint.services
+    services.turn.admission.dequeueReads(of: self, now: services.turn.now) {
+      services.serve($0, $1)
+    }
   }
 
   /// Events do not wait in line with long answers: watchers that fall behind are read from history, which costs more.
@@ -195,10 +195,10 @@ final class ClientConnection: GRPCServerDelegate {
     if idleSince == nil { lastUsedAt = now }
     hasNewRequest = false
     countUnread()
-    unread.secondPassed(delivered: stream.deliveredBytes)
+    account.secondPassed(delivered: stream.deliveredBytes)
     if let session {
       if isLingering || !session.tick(now: now) { close() }
-      if !heldReads.isEmpty { endpoint.services.pruneHeldReads(of: self) }
+      endpoint.services.turn.admission.pruneReads(of: self, now: now)
       touch()
     } else if let since = owingSince, now - since > Self.headTime {
       close()
@@ -235,7 +235,7 @@ final class ClientConnection: GRPCServerDelegate {
     session?.close()
     http1?.close()
     countUnread()
-    serveHeldReads()
+    serveQueuedReads()
     endpoint.connections.closed(self)
   }
 
@@ -250,8 +250,13 @@ final class ClientConnection: GRPCServerDelegate {
   }
 
   func call(_ call: ServerCall, received message: UnsafeRawBufferPointer) {
-    pace.countMessage()
+    account.input.countMessage()
     endpoint.services.received(call, message)
+  }
+
+  func call(_ rpc: ServerCall, announced byteCount: Int) {
+    guard let call = rpc.userData as? Call else { return }
+    call.turn.admission.admitUpload(of: call, bytes: byteCount, now: call.turn.now)
   }
 
   func callHalfClosed(_ call: ServerCall) { endpoint.services.clientFinished(call) }
@@ -288,7 +293,7 @@ final class ClientConnection: GRPCServerDelegate {
   /// A request has arrived.
   func begin(_ exchange: HTTPExchange) {
     hasNewRequest = true
-    pace.countMessage()
+    account.input.countMessage()
     exchange.commonHeaders = commonHeaders(exchange.headers)
     if endpoint.protocols == .metrics {
       endpoint.services.http.serveMetrics(exchange)

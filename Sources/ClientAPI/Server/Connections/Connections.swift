@@ -142,20 +142,13 @@ final class Connections {
     ticks += 1
     guard ticks % 10 == 0 else { return }
     for connection in open.values { connection.tick(now: turn.now) }
-    if turn.settings.memory.responses.isExhausted { closeStalled() }
+    closeStalled()
     if threads.extraCount > 0 { reportLoad() }
   }
 
-  /// Disconnects clients that do not read their responses, those that hold the most first, until
-  /// half of the memory is free. Their memory could otherwise block large responses for ever.
   private func closeStalled() {
-    let responses = turn.settings.memory.responses
-    let stalled = open.values.filter { $0.unread.isStalled }
-      .map { (bytes: $0.unread.budget.used, connection: $0) }
-      .sorted { ($0.bytes, $0.connection.id) > ($1.bytes, $1.connection.id) }
-    var excess = responses.used - responses.limit / 2
-    for (bytes, connection) in stalled where excess > 0 {
-      excess -= bytes
+    for connection in turn.admission.stalledConnections(among: open.values) {
+      let bytes = connection.account.responses.used
       turn.log.warn(
         "disconnecting a client that does not read its responses, because memory is short",
         ("remote-addr", connection.stream.peerAddress), ("unread-bytes", bytes))

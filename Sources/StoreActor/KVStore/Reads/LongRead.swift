@@ -12,6 +12,7 @@ class LongRead {
   var isReady = true
   /// Kept by ``LongReadTurns``.
   var isInLine = false
+  var isPostponed = false
   /// Of an answer that grows until it is complete.
   var byteCount: Int { 0 }
   /// Whether the response is sent while it is read, instead of being built as a whole.

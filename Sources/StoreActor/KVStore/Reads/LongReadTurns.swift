@@ -12,6 +12,7 @@ struct LongReadTurns: ~Copyable {
   // These hold ids, so that a cancelled read need not be searched for: it is skipped in its turn.
   private var ready = FairQueue<ClientIdentity, UInt64>()
   private var outgrown = FairQueue<ClientIdentity, UInt64>()
+  private var postponed = FairQueue<ClientIdentity, UInt64>()
 
   init(responses: Budget = Budget()) {
     self.responses = responses
@@ -43,10 +44,25 @@ struct LongReadTurns: ~Copyable {
     ready.append(read.id, of: read.reader)
   }
 
+  /// Takes a read that gets neither memory nor turns before ``beginPostponed()``.
+  mutating func postpone(_ read: LongRead) {
+    byID[read.id] = read
+    read.isPostponed = true
+    postponed.append(read.id, of: read.reader)
+  }
+
+  var hasPostponed: Bool { !postponed.isEmpty }
+
+  mutating func beginPostponed() {
+    guard let id = postponed.popFirst()?.element, let read = byID[id] else { return }
+    read.isPostponed = false
+    add(read)
+  }
+
   /// What a read has waited for is there.
   mutating func resume(_ read: LongRead) {
     read.isReady = true
-    add(read)
+    if !read.isPostponed { add(read) }
   }
 
   /// The read whose turn it is. After its slice it is added again, or removed.

@@ -50,9 +50,15 @@ final class LongReads: StoreJob {
 
   /// Takes the ranges of a transaction that has been applied.
   func answerLater(_ reply: DeferredReply) {
-    turns.add(LongWrite(reply))
+    let read = LongWrite(reply)
+    if store.isShortOfMemory || hasPostponed { turns.postpone(read) } else { turns.add(read) }
     store.host.deferred(reply.id)
   }
+
+  /// Whether such ranges wait for memory. ``ReadQueue`` shares it out between them and plain reads.
+  var hasPostponed: Bool { turns.hasPostponed }
+
+  func beginPostponed() { turns.beginPostponed() }
 
   /// Whether a read still needs records that the current compaction removes.
   var delayCompaction: Bool { !overtaken.isEmpty }
@@ -71,6 +77,8 @@ final class LongReads: StoreJob {
     for read in turns.reads(PinnedRead.self) {
       read.isOvertaken = true
       do {
+        // The transaction is applied, so its client must get an error that leaves the outcome open.
+        if read.isPostponed, store.isShortOfMemory { throw EtcdError.timeout }
         while try read.step(in: store) != nil {}
       } catch {
         store.fail(read.id, EtcdError(catching: error))

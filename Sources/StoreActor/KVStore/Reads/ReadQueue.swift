@@ -37,6 +37,8 @@ final class ReadQueue: StoreJob {
   private var lines = ReadLines()
   /// Reads with large responses, which wait until clients have taken earlier ones.
   private var awaitingMemory = ReadLines()
+  /// They take turns with the ranges of transactions that write.
+  private var isTurnOfWrites = false
   /// They are removed together at the end of the batch, because a client may leave thousands.
   private var cancelled: Set<UInt64> = []
 
@@ -94,15 +96,22 @@ final class ReadQueue: StoreJob {
     }
   }
 
-  var hasWork: Bool {
-    !lines.isEmpty || !awaitingMemory.isEmpty && !store.isShortOfMemory
+  var hasWork: Bool { !lines.isEmpty || hasMemoryForWaiting }
+
+  private var hasMemoryForWaiting: Bool {
+    (!awaitingMemory.isEmpty || longReads.hasPostponed) && !store.isShortOfMemory
   }
 
   /// One slice for those that wait for their turns, and one for those that have waited for memory.
   func step() {
     var slice = ReadSlice()
-    while slice.visitsLeft > 0, !store.isShortOfMemory, let (read, _) = awaitingMemory.popFirst() {
-      _ = serve(read, in: &slice)
+    while slice.visitsLeft > 0, hasMemoryForWaiting {
+      isTurnOfWrites.toggle()
+      if isTurnOfWrites {
+        longReads.beginPostponed()
+      } else if let (read, _) = awaitingMemory.popFirst() {
+        _ = serve(read, in: &slice)
+      }
     }
     slice = ReadSlice()
     while slice.visitsLeft > 0, let (reads, reader) = lines.popFirst() {

@@ -183,7 +183,7 @@ import Testing
     server.wait(.seconds(7))
     #expect(clients.allSatisfy { $0.error == EtcdError.timeout.message })
     #expect(try server.takeProposals().isEmpty)
-    let hasQueued = server.turn.admission.hasQueued
+    let hasQueued = server.turn.admission.hasQueuedWrites
     #expect(!hasQueued && server.turn.settings.memory.queued.used == 0)
     _ = try put("next", of: "root")
     #expect(try nextKeys() == ["next"])

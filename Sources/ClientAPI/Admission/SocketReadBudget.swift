@@ -5,9 +5,9 @@ import ApusScheduling
 /// and fewer of those that take long.
 ///
 /// What is more waits in the kernel and in the client, and holds up no other connection.
-struct ReadPace {
-  /// Less says more of the caches than of the messages.
-  private static let tellingTime: Duration = .microseconds(500)
+struct SocketReadBudget {
+  /// Shorter samples are ignored, because they mostly measure cache misses.
+  private static let sampleMin: Duration = .microseconds(500)
   private static let bytesMin = 4 << 10
   private static let bytesMinWhenSlow = 512
 
@@ -28,7 +28,7 @@ struct ReadPace {
       // A part of a message, or a frame of the protocol's own, shows neither that messages are short nor that they are quick.
       return bytesPerTurn = max(bytesPerTurn, min(fitting, max(bytesInTime, spent.bytes)))
     }
-    bytesInTime = spent.time < Self.tellingTime ? .max : bytesWithinTurn
+    bytesInTime = spent.time < Self.sampleMin ? .max : bytesWithinTurn
     bytesPerTurn = min(max(fitting, Self.bytesMin), bytesInTime)
     (messageCount, spent) = (0, (0, .zero))
   }

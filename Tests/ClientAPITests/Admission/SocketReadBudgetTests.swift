@@ -2,9 +2,9 @@ import Testing
 
 @testable import ApusClientAPI
 
-struct ReadPaceTests {
+struct SocketReadBudgetTests {
   private func receive(
-    _ byteCount: Int, messages: Int, took: Duration = .zero, _ pace: inout ReadPace
+    _ byteCount: Int, messages: Int, took: Duration = .zero, _ pace: inout SocketReadBudget
   ) -> Int {
     for _ in 0..<messages { pace.countMessage() }
     pace.received(byteCount: byteCount, took: took)
@@ -12,7 +12,7 @@ struct ReadPaceTests {
   }
 
   @Test func followsTheLengthOfMessages() {
-    var pace = ReadPace()
+    var pace = SocketReadBudget()
     #expect(receive(15_000, messages: 300, &pace) == 50 * 128)
     // A long value begins, and a WINDOW_UPDATE comes alone.
     #expect(receive(6400, messages: 0, &pace) == 6400 * 128)
@@ -22,7 +22,7 @@ struct ReadPaceTests {
   }
 
   @Test func fewerOfThoseThatTakeLong() {
-    var pace = ReadPace()
+    var pace = SocketReadBudget()
     #expect(receive(16_000, messages: 10, took: .milliseconds(16), &pace) == 2000)
     #expect(receive(2000, messages: 1, took: .seconds(1), &pace) == 512)
     // A long message makes room for itself.

@@ -1,0 +1,165 @@
+import ApusBase
+import ApusHTTP
+import ApusScheduling
+import EtcdAPI
+import FoundationEssentials
+import RaftActor
+import StoreActor
+import SwiftProtobuf
+import Testing
+
+@testable import ApusClientAPI
+
+/// A member that applies one write every 50 ms.
+@Suite struct OverloadTests {
+  private let server: TestServer
+  private let request = Etcdserverpb_PutRequest.with { $0.key = Data([1]) }
+
+  init() throws { server = try TestServer { $0.writeWindowBytes = 1 } }
+
+  private func put(_ count: Int, timeout: Duration = .seconds(2)) throws -> [TestClient] {
+    try (0..<count).map { _ in try server.call(.put, request, timeout: timeout).client }
+  }
+
+  /// - Returns: how many writes were applied.
+  @discardableResult
+  private func sync(taking time: Duration = .milliseconds(50)) throws -> Int {
+    let ids = try server.takeProposals().map(\.id)
+    server.member.now = server.member.now + time
+    for id in ids { try server.answer(id, Etcdserverpb_PutResponse()) }
+    server.receive(.tick)
+    return ids.count
+  }
+
+  private func overload() throws -> (clients: [TestClient], applied: Int) {
+    var (clients, applied): ([TestClient], Int) = ([], 0)
+    for _ in 0..<200 {
+      clients += try put(2)
+      applied += try sync()
+    }
+    return (clients, applied)
+  }
+
+  private func areServed(_ clients: [TestClient]) throws -> Bool {
+    while try sync() > 0 {}
+    return clients.allSatisfy { $0.status?.isOK == true }
+  }
+
+  @Test func aBurstThatJustFitsIsServed() throws { #expect(try areServed(put(39))) }
+
+  @Test func aStallIsNoReasonToRefuse() throws {
+    let before = try put(5)
+    try sync(taking: .milliseconds(1_600))
+    #expect(try areServed(before + put(30)))
+  }
+
+  @Test func aHastyWriteDoesNotGetPatientOnesRefused() throws {
+    var patient = try put(5)
+    let hasty = try put(1, timeout: .milliseconds(200))
+    patient += try put(10)
+    for _ in 0..<7 { try sync() }
+    #expect(hasty[0].error != nil)
+    #expect(try areServed(patient + put(25)))
+  }
+
+  @Test func theExcessIsRefusedAtOnceAndNeverApplied() throws {
+    let (clients, applied) = try overload()
+    #expect(applied == 200 && clients.count { $0.status?.isOK == true } == applied)
+    #expect(Set(clients.compactMap(\.error)) == [EtcdError.tooManyRequests.message])
+    #expect(try put(5).last?.error == EtcdError.tooManyRequests.message)
+    for _ in 0..<25 { try sync() }
+    #expect(server.turn.settings.memory.queued.used == 0)
+    #expect(try areServed(put(39)))
+  }
+
+  /// Their requests were delayed on the way, so they give up before the deadline that the member sees.
+  @Test(arguments: [1, 1_000] as [UInt64]) func clientsThatGiveUpEarlyAreServed(connections: UInt64)
+    throws
+  {
+    var calls: [(client: TestClient, rpc: ServerCall)] = []
+    for number in 0..<400 {
+      let call = server.open(.put, timeout: .seconds(2))
+      (call.rpc.userData as? Call)?.connectionNumber = UInt64(number) % connections + 1
+      try server.send(request, to: call.rpc)
+      calls.append(call)
+      if number >= 70 { server.cancel(calls[number - 70].rpc) }
+      if number.isMultiple(of: 2) { try sync() }
+    }
+    #expect(calls.count { $0.client.status?.isOK == true } >= 190)
+  }
+
+  @Test func urgentWritesPass() throws {
+    _ = try overload()
+    _ = try server.takeProposals()
+    try server.call(.leaseGrant, Etcdserverpb_LeaseGrantRequest.with { $0.ttl = 5 })
+    try server.call(.leaseRevoke, Etcdserverpb_LeaseRevokeRequest.with { $0.id = 5 })
+    try server.call(.compact, Etcdserverpb_CompactionRequest())
+    #expect(
+      try server.takeProposals().map(\.envelope.kind) == [.leaseGrant, .leaseRevoke, .compaction])
+  }
+
+  @Test func aFloodOfGrantsWaitsAndDelaysNoCompaction() throws {
+    for _ in 0..<500 {
+      try server.call(.leaseGrant, Etcdserverpb_LeaseGrantRequest.with { $0.ttl = 5 })
+    }
+    #expect(try server.takeProposals().count == 129)
+    try server.call(.compact, Etcdserverpb_CompactionRequest())
+    #expect(try server.takeProposals().count == 1)
+  }
+
+  @Test func aCancelledWriteReturnsItsMemoryAndIsNotProposed() throws {
+    _ = try put(1)
+    let used = server.turn.settings.memory.queued.used
+    server.cancel(try server.call(.put, request).rpc)
+    #expect(server.turn.settings.memory.queued.used == used)
+    #expect(try sync() + sync() == 1)
+  }
+
+  @Test func writesWaitWhileTheStoresBufferIsFull() throws {
+    server.member.storeStatus.isWriteBufferFull = true
+    let clients = try put(2)
+    #expect(try sync() == 0)
+    server.member.storeStatus.isWriteBufferFull = false
+    server.receive(.tick)
+    #expect(try areServed(clients))
+  }
+
+  @Test func writesWaitOnlyForAnApplyLagThatLasts() throws {
+    server.member.raftStatus.commit = 20_000
+    #expect(try areServed(put(1)), "it may be one large batch")
+    server.wait(Limits.applyLagPatience)
+    let clients = try put(1)
+    #expect(try sync() == 0)
+    server.member.storeStatus.applied = 15_000
+    server.receive(.tick)
+    #expect(try areServed(clients))
+  }
+
+  @Test(arguments: [false, true]) func aReadTimesOutOnlyIfItCannotBegin(isApplied: Bool) throws {
+    let client = try server.call(.range, Etcdserverpb_RangeRequest.with { $0.key = Data([1]) })
+      .client
+    server.confirm(try #require(server.takeReadIndexes().first), at: 11)
+    if isApplied { server.member.storeStatus.applied = 11 }
+    server.wait(.seconds(7))
+    #expect(client.error == (isApplied ? nil : EtcdError.timeout.message))
+  }
+
+  @Test func uploadsWaitForMemoryThatASilentClientCannotKeep() throws {
+    let server = try TestServer { $0.memory = MemoryBudget(bytes: 32 << 20) }
+    let calls = try (0..<6).map { _ in try #require(server.open(.put).rpc.userData as? Call) }
+    for call in calls {
+      server.turn.admission.admitUpload(of: call, bytes: 1 << 20, now: server.member.now)
+    }
+    func granted() -> [Int] {
+      server.turn.end()
+      return calls.indices.filter { calls[$0].hasUpload }
+    }
+    #expect(granted() == [0, 1])
+    for number in [2, 0] { server.cancel(calls[number].rpc) }
+    #expect(granted() == [0, 1, 3])
+    server.wait(.seconds(Limits.slowClientPatienceSeconds))
+    #expect(granted() == [0, 1, 3, 4, 5])
+    for call in calls { server.cancel(call.rpc) }
+    #expect(server.turn.settings.memory.uploads.used == 0)
+  }
+}

@@ -1,0 +1,66 @@
+"""Overload and disks that hang slow a member down, and never stop it."""
+
+import pathlib
+import subprocess
+import urllib.error
+import urllib.request
+
+import grpc
+from harness import Cluster, until
+
+SMALL_BUDGET = f"--memory-budget={64 << 20}"
+LARGE = b"v" * 1_000_000
+
+
+class HangingCluster(Cluster):
+    """Members whose syncs can be made to hang."""
+
+    def start(self):
+        shim = self.folder / "hanging.so"
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", shim, pathlib.Path(__file__).parent / "hanging_sync.c", "-ldl"], check=True)
+        for member in self.members:
+            member.hang = self.folder / f"{member.name}.hang"
+            member.environment = {"LD_PRELOAD": str(shim), "HANGING_SYNC": str(member.hang)}
+        return super().start()
+
+
+def status(member, path):
+    try:
+        with urllib.request.urlopen(member.client_url + path, timeout=60) as response:
+            return response.status
+    except urllib.error.HTTPError as error:
+        return error.code
+
+
+def test_large_puts_wait_for_memory(api):
+    with Cluster(("apus",), flags=[SMALL_BUDGET]) as cluster, grpc.insecure_channel(cluster.endpoints[0]) as channel:
+        calls = [api.grpc.KVStub(channel).Put.future(api.rpc.PutRequest(key=b"k", value=LARGE), timeout=120) for _ in range(64)]
+        assert [call.code() for call in calls] == [grpc.StatusCode.OK] * 64
+
+
+def test_a_leader_whose_store_hangs_takes_no_more_and_gives_way(api):
+    with HangingCluster(flags=[SMALL_BUDGET]) as cluster:
+        member, other = cluster.leader(), cluster.followers()[0]
+        member.hang.symlink_to("store.lmdb")
+        with grpc.insecure_channel(member.endpoint) as channel:
+            def put():
+                return api.grpc.KVStub(channel).Put.future(api.rpc.PutRequest(key=b"k", value=LARGE), timeout=60).exception() is None
+            assert not all(put() for _ in range(50)), "32 MiB may wait for the disk"
+            until(lambda: status(member, "/health") == 503, 60)
+            assert (status(member, "/readyz"), status(member, "/livez")) == (503, 200)
+            until(lambda: cluster.leader() is not member and status(other, "/health") == 200, 60)
+            member.hang.unlink()
+            until(lambda: put() and status(member, "/health") == 200, 60)
+
+
+def test_reads_at_a_follower_whose_disk_hangs_time_out(api):
+    with HangingCluster() as cluster:
+        leader, member = cluster.leader(), cluster.followers()[0]
+        member.hang.symlink_to("/")
+        cluster.ctl("put", "k", "v", endpoints=[leader.endpoint], check=True)
+        with grpc.insecure_channel(member.endpoint) as channel:
+            read = api.grpc.KVStub(channel).Range.future(api.rpc.RangeRequest(key=b"k"), timeout=60)
+            assert status(member, "/health") == 503
+            assert read.details().startswith("etcdserver: request timed out")
+        member.hang.unlink()
+        until(lambda: status(member, "/health") == 200, 60)
