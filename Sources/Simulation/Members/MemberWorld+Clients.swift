@@ -20,13 +20,21 @@ extension MemberWorld {
     request(of: number, to: node)
   }
 
-  func request(of number: Int, to node: MemberNode) {
+  /// Begins a client's next operation, which it gives up after `timeout`.
+  func beginOperation(of number: Int, timeout: UInt64, sendsDeadline: Bool) {
     clients[number].operation += 1
     clients[number].isWaiting = true
     clients[number].since = now
-    queue.add(
-      .timeout(number, operation: clients[number].operation),
-      at: now + UInt64(draw(500...5000)) * World.millisecond)
+    deadlines[number] = sendsDeadline ? now + timeout : nil
+    queue.add(.timeout(number, operation: clients[number].operation), at: now + timeout)
+  }
+
+  func request(of number: Int, to node: MemberNode) {
+    // Timeouts of every order of magnitude, from 4 microseconds on, end requests at every stage.
+    let isHasty = !isHealing && chance(1, of: 6)
+    let timeout =
+      isHasty ? UInt64(1) << draw(12...28) : UInt64(draw(500...5000)) * World.millisecond
+    beginOperation(of: number, timeout: timeout, sendsDeadline: chance(1, of: 2))
     if draw(1...100) <= options.readShare {
       read(on: node, number)
     } else if let lease = clients[number].leases.last, draw(1...200) <= options.leaseShare {
@@ -40,7 +48,8 @@ extension MemberWorld {
     collect(node)
   }
 
-  private func write(_ command: Command, on node: MemberNode, _ client: Int) {
+  @discardableResult
+  func write(_ command: Command, on node: MemberNode, _ client: Int) -> SimulatedCall {
     trace.note(now, "client \(client) at \(node.id): \(command)")
     let (kind, request) = Workload.encode(command)
     // Admission reorders the writes of different clients. An unknown field makes equal commands
@@ -52,6 +61,7 @@ extension MemberWorld {
     calls[client] = call
     node.unproposed.append(call)
     send(call, Workload.path(of: command), body, to: node)
+    return call
   }
 
   private func read(on node: MemberNode, _ client: Int) {
@@ -86,9 +96,11 @@ extension MemberWorld {
   func makeCall(
     _ purpose: SimulatedCall.Purpose, on node: MemberNode, client: Int = -1
   ) -> SimulatedCall {
-    SimulatedCall(
+    let call = SimulatedCall(
       purpose, client: client, operation: client < 0 ? 0 : clients[client].operation,
       invokedAt: now, commitAtInvocation: oracle.highestCommit, node)
+    call.deadline = deadlines[client]
+    return call
   }
 
   func send(
@@ -108,8 +120,10 @@ extension MemberWorld {
     isLast: Bool = true
   ) {
     let connection = connection(of: call.client)
+    let deadline = plant == .deadlinesIgnored ? nil : call.deadline.map { Instant(nanoseconds: $0) }
     node.onServer { server in
-      let rpc = call.rpc ?? server.begin(path, connection: connection, owner: call)
+      let rpc =
+        call.rpc ?? server.begin(path, deadline: deadline, connection: connection, owner: call)
       call.rpc = rpc
       server.receive(message, on: rpc, isLast: isLast)
     }
@@ -118,11 +132,14 @@ extension MemberWorld {
   /// The client has waited long enough. Some tell the server, some only look away.
   func giveUp(_ client: Int, _ operation: UInt64) {
     guard waits(client, operation) else { return }
-    if let call = calls.removeValue(forKey: client), call.isOpen, chance(1, of: 2) {
-      call.node.onServer { server in if let rpc = call.rpc { server.cancel(rpc) } }
-      collect(call.node)
-    }
+    if let call = calls.removeValue(forKey: client), chance(1, of: 2) { cancel(call) }
     finish(client, operation)
+  }
+
+  func cancel(_ call: SimulatedCall) {
+    guard call.isOpen else { return }
+    call.node.onServer { server in if let rpc = call.rpc { server.cancel(rpc) } }
+    collect(call.node)
   }
 
   /// The member's process is gone, and all connections to it.
@@ -180,6 +197,11 @@ extension MemberWorld {
     case .inspection: return
     default: break
     }
+    call.end = (status, now)
+    try require(
+      status.hint == nil || status.message != EtcdError.tooManyRequests.message
+        || call.request == nil,
+      .clientAck, "\(node.id) refuses a write that it has proposed")
     node.unproposed.removeAll { $0 === call }
     if !status.isOK { try checkRefusal(call, status, node) }
     if status.isOK, isHealing { servedClients.insert(call.client) }

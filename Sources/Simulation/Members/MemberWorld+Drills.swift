@@ -6,11 +6,11 @@ import StoreActor
 ///
 /// Random faults overlap, so no tight bound holds while they last. A drill runs after they have ended.
 enum Drill: CaseIterable, Sendable {
-  case hungLeader, slowSnapshot, resumingWatchers
+  case hungLeader, slowSnapshot, resumingWatchers, abandonedReads, overload, slowedDisks
 }
 
 extension MemberWorld {
-  private static let writeInterval = 10 * World.millisecond
+  static let writeInterval = 10 * World.millisecond
 
   func run(_ drill: Drill) throws(Violation) {
     guard let leader else { return }
@@ -19,6 +19,9 @@ extension MemberWorld {
     let voters = leader.membership.confState.voters
     let follower = nodes.first { $0 !== leader && voters.contains($0.id) }
     switch drill {
+    case .abandonedReads: try abandonReads(at: follower ?? leader, under: leader)
+    case .overload: try overload(chance(1, of: 2) ? leader : follower ?? leader)
+    case .slowedDisks: try slowDisks(under: leader)
     case .resumingWatchers: try resumeWatchers(at: leader)
     case .hungLeader: if let follower, voters.count >= 3 { try hang(leader, writingTo: follower) }
     case .slowSnapshot: if let follower, voters.count >= 3 { try restart(follower, under: leader) }

@@ -39,6 +39,10 @@ extension MemberWorld {
         node.files.setFull(chance(1, of: 2))
       }
     }
+    if strikes(options.flow.diskSpeedChanges) {
+      options.syncDelay = chance(1, of: 2) ? draw(100...2_000) : draw(50_000...500_000)
+      trace.note(now, "syncs take up to \(options.syncDelay) microseconds")
+    }
     if strikes(options.transfer), let inbox = anyNode.actors?.raft.inbox {
       inbox.send(.transferLeader(to: anyNode.id))
     }

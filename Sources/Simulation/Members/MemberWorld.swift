@@ -59,6 +59,8 @@ public final class MemberWorld: SimulatedWorld {
   /// The call that each client waits for, and each watcher's stream.
   var calls: [Int: SimulatedCall] = [:]
   var streams: [Int: SimulatedCall] = [:]
+  /// Of the current operation of each client that sends one.
+  var deadlines: [Int: UInt64] = [:]
   /// What members have asked each other.
   var questions: [Question] = []
   var isHealing = false
@@ -66,6 +68,8 @@ public final class MemberWorld: SimulatedWorld {
   var servedClients: Set<Int> = []
   var isQuiet = false
   var snapshotTransferTime: UInt64 = 0
+  /// What a drill adds to every sync of the WAL.
+  var extraSyncTime: UInt64 = 0
   let root: String
   var filesMade = 0
   /// Files of snapshots that were made and not sent yet, by sender, receiver and index.
@@ -237,7 +241,7 @@ public final class MemberWorld: SimulatedWorld {
     case .persisted(let sequence):
       queue.add(
         .persisted(node.slot, incarnation: node.incarnation, sequence: sequence),
-        at: now + delay(options.syncDelay))
+        at: now + extraSyncTime + delay(options.syncDelay))
     case .logFailed: break
     case .compacted: oracle.counts.compactions += 1
     case .commitRefused: oracle.counts.refusedCommits += 1

@@ -27,6 +27,7 @@ final class PlantedBugs: @unchecked Sendable {
     case (.watchForgetsWhatWaited, .watch(let commands)):
       for case .ready(let stream) in commands { forgetful.insert(stream) }
       return input
+    case (.abandonedReadKept, .endRead): return .watch([])
     case (.watchersScanAlone, .watch(let commands)):
       heldCommands += commands
       return .watch([])

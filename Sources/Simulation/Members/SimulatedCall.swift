@@ -29,6 +29,9 @@ final class SimulatedCall: LocalCallOwner, @unchecked Sendable {
   var rpc: ServerCall?
   /// Under which the server has put it into the log.
   var request: UInt64?
+  /// The deadline that the client sends, if it sends one.
+  var deadline: UInt64?
+  var end: (status: GRPCStatus, at: UInt64)?
   /// Bytes that the client has not taken, as it tells the server.
   var queuedBytes = 0
 

@@ -12,6 +12,8 @@ struct FlowOptions: Sendable {
   var openLoopRate = 0
   /// The part of the log that members keep in memory; nil is the production limit.
   var retainedLogBytes: Int?
+  /// How often the time of a sync changes in 1,000 seconds.
+  var diskSpeedChanges = 0
   var drill: Drill?
 
   static func random(_ generator: inout SeededGenerator) -> FlowOptions {
@@ -22,7 +24,7 @@ struct FlowOptions: Sendable {
       writeWindowBytes: sometimes(1...4_000), memoryBytes: sometimes(64_000...200_000) ?? .max,
       compactionPause: sometimes(1...20).map { .milliseconds($0) },
       linkBytesPerSecond: sometimes(200_000...5_000_000), openLoopRate: sometimes(10...80) ?? 0,
-      retainedLogBytes: sometimes(0...10_000))
+      retainedLogBytes: sometimes(0...10_000), diskSpeedChanges: sometimes(100...1_000) ?? 0)
     // The smallest budgets hold so few calls that those lost with a leader use them up.
     if options.memoryBytes == .max {
       options.drill = Drill.allCases.randomElement(using: &generator)

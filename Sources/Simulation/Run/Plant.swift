@@ -55,6 +55,12 @@ public enum Plant: String, CaseIterable, Sendable {
   case logDroppedDuringSnapshot
   /// Each watcher that resumes scans the history by itself.
   case watchersScanAlone
+  /// The store does not hear that a read was given up, and keeps its memory.
+  case abandonedReadKept
+  /// Admission control ignores deadlines, so every write waits until its client has gone.
+  case deadlinesIgnored
+  /// The write window keeps the size that suited the disks while they were fast.
+  case windowNeverAges
 
   // Of continuous backup.
   /// A snapshot is read later than the position in its name (gardener/etcd-backup-restore #1044).
@@ -81,7 +87,8 @@ public enum Plant: String, CaseIterable, Sendable {
     switch self {
     case .readBeforeApplied, .answersMixedUp, .droppedWriteAcknowledged, .writeRetried,
       .watchForgetsWhatWaited, .renewalWithoutLeader, .permitLeaked, .lostWritesKeepWindow,
-      .logDroppedDuringSnapshot, .watchersScanAlone:
+      .logDroppedDuringSnapshot, .watchersScanAlone, .abandonedReadKept, .deadlinesIgnored,
+      .windowNeverAges:
       .member
     case .snapshotAheadOfItsName, .lateEntriesKeepTheirTime: .backup
     case .foundingOnSilence, .emptiedMemberKeepsID, .removedMemberReturns, .silentMemberRemoved,

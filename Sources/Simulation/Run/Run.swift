@@ -50,6 +50,7 @@ public struct RunRequest: Sendable {
       options.lostDisk = Int.random(in: 20...400, using: &generator)
     }
     if let plant { options.favour(plant) }
+    if let drill = options.flow.drill { options.prepare(for: drill) }
     if let seconds { options.seconds = seconds }
     if let members { options.members = members }
     for kind in without { options.remove(kind) }

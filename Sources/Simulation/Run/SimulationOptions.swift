@@ -132,6 +132,9 @@ public struct SimulationOptions: Sendable {
       (members, flow.drill, flow.retainedLogBytes) = (3, .slowSnapshot, 1_000)
       hasLongValues = true
     case .watchersScanAlone: (watchers, flow.drill) = (0, .resumingWatchers)
+    case .abandonedReadKept: flow.drill = .abandonedReads
+    case .deadlinesIgnored: flow.drill = .overload
+    case .windowNeverAges: flow.drill = .slowedDisks
     case .renewalWithoutLeader:
       members = 3
       leaseShare = 60
@@ -154,7 +157,7 @@ public struct SimulationOptions: Sendable {
     case .diskError: diskError = 0
     case .diskFull: diskFull = 0
     case .lostDisk: lostDisk = 0
-    case .slowDisk: syncDelay = 1_000
+    case .slowDisk: (syncDelay, flow.diskSpeedChanges) = (1_000, 0)
     case .slowApply: applyDelay = 0
     case .transfer: transfer = 0
     case .membership: membership = 0

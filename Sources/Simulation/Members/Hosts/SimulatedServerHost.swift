@@ -99,7 +99,8 @@ extension ClientServer {
       keepaliveMinTime: .zero, keepaliveInterval: .zero, keepaliveTimeout: .zero,
       slowRequest: .seconds(Int64.max), slowApply: .seconds(Int64.max), connectionsMax: 1,
       http: HTTPSettings())
-    settings.writeWindowBytes = options.flow.writeWindowBytes
+    settings.writeWindowBytes =
+      plant == .windowNeverAges ? Limits.writeQueueBytes : options.flow.writeWindowBytes
     settings.memory = host.memory
     let auth = ServerAuth(
       provider: .simple, tokens: SharedTokens(ttl: .seconds(Int64.max)),
