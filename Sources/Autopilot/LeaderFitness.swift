@@ -12,6 +12,8 @@ public struct LeaderFitness: Sendable {
   public var freeBytes: Int64?
   /// A write was refused for lack of space. A disk quota does that although space is free.
   public var hasRefusedWrite = false
+  /// The free space has not been reported for a long time.
+  public var isDiskUnresponsive = false
 
   public init() {}
 
@@ -20,6 +22,6 @@ public struct LeaderFitness: Sendable {
     if isShuttingDown { return "it is shutting down" }
     if isDamaged { return "its data is damaged" }
     if hasRefusedWrite || freeBytes ?? .max < Self.freeBytesMin { return "its disk is nearly full" }
-    return nil
+    return isDiskUnresponsive ? "its disk does not respond" : nil
   }
 }

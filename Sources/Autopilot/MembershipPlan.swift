@@ -155,18 +155,23 @@ struct MembershipPlan {
     }
     // The operator's own learners must not prevent a repair, and a member without data must not count
     // for the quorum. So a future voter may exceed the limit, if every member would apply that.
-    let isExtra = learners.count >= settings.maxLearners
-    if isExtra {
+    let isAtLimit = learners.count >= settings.maxLearners
+    let isLearner = !isAtLimit || others.allSatisfy(acceptsExtraLearner)
+    if isAtLimit {
       guard asksForVote else { return .wait(.learnerLimit) }
       needsMemberReports = true
-      guard others.allSatisfy(acceptsExtraLearner) else {
-        return .wait(isOverdue ? .learnerLimit : .admission)
-      }
+    }
+    if !isLearner {
+      // The last resort is a vote from the start, if the other voters are a quorum without it.
+      guard isOverdue else { return .wait(.admission) }
+      let voters = others.filter { !$0.isLearner }
+      guard health.hasQuorum(voters, of: voters.count + 1) else { return .wait(.learnerLimit) }
     }
     if let predecessor = predecessors.first { return removal(of: predecessor, .replaced) }
     return .change(
       .add(
-        ClusterView.Member(id: applicant.id, applicant.address, isLearner: true), isExtra: isExtra))
+        ClusterView.Member(id: applicant.id, applicant.address, isLearner: isLearner),
+        isExtra: isAtLimit && isLearner))
   }
 
   /// A member whose URL has passed to an applicant has lost its data, and applies no more entries.

@@ -62,8 +62,11 @@ import Testing
     scene.observation.view.members[2].isLearner = true
     scene.followers[2] = settings("b")
     scene.start(settings("d", listed: names))
-    #expect(scene.run(seconds: 10).isEmpty)
-    #expect(scene.applicant?.obstacle == .learnerLimit)
+    #expect(scene.run(seconds: 3).isEmpty)
+    var unanswered = scene
+    let voter = ClusterView.Member(
+      id: scene.applicant?.ticket.id ?? 0, address("d"), isLearner: false)
+    #expect(unanswered.run(seconds: 10).first == .change(.add(voter)))
     scene.followers[3] = settings("c")
     let added = ClusterView.Member(
       id: scene.applicant?.ticket.id ?? 0, address("d"), isLearner: true)

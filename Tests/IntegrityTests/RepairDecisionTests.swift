@@ -47,7 +47,7 @@ private func report(
     #expect(verdict(hash(8), nil, hash(8)) == .split)
   }
 
-  @Test func aMajorityMustAgreeOnKeysAndTablesTogether() {
+  @Test func tablesAreComparedOnlyIfTheKeysAreEqual() {
     func verdict(_ others: (keys: UInt32, tables: UInt32?)...) -> HashExchange.Verdict? {
       var exchange = hashed()
       exchange.tables = 100
@@ -59,7 +59,7 @@ private func report(
       return exchange.polled(reports, voters: [2, 3], now: .zero)
     }
     #expect(verdict((7, 200), (7, 200)) == .diverged)
-    #expect(verdict((7, 200), (8, 200)) == .split)
+    #expect(verdict((7, 200), (8, 200)) == .confirmed(differing: [3]))
     #expect(verdict((7, nil), (7, nil)) == .confirmed(differing: []))
   }
 

@@ -1,10 +1,10 @@
 """Members that are all damaged mend each other record by record, and they compare more than their keys."""
 
 import pytest
-from harness import Cluster, until
+from harness import Cluster, fill_disk, until
 from store_files import flip, remove_with_summary
 from test_damage import get, request
-from test_repair import PATIENCE, RESTARTING
+from test_repair import PATIENCE, RESTARTING, flip_in_wal
 
 VALUES = {"key-one": "value-one", "key-two": "value-two" + "x" * 2000, "key-three": "value-three"}
 
@@ -18,10 +18,10 @@ def filled():
         yield cluster
 
 
-def wait_intact(cluster):
+def wait_intact(cluster, probe="/health"):
     for member in cluster.members:
         until(lambda member=member: {key: get(member, key) for key in VALUES} == VALUES
-              and request(member, "/health")[0] == 200, PATIENCE, despite=RESTARTING)
+              and request(member, probe)[0] == 200, PATIENCE, despite=RESTARTING)
 
 
 def test_values_are_mended_in_service_and_a_lost_one_makes_nobody_unready(filled):
@@ -45,12 +45,47 @@ def test_values_are_mended_in_service_and_a_lost_one_makes_nobody_unready(filled
 
 
 def test_members_that_are_all_in_standby_mend_each_other(filled):
+    filled.ctl("put", "lost", "no-copy-is-left", check=True)
+    until(lambda: all(b"no-copy" in each.store_tree.read_bytes() for each in filled.members), PATIENCE)
     for member, key in zip(filled.members, VALUES):
         member.kill()
+        flip(member, "no-copy")
         flip(member, key)
     for member in filled.members:
         member.start().wait_log("in standby")
-    wait_intact(filled)
+    wait_intact(filled, "/readyz")
+
+
+def test_a_value_that_shares_its_bytes_with_the_wal_is_mended_in_both(filled):
+    values = [f"large-{member.name}" + "x" * 100_000 for member in filled.members]
+    for member, value in zip(filled.members, values):
+        filled.ctl("put", f"key-{member.name}", stdin=value, check=True)
+    for member, value in zip(filled.members, values):
+        until(lambda member=member: b"key-m3" in member.store_tree.read_bytes(), PATIENCE)
+        if not any(member.store_tree.parent.glob("values-*.segment")):
+            pytest.skip("the file system does not share WAL segments")
+        flip_in_wal(member, value)
+        until(lambda member=member, value=value: get(member, f"key-{member.name}") == value
+              and member.metric("apus_repairs_total"), PATIENCE)
+    for member in filled.members:
+        member.kill()
+    wait_intact(filled.start())
+
+
+def test_a_record_is_mended_without_space_for_a_second_store(disk):
+    cluster = Cluster()
+    member = cluster.members[0]
+    member.data = disk / "data"
+    with cluster:
+        for key, value in [*((f"large{number}", "x" * 1_000_000) for number in range(3)), *VALUES.items()]:
+            cluster.ctl("put", key, stdin=value, check=True)
+        wait_intact(cluster)
+        member.stop()
+        flip(member, "key-one")
+        (disk / "spare").write_bytes(bytes(2 << 20))
+        fill_disk(disk)
+        (disk / "spare").unlink()
+        member.start().wait_log("repaired the store with records", PATIENCE)
 
 
 def test_a_member_that_lacks_a_lease_or_a_user_is_outvoted(filled):

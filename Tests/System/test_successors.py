@@ -5,12 +5,11 @@ import shutil
 
 from harness import Cluster, fill_disk, until
 from test_damage import get
-from test_disks import disk  # noqa: F401
 
 QUICK = ["--heartbeat-interval=50", "--election-timeout=500"]
 
 
-def test_a_member_with_a_full_disk_is_not_given_the_leadership(disk):  # noqa: F811
+def test_a_member_with_a_full_disk_is_not_given_the_leadership(disk):
     cluster = Cluster(flags=QUICK)
     preferred, second, third = cluster.members
     preferred.data, preferred.flags, second.flags = disk / "data", ["--leader-priority=3"], ["--leader-priority=2"]

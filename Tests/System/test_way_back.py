@@ -53,11 +53,15 @@ def test_an_export_after_a_crash_has_every_write(kind):
         assert get(member, "key") == "acknowledged"
 
 
-def test_an_export_can_keep_the_cluster_version():
+def test_an_export_refuses_marked_data_and_can_keep_the_cluster_version():
     with Cluster(("apus",)) as cluster:
         member = cluster.members[0]
         wait_for_version([member], "3.7")
         member.stop()
+        for mark in (member.data / "member/store/diverged", member.data / "member/retired"):
+            mark.touch()
+            assert "export again" in apusutl("export", "--data-dir", member.data, "--output-dir", cluster.folder / "no").stderr
+            mark.unlink()
         assert export(member, "etcd35", "--keep-cluster-version").start().process.wait(30) != 0
         assert "invalid downgrade" in member.log_since_start()
 

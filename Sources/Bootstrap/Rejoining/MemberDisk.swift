@@ -106,7 +106,7 @@ package final class MemberDisk: BootstrapHost {
 
 extension MemberDirectory {
   var ticket: StateFile<Ticket> { StateFile(path + "/joining") }
-  package var retirement: StateFile<Retirement> { StateFile(member + "/retired") }
+  package var retirement: StateFile<Retirement> { StateFile(retirementMark) }
 
   /// Must be called before Raft starts, in every mode.
   package func forgetApplication() throws(PathError) {

@@ -105,13 +105,14 @@ package actor DamageMonitor: InboxActor {
     case .hashed(let hash): exchange.computed(hash)
     case .scrubbed(let damage):
       scrubDue = .now + configuration.repair.scrubInterval
-      report(wal: damage)
+      // The finding is from the beginning of the scrub, and a mended value may have removed it.
+      if damage == nil { report(wal: nil) } else { checkWAL() }
     case .walChecked(let damage):
       (isCheckingWAL, policy.walCheckedAt) = (false, .now)
       report(wal: damage)
     case .mendingEnded(let mended, let left):
       policy.mendingEnded(left: left, now: .now)
-      // A large value can share its bytes with the WAL, which is then still damaged.
+      // A large value can share its bytes with the WAL, which may or may not be intact now.
       if mended > 0 { checkWAL() }
     case .shutdown: isShuttingDown = true
     }
@@ -299,7 +300,8 @@ package actor DamageMonitor: InboxActor {
       guard isNew else { return }
       log.error(
         "the members' data differs, and no majority shows which is right; compare them with "
-          + "\"apusctl endpoint hashkv --cluster\", and if those are equal, their leases, users and roles",
+          + "\"apusctl endpoint hashkv --cluster\", and if those are equal, their leases, users, roles and "
+          + "auth revisions",
         revision)
     case .diverged:
       if isNew { log.error("this member's data differs from the majority's", revision) }
@@ -335,7 +337,7 @@ package actor DamageMonitor: InboxActor {
       localObstacle
       ?? .toLeaving(owner.nodeID, applied: appliedAtPoll, voters: voters, peers: answers)
     obstacles.update(obstacle)
-    guard obstacle == nil else { return }
+    guard obstacle == nil, !isCheckingWAL else { return }
     switch policy.departure(successors: successors, now: .now) {
     case .wait: break
     case .checkWAL: checkWAL()

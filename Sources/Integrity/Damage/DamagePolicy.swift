@@ -34,8 +34,8 @@ struct DamagePolicy {
 
   var isDamaged: Bool { hasDamagedValues || hasDamagedWAL }
 
-  /// Whether there is damage that mending does not remove.
-  var needsRepair: Bool { hasDamagedWAL || hasDamagedValues && (hasMendingFailed || !mayMend) }
+  /// Whether there is damage that mending does not remove. Mending a value can mend the WAL too.
+  var needsRepair: Bool { hasDamagedValues ? hasMendingFailed || !mayMend : hasDamagedWAL }
 
   /// Whether to begin a ``MendPass`` now.
   mutating func beginsMending(now: Instant) -> Bool {

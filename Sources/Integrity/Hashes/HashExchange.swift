@@ -146,14 +146,14 @@ struct HashExchange {
 }
 
 extension HashComparison {
-  /// Compares the keys, and also leases, users and roles if every member has a digest of them.
-  ///
-  /// Both go into one number, so that a majority must agree on everything. Two separate votes could
-  /// take two of three members out of service.
+  /// Compares the keys. If they are equal and every member has a digest of its leases, users and
+  /// roles, it compares those instead. Two votes at once could take two of three members out of service.
   init(
     memberCount: Int, own: MemberID, hash: KeyValueHash, tables: UInt32?, others: [MemberCondition]
   ) {
-    let hasTables = tables != nil && others.allSatisfy { $0.hash.value == nil || $0.tables != nil }
+    let hasTables = others.allSatisfy {
+      $0.hash.value == nil || $0.hash.value == hash && $0.tables != nil && tables != nil
+    }
     func combined(_ keys: KeyValueHash, _ tables: UInt32?) -> KeyValueHash {
       guard hasTables, let tables else { return keys }
       return KeyValueHash(

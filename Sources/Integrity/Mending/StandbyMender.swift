@@ -5,7 +5,7 @@ import ApusStorage
 import RaftActor
 import Synchronization
 
-/// Exchanges single records for a member in standby, when no peer has a whole intact store.
+/// Exchanges single records for a member in standby, when it cannot fetch a peer's whole store.
 ///
 /// The repair thread mends, and the event loop responds to peers that are damaged elsewhere.
 package final class StandbyMender: Sendable {
@@ -47,7 +47,7 @@ package final class StandbyMender: Sendable {
 
   /// Runs one pass, and leaves the store open for the peers. Blocks.
   ///
-  /// - Returns: whether it has mended the last damaged record.
+  /// - Returns: whether it has mended any record. Only a start shows whether that is enough.
   func mend(
     _ directory: String, of identity: Identity, from urls: [EtcdURL], by client: DonorClient
   ) throws -> Bool {
@@ -71,7 +71,7 @@ package final class StandbyMender: Sendable {
     }
     let left = pass.damaged
     state.withLock { $0.damaged = left }
-    return pass.mendedCount > 0 && left.isEmpty
+    return pass.mendedCount > 0
   }
 
   /// Releases the store's files, so that they can be replaced.

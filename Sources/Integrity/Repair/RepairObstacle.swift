@@ -39,6 +39,14 @@ enum RepairObstacle: Error, Equatable, CustomStringConvertible {
     return nil
   }
 
+  /// Whether it prevents only the copy of a whole store.
+  var allowsMending: Bool {
+    switch self {
+    case .noDonor, .donorsDiffer, .noSpace: true
+    default: false
+    }
+  }
+
   var description: String {
     switch self {
     case .disabled: "repair is disabled by --repair-attempts=0 or --force-new-cluster"

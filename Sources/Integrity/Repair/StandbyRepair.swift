@@ -86,10 +86,16 @@ package struct StandbyRepair {
 
   private mutating func attempt() throws {
     if let obstacle = journal.obstacle(limit: configuration.repairAttemptsPerHour) {
+      // The member changes nothing, but its peers may need its intact records.
+      if obstacle == .tooManyAttempts { _ = try? mendRecords(asksPeers: false) }
       throw obstacle
     }
     do {
       if walDamage == nil { return try replaceStore() }
+    } catch let obstacle as RepairObstacle where obstacle.allowsMending {
+      guard try mendRecords(asksPeers: true) else { throw obstacle }
+      try? record(succeeded: true)
+      return log.warn("repaired the store with records from other members")
     } catch let error as WALError where error.isLoss {
       log.error("the WAL is damaged too", ("error", "\(error)"))
       metrics.isWALDamaged.set(true)
@@ -99,6 +105,22 @@ package struct StandbyRepair {
     throw RepairObstacle.walDamaged
   }
 
+  private mutating func mendRecords(asksPeers: Bool) throws -> Bool {
+    guard damage.kind == .store else { return false }
+    let local = try local ?? readDirectory()
+    self.local = local
+    guard !local.peers.isEmpty else { return false }
+    return try mender.mend(
+      configuration.directory.store, of: local.identity, from: asksPeers ? local.peers : [],
+      by: makeClient(for: local.identity.owner))
+  }
+
+  private func makeClient(for owner: WALMetadata) -> DonorClient {
+    DonorClient(
+      owner: owner, dialing: dialing, timeout: configuration.electionTimeout + .seconds(1), log: log
+    )
+  }
+
   private mutating func replaceStore() throws {
     let layout = configuration.directory
     if Path.exists(layout.etcdStore) {
@@ -106,19 +128,8 @@ package struct StandbyRepair {
     }
     let local = try local ?? readDirectory()
     self.local = local
-    let client = DonorClient(
-      owner: local.identity.owner, dialing: dialing,
-      timeout: configuration.electionTimeout + .seconds(1),
-      log: log)
-    let donor: DonorClient.Donor
-    do { donor = try client.choose(among: local.peers) } catch RepairObstacle.noDonor {
-      guard damage.kind == .store, !local.peers.isEmpty,
-        try mender.mend(layout.store, of: local.identity, from: local.peers, by: client)
-      else { throw RepairObstacle.noDonor }
-      try? record(succeeded: true)
-      return log.warn("repaired the store with records from other members")
-    }
-    mender.close()
+    let client = makeClient(for: local.identity.owner)
+    let donor = try client.choose(among: local.peers)
     // `install` checks the snapshot itself. This check saves the download.
     if let history = try HistoryReport.fetch(
       from: [donor.url.description], dialing: dialing, timeout: client.timeout
@@ -129,6 +140,7 @@ package struct StandbyRepair {
       try KeptFiles(layout).deleteRedundant(beside: history.lineage, of: history.cluster, log: log)
     }
     try Self.requireSpace(forStoreOf: donor.condition.sizeBytes, in: layout)
+    mender.close()
     obstacles.update(nil)
     metrics.isRepairing.set(true)
     defer {

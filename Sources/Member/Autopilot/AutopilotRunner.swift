@@ -43,6 +43,7 @@ actor AutopilotRunner: InboxActor {
   private var fitness = LeaderFitness()
   private var objection: String?
   private var measurementDue = Instant.zero
+  private var measurementDeadline = Instant.never
   private var walLacksSpaceUntil = Instant.zero
 
   init(_ wiring: MemberWiring, _ raft: RaftNode, _ store: KVStore, _ peers: PeerTransport) {
@@ -73,6 +74,7 @@ actor AutopilotRunner: InboxActor {
     case .shutdownBegan: fitness.isShuttingDown = true
     case .measuredDisks(let freeBytes):
       (fitness.freeBytes, measurementDue) = (freeBytes, .now + electionTimeout)
+      measurementDeadline = .never
     case .walLacksSpace: walLacksSpaceUntil = .now + electionTimeout * 10
     }
   }
@@ -81,6 +83,7 @@ actor AutopilotRunner: InboxActor {
     if Instant.now >= measurementDue { measureDisks() }
     fitness.isDamaged =
       metrics.damage.isDamaged.value != 0 || metrics.damage.isWALDamaged.value != 0
+    fitness.isDiskUnresponsive = Instant.now > measurementDeadline
     fitness.hasRefusedWrite = store.status.lacksDiskSpace || Instant.now < walLacksSpaceUntil
     guard fitness.objection != objection else { return }
     objection = fitness.objection
@@ -91,6 +94,7 @@ actor AutopilotRunner: InboxActor {
   /// On another thread, because a file system that hangs must not block the event loop.
   private func measureDisks() {
     measurementDue = .never
+    measurementDeadline = .now + electionTimeout * 10
     exportThread.execute { [inbox, paths = [directory.wal, directory.store]] in
       inbox.send(.measuredDisks(freeBytes: paths.compactMap { Directory.freeBytes(at: $0) }.min()))
     }

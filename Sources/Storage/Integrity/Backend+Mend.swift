@@ -17,7 +17,10 @@ extension Backend {
     let sound = try writer.withLock { (state) throws(BackendError) -> [Revision] in
       guard !state.isUnusable else { throw .unusable(file: environment.path) }
       let (batch, sound) = try withMending { (mending) throws(BackendError) in
-        try mending.plan(copies)
+        let plan = try mending.plan(copies)
+        // The store gets a new copy in any case. If this fails, the next check of the WAL says so.
+        for copy in copies { try? mending.restoreInSegment(copy) }
+        return plan
       }
       guard !batch.isEmpty else { return sound }
       try write(separated(batch, through: state.consistentIndex, state), progress: nil, &state)

@@ -1,4 +1,5 @@
 public import ApusBase
+import Glibc
 
 /// A record of the `key` table with its value, as one member sends it to another.
 public struct RecordCopy: Equatable, Sendable {
@@ -48,6 +49,26 @@ struct RecordMending {
       sound.append(copy.revision)
     }
     return (batch, sound)
+  }
+
+  /// Writes the original bytes back over a damaged value in a WAL segment. The WAL has the same file
+  /// under another name, and the member could not restart from it otherwise.
+  ///
+  /// Only bytes that were synced long ago are written, so appends to the segment may continue.
+  func restoreInSegment(_ copy: RecordCopy) throws(BackendError) {
+    guard let entry = try find(copy.revision), intactParts(of: entry) == nil,
+      let place = SeparatedRecord(try environment.record(entry, readsValue: false).payload)?.place
+    else { return }
+    let segment = try files.file(of: place)
+    try copy.record.withBuffer { (record) throws(BackendError) in
+      guard segment.name.kind == .segment, isOriginal(record, of: entry),
+        let value = SeparatedRecord.value(of: record, atLeast: 1)
+      else { return }
+      let file = try OwnedFile(path: segment.path, flags: O_WRONLY)
+      guard try file.byteCount() >= place.offset + value.count else { return }
+      try file.write(UnsafeRawBufferPointer(rebasing: record[value]), at: place.offset)
+      guard fdatasync(file.descriptor) == 0 else { throw .system(segment.path, "sync", errno) }
+    }
   }
 
   /// Reads the whole table with its values.

@@ -26,6 +26,7 @@ struct EtcdExport {
   func run() throws(CommandFailure) {
     let builder = DirectoryBuilder(target)
     try builder.checkPlace()
+    try requireTrustedData()
     log.info("exporting", ("data-dir", source.path), ("output-dir", target.path))
     var exported: (owner: WALMetadata, plan: ExportPlan)?
     try builder.build { (place) throws(CommandFailure) in
@@ -49,9 +50,22 @@ struct EtcdExport {
     } else if plan.membership.members.count > 1 {
       log.info("for an etcd release before 3.7, all members must be stopped and exported")
     }
+    log.info("once etcd has run on the export, the original directory must not be started again")
     log.info(
       "exported", ("output-dir", target.path), ("member-id", owner.nodeID.hex),
       ("cluster-id", owner.clusterID.hex), ("consistent-index", "\(plan.position.index)"))
+  }
+
+  /// etcd would ignore the marks with which Apus keeps itself from serving this data.
+  private func requireTrustedData() throws(CommandFailure) {
+    let hasDiverged = StoreReplacement(source).hasDiverged
+    guard hasDiverged || Path.exists(source.retirementMark) else { return }
+    throw CommandFailure(
+      CommandFailure.Code.error,
+      (hasDiverged
+        ? "the store differs from the majority's" : "the member must not use its ID again")
+        + ". Start it with Apus until it has recovered, and export again. If no other member is "
+        + "left, save its data with apusutl snapshot save, and restore that")
   }
 
   private func buildStore(_ backend: Backend, _ plan: ExportPlan, in place: MemberDirectory) throws
