@@ -44,6 +44,11 @@ public struct KeptFiles: Sendable {
     // `copy` describes neither the files of earlier repairs nor those of an interrupted call.
     var isDescribed = Self.directories(of: storeStem).isEmpty && !hasObsoleteFiles
     var moves = [(source: layout.member, target: memberStem + suffix)]
+    // Spare segments are empty, and their space is what the new WAL needs.
+    for name in (try? Directory.names(layout.wal)) ?? []
+    where name.hasSuffix(".tmp") && Int(name.dropLast(4)) != nil {
+      try Directory.removeAll("\(layout.wal)/\(name)")
+    }
     if let walStem, Path.exists(layout.wal) {
       let staging = layout.wal + "/replacing"
       if Path.exists(staging) {

@@ -81,24 +81,34 @@ def test_a_force_flag_that_stays_costs_no_write():
         before = settles(cluster, cluster.members)
         assert has(cluster, m2, "first")
 
-        restart(m1, FORCE).wait_log("ignoring --force-new-cluster")
+        # An earlier release has left no mark.
+        mark = m1.data / "member" / "forced"
+        mark.rename(cluster.folder / "mark")
+        m1.stop()
+        put(cluster, m2, "meanwhile")
+        m1.start().wait_log("ignoring --force-new-cluster, because the other members have a leader")
         assert settles(cluster, cluster.members) == before
         assert m1.metric("apus_force_new_cluster") == 1
+        (cluster.folder / "mark").rename(mark)
 
-        # After a power failure it is the first to start, and the flag acts.
+        # After a power failure it is the first to start.
         m1.stop()
         put(cluster, m2, "second")
+        assert has(cluster, m3, "second")
         m2.kill()
         m3.kill()
+        m1.start().wait_log("ignoring --force-new-cluster, because the previous start had it too")
+
+        # An operator insists, although it lacks a write.
+        m1.kill()
+        mark.unlink()
         m1.start().wait_ready()
         for member in (m2, m3):
             waits(member.start(), "other_history")
         assert "different histories" in doctor(cluster)
 
         lose_disk(m1)
-        for member in cluster.members:
-            restart(member)
-        assert has(cluster, m1, "second")
+        assert has(cluster, m2, "second")
 
 
 def test_volumes_that_are_mounted_late():

@@ -1,6 +1,8 @@
-package import ApusAutopilot
+import ApusAutopilot
 import ApusBase
 package import ApusConfiguration
+import ApusIntegrity
+package import ApusObservability
 package import ApusPeerTransport
 package import StoreActor
 import Synchronization
@@ -12,24 +14,26 @@ import Synchronization
 package final class RivalClusterGuard: Sendable {
   private let settings: AutopilotSettings
   private let cluster: ClusterID
+  private let metrics: DamageMetrics
   private let process: any ProcessHost
   private let member = Mutex<(store: KVStore, peers: PeerTransport)?>(nil)
   private let nextQuestion = Mutex(Instant.zero)
 
   /// Nil in manual mode.
   package init?(
-    _ storage: MemberStorage, _ configuration: MemberConfiguration, process: any ProcessHost
+    _ storage: MemberStorage, _ configuration: MemberConfiguration, metrics: DamageMetrics,
+    process: any ProcessHost
   ) {
     guard configuration.membership == .auto else { return nil }
     settings = AutopilotSettings(configuration)
     cluster = storage.cluster
+    self.metrics = metrics
     self.process = process
   }
 
-  /// Whether `own` is as it was founded, and another cluster with a leader has all its members' places.
-  package static func yields(_ own: ClusterView, to other: MemberReport) -> Bool {
+  /// Whether `own` is as it was founded, and another cluster has all its members' places.
+  private static func duplicates(_ own: ClusterView, _ other: MemberReport) -> Bool {
     own.cluster == ChosenID.cluster(founders: own.members) && other.view.cluster != own.cluster
-      && other.pilot?.leader ?? 0 != 0
       && own.members.allSatisfy { founder in
         other.view.members.contains { $0.name == founder.name && $0.peerURLs == founder.peerURLs }
       }
@@ -51,8 +55,17 @@ package final class RivalClusterGuard: Sendable {
     }
     peers.get(url, path: Report.path) { [self] result in
       guard let other = (try? result.get()).flatMap(Report.init)?.member,
-        Self.yields(ClusterView(cluster: cluster, store.status.membership), to: other)
+        Self.duplicates(ClusterView(cluster: cluster, store.status.membership), other)
       else { return }
+      // A stray member of an abandoned cluster must not stop one that is in use.
+      guard other.pilot?.leader ?? 0 != 0 || store.status.revision <= 1 else {
+        if metrics.historiesDiffer.value == 0 {
+          process.log.error(
+            "a member of another cluster lists this member too", ("remote-peer-url", url),
+            ("advice", Damage.historyAdvice))
+        }
+        return metrics.historiesDiffer.set(true)
+      }
       process.rejoin(
         RejoinCause(
           "it has founded a cluster although cluster \(other.view.cluster.hex) has a member with its "

@@ -34,7 +34,7 @@ package struct AutomaticStart: Sendable {
 
   package enum Step: Sendable {
     case wait(Obstacle)
-    /// The files have changed, so the start must begin again.
+    /// What the start has observed may no longer hold, so it must begin again.
     case examineAgain
     /// The directory is empty now.
     case admitted(Admission)
@@ -48,6 +48,7 @@ package struct AutomaticStart: Sendable {
   private var applicant: Applicant
   /// What keeps the member from giving up its files.
   private var objection: Obstacle?
+  private var leaderlessSince: Instant?
 
   /// Returns nil if the member may run on its data.
   ///
@@ -120,7 +121,7 @@ package struct AutomaticStart: Sendable {
   ///
   /// - Parameter histories: of the members that have responded. They are needed only with a ``cause``.
   package mutating func endRound(
-    responses: [String: Report], histories: [HistoryReport], now: Instant
+    responses: [String: Report], histories: HistoryReport.Survey, now: Instant
   ) throws -> Step {
     let seen = host.fingerprint
     defer { lastSeen = seen }
@@ -133,18 +134,28 @@ package struct AutomaticStart: Sendable {
     let decision = applicant.endRound(responses: responses, now: now)
     if applicant.ticket != saved { try host.save(applicant.ticket) }
     objection = try object(to: decision, responses, histories)
+    if doubtsRemoval(now: now) { return .examineAgain }
     guard objection == nil, let admission = decision.admission else { return .wait(obstacle) }
     if let former { try host.setAside(former.copy, because: former.cause) }
     return .admitted(admission)
   }
 
+  /// The peer that has called this member removed may have been forced, and stopped since. The members
+  /// that it has removed then have a cluster to return to.
+  private mutating func doubtsRemoval(now: Instant) -> Bool {
+    leaderlessSince = [.cluster, .quorum].contains(obstacle) ? leaderlessSince ?? now : nil
+    guard cause == .removed, let leaderlessSince, host.retirement == nil else { return false }
+    return now - leaderlessSince >= settings.pollTimeout * 2
+  }
+
   private func object(
-    to decision: Applicant.Decision, _ responses: [String: Report], _ histories: [HistoryReport]
+    to decision: Applicant.Decision, _ responses: [String: Report],
+    _ histories: HistoryReport.Survey
   ) throws -> Obstacle? {
     guard let (copy, cause) = former, let own = applicant.report.applicant else { return nil }
     let proof = ReplacementProof(
-      copy, decision, applicant: own,
-      members: responses.sorted { $0.key < $1.key }.compactMap(\.value.member), histories: histories
+      copy, isDamaged: cause.isDamage, decision, applicant: own,
+      responses: responses, histories: histories
     )
     if let owner = proof.removedOwner, !cause.isDamage, host.retirement == nil {
       try host.save(Retirement(member: owner, lostEntry: nil))

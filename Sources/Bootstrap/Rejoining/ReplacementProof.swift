@@ -15,17 +15,18 @@ struct ReplacementProof {
 
   /// - Parameter applicant: as it has reported itself.
   init(
-    _ copy: DataCopy, _ decision: Applicant.Decision, applicant: ApplicantReport,
-    members: [MemberReport], histories: [HistoryReport]
+    _ copy: DataCopy, isDamaged: Bool, _ decision: Applicant.Decision, applicant: ApplicantReport,
+    responses: [String: Report], histories: HistoryReport.Survey
   ) {
     guard copy.holdsWrites else { return }
     // The leader answers for the cluster. After the admission, so does any member that has applied it.
     let place = decision.admission?.id
-    let candidates = members.filter { member in
+    let candidates = responses.sorted { $0.key < $1.key }.compactMap(\.value.member).filter {
+      member in
       place.map { member.view[id: $0] != nil } ?? member.pilot.map { $0.id == $0.leader } ?? false
     }
     let reports = candidates.compactMap { member in
-      histories.first { $0.id == member.pilot?.id && $0.cluster == member.view.cluster }
+      histories.reports.first { $0.id == member.pilot?.id && $0.cluster == member.view.cluster }
         .map {
           (view: member.view, history: $0, coverage: copy.coverage(by: $0.lineage, of: $0.cluster))
         }
@@ -33,7 +34,12 @@ struct ReplacementProof {
     guard let best = reports.min(by: { $0.coverage < $1.coverage }) else {
       // With `member add`, an operator has decided. That is the only way to join an etcd leader.
       let isAutomatic = place.map { $0 == applicant.id } ?? (applicant.cluster != nil)
-      if isAutomatic { obstacle = .unproven }
+      // An earlier release can prove nothing. Damaged files are of no use where they are, and a rolling
+      // upgrade would wait for this member forever.
+      let isUpgrading = histories.unsupported.compactMap { responses[$0]?.member }.contains {
+        candidates.contains($0) && $0.view.cluster == copy.cluster ?? $0.view.cluster
+      }
+      if isAutomatic, !(isDamaged && isUpgrading) { obstacle = .unproven }
       return
     }
     let belongsToOther = copy.owners.compactMap { best.view[id: $0] }.contains {
@@ -41,7 +47,7 @@ struct ReplacementProof {
     }
     if reports.contains(where: { $0.coverage == .conflict }) {
       obstacle = .otherHistory
-    } else if best.coverage == .behind {
+    } else if best.coverage == .behind || place == nil && !best.history.isIntact {
       obstacle = .unproven
     } else if belongsToOther {
       obstacle = .unusableData

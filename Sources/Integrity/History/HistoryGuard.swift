@@ -30,6 +30,8 @@ package struct HistoryGuard: Sendable {
   private var peers: [MemberID: Standing] = [:]
   private var due: Set<MemberID> = []
   private var asked: Set<MemberID> = []
+  /// While there is no leader: the commit index of each peer that is further along this history.
+  private var ahead: [MemberID: LogIndex] = [:]
   private var leader: MemberID = 0
   private var ticks = 0
 
@@ -49,7 +51,7 @@ package struct HistoryGuard: Sendable {
   /// Whether the message may go to Raft now.
   package mutating func admits(_ message: Message) -> Bool {
     switch peers[message.from] {
-    case .cleared: return true
+    case .cleared: return !isOutdatedCandidacy(message)
     case .foreign: return false
     case .held(let messages, let tick):
       peers[message.from] = .held(messages + [message], untilTick: tick)
@@ -71,7 +73,8 @@ package struct HistoryGuard: Sendable {
     ticks += 1
     if leader != self.leader, peers[leader] != nil { due.insert(leader) }
     self.leader = leader
-    if ticks.isMultiple(of: electionTicks) { due.formUnion(foreignPeers) }
+    if leader != 0 { ahead = [:] }
+    if ticks.isMultiple(of: electionTicks) { due.formUnion(foreignPeers + ahead.keys) }
     return peers.keys.sorted().flatMap { peer -> [Message] in
       guard case .held(_, let tick) = peers[peer], ticks >= tick else { return [] }
       return clear(peer)
@@ -92,11 +95,17 @@ package struct HistoryGuard: Sendable {
     _ peer: MemberID, _ report: HistoryReport?, applied: Lineage
   ) -> Finding {
     asked.remove(peer)
+    ahead[peer] = nil
     let wasForeign = isForeign(peer)
     guard let report, report.id == peer else {
       return wasForeign ? .conflict(isNew: false) : .passes(clear(peer))
     }
-    guard report.lineage.conflicts(with: own(applied: applied)) else { return .passes(clear(peer)) }
+    let own = own(applied: applied)
+    let coverage = report.lineage.coverage(of: own)
+    if coverage == .complete, report.lineage.index > own.index {
+      ahead[peer] = report.lineage.index
+    }
+    guard coverage == .conflict else { return .passes(clear(peer)) }
     peers[peer] = .foreign
     let hasOwnLeader = leader != 0 && !isForeign(leader)
     return report.leader == peer && !hasOwnLeader ? .leftBehind : .conflict(isNew: !wasForeign)
@@ -106,11 +115,15 @@ package struct HistoryGuard: Sendable {
     if case .foreign = peers[peer] { true } else { false }
   }
 
+  /// A candidate that lacks a committed entry can win only if a majority has gone back in time (Raft,
+  /// section 5.4). Ignoring it lets the complete member lead, and bring the others up to date.
+  private func isOutdatedCandidacy(_ message: Message) -> Bool {
+    (message.kind == .vote || message.kind == .preVote)
+      && ahead.values.contains { message.index < $0 }
+  }
+
   private mutating func clear(_ peer: MemberID) -> [Message] {
-    if case .held(let messages, _) = peers.updateValue(.cleared, forKey: peer) {
-      messages
-    } else {
-      []
-    }
+    guard case .held(let messages, _) = peers.updateValue(.cleared, forKey: peer) else { return [] }
+    return messages.filter { !isOutdatedCandidacy($0) }
   }
 }

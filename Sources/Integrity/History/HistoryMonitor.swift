@@ -96,9 +96,10 @@ package actor HistoryMonitor: InboxActor {
 
   private func respond(to request: PeerRequest, _ host: any IntegrityHost) {
     let status = host.store.status
-    let report = HistoryReport(
+    var report = HistoryReport(
       owner: host.owner, leader: host.raft.status.leader,
       lineage: history.own(applied: status.lineage), sizeBytes: status.sizeInUseBytes)
+    report.isIntact = host.metrics.isDamaged.value == 0
     host.peers.respond(
       id: request.id, status: 200, headers: [HTTPField("Content-Type", "application/json")],
       body: report.encoded)

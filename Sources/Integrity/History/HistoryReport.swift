@@ -15,6 +15,8 @@ package struct HistoryReport: Codable, Sendable {
   /// Of the entries that it knows to be committed.
   package var lineage: Lineage
   package var sizeBytes: Int64
+  /// False while it knows of damage in its store.
+  package var isIntact = true
 
   package init(owner: WALMetadata, leader: MemberID, lineage: Lineage, sizeBytes: Int64) {
     cluster = owner.clusterID
@@ -34,11 +36,33 @@ package struct HistoryReport: Codable, Sendable {
 
   var encoded: Bytes { Bytes((try? JSONEncoder().encode(self)) ?? Data()) }
 
-  /// The reports of the members that respond at these peer URLs. Blocks.
-  package static func fetch(
-    from urls: [String], dialing: PeerDialer, timeout: Duration
-  ) throws -> [HistoryReport] {
-    let pages = urls.compactMap { try? PeerPages.Page(url: EtcdURL($0), target: path) }
-    return try PeerPages.get(pages, dialing: dialing, timeout: timeout).compactMap(Self.init)
+  /// What several members have responded.
+  package struct Survey: Sendable {
+    package let reports: [HistoryReport]
+    /// The URLs at which etcd or an earlier release has responded.
+    package let unsupported: [String]
+
+    package init(reports: [HistoryReport], unsupported: [String] = []) {
+      self.reports = reports
+      self.unsupported = unsupported
+    }
+  }
+
+  /// Asks the members at these peer URLs. Blocks.
+  package static func survey(from urls: [String], dialing: PeerDialer, timeout: Duration) throws
+    -> Survey
+  {
+    let urls = urls.compactMap { try? EtcdURL($0) }
+    let responses = try PeerPages.get(
+      urls.map { PeerPages.Page(url: $0, target: path) }, dialing: dialing, timeout: timeout)
+    return Survey(
+      reports: responses.compactMap(Self.init),
+      unsupported: zip(urls, responses).filter { $1?.status == 404 }.map(\.0.description))
+  }
+
+  static func fetch(from urls: [String], dialing: PeerDialer, timeout: Duration) throws
+    -> [HistoryReport]
+  {
+    try survey(from: urls, dialing: dialing, timeout: timeout).reports
   }
 }

@@ -19,7 +19,7 @@ import Synchronization
 final class MemberProcess {
   /// Without `--force-new-cluster` if that is not meant for this start.
   private(set) var configuration: MemberConfiguration
-  private let forceFlag: ForceFlag
+  private var forceFlag: ForceFlag
   private let log: EtcdLogger
   private let metrics: MemberMetrics
 
@@ -50,8 +50,7 @@ final class MemberProcess {
     let fatal = FatalExit(log: log)
     let security = try MemberSecurity(configuration: configuration, log: log)
     let backup = try configuration.backup.map { try MemberBackup($0, log: log) }
-    if configuration.forceNewCluster, try forceFlag.isLeftOver(dialing: security.dialing, log: log)
-    {
+    if configuration.forceNewCluster, try !forceFlag.applies(dialing: security.dialing, log: log) {
       configuration.forceNewCluster = false
     }
     let loader = StorageLoader(

@@ -54,7 +54,8 @@ struct MemberWiring {
     let raft = makeRaft()
     let logWriter = makeLogWriter(raft)
     let secondLife = SecondLifeGuard(storage, raft.inbox, process: process)
-    let rivals = RivalClusterGuard(storage, configuration, process: process)
+    let rivals = RivalClusterGuard(
+      storage, configuration, metrics: metrics.damage, process: process)
     let peerMetrics = PeerMetrics(
       local: storage.member, network: metrics.network, disk: metrics.disk)
     let history = HistoryMonitor(

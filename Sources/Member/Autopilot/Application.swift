@@ -35,7 +35,8 @@ final class Application: Sendable {
     let cause = start.withLock { $0.cause }
     if let cause {
       log.warn(
-        "the member cannot run on its data; it rejoins once a leader holds all of that data",
+        "the member cannot run on its data, and rejoins by itself once a leader holds all of it. "
+          + "Leave the files in place, because they may be the last copy",
         ("reason", cause.reason))
     }
     metrics.damage.isWALDamaged.set(cause?.isDamage == true)
@@ -52,7 +53,7 @@ final class Application: Sendable {
     while true {
       let (urls, request) = start.withLock { ($0.beginRound(now: .now), $0.report) }
       let responses = try ask(urls, request, dialing)
-      let histories = try HistoryReport.fetch(
+      let histories = try HistoryReport.survey(
         from: cause == nil ? [] : urls.filter { responses[$0]?.member != nil }, dialing: dialing,
         timeout: settings.pollTimeout)
       switch try start.withLock({
@@ -60,8 +61,10 @@ final class Application: Sendable {
       }) {
       case .admitted(let admission): return admission
       case .examineAgain:
-        log.info("the files in the data directory have changed; examining them again")
-        ProcessRestart.executeOrExit(log: log)
+        log.info("examining the data directory again")
+        // The flag has had no data to act on yet.
+        ProcessRestart.executeOrExit(
+          setting: configuration.forceNewCluster ? ProcessRestart.asByOperator : [:], log: log)
       case .wait(let obstacle):
         if obstacle == .left { ServiceManager.current?.notify("READY=1") }
         metrics.damage.historiesDiffer.set(obstacle == .otherHistory)

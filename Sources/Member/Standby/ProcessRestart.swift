@@ -9,6 +9,9 @@ enum ProcessRestart {
   /// Whether the program has started this run itself, and not an operator.
   static var hasHappened: Bool { getenv(variable) != nil }
 
+  /// Makes the next run count as an operator's.
+  static let asByOperator: [String: String?] = [variable: nil]
+
   static func executeOrExit(setting variables: [String: String?] = [:], log: EtcdLogger) -> Never {
     log.sink.flush()
     execute(setting: variables)
@@ -23,8 +26,7 @@ enum ProcessRestart {
   /// - Parameter variables: changes of the environment; nil removes a variable.
   static func execute(setting variables: [String: String?] = [:]) {
     guard let program = realpath("/proc/self/exe", nil) else { return }
-    var variables = variables
-    variables[variable] = "1"
+    let variables = variables.merging([variable: "1"]) { given, _ in given }
     let environment =
       ProcessEnvironment.entries.filter { variables[String($0.prefix { $0 != "=" })] == nil }
       + variables.compactMap { name, value in value.map { "\(name)=\($0)" } }

@@ -12,7 +12,7 @@ extension AutopilotWorld {
   func start(_ machine: Machine, after time: UInt64) {
     after(time) { [self] in
       guard !machine.isRunning else { return }
-      try start(machine, isForced: machine.hasForceFlag && !hasLeftOverFlag(machine))
+      try start(machine, isForced: machine.hasForceFlag && forceFlagApplies(machine))
     }
   }
 
@@ -50,9 +50,11 @@ extension AutopilotWorld {
 
   // MARK: - Forced starts
 
-  private func hasLeftOverFlag(_ machine: Machine) -> Bool {
-    guard let data = machine.data, data.hadForceFlag else { return false }
-    return ForceFlag.isNeedless(for: data.copy, among: neighbours(of: machine).compactMap(history))
+  /// The peers do not respond, which is the harder case.
+  private func forceFlagApplies(_ machine: Machine) -> Bool {
+    guard let data = machine.data else { return true }
+    return ForceFlag.Verdict(
+      data.copy, wasUsed: data.hadForceFlag, address: machine.flags.address, peers: []) == .applies
   }
 
   /// Returns nil if the start is refused.
@@ -98,7 +100,8 @@ extension AutopilotWorld {
     let step: AutomaticStart.Step
     do {
       step = try applicant.endRound(
-        responses: responses, histories: witnesses.compactMap(history), now: instant)
+        responses: responses, histories: .init(reports: witnesses.compactMap(history)), now: instant
+      )
     } catch is SimulatedBootstrapHost.Killed { return restart(machine) }
     machine.applicant = applicant
     if applicant.report.applicant?.cluster != nil { machine.offeredID = machine.data?.id }
