@@ -142,15 +142,18 @@ public actor Compactor: InboxActor {
   public nonisolated let inbox: Inbox<CompactorInput>
   private var schedule: CompactionSchedule
   private let host: any CompactorHost
+  private let clock: @Sendable () -> Instant
 
   public init(
     schedule: CompactionSchedule, inbox: Inbox<CompactorInput> = makeInbox(),
-    executor: any ActorExecutor, host: any CompactorHost
+    executor: any ActorExecutor, host: any CompactorHost,
+    clock: @escaping @Sendable () -> Instant = { Instant.now }
   ) {
     self.schedule = schedule
     self.inbox = inbox
     self.executor = executor
     self.host = host
+    self.clock = clock
   }
 
   /// For whoever has to know the inbox before there is a compactor.
@@ -159,7 +162,7 @@ public actor Compactor: InboxActor {
   }
 
   public func handle(_ input: CompactorInput) {
-    let now = Instant.now
+    let now = clock()
     switch input {
     case .tick(let revision, let isLeader, let space):
       if let target = schedule.tick(now: now, revision: revision, mayCompact: isLeader) {

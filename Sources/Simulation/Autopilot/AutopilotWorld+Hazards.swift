@@ -14,6 +14,9 @@ extension AutopilotWorld {
 
   func drawHazards() -> [Hazard] {
     switch plant {
+    case .outvotedMemberRepaired: [.olderCopy]
+    case .removedOnOnesWord: [.forcedStart]
+    case .lateMountRemembered: [.lateMount]
     case .some: []
     case nil: Array(Hazard.allCases.shuffled(using: &random).prefix([0, 1, 2, 2][draw(0...3)]))
     }

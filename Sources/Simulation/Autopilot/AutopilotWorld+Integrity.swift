@@ -38,6 +38,7 @@ extension AutopilotWorld {
     try requireFork(machine)
     note(machine, "stands by")
     machine.stop()
+    if plant == .outvotedMemberRepaired { repair(machine) }
   }
 
   private func requireFork(_ machine: Machine) throws {
@@ -52,7 +53,7 @@ extension AutopilotWorld {
         let source = donor?.data, source.cluster == data.cluster,
         let plan = try? StoreReplacement.Plan(
           source.stored.lineage, donorTerm: source.hardState.term, wal: wal,
-          replacing: data.copy)
+          replacing: plant == .outvotedMemberRepaired ? .unreadable : data.copy)
       else { return repair(machine) }
       if killsRecovery { return restart(machine) }
       note(machine, "replaces its store")

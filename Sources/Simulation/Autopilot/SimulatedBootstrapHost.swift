@@ -16,6 +16,7 @@ struct SimulatedBootstrapHost: BootstrapHost, @unchecked Sendable {
   func examine() -> DirectoryState {
     guard let data = machine.data else { return .empty }
     guard data.wal == .intact else {
+      if world.plant == .lateMountRemembered { save(Retirement(member: data.id, lostEntry: nil)) }
       return .incomplete(reason: "the WAL is \(data.wal)")
     }
     return .whole(owner: data.id, data.hardState, lastIndex: LogIndex(data.entries.count))
@@ -24,7 +25,7 @@ struct SimulatedBootstrapHost: BootstrapHost, @unchecked Sendable {
   var fingerprint: [String] { machine.data?.wal == .unmounted ? [] : ["mounted"] }
 
   func readCopy() -> DataCopy {
-    machine.data?.copy ?? .unreadable
+    world.plant == .removedOnOnesWord ? .unreadable : machine.data?.copy ?? .unreadable
   }
 
   var ticket: Ticket? { machine.ticket }

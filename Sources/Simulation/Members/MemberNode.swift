@@ -63,6 +63,8 @@ struct MemberActors {
   let store: KVStore
   let backend: BackendWriter
   let server: ClientServer
+  let compactor: Compactor
+  let quota: QuotaMonitor
 
   var executors: [ReplayExecutor] { [loop, logThread, storeThread, backendThread] }
 }

@@ -42,11 +42,19 @@ extension MemberWorld {
       progressTicks: 20, slowApply: .seconds(Int64.max), compactionBatch: 3)
     settings.compactionPause = options.flow.compactionPause
     settings.memory = MemoryBudget(bytes: options.flow.memoryBytes)
+    let space = SimulatedSpaceHost(server: toServer)
+    let compactor = Compactor(
+      schedule: CompactionSchedule(
+        policy: options.compactionShare == 0 ? .off : .periodic(retention: .seconds(1)),
+        now: Instant(nanoseconds: now)),
+      inbox: space.compactor, executor: storeThread, host: space, clock: { clock.now })
+    let quota = QuotaMonitor(
+      member: node.id, quota: nil, inbox: space.monitor, executor: storeThread, host: space)
     let store = KVStore(
       machine: machine, backend: backend, inbox: storeInbox, backendInbox: backendInbox,
       settings: settings,
       executor: storeThread, tokens: SharedTokens(ttl: .seconds(Int64.max)),
-      host: SimulatedStoreHost(raft.inbox, toServer, outbox), clock: { clock.now })
+      host: SimulatedStoreHost(raft.inbox, toServer, space.monitor, outbox), clock: { clock.now })
     let serverHost = SimulatedServerHost(raft, store, clock, outbox)
     let server = ClientServer.simulated(
       node.id, toServer.inbox, serverHost, loop, options, incarnation: node.incarnation,
@@ -57,12 +65,14 @@ extension MemberWorld {
     logWriter.start()
     writer.start()
     store.start()
+    compactor.start()
+    quota.start()
     raft.start(
       SimulatedRaftHost(
         raft.inbox, logWriter, storeInbox, toServer, outbox, folder: node.folder))
     return MemberActors(
       loop: loop, logThread: logThread, storeThread: storeThread, backendThread: backendThread,
       raft: raft, log: logWriter, store: store, backend: writer,
-      server: server)
+      server: server, compactor: compactor, quota: quota)
   }
 }

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusBootstrap
 import ApusClientAPI
 import ApusStorage
 import EtcdAPI
@@ -146,11 +147,6 @@ extension MemberWorld {
   private func makeCore(
     _ node: MemberNode, _ found: WALRecovered, applied: LogIndex, _ membership: Membership
   ) -> RaftCore {
-    var known = membership.confState
-    if known.voters.isEmpty, applied == 0 {
-      known.voters = found.entries.prefix { $0.kind == .configurationChange && $0.term == 1 }
-        .compactMap { try? ConfChange(decoding: $0.data).nodeID }.sorted()
-    }
     var configuration = RaftCore.Configuration(
       id: node.id, electionTicks: options.electionTicks, maxMessageBytes: options.maxMessageBytes,
       maxInflightMessages: options.maxInflightMessages, preVote: options.preVote,
@@ -159,7 +155,8 @@ extension MemberWorld {
     return RaftCore(
       configuration: configuration,
       hardState: found.hardState, snapshot: found.snapshot, entries: found.entries,
-      applied: applied, confState: known, generator: SeededGenerator(seed: random.next()))
+      applied: applied, confState: membership.confState(applied: applied, entries: found.entries),
+      generator: SeededGenerator(seed: random.next()))
   }
 
   /// Ends a process; with the power, what was not synced is lost in part.

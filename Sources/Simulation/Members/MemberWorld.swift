@@ -126,6 +126,7 @@ public final class MemberWorld: SimulatedWorld {
       node.actors?.raft.inbox.send(.tick)
       node.actors?.store.inbox.send(.tick)
       node.actors?.server.inbox.send(.tick)
+      tickSpace(of: node)
       if let held = node.bugs?.nextWatcher() { node.actors?.store.inbox.send(held) }
       collect(node)
     case .deliver(let packet): try deliver(packet, event)
@@ -237,7 +238,8 @@ public final class MemberWorld: SimulatedWorld {
         try oracle.commit(entry, at: node.id, now: now, drift: options.drift)
       }
     case .soft(let soft): try became(soft, node)
-    case .proposed(let id, let entry): try proposed(id, entry, by: node)
+    case .proposed(let id, let entry):
+      if !noteOwnProposal(id, entry) { try proposed(id, entry, by: node) }
     case .persisted(let sequence):
       queue.add(
         .persisted(node.slot, incarnation: node.incarnation, sequence: sequence),

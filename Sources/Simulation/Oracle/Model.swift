@@ -23,6 +23,15 @@ enum Command: Sendable {
     fileprivate var isRead: Bool { if case .get = self { true } else { false } }
   }
 
+  var needsSpace: Bool {
+    switch self {
+    case .put, .grant: true
+    case .txn(_, _, let success, let failure):
+      (success + failure).contains { if case .put = $0 { true } else { false } }
+    case .delete, .compact, .revoke, .expire: false
+    }
+  }
+
   /// A transaction that writes in neither case.
   var isReadOnly: Bool {
     guard case .txn(_, _, let success, let failure) = self else { return false }
@@ -64,6 +73,8 @@ struct Model {
   private(set) var revision: Int64 = 1
   private(set) var compactRevision: Int64 = -1
   private(set) var leases: [LeaseID: Int64] = [:]
+  /// The members that have raised NOSPACE.
+  var spaceAlarms: Set<MemberID> = []
   let ttlMin: Int64
 
   init(keys: Int, ttlMin: Int64) {
@@ -83,6 +94,7 @@ struct Model {
   // MARK: - Writes
 
   mutating func apply(_ command: Command) -> Expected {
+    guard spaceAlarms.isEmpty || !command.needsSpace else { return Expected(succeeds: false) }
     var changes: [Event] = []
     var expected = Expected()
     switch command {

@@ -1,6 +1,8 @@
 import ApusBase
+import EtcdAPI
 import RaftActor
 import StoreActor
+import SwiftProtobuf
 
 /// A request that a client has made.
 struct Operation: Sendable {
@@ -119,6 +121,14 @@ struct Oracle {
 
   private mutating func execute(_ entry: Entry, now: UInt64, drift: Int) throws(Violation) {
     guard let payload = try? EntryPayload(entry.data), case .request(let envelope) = payload else {
+      return
+    }
+    if envelope.kind == .alarm,
+      let request = try? Etcdserverpb_AlarmRequest(
+        serializedBytes: Bytes(entry.data[envelope.payload]))
+    {
+      model.spaceAlarms.remove(request.memberID)
+      if request.action == .activate { model.spaceAlarms.insert(request.memberID) }
       return
     }
     if envelope.requestID == 0 {

@@ -81,6 +81,12 @@ public enum Plant: String, CaseIterable, Sendable {
   case deadMemberKept
   /// Learners that are meant to stay learners are promoted (etcd #15107).
   case everyLearnerPromoted
+  /// A member that differs from the majority takes its store, whatever it has committed itself.
+  case outvotedMemberRepaired
+  /// A member gives up its data because one peer says that it was removed.
+  case removedOnOnesWord
+  /// A member that has once missed its WAL never looks for it again.
+  case lateMountRemembered
 
   /// Where the plant grows.
   public var layer: Layer {
@@ -92,7 +98,8 @@ public enum Plant: String, CaseIterable, Sendable {
       .member
     case .snapshotAheadOfItsName, .lateEntriesKeepTheirTime: .backup
     case .foundingOnSilence, .emptiedMemberKeepsID, .removedMemberReturns, .silentMemberRemoved,
-      .deadMemberKept, .everyLearnerPromoted:
+      .deadMemberKept, .everyLearnerPromoted, .outvotedMemberRepaired, .removedOnOnesWord,
+      .lateMountRemembered:
       .autopilot
     default: .core
     }

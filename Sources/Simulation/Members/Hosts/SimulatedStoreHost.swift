@@ -9,11 +9,16 @@ import StoreActor
 final class SimulatedStoreHost: StoreHost {
   private let raft: Inbox<RaftInput>
   private let server: ServerLink
+  private let quota: Inbox<QuotaInput>
   private let outbox: MemberOutbox
 
-  init(_ raft: Inbox<RaftInput>, _ server: ServerLink, _ outbox: MemberOutbox) {
+  init(
+    _ raft: Inbox<RaftInput>, _ server: ServerLink, _ quota: Inbox<QuotaInput>,
+    _ outbox: MemberOutbox
+  ) {
     self.raft = raft
     self.server = server
+    self.quota = quota
     self.outbox = outbox
   }
 
@@ -59,9 +64,10 @@ final class SimulatedStoreHost: StoreHost {
     preconditionFailure("a store ends its member: \(reason)")
   }
 
-  // No member has a quota, and a store without room tries again by itself.
-  func raiseNoSpace(_ alarmIsRaised: Bool) {}
-  func diskFull(_ alarmIsRaised: Bool, _ reason: String) {}
+  func raiseNoSpace(_ alarmIsRaised: Bool) { quota.send(.exceeded(alarmIsRaised: alarmIsRaised)) }
+  func diskFull(_ alarmIsRaised: Bool, _ reason: String) {
+    quota.send(.diskFull(alarmIsRaised: alarmIsRaised, reason: reason))
+  }
 
   // Nobody reads metrics.
   func measured(_ measure: StoreMeasure) {}
