@@ -7,6 +7,8 @@ extension Checkup {
   private static let repeatedRepairSeconds = 7 * 86_400.0
   /// Members that do not write the backup learn of its progress only every few seconds.
   private static let backupLagSecondsMax = 60.0
+  /// The upload of a large snapshot delays the next read-back.
+  private static let readBackSecondsMax = 7200.0
 
   static func integrity(_ figures: ClusterFigures) -> Outcome {
     var outcome = Outcome("integrity")
@@ -135,6 +137,11 @@ extension Checkup {
       outcome.seen += "; the newest full snapshot is \(figures.age(of: snapshot)) old"
     }
     if case let time = highest("last_read_back_timestamp_seconds"), time > 0 {
+      if figures.time - time > readBackSecondsMax {
+        outcome.warn(
+          "the backup was last read back \(figures.age(of: time)) ago",
+          "a request to the target may hang; run apusctl backup check")
+      }
       outcome.seen += "; the files were read back \(figures.age(of: time)) ago"
     } else {
       outcome.unseen = ["no member has read the backup's files back yet"]

@@ -57,6 +57,9 @@ def test_a_leader_with_another_key_writes_nothing(tmp_path):
         assert f"{other.name}: the backup has key ID" in control(cluster, "check", code=1)
         assert "have different settings" in control(cluster, "reconfigure", code=1)
         wait_archived(other, url)
+        for member in cluster.members[1:]:
+            member.kill()
+        assert "nothing was changed" in control(cluster, "reconfigure", code=1)
     assert backup_json("verify", url, "--key-file", key)[0]["problems"] == []
 
 

@@ -7,12 +7,13 @@ import json
 import os
 import pty
 import shutil
+import signal
 import subprocess
 import time
 
 import grpc
 import pytest
-from backups import Mount, backup_json
+from backups import Mount, backup_json, wait_archived
 from harness import APUSCTL, Cluster, until
 
 
@@ -259,6 +260,23 @@ def test_the_history_of_a_rehearsal_is_used_only_by_name(api, tmp_path):
         assert "must be named in full" in store.undo(*arguments, "--history=newest", code=1)
         assert real in store.undo(*arguments) and store.contents("j/") == {"j/key": ("real", 0)}
         assert "Warning" in store.undo(*arguments, "--history", rehearsal) and store.contents("j/") == {"j/key": ("rehearsed", 0)}
+
+
+def test_revisions_that_a_copy_of_the_data_directory_archived_are_refused(api, tmp_path):
+    flags = ["--backup-to", f"file://{tmp_path}/backup"]
+    with running(api, flags=flags) as store:
+        member, copy = store.cluster.members[0], Cluster(("apus",), flags=flags)
+        store.wait_until_archived(store.put("l/shared"))
+        member.signal(signal.SIGSTOP)
+        shutil.copytree(member.data, copy.members[0].data)
+        member.signal(signal.SIGCONT)
+        with copy:
+            copy.ctl("put", "l/rehearsed", "v", check=True)
+            wait_archived(copy.members[0], flags[1])
+        revision = store.put("l/real")
+        store.wait_until_archived(store.put("l/real", "mistake"))
+        store.undo("--prefix", "l/", "--to-revision", revision, "--from", flags[1], "--work-dir", tmp_path, "--yes", code=1)
+        assert list(store.contents("l/")) == ["l/real", "l/shared"]
 
 
 def test_a_key_whose_lease_is_shared_with_a_forbidden_key_is_named(api):

@@ -142,6 +142,7 @@ extension Archiver {
 
   /// - Parameter isCurrent: whether the member has applied all entries that can be in its history.
   private func isOwn(_ history: HistorySurvey, isCurrent: Bool) -> Bool {
+    guard !forkedHistories.contains(history.id) else { return false }
     let isProven = history.id == progress?.history
     return switch backlog.relation(to: history.end) {
     case .same: isProven || history.end.index > settings.forcedAt

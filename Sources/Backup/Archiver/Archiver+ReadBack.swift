@@ -32,7 +32,8 @@ extension Archiver {
   /// Returns false if no pass is due.
   mutating func beginReadBack(_ progress: Progress, now: Instant) -> Bool {
     let isRequested =
-      requestedCheck > inspection.checkedIndex && requestedCheck <= archivedIndex && damage == nil
+      requestedCheck > inspection.checkedIndex && requestedCheck <= progress.lastIndex
+      && damage == nil
       && !inspection.hasFailed && !needsSurvey
     guard progress.isRestorable, isRequested || now >= inspection.next else { return false }
     let isFull =
@@ -52,11 +53,17 @@ extension Archiver {
     guard history == progress?.history else { return }
     inspection.hasFailed = result == nil
     guard let result else { return inspection.next = now + settings.surveyInterval }
+    guard !result.isForked else {
+      forkedHistories.insert(history)
+      return loseHistory()
+    }
     if let found = result.damage, found != damage { actions.append(.report(.damaged(found))) }
     inspection.last = result
     inspection.next =
       now + settings.routineInterval * max(1, result.listedFolders / Self.foldersPerRoutineInterval)
-    let isIntact = result.damage == nil && result.index >= expected
+    // Entries that this member has not applied may be those of another cluster.
+    let isIntact =
+      result.damage == nil && result.index >= expected && result.index <= backlog.end.index
     if !isIntact || result.snapshot?.position != progress?.snapshot { needsSurvey = true }
     guard isIntact else { return }
     inspection.intactAt = now

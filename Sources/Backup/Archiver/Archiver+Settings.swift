@@ -12,7 +12,9 @@ extension Archiver {
   mutating func compareSettings(with histories: [HistorySurvey], own: HistorySurvey?) {
     // A new history has its own retention. But it must not be a way around the backup's key.
     let reference = own ?? (progress == nil ? histories.last : nil)
-    var found = reference.flatMap(keyConflict) ?? own.flatMap(retentionConflict)
+    if let file = own?.settingsFiles.last { lastSettingsFile = file }
+    var found =
+      reference.flatMap(keyConflict) ?? own.flatMap { retentionConflict($0) ?? lossConflict($0) }
     // The loss of the backup does not make wrong settings right.
     if reference == nil { found = conflict }
     if found == nil { mayReconfigure = false }
@@ -49,6 +51,15 @@ extension Archiver {
       + "--backup-retention=\(GoDuration.format(own))"
   }
 
+  /// Only a member that has seen a lost settings file may write it again.
+  private func lossConflict(_ history: HistorySurvey) -> String? {
+    guard history.settingsFiles.isEmpty, history.tail.last?.timing != nil else { return nil }
+    if lastSettingsFile?.history == history.id, lastSettingsFile?.settings == settings.shared {
+      return nil
+    }
+    return "the backup has lost its settings file, so this member's settings cannot be confirmed"
+  }
+
   mutating func beginSettingsFile(_ progress: Progress) {
     let file = SettingsFile(
       history: progress.history, number: (progress.settingsFile?.number ?? 0) + 1,
@@ -72,6 +83,7 @@ extension Archiver {
     guard progress?.history == file.history else { return }
     actions.append(.report(.settingsWritten(file.settings)))
     progress?.settingsFile = file
+    lastSettingsFile = file
     // Another member may have written other settings at the same time.
     if progress?.hasFiles == true { needsSurvey = true }
   }

@@ -96,9 +96,13 @@ public struct Archiver {
   var nextToMerge: LogIndex?
   var mergeRetry = Backoff()
   var inspection = Inspection()
+  /// Histories that a copy of this cluster has also written to. They are never continued.
+  var forkedHistories: Set<HistoryID> = []
 
   /// How this member's settings differ from the target's.
   var conflict: String?
+  /// The last settings file that this member has seen, in case the target loses it.
+  var lastSettingsFile: SettingsFile?
   /// The operator has asked this member to replace the target's settings with its own.
   var mayReconfigure = false
   /// The entries up to which the operator has asked for a snapshot, and for a read-back.
@@ -129,7 +133,8 @@ public struct Archiver {
       lag: canFindHistory ? now - (pendingSince ?? now) : .zero, end: progress?.end,
       snapshot: progress?.snapshot, bufferedBytes: backlog.bytes, history: progress?.history,
       conflict: conflict, damage: isWriter ? damage : nil, hasReadBackFailed: hasFailed,
-      readBackAge: inspection.intactAt.map { now - $0 }, checkedIndex: inspection.checkedIndex)
+      readBackAge: inspection.intactAt.map { now - $0 }, checkedIndex: inspection.checkedIndex,
+      provedIndex: progress.flatMap { $0.lastIndex <= backlog.end.index ? $0.lastIndex : nil } ?? 0)
   }
 
   /// The entries of a restarted member's WAL that it passes in first, as one batch.

@@ -121,5 +121,7 @@ extension Archiver {
     public var readBackAge: Duration?
     /// The last entry that a pass over all files has reached.
     public var checkedIndex: LogIndex
+    /// The last archived entry that this member knows to be its own, or 0.
+    public var provedIndex: LogIndex
   }
 }

@@ -45,6 +45,8 @@ public struct BackupReport: Equatable, Sendable {
   public var member: MemberID = 0
   /// The full name of the history that the member has proved to be its cluster's.
   public var history = ""
+  /// The entry up to which it has proved that.
+  public var provedIndex: LogIndex = 0
   /// The member's key ID and retention; empty without `--backup-to`.
   public var settings = ""
   public var isWriter = false
@@ -75,6 +77,7 @@ public struct BackupReport: Equatable, Sendable {
       case 9: damage = try text()
       case 10: failureCount = try field.uint64()
       case 11: lastFailure = try text()
+      case 12: provedIndex = try field.uint64()
       default: break
       }
     }
@@ -82,6 +85,7 @@ public struct BackupReport: Equatable, Sendable {
 
   public mutating func update(_ status: Archiver.Status) {
     history = status.history?.fullName ?? ""
+    provedIndex = status.provedIndex
     isWriter = status.isWriter
     snapshotIndex = status.snapshot?.index ?? 0
     checkedIndex = status.checkedIndex
@@ -102,6 +106,7 @@ public struct BackupReport: Equatable, Sendable {
     writer.field(9, damage.utf8)
     writer.field(10, failureCount)
     writer.field(11, lastFailure.utf8)
+    writer.field(12, provedIndex)
     return writer.bytes
   }
 }

@@ -9,6 +9,8 @@ public struct ReadBack: Sendable {
     /// The last entry to which intact files lead.
     var index: LogIndex = 0
     var damage: String?
+    /// Whether a copy of the cluster has written other entries into the history.
+    var isForked = false
     /// What the pass has cost.
     var listedFolders = 0
     var fileCount = 0
@@ -32,6 +34,7 @@ public struct ReadBack: Sendable {
       result.damage = "\(error)"
       return result
     }
+    result.isForked = try files.fork(in: target, after: known?.index ?? 0) != nil
     result.index = snapshot.position.index
     let end = files.end.index
     while result.index < end {

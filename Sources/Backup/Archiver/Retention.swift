@@ -7,6 +7,7 @@ import ApusBase
 public struct Retention: Sendable {
   /// Bounds one pass, so that a snapshot that becomes due does not wait for long.
   private static let deletionsMax = 1000
+  private static let upgradeGrace: ArchiveTime = 86_400_000
 
   let window: Duration
   let snapshotInterval: Duration
@@ -27,6 +28,7 @@ public struct Retention: Sendable {
   {
     let snapshots = try target.snapshots(of: settings.history)
     guard let base = oldestNeeded(of: snapshots, now: now) else { return true }
+    guard try !isJustUpgraded(settings, in: target, now: now) else { return true }
     let kept = base.position.index
     let expired = snapshots.filter { $0.position.index < kept }
     // The older files are redundant only if the snapshot that replaces them can be read.
@@ -57,6 +59,17 @@ public struct Retention: Sendable {
       if age >= window, .milliseconds(now) - time >= window { return snapshot }
     }
     return nil
+  }
+
+  /// Format 1 records no retention, so the first writer after an upgrade sets it. If that member's
+  /// is wrong, the others report the difference, and the operator gets a day to react.
+  private func isJustUpgraded(
+    _ settings: SettingsFile, in target: any BackupTarget, now: ArchiveTime
+  ) throws -> Bool {
+    guard settings.number == 1, let time = try target.list(prefix: settings.path).first?.time,
+      now - time < Self.upgradeGrace, let oldest = try target.logFolders(of: settings.history).first
+    else { return false }
+    return try target.segments(in: oldest).contains { $0.timing == nil }
   }
 
   /// Returns false if the budget did not suffice.

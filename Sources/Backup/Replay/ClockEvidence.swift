@@ -3,18 +3,33 @@
 /// There are three witnesses: the order of the log, the reader's clock, and the times at which the
 /// target stored the files. The last is weak, because uploads can be late and files can be copied.
 struct ClockEvidence {
-  /// A prompt upload is stored within this time of its last entry.
-  private static let prompt: ArchiveTime = 3000
-  /// The clocks of the reader and of the target may be wrong by this much.
+  /// The files of one clock.
+  private struct Uploads {
+    /// The least time from a file's last entry to its storage. It is negative if the clock is fast.
+    var delay: ArchiveTime
+    var written: ClosedRange<ArchiveTime>
+    var stored: ClosedRange<ArchiveTime>
+
+    /// Whether the files were stored at the pace of their entries. Copies arrive all at once.
+    var isPaced: Bool { written.count > 500 && stored.count > written.count / 2 }
+  }
+
+  private static let tolerance = SegmentTiming.tolerance
+  /// The reader's clock may be wrong by this much, and an upload late without being a copy.
   private static let slack: ArchiveTime = 60_000
 
-  /// The least distance of each clock from the target's, and when its first file was stored.
-  private var uploads: [ClockID: (distance: ArchiveTime, first: ArchiveTime)] = [:]
+  private var uploads: [ClockID: Uploads] = [:]
 
   mutating func add(_ name: SegmentName, storedAt time: ArchiveTime) {
     guard let clock = name.timing?.clock else { return }
-    let known = uploads[clock] ?? (.max, .max)
-    uploads[clock] = (min(known.distance, abs(time - name.last.time)), min(known.first, time))
+    func widen(_ range: ClosedRange<ArchiveTime>?, _ time: ArchiveTime) -> ClosedRange<ArchiveTime>
+    {
+      min(range?.lowerBound ?? time, time)...max(range?.upperBound ?? time, time)
+    }
+    let known = uploads[clock]
+    uploads[clock] = Uploads(
+      delay: min(known?.delay ?? .max, time - name.last.time),
+      written: widen(known?.written, name.last.time), stored: widen(known?.stored, time))
   }
 
   func distrusted(in links: [Timeline.Link], now: ArchiveTime) -> Set<ClockID> {
@@ -30,7 +45,7 @@ struct ClockEvidence {
       for (earlier, time) in reached where earlier != link.clock {
         let runsBackwards = time - link.previousBy > SegmentTiming.tolerance
         guard runsBackwards || earlier.process == link.clock.process else { continue }
-        switch (agreesWithTarget(earlier), agreesWithTarget(link.clock)) {
+        switch (targetPrefers(earlier, to: link.clock), targetPrefers(link.clock, to: earlier)) {
         case (true, false): found.insert(link.clock)
         case (false, true): found.insert(earlier)
         // A clock that is set forward was slow before. After a step back, either may be wrong.
@@ -44,14 +59,17 @@ struct ClockEvidence {
 
   /// A wrong clock leaves the order intact if it is the first one, or if the cluster was idle.
   private func contradictedByTarget(_ links: [Timeline.Link]) -> Set<ClockID> {
-    guard uploads.values.contains(where: { $0.distance <= Self.slack }) else { return [] }
+    let best = uploads.values.map { abs($0.delay) }.min() ?? .max
     var found: Set<ClockID> = []
     var nextTrustedTime = ArchiveTime.max
     for link in links.reversed() {
+      guard let upload = uploads[link.clock] else { continue }
       // Files that were stored long after their successors were written have been copied.
-      if let upload = uploads[link.clock], upload.distance > Self.slack,
-        upload.first - Self.slack <= nextTrustedTime
-      {
+      let isCopy = upload.stored.lowerBound - Self.slack > nextTrustedTime
+      let lagsOthers = [Self.tolerance, Self.slack].contains { best <= $0 && upload.delay > $0 }
+      let isSlow = !isCopy && (lagsOthers || (upload.delay > Self.tolerance && upload.isPaced))
+      // Neither a late upload nor a copy stores a file before its entries were written.
+      if isSlow || upload.delay < -Self.tolerance {
         found.insert(link.clock)
       } else {
         nextTrustedTime = link.previousBy
@@ -60,7 +78,10 @@ struct ClockEvidence {
     return found
   }
 
-  private func agreesWithTarget(_ clock: ClockID) -> Bool {
-    uploads[clock].map { $0.distance <= Self.prompt } ?? false
+  /// Whether `clock` agrees with the target's, and `other` clearly less so.
+  private func targetPrefers(_ clock: ClockID, to other: ClockID) -> Bool {
+    guard let delay = uploads[clock]?.delay, abs(delay) <= Self.tolerance else { return false }
+    guard let rival = uploads[other]?.delay else { return true }
+    return abs(rival) > abs(delay) && abs(rival - delay) > Self.tolerance / 2
   }
 }

@@ -42,9 +42,18 @@ public struct HistoryFiles {
 
   /// The stretches of the restorable ranges that can be reached only by revision.
   public var uncertainTimes: [Timeline.Doubt] {
-    timeline().doubts.filter { doubt in
-      doubt.cause == .clock || ranges.contains { doubt.overlaps($0.first.time, $0.last.time) }
+    let doubts = timeline().doubts
+    // A wrong clock misplaces the ranges, so their times cannot select among the doubts.
+    if doubts.contains(where: { $0.cause == .clock }) {
+      return doubts.filter { $0.cause == .clock || $0.cause == .late }
     }
+    return doubts.filter { doubt in ranges.contains { doubt.overlaps($0.first.time, $0.last.time) }
+    }
+  }
+
+  /// The last entry in a file of format 1, whose times are not proved.
+  public var endOfFormat1: LogPosition? {
+    listing.segments.filter { $0.timing == nil }.max(by: SegmentName.endsBefore)?.last
   }
 
   /// Lists all files again. The end never moves back, so that a loss there shows as a gap.

@@ -53,11 +53,7 @@ public final class HistoryReader {
     while let name = files.timeline().segment(at: time) {
       let index = try unlessUnusable(.segment(name)) { try target.lastEntry(at: time, in: name) }
       guard let index else { continue }
-      if name.timing == nil {
-        observer.warn(
-          "this part of the backup has format 1, in which entries that were archived after a restart "
-            + "carry the time of that restart. Check the revision with \"apusutl backup log\"")
-      }
+      if name.timing == nil { try checkFormat1(after: index, at: time) }
       return index
     }
     let doubt = files.timeline().doubt(at: time)

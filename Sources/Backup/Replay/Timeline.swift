@@ -117,23 +117,47 @@ public struct Timeline {
   }
 
   private static func links(_ segments: [SegmentName]) -> [Link] {
-    var rest = segments.sorted(by: SegmentName.beginsBefore)[...]
     var links: [Link] = []
-    // Format 1 names no clock. Its files count as exact, and as one clock until they run backwards.
+    // Format 1 names no clock. Its files count as one clock until they run backwards.
     var unnamed = ClockID(process: 0)
-    while let start = rest.first {
-      for name in rest.takeChain(after: start.first - 1) {
-        let previous = links.last?.name.last
-        let before = previous?.time ?? 0
-        if name.timing == nil, before - name.last.time > SegmentTiming.tolerance {
-          unnamed.jumps += 1
-        }
-        let assumed = SegmentTiming(
-          kind: .exact, begin: min(before + 1, name.last.time), clock: unnamed)
-        links.append(Link(name: name, timing: name.timing ?? assumed, previous: previous))
+    for name in bestTimed(of: segments) {
+      let previous = links.last?.name.last
+      let before = previous?.time ?? 0
+      if name.timing == nil, before - name.last.time > SegmentTiming.tolerance {
+        unnamed.jumps += 1
       }
+      // A return to format 1 takes a restart, after which the WAL is archived again.
+      let assumed =
+        links.last?.name.timing == nil
+        ? SegmentTiming(kind: .exact, begin: min(before + 1, name.last.time), clock: unnamed)
+        : SegmentTiming(kind: .late, begin: 0, clock: unnamed)
+      links.append(Link(name: name, timing: name.timing ?? assumed, previous: previous))
     }
     return links
+  }
+
+  /// Segments that cover all entries in order. Better times are preferred to longer files.
+  private static func bestTimed(of segments: [SegmentName]) -> [SegmentName] {
+    func rank(_ name: SegmentName) -> (Int, LogIndex) {
+      (name.timing.map { $0.kind == .exact ? 2 : 1 } ?? 0, name.last.index)
+    }
+    var rest = segments.sorted(by: SegmentName.beginsBefore)[...]
+    var (chosen, candidates) = ([SegmentName](), [SegmentName]())
+    var reached: LogIndex = 0
+    while true {
+      while let next = rest.first, next.first <= reached + 1 {
+        candidates.append(rest.removeFirst())
+      }
+      candidates.removeAll { $0.last.index <= reached }
+      if let best = candidates.max(by: { rank($0) < rank($1) }) {
+        chosen.append(best)
+        reached = best.last.index
+      } else if let next = rest.first {
+        reached = next.first - 1
+      } else {
+        return chosen
+      }
+    }
   }
 }
 

@@ -12,11 +12,14 @@ enum Digest {
     return digest
   }
 
-  /// Nil if OpenSSL runs in FIPS mode, which has no MD5.
+  /// A checksum without a security purpose, so it may come from outside the FIPS provider. Nil if
+  /// no provider has MD5.
   static func md5(_ message: Bytes) -> Bytes? {
     var digest = Bytes(repeating: 0, count: 16)
     defer { ERR_clear_error() }
-    return EVP_Digest(message, message.count, &digest, nil, EVP_md5(), nil) == 1 ? digest : nil
+    guard let method = EVP_MD_fetch(nil, "MD5", "-fips") else { return nil }
+    defer { EVP_MD_free(method) }
+    return EVP_Digest(message, message.count, &digest, nil, method, nil) == 1 ? digest : nil
   }
 
   static func hmac(_ message: some Sequence<UInt8>, key: Bytes) -> Bytes {

@@ -103,7 +103,9 @@ struct MemberBackupService: BackupService {
 
   func history() -> Bytes {
     var report = identity
-    report.history = backup?.report?.history ?? ""
+    if let full = backup?.report {
+      (report.history, report.provedIndex) = (full.history, full.provedIndex)
+    }
     return report.encoded
   }
 

@@ -22,12 +22,16 @@ enum BackupCommand {
     return spec
   }()
 
+  private static let ignoreMissing = FlagSpec.toggle(
+    "ignore-missing-members", "proceed although some members do not report their settings")
+
   private static func subcommand(_ name: String, _ action: BackupRequest.Action, _ summary: String)
     -> CommandSpec
   {
     CommandSpec(
       name, "[options]", summary,
-      flags: [FlagSpec("timeout", .duration, "30m0s", "how long to wait for the members")],
+      flags: [FlagSpec("timeout", .duration, "30m0s", "how long to wait for the members")]
+        + (action == .reconfigure ? [ignoreMissing] : []),
       action: { (call) async throws(CommandFailure) in try await run(action, call) })
   }
 
@@ -41,7 +45,14 @@ enum BackupCommand {
     guard [.simple, .json].contains(session.format) else { throw session.unsupported }
     let operation = try BackupOperation(
       try await BackupMembers(session), timeout: call.flags.duration("timeout"))
-    if action == .reconfigure { try await operation.reconfigure() }
+    if action == .reconfigure {
+      let changes = try operation.planReconfiguration(
+        ignoresMissing: call.flags.bool(ignoreMissing.name))
+      // A member without a quorum must not decide for the cluster.
+      _ = try await writeMarker(session.client, at: operation.endpoint)
+      for change in changes { call.console.printError("Adopting the setting of \(change).") }
+      try await operation.reconfigure()
+    }
     var marker = try await writeMarker(session.client, at: operation.endpoint)
     if action != .check {
       try await operation.snapshot(through: marker.index)

@@ -18,6 +18,8 @@ struct BackupMembers {
   private let list: Etcdserverpb_MemberListResponse
   /// As they reported at the start. Only these get requests, so that none goes to another cluster.
   let members: [Member]
+  /// The names of the voters that did not report.
+  let missing: [String]
 
   init(_ session: Session) async throws(CommandFailure) {
     client = session.client
@@ -29,11 +31,14 @@ struct BackupMembers {
     let endpoints =
       session.endpoints
       + advertised.filter { url in !session.endpoints.contains { $0.address == url.address } }
-    members = try await Self.call(
+    let all = try await Self.call(
       .backupControl, BackupRequest(.report).encoded, at: endpoints, in: list.header.clusterID,
-      client
-    )
-    .filter { !$0.report.settings.isEmpty }
+      client)
+    members = all.filter { !$0.report.settings.isEmpty }
+    missing = list.members.filter { voter in
+      !voter.isLearner && !all.contains { $0.report.member == voter.id }
+    }
+    .map { Shown.printable($0.name) }
   }
 
   func name(of member: Member) -> String {
@@ -41,15 +46,17 @@ struct BackupMembers {
     return Shown.printable(name ?? member.endpoint.description)
   }
 
-  /// The histories that the members at the given endpoints have proved to be their cluster's.
+  /// The histories that the members at the given endpoints have proved to be their cluster's,
+  /// and up to which entry.
   ///
   /// Advertised URLs are not asked: those of a rehearsal may lead to the cluster that it copies.
-  static func histories(_ session: Session, cluster: ClusterID) async throws(CommandFailure) -> Set<
-    String
-  > {
+  static func histories(_ session: Session, cluster: ClusterID) async throws(CommandFailure)
+    -> [String: LogIndex]
+  {
     let members = try await call(
       .backupHistory, [], at: session.endpoints, in: cluster, session.client)
-    return Set(members.map(\.report.history)).subtracting([""])
+    let proofs = members.map { ($0.report.history, $0.report.provedIndex) }
+    return Dictionary(proofs) { max($0, $1) }.filter { !$0.key.isEmpty }
   }
 
   func send(_ request: BackupRequest) async throws(CommandFailure) -> [Member] {

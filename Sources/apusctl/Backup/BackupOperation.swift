@@ -26,13 +26,24 @@ struct BackupOperation {
     (self.cluster, endpoint, deadline) = (cluster, member.endpoint, .now + timeout)
   }
 
-  func reconfigure() async throws(CommandFailure) {
+  /// Returns the differences that ``reconfigure()`` would end.
+  func planReconfiguration(ignoresMissing: Bool) throws(CommandFailure) -> [String] {
+    guard ignoresMissing || cluster.missing.isEmpty else {
+      throw Self.failure(
+        "the settings of \(cluster.missing.joined(separator: ", ")) are not known, so nothing was changed. "
+          + "Start these members or give their --endpoints. If they run etcd, add --ignore-missing-members"
+      )
+    }
     guard Set(cluster.members.map(\.report.settings)).count == 1 else {
       let lines = Set(cluster.members.map { "\n  " + line($0, \.settings) }).sorted()
       throw Self.failure(
         "the members have different settings. Give all the same, and restart them:\(lines.joined())"
       )
     }
+    return cluster.members.filter { !$0.report.conflict.isEmpty }.map { line($0, \.conflict) }
+  }
+
+  func reconfigure() async throws(CommandFailure) {
     _ = try await cluster.send(BackupRequest(.reconfigure))
     _ = try await wait(BackupRequest(.report), for: "the new settings") { members in
       members.allSatisfy(\.report.conflict.isEmpty) ? members.first : nil

@@ -11,6 +11,8 @@ import SwiftProtobuf
 final class RestoredBackup {
   /// The backup normally follows the cluster within a second.
   private static let catchUpTimeout = Duration.seconds(3)
+  /// A follower learns of new files only every few seconds.
+  private static let proofTimeout = Duration.seconds(30)
 
   /// Whether the history is the cluster's own, as opposed to another one that the user has named.
   let isOwn: Bool
@@ -24,7 +26,7 @@ final class RestoredBackup {
     _ call: Invocation
   ) async throws(CommandFailure) {
     let source = try BackupSource(url: call.flags.string("from"), call)
-    let own = try await BackupMembers.histories(session, cluster: cluster.clusterID)
+    let own = Set(try await BackupMembers.histories(session, cluster: cluster.clusterID).keys)
     func select() throws(CommandFailure) -> HistoryFiles {
       try source.listing {
         try Self.history(in: $0, named: call.flags.string("history"), own: own, for: point)
@@ -45,14 +47,51 @@ final class RestoredBackup {
       history = try select()
     }
     // The cluster shows what the backup alone cannot: that no key has changed since its end.
-    if isOwn, case .time = point, point.follows(history.end) { goal = .revision(cluster.revision) }
+    if isOwn, case .time(let time) = point, point.follows(history.end),
+      history.timeline().doubt(at: time)?.cause == .end
+    {
+      goal = .revision(cluster.revision)
+    }
     self.source = source
     store = try source.replay(history) { try $0.restore(to: goal) }
+    if case .time(let time) = goal, history.timeline().segment(at: time)?.timing == nil {
+      throw Self.refusal(
+        "that time rests on files of format 1, whose times are not proved. If \"apusutl backup log\" "
+          + "confirms it, use --to-revision \(revision)")
+    }
+    if isOwn { try await requireOwnEntries(session, cluster: cluster.clusterID) }
     call.console.printError("Using \(store.position.text) of history \(store.history.fullName).")
     if !isOwn {
       call.console.printError(
         "Warning: the cluster does not confirm that this history is its own.", .bad)
     }
+  }
+
+  /// A copy of a data directory continues the same history. Its entries then either lie beyond those
+  /// that the members know, or contradict them.
+  private func requireOwnEntries(_ session: Session, cluster: ClusterID)
+    async throws(CommandFailure)
+  {
+    let (history, position) = (store.history, store.position)
+    let deadline = Instant.now + Self.proofTimeout
+    while true {
+      let proved = try await BackupMembers.histories(session, cluster: cluster)[history.fullName]
+      if let proved, proved >= position.index { break }
+      guard proved != nil, Instant.now < deadline else {
+        throw Self.refusal(
+          "the members do not confirm that \(position.text) of the backup is theirs")
+      }
+      try? await Task.sleep(for: .milliseconds(200))
+    }
+    let fork = try source.listing { try HistoryFiles(history, in: $0.target)?.fork(in: $0.target) }
+    guard let fork, fork <= position.index else { return }
+    throw Self.refusal(
+      "two copies of this cluster have written to the backup, so \(position.text) may be the other "
+        + "one's. Undo from the cluster's history, without --from")
+  }
+
+  private static func refusal(_ reason: String) -> CommandFailure {
+    CommandFailure(CommandFailure.Code.error, reason + ". Nothing was written")
   }
 
   /// A cluster ID proves nothing, because a rehearsal with the same flags has the same one.

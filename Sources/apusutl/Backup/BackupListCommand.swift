@@ -34,6 +34,9 @@ enum BackupListCommand {
       if let gap = history.gap(after: range) { lines.append("  gap: \(gap.cause)") }
     }
     lines += history.uncertainTimes.map { "  not restorable by time \($0.text)" }
+    if let end = history.endOfFormat1 {
+      lines.append("  times are not proved in files of format 1, up to \(end.text)")
+    }
     if let settings { lines.append("  settings: \(settings)") }
     return lines.joined(separator: "\n")
   }

@@ -131,6 +131,28 @@ import Testing
     #expect(try target.paths() == [])
   }
 
+  @Test func onlyAMemberThatKnewALostSettingsFileWritesItAgain() throws {
+    let files = try target.paths(endingIn: ".info")
+    try target.delete(files[0])
+    let other = ScriptedMember(2, leader: 2, on: target) { $0.retention = nil }
+    other.apply(1...5)
+    #expect(other.status.conflict != nil)
+    leader.wait(milliseconds: 80_000)
+    #expect(try target.paths(endingIn: ".info") == files)
+  }
+
+  @Test(arguments: [7, 8, 12] as [LogIndex])
+  func aCheckLeavesAHistoryThatACopyOfTheClusterHasContinued(last: LogIndex) throws {
+    let copy = ScriptedMember(2, leader: 2, on: target)
+    copy.apply(1...5)
+    copy.apply(6...last, salt: 1)
+    copy.wait(milliseconds: 700)
+    leader.apply(6...8)
+    leader.step(.request(BackupRequest(.check, index: 8)))
+    leader.wait(milliseconds: 700)
+    #expect(leader.status.history?.number == 2 && leader.status.checkedIndex == 8)
+  }
+
   @Test func aKeyIsRotatedForwardsOnly() throws {
     let members = [["k2", "none"], ["k3", "k2"], ["k2", "k3"]].map { keys in
       let member = ScriptedMember(2, leader: 2, on: target) { $0.keyIDs = keys }

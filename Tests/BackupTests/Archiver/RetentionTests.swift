@@ -13,7 +13,8 @@ import Testing
 
   @discardableResult
   private func write(
-    _ number: UInt32, _ indexes: ClosedRange<LogIndex>, cluster: ClusterID = 1
+    _ number: UInt32, _ indexes: ClosedRange<LogIndex>, cluster: ClusterID = 1,
+    isFormat1: Bool = false
   ) throws -> HistoryID {
     let history = HistoryID(cluster: cluster, number: number, nonce: 0)
     let log = LogFolder(history: history, first: indexes.lowerBound, since: indexes.lowerBound)
@@ -21,9 +22,13 @@ import Testing
       let position = LogPosition(
         index: index, revision: Int64(index), time: 1000 * ArchiveTime(index), mark: .unknown)
       let first = max(index - 4, indexes.lowerBound)
+      let timing = SegmentTiming(kind: .exact, begin: position.time, clock: ClockID(process: 1))
       // Members come and go, so each file has another writer.
       try target.store(
-        [], as: SegmentName(folder: log, first: first, last: position, writer: index).path)
+        [],
+        as: SegmentName(
+          folder: log, first: first, last: position, writer: index, timing: isFormat1 ? nil : timing
+        ).path)
       guard index.isMultiple(of: 10) else { continue }
       try target.storeEmpty(SnapshotName(history: history, position: position, writer: index))
     }
@@ -78,6 +83,14 @@ import Testing
       try retention.prune(target, under: settings(history), now: 65_000)
     }
     #expect(try target.restorableEntries() == [[10...65]])
+  }
+
+  @Test func nothingIsDeletedOnTheDayOfAnUpgrade() throws {
+    let history = try write(1, 10...65, isFormat1: true)
+    try prune(history, second: WallClock.seconds)
+    #expect(try target.restorableEntries() == [[10...65]])
+    try prune(history, second: WallClock.seconds + 90_000)
+    #expect(try target.restorableEntries() == [[50...65]])
   }
 
   @Test func filesOfOthersStay() throws {

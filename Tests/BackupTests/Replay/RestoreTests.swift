@@ -1,5 +1,6 @@
 import ApusBase
 import ApusStorage
+import RaftActor
 import StoreActor
 import Testing
 
@@ -49,6 +50,23 @@ import Testing
     #expect(try readers[0].restore(to: .end).position.revision == 6)
     #expect(try readers[1].restore(to: .time(names[2].last.time - 1)).position.revision == 4)
     #expect(try readers[2].verify().problems == [] && cluster.observer.warnings == [])
+  }
+
+  @Test func inFormat1ATimeBeforeARestartIsRefused() throws {
+    func writeFormat1() throws {
+      try cluster.writeSegment {
+        $0.name = SegmentName(
+          folder: $0.name.folder, first: $0.name.first, last: $0.name.last, writer: 1)
+      }
+    }
+    try writeFormat1()
+    let live = try cluster.apply([.put("a", "1")])
+    let recovered = try cluster.apply([
+      .put("b", "1"), .init(kind: .clusterMemberAttributesSet, payload: []),
+    ])
+    try writeFormat1()
+    #expect(try cluster.restoredHash(.time(live.time - 1)).revision == 2)
+    #expect(cluster.refusal(.time(recovered.time - 1)).contains("the time of a restart"))
   }
 
   @Test func aMergeDoesNotHideADamagedFile() throws {

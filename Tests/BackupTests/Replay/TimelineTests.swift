@@ -89,7 +89,7 @@ import Testing
   }
 
   /// The smaller errors leave the times in order, so only the target's clock shows them.
-  @Test(arguments: [-5000, -300, 300, 5000] as [ArchiveTime], 0..<3)
+  @Test(arguments: [-5000, -300, -45, -3, 3, 45, 300, 5000] as [ArchiveTime], 0..<3)
   func onlyTheBootWithAWrongClockIsRefused(error: ArchiveTime, wrong: Int) throws {
     for number in 0..<3 {
       boot(at: 1000 * ArchiveTime(number), clockError: number == wrong ? error : 0)
@@ -107,6 +107,28 @@ import Testing
     boot(at: 2000)
     #expect(try entries(at: 25, 1025, 2025) == (error < 0 ? [nil, nil, 8] : [2, nil, nil]))
     if error > 0 { #expect(try entries(at: 25, 1025, 2025, reader: 3000) == [2, nil, 8]) }
+  }
+
+  @Test(arguments: [-600, 10] as [ArchiveTime])
+  func theOnlyClockIsComparedWithTheTargets(error: ArchiveTime) throws {
+    boot(at: 1000, clockError: error)
+    #expect(try entries(at: 1025, 1025 + error) == [nil, nil])
+  }
+
+  @Test(arguments: [-2500, 2500] as [ArchiveTime])
+  func aSmallStepLeavesTheRightClockTrusted(milliseconds: ArchiveTime) throws {
+    let member = boot(at: 0)
+    member.epoch += milliseconds
+    write(on: member)
+    #expect(try entries(at: 25, 55) == [2, nil])
+  }
+
+  @Test func aLongFileOfFormat1DoesNotOverrideExactTimes() throws {
+    let history = try #require(boot(at: 0).status.history)
+    let last = LogPosition(index: 5, revision: 5, time: Self.epoch + 100_000, mark: .unknown)
+    let folder = LogFolder(history: history, first: 1, since: 1)
+    try target.store([], as: SegmentName(folder: folder, first: 1, last: last, writer: 1).path)
+    #expect(try entries(at: 25, 50) == [2, nil])
   }
 
   @Test func aClockThatIsSetForwardWasSlow() throws {
