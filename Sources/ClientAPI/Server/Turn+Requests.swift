@@ -335,7 +335,8 @@ extension Turn {
     for (id, call, isWrite) in waiting.overdue(now: now) {
       call.fail(isWrite ? .timeout : .deadlineExceeded)
       // A client's write that is in the log stays until it is applied, or until `expire`.
-      if waiting.write(id)?.account == nil { _ = waiting.take(id) }
+      if isWrite, case .call? = waiting[id] { continue }
+      _ = waiting.take(id)
     }
   }
 }

@@ -15,6 +15,9 @@ final class WatchFeed: StoreJob {
   private var held = FairQueue<WatchHub.StreamID, WatchDelivery>()
   /// False once the clients of all held responses were found to be blocked, until that may have changed.
   private var maySendHeld = false
+  /// What held responses may take beyond the budget, renewed with each tick. Responses that other
+  /// clients leave unread therefore slow a watch down, but never stop it.
+  private var overdraftBytes = 0
 
   init(_ store: StoreState) {
     self.store = store
@@ -51,6 +54,7 @@ final class WatchFeed: StoreJob {
   }
 
   func tick() {
+    overdraftBytes = min(overdraftBytes, 0) + Limits.sliceBytes
     mayCatchUp = true
     let interval = store.settings.progressTicks
     if interval > 0, store.ticks % interval == 0 { hub.progressTick() }
@@ -128,7 +132,7 @@ final class WatchFeed: StoreJob {
     deliveries.reserveCapacity(outputs.count)
     for output in outputs {
       let fits =
-        output.eventBytes <= Limits.smallResponseBytes
+        output.eventBytes <= Limits.sliceBytes
         || output.eventBytes <= store.settings.memory.availableForEvents && !maySendHeld
       if fits, !held.contains(output.stream) {
         deliveries.append(encode(output))
@@ -153,7 +157,9 @@ final class WatchFeed: StoreJob {
     maySendHeld = true
   }
 
-  private var canSendHeld: Bool { maySendHeld && store.settings.memory.availableForEvents > 0 }
+  private var canSendHeld: Bool {
+    maySendHeld && (overdraftBytes > 0 || store.settings.memory.availableForEvents > 0)
+  }
 
   private func sendHeld() {
     var (deliveries, bytes): ([StreamDelivery], Int) = ([], 0)
@@ -161,6 +167,7 @@ final class WatchFeed: StoreJob {
       let next = held.popFirst(where: { !hub.isBlocked($0.stream) })?.element
       maySendHeld = next != nil && !held.isEmpty
       guard let next else { break }
+      if store.settings.memory.availableForEvents <= 0 { overdraftBytes -= next.eventBytes }
       deliveries.append(encode(next))
       bytes += next.eventBytes
       hub.setHeld(held.contains(next.stream), next.stream)

@@ -206,7 +206,7 @@ extension KeyValueMachine {
     switch reader.reads {
     case .skipped: return .empty
     case .later(let keys)
-    where !range.rangeEnd.isEmpty && (revision < step.main || reader.writesLeft == 0)
+    where (revision < step.main || reader.writesLeft == 0)
       && isLong(range, at: revision, newest: newest, keysMax: keys):
       reader.put(off: cursor(range, at: revision, newest: newest), at: place + [number])
       return .empty
@@ -215,16 +215,21 @@ extension KeyValueMachine {
     }
   }
 
-  /// Whether a range has many keys or large values. The index knows the sizes of current values.
+  /// Whether a range has many keys or large values. The index knows the sizes of current values;
+  /// those of older ones are guessed.
   private func isLong(_ range: RangeOperation, at revision: Int64, newest: Int64, keysMax: Int)
     -> Bool
   {
-    var keys = looksAt(range, at: revision, newest: newest)
-    guard keys > 0, keys <= keysMax, !range.keysOnly else { return keys > keysMax }
-    if range.limit > 0 { keys = min(keys, Int(clamping: range.limit)) }
+    guard !range.rangeEnd.isEmpty else {
+      let location = range.key.withUnsafeBytes { index.find($0) }
+      return location.isKnown && Int(index.entry(at: location).recordBytes) > Limits.sliceBytes
+    }
+    guard looksAt(range, at: revision, newest: newest) <= keysMax else { return true }
+    guard !range.keysOnly, !range.countOnly else { return false }
+    var keys = range.limit > 0 ? Int(clamping: range.limit) : .max
     var bytes = 0
     _ = index.scan(KeyBounds(KeyRange(range)), at: revision, visitsMax: .max) { visible in
-      bytes += Int(visible.entry.recordBytes)
+      bytes += visible.isLatest ? Int(visible.entry.recordBytes) : Limits.smallResponseBytes
       keys -= 1
       return keys > 0 && bytes <= Limits.sliceBytes
     }

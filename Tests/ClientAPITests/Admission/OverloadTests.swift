@@ -145,7 +145,7 @@ import Testing
   }
 
   @Test func uploadsWaitForMemoryThatASilentClientCannotKeep() throws {
-    let server = try TestServer { $0.memory = MemoryBudget(bytes: 32 << 20) }
+    let server = try TestServer { $0.memory = MemoryBudget(bytes: 64 << 20) }
     let calls = try (0..<6).map { _ in try #require(server.open(.put).rpc.userData as? Call) }
     for call in calls {
       server.turn.admission.admitUpload(of: call, bytes: 1 << 20, now: server.member.now)
@@ -154,10 +154,13 @@ import Testing
       server.turn.end()
       return calls.indices.filter { calls[$0].hasUpload }
     }
-    #expect(granted() == [0, 1])
+    #expect(granted() == [0, 1], "half of the memory is left for other connections")
     for number in [2, 0] { server.cancel(calls[number].rpc) }
     #expect(granted() == [0, 1, 3])
     server.wait(.seconds(Limits.slowClientPatienceSeconds))
+    #expect(granted() == [0, 1, 3] && server.turn.settings.memory.uploads.used == 0)
+    for number in [1, 3] { server.cancel(calls[number].rpc) }
+    server.receive(.tick)
     #expect(granted() == [0, 1, 3, 4, 5])
     for call in calls { server.cancel(call.rpc) }
     #expect(server.turn.settings.memory.uploads.used == 0)

@@ -85,7 +85,7 @@ struct ResponseMemoryTests {
     for _ in 0..<6 {
       harness.halfASecond()
       let deliveries = harness.record.deliveries
-      #expect(deliveries.reduce(0) { $0 + $1.messages.messageBytes } < 16 << 20)
+      #expect(deliveries.reduce(0) { $0 + $1.messages.messageBytes } < 20 << 20)
       for delivery in deliveries {
         for message in delivery.messages {
           let response = try Etcdserverpb_WatchResponse(serializedBytes: message)
@@ -97,6 +97,15 @@ struct ResponseMemoryTests {
     }
     #expect(Array(events.values) == Array(repeating: [0, 100, 1], count: 6))
     #expect(memory.responses.used == 0)
+  }
+
+  @Test(arguments: [30_000, 1_000_000]) func unreadResponsesDoNotStopAWatch(bytes: Int) throws {
+    var unread = Permit(of: memory.responses, bytes: 2 * memory.responses.limit)
+    harness.store.inbox.send(.watch([.open(1), .create(1, WatchCreate(key: Bytes("w".utf8)))]))
+    try harness.put("w", String(repeating: "v", count: bytes))
+    harness.halfASecond()
+    #expect(harness.record.deliveries.contains { $0.events == 1 })
+    unread.resize(to: 0)
   }
 
   /// Together they need more than there is, and each has begun.
