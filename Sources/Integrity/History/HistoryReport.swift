@@ -59,10 +59,4 @@ package struct HistoryReport: Codable, Sendable {
       reports: responses.compactMap(Self.init),
       unsupported: zip(urls, responses).filter { $1?.status == 404 }.map(\.0.description))
   }
-
-  static func fetch(from urls: [String], dialing: PeerDialer, timeout: Duration) throws
-    -> [HistoryReport]
-  {
-    try survey(from: urls, dialing: dialing, timeout: timeout).reports
-  }
 }

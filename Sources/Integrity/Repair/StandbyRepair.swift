@@ -131,9 +131,9 @@ package struct StandbyRepair {
     let client = makeClient(for: local.identity.owner)
     let donor = try client.choose(among: local.peers)
     // `install` checks the snapshot itself. This check saves the download.
-    if let history = try HistoryReport.fetch(
+    if let history = try HistoryReport.survey(
       from: [donor.url.description], dialing: dialing, timeout: client.timeout
-    ).first {
+    ).reports.first {
       let conflicts = local.copy.coverage(by: history.lineage, of: history.cluster) == .conflict
       metrics.historiesDiffer.set(conflicts)
       if conflicts { throw RepairObstacle.otherHistory }

@@ -37,7 +37,8 @@ extension WALError {
 
 extension WALError: CustomStringConvertible {
   private static let remedy =
-    "move the data directory aside and replace the member (member remove, member add)"
+    "move the data directory aside and replace the member (member remove, member add). If the "
+    + "other members have no quorum, \"apusutl salvage\" saves what is readable"
 
   public var description: String {
     switch self {
