@@ -138,8 +138,10 @@ public struct Timeline {
 
   /// Segments that cover all entries in order. Better times are preferred to longer files.
   private static func bestTimed(of segments: [SegmentName]) -> [SegmentName] {
-    func rank(_ name: SegmentName) -> (Int, LogIndex) {
-      (name.timing.map { $0.kind == .exact ? 2 : 1 } ?? 0, name.last.index)
+    func rank(_ name: SegmentName) -> Int { name.timing.map { $0.kind == .exact ? 2 : 1 } ?? 0 }
+    // Ties are broken as in the catalog, so that the time at which a range ends can be restored.
+    func isWorse(_ left: SegmentName, _ right: SegmentName) -> Bool {
+      rank(left) == rank(right) ? SegmentName.endsBefore(left, right) : rank(left) < rank(right)
     }
     var rest = segments.sorted(by: SegmentName.beginsBefore)[...]
     var (chosen, candidates) = ([SegmentName](), [SegmentName]())
@@ -149,7 +151,7 @@ public struct Timeline {
         candidates.append(rest.removeFirst())
       }
       candidates.removeAll { $0.last.index <= reached }
-      if let best = candidates.max(by: { rank($0) < rank($1) }) {
+      if let best = candidates.max(by: isWorse) {
         chosen.append(best)
         reached = best.last.index
       } else if let next = rest.first {
