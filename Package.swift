@@ -51,45 +51,49 @@ let package = Package(
       name: "CApusLibUV", path: "Sources/CLibUV", pkgConfig: "libuv",
       providers: [.apt(["libuv1-dev"])]),
     .systemLibrary(
-      name: "CApusNGHTTP2", path: "Sources/CNGHTTP2", pkgConfig: "libnghttp2",
+      name: "CApusNGHTTP2", path: "Sources/CLibraries/CNGHTTP2", pkgConfig: "libnghttp2",
       providers: [.apt(["libnghttp2-dev"])]),
-    .systemLibrary(name: "CApusLMDB", path: "Sources/CLMDB", providers: [.apt(["liblmdb-dev"])]),
     .systemLibrary(
-      name: "CApusOpenSSL", path: "Sources/COpenSSL", pkgConfig: "libssl",
+      name: "CApusLMDB", path: "Sources/CLibraries/CLMDB", providers: [.apt(["liblmdb-dev"])]),
+    .systemLibrary(
+      name: "CApusOpenSSL", path: "Sources/CLibraries/COpenSSL", pkgConfig: "libssl",
       providers: [.apt(["libssl-dev"])]),
-    .systemLibrary(name: "CApusCrypt", path: "Sources/CCrypt", providers: [.apt(["libcrypt-dev"])]),
     .systemLibrary(
-      name: "CApusZlib", path: "Sources/CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]
+      name: "CApusCrypt", path: "Sources/CLibraries/CCrypt", providers: [.apt(["libcrypt-dev"])]),
+    .systemLibrary(
+      name: "CApusZlib", path: "Sources/CLibraries/CZlib", pkgConfig: "zlib",
+      providers: [.apt(["zlib1g-dev"])]
     ),
     .systemLibrary(
-      name: "CApusHTTPParser", path: "Sources/CHTTPParser",
+      name: "CApusHTTPParser", path: "Sources/CLibraries/CHTTPParser",
       providers: [.apt(["libhttp-parser-dev"])]),
     .systemLibrary(
-      name: "CApusLibYAML", path: "Sources/CLibYAML", pkgConfig: "yaml-0.1",
+      name: "CApusLibYAML", path: "Sources/CLibraries/CLibYAML", pkgConfig: "yaml-0.1",
       providers: [.apt(["libyaml-dev"])]),
     .systemLibrary(
-      name: "CApusZstd", path: "Sources/CZstd", pkgConfig: "libzstd",
+      name: "CApusZstd", path: "Sources/CLibraries/CZstd", pkgConfig: "libzstd",
       providers: [.apt(["libzstd-dev"])]),
     .systemLibrary(
-      name: "CApusExpat", path: "Sources/CExpat", providers: [.apt(["libexpat1-dev"])]),
+      name: "CApusExpat", path: "Sources/CLibraries/CExpat", providers: [.apt(["libexpat1-dev"])]),
     .systemLibrary(
-      name: "CApusCurl", path: "Sources/CCurl", providers: [.apt(["libcurl4-openssl-dev"])]),
-    .systemLibrary(name: "CApusResolver", path: "Sources/CResolver"),
-    .systemLibrary(name: "CApusIntrinsics", path: "Sources/CIntrinsics"),
+      name: "CApusCurl", path: "Sources/CLibraries/CCurl",
+      providers: [.apt(["libcurl4-openssl-dev"])]),
+    .systemLibrary(name: "CApusResolver", path: "Sources/CLibraries/CResolver"),
+    .systemLibrary(name: "CApusIntrinsics", path: "Sources/CLibraries/CIntrinsics"),
 
     // Libraries, lowest first: each imports only what stands above it here.
     .target(
-      name: "ApusBase", dependencies: ["CApusIntrinsics"], path: "Sources/Base",
+      name: "ApusBase", dependencies: ["CApusIntrinsics"], path: "Sources/Support/Base",
       swiftSettings: settings + inlining),
     .target(
       name: "EtcdAPI", dependencies: ["ApusBase", protobuf],
-      swiftSettings: [.swiftLanguageMode(.v6)]),
+      path: "Sources/Support/EtcdAPI", swiftSettings: [.swiftLanguageMode(.v6)]),
     .target(
-      name: "ApusYAML", dependencies: ["CApusLibYAML"], path: "Sources/YAML",
+      name: "ApusYAML", dependencies: ["CApusLibYAML"], path: "Sources/Support/YAML",
       swiftSettings: settings),
     // Flow control: fair queues, budgets and their limits.
     .target(
-      name: "ApusScheduling", dependencies: ["ApusBase"], path: "Sources/Scheduling",
+      name: "ApusScheduling", dependencies: ["ApusBase"], path: "Sources/Support/Scheduling",
       swiftSettings: settings + inlining),
     .target(
       name: "ApusActors",
@@ -99,11 +103,11 @@ let package = Package(
       path: "Sources/Actors", swiftSettings: settings + inlining),
     .target(
       name: "ApusTLS", dependencies: ["ApusBase", "ApusActors", "CApusOpenSSL"],
-      path: "Sources/TLS", swiftSettings: settings),
+      path: "Sources/Support/TLS", swiftSettings: settings),
     .target(
       name: "ApusHTTP",
       dependencies: ["ApusScheduling", "ApusBase", "CApusNGHTTP2", "CApusZlib", "CApusHTTPParser"],
-      path: "Sources/HTTP", swiftSettings: settings + inlining),
+      path: "Sources/Support/HTTP", swiftSettings: settings + inlining),
     .target(
       name: "RaftActor",
       dependencies: ["ApusBase", "ApusScheduling", "ApusActors", "CApusIntrinsics"],
@@ -114,7 +118,7 @@ let package = Package(
       dependencies: [
         "ApusBase", "ApusActors", "RaftActor", "CApusIntrinsics", "CApusLMDB", "CApusOpenSSL",
       ],
-      path: "Sources/Storage", swiftSettings: settings + inlining),
+      path: "Sources/Server/Storage", swiftSettings: settings + inlining),
     .target(
       name: "StoreActor",
       dependencies: [
@@ -129,17 +133,17 @@ let package = Package(
         "ApusBase", "ApusActors", "ApusYAML", "RaftActor", "ApusStorage", "StoreActor", "CApusCurl",
         "CApusExpat", "CApusOpenSSL", "CApusZstd",
       ],
-      path: "Sources/Backup", swiftSettings: settings),
+      path: "Sources/Server/Backup", swiftSettings: settings),
     .target(
       name: "ApusObservability", dependencies: ["ApusBase", "ApusActors", "ApusHTTP"],
-      path: "Sources/Observability", swiftSettings: settings + inlining),
+      path: "Sources/Support/Observability", swiftSettings: settings + inlining),
     .target(
       name: "ApusConfiguration",
       dependencies: [
         "ApusScheduling", "ApusBase", "ApusActors", "ApusObservability", "ApusTLS", "ApusYAML",
         "CApusOpenSSL",
       ],
-      path: "Sources/Configuration", swiftSettings: settings),
+      path: "Sources/Server/Configuration", swiftSettings: settings),
     // Says what a data directory is and what may be done with it, for apus and apusutl.
     .target(
       name: "ApusDataDirectory",
@@ -147,14 +151,14 @@ let package = Package(
         "ApusBase", "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage",
         "StoreActor",
       ],
-      path: "Sources/DataDirectory", swiftSettings: settings),
+      path: "Sources/Server/DataDirectory", swiftSettings: settings),
     .target(
       name: "ApusPeerTransport",
       dependencies: [
         "ApusBase", "ApusScheduling", "ApusActors", "ApusTLS", "ApusHTTP", "ApusObservability",
         "ApusConfiguration", "RaftActor",
       ],
-      path: "Sources/PeerTransport", swiftSettings: settings),
+      path: "Sources/Server/PeerTransport", swiftSettings: settings),
     // Finds damage and divergence in a member's data, and repairs them from other members.
     .target(
       name: "ApusIntegrity",
@@ -163,11 +167,11 @@ let package = Package(
         "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor", "ApusDataDirectory",
         "ApusPeerTransport", protobuf,
       ],
-      path: "Sources/Integrity", swiftSettings: settings),
+      path: "Sources/Server/Integrity", swiftSettings: settings),
     // Decides membership changes and leadership transfers, without I/O.
     .target(
       name: "ApusAutopilot", dependencies: ["ApusBase", "RaftActor", "StoreActor"],
-      path: "Sources/Autopilot", swiftSettings: settings + unoptimised),
+      path: "Sources/Server/Autopilot", swiftSettings: settings + unoptimised),
     // How a process becomes a member: it founds, joins, rejoins, restarts or is forced.
     .target(
       name: "ApusBootstrap",
@@ -176,10 +180,10 @@ let package = Package(
         "ApusStorage", "StoreActor", "ApusDataDirectory", "ApusPeerTransport", "ApusIntegrity",
         "ApusAutopilot",
       ],
-      path: "Sources/Bootstrap", swiftSettings: settings),
+      path: "Sources/Server/Bootstrap", swiftSettings: settings),
     // Judges a cluster by its figures, for apusctl and the page.
     .target(
-      name: "ApusDiagnosis", dependencies: ["ApusBase"], path: "Sources/Diagnosis",
+      name: "ApusDiagnosis", dependencies: ["ApusBase"], path: "Sources/Server/Diagnosis",
       swiftSettings: settings + unoptimised),
     .target(
       name: "ApusClientAPI",
@@ -188,7 +192,7 @@ let package = Package(
         "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
         "ApusDiagnosis", "CApusOpenSSL", protobuf,
       ],
-      path: "Sources/ClientAPI",
+      path: "Sources/Server/ClientAPI",
       // In the program by way of Pages/Generated (scripts/embed-ui).
       exclude: ["Pages/UI"], swiftSettings: settings),
     .target(
@@ -199,7 +203,7 @@ let package = Package(
         "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
         "ApusIntegrity", "ApusBootstrap", "CApusIntrinsics", protobuf,
       ],
-      path: "Sources/Member", swiftSettings: settings),
+      path: "Sources/Server/Member", swiftSettings: settings),
     .target(
       name: "EtcdClient",
       dependencies: [
@@ -210,19 +214,19 @@ let package = Package(
 
     // What the command line tools share: flags, help, forms of output.
     .target(
-      name: "ApusCommandKit", dependencies: ["ApusBase"], path: "Sources/CommandKit",
+      name: "ApusCommandKit", dependencies: ["ApusBase"], path: "Sources/Tools/CommandKit",
       swiftSettings: settings),
     // A certificate authority for one cluster, for apusutl and the launcher.
     .target(
       name: "ApusCertificates", dependencies: ["ApusBase", "ApusTLS", "ApusConfiguration"],
-      path: "Sources/Certificates", swiftSettings: settings + unoptimised),
+      path: "Sources/Tools/Certificates", swiftSettings: settings + unoptimised),
     // The TCP proxy `apus gateway`. ApusActors does the work for each byte.
     .target(
-      name: "ApusGateway",
+      name: "ApusTCPGateway",
       dependencies: [
         "ApusBase", "ApusActors", "ApusObservability", "ApusConfiguration", "ApusCommandKit",
       ],
-      path: "Sources/Gateway", swiftSettings: settings + unoptimised),
+      path: "Sources/Tools/TCPGateway", swiftSettings: settings + unoptimised),
     // Commands on snapshot files that more than one of them has.
     .target(
       name: "ApusSnapshotCommands",
@@ -230,7 +234,7 @@ let package = Package(
         "ApusBase", "ApusActors", "ApusCommandKit", "ApusObservability", "ApusConfiguration",
         "RaftActor", "ApusStorage", "StoreActor", "ApusDataDirectory", "ApusBackup",
       ],
-      path: "Sources/SnapshotCommands", swiftSettings: settings),
+      path: "Sources/Tools/SnapshotCommands", swiftSettings: settings),
 
     .target(
       name: "ApusSimulation",
@@ -239,22 +243,22 @@ let package = Package(
         "RaftActor", "ApusStorage", "StoreActor", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
         "ApusDataDirectory", "ApusIntegrity", "ApusBootstrap", protobuf,
       ],
-      path: "Sources/Simulation", swiftSettings: settings),
+      path: "Tests/Simulation", swiftSettings: settings),
 
     // Programs.
     .executableTarget(
       name: "apus",
       dependencies: [
-        "ApusBase", "ApusMember", "ApusConfiguration", "ApusCommandKit", "ApusGateway",
+        "ApusBase", "ApusMember", "ApusConfiguration", "ApusCommandKit", "ApusTCPGateway",
       ],
-      swiftSettings: settings),
+      path: "Sources/Server/apus", swiftSettings: settings),
     .executableTarget(
       name: "apusctl",
       dependencies: [
         "ApusCommandKit", "ApusDiagnosis", "ApusSnapshotCommands", "EtcdClient", "EtcdAPI",
         "ApusBase", "ApusActors", "ApusBackup", "ApusTLS", protobuf,
       ],
-      swiftSettings: settings),
+      path: "Sources/Tools/apusctl", swiftSettings: settings),
     .executableTarget(
       name: "apusutl",
       dependencies: [
@@ -262,7 +266,7 @@ let package = Package(
         "ApusCertificates", "ApusTLS", "ApusObservability", "ApusBackup", "RaftActor",
         "ApusStorage", "StoreActor", "EtcdAPI", "ApusBase", protobuf,
       ],
-      swiftSettings: settings),
+      path: "Sources/Tools/apusutl", swiftSettings: settings),
     .executableTarget(
       name: "ApusLauncher",
       dependencies: [
@@ -276,17 +280,17 @@ let package = Package(
         "ApusActors", "ApusBase", "EtcdAPI", "EtcdClient", "ApusHTTP", "ApusTLS", arguments,
         histogram,
       ],
-      swiftSettings: settings),
+      path: "Sources/Tools/apus-bench", swiftSettings: settings),
     .executableTarget(
       name: "simulate", dependencies: ["ApusSimulation", "ApusBase", arguments],
-      swiftSettings: settings),
+      path: "Tests/simulate", swiftSettings: settings),
     .executableTarget(
       name: "fuzz",
       dependencies: [
         "ApusBase", "EtcdAPI", "EtcdClient", "ApusHTTP", "RaftActor", "ApusStorage", "StoreActor",
         "ApusConfiguration", "ApusClientAPI", "ApusSimulation", protobuf, arguments,
       ],
-      swiftSettings: settings),
+      path: "Tests/fuzz", swiftSettings: settings),
 
     // Counted by scripts/test budget.
     .executableTarget(
@@ -341,7 +345,8 @@ let package = Package(
       dependencies: ["ApusConfiguration", "ApusObservability", "ApusBase", "ApusTLS"],
       swiftSettings: settings),
     .testTarget(
-      name: "GatewayTests", dependencies: ["ApusGateway", "ApusActors"], swiftSettings: settings),
+      name: "TCPGatewayTests", dependencies: ["ApusTCPGateway", "ApusActors"],
+      swiftSettings: settings),
     .testTarget(
       name: "DataDirectoryTests",
       dependencies: ["ApusDataDirectory", "ApusConfiguration", "ApusBase", "RaftActor"],

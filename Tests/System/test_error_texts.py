@@ -120,7 +120,7 @@ def test_nothing_is_left_out():
     provoked = set(requests(None, None))
     assert provoked == {text for text, place in TEXTS.items() if place == "requests"}
     # What the server can say at all is known here, or belongs to users, roles and downgrades.
-    said = set(re.findall(r'"(etcdserver: [^"]+)"', (ROOT / "Sources/EtcdAPI/EtcdError.swift").read_text()))
+    said = set(re.findall(r'"(etcdserver: [^"]+)"', (ROOT / "Sources/Support/EtcdAPI/EtcdError.swift").read_text()))
     others = re.compile("auth|user|role|permission|downgrade|unknown method")
     assert {text for text in said if not others.search(text)} <= set(TEXTS) | EXPLAINED
 

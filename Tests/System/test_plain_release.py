@@ -5,7 +5,7 @@ import re
 import subprocess
 
 SOURCES = pathlib.Path(__file__).parents[2] / "Sources"
-BASE = ["Base/BufferRange.swift", "Base/Identifiers.swift", "Base/NumberText.swift", "Base/ProtobufCoding.swift", "Base/WithBuffer.swift"]
+BASE = [f"Support/Base/{name}.swift" for name in ("BufferRange", "Identifiers", "NumberText", "ProtobufCoding", "WithBuffer")]
 STORE = ["StoreActor/MVCC/KVError.swift", "StoreActor/MVCC/PutOperation.swift"]
 
 PROGRAM = """
@@ -22,7 +22,7 @@ do { _ = try PutOperation(decoding: [0x0a, 9]) } catch { print(error) }
 
 
 def test_flags_of_a_put_survive_the_optimiser(tmp_path):
-    """As modules of their own, for the fault is one between modules: see Sources/Base/WithBuffer.swift."""
+    """As modules of their own, for the fault is one between modules: see Sources/Support/Base/WithBuffer.swift."""
 
     def compile(*words):
         subprocess.run(["swiftc", "-O", "-swift-version", "6", "-I", tmp_path, *words], cwd=tmp_path, check=True)

@@ -11,7 +11,7 @@ import Testing
   /// What the program has is what stands in `Pages/UI`.
   @Test func filesAreThoseOfTheFolder() throws {
     let folder = URL(filePath: #filePath).deletingLastPathComponent()
-      .appending(path: "../../../Sources/ClientAPI/Pages/UI").standardizedFileURL
+      .appending(path: "../../../Sources/Server/ClientAPI/Pages/UI").standardizedFileURL
     let names = try FileManager.default.contentsOfDirectory(atPath: folder.path)
     #expect(Set(names) == Set(UIFile.all.keys), "run scripts/embed-ui")
     for name in names {

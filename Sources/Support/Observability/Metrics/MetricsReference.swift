@@ -17,7 +17,7 @@ enum MetricsReference {
 
     Each member exports these metrics in the Prometheus text format at `/metrics`, on its client
     URLs and on `--listen-metrics-urls`. This page is generated from the metrics registry in
-    `Sources/Observability/Metrics`, and a test fails if it is out of date. To regenerate it, run
+    `Sources/Support/Observability/Metrics`, and a test fails if it is out of date. To regenerate it, run
     `APUS_REWRITE_DOCS=1 scripts/test unit --filter MetricsReference`.
 
     - Metrics whose names start with `apus_` exist only in Apus. The others have the same names,

@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// The kernel reports a read error, or a page beyond the end of a mapped file, with SIGBUS (mmap(2)).
 /// LMDB trusts its pages, so a damaged one can also cause SIGSEGV or fail an assertion. The guarded
-/// calls of `Sources/CLMDB/shim.h` return `APUS_FAULT` in all of these cases.
+/// calls of `Sources/CLibraries/CLMDB/shim.h` return `APUS_FAULT` in all of these cases.
 public enum MappedFaults {
   /// The pthread key of the guarded calls. Its first use installs the signal handlers.
   static let slot: UInt32 = {

@@ -11,7 +11,7 @@ import RaftActor
 import StoreActor
 
 /// Makes a member's actors and joins them: by their inboxes, and by a host for each module that knows nothing
-/// of the others (`Sources/Member/Hosts`).
+/// of the others (`Sources/Server/Member/Hosts`).
 struct MemberWiring {
   let configuration: MemberConfiguration
   let storage: MemberStorage

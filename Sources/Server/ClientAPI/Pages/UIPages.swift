@@ -50,7 +50,7 @@ struct UIPages {
   }
 }
 
-/// One file of the page, as it is in `Sources/ClientAPI/Pages/UI`.
+/// One file of the page, as it is in `Sources/Server/ClientAPI/Pages/UI`.
 struct UIFile: Sendable {
   let type: String
   /// Changes with the text.

@@ -14,7 +14,7 @@ public enum FlagReference {
     # Flags
 
     This page lists every flag of `apus`: those of etcd 3.7 and a few that only Apus has. It is
-    generated from the flag table in `Sources/Configuration`, and a test fails if it is out of date.
+    generated from the flag table in `Sources/Server/Configuration`, and a test fails if it is out of date.
     To regenerate it, run `APUS_REWRITE_DOCS=1 scripts/test unit --filter FlagReference`.
 
     You can set a flag in three ways:

@@ -1,7 +1,7 @@
 import ApusActors
 import Testing
 
-@testable import ApusGateway
+@testable import ApusTCPGateway
 
 @Suite struct EndpointRotationTests {
   private func rotation(_ records: (priority: UInt16, weight: UInt16)...) -> EndpointRotation {

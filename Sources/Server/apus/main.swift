@@ -1,8 +1,8 @@
 import ApusBase
 import ApusCommandKit
 import ApusConfiguration
-import ApusGateway
 import ApusMember
+import ApusTCPGateway
 import Glibc
 
 // The member executable: `apus --help`. All decisions are in the Member module.

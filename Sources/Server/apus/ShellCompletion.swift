@@ -1,6 +1,6 @@
 import ApusCommandKit
 import ApusConfiguration
-import ApusGateway
+import ApusTCPGateway
 
 /// `apus completion SHELL`, and the question that its script asks, in the form of the other tools.
 enum ShellCompletion {
