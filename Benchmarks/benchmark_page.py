@@ -97,7 +97,7 @@ the machine, so look at the ratios.
         for name, bare in self.figures["floor"].items():
             rows.append([name, f"{bare['rate']:,.0f}/s", ratio(bare["rate"], self.median(name, peer, "rate")),
                          f"{bare['cpu_us']:,.1f} µs", f"{self.median(name, self.ours, 'cpu_us'):,.1f} µs"])
-        return ("`Tests/System/floor.c` moves the same bytes through libuv and nghttp2, and fsyncs each write in one process per\n"
+        return ("`Benchmarks/floor.c` moves the same bytes through libuv and nghttp2, and fsyncs each write in one process per\n"
                 "member. It has no Raft and no store, so its CPU time is a lower bound. Its write throughput is not an upper bound, because\n"
                 "it waits for each fsync.\n\n"
                 + table(*rows))

@@ -1,6 +1,6 @@
 """Incidents, Apus and etcd in one run: a part of scripts/bench. Needs a release build.
 
-    python Tests/System/measure_outages.py [--scale 0.1] [--kinds apus etcd35] [ROW...]
+    scripts/bench outages [--scale 0.1] [--kinds apus etcd35] [ROW...]
 
 Each row takes less than 90 s for each kind. The row `kubernetes` takes ten minutes, and runs only if it is named.
 """

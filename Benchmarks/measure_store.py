@@ -1,4 +1,4 @@
-"""Figures of the store on real processes, beside etcd where it can follow: `measure_store.py NAME...`.
+"""Figures of the store on real processes, beside etcd where it can follow: `scripts/bench store NAME...`.
 
 Slow, and only as steady as the machine: for docs/benchmarks.md, not for tests. Without a name it lists them.
 """
