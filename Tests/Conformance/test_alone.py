@@ -3,7 +3,7 @@
 import grpc
 import pytest
 from driver import Servers, Session
-from test_txn import Ops
+from transactions import Ops
 
 
 @pytest.fixture(scope="module")

@@ -6,7 +6,7 @@ import os
 import random
 
 import pytest
-from test_txn import Ops
+from transactions import Ops
 
 SEEDS = [int(seed) for seed in os.environ.get("APUS_SEEDS", "1,2,3,4").split(",")]
 STEPS = int(os.environ.get("APUS_STEPS", "1500"))

@@ -6,26 +6,15 @@ import time
 import pytest
 from harness import until
 
+from .failing_disks import name, takes_writes
 from .injectors import FaultCluster
 
 NO_ROOM = [errno.ENOSPC, errno.EDQUOT, errno.EFBIG]
 VALUE = "v" * 100_000
 
 
-def name(code):
-    return errno.errorcode[code] if isinstance(code, int) else None
-
-
 def keys(cluster):
     return set(cluster.ctl("get", "", "--prefix", "--keys-only", check=True).stdout.split())
-
-
-def takes_writes(cluster):
-    """As an operator would: takes the alarms back, then writes."""
-    def works():
-        cluster.ctl("alarm", "disarm")
-        return cluster.ctl("put", "after", "1").returncode == 0
-    return until(works, 10)
 
 
 @pytest.mark.parametrize("call", ["write", "sync"])

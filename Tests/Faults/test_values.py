@@ -11,9 +11,9 @@ from harness import until
 
 import protos
 
+from .failing_disks import name, takes_writes
 from .injectors import FaultCluster
 from .recorder import Stubs
-from .test_disk_errors import name, takes_writes
 
 # The log is let go of early, so that it cannot make up for what the store loses.
 FLAGS = ("--backend-batch-limit=4", "--snapshot-count=5", "--max-wals=1")

@@ -50,3 +50,12 @@ def wait_archived(member, url, *flags, timeout=60):
         return next((point for point in points if point["raftIndex"] >= index), None)
 
     return until(newest_point, timeout, f"backup of entry {index}", despite=AssertionError)
+
+
+def histories(url):
+    return backup_json("list", url)[0]["histories"]
+
+
+def revision_ranges(url):
+    """The restorable revisions of each history."""
+    return [[(each["first"]["revision"], each["last"]["revision"]) for each in history["ranges"]] for history in histories(url)]

@@ -71,3 +71,8 @@ class Authority:
 
     def curl_flags(self, name=None):
         return self.ctl_flags(name)
+
+
+def peer_flags(authority, *flags):
+    return [*authority.server_flags("server", prefix="peer-"), "--peer-trusted-ca-file", authority.root,
+            "--peer-client-cert-auth", *flags]

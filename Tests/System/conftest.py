@@ -8,7 +8,7 @@ import pytest
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent))
 
-from harness import Cluster
+from harness import ROOT, Cluster
 
 import protos
 
@@ -59,3 +59,18 @@ def disk(tmp_path):
         pytest.skip("needs the right to mount")
     yield mount
     subprocess.run(["umount", "-l", mount], check=False)
+
+
+@pytest.fixture(scope="module")
+def image(tmp_path_factory):
+    """The image, unpacked as a bundle that runtimes take. APUS_IMAGE names a folder with one that is to be used as it is."""
+    if "APUS_IMAGE" in os.environ:
+        return pathlib.Path(os.environ["APUS_IMAGE"])
+    folder = tmp_path_factory.getbasetemp().parent / "image"  # for all workers
+    folder.mkdir(exist_ok=True)
+    with open(folder / "lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (folder / "bundle" / "config.json").exists():
+            subprocess.run([ROOT / "packaging" / "build-image", f"oci:{folder}/layout:apus"], check=True)
+            subprocess.run(["umoci", "unpack", "--image", f"{folder}/layout:apus", folder / "bundle"], check=True)
+    return folder

@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import re
+import resource
 import subprocess
 import time
 
@@ -133,3 +134,8 @@ def drive(cluster, endpoint, arguments, seconds):
             "written": (written_mib(cluster.folder) - written) * 1048576 / max(row["count"], 1),
             "answer_bytes": report.get("received_bytes_per_call", 0), "put_p50": results.get("put", row)["p50"],
             "generator_us": report.get("generator_cpu_us_per_call") or report.get("generator_cpu_us_per_event")}
+
+
+def resident(process):
+    with open(f"/proc/{process.pid}/statm") as statm:
+        return int(statm.read().split()[1]) * resource.getpagesize()

@@ -78,6 +78,13 @@ def blocks(page):
     return found
 
 
+SYSTEMD, TLS = ROOT / "docs/deploy/systemd.md", ROOT / "docs/deploy/tls.md"
+
+
+def runnable(page, *sections):
+    return [block for block in blocks(page) if not block.skipped and (not sections or block.section in sections)]
+
+
 def fault_of_link(origin, link):
     """Why a link from a directory, or within a page, leads nowhere; None if it is good."""
     path, _, fragment = link.partition("#")

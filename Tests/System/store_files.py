@@ -79,3 +79,15 @@ def remove_with_summary(member, name):
         summary, at = bytearray(transaction.get(b"summary")[:-4]), 4 + 16 * TABLES.index(name)
         summary[at:at + 16] = bytes(16)
         transaction.put(b"summary", bytes(summary) + struct.pack("<I", crc32c(0, summary)))
+
+
+def damage(member, what=b"precious", becomes=b"pretious"):
+    """Changes a value in a stopped member's store, checksums included: only its peers can tell."""
+    with key_table(member) as (transaction, table):
+        for key, value in list(transaction.cursor(table)):
+            if what in value:
+                start = value.index(what)
+                record = value[:-8].replace(what, becomes)
+                transaction.put(key, sealed(key, record, value_start=start), db=table)
+                return
+    raise AssertionError("there is no such value")

@@ -26,7 +26,7 @@ from automatic import (
 )
 from certificates import Authority
 from harness import APUSUTL, Cluster
-from test_launcher import Local
+from local_cluster import Local
 
 
 @pytest.fixture

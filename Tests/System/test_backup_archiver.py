@@ -6,19 +6,10 @@ import subprocess
 import time
 
 import pytest
-from backups import Mount, backup, backup_json, wait_archived
+from backups import Mount, backup, backup_json, revision_ranges, wait_archived
 from harness import APUSUTL, PROGRAMS, ROOT, Cluster, until
-from test_apusutl import held, ours, restored
-from test_launcher import Local
-
-
-def histories(url):
-    return backup_json("list", url)[0]["histories"]
-
-
-def revision_ranges(url):
-    """The restorable revisions of each history."""
-    return [[(each["first"]["revision"], each["last"]["revision"]) for each in history["ranges"]] for history in histories(url)]
+from local_cluster import Local
+from snapshots import held, ours, restored
 
 
 def assert_restores(url, state, folder):

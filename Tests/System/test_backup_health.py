@@ -7,11 +7,10 @@ import shutil
 import subprocess
 import time
 
-from backups import Mount, backup, backup_json, control, wait_archived
+from backups import Mount, backup, backup_json, control, histories, revision_ranges, wait_archived
+from diagnosis import doctor
 from harness import APUSUTL, ROOT, Cluster, until
-from test_apusutl import restored
-from test_backup_archiver import histories, revision_ranges
-from test_doctor import doctor
+from snapshots import restored
 
 
 def key_file(path):

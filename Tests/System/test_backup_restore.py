@@ -13,7 +13,7 @@ import pytest
 from backups import backup, backup_json, wait_archived
 from harness import APUSUTL, ETCDUTL, Cluster, until
 from load import bench
-from test_apusutl import held, ours, restored
+from snapshots import held, ours, restored
 
 MANY = 120
 

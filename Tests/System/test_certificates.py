@@ -12,7 +12,7 @@ import urllib.request
 import pytest
 from certificates import Authority
 from harness import APUSUTL, ETCDCTL, Cluster, free_ports, until
-from test_launcher import Local
+from local_cluster import Local
 
 DAY = 86400
 

@@ -6,21 +6,9 @@ import time
 
 import pytest
 from harness import Cluster
-from store_files import key_table, sealed
+from store_files import damage
 
 CORRUPT = "etcdserver: corrupt cluster"
-
-
-def damage(member, what=b"precious", becomes=b"pretious"):
-    """Changes a value in a stopped member's store, checksums included: only its peers can tell."""
-    with key_table(member) as (transaction, table):
-        for key, value in list(transaction.cursor(table)):
-            if what in value:
-                start = value.index(what)
-                record = value[:-8].replace(what, becomes)
-                transaction.put(key, sealed(key, record, value_start=start), db=table)
-                return
-    raise AssertionError("there is no such value")
 
 
 def fill(cluster):

@@ -1,36 +1,15 @@
 """Damage to a member's store is detected and contained: nothing wrong is served, and no process dies."""
 
-import base64
 import http.client
 import json
 import os
-import subprocess
 import urllib.error
 import urllib.request
 
 import pytest
-from harness import APUSUTL, Cluster, until
+from damaged_members import LONG, SHORT, apusutl, encoded, get, request
+from harness import Cluster, until
 from store_files import flip, has_checksums, key_table, remove_checksums
-
-SHORT, LONG = "short-secret", "long-secret" + "x" * 2000
-
-
-def encoded(text):
-    return base64.b64encode(text.encode()).decode()
-
-
-def request(member, path, body=None):
-    data = None if body is None else json.dumps(body).encode()
-    try:
-        with urllib.request.urlopen(member.client_url + path, data, timeout=10) as response:
-            return response.status, response.read().decode()
-    except urllib.error.HTTPError as error:
-        return error.code, error.read().decode()
-
-
-def get(member, key):
-    status, text = request(member, "/v3/kv/range", {"key": encoded(key)})
-    return base64.b64decode(json.loads(text)["kvs"][0]["value"]).decode() if status == 200 else status
 
 
 def stop_with_keys(cluster):
@@ -165,10 +144,6 @@ def test_a_store_without_checksums_gets_them_at_the_start():
         assert [get(member, key) for key in ("short", "long")] == [SHORT, LONG]
         member.stop()
         assert has_checksums(member)
-
-
-def apusutl(*arguments):
-    return subprocess.run([APUSUTL, *map(str, arguments)], capture_output=True, text=True, timeout=60, check=False)
 
 
 def test_salvage_and_dump_go_on_past_damage(tmp_path):

@@ -8,7 +8,7 @@ import urllib.request
 
 import pytest
 from harness import APUSUTL, ETCDUTL, Cluster, until
-from test_apusutl import ours, run
+from snapshots import ours, run
 
 
 def keys(cluster, member=None):

@@ -4,15 +4,11 @@ import example_hosts
 import manual
 import pytest
 from harness import ROOT
+from manual import SYSTEMD, TLS, runnable
 
-SYSTEMD, TLS = ROOT / "docs/deploy/systemd.md", ROOT / "docs/deploy/tls.md"
 PAGES = [ROOT / "README.md", ROOT / "docs/getting-started.md", *sorted(ROOT.glob("docs/deploy/*.md")), *sorted(ROOT.glob("docs/operate/*.md"))]
 # test_kubernetes.py runs these pages, because they need a control plane.
 PAGES = [page for page in PAGES if page.name not in ("helm.md", "kubernetes-recovery.md")]
-
-
-def runnable(page, *sections):
-    return [block for block in manual.blocks(page) if not block.skipped and (not sections or block.section in sections)]
 
 
 def etcd_cluster():

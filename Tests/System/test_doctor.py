@@ -1,32 +1,14 @@
 """apusctl doctor on clusters of either kind, well and unwell."""
 
-import json
 import os
 import subprocess
 
 import pytest
 from certificates import Authority
+from diagnosis import doctor, findings
 from harness import BUILD, Cluster
 
 KINDS = {"apus": ("apus",) * 3, "etcd34": ("etcd34",) * 3, "etcd35": ("etcd35",) * 3}
-
-
-def doctor(cluster, *flags, endpoints=None, environment=None):
-    """Its exit code, and its checks by name."""
-    done = subprocess.run(
-        [str(BUILD / "apusctl"), "--endpoints", ",".join(endpoints or cluster.endpoints), "doctor", "-w", "json",
-         "--interval=500ms", *flags], capture_output=True, text=True, timeout=30, check=False,
-        env={"PATH": "/usr/bin:/bin", **(environment or {})})
-    assert done.stdout, done.stderr
-    answer = json.loads(done.stdout)
-    assert (done.returncode == 0) == answer["healthy"], done.stdout
-    return done.returncode, {check["check"]: check for check in answer["checks"]}
-
-
-def findings(checks):
-    return [finding["finding"] for check in checks.values() for finding in check["findings"]
-            # What the disk and the processor of the test's machine do is not ours to judge.
-            if check["check"] not in ("disk", "load", "network")]
 
 
 @pytest.mark.parametrize("kind", KINDS)

@@ -14,16 +14,7 @@ import time
 
 import pytest
 from harness import PROGRAMS, Cluster, free_ports
-
-
-def get(port, path, method="GET", headers=None, body=None, timeout=12):
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout)
-    try:
-        connection.request(method, path, body, headers or {})
-        answer = connection.getresponse()
-        return answer.status, answer.read().decode(), answer.headers
-    finally:
-        connection.close()
+from member_client import get
 
 
 @pytest.fixture(scope="module")

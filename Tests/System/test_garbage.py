@@ -11,7 +11,7 @@ import grpc
 import vandals
 from certificates import Authority
 from harness import Cluster, free_ports
-from test_hostile import resident
+from load import resident
 
 SECONDS = float(os.environ.get("APUS_GARBAGE", "4"))
 VANDALS = 3

@@ -3,7 +3,6 @@
 import contextlib
 import os
 import re
-import resource
 import socket
 import subprocess
 import sys
@@ -12,15 +11,11 @@ import time
 import grpc
 import pytest
 from harness import PROGRAMS, Cluster
-from test_endpoints import get
+from load import resident
+from member_client import get
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 SETTINGS = b"\x00\x00\x00\x04\x00\x00\x00\x00\x00"
-
-
-def resident(process):
-    with open(f"/proc/{process.pid}/statm") as statm:
-        return int(statm.read().split()[1]) * resource.getpagesize()
 
 
 @contextlib.contextmanager

@@ -5,10 +5,8 @@ give. What stands in for volumes belongs to root, as those of both do.
 """
 
 import contextlib
-import fcntl
 import json
 import os
-import pathlib
 import shutil
 import subprocess
 import time
@@ -16,7 +14,6 @@ import uuid
 
 import pytest
 from certificates import Authority
-from harness import ROOT
 
 # What both leave to a container unless it is told otherwise, and hand to none but root.
 RIGHTS = """CAP_AUDIT_WRITE CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_FSETID CAP_KILL CAP_MKNOD CAP_NET_BIND_SERVICE
@@ -26,21 +23,6 @@ pytestmark = pytest.mark.skipif(
     os.geteuid() != 0 or not shutil.which("runc") or subprocess.run(
         ["unshare", "--mount", "--pid", "--net", "--fork", "true"], capture_output=True, check=False).returncode != 0,
     reason="no container runtime can run here")
-
-
-@pytest.fixture(scope="module")
-def image(tmp_path_factory):
-    """The image, unpacked as a bundle that runtimes take. APUS_IMAGE names a folder with one that is to be used as it is."""
-    if "APUS_IMAGE" in os.environ:
-        return pathlib.Path(os.environ["APUS_IMAGE"])
-    folder = tmp_path_factory.getbasetemp().parent / "image"  # for all workers
-    folder.mkdir(exist_ok=True)
-    with open(folder / "lock", "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (folder / "bundle" / "config.json").exists():
-            subprocess.run([ROOT / "packaging" / "build-image", f"oci:{folder}/layout:apus"], check=True)
-            subprocess.run(["umoci", "unpack", "--image", f"{folder}/layout:apus", folder / "bundle"], check=True)
-    return folder
 
 
 class Container:

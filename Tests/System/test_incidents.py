@@ -9,10 +9,10 @@ import termios
 
 import pytest
 from certificates import Authority
+from diagnosis import doctor, findings
 from harness import APUSCTL, Cluster, until
 from ports import free_ports
 from store_files import flip
-from test_doctor import doctor, findings
 
 HOSTILE = "a\x1b[2J\u202eb"
 ESCAPED = r"a\x1b[2J\u202eb"

@@ -13,8 +13,7 @@ import programs
 import pytest
 from certificates import Authority
 from harness import ROOT, until
-from test_docs import SYSTEMD, runnable
-from test_image import image  # noqa: F401
+from manual import SYSTEMD, runnable
 
 HELM, RECOVERY = ROOT / "docs/deploy/helm.md", ROOT / "docs/operate/kubernetes-recovery.md"
 pytestmark = [pytest.mark.extended, pytest.mark.skipif(not example_hosts.available(), reason="namespaces need root")]
@@ -148,7 +147,7 @@ class Kubernetes:
 
 
 @pytest.fixture
-def kubernetes(image, tmp_path):  # noqa: F811
+def kubernetes(image, tmp_path):
     with hosts_with_logs(tmp_path) as hosts:
         host = hosts["n1"]
         install(host, "helm", "kube-apiserver", "kube-controller-manager", "kube-scheduler")

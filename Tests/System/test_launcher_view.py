@@ -9,7 +9,7 @@ import termios
 import time
 
 import pytest
-from test_launcher import ENVIRONMENT, Local, apusctl
+from local_cluster import ENVIRONMENT, Local, apusctl
 
 # What opens the view and what closes it.
 OPENED, CLOSED = "\x1b[?1049h", "\x1b[?1049l"

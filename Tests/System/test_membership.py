@@ -11,7 +11,7 @@ import urllib.request
 import grpc
 import pytest
 from harness import Cluster, until
-from test_failover import Client, expect_equal_hashes
+from member_client import Client, expect_equal_hashes
 
 REMOVED = "the member has been permanently removed from the cluster"
 MUST_GO = "data-dir used by this member must be removed"

@@ -1,10 +1,9 @@
 """Members that are all damaged mend each other record by record, and they compare more than their keys."""
 
 import pytest
+from damaged_members import PATIENCE, RESTARTING, flip_in_wal, get, request
 from harness import Cluster, fill_disk, until
 from store_files import flip, remove_with_summary
-from test_damage import get, request
-from test_repair import PATIENCE, RESTARTING, flip_in_wal
 
 VALUES = {"key-one": "value-one", "key-two": "value-two" + "x" * 2000, "key-three": "value-three"}
 

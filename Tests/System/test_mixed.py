@@ -6,17 +6,7 @@ import time
 
 import pytest
 from harness import Cluster
-
-
-def expect_agreement(cluster):
-    put = json.loads(cluster.ctl("put", "agree", "1", "-w", "json", check=True).stdout)
-    for member in cluster.members:
-        cluster.ctl("get", "agree", endpoints=[member.endpoint], check=True)
-    rows = json.loads(cluster.ctl("endpoint", "hashkv", "--rev", str(put["header"]["revision"]), "-w", "json",
-                                  check=True).stdout)
-    assert len({(row["HashKV"]["hash"], row["HashKV"].get("compact_revision")) for row in rows}) == 1, rows
-    lists = {cluster.ctl("member", "list", endpoints=[m.endpoint], check=True).stdout for m in cluster.members}
-    assert len(lists) == 1, lists
+from mixed_clusters import expect_agreement, lead_by
 
 
 def use_every_member(cluster, prefix):
@@ -150,18 +140,6 @@ def test_leases_under_either_leader(leads):
             assert time.monotonic() < deadline, "leases that do not end"
             time.sleep(0.2)
         expect_agreement(cluster)
-
-
-def lead_by(cluster, kind):
-    """Gives leadership to a member of this kind."""
-    for _ in range(50):
-        leader = cluster.leader()
-        if leader.kind == kind:
-            return leader
-        target = next(m for m in cluster.members if m.kind == kind)
-        cluster.ctl("move-leader", "{:x}".format(target.status()["header"]["member_id"]), endpoints=[leader.endpoint])
-        time.sleep(0.1)
-    raise AssertionError(f"no leader of kind {kind}")
 
 
 @pytest.mark.parametrize("full", ["apus", "etcd35"])

@@ -12,12 +12,11 @@ import time
 import urllib.request
 
 import grpc
-import harness
 import pytest
 from certificates import Authority
 from harness import Cluster
-from test_auth import ROOT, check_rights, enable, login, put
-from test_mixed import expect_agreement, lead_by
+from mixed_clusters import expect_agreement, lead_by, until
+from users import ROOT, check_rights, enable, login, put
 
 import protos
 
@@ -36,10 +35,6 @@ def hashes(cluster, members=None):
             answers[member.name] = until(lambda channel=channel: api.grpc.MaintenanceStub(channel).HashKV(
                 api.rpc.HashKVRequest(revision=revision), timeout=5).hash)
     return answers
-
-
-def until(attempt, seconds=10):
-    return harness.until(attempt, seconds, despite=(grpc.RpcError, OSError, AssertionError))
 
 
 # MARK: Signed tokens

@@ -8,7 +8,7 @@ import random
 import grpc
 import pytest
 from harness import RELEASES, Cluster
-from test_mixed_edges import until
+from mixed_clusters import until
 
 import protos
 

@@ -3,8 +3,8 @@
 import grpc
 import pytest
 from harness import Cluster, until
+from member_client import expect_equal_hashes
 from relay import move_leader, relayed
-from test_failover import expect_equal_hashes
 
 
 def put(api, member, count, size):

@@ -1,21 +1,16 @@
 """A damaged member finds its damage and repairs it from the others."""
 
-import http.client
 import json
-import os
 import signal
 import time
 
 import pytest
+from damaged_members import LONG, PATIENCE, RESTARTING, SHORT, encoded, flip_in_wal, get, request
 from harness import Cluster, until
+from store_files import damage as change_with_checksums
 from store_files import flip_beyond_mending
-from test_corruption import damage as change_with_checksums
-from test_damage import LONG, SHORT, encoded, get, request
 
 OFTEN = ["--scrub-interval=300ms", "--hash-check-interval=300ms"]
-PATIENCE = 90
-# A member replaces its process twice during a repair, possibly in the middle of a response.
-RESTARTING = (OSError, http.client.HTTPException)
 
 
 def fill(cluster):
@@ -35,13 +30,6 @@ def wait_repaired(member, count=1):
           PATIENCE, what="repair", despite=RESTARTING)
     assert [get(member, key) for key in ("short", "long", "other")] == [SHORT, LONG, "precious"]
     assert member.metric("apus_(?:store_damaged|wal_damaged|repair_blocked|repair_in_progress)") == 0
-
-
-def flip_in_wal(member, text):
-    path = max((member.data / "member" / "wal").glob("*.wal"))
-    with open(path, "r+b") as file:
-        at = file.read(1 << 20).index(text.encode())
-        os.pwrite(file.fileno(), b"?", at)
 
 
 def test_the_scrubber_finds_a_value_and_the_leader_repairs_it_under_its_own_id():

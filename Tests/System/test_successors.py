@@ -3,8 +3,8 @@
 import re
 import shutil
 
+from damaged_members import get
 from harness import Cluster, fill_disk, until
-from test_damage import get
 
 QUICK = ["--heartbeat-interval=50", "--election-timeout=500"]
 

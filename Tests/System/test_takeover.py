@@ -7,24 +7,12 @@ import time
 
 import pytest
 from harness import ETCDCTL, ETCDUTL, RELEASES, Cluster
+from snapshots import fill
 
 TOOLS = {
     "etcdutl": [str(ETCDUTL), "snapshot", "restore"],
     "etcdctl34": [str(ETCDCTL["3.4"]), "snapshot", "restore"],
 }
-
-
-def fill(cluster):
-    """Keys, a lease, a compaction, a user and an alarm-free store. Returns the lease's id."""
-    for number in range(40):
-        cluster.ctl("put", f"k/{number % 20}", f"v{number}", check=True)
-    cluster.ctl("del", "k/3", check=True)
-    lease = json.loads(cluster.ctl("lease", "grant", "600", "-w", "json", check=True).stdout)["ID"]
-    cluster.ctl("put", "leased", "too", "--lease", f"{lease:x}", check=True)
-    cluster.ctl("compact", "20", check=True)
-    cluster.ctl("role", "add", "reader", check=True)
-    cluster.ctl("user", "add", "someone:pw", check=True)
-    return f"{lease:x}"
 
 
 def contents(cluster, endpoint):

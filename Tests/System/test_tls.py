@@ -10,9 +10,9 @@ import subprocess
 import time
 
 import pytest
-from certificates import Authority
+from certificates import Authority, peer_flags
 from harness import APUSCTL, ETCDCTL, Cluster, free_ports
-from test_launcher import Local
+from local_cluster import Local
 
 ENVIRONMENT = {"PATH": "/usr/bin:/bin", "ETCDCTL_API": "3"}
 
@@ -281,11 +281,6 @@ def test_many_clients_at_once(secure, authority):
 
 
 # MARK: peers
-
-
-def peer_flags(authority, *flags):
-    return [*authority.server_flags("server", prefix="peer-"), "--peer-trusted-ca-file", authority.root,
-            "--peer-client-cert-auth", *flags]
 
 
 def test_three_members_over_peer_tls_survive_a_failover(authority):

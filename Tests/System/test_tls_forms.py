@@ -5,9 +5,8 @@ import pathlib
 import subprocess
 
 import pytest
-from certificates import Authority
+from certificates import Authority, peer_flags
 from harness import Cluster
-from test_tls import peer_flags
 
 NO_IDS = ("subjectKeyIdentifier=none", "authorityKeyIdentifier=none")
 KUBERNETES = ("basicConstraints=CA:FALSE", "keyUsage=keyEncipherment,dataEncipherment",

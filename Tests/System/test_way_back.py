@@ -1,8 +1,8 @@
 """A cluster can return to etcd, and an etcd release that would diverge is kept out."""
 
 import pytest
+from damaged_members import apusutl, get, request
 from harness import Cluster, until
-from test_damage import apusutl, get, request
 
 # The store's file stays empty, so that after a crash everything is in the WAL alone.
 LAGGING = "--backend-batch-interval=1h"

@@ -1,0 +1,47 @@
+"""Calls to one particular member, over gRPC and HTTP."""
+
+import http.client
+import time
+
+import grpc
+
+
+class Client:
+    """A gRPC client that follows no leader: it uses the member it is given."""
+
+    def __init__(self, api, endpoint):
+        self.api = api
+        self.channel = grpc.insecure_channel(endpoint, options=[("grpc.initial_reconnect_backoff_ms", 50),
+                                                                ("grpc.max_reconnect_backoff_ms", 200)])
+        self.kv = api.grpc.KVStub(self.channel)
+        self.maintenance = api.grpc.MaintenanceStub(self.channel)
+
+    def put(self, key, value, timeout=3):
+        return self.kv.Put(self.api.rpc.PutRequest(key=key, value=value), timeout=timeout)
+
+    def get(self, key, serializable=False, timeout=3):
+        return self.kv.Range(self.api.rpc.RangeRequest(key=key, serializable=serializable), timeout=timeout)
+
+    def hash_kv(self, revision=0):
+        return self.maintenance.HashKV(self.api.rpc.HashKVRequest(revision=revision), timeout=10)
+
+
+def expect_equal_hashes(api, cluster, timeout=20):
+    deadline = time.monotonic() + timeout
+    while True:
+        revision = max(Client(api, m.endpoint).get(b"x").header.revision for m in cluster.members)
+        hashes = {Client(api, m.endpoint).hash_kv(revision).hash for m in cluster.members}
+        if len(hashes) == 1:
+            return
+        assert time.monotonic() < deadline, f"hashes differ: {hashes}"
+        time.sleep(0.2)
+
+
+def get(port, path, method="GET", headers=None, body=None, timeout=12):
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout)
+    try:
+        connection.request(method, path, body, headers or {})
+        answer = connection.getresponse()
+        return answer.status, answer.read().decode(), answer.headers
+    finally:
+        connection.close()
