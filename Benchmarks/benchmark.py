@@ -1,6 +1,6 @@
 """Apus beside etcd under the same load on the same machine: alternating rounds, medians, ratios, curves.
 
-Figures are kept beside the programs that they are of; the page and its plots are made from them, so that a part can be measured again alone.
+The figures are kept in .build/benchmarks.json, so that one part can be measured again without the others.
 """
 
 import argparse
@@ -14,6 +14,8 @@ import statistics
 import subprocess
 import tempfile
 import time
+from collections.abc import Callable, Collection, Iterator, Sequence
+from typing import Any
 
 import benchmark_page
 import floor
@@ -22,6 +24,7 @@ import h2load
 import measure_beside
 import measure_outages
 from certificates import Authority
+from figures import Figures
 from harness import PROGRAMS, ROOT, Cluster
 from load import (
     LARGE_QUOTA,
@@ -66,6 +69,13 @@ WORKLOADS = {
     "put of 64 KiB, 16 x 4": ["put", "--connections=16", "--streams=4", "--value-size=65536"],
     "put of 1 MB, 4 x 1": ["put", "--connections=4", "--value-size=1000000"],
 }
+# The page has only these workloads and parts, so that a whole run is short. The others are measured by name.
+PAGE_WORKLOADS = ("linearizable read, 16 x 64", "linearizable read, 128 x 1", "range of 100 keys, 16 x 4", "lease keepalive, 16 x 16",
+                  "watch, 200 on one prefix", "put, 1 connection", "put, 128 x 1", PEAK, "txn compare-and-put, 16 x 64", "put of 1 MB, 4 x 1")
+PAGE_PARTS = ("idle", "workloads", "million", "tables")
+OTHER_PARTS = ("setups", "floor", "h2load", "rates", "beside", "incidents", "curves")
+# Each returns the rows of one table of the page, as measure_beside.py describes.
+PAGE_TABLES = (measure_beside.maintenance_once, measure_beside.few_neighbours)
 IN_SETUPS = ("linearizable read, 16 x 64", PEAK)
 # How often each key is changed before anything is measured: a store that has just been loaded is too orderly.
 CHANGES = 3
@@ -74,7 +84,7 @@ CURVE = [1, 4, 16, 64, 256, 1000, 4000, 10000]
 SHARES = (0.9, 1.0)
 
 
-def take_turns(clusters, workloads, rounds, seconds, access=()):
+def take_turns(clusters: dict[str, Cluster], workloads: dict[str, list[str]], rounds: int, seconds: int, access: Sequence[str] = ()) -> Figures:
     """Every round of every workload on one cluster after the other, so that a slow minute of the machine is everybody's.
 
     Returns, by workload and name of the cluster, the figures of the rounds.
@@ -85,26 +95,26 @@ def take_turns(clusters, workloads, rounds, seconds, access=()):
         age(endpoint, 10_000, CHANGES * 10_000, size=1024, access=[*access, *LARGE_KEYS])
         bench(endpoint, "lease-grant", "--total", "1000", "--streams=16", *access)
     settled = all(settle(cluster, cluster.leader().endpoint, access) for cluster in clusters.values())
-    figures = {}
+    figures: Figures = {}
     for workload, arguments in workloads.items():
         figures[workload] = {name: [] for name in clusters}
         for _ in range(rounds):
-            for name in clusters:
+            for name, cluster in clusters.items():
                 # Who leads may have changed under load.
-                endpoint = clusters[name].leader().endpoint
+                endpoint = cluster.leader().endpoint
                 words = [*arguments, *access]
                 if workload == AT_FOLLOWER:
-                    words, endpoint = [*words, "--put-endpoints", endpoint], clusters[name].followers()[0].endpoint
-                figures[workload][name].append(drive(clusters[name], endpoint, words, seconds) | {"settled": settled})
+                    words, endpoint = [*words, "--put-endpoints", endpoint], cluster.followers()[0].endpoint
+                figures[workload][name].append(drive(cluster, endpoint, words, seconds) | {"settled": settled})
                 # The next one is not to pay for what this one has left to do.
-                settled = settle(clusters[name], endpoint, access)
+                settled = settle(cluster, endpoint, access)
         rates = (f"{name} {statistics.median(each['rate'] for each in of):,.0f}/s" for name, of in figures[workload].items())
         print(f"  {workload}: {', '.join(rates)}", flush=True)
     return figures
 
 
 @contextlib.contextmanager
-def tls(asks_clients):
+def tls(asks_clients: bool) -> Iterator[Figures]:
     """Settings of a cluster whose members show each other certificates."""
     with tempfile.TemporaryDirectory() as folder:
         authority = Authority(folder)
@@ -115,7 +125,7 @@ def tls(asks_clients):
         yield {"access": authority.ctl_flags("any"), "flags": flags, "client_scheme": "https", "peer_scheme": "https"}
 
 
-def idle(kinds, seconds=20):
+def idle(kinds: Sequence[str], seconds: int = 20) -> Figures:
     """Clusters that nobody calls, side by side: memory in MiB, and processor time in percent of a core."""
     with contextlib.ExitStack() as stack:
         clusters = {kind: stack.enter_context(at_own_addresses(kind)) for kind in kinds}
@@ -129,7 +139,7 @@ def idle(kinds, seconds=20):
                 for kind, cluster in clusters.items()}
 
 
-def curve(kind, seconds):
+def curve(kind: str, seconds: int) -> list[Figures]:
     """Puts with one call in flight on each of more and more connections."""
     points = []
     with at_own_addresses(kind) as cluster:
@@ -149,7 +159,7 @@ def curve(kind, seconds):
     return points
 
 
-def at_rates(kind, rates, seconds):
+def at_rates(kind: str, rates: list[int], seconds: int) -> list[Figures]:
     """Puts sent by the clock; times count from when each was due."""
     results = []
     with at_own_addresses(kind) as cluster:
@@ -165,7 +175,7 @@ def at_rates(kind, rates, seconds):
     return results
 
 
-def million(kind, keys=1_000_000):
+def million(kind: str, keys: int = 1_000_000) -> Figures:
     """One member with a million keys of 256 B: memory, and the time of a restart until it serves them."""
     with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
         member = cluster.members[0]
@@ -182,12 +192,12 @@ def million(kind, keys=1_000_000):
         return {"memory": memory, "restart": time.monotonic() - started}
 
 
-def medians(rounds):
+def medians(rounds: Sequence[Figures]) -> Figures:
     """Of figures in dictionaries that look alike."""
     return {what: statistics.median(each[what] for each in rounds) for what in rounds[0]}
 
 
-def medians_by_point(rounds):
+def medians_by_point(rounds: dict[str, list[list[Figures]]]) -> Figures:
     """Of lists with such figures, by kind: point by point."""
     return {kind: [medians(each) for each in zip(*lists)] for kind, lists in rounds.items()}
 
@@ -195,24 +205,31 @@ def medians_by_point(rounds):
 class Run:
     """What is measured, part by part; every part replaces the figures that it had."""
 
-    def __init__(self, options, kinds):
+    def __init__(self, options: argparse.Namespace, kinds: Sequence[str]) -> None:
         self.options, self.kinds = options, kinds
         self.figures = json.loads(FIGURES.read_text()) if FIGURES.exists() and options.only and not options.quick else {}
-        if self.figures and self.figures["kinds"] != kinds:
-            raise SystemExit(f"{FIGURES.name} is about {', '.join(self.figures['kinds'])}: measure all parts")
-        self.figures |= {"kinds": kinds, "cores": os.cpu_count(), "machine": platform.machine(), "keys": KEYS}
+        setting = {"kinds": kinds, "commit": commit(), "cores": os.cpu_count(), "machine": platform.machine(), "keys": KEYS}
+        if any(self.figures.get(name) != value for name, value in setting.items()):
+            self.figures = setting  # Figures of other programs are never mixed with new ones.
 
-    def alternate(self, what, kinds, figures):
+    def page_figures(self) -> Figures | None:
+        """The figures that belong on the page, or None unless all of them have been measured."""
+        if not (self.figures.keys() >= set(PAGE_PARTS) and self.figures["workloads"].keys() >= set(PAGE_WORKLOADS)):
+            return None
+        figures = {name: value for name, value in self.figures.items() if name not in OTHER_PARTS}
+        return figures | {"workloads": {name: figures["workloads"][name] for name in PAGE_WORKLOADS}}
+
+    def alternate(self, what: str, kinds: Sequence[str], figures: Callable[[str], Any]) -> Figures:
         """What `figures` returns for each kind, round by round: the kinds take turns."""
-        rounds = {kind: [] for kind in kinds}
+        rounds: Figures = {kind: [] for kind in kinds}
         for number in range(self.options.rounds):
             for kind in kinds:
                 print(f"{what}, round {number + 1} of {self.options.rounds}: {kind}", flush=True)
                 rounds[kind].append(figures(kind))
         return rounds
 
-    def workloads(self, names):
-        chosen = {name: words for name, words in WORKLOADS.items() if names is None or name in names}
+    def workloads(self, names: Collection[str] | None) -> None:
+        chosen = {name: words for name, words in WORKLOADS.items() if name in (names or PAGE_WORKLOADS)}
         with self.clusters() as clusters:
             measured = take_turns(clusters, chosen, self.options.rounds, self.options.seconds)
             # After a few of the workloads memory means something else.
@@ -226,23 +243,23 @@ class Run:
         if names is None or "rounds" not in self.figures:
             self.figures |= {"rounds": self.options.rounds, "seconds": self.options.seconds}
 
-    def idle(self):
+    def idle(self) -> None:
         self.figures["idle"] = idle(self.kinds)
 
-    def rates(self):
+    def rates(self) -> None:
         """90 and 100 percent of what the fastest peer made without a clock, for it and for Apus."""
         if PEAK not in self.figures.get("workloads", {}):
             raise SystemExit(f"rates are taken from {PEAK}: measure that first")
         peaks = {kind: statistics.median(each["rate"] for each in self.figures["workloads"][PEAK][kind]) for kind in self.kinds[1:]}
-        peer = max(peaks, key=peaks.get)
+        peer = max(peaks, key=lambda kind: peaks[kind])
         rates = [round(peaks[peer] * share / 100) * 100 for share in SHARES]
         rounds = self.alternate("rates", (self.kinds[0], peer), lambda kind: at_rates(kind, rates, self.options.seconds))
         self.figures["rates"] = medians_by_point(rounds)
 
-    def million(self):
+    def million(self) -> None:
         self.figures["million"] = {kind: million(kind) for kind in self.kinds}
 
-    def floor(self):
+    def floor(self) -> None:
         """With answers as long as those of Apus."""
         self.figures["floor"] = {}
         for name, kinds in self.figures.get("workloads", {}).items():
@@ -254,19 +271,19 @@ class Run:
                                                             self.options.seconds, members=3 if name in WORKLOADS else 5)
 
     @contextlib.contextmanager
-    def clusters(self, access=(), **settings):
+    def clusters(self, access: Sequence[str] = (), **settings: Any) -> Iterator[dict[str, Cluster]]:
         with contextlib.ExitStack() as stack:
             yield {kind: stack.enter_context(at_own_addresses(kind, ctl_flags=access, **settings)) for kind in self.kinds}
 
-    def h2load(self):
-        def measure(names, setup="", access=(), **settings):
+    def h2load(self) -> None:
+        def measure(names: Collection[str], setup: str = "", access: Sequence[str] = (), **settings: Any) -> None:
             with self.clusters(access, **settings) as clusters:
                 for cluster in clusters.values():
                     age(cluster.leader().endpoint, KEYS, CHANGES * KEYS, size=256, access=access)
                     h2load.prepare(cluster, access)
                 for name in names:
                     self.figures["h2load"][name + setup] = self.alternate(
-                        name + setup, self.kinds, lambda kind, name=name: h2load.rate(clusters[kind], name, self.options.seconds, access))
+                        name + setup, self.kinds, lambda kind: h2load.rate(clusters[kind], name, self.options.seconds, access))
 
         self.figures["h2load"] = {}
         measure(h2load.LOADS)
@@ -275,9 +292,9 @@ class Run:
         with tls(asks_clients=False) as settings:
             measure(IN_SETUPS, ", TLS", **settings)
 
-    def setups(self):
+    def setups(self) -> None:
         """Two workloads on other clusters than three plain members."""
-        def measure(setup, access=(), **settings):
+        def measure(setup: str, access: Sequence[str] = (), **settings: Any) -> None:
             chosen = {f"{name}, {setup}": WORKLOADS[name] for name in IN_SETUPS}
             with self.clusters(access, **settings) as clusters:
                 self.figures.setdefault("workloads", {}).update(
@@ -288,34 +305,45 @@ class Run:
         with tls(asks_clients=True) as settings:
             measure("mutual TLS", **settings)
 
-    def beside(self):
+    def tables(self) -> None:
+        self.figures["tables"] = {part.__doc__: {kind: part(kind) for kind in self.kinds} for part in PAGE_TABLES}
+
+    def beside(self) -> None:
         """Taken one after the other: what the disk is sent belongs to nobody."""
         self.figures["beside"] = {part.__doc__: {kind: part(kind) for kind in self.kinds} for part in measure_beside.PARTS.values()}
 
-    def incidents(self):
+    def incidents(self) -> None:
         self.figures["incidents"] = {kind: {row.__doc__: row(kind, 1) for row in measure_outages.ROWS.values()} for kind in self.kinds}
 
-    def curves(self):
+    def curves(self) -> None:
         rounds = self.alternate("connections", self.kinds, lambda kind: curve(kind, self.options.seconds))
         self.figures["curves"] = medians_by_point(rounds)
 
 
-PARTS = ["idle", "workloads", "setups", "floor", "h2load", "rates", "million", "beside", "incidents", "curves"]
+PARTS = [*PAGE_PARTS, *OTHER_PARTS]
 
 
-def version_of(program):
+def commit() -> str:
+    """The last commit that changed the programs."""
+    def git(*words: str) -> str:
+        return subprocess.run(["git", *words, "--", "Sources", "Package.swift"], cwd=ROOT, capture_output=True, text=True, check=False).stdout.strip()
+
+    return (git("log", "-1", "--format=%h") or "unknown") + ("-dirty" if git("status", "--porcelain") else "")
+
+
+def version_of(program: str | pathlib.Path) -> str:
     """`etcd 3.4.23`, from the first line that the program prints about itself."""
     line = subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout.splitlines()[0]
     return line.replace(" Version:", "")
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=int, default=3, help="duration of each load")
-    parser.add_argument("--peer", action="append", help="an etcd binary to compare with; can be repeated (default: Debian's and PyPI's)")
+    parser.add_argument("--peer", action="append", help="an etcd binary to compare with; can be repeated (default: etcd 3.5 from PyPI)")
     parser.add_argument("--only", action="append", metavar="NAME",
-                        help=f"measure only this part ({', '.join(PARTS)}) or workload again; can be repeated")
+                        help=f"measure only this part ({', '.join(PARTS)}) or workload; can be repeated")
     parser.add_argument("--add", action="store_true",
                         help="with --only, for workloads: add the rounds to the earlier results, because the machine's speed varies over time")
     parser.add_argument("--quick", action="store_true", help="run only the workloads")
@@ -330,20 +358,29 @@ def main():
         parser.error(f"no part or workload: {', '.join(sorted(unknown))}. Workloads: {'; '.join(WORKLOADS)}")
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit[1], limit[1]))
-    peers = {version_of(peer): pathlib.Path(peer) for peer in options.peer or [PROGRAMS["etcd34"], PROGRAMS["etcd35"]]}
+    peers = {version_of(peer): pathlib.Path(peer) for peer in options.peer or [PROGRAMS["etcd35"]]}
     PROGRAMS.update(peers)
     run = Run(options, ["apus", *peers])
     started = time.monotonic()
     for part in PARTS:
         names = set(options.only or []) & set(WORKLOADS) if part == "workloads" else set()
-        if options.only is None or part in options.only or names:
+        if part in (options.only or PAGE_PARTS) or names:
             run.workloads(names or None) if part == "workloads" else getattr(run, part)()
             print(f"{part}: done after {time.monotonic() - started:.0f} s", flush=True)
             # After each part: what a later one runs into must not cost the others.
             if not options.no_write:
+                FIGURES.parent.mkdir(exist_ok=True)
                 FIGURES.write_text(json.dumps(run.figures, indent=1) + "\n")
-                benchmark_page.write(run.figures)
-    print("\n" + benchmark_page.text(run.figures), flush=True)
+    everything = benchmark_page.Page(run.figures)
+    print("\n" + everything.text(), flush=True)
+    if options.no_write:
+        return
+    for name, plot in everything.plots().items():
+        FIGURES.with_name(name).write_text(plot)
+    if figures := run.page_figures():
+        benchmark_page.write(figures)
+    else:
+        print("docs/benchmarks.md is unchanged, because it needs a whole run at this commit.")
 
 
 if __name__ == "__main__":

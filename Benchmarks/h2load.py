@@ -1,8 +1,11 @@
 """Loads by nghttp2's h2load, which shares no code with apus-bench: a part of scripts/bench."""
 
-import re
 import subprocess
+from collections.abc import Sequence
+from typing import Any
 
+from figures import number_in
+from harness import Cluster, Member
 from load import bench, field, settle
 
 KEY, VALUE = field(1, b"h2load"), b"v" * 256
@@ -25,12 +28,12 @@ LOADS = {
 }
 
 
-def prepare(cluster, access=()):
+def prepare(cluster: Cluster, access: Sequence[str] = ()) -> None:
     cluster.ctl("put", "h2load", VALUE.decode(), check=True)
     bench(cluster.leader().endpoint, "lease-grant", "--total=1", "--first=1", "--ttl=3600", *access)
 
 
-def start(member, methods, message, connections, streams, seconds):
+def start(member: Member, methods: Sequence[str], message: bytes, connections: int, streams: int, seconds: int) -> subprocess.Popen[str]:
     body = member.data.parent / f"request-{methods[0].replace('/', '-')}"
     body.write_bytes(b"\0" + len(message).to_bytes(4, "big") + message)
     return subprocess.Popen(
@@ -38,14 +41,14 @@ def start(member, methods, message, connections, streams, seconds):
          *(f"{member.client_url}/etcdserverpb.{method}" for method in methods)], stdout=subprocess.PIPE, text=True)
 
 
-def reported(process, what):
+def reported(process: subprocess.Popen[str], what: str) -> int:
     """The number in the group of a pattern, from the report of an h2load that has ended."""
     report = process.communicate(timeout=60)[0]
     assert process.returncode == 0, report
-    return int(re.search(what, report)[1])
+    return number_in(report, what)
 
 
-def calls(member, methods, *load):
+def calls(member: Member, methods: Sequence[str], *load: Any) -> int:
     names = "|".join(method.split("/")[1] for method in methods)
     succeeded = f'grpc_server_handled_total{{grpc_code="OK",grpc_method="(?:{names})"'
     before = member.metric(succeeded)
@@ -55,7 +58,7 @@ def calls(member, methods, *load):
     return answered
 
 
-def events(member, *puts):
+def events(member: Member, *puts: Any) -> float:
     """By the bytes that the watchers get while the puts go on: h2load does not look into them."""
     watchers = start(member, ["Watch/Watch"], field(1, KEY), 4, 50, seconds=puts[-1])
     calls(member, *puts)
@@ -63,7 +66,7 @@ def events(member, *puts):
     return reported(watchers, r"\((\d+)\) data") / (len(PUT) + 55)
 
 
-def rate(cluster, name, seconds, access=()):
+def rate(cluster: Cluster, name: str, seconds: int, access: Sequence[str] = ()) -> float:
     leader = cluster.leader()
     count = (events if name == WATCH else calls)(leader, *LOADS[name], seconds)
     settle(cluster, leader.endpoint, access)

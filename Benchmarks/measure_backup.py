@@ -10,15 +10,16 @@ import tempfile
 import time
 
 from backups import backup_json, wait_archived
+from figures import Figures
 from harness import APUSUTL, Cluster
 from load import LARGE_QUOTA, at_own_addresses, bench, drive, fill, settle
 
 PUTS = ["put", "--connections=16", "--streams=64"]
 
 
-def cost(rounds, seconds):
+def cost(rounds: int, seconds: int) -> None:
     """Alternates between three members with and without backup. Each round has a new cluster, so that no archiver is at work beside it."""
-    figures = {"off": [], "on": []}
+    figures: dict[str, list[Figures]] = {"off": [], "on": []}
     for _ in range(rounds):
         for state, results in figures.items():
             with tempfile.TemporaryDirectory() as folder, at_own_addresses("apus", flags=[f"--backup-to=file://{folder}"] * (state == "on")) as cluster:
@@ -41,7 +42,7 @@ def cost(rounds, seconds):
     print(f"\nBackup costs {1 - medians['on'] / medians['off']:.1%} of the throughput.\n")
 
 
-def timed(*arguments):
+def timed(*arguments: str) -> tuple[float, float]:
     """The seconds that a backup command takes, and its highest anonymous RSS in MiB, sampled every 20 ms."""
     began, peak = time.monotonic(), 0
     with subprocess.Popen([APUSUTL, "backup", *arguments], stdout=subprocess.DEVNULL) as process:
@@ -53,7 +54,7 @@ def timed(*arguments):
     return time.monotonic() - began, peak / 1024
 
 
-def replay(entries):
+def replay(entries: int) -> None:
     """Replays puts of 256 bytes to 100,000 keys onto an empty snapshot, and four times as many to show how time and memory grow."""
     print("| Command | Entries | Seconds | Entries per second | Anonymous RSS |\n| --- | --- | --- | --- | --- |")
     for count in (entries, 4 * entries):
@@ -72,7 +73,7 @@ def replay(entries):
                 print(f"| `{command}` | {count:,} | {seconds:.1f} | {count / seconds:,.0f} | {memory:.0f} MiB |", flush=True)
 
 
-def listing(count):
+def listing(count: int) -> None:
     """Lists a history of empty files with valid names, a thousand to a folder."""
     with tempfile.TemporaryDirectory() as folder:
         history = pathlib.Path(folder, "0000000000000001", "0001-00000001")

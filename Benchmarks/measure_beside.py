@@ -6,12 +6,16 @@ The docstring of a part is the heading and the introduction of its table.
 
 import contextlib
 import json
+import re
 import statistics
 import subprocess
 import tempfile
 import time
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from typing import Self
 
+from figures import Figures
 from harness import Cluster, until
 from load import BENCH, LARGE_QUOTA, age, at_own_addresses, bench, change, fill, memory_mib, settle, written_mib
 
@@ -19,22 +23,22 @@ from load import BENCH, LARGE_QUOTA, age, at_own_addresses, bench, change, fill,
 class TimedCalls:
     """Small calls by the clock for the length of a `with`; times count from when each was due."""
 
-    def __init__(self, endpoint, rate, call="put --prefix=modest/ --key-space=100"):
-        self.command = [BENCH, *call.split(), "-e", endpoint, f"--rate={rate}", "--streams=256", "--duration=600", "--json", "--quiet"]
+    def __init__(self, endpoint: str, rate: float, call: str = "put --prefix=modest/ --key-space=100") -> None:
+        self.command = [str(BENCH), *call.split(), "-e", endpoint, f"--rate={rate}", "--streams=256", "--duration=600", "--json", "--quiet"]
 
-    def __enter__(self):
+    def __enter__(self) -> Self:
         self.process = subprocess.Popen(self.command, stdout=subprocess.PIPE)
         time.sleep(0.2)
         self.started = time.monotonic()
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         self.seconds = time.monotonic() - self.started
         self.process.terminate()
         (self.times,) = json.loads(self.process.communicate(timeout=30)[0])["results"].values()
 
 
-def summary(name, *runs):
+def summary(name: str, *runs: TimedCalls) -> Figures:
     """Of TimedCalls: the medians of their lengths and of their p99, and the slowest call of all."""
     p99, slowest = statistics.median(run.times["p99"] for run in runs), max(run.times["max"] for run in runs)
     return {f"{name}: duration": f"{statistics.median(run.seconds for run in runs):.1f} s",
@@ -42,7 +46,7 @@ def summary(name, *runs):
 
 
 @contextlib.contextmanager
-def loads(endpoint, *commands):
+def loads(endpoint: str, *commands: str) -> Iterator[None]:
     """apus-bench with each of these lines, for the length of a `with`."""
     processes = [subprocess.Popen([BENCH, *line.split(), "-e", endpoint, "--duration=600", "--quiet"], stdout=subprocess.DEVNULL)
                  for line in commands]
@@ -55,27 +59,35 @@ def loads(endpoint, *commands):
             each.wait()
 
 
-def maintenance(kind, rounds=5):
+def maintenance(kind: str, rounds: int = 5) -> Figures:
     """Maintenance
 
     One member has received 300,000 changes to 20,000 keys of 1 KB. Latencies are those of a concurrent client that sends
     200 puts/s. Durations and p99 are medians of five runs; the maximum is that of all five."""
     # Half a second has a hundred puts, whose p99 is one call.
     taken = [maintain_once(kind) for _ in range(rounds)]
-    table = {}
+    table: Figures = {}
     for name, last in taken[-1].items():
         table |= summary(name, *(rows[name] for rows in taken)) if isinstance(last, TimedCalls) else {name: last}
     return table
 
 
-def maintain_once(kind, keys=20_000, changes=300_000):
-    def timed(*words):
+def maintenance_once(kind: str) -> Figures:
+    """Maintenance
+
+    One member has received 300,000 changes to 20,000 keys of 1 KB. Latencies are those of a concurrent client that sends
+    200 puts/s. One run."""
+    return {label: row for label, row in maintenance(kind, rounds=1).items() if re.search("duration|maximum|Database size", label)}
+
+
+def maintain_once(kind: str, keys: int = 20_000, changes: int = 300_000) -> Figures:
+    def timed(*words: str) -> TimedCalls:
         settle(cluster, member.endpoint)
         with TimedCalls(member.endpoint, 200) as puts:
             cluster.ctl("--command-timeout=300s", *words, check=True, timeout=310)
         return puts
 
-    def sizes(when):
+    def sizes(when: str) -> Figures:
         status = member.status()
         return {f"Database size {when}": f"{status['dbSize'] >> 20} MiB",
                 f"Size in use {when}": f"{status['dbSizeInUse'] >> 20} MiB",
@@ -90,7 +102,7 @@ def maintain_once(kind, keys=20_000, changes=300_000):
         written = written_mib(cluster.folder)
         change(member.endpoint, keys, changes)
         settle(cluster, member.endpoint)
-        rows = {"Written to disk by the changes": f"{written_mib(cluster.folder) - written:.0f} MiB"}
+        rows: Figures = {"Written to disk by the changes": f"{written_mib(cluster.folder) - written:.0f} MiB"}
         rows["Backup"] = timed("snapshot", "save", f"{folder}/backup.db")
         rows["Defragmentation"] = timed("defrag")
         settle(cluster, member.endpoint)
@@ -103,7 +115,7 @@ def maintain_once(kind, keys=20_000, changes=300_000):
     return rows
 
 
-def follower(kind, keys=20_000, changes=300_000):
+def follower(kind: str, keys: int = 20_000, changes: int = 300_000) -> Figures:
     """Follower catch-up
 
     A follower that missed 300,000 changes restarts, and catches up until it serves a linearizable read. Latencies are those
@@ -119,7 +131,7 @@ def follower(kind, keys=20_000, changes=300_000):
     return summary("Catch-up", puts)
 
 
-def deletion(kind, keys=1_000_000):
+def deletion(kind: str, keys: int = 1_000_000) -> Figures:
     """Deleting a million keys
 
     One member deletes a million keys in one request. Latencies are those of 200 concurrent lease keepalives/s. One run."""
@@ -148,7 +160,7 @@ NEIGHBOURS = {
 }
 
 
-def timer(seconds, rate=200):
+def timer(seconds: int, rate: int = 200) -> Figures:
     """How late a thread wakes that does nothing else: no server can do better. The host of a virtual machine may stop all of it."""
     started, late = time.monotonic(), []
     for number in range(1, seconds * rate + 1):
@@ -158,22 +170,36 @@ def timer(seconds, rate=200):
     return {"p50": statistics.median(late), "p99": statistics.quantiles(late, n=100)[-1]}
 
 
-def neighbours(kind, rounds=5, seconds=2):
+def few_neighbours(kind: str) -> Figures:
+    """Latency under background load
+
+    A light client sends 200 puts/s to three members. Each row names the background load, which comes from one other client
+    unless it says otherwise. Medians of three rounds of 2 s."""
+    names = ["No load", "12 clients ranging over 100,000 keys, 40 writers", "20,000 reads in flight", "1,024 puts of 256 B in flight"]
+    rows = latencies(kind, names, {"put": "put"}, rounds=3)
+    return {name: rows[f"{name}: put"] for name in names}
+
+
+def neighbours(kind: str) -> Figures:
     """Latency under background load
 
     A light client sends 200 requests/s to three members. Each row names the background load, which comes from one other client
     unless it says otherwise, and then the measured request. The idle timer shows how late a thread that does nothing else
     wakes up, which is a lower bound for any server. Medians of five rounds of 2 s."""
     calls = {"put": "put", "linearizable read": "range", "lease keepalive": "lease-keepalive --leases=1"}
-    taken = {name: {call: [] for call in (*calls, "idle timer")} for name in NEIGHBOURS}
+    return latencies(kind, list(NEIGHBOURS), calls, rounds=5)
+
+
+def latencies(kind: str, names: list[str], calls: dict[str, str], rounds: int, seconds: int = 2) -> Figures:
+    taken: dict[str, dict[str, list[Figures]]] = {name: {call: [] for call in (*calls, "idle timer")} for name in names}
     with at_own_addresses(kind) as cluster, ThreadPoolExecutor() as aside:
         endpoint = cluster.leader().endpoint
         age(endpoint, 100_000, 100_000, size=256)
         bench(endpoint, "lease-grant", "--total=1", "--ttl=3600")
         # In turns, so that a slow minute of the machine is that of all rows.
-        for name, commands in [*NEIGHBOURS.items()] * rounds:
+        for name in names * rounds:
             settle(cluster, endpoint)
-            with loads(endpoint, *commands):
+            with loads(endpoint, *NEIGHBOURS[name]):
                 time.sleep(0.1)
                 for call, words in calls.items():
                     bare = aside.submit(timer, seconds)
@@ -181,13 +207,13 @@ def neighbours(kind, rounds=5, seconds=2):
                     taken[name][call] += report["results"].values()
                     taken[name]["idle timer"].append(bare.result())
 
-    def times(rows):
+    def times(rows: list[Figures]) -> Figures:
         return {part: f"{statistics.median(row[part] for row in rows) / 1000:,.1f} ms" for part in ("p50", "p99")}
 
     return {f"{name}: {call}": times(rows) for name, by_call in taken.items() for call, rows in by_call.items()}
 
 
-def peak(kind):
+def peak(kind: str) -> Figures:
     """Memory for large responses
 
     Anonymous RSS of one member while 20 clients each request 100 MB over gRPC and then disconnect. One run."""

@@ -10,19 +10,21 @@ import socket
 import subprocess
 import threading
 import time
+from collections.abc import Iterator
+from typing import Any
 
-from harness import Cluster, until
+from harness import Cluster, Member, until
 from load import BENCH, LARGE_QUOTA, bench, change, fill, memory_mib, settle, written_mib
 from measure_beside import TimedCalls, loads
 from relay import relayed
 
 
-def rate(endpoint, line, seconds=4):
+def rate(endpoint: str, line: str, seconds: int = 4) -> float:
     (result,) = bench(endpoint, *line.split(), "--warm-up=1.5", f"--duration={seconds}")["results"].values()
     return result["per_second"]
 
 
-def distance(kind, _scale):
+def distance(kind: str, _scale: float) -> str:
     """Puts of 4 KiB between distant members: 512 in flight beside 10 reads/s, then 4 x 256 to the leader and to a follower."""
     results = []
     for milliseconds in (20, 60):
@@ -36,7 +38,7 @@ def distance(kind, _scale):
     return "; ".join(results)
 
 
-def ranges(kind, scale):
+def ranges(kind: str, scale: float) -> str:
     """Ranges of 50,000 keys, alone and beside 100 gets/s."""
     keys = int(50_000 * scale)
     with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
@@ -49,7 +51,7 @@ def ranges(kind, scale):
         return f"alone: {alone:.0f}/s; beside gets: {beside:.0f}/s; p99 of the gets: {gets.times['p99'] / 1000:.1f} ms"
 
 
-def compaction(kind, scale):
+def compaction(kind: str, scale: float) -> str:
     """600,000 revisions are compacted as Kubernetes does it, beside 200 puts/s."""
     with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
         (member,) = cluster.members
@@ -65,7 +67,7 @@ def compaction(kind, scale):
 
 
 @contextlib.contextmanager
-def unread_ranges(member, **options):
+def unread_ranges(member: Member, **options: Any) -> Iterator[None]:
     """20 clients request all keys in JSON, and do not read."""
     body = json.dumps({"key": "YmVuY2gv", "range_end": "YmVuY2gw"} | options).encode()
     with contextlib.ExitStack() as stack:
@@ -75,13 +77,13 @@ def unread_ranges(member, **options):
         yield
 
 
-def post_large_puts(member, seconds):
+def post_large_puts(member: Member, seconds: int) -> None:
     """Keeps 200 JSON puts of 1 MB in flight."""
     body = b'{"key": "aw==", "value": "%s"}' % (b"dnZ2" * 333_000)
     request = b"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body)
     end = time.monotonic() + seconds
 
-    def post():
+    def post() -> None:
         with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", member.client_port), timeout=30) as client:
             while time.monotonic() < end:
                 client.sendall(request)
@@ -93,7 +95,7 @@ def post_large_puts(member, seconds):
             action(poster)
 
 
-def peak_memory(cluster, seconds):
+def peak_memory(cluster: Cluster, seconds: int) -> str:
     """The highest anonymous RSS of a single member, as text."""
     peak = 0
     for _ in range(seconds * 4):
@@ -104,7 +106,7 @@ def peak_memory(cluster, seconds):
     return f"anonymous RSS up to {peak:,.0f} MiB"
 
 
-def unread_json(kind, scale):
+def unread_json(kind: str, scale: float) -> str:
     """20 clients request 100 MB each in JSON, and do not read."""
     with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
         (member,) = cluster.members
@@ -113,7 +115,7 @@ def unread_json(kind, scale):
             return peak_memory(cluster, 10)
 
 
-def small_cgroup(kind, scale):
+def small_cgroup(kind: str, scale: float) -> str:
     """In a cgroup of 1 GiB, clients leave 60 large ranges unread, and keep 200 JSON puts and 512 gRPC puts of 1 MB in flight."""
     own = re.search(r":memory:(.*)", pathlib.Path("/proc/self/cgroup").read_text())
     parent = pathlib.Path(f"/sys/fs/cgroup/memory{own[1] if own else '/none'}")
@@ -140,7 +142,7 @@ def small_cgroup(kind, scale):
         return peak_memory(cluster, 40)
 
 
-def costly_requests(kind, _scale):
+def costly_requests(kind: str, _scale: float) -> str:
     """One client keeps 200 JSON puts of 1 MB in flight, then 64 transactions of 2,000 puts. Another puts 100 times a second."""
     with Cluster((kind,) * 3, flags=[*LARGE_QUOTA, "--max-txn-ops=2000"]) as cluster:
         leader = cluster.leader()
@@ -155,11 +157,11 @@ def costly_requests(kind, _scale):
                 f"{elections} elections")
 
 
-def overload(kind, scale, seconds=300):
+def overload(kind: str, scale: float, seconds: int = 300) -> str:
     """The traffic of 200,000 Kubernetes nodes for five minutes, which is more than two cores can carry. Sampled every 30 s."""
     with Cluster((kind,) * 3, flags=LARGE_QUOTA) as cluster:
         leader = cluster.leader()
-        command = [BENCH, "kubernetes", f"--nodes={int(200_000 * scale)}", f"--duration={seconds}", f"--compaction-interval={seconds / 10}",
+        command = [str(BENCH), "kubernetes", f"--nodes={int(200_000 * scale)}", f"--duration={seconds}", f"--compaction-interval={seconds / 10}",
                    "-e", ",".join(cluster.endpoints), "--json", "--quiet"]
         series = 'grpc_server_handled_total{grpc_code="OK",grpc_method="Txn"'
         started, before, lines = time.monotonic(), 0, []
@@ -181,12 +183,12 @@ def overload(kind, scale, seconds=300):
         return "\n    ".join(["", *lines])
 
 
-def kubernetes(kind, scale, seconds=600):
+def kubernetes(kind: str, scale: float, seconds: int = 600) -> str:
     """The traffic of 100,000 Kubernetes nodes for ten minutes. A follower is restarted, and later the leader is paused for 5 s."""
     with Cluster((kind,) * 3, flags=LARGE_QUOTA) as cluster:
         cluster.leader()
         # Five compactions, so that the run shows whether disk and memory level off.
-        command = [BENCH, "kubernetes", f"--nodes={int(100_000 * scale)}", f"--duration={seconds}", f"--compaction-interval={seconds / 6}",
+        command = [str(BENCH), "kubernetes", f"--nodes={int(100_000 * scale)}", f"--duration={seconds}", f"--compaction-interval={seconds / 6}",
                    "-e", ",".join(cluster.endpoints), "--json", "--quiet"]
         started, written, memory, sizes = time.monotonic(), written_mib(cluster.folder), [], []
         with subprocess.Popen(command, stdout=subprocess.PIPE) as process:

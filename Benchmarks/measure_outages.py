@@ -16,10 +16,13 @@ import resource
 import signal
 import subprocess
 import time
+from collections.abc import Iterator
+from types import SimpleNamespace
 
 import grpc
 import measure_flow
-from harness import Cluster
+from figures import number_in
+from harness import Cluster, Member
 from load import BENCH, LARGE_QUOTA, NothingAnswered, bench
 from relay import move_leader, relayed
 
@@ -27,7 +30,7 @@ import protos
 
 
 @contextlib.contextmanager
-def load(endpoint, line):
+def load(endpoint: str, line: str) -> Iterator[None]:
     """apus-bench with this command line, for the length of a `with`."""
     process = subprocess.Popen([BENCH, *line.split(), "-e", endpoint, "--duration=600", "--quiet"],
                                stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
@@ -38,17 +41,18 @@ def load(endpoint, line):
         process.wait()
 
 
-def anonymous_mib(member):
+def anonymous_mib(member: Member) -> float:
     status = pathlib.Path(f"/proc/{member.process.pid}/status").read_text()
-    return int(re.search(r"RssAnon:\s+(\d+)", status)[1]) / 1024
+    return number_in(status, r"RssAnon:\s+(\d+)") / 1024
 
 
-def hanging_leader(kind, _scale):
+def hanging_leader(kind: str, _scale: float) -> str:
     """The leader is paused. One client puts 200 times a second at a follower, and another reads."""
     api = protos.load()
     with Cluster((kind,) * 3) as cluster:
         leader, follower = cluster.leader(), cluster.followers()[0]
-        acknowledged, puts = [], []
+        acknowledged: list[float] = []
+        puts: list[grpc.Future] = []
         with (grpc.insecure_channel(follower.endpoint) as channel,
               load(follower.endpoint, "range --rate=20 --streams=256 --key-space=1")):
             stub = api.grpc.KVStub(channel)
@@ -58,7 +62,7 @@ def hanging_leader(kind, _scale):
             paused = time.time()
             while not acknowledged and len(puts) < 200 * 20:
                 puts.append(stub.Put.future(api.rpc.PutRequest(key=b"k"), timeout=20))
-                puts[-1].add_done_callback(lambda put: put.code() == grpc.StatusCode.OK and acknowledged.append(time.time()))
+                puts[-1].add_done_callback(lambda put: acknowledged.append(time.time()) if put.code() == grpc.StatusCode.OK else None)
                 time.sleep(max(0, paused + len(puts) / 200 - time.time()))
         if not acknowledged:
             return "no put acknowledged in 20 s"
@@ -67,7 +71,7 @@ def hanging_leader(kind, _scale):
         return f"first put acknowledged after {acknowledged[0] - paused:.2f} s, {acknowledged[0] - elected:.2f} s after the election"
 
 
-def snapshot_under_load(kind, scale):
+def snapshot_under_load(kind: str, scale: float) -> str:
     """A follower needs a snapshot of 400 MB, which is sent at 20 MB/s while 20 MB/s are written."""
     with relayed((kind,) * 3, LARGE_QUOTA if kind == "apus" else [*LARGE_QUOTA, "--snapshot-count=10000"]) as cluster:
         leader, behind = cluster.leader(), cluster.followers()[0]
@@ -77,7 +81,7 @@ def snapshot_under_load(kind, scale):
         with load(leader.endpoint, f"put --value-size=20000 --rate={1000 * scale} --streams=256"):
             time.sleep(2)
             behind.start()
-            started, memory, outcome = time.monotonic(), [(0, 0)], "not back after 60 s"
+            started, memory, outcome = time.monotonic(), [(0.0, 0.0)], "not back after 60 s"
             while time.monotonic() - started < 60:
                 time.sleep(0.5)
                 memory.append((anonymous_mib(leader), anonymous_mib(behind)))
@@ -91,7 +95,7 @@ def snapshot_under_load(kind, scale):
         return f"{outcome}; {snapshots} snapshots; anonymous RSS up to {peaks[0]:.0f} MiB (leader), {peaks[1]:.0f} MiB (follower)"
 
 
-def resuming_watchers(kind, scale):
+def resuming_watchers(kind: str, scale: float) -> str:
     """Watchers resume, each at its own revision among 300,000, while 5,000 puts a second go on."""
     api, results = protos.load(), []
     with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
@@ -105,7 +109,7 @@ def resuming_watchers(kind, scale):
     return "; ".join(results)
 
 
-def resume(api, channel, count, revisions):
+def resume(api: SimpleNamespace, channel: grpc.Channel, count: int, revisions: int) -> str:
     """Each watcher has a key of its own, whose only event comes after `revisions`."""
     keys = [b"resume/%d/%d" % (count, number) for number in range(count)]
     for first in range(0, count, 100):
@@ -125,7 +129,7 @@ def resume(api, channel, count, revisions):
     return f"{events:,} caught up in 30 s"
 
 
-def distant_keepalives(kind, scale):
+def distant_keepalives(kind: str, scale: float) -> str:
     """Leases are renewed at a follower that is 60 ms from its leader."""
     results = [f"{int(50_000 * scale):,} leases: {renew_all(kind, kind, int(50_000 * scale))}"]
     if kind == "apus":
@@ -133,7 +137,7 @@ def distant_keepalives(kind, scale):
     return "; ".join(results)
 
 
-def renew_all(leader_kind, follower_kind, count):
+def renew_all(leader_kind: str, follower_kind: str, count: int) -> str:
     """The rate of keepalives. Leases of 10 s, renewed three times in their life, need 0.3 times their number."""
     with relayed((leader_kind, follower_kind, follower_kind), round_trip=0.06) as cluster:
         leader, follower, _ = cluster.members

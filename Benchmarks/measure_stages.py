@@ -13,6 +13,7 @@ import tempfile
 import time
 
 import harness
+from figures import Figures
 from harness import Cluster
 from load import bench, fill, process_seconds, settle
 
@@ -31,7 +32,7 @@ STAGES = [name for name, _ in LOOP[5:6] + LOOP[3:5]] + [THREADS["apus-log"], LOO
                                                      THREADS["apus-backend"], LOOP[6][0], "not told apart"]
 
 
-def stage(sample):
+def stage(sample: str) -> str:
     thread, *frames = sample.splitlines()
     if thread.strip() in THREADS:
         return THREADS[thread.strip()]
@@ -39,7 +40,7 @@ def stage(sample):
     return next((name for name, rule in LOOP if re.search(rule, text)), "not told apart")
 
 
-def profile(seconds):
+def profile(seconds: int) -> Figures:
     """Microseconds of the leader's time per put by stage, at 16 x 64."""
     load = ["put", "--connections=16", "--streams=64", "-d", str(seconds)]
     with Cluster() as cluster, tempfile.NamedTemporaryFile() as output:
@@ -65,7 +66,7 @@ def profile(seconds):
             "stages": {name: counts[name] / len(samples) * taken for name in STAGES}}
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--program", default=str(harness.PROGRAMS["apus"]))
     parser.add_argument("--seconds", type=int, default=5)

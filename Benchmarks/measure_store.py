@@ -1,6 +1,6 @@
 """Figures of the store on real processes, beside etcd where it can follow: `scripts/bench store NAME...`.
 
-Slow, and only as steady as the machine: for docs/benchmarks.md, not for tests. Without a name it lists them.
+Slow, and only as steady as the machine. Without a name it lists them.
 """
 
 import argparse
@@ -12,10 +12,12 @@ import re
 import subprocess
 import threading
 import time
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor
 
 import grpc
-from harness import ETCDCTL, Cluster
+from figures import Figures, number_in
+from harness import ETCDCTL, Cluster, Member
 from load import (
     BENCH,
     LARGE_QUOTA,
@@ -32,15 +34,15 @@ from load import (
 OPTIONS = [("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1)]
 
 
-def number(tag, value):
+def number(tag: int, value: int) -> bytes:
     return varint(tag << 3) + varint(value)
 
 
-def method(channel, service, name):
+def method(channel: grpc.Channel, service: str, name: str) -> grpc.UnaryUnaryMultiCallable:
     return channel.unary_unary(f"/etcdserverpb.{service}/{name}")
 
 
-def load(endpoint, keys, value=256, name=b"load/%08d", batch=100, inflight=64, start=0):
+def load(endpoint: str, keys: int, value: int = 256, name: bytes = b"load/%08d", batch: int = 100, inflight: int = 64, start: int = 0) -> None:
     """Puts so many keys, in transactions."""
     with grpc.insecure_channel(endpoint, options=OPTIONS) as channel:
         txn = method(channel, "KV", "Txn")
@@ -58,7 +60,7 @@ def load(endpoint, keys, value=256, name=b"load/%08d", batch=100, inflight=64, s
             each.result()
 
 
-def count(endpoint, key=b"\0", end=b"\0", timeout=30):
+def count(endpoint: str, key: bytes = b"\0", end: bytes = b"\0", timeout: int = 30) -> bytes:
     with grpc.insecure_channel(endpoint, options=OPTIONS) as channel:
         return method(channel, "KV", "Range")(field(1, key) + field(2, end) + number(9, 1), timeout=timeout)
 
@@ -66,13 +68,14 @@ def count(endpoint, key=b"\0", end=b"\0", timeout=30):
 class Pace(threading.Thread):
     """Puts and gets at a steady rate; notes when each began and how long it took."""
 
-    def __init__(self, endpoint, interval=0.01, value=256):
+    def __init__(self, endpoint: str, interval: float = 0.01, value: int = 256) -> None:
         super().__init__(daemon=True)
         self.endpoint, self.interval, self.value = endpoint, interval, value
         self.ended = threading.Event()
-        self.puts, self.gets = [], []
+        self.puts: list[tuple[float, float]] = []
+        self.gets: list[tuple[float, float]] = []
 
-    def run(self):
+    def run(self) -> None:
         with grpc.insecure_channel(self.endpoint) as channel:
             put, get = method(channel, "KV", "Put"), method(channel, "KV", "Range")
             body = field(1, b"pace") + field(2, b"p" * self.value)
@@ -90,12 +93,12 @@ class Pace(threading.Thread):
                 elif wait < -0.2:
                     due = time.monotonic()
 
-    def stop(self):
+    def stop(self) -> None:
         self.ended.set()
         self.join(60)
 
     @staticmethod
-    def worst(times, since=0.0, until=1e18):
+    def worst(times: list[tuple[float, float]], since: float = 0.0, until: float = 1e18) -> Figures:
         took = sorted(t for at, t in times if since <= at <= until)
         if not took:
             return {}
@@ -103,11 +106,11 @@ class Pace(threading.Thread):
                 "max": ms(took[-1])}
 
 
-def ms(seconds):
+def ms(seconds: float) -> float:
     return round(seconds * 1000, 1)
 
 
-def restart(kind, keys=1_000_000, value=256):
+def restart(kind: str, keys: int = 1_000_000, value: int = 256) -> Figures:
     """A member stopped in good order and started again: seconds until it answers a linearizable read."""
     with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
         member = cluster.members[0]
@@ -132,9 +135,9 @@ def restart(kind, keys=1_000_000, value=256):
     return result
 
 
-def ranges(kind, seconds=6, keys=1_000_000):
+def ranges(kind: str, seconds: int = 6, keys: int = 1_000_000) -> Figures:
     """p99 of puts alone, and while others page over a million keys and ask for all of them at once."""
-    def p99():
+    def p99() -> float:
         return round(bench(endpoint, "put", "-d", str(seconds))["results"]["put"]["p99"] / 1000, 2)
 
     with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
@@ -152,7 +155,7 @@ def ranges(kind, seconds=6, keys=1_000_000):
     return {"alone": alone, "beside": beside}
 
 
-def cost(kind, most=7, seconds=4):
+def cost(kind: str, most: int = 7, seconds: int = 4) -> Figures:
     """Processor time of a put and of a get, alone on one member, among 10^4 to 10^7 keys with values of 64 bytes."""
     many = ["--connections=16", "--streams=16", "--value-size", "64"]
     result = {}
@@ -172,9 +175,9 @@ def cost(kind, most=7, seconds=4):
     return result
 
 
-def crowd(kind, each=100_000, rate=1000, seconds=10):
+def crowd(kind: str, each: int = 100_000, rate: int = 1000, seconds: int = 10) -> Figures:
     """As many watchers of a key each as leases with a key each, on one member; puts at a steady rate before and beside them."""
-    def puts(arguments):
+    def puts(arguments: Sequence[str]) -> Figures:
         report = bench(endpoint, *arguments, "--prefix", "watched/", "--key-space", str(each), "--rate", str(rate), "-d", str(seconds))
         return {name: {what: ms(row[what] / 1e6) for what in ("p50", "p99", "max")} for name, row in report["results"].items()}
 
@@ -187,7 +190,7 @@ def crowd(kind, each=100_000, rate=1000, seconds=10):
         result["rss-mib"]["leases"] = round(memory_mib(cluster))
         most = [0]
 
-        def watch_memory():
+        def watch_memory() -> None:
             while not ended.wait(0.2):
                 most[0] = max(most[0], memory_mib(cluster))
 
@@ -203,7 +206,7 @@ def crowd(kind, each=100_000, rate=1000, seconds=10):
     return result
 
 
-def attach_keys(endpoint, total):
+def attach_keys(endpoint: str, total: int) -> None:
     """Puts a key with each of the leases from 1 on."""
     with grpc.insecure_channel(endpoint) as channel:
         put = method(channel, "KV", "Put")
@@ -211,7 +214,7 @@ def attach_keys(endpoint, total):
               for one in range(1, total + 1))
 
 
-def defrag(kind, gib=1):
+def defrag(kind: str, gib: int = 1) -> Figures:
     """A store of which half is garbage, defragmented beside a steady load."""
     value = 64 << 10
     keys = (gib << 30) // value // 2
@@ -240,7 +243,7 @@ def defrag(kind, gib=1):
             "took-s": round(ended - started, 2), "quiet": quiet, "during": during, "slow-puts": slow[:20]}
 
 
-def leases(kind, total=100_000, ttl=20):
+def leases(kind: str, total: int = 100_000, ttl: int = 20) -> Figures:
     """So many leases with a key each expire together beside a steady load, on three members."""
     with Cluster((kind,) * 3, flags=LARGE_QUOTA) as cluster:
         member = cluster.leader()
@@ -263,7 +266,7 @@ def leases(kind, total=100_000, ttl=20):
             "puts-before": Pace.worst(pace.puts, until=began - 1), "puts-during": Pace.worst(pace.puts, began, ended)}
 
 
-def drain(calls, inflight=1000):
+def drain(calls: Iterable[grpc.Future], inflight: int = 1000) -> None:
     pending = []
     for each in calls:
         pending.append(each)
@@ -275,7 +278,7 @@ def drain(calls, inflight=1000):
         one.result()
 
 
-def left(endpoint, key, end):
+def left(endpoint: str, key: bytes, end: bytes) -> int:
     """The count of a range."""
     answer = count(endpoint, key, end)
     # The header, then field 4 if it is not zero.
@@ -285,7 +288,7 @@ def left(endpoint, key, end):
     return value
 
 
-def timed_puts(endpoint, key, count):
+def timed_puts(endpoint: str, key: bytes, count: int) -> list[float]:
     """Seconds that puts take, one after the other."""
     took = []
     with grpc.insecure_channel(endpoint) as channel:
@@ -298,7 +301,7 @@ def timed_puts(endpoint, key, count):
     return took
 
 
-def watchers(kind, streams=1, each=50_000, puts=200):
+def watchers(kind: str, streams: int = 1, each: int = 50_000, puts: int = 200) -> Figures:
     """Watchers of a key each and one prefix watched by all streams; how long puts and their events take."""
     with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
         member = cluster.members[0]
@@ -307,8 +310,8 @@ def watchers(kind, streams=1, each=50_000, puts=200):
                     for _ in range(min(streams, 20))]
         arrived, created, lock = [], [0], threading.Lock()
 
-        def follow(index):
-            def requests():
+        def follow(index: int) -> None:
+            def requests() -> Iterator[bytes]:
                 for watcher in range(each):
                     key = b"w/%06d/%06d" % (index, watcher)
                     yield field(1, field(1, key))
@@ -350,12 +353,12 @@ def watchers(kind, streams=1, each=50_000, puts=200):
             "events-per-s": round(streams * puts / (ended - first))}
 
 
-def watchers_on_many(kind):
+def watchers_on_many(kind: str) -> Figures:
     """100 streams with 200 watchers each."""
     return watchers(kind, streams=100, each=200)
 
 
-def small_keys(kind, keys=10_000_000):
+def small_keys(kind: str, keys: int = 10_000_000) -> Figures:
     """10 million keys with values of 16 bytes: loading, memory, starting again."""
     with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
         member = cluster.members[0]
@@ -375,12 +378,12 @@ def small_keys(kind, keys=10_000_000):
     return result
 
 
-def anonymous_mib(member):
+def anonymous_mib(member: Member) -> int:
     status = pathlib.Path(f"/proc/{member.process.pid}/status").read_text()
-    return int(re.search(r"RssAnon:\s+(\d+)", status).group(1)) >> 10
+    return number_in(status, r"RssAnon:\s+(\d+)") >> 10
 
 
-def large_store(kind, gib=20):
+def large_store(kind: str, gib: int = 20) -> Figures:
     """20 GiB in values of 1 MiB: writing, reading, starting again."""
     with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
         member = cluster.members[0]
@@ -407,7 +410,7 @@ def large_store(kind, gib=20):
 SMALL_QUOTA = [f"--quota-backend-bytes={16 << 20}", "--space-policy=auto"]
 
 
-def full_quota(kind, seconds=600):
+def full_quota(kind: str, seconds: int = 600) -> Figures:
     """1 MiB after the other on one key, against a quota of 16 MiB that three members keep by themselves."""
     with Cluster((kind,) * 3, flags=SMALL_QUOTA) as cluster:
         report = bench(cluster.endpoints[0], "put", "--key-space=1", f"--value-size={1 << 20}", "--rate=15", f"--duration={seconds}")
@@ -416,7 +419,7 @@ def full_quota(kind, seconds=600):
             what: ms(puts[what] / 1e6) for what in ("p50", "p99", "max")}
 
 
-def full_quota_typed(kind, seconds=600):
+def full_quota_typed(kind: str, seconds: int = 600) -> Figures:
     """The same by `dd | etcdctl put`. Times are the member's own, from its log: of those puts that took more than 30 ms."""
     with Cluster((kind,) * 3, flags=[*SMALL_QUOTA, "--warning-unary-request-duration=30ms"]) as cluster:
         line = f"dd if=/dev/urandom bs=1024 count=1024 status=none | {ETCDCTL['3.5']} --endpoints {cluster.endpoints[0]} put key"
@@ -428,12 +431,13 @@ def full_quota_typed(kind, seconds=600):
         return {"puts": puts, "failed": failed, "slow": slow, "file-mib": cluster.members[0].status()["dbSize"] >> 20}
 
 
-MEASURES = {"restart": restart, "ranges": ranges, "cost": cost, "crowd": crowd, "defrag": defrag, "leases": leases,
-            "watchers": watchers, "watchers-on-many": watchers_on_many, "small-keys": small_keys, "large-store": large_store, "full-quota": full_quota,
-            "full-quota-typed": full_quota_typed}
+MEASURES: dict[str, Callable[[str], Figures]] = {
+    "restart": restart, "ranges": ranges, "cost": cost, "crowd": crowd, "defrag": defrag, "leases": leases, "watchers": watchers,
+    "watchers-on-many": watchers_on_many, "small-keys": small_keys, "large-store": large_store, "full-quota": full_quota,
+    "full-quota-typed": full_quota_typed}
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*")
     parser.add_argument("--kinds", default="apus,etcd34")

@@ -6,6 +6,7 @@ import subprocess
 import tempfile
 import time
 
+from figures import Figures
 from harness import Cluster
 from load import bench, fill, settle
 
@@ -20,12 +21,12 @@ LOADS = {"1 x 1": [], "16 x 64": ["--connections=16", "--streams=64"]}
 class Count:
     """Counts events of a process, its threads to come included, until stopped."""
 
-    def __init__(self, process):
+    def __init__(self, process: subprocess.Popen[bytes]) -> None:
         self.output = tempfile.NamedTemporaryFile("r")
         self.perf = subprocess.Popen(
             ["perf", "stat", "-x", ";", "-o", self.output.name, "-e", ",".join(EVENTS.values()), "-p", str(process.pid)])
 
-    def stop(self):
+    def stop(self) -> Figures:
         self.perf.send_signal(signal.SIGINT)
         self.perf.wait()
         rows = (line.split(";") for line in self.output.read().splitlines() if ";" in line)
@@ -33,7 +34,7 @@ class Count:
         return {name: counts[event] for name, event in EVENTS.items()}
 
 
-def measure(kind, seconds):
+def measure(kind: str, seconds: int) -> Figures:
     """Counts per put by load: of the leader, and of a follower in the mean."""
     results = {}
     with Cluster((kind,) * 3) as cluster:
@@ -52,7 +53,7 @@ def measure(kind, seconds):
     return results
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--kinds", default="apus,etcd34,etcd35")
     parser.add_argument("--seconds", type=int, default=4)

@@ -1,16 +1,16 @@
 """Instructions per call on each thread of a leader, counted by valgrind. For docs/performance.md, not for tests."""
 
 import pathlib
-import re
 import subprocess
 
+from figures import number_in
 from harness import Cluster
 from load import bench, fill
 
 CALLS = 10_000
 
 
-def count(threads):
+def count(threads: int) -> None:
     # Under valgrind every call would be worth a line in the log.
     cluster = Cluster(flags=["--election-timeout=3000", "--warning-apply-duration=1m", "--warning-unary-request-duration=1m"])
     leader = cluster.members[0]
@@ -30,7 +30,7 @@ def count(threads):
                 bench(leader.endpoint, command, "--connections=16", "--streams=64", "--key-space=10000", f"--total={CALLS}")
                 subprocess.run(["callgrind_control", action, str(leader.process.pid)], check=True, capture_output=True)
             assert cluster.leader() is leader
-            counts = {names[int(file.name.split("-")[1]) - 1]: int(re.search(r"^totals: (\d+)", file.read_text(), re.MULTILINE)[1]) // CALLS
+            counts = {names[int(file.name.split("-")[1]) - 1]: number_in(file.read_text(), r"^totals: (\d+)") // CALLS
                       for file in sorted(cluster.folder.glob(f"counts.{part}-*"))}
             print(f"--io-threads={threads} {command}:", ", ".join(f"{name} {each:,}" for name, each in counts.items() if each >= 100))
 

@@ -2,6 +2,7 @@
 
 import itertools
 import math
+from collections.abc import Sequence
 
 WIDTH, HEIGHT, LEFT, RIGHT, TOP, BOTTOM = 760, 400, 80, 110, 46, 60
 # For light pages, and for dark ones.
@@ -9,8 +10,8 @@ COLOURS = [("#d9480f", "#ff922b"), ("#1971c2", "#4dabf7"), ("#2b8a3e", "#69db7c"
 LABEL_GAP = 15
 
 
-def style():
-    def rules(ink, grid, colours):
+def style() -> str:
+    def rules(ink: str, grid: str, colours: Sequence[str]) -> str:
         return (f"text{{fill:{ink}}}.grid{{stroke:{grid}}}" + "".join(
             f".s{place} polyline{{stroke:{colour}}}.s{place} circle,.s{place} text{{fill:{colour}}}"
             for place, colour in enumerate(colours)))
@@ -20,7 +21,7 @@ def style():
             f"@media(prefers-color-scheme:dark){{{rules('#e6edf3', '#3d444d', dark)}}}</style>")
 
 
-def linear_ticks(most, count=5):
+def linear_ticks(most: float, count: int = 5) -> list[float]:
     """From 0, in steps that people like, to just above the greatest value."""
     raw = most / count or 1
     magnitude = 10 ** math.floor(math.log10(raw))
@@ -28,7 +29,7 @@ def linear_ticks(most, count=5):
     return [step * each for each in range(math.ceil(most / step) + 1)]
 
 
-def log_ticks(least, most):
+def log_ticks(least: float, most: float) -> list[float]:
     """1, 2 and 5 times the powers of ten, from just below the least value to just above the greatest."""
     powers = range(math.floor(math.log10(least)), math.ceil(math.log10(most)) + 1)
     ticks = [factor * 10.0 ** power for power in powers for factor in (1, 2, 5)]
@@ -37,7 +38,7 @@ def log_ticks(least, most):
     return ticks[first:last + 1]
 
 
-def spread(wanted):
+def spread(wanted: list[float]) -> list[float]:
     """Heights for labels, in the order given, moved apart where they would overlap."""
     order = sorted(range(len(wanted)), key=lambda place: wanted[place])
     heights = list(wanted)
@@ -46,7 +47,7 @@ def spread(wanted):
     return heights
 
 
-def lines(title, x_title, y_title, series, log_y=False):
+def lines(title: str, x_title: str, y_title: str, series: dict[str, list[tuple[float, float]]], log_y: bool = False) -> str:
     """Series by name, each a list of (x, y); x is drawn on a logarithmic scale."""
     xs = sorted({x for points in series.values() for x, _ in points})
     ys = [y for points in series.values() for _, y in points]
@@ -55,7 +56,7 @@ def lines(title, x_title, y_title, series, log_y=False):
     low, high = scale(ticks[0]), scale(ticks[-1])
     span = math.log10(xs[-1] / xs[0]) or 1
 
-    def place(x, y):
+    def place(x: float, y: float) -> tuple[float, float]:
         across = math.log10(x / xs[0]) / span
         up = (scale(y) - low) / ((high - low) or 1)
         return LEFT + across * (WIDTH - LEFT - RIGHT), HEIGHT - BOTTOM - up * (HEIGHT - TOP - BOTTOM)
