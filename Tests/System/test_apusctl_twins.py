@@ -7,6 +7,7 @@ import os
 import pathlib
 import re
 
+import pytest
 from twins import read_lines, twins
 
 LINES = pathlib.Path(__file__).with_name("ctl_lines.txt")
@@ -84,6 +85,7 @@ def compared(line, side, outcome, used):
     return out, list(dict.fromkeys(lines)), outcome[2]
 
 
+@pytest.mark.long
 def test_every_line_does_the_same(tmp_path):
     used, differences, count = set(), [], 0
     with twins(tmp_path, os.environ.get("OURS", "apus")) as run:

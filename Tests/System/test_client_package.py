@@ -40,7 +40,7 @@ def plan(package, names):
                           timeout=600, check=False)
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_a_package_imports_the_client_and_hummingbird(tmp_path):
     done = plan(tmp_path, COMMON)
     assert done.returncode == 0, done.stderr[-3000:]
@@ -50,6 +50,11 @@ def test_a_package_imports_the_client_and_hummingbird(tmp_path):
     # Planning does notice a collision.
     done = plan(tmp_path, ["EtcdAPI"])
     assert done.returncode != 0 and "EtcdAPI" in done.stderr, done.stderr[-3000:]
+
+
+def test_no_library_target_has_a_common_name():
+    names = re.findall(r'\.(?:target|systemLibrary)\(\s*name: "([^"]+)"', (ROOT / "Package.swift").read_text())
+    assert "EtcdClient" in names and not set(names) & set(COMMON)
 
 
 def test_importers_inherit_no_exact_version():

@@ -8,6 +8,7 @@ import json
 import os
 import re
 import subprocess
+import time
 
 import pytest
 from harness import ETCDCTL, Cluster
@@ -135,14 +136,18 @@ def test_lease_life(pair):
     """Grant, attach, list, keep alive and revoke, each through another member."""
     version, *clusters = pair
     for cluster in clusters:
+        began = time.monotonic()
         granted = json.loads(cluster.ctl("lease", "grant", "60", "-w", "json", version=version, check=True).stdout)
         lease = "{:x}".format(granted["ID"])
         assert cluster.ctl("put", "lk", "v", "--lease", lease, version=version).stdout == "OK\n"
         for member in cluster.members:
+            # A linearizable read makes sure that this member has applied the grant and the put.
+            cluster.ctl("get", "lk", version=version, endpoints=[member.endpoint], check=True)
             shown = cluster.ctl("lease", "timetolive", lease, "--keys", version=version,
                                 endpoints=[member.endpoint], check=True).stdout
-            assert re.fullmatch(rf"lease 0*{lease} granted with TTL\(60s\), remaining\((59|60)s\), "
+            left = re.fullmatch(rf"lease 0*{lease} granted with TTL\(60s\), remaining\((\d+)s\), "
                                 r"attached keys\(\[lk\]\)\n", shown)
+            assert left and 59 - (time.monotonic() - began) <= int(left[1]) <= 60, shown
             kept = cluster.ctl("lease", "keep-alive", "--once", lease, version=version,
                                endpoints=[member.endpoint], check=True).stdout
             assert re.fullmatch(rf"lease 0*{lease} keepalived with TTL\(60\)\n", kept)

@@ -6,7 +6,8 @@ import time
 
 import grpc
 import pytest
-from harness import Cluster
+from harness import Cluster, until
+from load import bench
 from member_client import Client, expect_equal_hashes
 
 
@@ -105,7 +106,8 @@ def test_kill_all_at_once(api):
         writers = [Writers(api, [m.endpoint], b"load/%d" % n) for n, m in enumerate(cluster.members)]
         for each in writers:
             each.start()
-        time.sleep(2)
+        for each in writers:
+            each.wait_for(100)
         for member in cluster.members:
             member.signal(signal.SIGKILL)
         for member in cluster.members:
@@ -156,7 +158,7 @@ def test_paused_leader_serves_nothing_stale(api):
         time.sleep(2)
         woken = time.monotonic()
         old.signal(signal.SIGCONT)
-        time.sleep(3)
+        until(lambda: sum(called > woken for called, _ in waiting) >= 100, what="reads at the old leader")
         stop.set()
         for each in readers:
             each.join(12)
@@ -166,23 +168,14 @@ def test_paused_leader_serves_nothing_stale(api):
         assert cluster.leader() is not None
 
 
-@pytest.mark.parametrize("count", [50_000])
-def test_member_far_behind_comes_back_through_a_snapshot(api, count):
+def test_member_far_behind_comes_back_through_a_snapshot(api):
     with Cluster(flags=["--snapshot-count", "5000", "--snapshot-catchup-entries", "5000"]) as cluster:
         behind = cluster.followers()[0]
         behind.stop()
         others = [m for m in cluster.members if m is not behind]
-        futures = []
-        stubs = [api.grpc.KVStub(grpc.insecure_channel(m.endpoint)) for m in others]
-        for number in range(count):
-            request = api.rpc.PutRequest(key=b"far/%d" % (number % 7000), value=b"%d" % number)
-            futures.append(stubs[number % 2].Put.future(request, timeout=30))
-            if len(futures) >= 1000:
-                for each in futures:
-                    each.result()
-                futures = []
-        for each in futures:
-            each.result()
+        for member in others:
+            report = bench(member.endpoint, "put", "--key-space=7000", "--value-size=8", "--total=25000", "--streams=256")
+            assert report["results"]["put"]["count"] == 25_000, report
         behind.start()
         behind.wait_ready(30)
         assert "applied snapshot" in behind.log_text()

@@ -11,6 +11,7 @@ import urllib.request
 import grpc
 import pytest
 from harness import Cluster, until
+from load import bench
 from member_client import Client, expect_equal_hashes
 
 REMOVED = "the member has been permanently removed from the cluster"
@@ -506,9 +507,9 @@ def test_etcd_joins_a_mixed_cluster(api, leader_kind):
         if cluster.leader() is not target:
             cluster.ctl("move-leader", id_of(cluster, target.name), endpoints=[cluster.leader().endpoint],
                         check=True)
-        client = Client(api, target.endpoint)
-        for number in range(12_000 if leader_kind == "etcd35" else 3000):
-            client.put(b"k%d" % (number % 100), b"%d" % number)
+        count = 12_000 if leader_kind == "etcd35" else 3000
+        report = bench(target.endpoint, "put", "--key-space=100", "--value-size=8", f"--total={count}", "--streams=64")
+        assert report["results"]["put"]["count"] == count, report
         time.sleep(2)
         cluster.add("etcd35", "e4", endpoints=[target.endpoint]).wait_ready(40)
         cluster.add("apus", "a5", endpoints=[target.endpoint]).wait_ready(40)

@@ -1,16 +1,17 @@
-"""A rolling upgrade under load from an earlier release, whose programs are in the folder APUS_PREVIOUS."""
+"""A rolling upgrade under load from an earlier release."""
 
 import itertools
 import json
 import os
 import pathlib
+import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import PROGRAMS, Cluster, until
+from harness import PROGRAMS, ROOT, Cluster, until
 
-PREVIOUS = os.environ.get("APUS_PREVIOUS")
+RELEASED = "1ed998cf06386a46b653b11678b9ae774762efa3"
 # Stored in the LMDB file, in a packed value file, and in a WAL segment.
 SIZES = (10, 2_000, 20_000)
 
@@ -26,10 +27,26 @@ def write(cluster, acknowledged, stop):
             acknowledged[key] = value
 
 
-@pytest.mark.skipif(not PREVIOUS, reason="needs APUS_PREVIOUS")
-def test_a_rolling_upgrade_loses_nothing(monkeypatch):
+@pytest.fixture
+def previous():
+    """The released server: the one in the folder APUS_PREVIOUS, or else one that is built from this repository's history."""
+    if folder := os.environ.get("APUS_PREVIOUS"):
+        return pathlib.Path(folder) / "apus"
+    source = ROOT / ".build-previous" / RELEASED
+    program = source / ".build" / "release" / "apus"
+    if not program.exists():
+        archive = subprocess.run(["git", "archive", RELEASED], cwd=ROOT, capture_output=True, check=False)
+        assert archive.returncode == 0, f"set APUS_PREVIOUS, or run `git fetch --unshallow`: {archive.stderr.decode()}"
+        source.mkdir(parents=True, exist_ok=True)
+        subprocess.run(["tar", "-x"], input=archive.stdout, cwd=source, check=True)
+        subprocess.run([source / "scripts" / "build", "apus"], check=True)
+    return program
+
+
+@pytest.mark.extended
+def test_a_rolling_upgrade_loses_nothing(previous, monkeypatch):
     current = PROGRAMS["apus"]
-    monkeypatch.setitem(PROGRAMS, "apus", pathlib.Path(PREVIOUS) / "apus")
+    monkeypatch.setitem(PROGRAMS, "apus", previous)
     acknowledged, stop = {}, threading.Event()
 
     def wait_for_writes():
