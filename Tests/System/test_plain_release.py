@@ -5,6 +5,7 @@ import re
 import subprocess
 
 SOURCES = pathlib.Path(__file__).parents[2] / "Sources"
+NEEDED = {"ApusBase": ["Bytes", "NumberText", "ProtobufReader", "range", "withBuffer"], "StoreActor": ["PutOperation", "KVError"]}
 
 PROGRAM = """
 import StoreActor
@@ -19,24 +20,22 @@ do { _ = try PutOperation(decoding: [0x0a, 9]) } catch { print(error) }
 """
 
 
-def declaring(*types):
-    """The files of the store that declare these types. The whole module would take minutes to optimise."""
-    pattern = re.compile(rf"^(?:\w+ )?(?:struct|enum) (?:{'|'.join(types)})\b", re.MULTILINE)
-    return [file for file in SOURCES.glob("StoreActor/**/*.swift") if pattern.search(file.read_text())]
+def declaring(module, names):
+    """The files of a module that declare these names, wherever they are. Whole modules would take minutes to optimise."""
+    pattern = re.compile(rf"\b(?:struct|enum|typealias|func) (?:{'|'.join(names)})\b")
+    return [file for file in SOURCES.glob(f"**/{module.removeprefix('Apus')}/**/*.swift") if pattern.search(file.read_text())]
 
 
 def test_flags_of_a_put_survive_the_optimiser(tmp_path):
     """As modules of their own, for the fault is one between modules: see Sources/Support/Base/WithBuffer.swift."""
 
     def compile(*words):
-        subprocess.run(["swiftc", "-O", "-swift-version", "6", "-package-name", "apus", "-I", tmp_path,
-                        "-enable-upcoming-feature", "InternalImportsByDefault",
-                        "-I", SOURCES / "CLibraries" / "CIntrinsics", *words], cwd=tmp_path, check=True)
+        subprocess.run(["swiftc", "-O", "-swift-version", "6", "-I", tmp_path, *words], cwd=tmp_path, check=True)
 
-    for module, files in (("ApusBase", SOURCES.glob("Support/Base/**/*.swift")), ("StoreActor", declaring("PutOperation", "KVError"))):
+    for module, names in NEEDED.items():
         compile(
             *("-wmo", "-parse-as-library", "-emit-library", "-static", "-emit-module"),
-            *("-module-name", module, "-o", f"lib{module}.a", *files),
+            *("-module-name", module, "-o", f"lib{module}.a", *declaring(module, names)),
         )
     (tmp_path / "main.swift").write_text(PROGRAM)
     compile("main.swift", "-L", tmp_path, "-lStoreActor", "-lApusBase", "-lm", "-o", "decode")
