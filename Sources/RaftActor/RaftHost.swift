@@ -13,6 +13,8 @@ public protocol RaftHost: AnyObject, Sendable {
   func softStateChanged(_ state: RaftCore.SoftState)
   /// Nobody will hear of these again.
   func proposalsDropped(_ ids: [UInt64], _ reason: RaftCore.DropReason)
+  /// These were handed to a leader, but can no longer be committed.
+  func proposalsLost(_ proposals: [LostProposal])
   /// A member has fallen behind the entries in memory. Answered by
   /// ``RaftInput/entriesRead(_:for:)``.
   func readEntries(_ request: EntryRequest)

@@ -1,6 +1,5 @@
 public import ApusActors
 public import ApusBase
-import ApusScheduling
 import Synchronization
 
 /// What reaches a member's Raft: from clients, peers, the log, the store and the clock.
@@ -38,6 +37,10 @@ public enum RaftInput: Sendable {
   /// The members to avoid when a successor is chosen. Elections do not depend on it.
   case unfitToLead([MemberID])
   case unreachable(MemberID)
+  /// There is evidence that this member's process has ended. `inactive` lists all unconnected peers.
+  case gone(MemberID, inactive: [MemberID])
+  /// A peer that had no connection has one now.
+  case peerConnected
   /// Entries from the WAL for a lagging member; none if the WAL cannot supply them.
   indirect case entriesRead([Entry], for: EntryRequest)
   /// The store for a lagging member is ready to be sent; nil = it could not be made.
@@ -94,8 +97,6 @@ public actor RaftNode {
     }
   }
 
-  /// Batches that may wait; a loop that is this far behind has lost.
-
   private nonisolated let executor: any ActorExecutor
   public nonisolated var unownedExecutor: UnownedSerialExecutor {
     executor.asUnownedSerialExecutor()
@@ -128,13 +129,7 @@ public actor RaftNode {
   /// The last trim point, if the WAL was asked to retain older segments for a follower then.
   private var retainingRelease: LogIndex?
   private var configurationChangedAt: LogIndex = 0
-  /// Proposals that wait for a leader, oldest first: an election is no reason to refuse them.
-  private var parked: [(ids: [UInt64], payloads: [Bytes], tick: Int)] = []
-  private var parkedBytes = 0
-  /// A leader whose connection broke, as long as nothing has come from it since: what is sent
-  /// to it now would be lost with it.
-  private var silentLeader: MemberID = 0
-  private var ticks = 0
+  @exclusivity(unchecked) private var proposer: Proposer
   /// The commit that followers are told of soon, unless entries tell them before.
   private var announcement: LogIndex?
   /// A member that is alone need not wait for anybody's silence before it leads.
@@ -146,6 +141,7 @@ public actor RaftNode {
     self.core = core
     self.policy = policy
     self.executor = executor
+    proposer = Proposer(ticksMax: policy.parkedTicksMax)
     trimmedThrough = core.status.firstIndex - 1
     latestStatus = Mutex(core.status)
     hasUnportableEntry =
@@ -182,11 +178,10 @@ public actor RaftNode {
   private func step(_ input: RaftInput) {
     switch input {
     case .tick:
-      ticks += 1
       writeState()
       core.tick()
       giveWayIfStalled()
-      proposeParked()
+      proposer.tick(&core)
       releaseRetainedSegments()
     case .advance(let ticks): for _ in 0..<ticks where core.role == .follower { core.tick() }
     case .announceCommit: core.announceCommit()
@@ -195,7 +190,7 @@ public actor RaftNode {
     case .campaign:
       campaignsWhenReady = true
       campaignIfReady()
-    case .propose(let ids, let payloads): propose(ids, payloads)
+    case .propose(let ids, let payloads): proposer.propose(ids, payloads, to: &core)
     case .proposeAsLeader(let term, let payloads):
       if core.role == .leader, core.term == term { _ = core.propose(payloads) }
     case .changeConfiguration(let id, let payload):
@@ -219,8 +214,10 @@ public actor RaftNode {
     case .transferLeader(let target): core.transferLeader(to: target)
     case .unfitToLead(let members): unfitToLead = members
     case .unreachable(let member):
-      if member == core.leader { silentLeader = member }
+      if member == core.leader { proposer.lostConnection(toLeader: member) }
       core.reportUnreachable(member)
+    case .gone(let member, let inactive): core.reportGone(member, unlikely: inactive + unfitToLead)
+    case .peerConnected: core.reportConnected()
     case .entriesRead(let entries, let request): core.entriesRead(entries, for: request)
     case .snapshotMade(let member, let snapshot):
       if let snapshot {
@@ -264,25 +261,8 @@ public actor RaftNode {
   private func receive(_ messages: [Message]) {
     for message in messages {
       core.step(message)
-      guard message.from == silentLeader, message.isFromLeader else { continue }
-      silentLeader = 0
-      proposeParked()
+      proposer.heard(message, &core)
     }
-  }
-
-  /// Whether what is proposed now has somewhere to go.
-  private var hasLeader: Bool { core.leader != 0 && core.leader != silentLeader }
-
-  private func propose(_ ids: [UInt64], _ payloads: [Bytes], since tick: Int? = nil) {
-    let outcome = hasLeader ? core.propose(payloads) : .dropped(.noLeader)
-    guard case .dropped(let reason) = outcome else { return }
-    let bytes = payloads.reduce(0) { $0 + $1.count }
-    guard reason != .overloaded, parkedBytes + bytes <= Limits.parkedProposalBytesMax else {
-      host?.proposalsDropped(ids, reason)
-      return
-    }
-    parked.append((ids, payloads, tick ?? ticks))
-    parkedBytes += bytes
   }
 
   /// A core does not stand for election before it has applied what it knows of the membership.
@@ -290,23 +270,6 @@ public actor RaftNode {
     guard campaignsWhenReady else { return }
     core.campaign()
     campaignsWhenReady = core.role == .follower
-  }
-
-  /// Offers parked proposals again, unless their callers have given up by now: what was never in a
-  /// log may be proposed as if it had just come.
-  private func proposeParked() {
-    guard !parked.isEmpty else { return }
-    let deadline = ticks - policy.parkedTicksMax
-    while let first = parked.first, first.tick < deadline {
-      parkedBytes -= first.payloads.reduce(0) { $0 + $1.count }
-      host?.proposalsDropped(first.ids, .noLeader)
-      parked.removeFirst()
-    }
-    guard hasLeader else { return }
-    let waiting = parked
-    parked = []
-    parkedBytes = 0
-    for (ids, payloads, tick) in waiting { propose(ids, payloads, since: tick) }
   }
 
   private func deliverEffects() {
@@ -319,19 +282,28 @@ public actor RaftNode {
       if !effects.sendAfterSync.isEmpty || effects.snapshot != nil {
         afterSync.append((asked, effects.sendAfterSync, effects.snapshot))
       }
-      if !effects.committed.isEmpty { host.apply(effects.committed) }
+      // A snapshot does not say which proposals it contains.
+      if effects.snapshot != nil { proposer.ledger = ProposalLedger() }
+      if !effects.committed.isEmpty {
+        host.apply(effects.committed)
+        let lost = proposer.ledger.committed(effects.committed)
+        if !lost.isEmpty { host.proposalsLost(lost) }
+      }
       if core.canSendWholeLog, !effects.committed.allSatisfy(policy.isPortable) {
         hasUnportableEntry = true
       }
       if !effects.readStates.isEmpty { host.confirmReads(effects.readStates) }
       if let soft = effects.softState {
         host.softStateChanged(soft)
-        proposeParked()
+        proposer.proposeParked(to: &core)
       }
       for request in effects.entriesWanted { host.readEntries(request) }
       for member in effects.snapshotWanted { host.makeSnapshot(for: member) }
       releasePromises(to: host)
     }
+    guard !proposer.dropped.isEmpty else { return }
+    for (ids, reason) in proposer.dropped { host.proposalsDropped(ids, reason) }
+    proposer.dropped = []
   }
 
   private func persist(_ effects: RaftCore.Effects, to host: any RaftHost) {

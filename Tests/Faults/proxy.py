@@ -1,7 +1,7 @@
 """A TCP proxy in front of every member's peer port, in a process of its own. It obeys commands on its input.
 
 Who dials is read from the X-Server-From header of the first request; so each direction between two members
-can be held back, delayed or cut by itself. Bytes are never dropped from the middle of a stream, which TCP
+can be held back, delayed, refused or cut by itself. Bytes are never dropped from the middle of a stream, which TCP
 would not do either: a silent partition holds them, and its end delivers them late or resets the connection.
 """
 
@@ -31,6 +31,8 @@ class Link:
                 self.snapshot_left = random.choice([random.randrange(2000, 40_000), random.randrange(200_000)])
             if found:
                 self.source = self.proxy.names.get(int(found[1], 16))
+            if self.is_refused():
+                return
             while self.rule(self.source, self.target).get("hold"):
                 self.held = True
                 await asyncio.sleep(0.02)
@@ -54,6 +56,9 @@ class Link:
         finally:
             self.abort()
             self.proxy.links.discard(self)
+
+    def is_refused(self):
+        return self.rule(self.source, self.target).get("refuse")
 
     def abort(self):
         for each in self.writers:
@@ -144,6 +149,10 @@ class Proxy:
             if "rules" in command:
                 self.reset_on_heal = command.get("reset_on_heal", False)
                 self.rules = {(source, target): rule for source, target, rule in command["rules"]}
+                for link in list(self.links):
+                    if link.is_refused():
+                        self.count("refused")
+                        link.abort()
             print(json.dumps(self.counts), flush=True)
 
 

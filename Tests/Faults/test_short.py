@@ -19,7 +19,7 @@ def passes(name, tmp_path, **options):
 
 
 @pytest.mark.parametrize("name", ["pause-leader", "compaction", "partition", "lagging", "sync-error",
-                                  "power-cut-all"])
+                                  "power-cut-all", "refused-leader"])
 def test_scenario(name, tmp_path):
     passes(name, tmp_path)
 

@@ -50,6 +50,7 @@ final class TestPeer: Sendable {
 
     func received(_ messages: [Message]) { news.withLock { $0.received += messages } }
     func unreachable(_ member: MemberID) { news.withLock { $0.unreachable.append(member) } }
+    func peerGone(_ member: MemberID, inactive: [MemberID]) {}
     func snapshotSent(to member: MemberID, succeeded: Bool) {
       news.withLock { $0.snapshotsSent.append(succeeded) }
     }

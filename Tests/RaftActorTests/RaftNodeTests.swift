@@ -22,6 +22,7 @@ private final class NodeHarness {
     func announceLater() { announcements.withLock { $0 += 1 } }
     func fail(_ failure: RaftFailure) -> Never { fatalError("\(failure)") }
 
+    func proposalsLost(_ proposals: [LostProposal]) {}
     func apply(_ entries: [Entry]) {}
     func confirmReads(_ reads: [RaftCore.ReadState]) {}
     func softStateChanged(_ state: RaftCore.SoftState) {}

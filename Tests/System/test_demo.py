@@ -42,7 +42,8 @@ def test_the_story_is_told_in_a_minute(tmp_path):
         "launcher start --log quiet &", "launcher status", "launcher kill leader", "launcher restart down", "launcher stop"]
     killed = re.search(r"^(m\d) killed \(pid \d+\)$", text, re.MULTILINE)[1]
     leader, took, dead = re.search(r"(m\d) is the leader in term \d+, ([\d,]+) ms after (m\d) was killed", text).groups()
-    assert dead == killed != leader and 50 < int(took.replace(",", "")) < 15_000
+    assert dead == killed != leader and int(took.replace(",", "")) < 15_000
+    assert re.search(r"Writes paused for [\d,]+ ms", text) and re.search(r"^0 of [\d,]+ calls failed", text, re.MULTILINE), text
     total = int(re.search(r"All ([\d,]+) acknowledged writes are present", text)[1].replace(",", ""))
     assert 0 < total <= int(re.search(r'"Count" : (\d+)', text)[1])
     assert not list(tmp_path.iterdir()) and not members_in(tmp_path)

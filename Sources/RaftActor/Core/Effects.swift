@@ -127,8 +127,10 @@ extension RaftCore.Status {
   }
 
   private static func best(of voters: [RaftCore.PeerStatus]) -> MemberID? {
-    let heard = voters.filter(\.recentActive)
-    let able = heard.isEmpty ? voters.filter { $0.state == .replicate } : heard
+    // A member that has just stopped still counts as heard, but no longer replicates.
+    let flowing = voters.filter { $0.state == .replicate }
+    let groups = [flowing.filter(\.recentActive), voters.filter(\.recentActive), flowing]
+    let able = groups.first { !$0.isEmpty } ?? []
     return able.max { ($0.match, $0.id) < ($1.match, $1.id) }?.id
   }
 }

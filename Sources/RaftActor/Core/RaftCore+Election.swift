@@ -16,7 +16,7 @@ extension RaftCore {
     }
   }
 
-  private var canCampaign: Bool {
+  var canCampaign: Bool {
     // A committed membership change that is not applied yet would make this member count the wrong
     // quorum.
     role != .leader && isPromotable && !log.hasConfiguration(after: applied, through: commit)
@@ -39,7 +39,7 @@ extension RaftCore {
     let ticks = configuration.electionTicks
     let spread = max(1, ticks / 3)
     // Drawn only once, or many losses would bring all members to the same least timeout.
-    guard role == .follower, electionTimeout >= ticks + spread else { return }
+    guard role != .leader, electionTimeout >= ticks + spread else { return }
     electionTimeout = ticks + Int(generator.next() % UInt64(spread))
   }
 
@@ -53,6 +53,7 @@ extension RaftCore {
 
   private mutating func becomePreCandidate() {
     role = .preCandidate
+    (succession.ticksUntilTurn, succession.isOwnTurn) = (nil, false)
     leader = 0
     electionElapsed = 0
     drawElectionTimeout()
@@ -97,6 +98,8 @@ extension RaftCore {
     heartbeatElapsed = 0
     transferee = 0
     pendingConfIndex = 0
+    succession = Succession()
+    proposalNumbers.removeAll()
     outSnapshotWanted.removeAll(keepingCapacity: true)
     drawElectionTimeout()
     for slot in members.indices {
@@ -125,6 +128,8 @@ extension RaftCore {
 
   /// A learner answers too: it may have been promoted without knowing it yet.
   mutating func onVoteRequest(_ message: Message) {
+    // Another member has taken the turn, and a second candidate could split the vote.
+    succession.ticksUntilTurn = nil
     let isPreVote = message.kind == .preVote
     let response: Message.Kind = isPreVote ? .preVoteResponse : .voteResponse
     let isFree =
@@ -162,6 +167,7 @@ extension RaftCore {
     case (.preCandidate, .preVoteResponse):
       // A late grant of an earlier round proves nothing about this one.
       guard message.reject || message.term == term + 1 else { return }
+      if message.reject, succession.isOwnTurn { return nominate(message.from) }
     default: return
     }
     countVote(from: message.from, granted: !message.reject)

@@ -12,6 +12,8 @@ extension RaftCore {
     if role != .follower { becomeFollower(term: term, leader: message.from) }
     electionElapsed = 0
     leader = message.from
+    if succession.isLeaderGone { succession = Succession() }
+    if message.rejectHint & extensions != 0 { extendedTerm = term }
     switch message.kind {
     case .append: onAppend(message)
     case .heartbeat: onHeartbeat(message)

@@ -1,93 +1,6 @@
 public import ApusBase
 
 extension RaftCore {
-  // MARK: - Proposals
-
-  /// Proposes normal entries, in order, as one batch.
-  ///
-  /// Appended or forwarded does not mean committed: recognise a committed proposal by its payload.
-  /// - Parameter payloads: at least one.
-  public mutating func propose(_ payloads: [Bytes]) -> ProposalOutcome {
-    precondition(!payloads.isEmpty, "nothing to propose")
-    guard role == .leader else {
-      return forward(payloads.map { Entry(term: 0, index: 0, data: $0) })
-    }
-    let bytes = payloads.reduce(0) { $0 + $1.count + RaftLog.entryOverhead }
-    if let reason = refusal(bytes: bytes) { return .dropped(reason) }
-    let first = log.lastIndex + 1
-    log.reserve(payloads.count)
-    for payload in payloads { appendToLog(kind: .normal, data: payload) }
-    return .appended(first: first, last: log.lastIndex)
-  }
-
-  /// Proposes one membership change (an encoded ConfChange).
-  ///
-  /// While another one is not applied, the leader puts an empty entry in its place: the proposer gets
-  /// no answer and times out, as with etcd.
-  public mutating func proposeConfChange(_ data: Bytes) -> ProposalOutcome {
-    let entry = Entry(term: 0, index: 0, kind: .configurationChange, data: data)
-    guard role == .leader else { return forward([entry]) }
-    if let reason = refusal(bytes: RaftLog.bytes(of: entry)) { return .dropped(reason) }
-    appendProposed(entry)
-    return .appended(first: log.lastIndex, last: log.lastIndex)
-  }
-
-  /// Proposals forwarded by a follower. Refused ones are dropped silently: the proposer times out.
-  mutating func onProposal(_ message: Message) {
-    guard !message.entries.isEmpty else { return }
-    guard role == .leader else {
-      if leader != message.from { _ = forward(message.entries, from: message.from) }
-      return
-    }
-    let bytes = message.entries.reduce(0) { $0 + RaftLog.bytes(of: $1) }
-    guard refusal(bytes: bytes) == nil else { return }
-    log.reserve(message.entries.count)
-    for entry in message.entries { appendProposed(entry) }
-    forwardedThrough = log.lastIndex
-    if let slot = memberSlot(message.from) { members[slot].forwards = true }
-  }
-
-  private func refusal(bytes: Int) -> DropReason? {
-    if memberSlot(id) == nil { return .notMember }
-    if transferee != 0 { return .transferInProgress }
-    // A single proposal of any size passes when nothing else waits.
-    // What followers committed without this member's disk waits here, too.
-    let waiting = log.bytes(after: min(commit, durable))
-    // Followers keep forwarding writes while this member's store is stalled. The limit is wider than
-    // theirs, because a burst may be committed at once.
-    let unapplied = log.bytes(after: applied) - log.bytes(after: commit)
-    if unapplied / 2 > configuration.maxUnappliedBytes { return .overloaded }
-    return waiting > 0 && waiting + bytes > configuration.maxUncommittedBytes ? .overloaded : nil
-  }
-
-  private mutating func forward(_ entries: [Entry], from: MemberID = 0) -> ProposalOutcome {
-    guard role == .follower, leader != 0 else { return .dropped(.noLeader) }
-    var rest = entries[...]
-    while !rest.isEmpty {
-      let chunk = takeMessage(from: &rest)
-      send(Message(kind: .proposal, to: leader, from: from, entries: chunk))
-    }
-    return .forwarded(to: leader)
-  }
-
-  /// Appends what was proposed, one membership change at a time.
-  private mutating func appendProposed(_ entry: Entry) {
-    switch entry.kind {
-    case .normal:
-      appendToLog(kind: .normal, data: entry.data)
-    case .configurationChange where pendingConfIndex <= applied:
-      appendToLog(kind: .configurationChange, data: entry.data)
-      pendingConfIndex = log.lastIndex
-    case .configurationChange, .configurationChangeV2:
-      // Joint consensus would stop every etcd member of the cluster.
-      appendToLog(kind: .normal, data: [])
-    }
-  }
-
-  mutating func appendToLog(kind: Entry.Kind, data: Bytes) {
-    log.append(Entry(term: term, index: log.lastIndex + 1, kind: kind, data: data))
-  }
-
   // MARK: - Commit
 
   /// Commits what a quorum of the voters holds durably, if it is of this term.
@@ -145,6 +58,7 @@ extension RaftCore {
       send(
         Message(
           kind: .heartbeat, to: member.id, term: term, commit: min(member.match, commit),
+          rejectHint: extensions,
           context: context))
     }
   }
@@ -185,7 +99,7 @@ extension RaftCore {
     send(
       Message(
         kind: .append, to: members[slot].id, term: term, logTerm: previousTerm, index: previous,
-        entries: entries, commit: commit))
+        entries: entries, commit: commit, rejectHint: extensions))
     members[slot].sent(count: entries.count, bytes: bytes, commit: commit)
   }
 
@@ -244,6 +158,11 @@ extension RaftCore {
     if member == leader { expectLossOfLeader() }
     guard role == .leader, let slot = memberSlot(member) else { return }
     if members[slot].state == .replicate { members[slot].becomeProbe() }
+  }
+
+  /// A member has connected. It should not have to wait for the next tick to learn who leads.
+  public mutating func reportConnected() {
+    if role == .leader { sendHeartbeats() }
   }
 
   // MARK: - Snapshots

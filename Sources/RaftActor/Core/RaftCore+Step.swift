@@ -9,6 +9,7 @@ extension RaftCore {
     guard isAcceptable(message) else { return }
     switch message.kind {
     case .proposal: onProposal(message)
+    case .numberedProposal: onNumberedProposal(message)
     case .readIndex: onReadIndex(message)
     case .hup, .beat, .unreachable, .snapshotStatus, .checkQuorum, .storageAppend,
       .storageAppendResponse, .storageApply, .storageApplyResponse, .forgetLeader:
@@ -58,7 +59,10 @@ extension RaftCore {
     case .vote, .preVote:
       let isForced = message.context == RaftCore.transferContext
       let hearsLeader = leader != 0 && electionElapsed < configuration.electionTicks
-      if !isForced && hearsLeader { return false }
+      if !isForced && hearsLeader && !succession.isLeaderGone {
+        if message.kind == .preVote { succession.remember(message) }
+        return false
+      }
       if message.kind == .vote { becomeFollower(term: message.term, leader: 0) }
     case .preVoteResponse where !message.reject:
       break
@@ -73,6 +77,7 @@ extension RaftCore {
   private mutating func dispatch(_ message: Message) {
     switch message.kind {
     case .vote, .preVote: onVoteRequest(message)
+    case .preVoteResponse where isNomination(message): onNomination()
     case .voteResponse, .preVoteResponse: onVoteResponse(message)
     case .append, .heartbeat, .snapshot: onLeaderMessage(message)
     case .appendResponse: if role == .leader { onAppendResponse(message) }

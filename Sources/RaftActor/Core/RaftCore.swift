@@ -33,6 +33,9 @@ public struct RaftCore: Sendable {
     /// no appends, so the leader's window bounds its memory while it catches up.
     public var maxUnappliedBytes = 64 << 20
     public var preVote: Bool
+    /// Identifies this process in its numbered proposals, and must differ from every other one's.
+    /// With nil, the member neither offers nor uses the failover extensions, like etcd.
+    public var session: UInt64?
     /// A commit without entries to go with it is told to followers only when the owner calls
     /// ``RaftCore/announceCommit()``, with a read round, or with the next tick; at once if a client
     /// of theirs may wait for it, or if it is a change of members.
@@ -97,6 +100,11 @@ public struct RaftCore: Sendable {
   var heartbeatElapsed = 0
   var electionTimeout = 0
   var generator: SeededGenerator
+  /// The last term whose leader has offered the failover extensions to this member.
+  var extendedTerm: Term?
+  var succession = Succession()
+  /// On a leader, the number of the last proposal that it has taken from each session.
+  var proposalNumbers: [UInt64: UInt64] = [:]
 
   /// All members, ascending by id.
   var members: [Progress] = []
@@ -187,6 +195,8 @@ public struct RaftCore: Sendable {
     } else if electionElapsed >= electionTimeout && isPromotable {
       electionElapsed = 0
       campaign()
+    } else {
+      tickSuccession()
     }
   }
 

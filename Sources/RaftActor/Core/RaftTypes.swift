@@ -90,6 +90,9 @@ public struct Message: Equatable, Sendable {
       heartbeatResponse, unreachable, snapshotStatus, checkQuorum, transferLeader, timeoutNow,
       readIndex, readIndexResponse, preVote, preVoteResponse, storageAppend, storageAppendResponse,
       storageApply, storageApplyResponse, forgetLeader
+    /// An extension of Apus: a proposal that counts only once, and only in the message's term. The
+    /// number leaves room for further kinds of etcd.
+    case numberedProposal = 100
   }
 
   /// Only the leader of a term sends these.

@@ -149,6 +149,10 @@ extension FlagTable {
       "pre-vote", .bool, default: "true",
       "Use Raft pre-vote: a member starts an election only if it could win it."),
     FlagSpec(
+      "fast-failover", .bool, default: "true",
+      "Elect a new leader without waiting for the election timeout if the leader has closed its "
+        + "connections and refuses new ones. Needs --pre-vote."),
+    FlagSpec(
       "auto-compaction-retention", .text, default: "0",
       "History that auto compaction keeps: hours, a duration, or a number of revisions. 0 "
         + "disables auto compaction."),

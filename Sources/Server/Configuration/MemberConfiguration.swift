@@ -67,6 +67,7 @@ public struct MemberConfiguration: Sendable {
   public var electionTimeout: Duration
   public var initialElectionTickAdvance: Bool
   public var preVote: Bool
+  public var fastFailover: Bool
   /// Applied entries between two snapshots. Never 0.
   public var snapshotCount: UInt64
   /// Entries kept behind a snapshot for slow followers. Never 0.
@@ -205,6 +206,7 @@ extension MemberConfiguration {
     electionTimeout = .milliseconds(Int64(clamping: values.unsigned("election-timeout")))
     initialElectionTickAdvance = values.bool("initial-election-tick-advance")
     preVote = values.bool("pre-vote")
+    fastFailover = values.bool("fast-failover")
     snapshotCount = values.unsigned("snapshot-count").orDefault(10_000)
     snapshotCatchupEntries = values.unsigned("snapshot-catchup-entries").orDefault(5_000)
     limitsCatchUp = values.isGiven("snapshot-catchup-entries")

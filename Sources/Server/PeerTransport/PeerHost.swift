@@ -9,6 +9,9 @@ public protocol PeerHost: AnyObject, Sendable {
   func received(_ messages: [Message])
   /// Something for that member was lost. Said once, and again only after it was heard from.
   func unreachable(_ member: MemberID)
+  /// All streams with that member are closed, and all its addresses refuse connections. Silence
+  /// never counts. This is repeated with each refusal; `inactive` lists all unconnected peers.
+  func peerGone(_ member: MemberID, inactive: [MemberID])
   /// How sending a snapshot has ended: exactly one call per snapshot message.
   func snapshotSent(to member: MemberID, succeeded: Bool)
   /// A snapshot message whose file is durable under the given path.

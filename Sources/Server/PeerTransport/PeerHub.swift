@@ -322,6 +322,8 @@ final class PeerHub {
 
   func peer(_ id: MemberID) -> RemotePeer? { peers.first { $0.id == id } }
 
+  var inactivePeers: [MemberID] { peers.filter { !$0.isActive }.map(\.id) }
+
   func isRemoved(_ id: MemberID) -> Bool { removed.contains(id) }
 
   private func remember(_ sender: PeerSender) {

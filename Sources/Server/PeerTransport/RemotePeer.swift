@@ -31,6 +31,8 @@ final class RemotePeer {
 
   private(set) var isActive = false
   private var unreachableReported = false
+  /// The addresses that have refused a connection since a stream was last opened.
+  private var refusingURLs: [PeerURL] = []
   private var removedAt: Instant?
   private var probeDue: Instant
   private var isProbing = false
@@ -160,6 +162,10 @@ final class RemotePeer {
     hub.log(
       .info, "established TCP streaming connection with remote peer",
       streamFields("stream-writer-type", kind))
+    // The member is evidently running, so earlier failures are no reason to wait.
+    refusingURLs = []
+    pipeline.endBackoff()
+    for reader in readers { reader.endBackoff() }
     activate()
   }
 
@@ -177,12 +183,14 @@ final class RemotePeer {
     // What the socket still held may be lost.
     reportUnreachable()
     deactivate("failed to write on \(kind.name): \(reason)")
+    reportIfGone()
   }
 
   func didOpen(_ reader: PeerStreamReader) {
     hub.log(
       .info, "established TCP streaming connection with remote peer",
       streamFields("stream-reader-type", reader.kind))
+    refusingURLs = []
     activate()
   }
 
@@ -192,6 +200,21 @@ final class RemotePeer {
       streamFields("stream-reader-type", reader.kind) + [("error", reason)])
     // It may have brought something since the stream of the other direction was lost.
     if !messageWriter.isAttached { reportUnreachable() }
+    reportIfGone()
+  }
+
+  /// A connection was refused, or closed without a response, as a proxy does if its target refuses.
+  func wasTurnedAway(at url: PeerURL) {
+    if !refusingURLs.contains(url) { refusingURLs.append(url) }
+    reportIfGone()
+  }
+
+  private func reportIfGone() {
+    guard !refusingURLs.isEmpty, addresses.urls.allSatisfy(refusingURLs.contains),
+      !appendWriter.isAttached, !messageWriter.isAttached, !readers.contains(where: \.isStreaming)
+    else { return }
+    reportUnreachable()
+    hub.host.peerGone(id, inactive: hub.inactivePeers)
   }
 
   private func streamFields(_ name: String, _ kind: PeerStreamKind) -> [(String, String)] {

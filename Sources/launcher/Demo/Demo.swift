@@ -72,15 +72,22 @@ actor Demo {
   // MARK: The story
 
   private func tell() async throws(DemoEnd) {
-    let client = try makeClient()
+    let client = try makeClient(folder.endpoints)
     defer { client.close() }
     shell.say("This demo runs three members and a writing client, and kills the leader.")
     let probe = DemoProbe(client: client, endpoints: folder.endpoints)
     try await startCluster(probe)
 
-    title("A client writes a key every 5 ms and records each acknowledged write")
+    title("A client writes a key to the followers every 5 ms and records each result")
     try await type(["apusctl", "put", "greeting", "hello, swift"])
-    let writer = SteadyWriter(client)
+    // A call to the killed member itself would end with its connection, whatever the cluster does.
+    var followers: [String] = []
+    for member in members where await probe.answer(of: member)?.role != .leader {
+      followers.append(folder.endpoints[member])
+    }
+    let writingClient = try makeClient(followers)
+    defer { writingClient.close() }
+    let writer = SteadyWriter(writingClient)
     async let writing: Void = writer.run()
     do throws(DemoEnd) {
       try await pause()
@@ -192,12 +199,12 @@ actor Demo {
       throw .broken("\(lost.count) of \(total) acknowledged writes are lost")
     }
     shell.say("All \(total) acknowledged writes are present with the correct values.", .green)
-    let unanswered = writer.sent - acknowledged.count
-    if unanswered > 0 {
-      shell.say(
-        "\(count(unanswered, "more write")) failed when the leader died; the client received an "
-          + "error."
-      )
+    let failed = writer.sent - acknowledged.count
+    let summary = "\(NumberText.grouped(failed)) of \(count(writer.sent, "call")) failed"
+    if failed == 0 {
+      shell.say("\(summary).", .green)
+    } else {
+      shell.say("\(summary): \(writer.lastError)")
     }
     try await pause()
   }
@@ -220,9 +227,9 @@ actor Demo {
 
   // MARK: Means
 
-  private func makeClient() throws(DemoEnd) -> EtcdClient {
+  private func makeClient(_ endpoints: [String]) throws(DemoEnd) -> EtcdClient {
     do throws(EtcdClientError) {
-      return try EtcdClient(endpoints: folder.endpoints)
+      return try EtcdClient(endpoints: endpoints)
     } catch {
       throw .broken(error.message)
     }

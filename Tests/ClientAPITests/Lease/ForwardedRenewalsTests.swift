@@ -119,7 +119,7 @@ import Testing
 
   @Test func aLeaderAnswersABatchWithoutTheLeaseThatAwaitsRevocation() throws {
     let leader = try TestServer()
-    leader.receive(.tick)
+    leader.confirmLeadership()
     leader.receive(.renewals(request: 8, [4, 5]))
     let reads = leader.takeReads()
     try #require(reads.count == 2)

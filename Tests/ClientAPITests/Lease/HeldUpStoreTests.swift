@@ -18,7 +18,7 @@ import Testing
     _ = try lessor.grant(4, ttl: 9, now: server.member.now)
     try lessor.attach([1], to: 4)
     server.member.leases.replaceAll(from: lessor, term: 2)
-    server.receive(.tick)
+    server.confirmLeadership()
     return server
   }
 

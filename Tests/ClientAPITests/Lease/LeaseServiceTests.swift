@@ -36,8 +36,7 @@ import Testing
 
   @Test func keepAlivesRunTogetherAndAreAnsweredInOrder() throws {
     let server = try TestServer()
-    // Without a tick the leader cannot know whether it stood still.
-    server.receive(.tick)
+    server.confirmLeadership()
     let (client, rpc) = try server.call(.leaseKeepAlive, keepAlive(4))
     try server.send(keepAlive(5), to: rpc)
     let reads = server.takeReads()
@@ -55,7 +54,7 @@ import Testing
 
   @Test func leaderThatStoodStillProvesItselfFirst() throws {
     let server = try TestServer()
-    server.receive(.tick)
+    server.confirmLeadership()
     server.member.now = server.member.now + .seconds(1)
     try server.call(.leaseKeepAlive, keepAlive(4))
     #expect(server.takeReadIndexes().count == 1)
@@ -64,12 +63,12 @@ import Testing
   /// Its predecessor may have granted leases that this one has, but does not know to be committed.
   @Test func newLeaderWaitsForAnEntryOfItsTerm() throws {
     let server = try TestServer()
-    server.receive(.tick)
+    server.confirmLeadership()
     server.member.raftStatus.term = 3
     try server.call(.leaseKeepAlive, keepAlive(4))
     #expect(server.takeReadIndexes().count == 1)
     let other = try TestServer()
-    other.receive(.tick)
+    other.confirmLeadership()
     other.member.raftStatus.term = 3
     try other.call(.leaseTimeToLive, Etcdserverpb_LeaseTimeToLiveRequest.with { $0.id = 4 })
     #expect(other.takeReadIndexes().count == 1)
@@ -96,6 +95,32 @@ import Testing
     let server = try TestServer()
     server.receive(.softState(RaftCore.SoftState(role: .follower, leader: 0, term: 3)))
     let request = Etcdserverpb_LeaseTimeToLiveRequest.with { $0.id = 4 }
-    #expect(try server.call(.leaseTimeToLive, request).client.error == "etcdserver: no leader")
+    let client = try server.call(.leaseTimeToLive, request).client
+    server.wait(.milliseconds(900))
+    #expect(client.status == nil)
+    server.wait(.milliseconds(100))
+    #expect(client.error == "etcdserver: no leader")
+  }
+
+  @Test func aLookupAtAHungLeaderIsRepeatedAtTheNext() throws {
+    let server = try follower()
+    let client = try server.call(.leaseTimeToLive, Etcdserverpb_LeaseTimeToLiveRequest()).client
+    server.receive(.softState(RaftCore.SoftState(role: .follower, leader: 3, term: 4)))
+    try #require(server.member.posts.map(\.member) == [2, 3])
+    server.receive(.peerResponse(id: server.member.posts[1].id, status: 404, body: []))
+    #expect(client.status?.isOK == true)
+  }
+
+  /// The response may have been delayed while another leader was elected.
+  @Test func aConfirmationCountsFromItsRequest() throws {
+    let server = try TestServer()
+    server.member.storeStatus.leaseCount = 1
+    server.receive(.tick)
+    let round = try #require(server.takeReadIndexes().first)
+    server.member.now = server.member.now + .milliseconds(900)
+    server.confirm(round)
+    #expect(server.turn.leaseFreshness == .leases)
+    server.member.now = server.member.now + .milliseconds(100)
+    #expect(server.turn.leaseFreshness == .linearizable)
   }
 }

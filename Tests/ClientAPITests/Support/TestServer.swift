@@ -130,6 +130,9 @@ final class TestServer: @unchecked Sendable {
     receive(.reads([RaftCore.ReadState(context: id.bigEndianBytes, index: index)]))
   }
 
+  /// As if a quorum had just confirmed a round.
+  func confirmLeadership() { turn.leaderConfirmedAt = member.now }
+
   func takeReads() -> [(read: StoreRead, atLeast: LogIndex)] {
     turn.end()
     return member.takeStoreInputs().flatMap { input in

@@ -26,6 +26,18 @@ def partition(ctx):
     hold(ctx, "partition", pairs(ours, others) + pairs(others, ours))
 
 
+@scenario("F6", proxied=True, flags=SMALL_LOG)
+def refused_leader(ctx):
+    """the leader's connections are refused while it lives, several times in quick succession"""
+    for _ in range(3):
+        ours = [ctx.leader()]
+        ctx.fault(f"refusing {ours[0].name}")
+        ctx.cluster.links({pair: {"refuse": True} for pair in pairs(ours, ctx.members) + pairs(ctx.members, ours)})
+        ctx.wait(ctx.random.choice([0.02, 0.1, 0.5, 3]))
+        ctx.cluster.links(None)
+        ctx.wait(0.1, 0.5)
+
+
 @scenario("F7, F8", proxied=True)
 def one_way(ctx):
     """a member can send but not receive, or receive but not send; often the leader"""

@@ -143,7 +143,7 @@ extension World {
     UInt64(options.tick) * 1_000_000 / UInt64(1000 + node.drift)
   }
 
-  /// As the client server's `StallGuard`: what comes first after a pause may be a tick, or a request.
+  /// A leader that has paused must prove itself. What comes first after a pause may be a tick, or a request.
   func noteStall(_ node: Node) {
     if now - node.lastTick > 3 * tickInterval(of: node) { node.mustProve = true }
   }

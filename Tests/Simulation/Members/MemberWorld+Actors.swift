@@ -29,7 +29,8 @@ extension MemberWorld {
         entriesBetween: UInt64(options.entriesBetween),
         catchUpEntries: UInt64(options.catchUpEntries),
         // With the limit, slow members mostly get snapshots; without it, entries from the WAL.
-        limitsCatchUp: options.catchUpEntries.isMultiple(of: 2), parkedTicksMax: 20),
+        limitsCatchUp: options.catchUpEntries.isMultiple(of: 2),
+        parkedTicksMax: Int(options.requestTimeout) / 1000 / options.tick),
       executor: loop)
     let logWriter = LogWriter(
       log: log, segmentsKept: options.hasLongValues ? 1 : 5, executor: logThread,
@@ -38,7 +39,9 @@ extension MemberWorld {
       backend: backend, inbox: backendInbox, executor: backendThread,
       host: SimulatedBackendHost(writer: backendInbox, store: storeInbox, outbox: outbox))
     var settings = KVStore.Settings(
-      quotaBytes: nil, electionTimeout: .nanoseconds(electionTimeout), fragmentBytes: 2 << 20,
+      quotaBytes: nil,
+      electionTimeout: .nanoseconds(plant == .leasesNotExtended ? 0 : electionTimeout),
+      fragmentBytes: 2 << 20,
       progressTicks: 20, slowApply: .seconds(Int64.max), compactionBatch: 3)
     settings.compactionPause = options.flow.compactionPause
     settings.memory = MemoryBudget(bytes: options.flow.memoryBytes)

@@ -38,8 +38,7 @@ extension MemberWorld {
     if draw(1...100) <= options.readShare {
       read(on: node, number)
     } else if let lease = clients[number].leases.last, draw(1...200) <= options.leaseShare {
-      let renewal = Etcdserverpb_LeaseKeepAliveRequest.with { $0.id = lease }
-      call(.keepAlive(lease), "/etcdserverpb.Lease/LeaseKeepAlive", renewal, on: node, for: number)
+      renew(lease, on: node, for: number)
     } else {
       let command = Workload(options: options).makeCommand(
         &random, oracle.model, leases: &clients[number].leases)
@@ -62,6 +61,11 @@ extension MemberWorld {
     node.unproposed.append(call)
     send(call, Workload.path(of: command), body, to: node)
     return call
+  }
+
+  func renew(_ lease: LeaseID, on node: MemberNode, for number: Int) {
+    let renewal = Etcdserverpb_LeaseKeepAliveRequest.with { $0.id = lease }
+    call(.keepAlive(lease), "/etcdserverpb.Lease/LeaseKeepAlive", renewal, on: node, for: number)
   }
 
   private func read(on node: MemberNode, _ client: Int) {
@@ -152,7 +156,7 @@ extension MemberWorld {
 
   // MARK: - Answers
 
-  /// A server puts a write into the log: one that a client has asked for, and once.
+  /// A server puts a write into the log: one that a client has asked for.
   func proposed(_ id: UInt64, _ entry: Bytes, by node: MemberNode) throws(Violation) {
     guard let payload = try? EntryPayload(entry), case .request(let envelope) = payload,
       let position = node.unproposed.firstIndex(where: { call in

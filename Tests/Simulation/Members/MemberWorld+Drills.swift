@@ -7,6 +7,7 @@ import StoreActor
 /// Random faults overlap, so no tight bound holds while they last. A drill runs after they have ended.
 enum Drill: CaseIterable, Sendable {
   case hungLeader, slowSnapshot, resumingWatchers, abandonedReads, overload, slowedDisks
+  case killedLeader, deposedLeader, brokenLink
 }
 
 extension MemberWorld {
@@ -24,6 +25,9 @@ extension MemberWorld {
     case .slowedDisks: try slowDisks(under: leader)
     case .resumingWatchers: try resumeWatchers(at: leader)
     case .hungLeader: if let follower, voters.count >= 3 { try hang(leader, writingTo: follower) }
+    case .killedLeader: if voters.count >= 3 { try kill(leader) }
+    case .deposedLeader: if voters.count >= 3 { try depose(leader) }
+    case .brokenLink: if let follower, voters.count >= 3 { try breakLink(follower, leader) }
     case .slowSnapshot: if let follower, voters.count >= 3 { try restart(follower, under: leader) }
     }
   }

@@ -76,6 +76,10 @@ extension MemberWorld {
         blocked[from][to] = !isOver && side[from] != side[to] && !(isOneWay && side[from])
       }
     }
+    // A firewall that rejects connections makes members look dead that are alive.
+    if chance(1, of: 2) {
+      for node in nodes { reportGone(node, to: nodes.filter { blocked[node.slot][$0.slot] }) }
+    }
     let apart = nodes.indices.filter { side[$0] }.map { nodes[$0].id }
     trace.note(now, isOver ? "all links are up" : "cut off\(isOneWay ? " one way" : ""): \(apart)")
   }

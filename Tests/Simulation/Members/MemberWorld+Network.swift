@@ -26,9 +26,29 @@ extension MemberWorld {
       }
       return
     }
-    queue.add(
-      .deliver(MemberPacket(message)),
-      at: departure(of: message, from: node) + 50_000 + delay(options.messageDelay))
+    var message = message
+    // Raft never repeats one of etcd's proposals, which would be applied twice.
+    let isRepeated = message.kind != .proposal && chance(options.duplication, of: 1000)
+    if plant == .proposalOutlivesTerm, message.kind == .numberedProposal {
+      message.kind = .proposal
+    }
+    let arrival = departure(of: message, from: node) + 50_000 + delay(options.messageDelay)
+    queue.add(.deliver(MemberPacket(message)), at: arrival)
+    if isRepeated {
+      // The copy may arrive several elections later.
+      queue.add(.deliver(MemberPacket(message)), at: arrival + UInt64(1) << draw(16...32))
+    }
+  }
+
+  /// The transports of the `witnesses` find that `node` has closed its connections and refuses new
+  /// ones. They do so after its last messages, and not all at the same moment.
+  func reportGone(_ node: MemberNode, to witnesses: [MemberNode]) {
+    let lastMessage = now + 50_000 + UInt64(options.messageDelay) * 1000
+    for witness in witnesses where witness !== node {
+      queue.add(
+        .gone(node.id, noticedBy: witness.slot, incarnation: witness.incarnation),
+        at: lastMessage + delay(3 * options.messageDelay))
+    }
   }
 
   /// The file travels with the message; the sender hears how it ended.

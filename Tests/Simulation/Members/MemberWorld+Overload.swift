@@ -18,6 +18,7 @@ extension SimulationOptions {
     // A stream's first message has ten rows, and the read must outlast it.
     case .abandonedReads: keys = 12
     case .overload: flow.writeWindowBytes = 4 * operationsPerWrite * Limits.operationCost
+    case .killedLeader, .deposedLeader, .brokenLink: (preVote, flow.isMixed) = (true, false)
     case .slowedDisks: flow.writeWindowBytes = nil
     }
     flow.memoryBytes = .max
@@ -117,15 +118,13 @@ extension MemberWorld {
     var calls: [SimulatedCall] = []
     for due in stride(from: now, to: now + seconds * World.second, by: Int(Self.writeInterval)) {
       calls.append(offer(costlyWrite, to: node, timeout: timeout))
-      // An event without effect, or the run would go on until the next real one.
-      queue.add(.client(options.clients), at: due + Self.writeInterval)
-      try run(until: due + Self.writeInterval)
+      try wait(max(now, due + Self.writeInterval) - now)
     }
     return calls
   }
 
   @discardableResult
-  private func offer(
+  func offer(
     _ command: Command, to node: MemberNode, timeout: UInt64 = World.second
   ) -> SimulatedCall {
     let client = idleOpenLoopClient()
@@ -136,7 +135,7 @@ extension MemberWorld {
 }
 
 extension SimulatedCall {
-  fileprivate var isServed: Bool {
+  var isServed: Bool {
     end.map { $0.status.isOK && $0.at <= deadline ?? .max } ?? false
   }
   fileprivate var latency: UInt64 { (end?.at ?? .max) - invokedAt }

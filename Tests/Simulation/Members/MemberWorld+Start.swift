@@ -151,6 +151,8 @@ extension MemberWorld {
       id: node.id, electionTicks: options.electionTicks, maxMessageBytes: options.maxMessageBytes,
       maxInflightMessages: options.maxInflightMessages, preVote: options.preVote,
       announcesCommitLazily: true)
+    // Some processes behave like etcd, so that clusters are mixed, upgraded and downgraded.
+    if !(options.flow.isMixed && chance(1, of: 2)) { configuration.session = random.next() }
     if let bytes = options.flow.retainedLogBytes { configuration.retainedBytes = bytes }
     return RaftCore(
       configuration: configuration,
@@ -165,6 +167,7 @@ extension MemberWorld {
     oracle.counts.crashes += 1
     node.stop()
     forgetClients(of: node)
+    if !power { reportGone(node, to: nodes.filter { !blocked[node.slot][$0.slot] }) }
     node.pausedUntil = 0
     (node.losesPower, node.losesPowerInCommit) = (false, false)
     // Whoever restarts the process has made room.

@@ -23,6 +23,7 @@ public final class MemberWorld: SimulatedWorld {
     case announce(Int, incarnation: Int)
     case question(Question, to: Int)
     case questionAnswered(Question, status: Int?, Bytes)
+    case gone(MemberID, noticedBy: Int, incarnation: Int)
     case restart(Int)
     case remove(Int, incarnation: Int)
     case client(Int)
@@ -152,6 +153,12 @@ public final class MemberWorld: SimulatedWorld {
       node.actors?.server.inbox.send(
         .peerResponse(id: question.content.id, status: status, body: body))
       collect(node)
+    case .gone(let member, let slot, let incarnation):
+      guard let node = live(slot, incarnation, event) else { return }
+      let inactive = nodes.filter { $0.actors == nil || blocked[$0.slot][slot] }.map(\.id)
+      node.actors?.raft.inbox.send(.unreachable(member))
+      node.actors?.raft.inbox.send(.gone(member, inactive: inactive))
+      collect(node)
     case .restart(let slot):
       guard nodes[slot].actors == nil, !nodes[slot].isRemoved else { return }
       try start(nodes[slot])
@@ -239,6 +246,8 @@ public final class MemberWorld: SimulatedWorld {
       }
     case .soft(let soft): try became(soft, node)
     case .proposed(let id, let entry):
+      // A write may be proposed again. The oracle checks that it is committed only once.
+      guard oracle.operations[id] == nil else { return }
       if !noteOwnProposal(id, entry) { try proposed(id, entry, by: node) }
     case .persisted(let sequence):
       queue.add(

@@ -15,6 +15,8 @@ struct FlowOptions: Sendable {
   /// How often the time of a sync changes in 1,000 seconds.
   var diskSpeedChanges = 0
   var drill: Drill?
+  /// Whether half of the processes lack the failover extensions.
+  var isMixed = false
 
   static func random(_ generator: inout SeededGenerator) -> FlowOptions {
     func sometimes(_ range: ClosedRange<Int>) -> Int? {
@@ -25,6 +27,7 @@ struct FlowOptions: Sendable {
       compactionPause: sometimes(1...20).map { .milliseconds($0) },
       linkBytesPerSecond: sometimes(200_000...5_000_000), openLoopRate: sometimes(10...80) ?? 0,
       retainedLogBytes: sometimes(0...10_000), diskSpeedChanges: sometimes(100...1_000) ?? 0)
+    options.isMixed = sometimes(0...0) != nil
     // The smallest budgets hold so few calls that those lost with a leader use them up.
     if options.memoryBytes == .max {
       options.drill = Drill.allCases.randomElement(using: &generator)

@@ -61,6 +61,10 @@ public enum Plant: String, CaseIterable, Sendable {
   case deadlinesIgnored
   /// The write window keeps the size that suited the disks while they were fast.
   case windowNeverAges
+  /// A write that is proposed again can also be appended from its first message.
+  case proposalOutlivesTerm
+  /// A new leader does not allow for the renewals that its deposed predecessor still answers.
+  case leasesNotExtended
 
   // Of continuous backup.
   /// A snapshot is read later than the position in its name (gardener/etcd-backup-restore #1044).
@@ -94,7 +98,7 @@ public enum Plant: String, CaseIterable, Sendable {
     case .readBeforeApplied, .answersMixedUp, .droppedWriteAcknowledged, .writeRetried,
       .watchForgetsWhatWaited, .renewalWithoutLeader, .permitLeaked, .lostWritesKeepWindow,
       .logDroppedDuringSnapshot, .watchersScanAlone, .abandonedReadKept, .deadlinesIgnored,
-      .windowNeverAges:
+      .windowNeverAges, .proposalOutlivesTerm, .leasesNotExtended:
       .member
     case .snapshotAheadOfItsName, .lateEntriesKeepTheirTime: .backup
     case .foundingOnSilence, .emptiedMemberKeepsID, .removedMemberReturns, .silentMemberRemoved,

@@ -135,6 +135,8 @@ public struct SimulationOptions: Sendable {
     case .abandonedReadKept: flow.drill = .abandonedReads
     case .deadlinesIgnored: flow.drill = .overload
     case .windowNeverAges: flow.drill = .slowedDisks
+    case .proposalOutlivesTerm: (members, duplication) = (3, 0)
+    case .leasesNotExtended: (members, drift, flow.drill) = (3, 0, .deposedLeader)
     case .renewalWithoutLeader:
       members = 3
       leaseShare = 60

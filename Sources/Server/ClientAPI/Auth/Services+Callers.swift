@@ -58,9 +58,10 @@ extension Services {
   }
 
   /// Serves what has arrived on a stream behind a parked request.
-  private func serveBehind(_ call: Call) {
+  func serveBehind(_ call: Call) {
     let behind = call.behindParked
     call.behindParked = []
     for message in behind where !call.isOver { message.withUnsafeBytes { serve(call, $0) } }
+    if call.hasClientFinished, !call.isParked, !call.isOver { call.observer?.clientFinished() }
   }
 }

@@ -52,6 +52,9 @@ struct AcquireMachine {
 
   var isWaiting: Bool { state == .waiting || state == .checking }
 
+  /// The same request finds the key of this call, and so keeps its place in the queue.
+  var isRepeatable: Bool { !ownsLease }
+
   /// The call is over for its client, but not yet taken back.
   func isLeaving(_ key: Data) -> Bool { state == .leaving(nil) && self.key == key }
 

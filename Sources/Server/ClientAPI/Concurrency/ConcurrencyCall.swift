@@ -38,6 +38,10 @@ final class ConcurrencyCall: CallObserver {
   var isWaiting: Bool { machine.isWaiting }
   var isOverdue: Bool { leftAt == nil && (call.deadline ?? .never) <= turn.now }
 
+  var isRepeatable: Bool {
+    if case .acquire(let machine) = machine { machine.isRepeatable } else { false }
+  }
+
   func isLeaving(_ key: Data) -> Bool {
     if case .acquire(let machine) = machine { machine.isLeaving(key) } else { false }
   }

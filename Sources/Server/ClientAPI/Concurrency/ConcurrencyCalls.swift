@@ -88,7 +88,7 @@ final class ConcurrencyCalls {
   func shutDown() {
     for call in inOrder where call.isWaiting {
       call.remove()
-      call.call.finish(GRPCStatus(.stopped))
+      if call.isRepeatable { call.call.handBack() } else { call.call.fail(.stopped) }
     }
   }
 

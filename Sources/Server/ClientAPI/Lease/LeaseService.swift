@@ -11,6 +11,8 @@ final class LeaseService {
   private let turn: Turn
   let renewalBudget = KeepAliveStream.Budget()
   private var keepAlives = RequestTable<KeepAliveStream>()
+  /// Those that have ended are removed with each tick.
+  private var lookups: [LeaseLookup] = []
 
   init(_ turn: Turn) { self.turn = turn }
 
@@ -48,55 +50,9 @@ final class LeaseService {
   func timeToLive(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let request = try Etcdserverpb_LeaseTimeToLiveRequest(copying: message)
     if request.keys, !turn.admission.admits(call, message, weight: AnswerWeight.list) { return }
-    let caller = try turn.caller(of: call)
-    guard !turn.isLeader else {
-      let kind = StoreRead.Kind.leaseTimeToLive(request.id, keys: request.keys)
-      return turn.readAsLeader(kind, for: call, caller: caller) { outcome in
-        switch outcome {
-        case .message(let message): call.reply(message)
-        case .failure(let error): call.fail(error == .notPrimaryLessor ? .leaderChanged : error)
-        }
-      }
-    }
-    guard turn.leader != 0 else { throw EtcdError.noLeader }
-    guard request.keys, turn.storeStatus.auth.isEnabled else {
-      return try askLeader(call, request)
-    }
-    // Who may list a lease's keys is checked here, where the caller is known; the leader knows only members.
-    turn.read(.leaseAccess(request.id, .read), .leases, caller: caller) { outcome in
-      if case .failure(let error) = outcome { return call.fail(error) }
-      call.attempt {
-        guard self.turn.leader != 0 else { throw EtcdError.noLeader }
-        try self.askLeader(call, request)
-      }
-    }
-  }
-
-  private func askLeader(_ call: Call, _ request: Etcdserverpb_LeaseTimeToLiveRequest) throws {
-    let question = Etcdserverpb_LeaseInternalRequest.with { $0.leaseTimeToLiveRequest = request }
-    let body: Bytes = try question.serializedBytes()
-    turn.askLeader(LeaseForwarding.timeToLivePath, body, id: turn.ids.next()) { outcome in
-      call.attempt { call.reply(try self.timeToLive(of: request.id, outcome)) }
-    }
-  }
-
-  private func timeToLive(
-    of lease: LeaseID, _ outcome: StoreReply.Outcome
-  ) throws -> Etcdserverpb_LeaseTimeToLiveResponse {
-    var response = Etcdserverpb_LeaseTimeToLiveResponse()
-    switch outcome {
-    case .failure(.leaseNotFound):
-      response.id = lease
-      response.ttl = -1
-    case .failure(let error): throw error == .notPrimaryLessor ? .leaderChanged : error
-    case .message(let message):
-      guard let answer = try? Etcdserverpb_LeaseInternalResponse(serializedBytes: message) else {
-        throw EtcdError.unreadableAnswer
-      }
-      response = answer.leaseTimeToLiveResponse
-    }
-    response.header = turn.header()
-    return response
+    let lookup = LeaseLookup(request, for: call, caller: try turn.caller(of: call))
+    lookups.append(lookup)
+    lookup.ask()
   }
 
   // MARK: - Keepalives
@@ -117,10 +73,12 @@ final class LeaseService {
     (call.observer as? KeepAliveStream)?.renew(lease)
   }
 
-  /// Asks again for renewals that found no leader, or one that did not answer.
+  /// Asks again for renewals and lookups that found no leader, or one that did not answer.
   ///
   /// - Parameter leaderChanged: without waiting any longer.
-  func retryKeepAlives(leaderChanged: Bool = false) {
+  func retry(leaderChanged: Bool = false) {
+    lookups.removeAll(where: \.call.isOver)
+    for lookup in lookups { lookup.retry(leaderChanged: leaderChanged) }
     for stream in streams(where: \.waitsForRetry) { stream.retry(leaderChanged: leaderChanged) }
   }
 

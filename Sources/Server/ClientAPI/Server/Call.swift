@@ -44,6 +44,7 @@ final class Call {
 
   /// The request of a call that takes one has arrived.
   var hasRequest = false
+  var hasClientFinished = false
   var requestBytes = 0
   /// A short request, for the log if it turns out to be slow.
   var request: RememberedRequest?
@@ -177,6 +178,12 @@ final class Call {
     guard !isOver else { return }
     rpc.finish(status)
     end(code: status.code.rawValue, failure: status.message)
+  }
+
+  /// Ends a call that may safely be repeated, and tells its client so.
+  func handBack() {
+    guard !isOver, rpc.handBack() else { return fail(.stopped) }
+    end(code: StatusCode.unavailable.rawValue)
   }
 
   /// Takes a step of the call; what it throws is the call's end.

@@ -124,8 +124,9 @@ public actor ClientServer {
       case .shutdown:
         for listener in listeners { listener.close() }
         listeners = []
-        services.handle(input)
+        // GOAWAY goes first, or clients would resume their streams on the same connection.
         connections.shutDown()
+        services.handle(input)
       default: services.handle(input)
       }
     }

@@ -52,6 +52,11 @@ struct ReadCoordinator: Sendable {
   /// When Raft was asked under `id`, if that is the latest attempt.
   func askedAt(id: UInt64) -> Instant? { lastID == id ? round?.askedAt : nil }
 
+  /// A time at or before which Raft had not yet been asked under `id`; nil for an older round.
+  func askedNoEarlierThan(id: UInt64) -> Instant? {
+    askedAt(id: id) ?? (round?.ids.contains(id) == true ? round?.startedAt : nil)
+  }
+
   /// Raft has confirmed `id`.
   /// - Returns: the wanted reads that may be served at that index; none for an older round.
   mutating func confirmed(id: UInt64, isWanted: (UInt64) -> Bool = { _ in true }) -> [StoreRead] {

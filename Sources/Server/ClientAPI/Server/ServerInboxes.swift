@@ -26,6 +26,7 @@ public struct ServerInboxes: Sendable {
     case .reads(let states): share(states, by: \.requestID) { .reads($0) }
     case .proposalsDropped(let ids, let reason):
       share(ids, by: \.self) { .proposalsDropped($0, reason) }
+    case .proposalsLost(let proposals): share(proposals, by: \.id) { .proposalsLost($0) }
     case .part(let id, _), .deferred(let id), .exported(let id, _), .chunks(let id, _, _),
       .encodedJSON(let id, _), .rendered(let id, _), .peerResponse(let id, _, _),
       .decodedJSON(let id, _), .worked(let id, _, _):

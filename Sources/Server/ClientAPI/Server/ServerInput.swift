@@ -13,6 +13,7 @@ public enum ServerInput: Sendable {
   case reads([RaftCore.ReadState])
   case softState(RaftCore.SoftState)
   case proposalsDropped([UInt64], RaftCore.DropReason)
+  case proposalsLost([LostProposal])
   /// A write is applied, what it reads takes as long as it takes.
   case deferred(id: UInt64)
   case exported(id: UInt64, Result<SnapshotSource, BackendError>)

@@ -41,6 +41,10 @@ final class Services {
   private(set) var isShuttingDown = false
   private var ticks = 0
   private var leaderlessTicks = 0
+  /// Calls that require a leader, and have arrived while ``isElectionYoung``.
+  private var awaitingLeader: [Call] = []
+  /// The last term in which this member has known a leader.
+  private var ledTerm: Term = 0
   private var nextTransferAt = Instant.zero
 
   let auth: ServerAuth
@@ -82,7 +86,11 @@ final class Services {
       ?? ClientProfile(rpc.fields, turn.metrics.server.clientRequests)
     client.count(method)
     (call.showsToken, call.isRelayed) = (client.showsToken, client.isRelayed)
-    if let refusal = refusal(of: call, by: client) { return call.finish(refusal) }
+    if let refusal = refusal(of: call, by: client) {
+      guard refusal == GRPCStatus(.noLeader), isElectionYoung else { return call.finish(refusal) }
+      call.isParked = true
+      awaitingLeader.append(call)
+    }
     switch method {
     case .watch: watch.open(call)
     case .leaseKeepAlive: lease.openKeepAlive(call)
@@ -155,7 +163,8 @@ final class Services {
     if !call.method.isBidirectional, !call.hasRequest {
       return call.fail(EtcdError(.internal, "grpc: the call has no request message"))
     }
-    call.observer?.clientFinished()
+    call.hasClientFinished = true
+    if !call.isParked { call.observer?.clientFinished() }
   }
 
   func cancelled(_ rpc: ServerCall) { (rpc.userData as? Call)?.cancelled() }
@@ -175,8 +184,9 @@ final class Services {
     case .part(let id, let message): kv.received(part: message, of: id)
     case .pieces(let answer): kv.received(answer)
     case .reads(let states): for state in states { turn.confirmed(state) }
-    case .softState(let state): leaderChanged(to: state.leader)
+    case .softState(let state): leaderChanged(to: state.leader, term: state.term)
     case .proposalsDropped(let ids, let reason): dropped(ids, reason)
+    case .proposalsLost(let proposals): for lost in proposals { turn.proposeAgain(lost) }
     case .deferred(let id): turn.deferred(id)
     case .exported(let id, let result): maintenance.exported(id, result)
     case .chunks(let id, let chunks, let isLast):
@@ -237,14 +247,30 @@ final class Services {
     }
   }
 
-  private func leaderChanged(to leader: MemberID) {
+  private func leaderChanged(to leader: MemberID, term: Term) {
     guard turn.leaderChanged(to: leader), leader != 0 else { return }
-    if number == 0 { turn.metrics.server.leaderChangesSeen.increment() }
+    // After a broken connection, a follower finds the same leader again.
+    if number == 0, term > ledTerm { turn.metrics.server.leaderChangesSeen.increment() }
+    (ledTerm, leaderlessTicks) = (term, 0)
     // Reads that were asked of the old leader are asked of the new one, under a new id.
     if turn.readRounds.wantsRetry(now: turn.now, leaderChanged: true) { turn.retryReadRound() }
     maintenance.tick()
     cluster.tick()
-    lease.retryKeepAlives(leaderChanged: true)
+    lease.retry(leaderChanged: true)
+    endWaitForLeader()
+  }
+
+  /// A transfer, or an election after a crash, is over within milliseconds. It is no reason to tell
+  /// clients that there is no leader, which would make Kubernetes list all its objects again.
+  private var isElectionYoung: Bool { leaderlessTicks < turn.settings.electionTicks / 3 }
+
+  private func endWaitForLeader() {
+    let calls = awaitingLeader
+    awaitingLeader = []
+    for call in calls {
+      call.isParked = false
+      if turn.leader == 0 { call.fail(.noLeader) } else { serveBehind(call) }
+    }
   }
 
   private func dropped(_ ids: [UInt64], _ reason: RaftCore.DropReason) {
@@ -270,6 +296,7 @@ final class Services {
     if number == 0 { giveWayIfStoreIsStalled() }
     watch.endOverdue()
     leaderlessTicks = turn.leader == 0 ? leaderlessTicks + 1 : 0
+    if !isElectionYoung { endWaitForLeader() }
     if leaderlessTicks >= 3 * turn.settings.electionTicks {
       watch.endLeaderless()
       lease.endLeaderless()
@@ -277,8 +304,10 @@ final class Services {
     }
     maintenance.tick()
     cluster.tick()
-    lease.retryKeepAlives()
+    lease.retry()
     concurrency.tick()
+    // A call that was still entering its queue has begun to wait by now.
+    if isShuttingDown { concurrency.shutDown() }
     guard ticks % 10 == 0 else { return }
     auth.tokens.change { $0.expire(now: now) }
     metricsPage.update()

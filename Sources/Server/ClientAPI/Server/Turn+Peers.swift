@@ -62,11 +62,23 @@ extension Turn {
     }
   }
 
-  /// A leader proves itself first where another member may lead by now, as this process stood still, and where it may not
-  /// know all leases: what its predecessor granted is committed for certain once an entry of its own term is (Raft, 5.4.2).
+  /// Whether a leader must ask a quorum before it answers a request about a lease.
+  ///
+  /// It may have been deposed without knowing it. But its successor was elected after the last
+  /// confirmation, and extends all leases by an election timeout, so renewals within that time hold.
+  /// A new leader knows all leases only once an entry of its own term is applied (Raft, 5.4.2).
   var leaseFreshness: Freshness {
-    stall.mustProve(now: host.now) || storeStatus.appliedTerm < raftStatus.term
-      ? .linearizable : .leases
+    isConfirmed(within: settings.electionTimeout) && storeStatus.appliedTerm >= raftStatus.term
+      ? .leases : .linearizable
+  }
+
+  /// The confirmation is renewed early, so that keepalives do not have to wait for it.
+  var shouldConfirmLeadership: Bool {
+    isLeader && storeStatus.leaseCount > 0 && !isConfirmed(within: settings.electionTimeout / 3)
+  }
+
+  private func isConfirmed(within age: Duration) -> Bool {
+    leaderConfirmedAt.map { host.now < $0 + age } ?? false
   }
 }
 

@@ -94,6 +94,16 @@ extension Turn {
     proposals.payloads.append(entry)
   }
 
+  /// Proposes a write again that has provably not been applied, if its caller still waits. A client
+  /// that has given up may have sent a newer write, which the old one should not overwrite.
+  func proposeAgain(_ lost: LostProposal) {
+    guard let waiter = waiting[lost.id] else { return }
+    if case .call(let call) = waiter, call.isOver || call.deadline ?? .never <= now {
+      return timeOut(lost.id)
+    }
+    propose(lost.payload, lost.id)
+  }
+
   private func refuseWrite(_ call: Call, _ refusal: Refusal) {
     metrics.clients.countRefusedWrite(of: call.clientName)
     call.wasShed = true
@@ -183,7 +193,7 @@ extension Turn {
   /// Raft has confirmed that these reads may be served at an index.
   func confirmed(_ state: RaftCore.ReadState) {
     let id = state.requestID
-    stall.confirmed(id: id)
+    if let time = readRounds.askedNoEarlierThan(id: id) { leaderConfirmedAt = time }
     if let askedAt = readRounds.askedAt(id: id) {
       admission.measured(roundTrip: now - askedAt, now: now)
     }
@@ -289,7 +299,6 @@ extension Turn {
 
   /// One heartbeat interval has passed.
   func tick() {
-    stall.tick(now: now, id: ids.next())
     if readRounds.wantsRetry(now: now, leaderChanged: false) {
       metrics.server.slowReadIndexes.increment()
       retryReadRound()
@@ -301,14 +310,14 @@ extension Turn {
     answerOverdueBatches()
     dequeueWrites(evenIfFull: true)
     expire()
-    if admission.tick(now: now) { measureRoundTrip() }
+    if admission.tick(now: now) || shouldConfirmLeadership { askForReadRound() }
     if hasReadLocally || storeStatus.watch.watchers > 0 { raft.send(.observed) }
     hasReadLocally = false
   }
 
   /// A ReadIndex round takes the same route as a write, but waits neither behind the log nor for a
   /// disk. The rounds of clients' reads serve as well, so this asks for one only if there is none.
-  private func measureRoundTrip() {
+  private func askForReadRound() {
     if leader != 0, readRounds.isIdle { read(.nothing, .linearizable) { _ in } }
   }
 

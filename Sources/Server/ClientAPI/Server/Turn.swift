@@ -50,7 +50,8 @@ final class Turn {
   var forwarded = ForwardedRenewals()
   /// Batches of keepalives from followers, as long as they may be unanswered.
   var servedBatches: [ServedBatch] = []
-  var stall: StallGuard
+  /// When the last confirmed ReadIndex round was asked for. No newer leader existed at that time.
+  var leaderConfirmedAt: Instant?
   let admission: AdmissionController
   /// What waits for the NOSPACE alarm.
   var refusedForSpace: [Waiter] = []
@@ -82,7 +83,6 @@ final class Turn {
       member: settings.member, startedAt: startedAt, origin: number)
     admission = AdmissionController(settings: settings, metrics: metrics.clients)
     renewals = OpenRenewals(tickInterval: settings.tickInterval)
-    stall = StallGuard(tickInterval: settings.tickInterval)
     readRounds = ReadCoordinator(giveUpAfter: settings.requestTimeout)
     authenticator = Authenticator(auth)
   }

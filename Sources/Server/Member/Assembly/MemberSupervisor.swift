@@ -119,7 +119,8 @@ actor MemberSupervisor {
     switch input {
     case .softState(let state):
       softState = state
-      if phase == .transferring, state.role != .leader { drain() }
+      // The successor may need this member's vote, so the member stays until the election is over.
+      if phase == .transferring, state.role != .leader, state.leader != 0 { drain() }
     case .connectionsIdle: if phase == .draining { end() }
     case .removed: endRemoved()
     case .removalApplied: leave()

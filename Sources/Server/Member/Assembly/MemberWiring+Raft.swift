@@ -10,10 +10,12 @@ import StoreActor
 /// Raft, its log and its peers.
 extension MemberWiring {
   func makeRaft() -> RaftNode {
+    var settings = RaftCore.Configuration(
+      id: storage.member, electionTicks: configuration.electionTicks,
+      preVote: configuration.preVote, announcesCommitLazily: true)
+    settings.session = .random(in: 0...UInt64.max)
     let core = RaftCore(
-      configuration: RaftCore.Configuration(
-        id: storage.member, electionTicks: configuration.electionTicks,
-        preVote: configuration.preVote, announcesCommitLazily: true),
+      configuration: settings,
       hardState: storage.hardState, snapshot: storage.base, entries: storage.entries,
       applied: storage.applied, confState: storage.confState,
       generator: SeededGenerator(seed: storage.member ^ Instant.now.nanoseconds))

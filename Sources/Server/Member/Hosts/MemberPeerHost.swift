@@ -26,6 +26,7 @@ final class MemberPeerHost: PeerHost {
   /// The last entry of the snapshot that it reads; 0 = none.
   private let examined = Atomic<LogIndex>(0)
   private let log: EtcdLogger
+  private let failsOverFast: Bool
   /// Ticks of an election timeout that a member need not wait for once its first peer is there; taken once.
   private let ticksToSkip: Mutex<Int?>
 
@@ -44,6 +45,7 @@ final class MemberPeerHost: PeerHost {
     examiner = wiring.exportThread
     log = wiring.log
     let configuration = wiring.configuration
+    failsOverFast = configuration.fastFailover
     let skips =
       configuration.initialElectionTickAdvance && wiring.storage.confState.voters.count > 1
     ticksToSkip = Mutex(skips ? configuration.electionTicks - 2 : nil)
@@ -59,6 +61,10 @@ final class MemberPeerHost: PeerHost {
   }
 
   func unreachable(_ member: MemberID) { raft.send(.unreachable(member)) }
+
+  func peerGone(_ member: MemberID, inactive: [MemberID]) {
+    if failsOverFast { raft.send(.gone(member, inactive: inactive)) }
+  }
 
   func snapshotSent(to member: MemberID, succeeded: Bool) {
     if succeeded { log.info("sent database snapshot", ("remote-peer-id", member.hex)) }
@@ -100,6 +106,7 @@ final class MemberPeerHost: PeerHost {
     guard isActive else { return }
     secondLife?.connected(member)
     history.inbox.send(.connected(member))
+    raft.send(.peerConnected)
     if let ticks = ticksToSkip.withLock({ $0.take() }) { raft.send(.advance(ticks: ticks)) }
   }
 

@@ -82,6 +82,8 @@ final class MemberRaftHost: RaftHost {
     servers.send(.proposalsDropped(ids, reason))
   }
 
+  func proposalsLost(_ proposals: [LostProposal]) { servers.send(.proposalsLost(proposals)) }
+
   func readEntries(_ request: EntryRequest) { logWriter.read(request) }
 
   func makeSnapshot(for member: MemberID) { store.inbox.send(.makeSnapshot(for: member)) }

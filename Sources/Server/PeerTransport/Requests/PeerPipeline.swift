@@ -64,6 +64,8 @@ final class PeerPipeline {
     }
   }
 
+  func endBackoff() { blockedUntil = .zero }
+
   func tick(now: Instant) { pool.tick(now: now) }
 
   func stop() { pool.stop() }

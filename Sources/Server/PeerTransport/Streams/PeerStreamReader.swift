@@ -62,6 +62,18 @@ final class PeerStreamReader {
     }
   }
 
+  /// Dials at once, unless a connection exists or was just begun. An older attempt may be waiting
+  /// for the kernel to repeat its SYN, which takes a second (RFC 6298, section 2.1).
+  func endBackoff() {
+    switch phase {
+    case .waiting: break
+    case .connecting(let connector) where cannotConnect && hub.now >= dialDue: connector.cancel()
+    case .connecting, .opening, .streaming, .stopped: return
+    }
+    (phase, cannotConnect) = (.waiting, false)
+    dial(hub.now)
+  }
+
   func stop() {
     closeConnection()
     phase = .stopped
@@ -93,6 +105,7 @@ final class PeerStreamReader {
       cannotConnect = true
       phase = .waiting
       failed(error.description)
+      if error.isRefusedOrClosed { peer.wasTurnedAway(at: url) }
     case .success(let connection):
       cannotConnect = false
       phase = .opening(connection)
@@ -190,7 +203,10 @@ final class PeerStreamReader {
 
   private func didEnd(_ error: StreamError?) {
     if failure == nil, let refusal { failure = explain(refusal.status, refusal.body) }
+    let isUnanswered = !isStreaming && failure == nil && error?.isRefusedOrClosed != false
+    let url = url
     lost(failure ?? error?.description ?? "EOF")
+    if isUnanswered, let url { peer.wasTurnedAway(at: url) }
   }
 
   private func lost(_ reason: String) {
@@ -208,5 +224,15 @@ final class PeerStreamReader {
     // Without a wait, unless the last attempt was a moment ago.
     let now = hub.now
     if now >= dialDue, case .waiting = phase { dial(now) }
+  }
+}
+
+extension StreamError {
+  /// Whether the other end has turned the connection away. Timeouts, unknown names, certificates and
+  /// a lack of descriptors say nothing about its process. TLS passes on only the text of an error.
+  fileprivate var isRefusedOrClosed: Bool {
+    ["connection refused", "connection reset by peer", "broken pipe", "EOF"].contains {
+      description.hasSuffix($0)
+    }
   }
 }

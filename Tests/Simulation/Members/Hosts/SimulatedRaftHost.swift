@@ -48,6 +48,8 @@ final class SimulatedRaftHost: RaftHost {
     server.send(.proposalsDropped(ids, reason))
   }
 
+  func proposalsLost(_ proposals: [LostProposal]) { server.send(.proposalsLost(proposals)) }
+
   func readEntries(_ request: EntryRequest) { log.read(request) }
 
   func makeSnapshot(for member: MemberID) { store.send(.makeSnapshot(for: member)) }

@@ -1,0 +1,92 @@
+public import ApusBase
+
+/// A proposal that is not in the committed log and never will be, so it may be proposed again.
+public struct LostProposal: Equatable, Sendable {
+  public let id: UInt64
+  public let payload: Bytes
+}
+
+/// This member's proposals that it has not yet seen committed. It proves which of them are lost.
+///
+/// A leader appends a batch only in the term for which it was sent, and only if it has appended no
+/// batch of this process with the same or a higher number. The log therefore holds the batches in
+/// the order of this ledger. Whatever has not appeared before a committed entry of a later term, or
+/// before a later batch, cannot appear any more.
+///
+/// Forgetting a batch is always safe, because its callers then wait until they time out.
+struct ProposalLedger {
+  struct Batch {
+    let term: Term
+    let number: UInt64
+    let tick: Int
+    let ids: ArraySlice<UInt64>
+    /// The payloads that have not been committed yet. A new leader may keep only a part of a batch.
+    var payloads: ArraySlice<Bytes>
+  }
+
+  /// The oldest batch stands apart from the others, because every entry is compared with it.
+  private var oldest: Batch?
+  private var later = FirstInFirstOut<Batch>()
+  /// The first payload of each of the later batches, by the request ID in it.
+  private var beginnings: [UInt64: Bytes] = [:]
+  /// The last batch as it was sent, while any of it is outstanding.
+  private(set) var newest: Batch?
+
+  /// - Parameter batch: not empty, and later in term or number than all before it.
+  mutating func add(_ batch: Batch) {
+    if oldest == nil {
+      oldest = batch
+    } else {
+      // A batch that would not be recognised in the log could be mistaken for a lost one.
+      guard let id = batch.payloads.first.flatMap(Self.requestID), beginnings[id] == nil else {
+        return
+      }
+      beginnings[id] = batch.payloads.first
+      later.append(batch)
+    }
+    newest = batch
+  }
+
+  /// Must see every committed entry, in order. After a gap, the ledger has to be replaced.
+  mutating func committed(_ entries: [Entry]) -> [LostProposal] {
+    var lost: [LostProposal] = []
+    for entry in entries {
+      while let term = oldest?.term, term < entry.term { lost += removeOldest() }
+      guard let term = oldest?.term else { break }
+      guard term == entry.term else { continue }
+      if oldest?.payloads.first != entry.data {
+        guard beginsLaterBatch(entry) else { continue }
+        while let batch = oldest, batch.payloads.first != entry.data { lost += removeOldest() }
+      }
+      oldest?.payloads.removeFirst()
+      if oldest?.payloads.isEmpty == true { advance() }
+    }
+    return lost
+  }
+
+  mutating func forget(before tick: Int) {
+    while let batch = oldest, batch.tick < tick { advance() }
+  }
+
+  private func beginsLaterBatch(_ entry: Entry) -> Bool {
+    guard !beginnings.isEmpty, let id = Self.requestID(in: entry.data) else { return false }
+    return beginnings[id] == entry.data
+  }
+
+  private mutating func removeOldest() -> [LostProposal] {
+    guard let batch = oldest else { return [] }
+    advance()
+    return zip(batch.ids.suffix(batch.payloads.count), batch.payloads).map(LostProposal.init)
+  }
+
+  private mutating func advance() {
+    oldest = later.popFirst()
+    if let id = oldest?.payloads.first.flatMap(Self.requestID) { beginnings[id] = nil }
+    if oldest == nil { newest = nil }
+  }
+
+  private static func requestID(in data: Bytes) -> UInt64? {
+    guard case .request(let envelope) = try? EntryPayload(data) else { return nil }
+    return envelope.requestID
+  }
+}

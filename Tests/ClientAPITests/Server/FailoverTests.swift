@@ -1,0 +1,38 @@
+import ApusBase
+import ApusHTTP
+import EtcdAPI
+import FoundationEssentials
+import SwiftProtobuf
+import Testing
+
+@testable import ApusClientAPI
+@testable import RaftActor
+
+@Suite struct FailoverTests {
+  private let put = Etcdserverpb_PutRequest.with { $0.key = Data([1]) }
+
+  @Test func onlyLostWritesWhoseClientsWaitAreProposedAgain() throws {
+    let server = try TestServer()
+    try server.call(.put, put)
+    let cancelled = try server.call(.put, put).rpc
+    try server.call(.put, put, timeout: .seconds(1))
+    let first = try server.takeProposals()
+    try #require(first.count == 3)
+    server.cancel(cancelled)
+    server.member.now = server.member.now + .seconds(1)
+    server.receive(.proposalsLost(first.map { LostProposal(id: $0.id, payload: $0.data) }))
+    #expect(try server.takeProposals().map(\.data) == [first[0].data])
+    #expect(server.turn.waiting.count == 1)
+  }
+
+  @Test(arguments: [2, 3]) func aCallThatRequiresALeaderWaitsForAShortElection(ticks: Int) throws {
+    let server = try TestServer()
+    server.receive(.softState(.init(role: .follower, leader: 0, term: 3)))
+    let client = try server.call(.put, put, fields: [HTTPField("hasleader", "true")]).client
+    for _ in 0..<ticks { server.receive(.tick) }
+    #expect(try server.takeProposals().isEmpty)
+    server.receive(.softState(.init(role: .follower, leader: 2, term: 3)))
+    #expect(client.error == (ticks == 3 ? "etcdserver: no leader" : nil))
+    #expect(try server.takeProposals().count == (ticks == 3 ? 0 : 1))
+  }
+}

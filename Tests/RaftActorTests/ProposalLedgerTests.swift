@@ -1,0 +1,42 @@
+import ApusBase
+import Testing
+
+@testable import RaftActor
+
+@Suite struct ProposalLedgerTests {
+  private func payload(_ id: UInt64) -> Bytes {
+    InternalRequestEnvelope.wrap(.put, payload: [], requestID: id, username: [], authRevision: 0)
+  }
+
+  /// The IDs that are lost of the batches [1, 2], [3] and [4, 5] of term 2 and [6] of term 3.
+  private func lost(after log: [(term: Term, id: UInt64)], forgetting tick: Int = 0) -> [UInt64] {
+    var ledger = ProposalLedger()
+    for (number, ids) in ([[1, 2], [3], [4, 5], [6]] as [[UInt64]]).enumerated() {
+      ledger.add(
+        .init(
+          term: number < 3 ? 2 : 3, number: UInt64(number), tick: number, ids: ids[...],
+          payloads: ids.map(payload)[...]))
+    }
+    ledger.forget(before: tick)
+    let lost = ledger.committed(log.map { Entry(term: $0.term, index: 0, data: payload($0.id)) })
+    #expect(lost.allSatisfy { $0.payload == payload($0.id) })
+    return lost.map(\.id)
+  }
+
+  @Test func entriesOfOthersProveNothing() {
+    #expect(lost(after: [(1, 90), (2, 91), (2, 1), (2, 2), (2, 92)]) == [])
+  }
+
+  @Test func aLaterTermProvesTheRestOfItsPredecessorLost() {
+    #expect(lost(after: [(2, 1), (3, 90)]) == [2, 3, 4, 5])
+    #expect(lost(after: [(4, 90), (5, 91)]) == [1, 2, 3, 4, 5, 6])
+  }
+
+  @Test func aLaterBatchProvesEarlierOnesLost() {
+    #expect(lost(after: [(2, 4), (2, 5), (3, 6), (4, 90)]) == [1, 2, 3])
+  }
+
+  @Test func aForgottenBatchIsNeverLost() {
+    #expect(lost(after: [(2, 1), (2, 2), (2, 3), (3, 90)], forgetting: 1) == [4, 5])
+  }
+}
