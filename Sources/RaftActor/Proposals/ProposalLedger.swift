@@ -54,9 +54,9 @@ struct ProposalLedger {
       while let term = oldest?.term, term < entry.term { lost += removeOldest() }
       guard let term = oldest?.term else { break }
       guard term == entry.term else { continue }
-      if oldest?.payloads.first != entry.data {
+      if !isNext(entry) {
         guard beginsLaterBatch(entry) else { continue }
-        while let batch = oldest, batch.payloads.first != entry.data { lost += removeOldest() }
+        while oldest != nil, !isNext(entry) { lost += removeOldest() }
       }
       oldest?.payloads.removeFirst()
       if oldest?.payloads.isEmpty == true { advance() }
@@ -68,9 +68,11 @@ struct ProposalLedger {
     while let batch = oldest, batch.tick < tick { advance() }
   }
 
+  private func isNext(_ entry: Entry) -> Bool { oldest?.payloads.first?.equals(entry.data) == true }
+
   private func beginsLaterBatch(_ entry: Entry) -> Bool {
     guard !beginnings.isEmpty, let id = Self.requestID(in: entry.data) else { return false }
-    return beginnings[id] == entry.data
+    return beginnings[id]?.equals(entry.data) == true
   }
 
   private mutating func removeOldest() -> [LostProposal] {
