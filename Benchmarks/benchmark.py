@@ -22,6 +22,7 @@ import floor
 import grpc
 import h2load
 import measure_beside
+import measure_failover
 import measure_outages
 from certificates import Authority
 from figures import Figures
@@ -74,8 +75,6 @@ PAGE_WORKLOADS = ("linearizable read, 16 x 64", "linearizable read, 128 x 1", "r
                   "watch, 200 on one prefix", "put, 1 connection", "put, 128 x 1", PEAK, "txn compare-and-put, 16 x 64", "put of 1 MB, 4 x 1")
 PAGE_PARTS = ("idle", "workloads", "million", "tables")
 OTHER_PARTS = ("setups", "floor", "h2load", "rates", "beside", "incidents", "curves")
-# Each returns the rows of one table of the page, as measure_beside.py describes.
-PAGE_TABLES = (measure_beside.maintenance_once, measure_beside.few_neighbours)
 IN_SETUPS = ("linearizable read, 16 x 64", PEAK)
 # How often each key is changed before anything is measured: a store that has just been loaded is too orderly.
 CHANGES = 3
@@ -200,6 +199,18 @@ def medians(rounds: Sequence[Figures]) -> Figures:
 def medians_by_point(rounds: dict[str, list[list[Figures]]]) -> Figures:
     """Of lists with such figures, by kind: point by point."""
     return {kind: [medians(each) for each in zip(*lists)] for kind, lists in rounds.items()}
+
+
+def failover(kind: str) -> Figures:
+    """Failover
+
+    Clients send 2,000 puts/s to the followers. Each cell has the latency of the slowest successful put, as the median and the
+    maximum of three rounds, and the number of puts that failed in all rounds."""
+    return {f"The leader {event}": measure_failover.row(kind, number, rounds=3) for event, number in measure_failover.ROWS.items()}
+
+
+# Each returns the rows of one table of the page, as measure_beside.py describes.
+PAGE_TABLES = (failover, measure_beside.maintenance_once, measure_beside.few_neighbours)
 
 
 class Run:
