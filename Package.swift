@@ -119,11 +119,15 @@ let package = Package(
         "ApusBase", "ApusActors", "RaftActor", "CApusIntrinsics", "CApusLMDB", "CApusOpenSSL",
       ],
       path: "Sources/Server/Storage", swiftSettings: settings + inlining),
+    // Usage reports and the rules of prefix quotas, for the server and apusctl.
+    .target(
+      name: "ApusUsage", dependencies: ["ApusBase"], path: "Sources/Server/Usage",
+      swiftSettings: settings),
     .target(
       name: "StoreActor",
       dependencies: [
         "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "RaftActor", "ApusStorage",
-        "CApusCrypt", protobuf,
+        "ApusUsage", "CApusCrypt", protobuf,
       ],
       swiftSettings: settings + inlining),
     // Continuous backup: the archive's format, its targets, the archiver and the replay.
@@ -183,14 +187,15 @@ let package = Package(
       path: "Sources/Server/Bootstrap", swiftSettings: settings),
     // Judges a cluster by its figures, for apusctl and the page.
     .target(
-      name: "ApusDiagnosis", dependencies: ["ApusBase"], path: "Sources/Server/Diagnosis",
+      name: "ApusDiagnosis", dependencies: ["ApusBase", "ApusUsage"],
+      path: "Sources/Server/Diagnosis",
       swiftSettings: settings + unoptimised),
     .target(
       name: "ApusClientAPI",
       dependencies: [
         "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP",
         "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
-        "ApusDiagnosis", "CApusOpenSSL", protobuf,
+        "ApusUsage", "ApusDiagnosis", "CApusOpenSSL", protobuf,
       ],
       path: "Sources/Server/ClientAPI",
       // In the program by way of Pages/Generated (scripts/embed-ui).
@@ -201,7 +206,7 @@ let package = Package(
         "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP",
         "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
         "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
-        "ApusIntegrity", "ApusBootstrap", "CApusIntrinsics", protobuf,
+        "ApusUsage", "ApusIntegrity", "ApusBootstrap", "CApusIntrinsics", protobuf,
       ],
       path: "Sources/Server/Member", swiftSettings: settings),
     .target(
@@ -256,7 +261,7 @@ let package = Package(
       name: "apusctl",
       dependencies: [
         "ApusCommandKit", "ApusDiagnosis", "ApusSnapshotCommands", "EtcdClient", "EtcdAPI",
-        "ApusBase", "ApusActors", "ApusBackup", "ApusTLS", protobuf,
+        "ApusBase", "ApusActors", "ApusBackup", "ApusTLS", "ApusUsage", protobuf,
       ],
       path: "Sources/Tools/apusctl", swiftSettings: settings),
     .executableTarget(
@@ -329,7 +334,7 @@ let package = Package(
       name: "StoreActorTests",
       dependencies: [
         "ApusScheduling", "ApusStorage", "StoreActor", "ApusActors", "ApusBase", "EtcdAPI",
-        "ApusTestSupport", protobuf,
+        "ApusTestSupport", "ApusUsage", protobuf,
       ],
       swiftSettings: settings),
     .testTarget(

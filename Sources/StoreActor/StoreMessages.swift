@@ -1,6 +1,7 @@
 public import ApusBase
 import ApusScheduling
 public import ApusStorage
+public import ApusUsage
 public import EtcdAPI
 public import RaftActor
 
@@ -23,6 +24,10 @@ public struct StoreRead: Sendable {
     case leaseKeepAlive(LeaseID)
     /// Whether the caller may renew a lease or list its keys, for a leader that cannot tell who asks.
     case leaseAccess(LeaseID, AuthState.Access)
+    /// Answered with a `UsageMessage`.
+    indirect case usage(UsageRequest)
+    /// The lengths of these keys' values, as ``ValueSizes``.
+    case valueSizes([Bytes])
     /// Only that everything up to the index is applied.
     case nothing
   }

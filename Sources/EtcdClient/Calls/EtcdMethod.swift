@@ -45,6 +45,7 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
   case roleRevokePermission
   case backupHistory
   case backupControl
+  case usage
 
   var path: StaticString {
     switch self {
@@ -91,6 +92,7 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
     case .roleRevokePermission: "/etcdserverpb.Auth/RoleRevokePermission"
     case .backupHistory: "/apuspb.Backup/History"
     case .backupControl: "/apuspb.Backup/Control"
+    case .usage: "/apuspb.Usage/Report"
     }
   }
 
@@ -104,7 +106,7 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
       .leaseKeepAlive,
       .memberList, .alarm, .status, .hashKV, .watch, .snapshot, .authStatus, .authenticate,
       .userGet,
-      .userList, .roleGet, .roleList, .backupHistory, .backupControl:
+      .userList, .roleGet, .roleList, .backupHistory, .backupControl, .usage:
       true
     case .put, .deleteRange, .txn, .compact, .memberAdd, .memberRemove, .memberUpdate,
       .memberPromote, .defragment, .moveLeader, .downgrade, .authEnable, .authDisable, .userAdd,

@@ -40,6 +40,13 @@ extension Checkup {
           : "compact the history, delete keys, or raise --quota-backend-bytes; writes are "
             + "rejected once the quota is reached")
     }
+    let isShort =
+      !outcome.findings.isEmpty || figures.alarms?.contains { $0.name == "NOSPACE" } == true
+    if isShort, let largest = try? figures.keys.get().largestPrefixes, !largest.isEmpty {
+      outcome.warn(
+        "most space is taken by \(largest.joined(separator: ", "))",
+        "apusctl usage PREFIX shows more, and apusctl quota set limits a prefix")
+    }
     if let first = quotas.first, quotas.contains(where: { $0.bytes != first.bytes }) {
       outcome.warn(
         "quotas differ: "
@@ -118,7 +125,8 @@ extension Checkup {
     case .failure(let error): outcome.unseen = [error.reason]
     case .success(let sample):
       outcome.seen =
-        "sampled \(sample.keys) keys and the last \(NumberText.grouped(sample.changes)) changes"
+        "\(sample.isReported ? "counted" : "sampled") \(NumberText.grouped(sample.keys)) keys and "
+        + sample.recent
       guard let largest = sample.largest else { return outcome }
       outcome.seen += "; the largest value is \(NumberText.size(Int64(largest.bytes)))"
       if largest.bytes > valueBytesMax {
@@ -132,8 +140,7 @@ extension Checkup {
       {
         outcome.warn(
           "\(heaviest.key) holds up to \(NumberText.size(Int64(heaviest.use.largest))) and was "
-            + "written \(heaviest.use.changes) times in the last "
-            + "\(NumberText.grouped(sample.changes)) changes",
+            + "written \(heaviest.use.changes) times in \(sample.recent)",
           "every write stores the whole value on every member; split the value, and write only "
             + "the part that changes")
       }
@@ -157,8 +164,8 @@ extension Checkup {
       guard let busiest = sample.busiest, sample.changes > 0 else { return outcome }
       let share = Double(busiest.use.changes) / Double(sample.changes)
       let text =
-        "\(busiest.key) accounts for \(NumberText.fixed(share * 100, decimals: 0)) % of the last "
-        + "\(NumberText.grouped(sample.changes)) changes"
+        "\(busiest.key) accounts for \(NumberText.fixed(share * 100, decimals: 0)) % of "
+        + sample.recent
       outcome.seen += (outcome.seen.isEmpty ? "" : "; ") + text
       // A key that a quiet cluster renews now and then harms nobody.
       if let rate, share > hotShare, share * rate > hotWritesPerSecond {

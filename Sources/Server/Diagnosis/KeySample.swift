@@ -1,4 +1,5 @@
 import ApusBase
+public import ApusUsage
 
 /// A few keys of a store, and its latest changes: enough to see large values and keys that everybody writes.
 public struct KeySample: Sendable {
@@ -14,7 +15,29 @@ public struct KeySample: Sendable {
   private var uses: [[UInt8]: Use] = [:]
   private var largestStored: (key: [UInt8], bytes: Int)?
 
+  /// The prefixes that take most space, as text; empty if no member reports them.
+  public var largestPrefixes: [String] = []
+  /// Whether the members have reported these figures, instead of a client having sampled them.
+  private(set) var isReported = false
+
   public init() {}
+
+  /// - Parameter writes: the last minute's writes by key, summed over the members.
+  public init(space: UsageReport, writes: UsageReport) {
+    (isReported, keys, changes) = (true, space.total.keys, writes.total.writes)
+    largestPrefixes = space.highlights
+    largestStored = space.largestValue.map { ($0.key, $0.bytes) }
+    // The row of a key that was cut off may stand for many keys.
+    for row in writes.rows where row.figures.writes > 0 && !row.isPrefix {
+      uses[row.name] = Use(
+        changes: row.figures.writes, largest: row.figures.bytesIn / row.figures.writes)
+    }
+  }
+
+  /// What ``changes`` counts, as text.
+  var recent: String {
+    "the last \(NumberText.grouped(changes)) \(isReported ? "write requests" : "changes")"
+  }
 
   /// Counts one of the latest changes.
   public mutating func add(change key: some Sequence<UInt8>, valueBytes: Int) {
@@ -40,7 +63,8 @@ public struct KeySample: Sendable {
   var largest: (key: String, bytes: Int)? {
     let written = first { $0.largest > $1.largest }.map { ($0.key, $0.use.largest) }
     let stored = largestStored.map { (GoText.quote($0.key), $0.bytes) }
-    return [stored, written].compactMap(\.self).max { $0.1 < $1.1 }
+    // A report has the sizes of requests, which may hold many values.
+    return [stored, isReported ? nil : written].compactMap(\.self).max { $0.1 < $1.1 }
   }
 
   /// The key that had most bytes written.

@@ -13,6 +13,7 @@ final class Applier {
   private let longReads: LongReads
   private let compaction: CompactionJob
   private let output: StoreOutput
+  private let quotas: SharedQuotas
   /// What the current entry has left to do. It is kept to reuse its arrays.
   @exclusivity(unchecked) private var result = ApplyOutput()
 
@@ -28,6 +29,7 @@ final class Applier {
     self.longReads = longReads
     self.compaction = compaction
     self.output = output
+    quotas = store.settings.quotas
   }
 
   func apply(_ entries: [Entry]) {
@@ -84,7 +86,12 @@ final class Applier {
       store.digests.applied(
         entry.index, leases: store.machine.lessor.digest, changesAuth: changesAuth)
     }
-    if !result.effects.changes.isEmpty { watches.notify(result.effects.changes) }
+    if !result.effects.changes.isEmpty {
+      watches.notify(result.effects.changes)
+      if quotas.areAffected(by: result.effects.changes) {
+        quotas.apply(result.effects.changes, index: store.machine.kv.index, now: store.clock())
+      }
+    }
     if let change = result.configurationChange {
       store.host.configurationApplied(change, entry.index)
     }

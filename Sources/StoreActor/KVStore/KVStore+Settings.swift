@@ -17,6 +17,9 @@ extension KVStore {
     /// The pause between two slices. Without one, compaction yields only to work that is waiting.
     public var compactionPause: Duration?
     public var memory = MemoryBudget()
+    /// Shared with the client servers.
+    public let quotas = SharedQuotas()
+    public let load = SharedLoad()
     /// The most that a commit is put off: ticks, and entries applied.
     public var commitTicks = 1
     public var commitEntries: UInt64 = 10_000

@@ -128,6 +128,8 @@ public actor KVStore {
   private func tick() {
     store.ticks += 1
     output.tick()
+    let now = store.clock()
+    settings.load.change { $0.advance(to: now) }
     damage.check()
     committer.tick()
     watches.tick()

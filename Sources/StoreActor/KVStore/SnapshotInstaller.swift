@@ -57,6 +57,7 @@ final class SnapshotInstaller {
     damage.storeReplaced()
     store.digests.reset(at: store.machine.applied, leases: store.machine.lessor.digest)
     leases.shareAll()
+    store.settings.quotas.load(from: store.machine.kv, now: store.clock())
     ReceivedStore.remove(path)
     store.backendInbox.send(.reclaim)
     committer.storeReplaced()

@@ -38,6 +38,8 @@ final class StoreState {
     self.host = host
     self.clock = clock
     digests.reset(at: machine.applied, leases: machine.lessor.digest)
+    settings.quotas.load(from: machine.kv, now: clock())
+    settings.load.change { $0.advance(to: clock()) }
   }
 
   var buffers: BufferedRecordStore { machine.kv.store.buffers }

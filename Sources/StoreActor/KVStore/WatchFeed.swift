@@ -8,6 +8,7 @@ final class WatchFeed: StoreJob {
   private let store: StoreState
   @exclusivity(unchecked) private var hub: WatchHub
   private var encoder: WatchResponseEncoder
+  private let load: LoadRecorder
   /// False from a pass that found no lagging watcher able to take events, until that may have changed.
   private var mayCatchUp = true
   /// Responses that wait for memory, by stream. Watchers share their events until these are encoded,
@@ -21,6 +22,7 @@ final class WatchFeed: StoreJob {
 
   init(_ store: StoreState) {
     self.store = store
+    load = LoadRecorder(store.settings.load, seed: ~store.machine.settings.member)
     hub = WatchHub(
       currentRevision: store.machine.kv.currentRevision,
       compactRevision: store.machine.kv.compactRevision)
@@ -180,7 +182,7 @@ final class WatchFeed: StoreJob {
   private func encode(_ output: WatchDelivery) -> StreamDelivery {
     var delivery = StreamDelivery(
       stream: output.stream, messages: encoder.framed(output, term: store.machine.appliedTerm))
-    for response in output.outputs { delivery.count(response) }
+    for response in output.outputs { delivery.count(response, in: load) }
     if output.eventBytes > Limits.smallResponseBytes {
       delivery.permit = SharedPermit(of: store.settings.memory.responses, bytes: output.eventBytes)
     }
@@ -209,9 +211,11 @@ extension WatchEvent {
 }
 
 extension StreamDelivery {
-  fileprivate mutating func count(_ output: WatchOutput) {
+  fileprivate mutating func count(_ output: WatchOutput, in load: LoadRecorder) {
     switch output {
-    case .events(let batch): events += batch.events.count
+    case .events(let batch):
+      events += batch.events.count
+      load.record(batch.events, on: stream)
     case .progress: progress += 1
     case .created, .refused, .canceled, .compacted: control += 1
     }

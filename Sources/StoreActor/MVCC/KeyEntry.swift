@@ -21,6 +21,14 @@ struct Mark: Equatable, Sendable {
   var isNone: Bool { main == 0 }
 }
 
+/// A change before the two newest ones of its key: 16 bytes.
+struct OlderMark: Sendable {
+  let mark: Mark
+  /// The size of the next change's record. Sizes are shifted by one because ``KeyEntry`` has no
+  /// room for that of `previous`, and the oldest one follows from `KeyIndex.historyBytes`.
+  let successorBytes: UInt32
+}
+
 /// What the index holds for a key: its changes, newest first. 48 bytes.
 ///
 /// The two newest changes are stored in place. Only a key with three or more keeps the older ones in
@@ -31,7 +39,8 @@ struct KeyEntry: Sendable {
   /// Of the record of `latest`, in what would be padding: a list is measured without a look at its records.
   var recordBytes: UInt32
   var previous = Mark.none
-  /// Slot in `KeyIndex.histories` of the changes before `previous`, oldest first, or -1.
+  /// Slot in `KeyIndex.histories` of the changes before `previous`, oldest first. If there are
+  /// none, it is negative: the bitwise complement of the size of the record of `previous`.
   var history: Int32 = -1
   var created: Int64
   var version: Int64

@@ -95,15 +95,15 @@ extension KeyIndex {
     return newest.isTombstone && newest.main < main ? reached : reached - 1
   }
 
-  private func markCount(of entry: KeyEntry) -> Int {
+  func markCount(of entry: KeyEntry) -> Int {
     guard !entry.previous.isNone else { return 1 }
     return 2 + (entry.history >= 0 ? histories[Int(entry.history)].count : 0)
   }
 
   /// The change at `position`, counted from the oldest.
-  private func mark(_ position: Int, of entry: KeyEntry) -> Mark {
+  func mark(_ position: Int, of entry: KeyEntry) -> Mark {
     let older = entry.history >= 0 ? histories[Int(entry.history)].count : 0
-    if position < older { return histories[Int(entry.history)][position] }
+    if position < older { return histories[Int(entry.history)][position].mark }
     return position == older && !entry.previous.isNone ? entry.previous : entry.latest
   }
 
@@ -116,13 +116,17 @@ extension KeyIndex {
     }
     var rest = entry
     let left = total - count
+    let olderBytes =
+      left == 1
+      ? 0 : histories[Int(entry.history)][(count - 1)...].reduce(0) { $0 + Int($1.successorBytes) }
     if left <= 2 {
       releaseHistory(entry.history)
-      rest.history = -1
+      rest.history = ~Int32(clamping: olderBytes)
       if left == 1 { rest.previous = .none }
     } else {
       // A copy, to give the memory back.
       histories[Int(entry.history)] = Array(histories[Int(entry.history)][count...])
+      historyBytes[Int(entry.history)] = olderBytes
     }
     return rest
   }

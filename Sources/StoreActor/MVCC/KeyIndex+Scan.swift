@@ -143,7 +143,7 @@ extension KeyIndex {
   }
 
   /// Where `end` cuts a leaf, and whether it does.
-  private func endSlot(of leaf: Leaf, _ end: Bytes?) -> (slot: Int, isLast: Bool) {
+  func endSlot(of leaf: Leaf, _ end: Bytes?) -> (slot: Int, isLast: Bool) {
     let count = leaf.entries.count
     guard let end else { return (count, false) }
     let slot = end.withUnsafeBytes { leaf.keys.search($0).slot }

@@ -9,7 +9,7 @@ public import ApusBase
 /// Memory per key, measured with a million keys of 20 bytes, the key and unused capacity included: 114
 /// bytes when they arrive in random order (nodes 69 % full: 70 for the entry, 12 for offset and head, 30 for
 /// the key), 90 when in ascending order. A key with three or more uncompacted changes adds an array:
-/// about 56 bytes and 16 per older change.
+/// about 64 bytes and 16 per older change.
 public struct KeyIndex: Sendable {
   struct Leaf: Sendable {
     var keys: PackedKeys
@@ -53,7 +53,9 @@ public struct KeyIndex: Sendable {
   var root: Int32 = 0
   /// Levels of branches above the leaves.
   var height = 0
-  var histories: [[Mark]] = []
+  var histories: [[OlderMark]] = []
+  /// For each of the `histories`, the bytes of all records of its key but the newest.
+  var historyBytes: [Int] = []
   var freeHistories: [Int32] = []
 
   /// The main revision of the newest deletion. What was visible then or later is live now.
@@ -117,8 +119,8 @@ public struct KeyIndex: Sendable {
     if entry.previous.main <= main { return entry.previous }
     guard entry.history >= 0 else { return .none }
     let history = histories[Int(entry.history)]
-    let count = history.indices.partitionPoint { history[$0].main <= main }
-    return count > 0 ? history[count - 1] : .none
+    let count = history.indices.partitionPoint { history[$0].mark.main <= main }
+    return count > 0 ? history[count - 1].mark : .none
   }
 
   // MARK: - Changes
@@ -151,12 +153,14 @@ public struct KeyIndex: Sendable {
     // A tombstone holds only the key, and becomes history together with the record that it ends.
     if old.isLive { supersededBytes += Int(old.recordBytes) + Self.recordOverhead }
     if !new.isLive { supersededBytes += key.count + Self.recordOverhead }
-    if !old.previous.isNone {
-      if old.history >= 0 {
-        histories[Int(old.history)].append(old.previous)
-      } else {
-        old.history = allocateHistory([old.previous])
-      }
+    let older = OlderMark(mark: old.previous, successorBytes: old.recordBytes)
+    if old.history >= 0 {
+      histories[Int(old.history)].append(older)
+      historyBytes[Int(old.history)] += Int(old.recordBytes)
+    } else if old.previous.isNone {
+      old.history = ~Int32(clamping: old.recordBytes)
+    } else {
+      old.history = allocateHistory([older], bytes: olderBytes(of: old) + Int(old.recordBytes))
     }
     (entry.previous, entry.history) = (old.latest, old.history)
     leaves[leaf].entries[location.slot] = entry
@@ -166,20 +170,24 @@ public struct KeyIndex: Sendable {
   public mutating func delete(_ key: Bytes, at location: Location, revision: Revision) {
     precondition(
       location.isKnown && entry(at: location).isLive, "only a live key can be deleted")
+    // The record is one field, which holds the key.
+    let bytes = 1 + ProtobufWriter.varintCount(UInt64(key.count)) + key.count
     let tombstone = KeyEntry(
-      latest: Mark(revision, isTombstone: true), recordBytes: 0, created: 0, version: 0)
+      latest: Mark(revision, isTombstone: true), recordBytes: UInt32(bytes), created: 0, version: 0)
     key.withUnsafeBytes { key in
       add(tombstone, key: key, at: location)
       addLive(-1, to: key)
     }
   }
 
-  mutating func allocateHistory(_ marks: [Mark]) -> Int32 {
+  mutating func allocateHistory(_ marks: [OlderMark], bytes: Int) -> Int32 {
     if let slot = freeHistories.popLast() {
       histories[Int(slot)] = marks
+      historyBytes[Int(slot)] = bytes
       return slot
     }
     histories.append(marks)
+    historyBytes.append(bytes)
     return Int32(histories.count - 1)
   }
 
@@ -230,9 +238,9 @@ public struct KeyIndex: Sendable {
     let branchBytes = branches.reduce(branches.capacity * MemoryLayout<Branch>.stride) {
       $0 + $1.separators.footprint + $1.children.capacity * 4 + $1.live.capacity * 8
     }
-    let historyBytes = histories.reduce(histories.capacity * 8) {
-      $0 + ($1.isEmpty ? 0 : 32 + $1.capacity * MemoryLayout<Mark>.stride)
+    let markBytes = histories.reduce((histories.capacity + historyBytes.capacity) * 8) {
+      $0 + ($1.isEmpty ? 0 : 32 + $1.capacity * MemoryLayout<OlderMark>.stride)
     }
-    return leafBytes + branchBytes + historyBytes
+    return leafBytes + branchBytes + markBytes
   }
 }

@@ -48,7 +48,7 @@ public struct Table: Sendable, Equatable {
     return text.bytes
   }
 
-  private static func title(_ text: String) -> String {
+  public static func title(_ text: String) -> String {
     String(text.uppercased().map { $0 == "_" ? " " : $0 })
   }
 

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusUsage
 import EtcdAPI
 
 // Permissions are checked in the same step that reads, so that nothing changes between the two.
@@ -19,8 +20,9 @@ extension StoreState {
       for lease in machine.lessor.leases {
         try auth.checkLease(caller, .read, lease, machine.lessor)
       }
+    case .usage(let request): _ = try auth.readableKeys(of: caller, under: request.prefix)
     // Whether these are asked by root is seen to before they get here.
-    case .hashKV, .nothing: break
+    case .hashKV, .valueSizes, .nothing: break
     }
   }
 

@@ -205,6 +205,11 @@ final class ReadQueue: StoreJob {
     case .leases: return try leases.list()
     case .leaseTimeToLive(let id, let keys): return try leases.timeToLive(id, withKeys: keys)
     case .leaseKeepAlive(let lease): return try leases.keepAlive(lease, id: read.id)
+    case .usage(let request):
+      begin(try UsageRead(request, for: read, in: store), for: read)
+      return nil
+    case .valueSizes(let keys):
+      return ValueSizes.encode(keys.map { store.machine.kv.valueBytes(of: $0) })
     case .leaseAccess, .nothing: return []
     }
   }

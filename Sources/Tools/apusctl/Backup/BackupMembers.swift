@@ -71,7 +71,7 @@ struct BackupMembers {
     _ client: EtcdClient
   ) async throws(CommandFailure) -> [Member] {
     let calls = endpoints.map { endpoint in
-      Task { try await client.backupCall(method, message, endpoint: endpoint, timeout: timeout) }
+      Task { try await client.rawCall(method, message, endpoint: endpoint, timeout: timeout) }
     }
     var members: [Member] = []
     for (endpoint, call) in zip(endpoints, calls) {

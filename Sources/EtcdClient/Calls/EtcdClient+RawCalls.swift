@@ -1,8 +1,8 @@
-// The service `apuspb.Backup`. Its messages are passed as bytes, because the backup module has them.
+// The services of `apuspb`. Their messages are passed as bytes, because other modules define them.
 
 extension EtcdClient {
-  package func backupCall(
-    _ method: EtcdMethod, _ message: [UInt8], endpoint: Endpoint, timeout: Duration
+  package func rawCall(
+    _ method: EtcdMethod, _ message: [UInt8], endpoint: Endpoint?, timeout: Duration
   ) async throws(EtcdClientError) -> [UInt8] {
     var request = CallRequest(method, message)
     request.endpoint = endpoint

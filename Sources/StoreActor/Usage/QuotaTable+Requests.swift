@@ -1,0 +1,138 @@
+// What a write asks of the quotas, before it is proposed.
+
+public import ApusBase
+public import ApusUsage
+public import EtcdAPI
+import FoundationEssentials
+
+/// Charges by the position of their quota in a ``QuotaTable``.
+struct QuotaCharges {
+  /// Sorted by position.
+  private(set) var entries: [(position: Int, charge: QuotaCharge)] = []
+
+  mutating func merge(_ charge: QuotaCharge, at position: Int, by combine: (Int, Int) -> Int) {
+    let slot = entries.indices.partitionPoint { entries[$0].position < position }
+    if slot < entries.count, entries[slot].position == position {
+      entries[slot].charge = entries[slot].charge.combined(with: charge, by: combine)
+    } else {
+      entries.insert((position, charge), at: slot)
+    }
+  }
+
+  mutating func merge(_ other: QuotaCharges, by combine: (Int, Int) -> Int) {
+    for (position, charge) in other.entries { merge(charge, at: position, by: combine) }
+  }
+}
+
+extension QuotaTable {
+  /// The most that a write adds under each quota, whichever branches it takes. Inner quotas come
+  /// before those that enclose them.
+  ///
+  /// - Parameter sizes: the lengths of current values. Other keys are taken to be new.
+  public func charges(of write: Txn, sizes: [Bytes: Int])
+    -> [(account: QuotaAccount, charge: QuotaCharge)]
+  {
+    largerBranch(of: write, sizes).entries.reversed().map { (accounts[$0.position], $0.charge) }
+  }
+
+  private func largerBranch(of txn: Txn, _ sizes: [Bytes: Int]) -> QuotaCharges {
+    var larger = sum(of: txn.success, sizes)
+    larger.merge(sum(of: txn.failure, sizes), by: max)
+    return larger
+  }
+
+  private func sum(of operations: [Txn.Operation], _ sizes: [Bytes: Int]) -> QuotaCharges {
+    var sum = QuotaCharges()
+    for operation in operations {
+      switch operation {
+      case .put(let put):
+        let old = sizes[put.key]
+        let charge = QuotaCharge(
+          keyBytes: put.key.count, valueBytes: put.ignoreValue ? old ?? 0 : put.value.count,
+          replacing: old)
+        for position in positions(covering: put.key) { sum.merge(charge, at: position, by: +) }
+      case .txn(let nested): sum.merge(largerBranch(of: nested, sizes), by: +)
+      case .range, .deleteRange, .empty: break
+      }
+    }
+    return sum
+  }
+
+  /// Only root changes quotas, whatever permissions others have on these keys.
+  public func checkDefinitions(in write: Txn, by caller: AuthCaller, _ auth: AuthState)
+    throws(EtcdError)
+  {
+    let puts = write.puts.filter { $0.key.definesQuota }
+    let deletesOne = write.containsOperation { operation in
+      guard case .deleteRange(let request) = operation else { return false }
+      let range = KeyRange(request)
+      return accounts.contains { range.contains(QuotaLimits.keyPrefix + $0.prefix) }
+    }
+    if deletesOne || !puts.isEmpty { try auth.checkAdmin(caller) }
+    guard puts.allSatisfy({ QuotaLimits(value: $0.value) != nil }) else {
+      throw EtcdError(
+        .invalidArgument,
+        "apus: the keys under \(GoText.quote(QuotaLimits.keyPrefix)) define quotas, and this "
+          + "value is not a quota: use apusctl quota set")
+    }
+  }
+}
+
+extension Txn {
+  /// A put or a deletion, so that quotas need to know only one kind of write.
+  public init(only operation: Operation) { self.init(success: [operation]) }
+
+  /// Searches both branches, and those of nested transactions.
+  public func containsOperation(where matches: (Operation) -> Bool) -> Bool {
+    func search(_ operations: [Operation]) -> Bool {
+      operations.contains { operation in
+        guard case .txn(let nested) = operation else { return matches(operation) }
+        return nested.containsOperation(where: matches)
+      }
+    }
+    return search(success) || search(failure)
+  }
+
+  public var puts: [PutOperation] {
+    var puts: [PutOperation] = []
+    _ = containsOperation { operation in
+      if case .put(let put) = operation { puts.append(put) }
+      return false
+    }
+    return puts
+  }
+
+  public var mayChangeQuotas: Bool { containsOperation { $0.mayChangeQuotas } }
+}
+
+extension Txn.Operation {
+  public var mayChangeQuotas: Bool {
+    switch self {
+    case .put(let put): put.key.definesQuota
+    case .deleteRange(let request):
+      request.key.starts(with: QuotaLimits.keyPrefix)
+        || !request.rangeEnd.isEmpty && KeyRange(request).contains(QuotaLimits.keyPrefix)
+    case .txn(let nested): nested.mayChangeQuotas
+    case .range, .empty: false
+    }
+  }
+}
+
+/// The response to ``StoreRead/Kind/valueSizes(_:)``: one field for each key, -1 if it is absent.
+public enum ValueSizes {
+  static func encode(_ sizes: [Int?]) -> Bytes {
+    var writer = ProtobufWriter()
+    for size in sizes { writer.field(1, always: UInt64(truncatingIfNeeded: size ?? -1)) }
+    return writer.bytes
+  }
+
+  public static func decode(_ message: Bytes, of keys: [Bytes]) -> [Bytes: Int] {
+    message.withUnsafeBytes { message in
+      var (reader, sizes) = (ProtobufReader(message), [Bytes: Int]())
+      for key in keys {
+        if let size = try? reader.next()?.int64(), size >= 0 { sizes[key] = Int(size) }
+      }
+      return sizes
+    }
+  }
+}

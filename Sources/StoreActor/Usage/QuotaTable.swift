@@ -1,0 +1,85 @@
+public import ApusBase
+public import ApusUsage
+import Synchronization
+
+/// One quota. The store counts its use, and the client servers read it.
+public final class QuotaAccount: Sendable {
+  public let prefix: Bytes
+  private let state: Mutex<QuotaBalance>
+
+  init(prefix: Bytes, _ balance: QuotaBalance) {
+    self.prefix = prefix
+    state = Mutex(balance)
+  }
+
+  public var balance: QuotaBalance { state.withLock { $0 } }
+
+  func change(_ body: (inout QuotaBalance) -> Void) { state.withLock { body(&$0) } }
+}
+
+/// All quotas, arranged to find those that cover a key in logarithmic time.
+public struct QuotaTable: Sendable {
+  /// Sorted by prefix.
+  public let accounts: [QuotaAccount]
+  /// For each account, the position of the nearest one that encloses it, or -1.
+  private let parents: [Int]
+
+  init(_ unsorted: [QuotaAccount] = []) {
+    let accounts = unsorted.sorted { $0.prefix.precedes($1.prefix) }
+    var parents: [Int] = []
+    for account in accounts {
+      var parent = parents.count - 1
+      while parent >= 0, !account.prefix.starts(with: accounts[parent].prefix) {
+        parent = parents[parent]
+      }
+      parents.append(parent)
+    }
+    (self.accounts, self.parents) = (accounts, parents)
+  }
+
+  /// The positions of the quotas that cover a key, innermost first. No quota covers a definition,
+  /// so that a quota on all keys can still be raised.
+  func positions(covering key: Bytes) -> [Int] {
+    guard !key.definesQuota else { return [] }
+    // Every prefix of the key is also a prefix of the last one that does not sort after the key.
+    var position = accounts.indices.partitionPoint { !key.precedes(accounts[$0].prefix) } - 1
+    var found: [Int] = []
+    while position >= 0 {
+      if key.starts(with: accounts[position].prefix) { found.append(position) }
+      position = parents[position]
+    }
+    return found
+  }
+}
+
+/// The store's ``QuotaTable``, for other threads.
+public final class SharedQuotas: Sendable {
+  private let current = Mutex(QuotaTable())
+  private let hasAny = Atomic(false)
+
+  public init() {}
+
+  public var isEmpty: Bool { !hasAny.load(ordering: .acquiring) }
+
+  public internal(set) var table: QuotaTable {
+    get { current.withLock { $0 } }
+    set {
+      current.withLock { $0 = newValue }
+      hasAny.store(!newValue.accounts.isEmpty, ordering: .releasing)
+    }
+  }
+
+  public func rows(now: Instant) -> [UsageRow] {
+    table.accounts.map { account in
+      let balance = account.balance
+      var row = UsageRow(name: account.prefix, isPrefix: true, figures: balance.use(now: now))
+      row.limits = balance.limits
+      return row
+    }
+  }
+
+  /// See ``QuotaBalance/resetRate(now:)``.
+  public func resetRates(now: Instant) {
+    for account in table.accounts { account.change { $0.resetRate(now: now) } }
+  }
+}
