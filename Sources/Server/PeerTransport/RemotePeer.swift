@@ -213,7 +213,8 @@ final class RemotePeer {
     guard !refusingURLs.isEmpty, addresses.urls.allSatisfy(refusingURLs.contains),
       !appendWriter.isAttached, !messageWriter.isAttached, !readers.contains(where: \.isStreaming)
     else { return }
-    reportUnreachable()
+    // A message that Raft saw after the report would void it.
+    hub.deliverReceived()
     hub.host.peerGone(id, inactive: hub.inactivePeers)
   }
 
