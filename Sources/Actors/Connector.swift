@@ -7,8 +7,8 @@ import Glibc
 public final class Connector: LoopResource, @unchecked Sendable {
   public typealias Completion = (Result<StreamConnection, StreamError>) -> Void
 
-  /// The time that an address has to itself before the next one is tried beside it, as in Go. A
-  /// firewall that drops what it does not like gives no answer for minutes.
+  /// How long one address is tried alone before the next is tried concurrently, as in Go. If a
+  /// firewall drops the packets, an attempt takes minutes to fail.
   private static let headStartTime: Duration = .milliseconds(300)
 
   private struct Attempt {
@@ -111,7 +111,7 @@ public final class Connector: LoopResource, @unchecked Sendable {
     }
   }
 
-  /// One address of each family after the other, beginning with the first.
+  /// Alternates between the address families, starting with that of the first address.
   static func inTurns(_ addresses: [SocketAddress]) -> [SocketAddress] {
     let first = addresses.filter { $0.family == addresses.first?.family }
     let second = addresses.filter { $0.family != addresses.first?.family }

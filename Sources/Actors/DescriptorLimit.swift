@@ -16,13 +16,13 @@ public enum DescriptorLimit {
   /// the further ones of a higher limit.
   public static var reservedForLeases: Int { max(0, leaseConnectionsMax - 32) }
 
-  /// The limit that holds; nil if the system does not say.
+  /// The current soft limit, or nil if it cannot be read.
   public static var current: UInt64? {
     var limit = rlimit()
     return getrlimit(resource, &limit) == 0 ? UInt64(limit.rlim_cur) : nil
   }
 
-  /// Raises it as far as this process may.
+  /// Raises the soft limit to the hard limit.
   public static func raise() {
     var limit = rlimit()
     guard getrlimit(resource, &limit) == 0 else { return }

@@ -14,22 +14,26 @@ public struct EventLoopError: Error, Sendable, Equatable, CustomStringConvertibl
 
 /// A libuv loop that runs Swift jobs, inbox drains and closures between its I/O callbacks.
 ///
-/// **One turn**, in order: (1) the wait for I/O, which does not block if work is left over; (2) I/O, wake-up,
-/// signal, child, close and timer callbacks; (3) the end of the turn: queued work in FIFO order up to a budget,
-/// then every ``onTurnEnd(_:)`` hook, and both again (at most four rounds) while new work is
-/// left behind. So the hooks run after all callbacks and the work that these have queued, just before the loop blocks.
-/// Where thousands of sockets are ready at once, or much has come, work and hooks run in between, too:
-/// what the first have brought does not wait for the last.
+/// One iteration, which names in the code call a turn, has three steps:
 ///
-/// Work queued on the loop thread costs no system call: the loop drains before it blocks. Work from
-/// other threads wakes the loop only if it may be blocked, once.
+/// 1. Wait for I/O, without blocking if work is still queued.
+/// 2. Run the I/O, wake-up, signal, child, close and timer callbacks.
+/// 3. Run queued work in FIFO order up to a budget, and then every ``onTurnEnd(_:)`` hook.
 ///
-/// Work that arrives after ``run()`` has returned is dropped. Whoever opens something on a loop must
-/// run it, if only to close it.
+/// Step 3 runs up to four times while it produces new work. So the hooks run just before the loop
+/// blocks, after all callbacks and the work that they queued. If many sockets are ready or many
+/// bytes arrive, work and hooks also run during step 2, so that requests from the first sockets do
+/// not wait until the last socket is read.
 ///
-/// The thread that made the loop counts as the loop thread until ``run()`` is called, so that a
-/// program can open its listeners first. State outside `shared` is touched on the loop thread only,
-/// which `preconditionOnLoop` checks; hence the unchecked conformance.
+/// Queuing work on the loop thread needs no system call, because the loop drains its queue before
+/// it blocks. Other threads wake the loop once, and only if it may be blocked.
+///
+/// Work that arrives after ``run()`` has returned is dropped. A loop on which a resource was opened
+/// must be run, because only running it closes the resource.
+///
+/// The thread that created the loop counts as the loop thread until ``run()`` is called, so that a
+/// program can open its listeners first. The `Sendable` conformance is unchecked because state
+/// outside `shared` is confined to the loop thread, which `preconditionOnLoop` verifies.
 public final class EventLoop: ActorExecutor, @unchecked Sendable {
   private static let roundsPerTurnMax = 4
   /// Time for the work that is still queued when everything has been closed.
@@ -45,7 +49,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     var finished = false
   }
 
-  /// What follows the end of a turn.
+  /// What the loop does after an iteration.
   private struct Next {
     var mayBlock = false
     var mustStop = false
@@ -63,22 +67,25 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   private let shared = Mutex(Shared())
   private let owner: Atomic<UInt>
   let uv: UnsafeMutablePointer<uv_loop_t>
-  /// An eventfd. With `uv_async_t` a loop that has woken waits until the sender's call has returned, and yields
-  /// for that (`uv__async_spin`, libuv 1.44): where it has displaced the sender, it loses a whole time slice.
+  /// The eventfd that wakes the loop. With `uv_async_t`, a woken loop yields the CPU until the
+  /// sender's call has returned (`uv__async_spin`, libuv 1.44). If the loop has preempted the
+  /// sender, that costs it a whole scheduler time slice.
   private let wakeSignal: Int32
   private let wake: UnsafeMutablePointer<uv_poll_t>
   /// Shared by all streams of the loop: valid during one read callback.
   let readBuffer: UnsafeMutableRawPointer
 
-  // Loop thread only. Unchecked exclusivity: what is touched several times per turn costs one client a
-  // fiftieth of its put to check, and no access to one of these spans a call of work or hooks.
+  // Loop thread only. Exclusivity checks are off because these properties are accessed several
+  // times per iteration, and the checks cost 2% of a single client's put. This is safe because no
+  // access spans a call to a work item or a hook.
   @exclusivity(unchecked) private var batch: ContiguousArray<WorkItem> = []
   private var batchHead = 0
   @exclusivity(unchecked) private var hooks: ContiguousArray<() -> Void> = []
-  /// Sockets read before what they brought is seen to. Fewer cost a sync of the log, and messages to
-  /// followers, more often.
+  /// The number of socket reads after which queued work and hooks run in mid-iteration. A lower
+  /// number means smaller batches, and so more WAL syncs and more messages to followers.
   public var readsBetweenHooksMax = 512
-  /// Bytes read before what they say is seen to: other threads and members could be busy with it.
+  /// The number of bytes read after which queued work and hooks run in mid-iteration, so that other
+  /// threads and members can start on those requests.
   public static let bytesBetweenHooksMax = 64 << 10
   private var readsSinceHooks = 0
   private var bytesSinceHooks = 0
@@ -133,7 +140,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
       next = endTurn()
       poll(blocking: next.mayBlock && !next.mustStop)
     }
-    // The farewell work may open something again, though not for ever.
+    // Work that runs during shutdown may open new resources, so repeat a bounded number of times.
     for _ in 0..<Self.farewellRoundsMax {
       closeResources()
       var budget = Budget(
@@ -161,7 +168,8 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     }
   }
 
-  /// After callbacks that were pending `UV_RUN_ONCE` does not block (libuv's docs/src/loop.rst), so their work is seen to.
+  /// `UV_RUN_ONCE` does not block if it ran pending callbacks (libuv's docs/src/loop.rst), so the
+  /// work that they queued is not delayed.
   private func poll(blocking: Bool) { uv_run(uv, blocking ? UV_RUN_ONCE : UV_RUN_NOWAIT) }
 
   /// Runs the loop on a new thread. Call instead of ``run()``.
@@ -171,7 +179,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     thread.withLock { $0 = started }
   }
 
-  /// Asks the loop to end after the current turn. Any thread; idempotent.
+  /// Stops the loop after the current iteration. Any thread; idempotent.
   public func stop() {
     let mustWake = shared.withLock { shared in
       shared.stopRequested = true
@@ -206,9 +214,9 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   /// Traps unless the caller is on the loop thread.
   public func preconditionOnLoop() { precondition(isCurrent, "not on the loop thread") }
 
-  /// Adds a hook that runs at the end of every turn (see the type's description) until the loop
-  /// has stopped. Loop thread only. Hooks run in the order in which they were added; they may be
-  /// called when there is nothing to do, and more than once per turn.
+  /// Adds a hook that runs at the end of every iteration (see the type's description) until the
+  /// loop has stopped. Loop thread only. Hooks run in the order in which they were added. They may
+  /// be called when there is nothing to do, and more than once per iteration.
   public func onTurnEnd(_ hook: @escaping () -> Void) {
     preconditionOnLoop()
     hooks.append(hook)
@@ -226,7 +234,8 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
       shared.items.append(item)
       return Self.claimWake(&shared)
     }
-    // On the loop thread a callback is running, and the end of the turn is still to come.
+    // The loop thread need not wake itself, because it drains the queue at the end of the
+    // iteration.
     if mustWake && !isCurrent { eventfd_write(wakeSignal, 1) }
   }
 
@@ -236,7 +245,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     return asleep
   }
 
-  // MARK: End of a turn
+  // MARK: End of an iteration
 
   private func endTurn() -> Next {
     var budget = Budget(deadline: Instant.now + Limits.workTimePerTurn)
@@ -263,14 +272,16 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     }
   }
 
-  /// A socket has been read, and its owner has seen to the bytes. Called last in libuv's callback.
+  /// Counts a socket read, and runs queued work and hooks once enough has been read. Called at the
+  /// end of libuv's read callback, after the socket's owner has processed the bytes.
   func didReadSocket(bytes: Int) {
     readsSinceHooks += 1
     bytesSinceHooks += bytes
     guard readsSinceHooks >= readsBetweenHooksMax || bytesSinceHooks >= Self.bytesBetweenHooksMax
     else { return }
     var budget = Budget(deadline: Instant.now + Limits.workTimePerTurn)
-    // Twice: what hooks pass on is work for others on this loop, and their hooks send off what comes of it.
+    // Two rounds are needed: the hooks send messages to other actors on this loop, whose own hooks
+    // then send out the results.
     for _ in 0..<2 {
       _ = drain(&budget)
       runHooks()
@@ -282,7 +293,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     let executor = asUnownedSerialExecutor()
     while true {
       if batchHead == batch.count {
-        // Most turns find nothing here.
+        // In most iterations the batch is already empty.
         if batchHead > 0 { batch.removeAll(keepingCapacity: true) }
         batchHead = 0
         shared.withLock { shared in
@@ -330,7 +341,7 @@ protocol LoopResource: AnyObject {
 private func eventLoopWoken(
   _ handle: UnsafeMutablePointer<uv_poll_t>?, _ status: Int32, _ events: Int32
 ) {
-  // Waking up is all it is for: the end of the turn does the work.
+  // Only reset the eventfd. The queued work runs at the end of the iteration.
   var descriptor: uv_os_fd_t = -1
   var count: eventfd_t = 0
   if let handle, uv_fileno(asHandle(handle), &descriptor) == 0 { eventfd_read(descriptor, &count) }

@@ -3,8 +3,8 @@
 import Glibc
 
 extension BlockingResolver {
-  /// All addresses of a host. On a machine without another address than that of the loopback, too:
-  /// with `AI_ADDRCONFIG` getaddrinfo(3) would hide some there.
+  /// Returns all addresses of a host. `AI_ADDRCONFIG` is not set, because getaddrinfo(3) would then
+  /// hide some of them on a machine that has only a loopback address.
   static func addresses(of name: String) -> HostAddresses {
     if name.hasSuffix(".") {
       let known = HostsFile().addresses(of: name).compactMap { SocketAddress(ip: $0, port: 0) }
@@ -29,8 +29,8 @@ extension BlockingResolver {
     return found
   }
 
-  /// All names of an address: those of the file, or else of the name servers, or else the one that
-  /// other sources of the system have.
+  /// Returns all names of an address. Tries `/etc/hosts`, then DNS, then the system's other
+  /// sources, which return only one name.
   static func names(of ip: String) -> [String] {
     let known = HostsFile().names(of: ip)
     if !known.isEmpty { return known }

@@ -2,8 +2,8 @@
 
 import ApusBase
 
-/// What `/etc/hosts` says, all of it: the C library gives an address the names of one line only, and
-/// does not find a name that is asked for with its final dot.
+/// The parsed content of `/etc/hosts`. The C library is not sufficient, because it returns the
+/// names of only one line for an address, and does not find a name with a trailing dot.
 struct HostsFile {
   private let lines: [[Substring]]
 

@@ -41,8 +41,8 @@ public final class Inbox<Message: Sendable>: InboxDrain, Sendable {
   public let name: String
   /// The most messages that may wait; those being handled no longer count.
   public let limit: Int
-  /// ``deliverWaiting()``, as it was compiled where the inbox was made. Executors call ``drain()``
-  /// through a protocol, and that knows no types.
+  /// Calls ``deliverWaiting()``, specialized for `Message` where the inbox was created. Executors
+  /// call ``drain()`` through a protocol, which would otherwise run unspecialized generic code.
   private let body: @Sendable (Inbox<Message>) -> Void
   private let state = Mutex(State())
 
@@ -114,7 +114,7 @@ public final class Inbox<Message: Sendable>: InboxDrain, Sendable {
     var batch = consume taken
     let used = batch.count
     handler(&batch)
-    // A buffer that a burst has blown up is let go once the flow is thin again.
+    // Free a buffer that grew during a burst once the batches are small again.
     let oversized = batch.capacity > 4096 && used < batch.capacity / 16
     if oversized { return }
     batch.removeAll(keepingCapacity: true)

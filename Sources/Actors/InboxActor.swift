@@ -1,6 +1,7 @@
-/// An actor that lives on an executor of its owner's choice, and hears one thing after the other through an inbox.
+/// An actor that runs on an executor chosen by its owner, and handles the messages of its inbox one
+/// at a time.
 ///
-/// Actors on the way of every request do without: they take their batches as a whole.
+/// Actors on the request path do not use this protocol, because they process whole batches.
 public protocol InboxActor: Actor {
   associatedtype Input: Sendable
 
@@ -15,7 +16,7 @@ extension InboxActor {
     executor.asUnownedSerialExecutor()
   }
 
-  /// Begins to hear. What was sent before is not lost.
+  /// Starts handling messages, including those that were sent earlier.
   public nonisolated func start() {
     inbox.connect(to: executor) { [weak self] batch in
       self?.assumeIsolated { actor in

@@ -27,11 +27,10 @@ public final class LoopTimer: LoopResource, @unchecked Sendable {
     return handle != nil
   }
 
-  /// Arms the timer, or arms it anew.
+  /// Arms the timer, replacing any earlier schedule.
   ///
-  /// - Parameters:
-  ///   - delay: of the first firing; zero fires on the next turn.
-  ///   - period: of later firings; zero for none.
+  /// - Parameter delay: the time until it first fires. Zero means the next loop iteration.
+  /// - Parameter period: the interval at which it repeats, or zero to fire once.
   public func schedule(after delay: Duration, every period: Duration = .zero) {
     loop.preconditionOnLoop()
     precondition(delay >= .zero && period >= .zero)
@@ -65,7 +64,8 @@ public final class LoopTimer: LoopResource, @unchecked Sendable {
 
   fileprivate func fire() {
     guard let timer = handle else { return }
-    // libuv 1.44 runs timers before it polls, too (`uv_run` in core.c): the end of the turn has to come first.
+    // libuv 1.44 also runs timers before it polls (`uv_run` in core.c). Keep that poll from
+    // blocking, so that the work that this timer queues is not delayed.
     uv_stop(loop.uv)
     onFire()
     if let handle, handle == timer, uv_is_active(asHandle(timer)) == 0 { cancel() }

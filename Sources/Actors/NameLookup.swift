@@ -2,7 +2,7 @@
 
 import Glibc
 
-/// Where a name leads to.
+/// The result of resolving a host name.
 struct HostAddresses: Sendable {
   /// In the system's order (RFC 6724); their port is 0.
   var addresses: [SocketAddress] = []
@@ -10,14 +10,15 @@ struct HostAddresses: Sendable {
   var status: Int32 = 0
 }
 
-/// Questions to the system's resolver that hold up neither their loop nor each other.
+/// Name lookups that block neither the event loop nor each other.
 public enum NameLookup {
-  /// Of hosts that are dialled.
+  /// Lookups for outgoing connections.
   static let hosts = SharedLookups(
     name: "lookup", failure: HostAddresses(status: EAI_AGAIN)
   ) { name in BlockingResolver.addresses(of: name) }
 
-  // Those who connect cause these questions, and must not keep this process from dialling.
+  // Lookups caused by incoming connections. They have their own threads, so that they cannot delay
+  // outgoing connections.
   private static let addresses = SharedLookups(name: "client-lookup", failure: []) { name in
     BlockingResolver.addresses(of: name).addresses.map(\.host)
   }
@@ -63,7 +64,7 @@ final class PendingLookup<Answer: Sendable>: LoopResource, @unchecked Sendable {
     lookups.ask(question) { answer in loop.execute { self.settle()?(answer) } }
   }
 
-  /// Idempotent. The question itself goes on for others who may have asked it.
+  /// Stops waiting. The lookup itself continues, because other callers may share it. Idempotent.
   func cancel() { _ = settle() }
 
   func loopWillClose() { cancel() }

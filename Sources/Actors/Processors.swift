@@ -2,9 +2,10 @@ import ApusBase
 import CApusLibUV
 import Glibc
 
-/// What the machine has for this process.
+/// The CPUs that are available to this process.
 public enum Processors {
-  /// Those it may run on, within its container's quota. `GOMAXPROCS` overrides both, as it does for etcd.
+  /// The number of CPUs that the process may run on, capped by its cgroup's quota. `GOMAXPROCS`
+  /// overrides both, as it does for etcd.
   public static var count: Int {
     if let count = ProcessEnvironment.variables["GOMAXPROCS"].flatMap({ Int($0) }), count > 0 {
       return count

@@ -27,13 +27,14 @@ public struct NameError: Error, Equatable, CustomStringConvertible {
   public init(_ description: String) { self.description = description }
 }
 
-/// Questions to the system's resolver that block their thread. How long, says `/etc/resolv.conf`:
-/// ten seconds for each server unless it says otherwise.
+/// Queries to the system's resolver that block the calling thread. `/etc/resolv.conf` sets the
+/// timeout, which is ten seconds per server by default.
 public enum BlockingResolver {
   /// The records of `_service._tcp.domain`, ordered by priority, then as the server gave them.
   public static func services(_ name: String) throws(NameError) -> [ServiceRecord] {
     let records = try ask(name, ns_t_srv) { Self.records(in: $0) }
-    // Go shuffles equal priorities; a stable order serves as well here and can be told in a log.
+    // Go shuffles records of equal priority. A stable order works as well here, and is easier to
+    // follow in the server log.
     return records.enumerated()
       .sorted { ($0.element.priority, $0.offset) < ($1.element.priority, $1.offset) }
       .map(\.element)
@@ -60,8 +61,8 @@ public enum BlockingResolver {
     let length = cresolver_search(&state, name, Int32(type.rawValue), &answer, Int32(answer.count))
     guard length > 0 else {
       let number = errno
-      // A server that says no more than that it failed counts as one that is silent, but its message
-      // is there.
+      // The resolver reports a server failure like a missing response. The response bit in the
+      // buffer distinguishes the two.
       let isAnswered = answer[2] & 0x80 != 0
       throw failure(name, state.res_h_errno, isAnswered ? 0 : number, server(of: &state))
     }
@@ -72,7 +73,7 @@ public enum BlockingResolver {
     return records
   }
 
-  /// One numeric address of a host, IPv4 if there is one. Addresses are their own.
+  /// Returns one IP address of a host, preferring IPv4. An IP address resolves to itself.
   public static func address(of host: String) throws(NameError) -> String {
     var hints = addrinfo()
     hints.ai_socktype = Int32(SOCK_STREAM.rawValue)

@@ -1,20 +1,20 @@
-// Questions that block their thread, each on one of its own, shared by all who ask the same.
+// Blocking lookups on separate threads. Concurrent callers with the same query share one lookup.
 
 import Glibc
 import Synchronization
 
-/// Asks what may take long to be answered, so that nobody waits for the answer to another question.
+/// Runs each lookup on its own thread, so that a slow one does not delay the others.
 ///
-/// libuv's pool serves two lookups of names at a time for the whole process (src/threadpool.c): two
-/// names whose server is silent would hold up all others.
+/// libuv's pool runs only two name lookups at a time for the whole process (src/threadpool.c), so
+/// two names whose server does not respond would block all other lookups.
 final class SharedLookups<Answer: Sendable>: Sendable {
-  /// Questions beyond that wait for a thread.
+  /// Further queries wait for a free thread.
   private static var threadsMax: Int { 64 }
 
   private struct State {
-    /// Who waits for the answer to which question.
+    /// The completion handlers of each unfinished query.
     var waiting: [String: [@Sendable (Answer) -> Void]] = [:]
-    /// Those that no thread has taken yet.
+    /// Queries that no thread has started yet.
     var queue: ArraySlice<String> = []
     var threads = 0
   }

@@ -34,13 +34,14 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   public var onWritable: (() -> Void)?
   public var lowWatermark = 64 * 1024
   public var highWatermark = 256 * 1024
-  /// After ``closeWhenFlushed()``, a peer that takes nothing for so long is not waited for any more.
+  /// After ``closeWhenFlushed()``, the connection is closed if the peer reads nothing for this
+  /// long.
   public var lingerTime: Duration = .seconds(30)
 
-  /// With a number, the socket is read once in a turn of the loop, and for no more than that.
+  /// If set, the socket is read once per event loop iteration, for at most this many bytes.
   public var readBytesPerTurn: Int?
 
-  /// What stands between the socket and the owner; nil for a plain connection.
+  /// The layer between the socket and the owner, such as TLS. Nil for a plain connection.
   public private(set) var filter: (any StreamFilter)?
 
   private let stream: UnsafeMutablePointer<uv_stream_t>
@@ -109,14 +110,15 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
     resumeReading()
   }
 
-  /// Waits until the peer has sent something, which stays in the kernel. Before anything else is read.
+  /// Peeks at the peer's first byte without consuming it. Call before any other read.
   ///
-  /// - Parameter body: called once on the loop with the first byte; nil if there is none to come.
+  /// - Parameter body: called once on the loop with the byte, or with nil if the stream ends first.
   public func awaitFirstByte(_ body: @escaping (UInt8?) -> Void) {
     loop.preconditionOnLoop()
     guard isUsable, !reading else { return }
     onFirstByte = body
-    // Without memory to read into, libuv tells that there is something, and leaves it (`uv_alloc_cb`).
+    // If it gets no buffer, libuv reports that the socket is readable without reading from it
+    // (`uv_alloc_cb`).
     if uv_read_start(stream, { _, _, _ in }, streamIsReadable) == 0 {
       reading = true
     } else {
@@ -134,14 +136,14 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
     onFirstByte(count == 1 ? byte : nil)
   }
 
-  /// Takes what the kernel has at this moment. For filters; not from within a callback of a connection,
-  /// which may use the same memory.
+  /// Reads the bytes that are available now. For filters. Must not be called from a connection's
+  /// callback, which may be using the loop's shared read buffer.
   public func readNow(_ body: (UnsafeRawBufferPointer) -> Void) {
     loop.preconditionOnLoop()
     guard isUsable, !readEnded else { return }
     let count = recv(
       descriptor, loop.readBuffer, EventLoop.readBufferBytes, Int32(MSG_DONTWAIT))
-    // An end or an error is met again by the next read.
+    // The next regular read reports an end of file or an error.
     if count > 0 { body(UnsafeRawBufferPointer(start: loop.readBuffer, count: count)) }
   }
 
@@ -168,7 +170,7 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
     stopSocket()
   }
 
-  /// Leaves bytes in the kernel without a word of the owner. For filters.
+  /// Stops reading from the socket without marking the owner as paused. For filters.
   public func stopSocket() {
     guard isUsable, reading else { return }
     reading = false
@@ -184,14 +186,14 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
     filter?.ownerReads()
   }
 
-  /// Takes bytes from the kernel. For filters.
+  /// Starts reading from the socket. For filters.
   public func startSocket() {
     guard isUsable, !reading, !readEnded else { return }
     let status = uv_read_start(stream, streamAllocates, streamReads)
     if status == 0 {
       reading = true
     } else {
-      // Reported on the next turn: no callback runs inside a call of the owner.
+      // Report the error later, so that no callback runs inside a call that the owner made.
       loop.execute { [self] in endSocket(StreamError(failed("read"), errno: -status)) }
     }
   }
@@ -202,8 +204,9 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   /// Gives the owner bytes, valid during the call. For filters; only while ``ownerTakesBytes``.
   public func deliver(_ bytes: UnsafeRawBufferPointer) { onBytes?(bytes) }
 
-  /// libuv reads on, up to 32 times, while it fills what it is given. Given nothing, it says `UV_ENOBUFS` and goes on
-  /// with other sockets (`uv__read` in its stream.c).
+  /// The buffer size for the next read. libuv reads a socket up to 32 times in a row while each
+  /// read fills the buffer. An empty buffer makes it report `UV_ENOBUFS` and move on to other
+  /// sockets (`uv__read` in its stream.c).
   fileprivate func bytesToRead() -> Int {
     defer { hasHadTurn = false }
     return hasHadTurn ? 0 : min(readBytesPerTurn ?? .max, EventLoop.readBufferBytes)
@@ -306,7 +309,7 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
     guard isUsable else { return }
     if status != 0 {
       backlog.removeAll()
-      // The owner has left already and hears of nothing any more.
+      // The owner has already closed the connection, so it is not notified of the error.
       if closesWhenFlushed { return close() }
       let error = StreamError(failed("write"), errno: -status)
       if onEnd != nil && !readEnded { endReading(error) } else { close() }
@@ -366,7 +369,7 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   public func close() {
     loop.preconditionOnLoop()
     guard isUsable else { return }
-    // The last words go out only if nothing is in front of them.
+    // The filter's closing message (TLS close_notify) can be sent only if no write is pending.
     if phase == .open, !writing { filter?.ownerFinishes() }
     phase = .closing
     reading = false

@@ -1,20 +1,20 @@
 // What may stand between a socket and the owner of its connection: TLS, in practice.
 
-/// Turns the bytes of a socket into those of a ``StreamConnection``'s owner, and back.
+/// A layer that decodes the bytes that a ``StreamConnection`` receives, and encodes those it sends.
 ///
-/// Everything is called on the loop.
+/// All methods are called on the loop.
 public protocol StreamFilter: AnyObject {
-  /// Bytes from the socket, valid during the call. What they mean for the owner is given to
-  /// ``StreamConnection/deliver(_:)``.
+  /// Decodes bytes from the socket, and passes the result to ``StreamConnection/deliver(_:)``. The
+  /// bytes are valid only during the call.
   func socketDidRead(_ bytes: UnsafeRawBufferPointer)
-  /// The socket gives no more: nil at its regular end. To be followed by
-  /// ``StreamConnection/endReading(_:)``.
+  /// The socket has failed, or reached end of file if `error` is nil. The filter must follow up
+  /// with ``StreamConnection/endReading(_:)``.
   func socketDidEnd(_ error: StreamError?)
-  /// The owner takes bytes again: what is held back may be delivered, though not within this call.
+  /// The owner has resumed reading. Buffered bytes may be delivered, but not within this call.
   func ownerReads()
-  /// Bytes of the owner. What they become is given to ``StreamConnection/send(_:)``.
+  /// Encodes the owner's bytes, and passes the result to ``StreamConnection/send(_:)``.
   func ownerWrites(_ bytes: UnsafeRawBufferPointer)
-  /// The owner will write no more; last words may still be sent.
+  /// The owner will write no more. The filter may still send a closing message.
   func ownerFinishes()
   /// The connection is closed. Called once.
   func didClose()

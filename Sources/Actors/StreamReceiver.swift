@@ -1,4 +1,4 @@
-// The end of a listener that connections come out of, on whichever loop.
+// Delivers a listener's connections to an event loop, which need not be the listener's own.
 
 import Glibc
 
@@ -26,7 +26,7 @@ public final class StreamReceiver: @unchecked Sendable {
     self.onAccept = onAccept
   }
 
-  /// Any thread; on the receiver's own loop the connection is there when this returns.
+  /// Takes ownership of an accepted socket. Any thread; synchronous on the receiver's own loop.
   func take(_ descriptor: Int32, isTCP: Bool) {
     if loop.isCurrent { return adopt(descriptor, isTCP: isTCP) }
     loop.execute { self.adopt(descriptor, isTCP: isTCP) }

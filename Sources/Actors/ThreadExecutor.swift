@@ -27,8 +27,8 @@ public final class ThreadExecutor: ActorExecutor, @unchecked Sendable {
   public let name: String
   private let owner = Atomic<UInt>(0)
   private let shared = Mutex(Shared())
-  // A semaphore wakes with one system call and wakes up with one; a condition variable, which must
-  // take its mutex again, needs up to four.
+  // A semaphore needs one system call in each of the two threads. A condition variable needs up to
+  // four in total, because it must reacquire its mutex.
   private let wake: UnsafeMutablePointer<sem_t>
   // Written once, before `init` returns.
   private var thread = pthread_t()

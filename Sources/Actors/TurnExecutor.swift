@@ -1,9 +1,9 @@
-/// An executor that works in turns: an ``EventLoop``, or one that the simulator replays.
+/// An executor that works in iterations (turns): an ``EventLoop``, or the simulator's equivalent.
 public protocol TurnExecutor: ActorExecutor {
-  /// Adds a hook that runs at the end of every turn, when the turn's work is done. On the executor only.
+  /// Adds a hook that runs after the work of every iteration. Call on the executor only.
   func onTurnEnd(_ hook: @escaping () -> Void)
 
-  /// What its thread has used in all. On the executor only.
+  /// The total CPU time of the executor's thread. Read on the executor only.
   var processorTime: Duration { get }
 }
 

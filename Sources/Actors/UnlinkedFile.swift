@@ -4,17 +4,19 @@ import CApusLibUV
 import Glibc
 import Synchronization
 
-/// An open file without a name, closed when its owner goes.
+/// An open file that has been unlinked. It is closed when this object is destroyed.
 ///
-/// Pages and blocks are freed by whoever lets go of a file last (unlink(2)). For a large one that takes a tenth of a
-/// second and more, and syncs of other files wait for the journal, or for the disk to discard the blocks.
+/// The thread that drops the last reference to a file frees its pages and blocks (unlink(2)). For a
+/// large file that takes 100 ms or more. Meanwhile, syncs of other files wait for the journal, or
+/// for the disk to discard the blocks.
 public final class UnlinkedFile: Sendable {
-  /// What is freed without anybody feeling it.
+  /// The number of bytes that can be freed at once without a noticeable stall.
   public static let sliceBytes = 2 << 20
-  /// With less room on its disk a file is freed at once: somebody may be waiting for that.
+  /// With less free disk space than this, a file is freed at once, because a write may be waiting
+  /// for the space.
   private static let roomBytesMin = 1 << 30
   private static let thread = try? ThreadExecutor(name: "apus-unlink")
-  /// Files that the thread has yet to free. With more than a few, it does without slices.
+  /// The number of files that are still to be freed. Above `waitingMax`, each is freed in one step.
   private static let waiting = Atomic(0)
   private static let waitingMax = 32
   /// F_SETSIG and F_SETLEASE, which the C library declares only with GNU extensions.
@@ -63,10 +65,10 @@ public final class UnlinkedFile: Sendable {
     return fcntl(descriptor, Self.command.setLease, F_UNLCK) != 0
   }
 
-  /// `unlink`, but a large file is freed in slices by a thread that nobody waits for.
+  /// Like `unlink`, but a large file is freed gradually on a background thread.
   ///
-  /// - Parameter directory: the file's, to be synced first if a crash must not bring the name back with a part of
-  ///   the content.
+  /// - Parameter directory: the file's directory. If given, it is synced before the file is
+  ///   truncated, so that a crash cannot bring the file back with only part of its content.
   @discardableResult
   public static func unlink(_ path: String, syncing directory: String? = nil) -> Int32 {
     var status = stat()

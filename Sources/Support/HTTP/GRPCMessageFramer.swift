@@ -43,14 +43,14 @@ enum MessageEncoding: Equatable {
   case gzip
 }
 
-/// Puts messages back together from chunks of bytes.
+/// Reassembles gRPC messages from chunks of bytes.
 ///
-/// The sessions drive it: `take` looks at the bytes of a chunk (or of ``partial``) and says what
-/// stands at their head; what cannot be used yet is kept in ``partial``.
+/// A session calls `next` to find the message at the start of a chunk or of ``partial``, and keeps
+/// the bytes that it cannot deliver yet in ``partial``.
 struct MessageAssembler {
   enum Step {
     case needMore
-    /// A message's payload lies at `payload` of the bytes looked at.
+    /// A complete message. `payload` is its range within the input.
     case message(payload: Range<Int>, isCompressed: Bool)
     case failed(GRPCStatus)
   }
@@ -58,7 +58,7 @@ struct MessageAssembler {
   /// Bytes received and not yet delivered.
   var partial: [UInt8] = []
 
-  /// What `bytes` begin with, given the largest message accepted.
+  /// Parses the message at the start of `bytes`. A message larger than `limit` is an error.
   static func next(
     _ bytes: UnsafeRawBufferPointer, limit: Int, encoding: MessageEncoding
   ) -> Step {
@@ -112,13 +112,13 @@ struct MessageAssembler {
   }
 }
 
-/// Bytes of one stream that wait for the peer's window, in order.
+/// The outgoing bytes of one stream, queued until the peer's flow control window admits them.
 struct MessageQueue {
-  // The first message lies apart from the rest, so a unary reply needs no second array.
+  // The first message is stored separately, so that a unary response needs no second array.
   private var head: [UInt8] = []
   private var headAt = 0
   private var hasHead = false
-  /// Bytes that the head's prefix announces.
+  /// The message length to write into the prefix of `head`.
   private var headAnnounces = 0
   private var tail: [Entry] = []
   private var tailAt = 0
@@ -131,7 +131,8 @@ struct MessageQueue {
 
   private struct Entry {
     var bytes: [UInt8]
-    /// Bytes of the message that begins here; nil in the middle of one, or if its prefix is there.
+    /// The length of the message that starts with this entry. Nil if the entry continues a message
+    /// or already contains its prefix.
     let announces: Int?
   }
 

@@ -15,7 +15,7 @@ public struct GRPCServerConfiguration: Sendable {
   /// which gives its stream a window of this size.
   public var wideWindowBytes: Int?
   public var connectionWindowBytes = 16 << 20
-  /// Queued bytes of a call at which `callWritable` is due once they have been exceeded.
+  /// The low watermark: `callWritable` is called when a call's queue drains to this many bytes.
   public var writableLowBytes = 64 << 10
   /// Whether pings faster than the policy end the connection.
   public var enforcesPingPolicy = true
@@ -24,21 +24,24 @@ public struct GRPCServerConfiguration: Sendable {
   public var keepaliveTimeout: Duration = .seconds(20)
   /// How long a graceful shutdown waits for the peer to have seen the first GOAWAY.
   public var drainNoticeTime: Duration = .seconds(5)
-  /// Calls that a client may cancel at once, and more per second. Whoever cancels more has further calls refused.
+  /// The rate limit on a client's cancellations, as a burst size and a rate per second. While a
+  /// client exceeds it, its new calls are refused.
   public var streamResetsBurst: UInt64 = 10_000
   public var streamResetsPerSecond: UInt64 = 2_000
-  /// Calls refused for that after which the connection ends.
+  /// The connection is closed after this many calls were refused by that rate limit.
   public var streamRefusalsBurst: UInt64 = 15_000
-  /// Shared with other sessions; nil = no bound on what calls hold of unfinished messages.
+  /// Limits the memory of partly received messages across sessions. Nil means no limit.
   public var receiveBudget: Budget?
   /// Hand requests that are not gRPC to `httpRequest`; otherwise they get HTTP 415.
   public var acceptsHTTP = false
-  /// Known method paths: ``ServerCall/route`` is the index here, and the path needs no memory.
+  /// The known method paths. ``ServerCall/route`` is an index into them, so that a call need not
+  /// allocate its path.
   public var routes: [String] = []
 
   public init() {}
 
-  /// Sets the server's own pings as etcd does (embed/etcd.go): if one of the times is 0, both stay gRPC's.
+  /// Configures the server's keepalive pings as etcd does (embed/etcd.go): if either duration is 0,
+  /// both keep gRPC's defaults.
   public mutating func setKeepalive(interval: Duration, timeout: Duration) {
     guard interval > .zero, timeout > .zero else { return }
     keepaliveInterval = interval

@@ -1,10 +1,9 @@
 import ApusBase
 
-/// What the server sessions of one thread share: their configuration, and memory that none of them
-/// needs beyond one call.
+/// The configuration and scratch buffers that the server sessions of one thread share.
 ///
-/// With thousands of connections every line of memory that belongs to one of them alone has left the
-/// processor's caches by the time its next request comes.
+/// Shared buffers stay in the CPU caches. With thousands of connections, a per-connection buffer
+/// would be evicted before that connection's next request arrives.
 public final class GRPCServerContext {
   public let configuration: GRPCServerConfiguration
   /// The header block of the session that is receiving.
@@ -16,14 +15,15 @@ public final class GRPCServerContext {
     routes = configuration.routes.map { Array($0.utf8) }
   }
 
-  /// Takes away a block whose rest will come later, so that other sessions may receive meanwhile.
+  /// Moves an incomplete header block out of the context, so that other sessions can receive until
+  /// the rest of it arrives.
   func suspend() -> IncomingHeaders {
     var block = IncomingHeaders()
     swap(&block, &incoming)
     return block
   }
 
-  /// Goes on with such a block.
+  /// Restores a header block that ``suspend()`` returned.
   func resume(_ block: inout IncomingHeaders?) {
     guard let rest = block.take() else { return }
     incoming = rest

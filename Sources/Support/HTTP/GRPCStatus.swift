@@ -4,7 +4,8 @@ public import ApusBase
 public struct GRPCStatus: Error, Equatable, Sendable, CustomStringConvertible {
   public var code: StatusCode
   public var message: String
-  /// What to do about it, in the trailer `apus-hint`: clients of etcd know errors by their exact message.
+  /// Advice for the user. It is sent in the separate trailer `apus-hint`, because etcd's clients
+  /// recognize errors by their exact message.
   public var hint: String?
 
   public init(_ code: StatusCode, _ message: String = "") {

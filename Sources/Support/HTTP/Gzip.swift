@@ -16,9 +16,9 @@ public enum Gzip {
     Deflater().compress(bytes, isLast: true)
   }
 
-  /// Makes one gzip member of bytes that come bit by bit.
+  /// Compresses input incrementally into one gzip member.
   final class Deflater {
-    /// zlib remembers its address.
+    /// Allocated on the heap, because zlib keeps a pointer to it.
     private let stream = UnsafeMutablePointer<z_stream>.allocate(capacity: 1)
 
     init() {
@@ -40,7 +40,8 @@ public enum Gzip {
       setInput(stream, bytes)
       var output: [UInt8] = []
       withUnsafeTemporaryAllocation(byteCount: pieceBytes, alignment: 1) { piece in
-        // With room left it has taken all, and given all that it will (zlib.h, `deflate`).
+        // If output space remains, zlib has consumed all input and produced all available output
+        // (zlib.h, `deflate`).
         repeat {
           stream.pointee.next_out = piece.baseAddress?.assumingMemoryBound(to: UInt8.self)
           stream.pointee.avail_out = UInt32(pieceBytes)

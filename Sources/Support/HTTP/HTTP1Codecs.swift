@@ -1,4 +1,4 @@
-/// What a connection's bytes mean. Requests may be pipelined: events keep their order.
+/// An event of the HTTP/1.1 parser. The events of pipelined requests arrive in order.
 public enum HTTP1Event<Head> {
   case head(Head)
   /// Valid only during the event.

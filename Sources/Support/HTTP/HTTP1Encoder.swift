@@ -1,6 +1,6 @@
 /// Writes HTTP/1.1 messages.
 public enum HTTP1Encoder {
-  /// How the end of a body is told.
+  /// How the end of a body is marked.
   public enum Body: Equatable, Sendable {
     /// No framing header at all: a request without a body, or a 204 or 304 response.
     case none

@@ -63,7 +63,7 @@ final class HTTP1Parser {
     let used = withoutActuallyEscaping(handler) { handler in
       self.handler = handler
       defer { self.handler = nil }
-      // An address is asked for even when nothing is there to read.
+      // Pass a valid pointer even for empty input.
       return http_parser_execute(parser, &settings, start ?? Self.nothing, bytes.count)
     }
     if isOver { return }

@@ -1,27 +1,29 @@
 import CApusNGHTTP2
 
-/// What the sessions of both sides share: taking frames from nghttp2, and noticing the end.
+/// The base class of client and server sessions. It collects nghttp2's outgoing frames and detects
+/// the end of the session.
 public class HTTP2Session {
   /// Why the session ended, for a log line; empty while it is healthy.
   public internal(set) final var endReason = ""
 
-  // Unchecked exclusivity, here and in the sessions: run-time checks cost a tenth of a call. No access spans a call to
-  // whoever owns the session, or into nghttp2, so none can overlap another.
+  // Exclusivity checks are off here and in the subclasses, because they take 10% of an RPC's time.
+  // This is safe because no access spans a call to the session's owner or into nghttp2.
   final let connection: HTTP2Connection
   @exclusivity(unchecked) final var output: [UInt8] = []
   /// No further frame is started once `output` has grown to this.
   private(set) final var outputBound = 0
   @exclusivity(unchecked) final var isClosed = false
   @exclusivity(unchecked) final var hasFailed = false
-  /// nghttp2 is at work.
+  /// True during a call into nghttp2, which must not be re-entered.
   final var isInside = false
 
   init(_ connection: consuming HTTP2Connection) { self.connection = connection }
 
-  /// Appends what is to be sent, up to about `limitBytes`, to `target`.
+  /// Appends up to about `limitBytes` of outgoing bytes to `target`.
   ///
-  /// Look at ``isFinished`` afterwards: the last bytes may have been among these. Calls may be told inside that their
-  /// queues have drained: `target` must not be touched by what they do.
+  /// Check ``isFinished`` afterwards, because these may have been the session's last bytes. This
+  /// method may notify calls that their queues have drained. Their handlers must not access
+  /// `target`.
   public func appendOutput(to target: inout [UInt8], limitBytes: Int = 1 << 20) {
     guard !isClosed, !hasFailed else { return }
     precondition(!isInside, "appendOutput entered from within the session")
@@ -56,7 +58,7 @@ public class HTTP2Session {
         && nghttp2_session_want_write(connection.raw) == 0)
   }
 
-  /// Tells calls whose queues have drained.
+  /// Notifies the calls whose queues have drained.
   func announceWritable() {}
 
   /// Hands bytes of the peer to nghttp2.

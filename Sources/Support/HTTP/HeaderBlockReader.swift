@@ -1,16 +1,18 @@
-/// Follows the frames that a client sends, for the sake of long header blocks.
+/// Rewrites a client's long header blocks before nghttp2 sees them.
 ///
-/// nghttp2 ends the connection for a field of more than 64 KiB and for a block of more than nine frames, and with it
-/// all other calls. So a block of several frames is collected here, and goes on in few frames; one that is too
-/// large in pieces of which each is a whole block, without its long fields. What later blocks refer to (the dynamic
-/// table of RFC 7541) is the same afterwards.
+/// nghttp2 closes the connection, failing all its calls, if a field exceeds 64 KiB or a block has
+/// more than nine frames. So a block that spans several frames is buffered here, and forwarded in
+/// as few frames as possible. An oversized block is split into several complete blocks, without its
+/// long fields. The dynamic table (RFC 7541), which later blocks refer to, ends up as it would with
+/// the original block.
 struct HeaderBlockReader {
   enum Part: Equatable {
-    /// To be handed on as it came.
+    /// A range of the input to forward unchanged.
     case bytes(Range<Int>)
-    /// In place of what came. The request is too large if its block was.
+    /// Frames to forward instead of the input. `isTooLarge` means that the block exceeded the
+    /// limit.
     case frames([UInt8], isTooLarge: Bool)
-    /// The connection cannot go on.
+    /// A protocol violation that closes the connection.
     case violation(String)
   }
 
@@ -18,12 +20,13 @@ struct HeaderBlockReader {
     let stream: [UInt8]
     let flags: UInt8
     var bytes: [UInt8] = []
-    /// What is not the block's in its first frame (RFC 9113, 6.2).
+    /// Whether the first frame's padding and priority have been removed (RFC 9113, 6.2).
     var isTrimmed = false
     var isLast = false
   }
 
-  /// Most of a block that is collected, each frame counted as 32 bytes more. What Go's server takes over TLS.
+  /// The maximum size of a buffered block, counting 32 bytes of overhead per frame. Go's server
+  /// accepts the same size over TLS.
   static let blockBytesMax = 1 << 20
   private static let frameBytesMax = 16_384
   private static let headBytes = 9
@@ -36,9 +39,9 @@ struct HeaderBlockReader {
   }
 
   private let fieldsBytesMax: Int
-  /// What is to come of the frame that is arriving; before the first one, of the client's preface.
+  /// The remaining bytes of the current frame or, initially, of the client's preface.
   private var left = 24
-  /// The beginning of a frame's head of which the rest has not come yet.
+  /// A partly received frame header.
   private var head: [UInt8] = []
   private var block: Block?
   private var collectedBytes = 0
@@ -49,7 +52,8 @@ struct HeaderBlockReader {
   /// Bytes that are held here.
   var heldBytes: Int { block?.bytes.count ?? 0 }
 
-  /// The next part of what has come, from `at` on, which moves behind it; nil at the end.
+  /// Returns the part that starts at `at`, and advances `at` past it. Returns nil at the end of the
+  /// input.
   mutating func next(in bytes: UnsafeRawBufferPointer, at: inout Int) -> Part? {
     let start = at
     while at < bytes.count {
@@ -85,13 +89,13 @@ struct HeaderBlockReader {
     type == 1 && flags & Flag.endHeaders == 0
   }
 
-  /// A head that did not come in one piece, or that belongs to a long block.
+  /// Handles a frame header that arrived in pieces, or that belongs to a long block.
   private mutating func frameBegins() -> Part? {
     defer { head.removeAll(keepingCapacity: true) }
     let (type, flags, stream) = (head[3], head[4], Array(head[5...]))
     left = Self.length(head[0], head[1], head[2])
     if let block {
-      // Nothing may come between (RFC 9113, 6.10).
+      // Only CONTINUATION frames of the same stream may follow (RFC 9113, 6.10).
       guard type == 9, stream == block.stream else { return .violation("truncated header block") }
       self.block?.isLast = flags & Flag.endHeaders != 0
     } else if Self.beginsLongBlock(type: type, flags: flags) {
@@ -172,13 +176,15 @@ struct HeaderBlockReader {
 
 /// Finds where the fields of a header block begin and end, without decoding them (RFC 7541, 6).
 enum HeaderFieldScanner {
-  /// More than this does not fit into the dynamic table, however it is coded: 4,096 bytes, and 30 bits for a byte.
+  /// A longer encoded field cannot fit into the dynamic table, because the table holds 4,096 bytes
+  /// and Huffman coding uses at most 30 bits per byte.
   private static let fieldBytesMax = 15_500
   /// Enters a field that is larger than the table, which empties it (RFC 7541, 4.4).
   private static let tableBreaker: [UInt8] =
     [0x40, 1, UInt8(ascii: "x"), 0x7f, 0x81, 0x1f] + Array(repeating: 0x78, count: 4096)
 
-  /// The block as several, without fields that are too long for a frame. Nil if it is malformed.
+  /// Splits a block into several, omitting fields that are too long for a frame. Returns nil if the
+  /// block is malformed.
   static func pieces(of block: [UInt8], bytesMax: Int) -> [[UInt8]]? {
     var pieces: [[UInt8]] = [[]]
     var at = 0
@@ -199,7 +205,7 @@ enum HeaderFieldScanner {
     return pieces
   }
 
-  /// Moves behind one field; returns whether it enters the table.
+  /// Advances past one field, and returns whether the field is added to the dynamic table.
   private static func skipField(_ block: [UInt8], _ at: inout Int) -> Bool? {
     let first = block[at]
     if first & 0x80 != 0 { return integer(block, &at, prefix: 7).map { _ in false } }

@@ -13,8 +13,9 @@ public struct HTTPField: Equatable, Sendable {
 
 /// Header fields packed into one buffer, in arrival order.
 ///
-/// Clients repeat the same metadata on every call, so a new block is written over the one before, where it
-/// differs: most calls share the storage, and keep no header memory at all.
+/// Clients repeat the same metadata on every call, so a new block overwrites the previous one only
+/// from the first difference on. Most calls therefore share one buffer and allocate nothing for
+/// their headers.
 public struct HeaderFields: Sendable, Equatable {
   // Each entry: name length (2 bytes), value length (4 bytes), name, value.
   private(set) var bytes: [UInt8] = []
@@ -50,7 +51,8 @@ public struct HeaderFields: Sendable, Equatable {
     bytes.append(contentsOf: value)
   }
 
-  /// Makes this the entry at `offset`, which moves behind it. What follows stays only if the entry was there already.
+  /// Writes an entry at `offset`, and advances `offset` past it. Later entries are dropped unless
+  /// the same entry was already there.
   mutating func write(
     name: UnsafeBufferPointer<UInt8>, value: UnsafeBufferPointer<UInt8>, at offset: inout Int
   ) {

@@ -2,10 +2,11 @@ import ApusBase
 import CApusNGHTTP2
 
 /// The header block being received. HTTP/2 sends one block at a time, and nearly always in one
-/// piece, so all sessions of a thread share one of these and its buffers.
+/// piece, so all sessions of a thread share one instance and its buffers.
 ///
-/// It also sees to the rules for requests (RFC 9113, 8.2 and 8.3). nghttp2 would, but it also refuses every
-/// `:authority` that is none, and etcd's clients send such: a URL, the path of a socket, a list of endpoints.
+/// It also validates requests (RFC 9113, 8.2 and 8.3). nghttp2's validation is off because it
+/// rejects an invalid `:authority`, in which etcd's clients send URLs, socket paths and lists of
+/// endpoints.
 struct IncomingHeaders {
   enum Timeout { case none, nanoseconds(UInt64), malformed(String) }
   enum Encoding { case known(MessageEncoding), unknown(String) }
@@ -22,7 +23,7 @@ struct IncomingHeaders {
   private(set) var timeout = Timeout.none
   private(set) var encoding = Encoding.known(.identity)
   private(set) var fields = HeaderFields()
-  /// How much of ``fields`` is of this block.
+  /// The number of bytes of ``fields`` that belong to the current block.
   private var fieldBytes = 0
   private var listBytes = 0
   private var pseudoFields: PseudoFields = []
@@ -133,7 +134,7 @@ struct IncomingHeaders {
     }
   }
 
-  /// Makes the timeout a field like any other: to plain HTTP it means nothing.
+  /// Stores `grpc-timeout` as an ordinary field, because it has no special meaning in plain HTTP.
   mutating func keepTimeout() {
     let value: [UInt8]
     switch timeout {
@@ -159,7 +160,7 @@ struct IncomingHeaders {
 }
 
 extension [UInt8] {
-  /// Most requests say what the one before has said.
+  /// Copies `value` only if it differs, because most requests repeat the previous request's value.
   fileprivate mutating func assign(_ value: UnsafeBufferPointer<UInt8>) {
     guard withUnsafeBytes({ $0.compare(.init(value)) }) != 0 else { return }
     removeAll(keepingCapacity: true)

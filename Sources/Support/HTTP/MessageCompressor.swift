@@ -1,15 +1,16 @@
 import ApusBase
 
-/// Answers of one call that wait to be compressed. That takes a second for 50 MB, so it is done in slices.
+/// The responses of one call that wait to be compressed. Compressing 50 MB takes a second, so the
+/// work is done in time slices.
 final class MessageCompressor {
-  /// To begin a message takes as long as so many of its bytes.
+  /// The fixed cost of a message, as the number of bytes that take equally long to compress.
   private static let bytesPerMessage = 2 << 10
 
   private var pieces = FirstInFirstOut<(bytes: ArraySlice<UInt8>, isLast: Bool)>()
   private var deflater: Gzip.Deflater?
-  /// Of the first message.
+  /// The compressed output so far of the current message.
   private var output: [Bytes] = []
-  /// Yet to be compressed.
+  /// The number of bytes that are not compressed yet.
   private(set) var byteCount = 0
 
   var isEmpty: Bool { pieces.count == 0 }
@@ -21,7 +22,7 @@ final class MessageCompressor {
     }
   }
 
-  /// Goes on over about `budget` bytes, and puts the messages that are done into `queue`.
+  /// Compresses about `budget` bytes, and appends the finished messages to `queue`.
   func advance(_ budget: inout Int, into queue: inout MessageQueue) {
     while budget > 0, let (bytes, isLastPiece) = pieces.popFirst() {
       let slice = bytes.prefix(budget)
@@ -29,7 +30,7 @@ final class MessageCompressor {
       if slice.count < bytes.count { pieces.prepend((bytes.dropFirst(slice.count), isLastPiece)) }
       byteCount -= slice.count
       budget -= slice.count
-      // An empty message goes as it is.
+      // An empty message is sent uncompressed.
       if deflater == nil, !slice.isEmpty { deflater = Gzip.Deflater() }
       if let made = slice.withUnsafeBytes({ deflater?.compress($0, isLast: isLast) }), !made.isEmpty
       {

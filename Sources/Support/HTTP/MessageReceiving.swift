@@ -1,13 +1,13 @@
 import CApusNGHTTP2
 
-/// A call as far as receiving goes.
+/// The receiving side of a call.
 protocol ReceivingCall: AnyObject {
   var id: Int32 { get }
   var isOpen: Bool { get }
   var encoding: MessageEncoding { get }
   /// Bytes that are not delivered yet.
   var inbox: MessageAssembler { get set }
-  /// Bytes by which the stream's window stays shut.
+  /// Received bytes that have not been credited back to the stream's flow control window.
   var withheldBytes: Int { get set }
   var isReceivePaused: Bool { get set }
   var isDispatching: Bool { get set }
@@ -26,20 +26,21 @@ protocol MessageReceiving: AnyObject {
   /// Ends a call whose messages cannot be read.
   func refuse(_ call: Call, _ status: GRPCStatus)
 
-  /// Delivers what is whole at the head of `bytes`; returns how many bytes are done with.
+  /// Delivers the complete messages at the start of `bytes`, and returns the number of bytes
+  /// consumed.
   func deliver(_ call: Call, _ bytes: UnsafeRawBufferPointer) -> Int
 }
 
 extension MessageReceiving {
-  /// A piece for a call that is paused. Other calls must not starve: only the stream's own window
-  /// stays shut.
+  /// Buffers bytes for a paused call. They are credited to the connection's window, so that other
+  /// calls do not starve, but not to the stream's.
   func withhold(_ call: Call, _ bytes: UnsafeRawBufferPointer) {
     nghttp2_session_consume_connection(connection.raw, bytes.count)
     call.withheldBytes += bytes.count
     call.inbox.partial.append(contentsOf: bytes)
   }
 
-  /// A piece for a call that takes it.
+  /// Receives bytes for a call that is not paused, and delivers the messages that they complete.
   func collect(_ call: Call, _ bytes: UnsafeRawBufferPointer) {
     if call.inbox.partial.isEmpty {
       let used = deliver(call, bytes)
@@ -51,8 +52,8 @@ extension MessageReceiving {
     if isReady { deliverPartial(call) }
   }
 
-  /// Delivers what was withheld and opens the stream's window again. From inside a delivery that
-  /// delivery goes on with the rest.
+  /// Delivers the buffered messages and reopens the stream's window. If it is called during a
+  /// delivery, that delivery continues with the remaining messages instead.
   ///
   /// - Returns: false if there is nothing further to do for the call now.
   func reopen(_ call: Call) -> Bool {

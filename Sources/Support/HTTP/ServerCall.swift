@@ -2,11 +2,12 @@ public import ApusBase
 import ApusScheduling
 import CApusNGHTTP2
 
-/// Takes the answers of a call that did not come over gRPC. See ``ServerCall/init(path:route:deadline:fields:owner:)``.
+/// Receives the responses of a call that did not arrive over gRPC. See
+/// ``ServerCall/init(path:route:deadline:fields:owner:)``.
 public protocol LocalCallOwner: AnyObject {
   /// Messages given to `reply` and `send`, in order.
   func call(_ call: ServerCall, sent message: [UInt8])
-  /// The same for a long one, which comes in pieces.
+  /// Receives one complete large message as a list of pieces.
   func call(_ call: ServerCall, sentPieces pieces: [[UInt8]])
   /// Whether the owner takes a message in parts, before all of it is known.
   var takesPieces: Bool { get }
@@ -18,7 +19,7 @@ public protocol LocalCallOwner: AnyObject {
   func callResumed(_ call: ServerCall)
   /// Bytes of answers that wait for the client.
   var queuedBytes: Int { get }
-  /// The request of HTTP/2 that the answers leave by, if there is one.
+  /// The HTTP/2 request that carries the responses, if there is one.
   var carrier: ServerCall? { get }
 }
 
@@ -35,11 +36,11 @@ extension LocalCallOwner {
   }
 }
 
-/// One request on a server session: a gRPC call, or a plain HTTP/2 request. Or a call that somebody
-/// else in this process makes on a client's behalf, with no session at all.
+/// A gRPC call or a plain HTTP/2 request on a server session. It can also be a local call, which
+/// has no session and which this process makes on a client's behalf.
 ///
-/// Belongs to the session's thread. After the stream or the session is gone every method is a
-/// no-op, so an owner may answer late.
+/// It is confined to the session's thread. Once the stream or the session is closed, every method
+/// does nothing, so a late response is harmless.
 public final class ServerCall: ReceivingCall {
   enum Kind { case grpc, http }
   enum Phase { case open, finished }
@@ -64,8 +65,8 @@ public final class ServerCall: ReceivingCall {
   /// Free for the owner.
   public var tag = 0
 
-  // Unchecked exclusivity: run-time checks of the marked properties cost a tenth of a call. No access to one spans
-  // a call to the delegate or into nghttp2, so none can overlap another.
+  // Exclusivity checks of the marked properties are off, because they take 10% of an RPC's time.
+  // This is safe because no access spans a call to the delegate or into nghttp2.
   let kind: Kind
   let encoding: MessageEncoding
   @exclusivity(unchecked) var session: GRPCServerSession?
@@ -73,10 +74,10 @@ public final class ServerCall: ReceivingCall {
   @exclusivity(unchecked) var phase = Phase.open
   @exclusivity(unchecked) var inbox = MessageAssembler()
   @exclusivity(unchecked) var queue = MessageQueue()
-  /// While answers wait for it.
+  /// Set while responses wait to be compressed.
   var compressor: MessageCompressor?
   var status: GRPCStatus?
-  /// Of a local call, until it ends. It holds the call, and the call it.
+  /// The owner of a local call. The two retain each other until the call ends.
   private var owner: (any LocalCallOwner)?
   var withheldBytes = 0
   @exclusivity(unchecked) var window = Window.initial
@@ -110,8 +111,8 @@ public final class ServerCall: ReceivingCall {
     queue.isCompressed = encoding == .gzip
   }
 
-  /// A call without a session: `owner` hears its answers. What a session's delegate is told of a call
-  /// its owner tells the handler itself.
+  /// Creates a local call, whose responses go to `owner`. There is no session, so the owner must
+  /// itself deliver the delegate's events to the handler.
   public init(
     path: String, route: Int, deadline: Instant?, fields: HeaderFields, owner: any LocalCallOwner
   ) {
@@ -154,7 +155,8 @@ public final class ServerCall: ReceivingCall {
     compressor = nil
   }
 
-  /// Sets what it counts in its session's ``GRPCServerSession/weightOfCalls`` until its last byte has left.
+  /// Sets this call's contribution to ``GRPCServerSession/weightOfCalls``, which counts until the
+  /// call's last byte is sent.
   public func weigh(_ new: Int) {
     guard let session else {
       owner?.carrier?.weigh(new)
@@ -190,7 +192,8 @@ public final class ServerCall: ReceivingCall {
 
   /// Queues the next bytes of a message, if the call ``takesPieces``.
   ///
-  /// - Parameter byteCount: of the whole message, with its first bytes.
+  /// - Parameter byteCount: the length of the whole message for its first pieces, and otherwise
+  ///   nil.
   public func send(pieces: [[UInt8]], announcing byteCount: Int?) {
     if let session { return session.send(self, pieces: pieces, announcing: byteCount) }
     owner?.call(self, sentPart: pieces)
@@ -220,8 +223,8 @@ public final class ServerCall: ReceivingCall {
   /// not follow.
   public func abort() { session?.abort(self) }
 
-  /// Ends a call that nobody has looked at, and says so: clients make it again elsewhere by themselves
-  /// (RFC 9113, 8.7). False if it did not come by HTTP/2.
+  /// Resets an unprocessed call with REFUSED_STREAM, so that the client retries it elsewhere
+  /// automatically (RFC 9113, 8.7). Returns false if the call did not arrive over HTTP/2.
   public func handBack() -> Bool {
     guard let session else { return false }
     session.abort(self, NGHTTP2_REFUSED_STREAM)
@@ -238,8 +241,8 @@ public final class ServerCall: ReceivingCall {
   /// Whether a local call's owner has to keep messages back.
   public var isPaused: Bool { isReceivePaused }
 
-  /// A local call's client has gone: nothing it is told from here on goes anywhere. Returns whether
-  /// it was open, in which case the owner has to tell the handler.
+  /// Cancels a local call whose client has disconnected. Later responses are discarded. Returns
+  /// whether the call was open, in which case the owner must notify the handler.
   public func cancelLocally() -> Bool {
     guard owner != nil, phase == .open else { return false }
     phase = .finished
