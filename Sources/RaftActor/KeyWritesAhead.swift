@@ -1,11 +1,12 @@
 import ApusBase
 
-/// Counts the last committed entries that wait for this member's disk and change nothing but keys.
+/// Counts the newest committed entries that are not yet durable locally and that change only keys.
 ///
-/// Followers commit without their leader's disk. Renewals of leases need not wait for what only changes keys.
+/// Entries can be committed by the followers before the leader has synced them. A lease keepalive
+/// need not wait for such entries if they change only keys.
 struct KeyWritesAhead {
   private var lookedThrough: LogIndex = 0
-  /// The last committed entry that was found to do something else.
+  /// The index of the last committed entry that was found to change more than keys.
   private var lastOther: LogIndex = 0
 
   /// Looks at each entry once at most.

@@ -1,11 +1,12 @@
-/// The member around a ``LogWriter``. Called on the thread that writes the log.
+/// What a ``LogWriter`` needs from the rest of the member. Called on the thread that writes the
+/// WAL.
 public protocol LogHost: AnyObject, Sendable {
   /// Everything up to this batch is durable.
   func persisted(_ sequence: UInt64)
-  /// The log can no longer be written: the member must end.
+  /// The WAL can no longer be written, so the member must exit.
   func failed(_ error: WALError)
-  /// The disk has no room for the log: soon, or for so many bytes that wait already. Then
-  /// ``LogWriter/retry()`` is to be called in a while.
+  /// The WAL's disk is full and `waiting` bytes are buffered, or it is nearly full if `waiting` is
+  /// 0. The host must call ``LogWriter/retry()`` after a delay.
   func lacksRoom(waiting: Int, _ error: WALError)
   /// Answers ``LogWriter/read(_:)``. No entries means that their segment has been removed.
   func entriesRead(_ result: Result<[Entry], WALError>, for request: EntryRequest)
@@ -18,6 +19,6 @@ public protocol LogHost: AnyObject, Sendable {
 public enum LogMeasure: Sendable {
   case wrote(bytes: Int, took: Duration)
   case synced(took: Duration)
-  /// A snapshot's mark was encoded, and written durably.
+  /// A snapshot record was encoded, written and synced.
   case marked(encoding: Duration, saving: Duration)
 }

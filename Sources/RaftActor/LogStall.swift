@@ -1,16 +1,19 @@
 import ApusBase
 
-/// Tells when a leader has to give way because its log stands still.
+/// Detects that a leader's WAL has stalled, so that it should transfer leadership.
 ///
-/// Its heartbeats do not wait for its disk, so nobody would depose it. But it applies nothing that it has not written: its
-/// clients would wait, and new leases could not be renewed. That others commit meanwhile shows that they can do without it.
+/// Heartbeats do not wait for the disk, so no follower would start an election. But the leader
+/// applies only entries that it has written, so its clients would wait and new leases could not be
+/// renewed. A commit index beyond its durable index shows that the followers have a quorum without
+/// it.
 struct LogStall {
   private var durable: LogIndex = 0
   private var ticks = 0
 
-  /// One heartbeat interval has passed.
+  /// Called once per heartbeat interval.
   ///
-  /// - Returns: who is to lead, once nothing has become durable here for `ticksMax` of them.
+  /// - Returns: the member to transfer leadership to, once the WAL has made no progress for more
+  ///   than `ticksMax` intervals.
   mutating func tick(_ status: RaftCore.Status, ticksMax: Int) -> MemberID? {
     let isBehind =
       status.role == .leader && status.transferee == 0 && status.durable < status.commit

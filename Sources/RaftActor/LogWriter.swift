@@ -2,20 +2,21 @@ public import ApusActors
 import ApusBase
 import ApusScheduling
 
-/// The actor that owns the write-ahead log: everything that queued up while it was syncing becomes
-/// durable with one write and one sync.
+/// The actor that owns the WAL. It does group commit: all batches that queue up during one sync are
+/// made durable with one write and one sync.
 ///
-/// Lives on the LOG thread and blocks it. An error ends the member: what the disk holds is unknown. Only
-/// for want of room what was appended waits, up to a bound.
+/// It runs on the LOG thread and blocks it. After an I/O error the member exits, because the disk's
+/// content is unknown. Only if the disk is full are records buffered in memory, up to a limit.
 public actor LogWriter {
-  /// Zeros written ahead between two batches: the next one waits for them.
+  /// The bytes zeroed in one preallocation step. The next batch has to wait for that step.
   private static let sliceBytes = 256 << 10
-  /// Between two marks of how far the log is synced, while it is written all the time.
+  /// The interval between updates of the synced mark under continuous writes.
   private static let markInterval: Duration = .milliseconds(50)
-  /// Between two checks of the free disk space, while the log is written.
+  /// The interval between checks of the free disk space while the WAL is being written.
   private static let diskCheckInterval: Duration = .milliseconds(50)
 
-  /// Room that is left when the alarm is raised: enough for what operators do to make more.
+  /// The preallocated space that is left when the alarm is raised. It suffices for the requests
+  /// with which an operator frees disk space.
   private static let reserveBytes = 16 << 20
 
   private struct Due {
@@ -36,7 +37,7 @@ public actor LogWriter {
   private let segmentsKept: Int
   /// False with `--unsafe-no-fsync`: a power cut may then lose what was acknowledged.
   private let syncs: Bool
-  /// What has to be done, and told, once everything appended is written.
+  /// The actions and notifications that are due once the buffered records are written.
   private var due = Due()
   private var markedAt: Instant = .zero
   private var diskCheckedAt: Instant = .zero
@@ -79,7 +80,7 @@ public actor LogWriter {
     complete()
   }
 
-  /// Writes on what found no room.
+  /// Retries a write that failed because the disk was full.
   public nonisolated func retry() {
     executor.execute { [weak self] in
       self?.assumeIsolated { if !$0.isClosed { $0.complete() } }
@@ -91,7 +92,8 @@ public actor LogWriter {
       try flush(sync: due.mustSync && syncs, markEncoding: due.markEncoding)
       let done = due
       due = Due()
-      // A state without entries is not waited for.
+      // Raft does not wait for a batch that needs no sync, such as one with only a new commit
+      // index.
       if done.mustSync { host.persisted(done.sequence) }
       try markSynced(isIdle: !done.mustSync)
       if let released = done.released {
@@ -155,7 +157,7 @@ public actor LogWriter {
     guard sync else { return }
     try log.flush(sync: true, marks: false)
     let synced = Instant.now
-    // The disk's time for the data counts as the sync's, wherever it was waited for.
+    // A direct write has already waited for the disk, so its time counts as sync time.
     let took = synced - (isOnDisk ? start : written)
     host.measured(.synced(took: took))
     if let markEncoding {
@@ -163,8 +165,8 @@ public actor LogWriter {
     }
   }
 
-  /// Marks how far the log was synced, after those who wait for the sync were told: now and then
-  /// under load, and with the hard state that Raft has written when there is nothing else to write.
+  /// Updates the synced mark, after Raft has been notified of the sync. Under load it does so once
+  /// per `markInterval`. It also does so with the hard state that Raft writes when it becomes idle.
   private func markSynced(isIdle: Bool) throws(WALError) {
     let now = Instant.now
     guard isIdle || now - markedAt >= Self.markInterval else { return }
@@ -172,7 +174,7 @@ public actor LogWriter {
     try log.writeMark()
   }
 
-  /// Prepares room bit by bit ahead of need, so that no batch has to wait for all of it.
+  /// Preallocates space in small steps, so that no batch has to wait for a whole segment.
   private func prepareRoom() {
     if !log.hasRoom { prepareSoon() }
   }
@@ -192,7 +194,7 @@ public actor LogWriter {
     do throws(WALError) {
       if try !log.prepareRoom(sliceBytes: Self.sliceBytes), isIdle { prepareSoon() }
     } catch {
-      // A full disk is no end yet: the tail has room, and goes on to grow if it must.
+      // A full disk is not fatal here, because the tail still has space and can try to grow.
       guard error.isRefusalForSpace else { return host.failed(error) }
       if removeReleasedSegments() { return prepareSoon() }
       if log.preparedBytes < Self.reserveBytes { host.lacksRoom(waiting: 0, error) }
@@ -222,7 +224,7 @@ public actor LogWriter {
       assumeIsolated { writer in
         writer.isClosed = true
         do throws(WALError) { try writer.log.close() } catch {
-          // What found no room was never acknowledged.
+          // Records that did not fit on a full disk were never acknowledged, so they may be lost.
           if !error.isRefusalForSpace { writer.host.failed(error) }
         }
       }

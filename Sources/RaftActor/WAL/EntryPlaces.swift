@@ -1,10 +1,10 @@
 public import ApusBase
 import Synchronization
 
-/// Where the log has written the data of long entries, so that the store need not write their values again.
+/// The locations of large entries in the WAL, so that the store need not write their values again.
 ///
-/// The WAL adds places once they are durable. The store keeps a segment by making a hard link to
-/// it. That is safe because the WAL only ever appends to a segment or unlinks it.
+/// The WAL adds a location once the entry is durable. The store keeps a segment by making a hard
+/// link to it. That is safe because the WAL only ever appends to a segment or unlinks it.
 public final class EntryPlaces: Sendable {
   public struct Place: Equatable, Sendable {
     public let index: LogIndex
@@ -14,7 +14,8 @@ public final class EntryPlaces: Sendable {
     public let offset: Int
   }
 
-  /// Below this, to refer to a value costs much of what it saves.
+  /// The minimum size of a large entry. For smaller values, a reference costs much of what it
+  /// saves.
   public static let longBytes = 512
 
   private struct State {
@@ -27,7 +28,8 @@ public final class EntryPlaces: Sendable {
 
   public init() {}
 
-  /// Ascending. Entries that a later leader has replaced may be among them: the term tells.
+  /// Returns the locations in index order. They may include entries that a later leader has
+  /// overwritten, so the caller must compare the term.
   public func places(through index: LogIndex) -> [Place] {
     state.withLock { Array($0.places.prefix { $0.index <= index }) }
   }

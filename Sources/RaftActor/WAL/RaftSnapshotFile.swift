@@ -1,9 +1,10 @@
 public import ApusBase
 
-/// The file in which etcd keeps a snapshot of Raft's: where the log may begin, and the membership as of
-/// there in the form of the v2 store. Members of Apus read those that etcd has left, and write none.
+/// etcd's Raft snapshot file. It holds the index at which the Raft log may begin, and the
+/// membership at that index in the format of the v2 store. Apus members read the files that etcd
+/// has left, and write none.
 ///
-///     snappb.Snapshot {crc 1: CRC-32C of data, data 2: raftpb.Snapshot}
+/// `snappb.Snapshot {crc 1: CRC-32C of data, data 2: raftpb.Snapshot}`
 public struct RaftSnapshotFile: Equatable, Sendable {
   public var snapshot: Snapshot
 
@@ -22,7 +23,7 @@ public struct RaftSnapshotFile: Equatable, Sendable {
     return writer.bytes
   }
 
-  /// - Throws: ``WireError`` if the file is not whole.
+  /// - Throws: ``WireError`` if the file is corrupt.
   public init(_ file: Bytes) throws(WireError) {
     snapshot = try file.withBuffer(Self.decode)
   }

@@ -8,7 +8,7 @@ public enum WALError: Error, Equatable, Sendable {
   case corrupt(file: String, offset: Int, reason: String)
   /// Another process (its id, if known) works on the same files.
   case inUse(directory: String, process: Int32?)
-  /// Less is there than was synced once: the log breaks off, or its last segments are missing.
+  /// Data that was synced is gone: the WAL is truncated, or its last segments are missing.
   case endsEarly(file: String, reason: String)
   case notFound(directory: String)
   case alreadyExists(directory: String)
@@ -19,16 +19,16 @@ public enum WALError: Error, Equatable, Sendable {
 }
 
 extension WALError {
-  /// True if a full disk refused to take more, which harms nothing that is on it.
+  /// True if the operation failed because the disk is full, which leaves existing data intact.
   ///
-  /// A sync that fails is never that, whatever its reason: the kernel may have dropped what had been
-  /// written before, and the next sync would not tell.
+  /// A failed sync never counts, whatever its errno. The kernel may have dropped earlier writes,
+  /// and the next sync would not report that.
   public var isRefusalForSpace: Bool {
     guard case .io(let operation, _, _) = self else { return false }
     return operation != "sync" && isLackOfSpace
   }
 
-  /// True if a disk or a quota is used up, whatever that has done.
+  /// True if the disk or a disk quota is full, even if the failed operation was a sync.
   var isLackOfSpace: Bool {
     guard case .io(_, _, let code) = self else { return false }
     return FileFailure(errno: code) == .noRoom

@@ -24,8 +24,8 @@ public protocol WALFileSystem {
   /// Opens for reading and writing; with `create`, makes the file (mode 0600) if it is not there.
   func open(_ path: String, create: Bool) throws(SystemError) -> Int32
   func openForReading(_ path: String) throws(SystemError) -> Int32
-  /// Opens a file that is there for writes of whole blocks, from memory that is aligned to blocks,
-  /// which go past the page cache; nil where that cannot be had.
+  /// Opens an existing file with `O_DIRECT`, or returns nil if that is not possible. Writes must
+  /// consist of whole blocks, in block-aligned memory.
   func openDirect(_ path: String) -> Int32?
   func close(_ file: Int32)
   func read(
@@ -34,15 +34,16 @@ public protocol WALFileSystem {
   func write(
     _ file: Int32, _ bytes: UnsafeRawBufferPointer, at offset: Int
   ) throws(SystemError) -> Int
-  /// Gives a part of the file, which may lie behind its end, blocks that read as zeros without being written.
-  /// What was there is gone. Durable with the next sync.
-  /// - Returns: false where the file system cannot do that.
+  /// Preallocates `range` so that it reads as zeros, without writing them. The range may extend the
+  /// file, and its old content is lost. The change is durable after the next sync.
+  /// - Returns: false if the file system does not support it.
   func reserveZeros(_ file: Int32, _ range: Range<Int>) throws(SystemError) -> Bool
   /// Makes written bytes and the size durable (`fdatasync`).
   func sync(_ file: Int32) throws(SystemError)
   func truncate(_ file: Int32, to count: Int) throws(SystemError)
   func size(_ file: Int32) throws(SystemError) -> Int
-  /// From where on the file system says that it holds nothing of a file, which reads as zeros there; nil if it does not tell.
+  /// The offset from which the rest of the file is a hole and reads as zeros. Nil if the file
+  /// system does not report holes.
   func endOfData(_ file: Int32) -> Int?
   /// Takes an exclusive lock that lives as long as the open file; false if another has it.
   func lock(_ file: Int32) throws(SystemError) -> Bool
@@ -69,7 +70,7 @@ extension WALFileSystem {
   public func freeBytes(_ directory: String) -> Int? { nil }
 }
 
-/// The machine's own files.
+/// The real file system.
 public struct PosixFileSystem: WALFileSystem, Sendable {
   // F_OFD_SETLK: owned by the open file, so that it also excludes a second log in this process and
   // is not dropped when another descriptor of the file is closed. etcd uses the same.
@@ -130,7 +131,8 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
     return Int(information.st_size)
   }
 
-  /// Room that is reserved counts as a hole until it is written (lseek(2), "Seeking file data and holes").
+  /// Preallocated space counts as a hole until it is written (lseek(2), "Seeking file data and
+  /// holes").
   public func endOfData(_ file: Int32) -> Int? {
     var end = 0
     while case let start = lseek(file, end, Self.seek.data), start >= 0 {

@@ -1,11 +1,11 @@
 import ApusBase
 
-/// Frames waiting for one write: memory that is used again and again.
+/// A reusable buffer for the frames of the next WAL write.
 ///
-/// In front of them lies what the log holds of the block in which they begin, so that they can also
-/// be written as whole blocks, as a disk wants them that is written to without the page cache.
+/// `O_DIRECT` writes must consist of whole blocks. So the buffer starts with the already written
+/// part of the block in which the new frames begin.
 struct WALFrameBuffer: ~Copyable {
-  /// A multiple of the sectors of all disks, and what file systems align to.
+  /// The file systems' block size, which is a multiple of every disk's sector size.
   static let blockBytes = 4096
 
   private var base: UnsafeMutableRawPointer
@@ -31,8 +31,8 @@ struct WALFrameBuffer: ~Copyable {
   /// The frames.
   var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: base + carried, count: count) }
 
-  /// The frames in whole blocks, with what precedes them and zeros behind them. Valid until the next
-  /// change.
+  /// Returns the frames as whole blocks: preceded by the carried bytes, and padded with zeros.
+  /// Valid until the buffer changes.
   mutating func blocks() -> UnsafeRawBufferPointer {
     let end = carried + count
     let whole = Self.roundedUp(end)
@@ -40,8 +40,8 @@ struct WALFrameBuffer: ~Copyable {
     return UnsafeRawBufferPointer(start: base, count: whole)
   }
 
-  /// The frames are in the log: forgets all but the block in which the next ones begin. Memory that
-  /// one large batch took is given back.
+  /// Discards the written frames, except for their last partial block. Shrinks the buffer if a
+  /// large batch has grown it.
   mutating func didWrite() {
     let end = carried + count
     let kept = end % Self.blockBytes
@@ -57,7 +57,7 @@ struct WALFrameBuffer: ~Copyable {
     carried = 0
   }
 
-  /// Takes what the log holds of the block in which the next frames begin.
+  /// Loads the WAL's last partial block, in which the next frames begin.
   mutating func carry(_ bytes: UnsafeRawBufferPointer) {
     precondition(count == 0 && bytes.count < Self.blockBytes, "part of a block, between batches")
     if let source = bytes.baseAddress { base.copyMemory(from: source, byteCount: bytes.count) }

@@ -23,7 +23,7 @@ struct WALOwnerFile {
   let file: Int32
   let path: String
   private let storage: WALStorage
-  /// What an earlier owner left; nil if there is none that is whole.
+  /// The synced mark of the previous owner, or nil if it is missing or corrupt.
   let markAtOpen: SyncedMark?
 
   /// Locks the directory for this process.
@@ -41,7 +41,8 @@ struct WALOwnerFile {
       guard locked else { throw .inUse(directory: directory, process: processID(in: old)) }
       let owner = WALOwnerFile(file: file, path: path, storage: storage, markAtOpen: mark(in: old))
       do throws(WALError) { try owner.writeFresh(process: process, keeping: old) } catch {
-        // It is the lock that counts, and the old mark is still there.
+        // A full disk is harmless here, because the lock is held and the old mark is still in
+        // place.
         if !error.isLackOfSpace { throw error }
       }
       return owner

@@ -42,7 +42,7 @@ public struct WALReader {
     return try recover(mark: mark, from: latest).recovered
   }
 
-  /// - Parameter latest: where reading begins at the latest.
+  /// - Parameter latest: the highest snapshot index at which reading may begin.
   func recover(
     mark: SyncedMark?, from latest: LogIndex = .max
   ) throws(WALError) -> (recovered: WALRecovered, tail: WALTail, start: WALSegmentName) {
@@ -110,7 +110,8 @@ public struct WALReader {
   }
 }
 
-// Where to begin: decided from the newest segment backwards, so that old segments are not read.
+// Finds where recovery begins. It searches backwards from the newest segment, so that old segments
+// are not read.
 extension WALReader {
   private struct Survey {
     var metadata: WALMetadata
@@ -199,11 +200,12 @@ extension WALReader {
   }
 }
 
-// Entries: a later record replaces what is at its index and behind.
+// Collects the entries. A later record replaces the entry at its index and all following entries.
 extension WALReader {
   private struct EntryCollector {
     let start: LogIndex
-    /// Of the entry at `start` as the log stood so far; nil if none was read.
+    /// The term of the entry at `start` according to the records read so far, or nil if there was
+    /// none.
     private var startTerm: Term?
     var entries: [Entry] = []
     var runs: Set<RunID> = []
@@ -212,8 +214,9 @@ extension WALReader {
 
     init(after snapshot: SnapshotMetadata) { start = snapshot.index }
 
-    /// A snapshot that the log did not hold was received, and voids everything that is there: a former
-    /// leader's log may go on behind it with entries that nobody else has.
+    /// If the snapshot's term differs from that of the entry at its index, the snapshot came from a
+    /// leader and invalidates the collected entries. They may be a former leader's entries that no
+    /// other member has.
     mutating func add(_ snapshot: SnapshotMetadata) {
       guard snapshot.index == start else { return }
       if let startTerm, startTerm != snapshot.term { entries.removeAll() }

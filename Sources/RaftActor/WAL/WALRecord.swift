@@ -17,7 +17,7 @@ public struct WALRecord {
   let padding: Int
 }
 
-/// What is known about the end of readable records.
+/// The result of reading the next frame: a record, or the reason why there is none.
 public enum WALRecordStep {
   case record(WALRecord)
   /// A zero length or the end of the file.

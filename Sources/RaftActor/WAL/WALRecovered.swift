@@ -18,7 +18,8 @@ public struct WALTornTail: Equatable, Sendable {
   /// How many bytes, up to the last that was not zero.
   public var bytes: Int
   public var reason: String
-  /// Where the segment was copied before; nil when the log was only read.
+  /// The path of the copy that was made before the repair. Nil if no copy was made, as when the WAL
+  /// was only read.
   public var copy: String?
 }
 
@@ -28,7 +29,7 @@ public struct WALRecovered: Equatable, Sendable {
   public var hardState: HardState
   /// The newest snapshot record at or below the commit index; index 0 = the log's beginning.
   public var snapshot: SnapshotMetadata
-  /// The entries behind `snapshot`, without holes; the last ones may be uncommitted.
+  /// The consecutive entries after `snapshot`. The last ones may be uncommitted.
   public var entries: [Entry]
   public var tornTail: WALTornTail?
   /// The runs that have left a mark in the segments that were read.

@@ -58,7 +58,8 @@ public struct WALScrub {
     /// The highest index that the next entry may have. Nil before the first entry.
     var nextIndex: LogIndex?
 
-    /// A record's type is in no checksum. With a wrong one it is malformed, or leaves a hole.
+    /// Returns false if the record's type is wrong. No checksum covers the type, but a wrong one
+    /// makes the record malformed or leaves a gap in the entries.
     mutating func add(_ record: WALRecord) -> Bool {
       (firstCRC, lastCRC) = (firstCRC ?? record.crc, record.crc)
       end += record.frameBytes
@@ -130,7 +131,8 @@ public struct WALScrub {
       guard count > 0, body(slice) else { return }
       progress(slice.count)
       offset += count
-      // O_DIRECT refuses an offset within a block (open(2), "NOTES"), and only the end leads to one.
+      // Stop at the end of the file. It may lie within a block, and O_DIRECT refuses to read at
+      // such an offset (open(2), "NOTES").
       let size = try storage.attempt("stat", path) { () throws(SystemError) in
         try storage.files.size(file)
       }

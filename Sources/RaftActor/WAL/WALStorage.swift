@@ -28,20 +28,21 @@ struct WALStorage {
       let count = try attempt("write", path) { () throws(SystemError) in
         try files.write(file, rest, at: offset + done)
       }
-      // A write of nothing would loop for ever; the kernel reports a full disk otherwise.
+      // Retrying a zero-length write could loop for ever. It does not mean a full disk, which the
+      // kernel reports as an error.
       if count <= 0 { throw .io(operation: "write", file: path, errno: EIO) }
       done += count
     }
   }
 
-  /// Writes whole blocks past the page cache.
+  /// Writes whole blocks to a file that was opened with `O_DIRECT`.
   /// - Returns: false if not all of them could be written that way.
   func writeBlocks(
     _ file: Int32, _ path: String, _ blocks: UnsafeRawBufferPointer, at offset: Int
   ) throws(WALError) -> Bool {
     let count = try attempt("write", path) { () throws(SystemError) in
       do throws(SystemError) { return try files.write(file, blocks, at: offset) } catch {
-        // The file system does not accept it in this way.
+        // The file system does not support this direct write.
         if error.code == EINVAL { return 0 }
         throw error
       }
@@ -70,7 +71,8 @@ struct WALStorage {
     }
   }
 
-  /// Writes what the file reads in `range` over itself, so that the next sync has to put it on the disk.
+  /// Reads `range` and writes it back, which dirties its pages so that the next sync writes them to
+  /// the disk.
   func rewrite(_ file: Int32, _ path: String, _ range: Range<Int>) throws(WALError) {
     let block = UnsafeMutableRawBufferPointer.allocate(
       byteCount: min(Self.zeroBlockBytes, range.count), alignment: WALFrameBuffer.blockBytes)
@@ -145,8 +147,9 @@ struct WALStorage {
     let whole = try attempt("stat", path) { () throws(SystemError) in try files.size(file) }
     let size = min(whole, limit)
     return try withZeros(size, for: path) { (buffer) throws(WALError) in
-      // Most of a segment may be reserved room, which is slow to read: the kernel makes pages of zeros for it.
-      // It is left out if zeros at its beginning bear out what the file system says.
+      // Most of a segment may be preallocated space, which is slow to read because the kernel
+      // creates zeroed pages for it. Skip the hole that the file system reports, provided that its
+      // beginning really is zeros.
       let end = min(size, files.endOfData(file) ?? size)
       let proof = end..<min(size, end + Self.zeroBlockBytes)
       try fill(buffer, 0..<proof.upperBound, from: file, path)
@@ -166,7 +169,7 @@ struct WALStorage {
     }
   }
 
-  /// Pages that nobody has written to take no memory, and read as zeros.
+  /// Calls `body` with an anonymous mapping, whose untouched pages read as zeros and use no memory.
   private func withZeros<Value>(
     _ count: Int, for path: String,
     _ body: (UnsafeMutableRawBufferPointer) throws(WALError) -> Value

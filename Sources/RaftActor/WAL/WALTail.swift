@@ -1,6 +1,6 @@
 import Glibc
 
-/// Where the readable records of the last segment end, and what lies behind them.
+/// Where the readable records of the last segment end, and what follows them.
 struct WALTail {
   let segment: WALSegmentName
   /// End of the last good record: where the next one goes.
@@ -9,7 +9,7 @@ struct WALTail {
   let crc: UInt32
   /// End of the last byte that is not zero; `offset` when the rest is clean.
   let dirtyEnd: Int
-  /// Why the bytes behind `offset` are not records; nil when there are none.
+  /// Why the bytes after `offset` are not valid records. Nil if they are all zero.
   let tornReason: String?
   let fileBytes: Int
 }
@@ -52,8 +52,9 @@ extension WALTail {
         fileBytes: bytes.count)
     }
     guard verdict.mayBeTorn else { throw .corrupt(file: path, offset: offset, reason: reason) }
-    // Sectors of one unsynced batch reach the disk in any order, so good records may follow a hole
-    // within that batch. Without a mark nothing tells how far a batch reached.
+    // The sectors of an unsynced batch reach the disk in any order, so valid records may follow a
+    // hole within that batch. Without a synced mark the batch's extent is unknown, so no such
+    // record is tolerated.
     let tolerated = mark == nil || verdict.isBeyondFile ? 0 : unsyncedBytesMax
     let follower = chainedRecord(in: bytes, after: offset, before: dirtyEnd)
     if let follower, follower >= offset + tolerated {
@@ -92,7 +93,7 @@ extension WALTail {
     }
   }
 
-  /// Whether a part of `range` that shares a sector is entirely zero.
+  /// Whether `range` has only zeros within at least one of the sectors that it touches.
   private static func hasZeroSector(_ bytes: UnsafeRawBufferPointer, _ range: Range<Int>) -> Bool {
     var start = range.lowerBound
     while start < range.upperBound {
@@ -105,7 +106,7 @@ extension WALTail {
 
   static func endOfContent(_ bytes: UnsafeRawBufferPointer) -> Int {
     var end = bytes.count
-    // Most of a segment may be room that nobody has written to.
+    // Skip large blocks first, because most of a segment may be unwritten preallocated space.
     while end >= zeroBlockBytes, isZero(bytes[end - zeroBlockBytes..<end]) { end -= zeroBlockBytes }
     while end >= 8, bytes.loadUnaligned(fromByteOffset: end - 8, as: UInt64.self) == 0 { end -= 8 }
     while end > 0, bytes[end - 1] == 0 { end -= 1 }

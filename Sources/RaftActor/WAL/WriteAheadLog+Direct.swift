@@ -1,23 +1,24 @@
-// Small batches that are synced at once go past the page cache: copying them into it, having it
-// written and waiting for that takes up to a quarter longer, and a quarter more of a processor, than
-// handing the disk the block (docs/performance.md). What reached the disk is durable after a sync, as before.
+// Small batches that are synced immediately are written with `O_DIRECT`. Going through the page
+// cache takes up to 25% longer, and 25% more CPU time (docs/performance.md). A direct write still
+// needs a sync to become durable.
 extension WriteAheadLog {
-  /// The tail, opened a second time.
+  /// A second descriptor of the tail segment, opened with `O_DIRECT`.
   enum DirectTail {
     case untried
     case open(Int32)
-    /// The file system cannot do it.
+    /// The file system does not support direct writes.
     case refused
   }
 
-  /// Beyond this the page cache is as quick.
+  /// Larger writes are just as fast through the page cache.
   static let directBytesMax = 64 << 10
 
-  /// Writes what is pending as whole blocks: the bytes of the first one that are in the log already
-  /// are written again as they are, and behind the last frame the log holds nothing but zeros.
+  /// Writes the pending frames as whole blocks. That is safe because the existing bytes of the
+  /// first block are rewritten unchanged, and the padding only overwrites zeros.
   /// - Returns: false if the page cache must be used.
   func writePendingDirectly() throws(WALError) -> Bool {
-    // A file that somebody reads through a map must not be written past the page cache (open(2), "O_DIRECT").
+    // The store may memory-map this segment, and mmap must not be mixed with direct I/O (open(2),
+    // "O_DIRECT").
     guard !isTailShared, !sharesPending else { return false }
     let count = buffer.count
     guard count > 0, count <= Self.directBytesMax,
@@ -35,7 +36,8 @@ extension WriteAheadLog {
     return true
   }
 
-  /// Reads the part of a block after which the log goes on.
+  /// Reads the tail's last partial block into the buffer, because the next direct write includes
+  /// it.
   func carryTail() throws(WALError) {
     let count = position % WALFrameBuffer.blockBytes
     let (file, path, _) = tail
@@ -48,7 +50,8 @@ extension WriteAheadLog {
     buffer.carry(UnsafeRawBufferPointer(head))
   }
 
-  /// The next write to the tail opens it anew: it is another file, or none.
+  /// Closes the `O_DIRECT` descriptor, before the tail changes to another file or the WAL is
+  /// closed.
   func closeDirectTail() {
     guard case .open(let file) = direct else { return }
     storage.files.close(file)

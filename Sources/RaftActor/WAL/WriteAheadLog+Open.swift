@@ -12,11 +12,11 @@ extension WriteAheadLog {
     return names.contains { WALSegmentName($0) != nil }
   }
 
-  /// Makes the log of a new member, durable when this returns.
+  /// Creates the WAL of a new member. It is durable when this returns.
   ///
-  /// `directory` is made if it is missing, and may hold other files: it can be a link, or a disk of its
-  /// own. The first segment gets its name when it is complete, so that a log is there entirely or not at
-  /// all.
+  /// `directory` is created if it is missing. It may hold other files, and may be a symbolic link
+  /// or a mount point. The first segment is renamed into place once it is complete, so creation is
+  /// atomic.
   public static func create(
     directory: String, metadata: WALMetadata, options: Options = Options(),
     fileSystem: any WALFileSystem = PosixFileSystem()
@@ -58,17 +58,16 @@ extension WriteAheadLog {
     try storage.syncDirectory(directory)
   }
 
-  /// Opens a log at its newest snapshot record that is committed, repairs a torn tail, and makes
-  /// durable what an ended process may have left in the page cache.
+  /// Opens the WAL at its newest committed snapshot record, repairs a torn tail, and syncs any data
+  /// that the previous process left in the page cache.
   ///
-  /// Whether the metadata is that of this member and cluster is for the caller to judge.
-  /// - Parameters:
-  ///   - latest: where reading has to begin at the latest: a store that is older than the newest
-  ///     snapshot record needs the entries before that, too.
-  ///   - isCopy: the directory was copied while the log was written. The owner file may come from a later
-  ///     moment than the segments: what it says was synced is not looked for.
-  /// - Throws: `inUse` at once if another log has the directory; `corrupt`, `segmentMissing` or
-  ///   `snapshotMissing` if anything acknowledged may be lost; nothing on disk is changed then.
+  /// The caller must check that the metadata belongs to this member and cluster.
+  /// - Parameter latest: the highest snapshot index at which reading may begin. A store that is
+  ///   older than the newest snapshot record also needs earlier entries.
+  /// - Parameter isCopy: whether the directory was copied from a running member. The synced mark is
+  ///   then ignored, because the owner file may have been copied later than the segments.
+  /// - Throws: `inUse` at once if the directory is locked. `corrupt`, `segmentMissing` or
+  ///   `snapshotMissing` if acknowledged data may be lost; nothing on disk is changed then.
   public static func open(
     directory: String, options: Options = Options(), from latest: LogIndex = .max,
     isCopy: Bool = false, fileSystem: any WALFileSystem = PosixFileSystem()
@@ -110,22 +109,23 @@ extension WriteAheadLog {
     try log.guarded { () throws(WALError) in
       try log.proveTail(tail)
       try log.carryTail()
-      // The last process may have ended between giving a name and making it durable.
+      // The previous process may have exited between a rename and the sync of its directory.
       try storage.syncDirectory(directory)
       try storage.makeDirectory(directory)
     }
     return (log, recovered)
   }
 
-  /// Writes the tail again and makes it durable: records as they are, zeros behind them as far as the last
-  /// batch can have reached.
+  /// Rewrites and syncs the tail segment: its records unchanged, followed by zeros as far as the
+  /// last batch can have reached.
   ///
-  /// What can be read need not be on the disk: Linux keeps pages that it failed to write back, as clean
-  /// ones, and tells of it once (fsync(2), "ERRORS"). The process that was told has ended; another sync
-  /// would answer 0 for pages that the disk never got. Nor is every error told: a loop device takes a
-  /// write that ended early for a whole one (Linux, drivers/block/loop.c, lo_complete_rq).
+  /// Readable data is not necessarily on the disk. After a failed writeback, Linux keeps the pages,
+  /// marks them clean and reports the error only once (fsync(2), "ERRORS"). The process that got
+  /// the error has exited, so another sync would succeed without writing those pages. Some errors
+  /// are never reported: a loop device treats a short write as a complete one (Linux,
+  /// drivers/block/loop.c, lo_complete_rq).
   private func proveTail(_ found: WALTail) throws(WALError) {
-    // A copy of the files brings the mark along, but not what the kernel has yet to write of them.
+    // In a freshly copied directory, older segments may be unsynced although the mark covers them.
     for segment in segments.dropLast() {
       if let file = segment.file { try storage.sync(file, segment.path) }
     }
@@ -163,14 +163,14 @@ extension WriteAheadLog {
       try storage.syncDirectory(reader.directory)
       return copy
     } catch {
-      // What was never acknowledged is no reason not to start.
+      // The torn tail was never acknowledged, so the member may start without a copy of it.
       guard error.isLackOfSpace else { throw error }
       try storage.remove(copy)
       return nil
     }
   }
 
-  /// Segments that were being prepared when the last process ended, but for the one that will be next.
+  /// Removes the segments that the previous process was preallocating, except for `kept`.
   private static func removeLeftovers(
     _ directory: String, _ storage: WALStorage, but kept: String? = nil
   ) throws(WALError) {

@@ -1,24 +1,25 @@
-/// What is prepared of a segment's file, counted from its beginning. Behind what is written it reads as zeros.
+/// How many bytes of a segment file are preallocated (`reserved`), and how many were also
+/// overwritten with zeros (`zeroed`). Both read as zeros after the last record.
 ///
-/// Room that is reserved has its blocks, but the file system notes with each sync which of them were written.
-/// That costs a small batch half of its sync again, so zeros are written ahead of these. Large batches gain
-/// nothing from it, and would have the disk write everything twice.
+/// Preallocated space has its blocks, but each sync must still update the file system's record of
+/// which ones are written. That makes a small batch's sync 50% slower, so zeros are written ahead
+/// of small batches. Large batches would gain nothing, and the disk would write everything twice.
 struct SegmentRoom: Equatable {
   var reserved = 0
   var zeroed = 0
 }
 
 extension WriteAheadLog {
-  /// Reserved at once: so much of a disk that is almost full may stay unused.
+  /// The bytes preallocated in one step. Up to this much of a nearly full disk may stay unused.
   private static let reservedSliceBytes = 8 << 20
 
-  /// Prepares a part of the tail's room if that is not done yet, then of the next segment's file.
+  /// Does one step of preallocation: first for the tail, then for the next segment.
   ///
-  /// To be called while the log is idle, until it returns true; appends then never change a file's
-  /// size. Each call blocks for one write and one sync of `sliceBytes` at most.
-  /// - Returns: true once there is enough, and the next segment is ready.
-  /// - Throws: `WALError.io`. A write that a full disk refuses does not end the log: the tail goes
-  ///   on growing meanwhile, and a later call continues.
+  /// Call it while the WAL is idle, until it returns true. Appends then never change a file's size.
+  /// Each call blocks for one write and one sync of at most `sliceBytes`.
+  /// - Returns: true once the tail has enough space and the next segment is ready.
+  /// - Throws: `WALError.io`. If the disk is full, the WAL stays usable: the tail grows as needed,
+  ///   and a later call continues the preallocation.
   public func prepareRoom(sliceBytes: Int) throws(WALError) -> Bool {
     precondition(sliceBytes > 0, "a slice has at least one byte")
     let outcome = try guarded { () throws(WALError) -> Result<Bool, WALError> in
@@ -43,7 +44,7 @@ extension WriteAheadLog {
 
   var isNextSegmentReady: Bool { next.map { $0.room.reserved >= options.fileBytes } ?? false }
 
-  /// What can still be appended without another block of the disk.
+  /// The bytes that can still be appended without allocating disk space.
   public var preparedBytes: Int {
     isNextSegmentReady ? options.fileBytes : max(0, room.reserved - position)
   }
@@ -72,8 +73,8 @@ extension WriteAheadLog {
     }
   }
 
-  /// Never touches what is written already, which ends at `position`.
-  /// - Returns: true if that was all there is to do.
+  /// Preallocates and zeroes one slice of a file. The records before `position` are never touched.
+  /// - Returns: true if the file is fully prepared.
   func prepare(
     _ room: inout SegmentRoom, _ file: Int32, _ path: String, from position: Int, sliceBytes: Int
   ) throws(WALError) -> Bool {
@@ -96,8 +97,8 @@ extension WriteAheadLog {
       && max(room.zeroed, position) >= wanted
   }
 
-  /// How far zeros are to be written in a segment that is written up to `position`: all of it where its room
-  /// cannot be had in another way.
+  /// The offset up to which a segment should be zeroed if its records end at `position`. If the
+  /// file system cannot preallocate, that is the whole segment.
   private func zeroesWanted(from position: Int) -> Int {
     guard reservesRoom else { return options.fileBytes }
     return writesLittle ? min(options.fileBytes, position + options.zeroedAheadBytes) : 0

@@ -2,7 +2,8 @@ public import ApusBase
 
 // A segment's life: prepared, tail, sealed, released, removed.
 extension WriteAheadLog {
-  /// Lets go of segments that hold nothing behind `index`, the index of a durable snapshot.
+  /// Closes the segments that hold no entry after the durable snapshot at `index`, so that they can
+  /// be purged.
   public func release(through index: LogIndex) {
     places?.forget(through: index)
     guard let keep = segments.lastIndex(where: { $0.name.firstIndex < index }) else { return }
@@ -34,13 +35,13 @@ extension WriteAheadLog {
     }
   }
 
-  /// Seals the tail and goes on in the next segment.
+  /// Seals the tail and switches to the next segment.
   ///
-  /// A new segment gets its name only after its first records are durable, so that a named segment
-  /// always starts well.
+  /// The new segment is renamed into place only after its first records are durable, so every
+  /// `.wal` file has a valid beginning.
   func cut() throws(WALError) {
     while !isNextSegmentReady {
-      // Without room for a new segment the tail simply grows until there is.
+      // While the disk has no space for a new segment, the tail keeps growing.
       do throws(WALError) { _ = try prepareNext(sliceBytes: options.fileBytes) } catch {
         if error.isRefusalForSpace { return }
         throw error

@@ -1,8 +1,8 @@
 import ApusBase
 
-// The store keeps long values where the log has written them: see ``EntryPlaces``.
+// The store references large values in the WAL instead of copying them. See ``EntryPlaces``.
 extension WriteAheadLog {
-  /// - Parameter offset: of its data in what is pending.
+  /// - Parameter offset: where the entry's data begins among the buffered frames.
   func notePlace(of entry: Entry, at offset: Int) {
     pendingPlaces.append(
       .init(
@@ -11,7 +11,8 @@ extension WriteAheadLog {
     pendingLongBytes += entry.data.count
   }
 
-  /// What was pending is as durable as it will be.
+  /// Publishes the locations of large entries. Called after their write and, if there is one, its
+  /// sync.
   func sharePlaces() {
     unsharedWrites += 1
     guard !pendingPlaces.isEmpty else { return }

@@ -1,26 +1,31 @@
 import ApusBase
 
-/// The member's memory across restarts: entries, hard state and snapshot marks in etcd's format.
+/// The write-ahead log (WAL): Raft entries, hard state and snapshot records, in etcd's format.
 ///
-/// Appends collect in memory; one `flush` writes all of them with one system call and makes them
-/// durable with one more. Used by one thread at a time, which blocks for the disk in `flush`.
-/// After an error every call throws that error again: the owner ends the process, and the next start
-/// writes anew what the disk may have lost. But for want of room: then the same call may be made again.
+/// Appends are buffered in memory. `flush` writes them all with one system call and syncs them with
+/// another. One thread at a time may use the WAL, and `flush` blocks that thread.
+///
+/// After an error, every call throws the same error. The owner must then exit, and the next start
+/// rewrites the data that the disk may have lost. The exception is a write to a full disk, which
+/// may be retried.
 public final class WriteAheadLog {
   public struct Options: Sendable {
     /// A segment is complete once this much of it is written (etcd's 64 MB, not MiB).
     public var segmentBytes = 64_000_000
-    /// Prepared room behind `segmentBytes`, so that the batch that crosses it extends no file.
+    /// Space preallocated beyond `segmentBytes`, so that the batch that crosses that limit does not
+    /// extend the file.
     public var slackBytes = 1 << 20
     /// How far ahead of small batches zeros are written; see ``SegmentRoom``.
     public var zeroedAheadBytes = 4 << 20
     /// At most this much is written without a sync. Damage wider than this cannot be a torn tail.
     public var unsyncedBytesMax = 16 << 20
-    /// Of the tail that a start writes again, between two syncs: whoever else uses the disk waits for no more.
+    /// When the tail is rewritten at startup, it is synced after every so many bytes, which bounds
+    /// the delay for other users of the disk.
     public var proofSliceBytes = 4 << 20
-    /// A write with fewer bytes in long entries is not worth the store's keeping a segment.
+    /// A write must have this many bytes in large entries to be worth a hard link from the store.
     public var sharedBytesMin = 16 << 10
-    /// So many writes in a row without anything to share end a shared segment.
+    /// After this many consecutive writes that share nothing with the store, a shared segment is
+    /// sealed.
     public var unsharedWritesMax = 1_000
 
     public init() {}
@@ -30,7 +35,7 @@ public final class WriteAheadLog {
 
   struct Segment {
     let name: WALSegmentName
-    /// Made once: every write and sync names it, in case it fails.
+    /// Stored, because every write and sync passes it along for error messages.
     let path: String
     /// Open and locked until the segment is released; nil afterwards.
     var file: Int32?
@@ -42,7 +47,7 @@ public final class WriteAheadLog {
     }
   }
 
-  /// A file without content on its way to become the next segment.
+  /// The file that is being preallocated as the next segment.
   struct NextSegment {
     let path: String
     let file: Int32
@@ -63,11 +68,11 @@ public final class WriteAheadLog {
   var next: NextSegment?
   /// Why the next segment could not be prepared, while the disk stays nearly full.
   var nextRefusal: WALError?
-  /// What is prepared of the tail.
+  /// The preallocated space of the tail.
   var room = SegmentRoom()
-  /// The file system can reserve room that reads as zeros, as far as is known.
+  /// Whether the file system supports preallocation. True until an attempt shows otherwise.
   var reservesRoom = true
-  /// Mean size of a write, of the last eight or so.
+  /// A moving average of the size of about the last eight writes.
   private var meanWriteBytes = 0
   var hardState: HardState
   /// The run that each new segment names; see ``WALRunMark``.
@@ -76,10 +81,10 @@ public final class WriteAheadLog {
   var lastIndex: LogIndex
 
   var buffer: WALFrameBuffer
-  /// Bytes of `buffer` that are in the log already, of a flush that then found no room.
+  /// The bytes of `buffer` that a flush had already written when the disk became full.
   private(set) var written = 0
   var direct = DirectTail.untried
-  /// Is told where long entries lie.
+  /// Receives the locations of large entries.
   public var places: EntryPlaces?
   var pendingPlaces: [EntryPlaces.Place] = []
   var pendingLongBytes = 0
@@ -87,10 +92,10 @@ public final class WriteAheadLog {
   var isTailShared = false
   var unsharedWrites = 0
   var unsyncedBytes = 0
-  /// How far the log was synced, as far as its owner file does not say so yet.
+  /// The synced position, if it has not been written to the owner file yet.
   var unwrittenMark: SyncedMark?
   private var failure: WALError?
-  /// The error under way is that of a write that may be made again.
+  /// The error being thrown comes from a write to a full disk, which may be retried.
   private var lacksRoom = false
   private var isClosed = false
 
@@ -118,8 +123,8 @@ public final class WriteAheadLog {
   /// Bytes that wait for `flush`.
   public var pendingBytes: Int { buffer.count - written }
 
-  /// Queues entries, then the hard state if it is given and not empty. No input or output.
-  /// - Parameter entries: contiguous; they replace what the log holds at their indexes and behind.
+  /// Buffers entries, and then the hard state unless it is nil or empty. Does no I/O.
+  /// - Parameter entries: consecutive entries. They replace all entries from their first index on.
   public func append(hardState: HardState?, entries: [Entry]) {
     for entry in entries {
       let offset = buffer.append(entry)
@@ -134,21 +139,22 @@ public final class WriteAheadLog {
     }
   }
 
-  /// Queues the mark of a snapshot that is durable elsewhere already; to be flushed with `sync`
-  /// before entries and hard state of the same round.
+  /// Buffers the record of a snapshot that is already durable. It must be flushed with `sync`, and
+  /// precede the entries and hard state of the same batch.
   public func append(snapshot: SnapshotMetadata) {
     buffer.append(.snapshot, WALSnapshotRecord(snapshot).encoded())
     lastIndex = max(lastIndex, snapshot.index)
   }
 
-  /// Writes what was appended, and everything unsynced becomes durable if `sync` is set.
+  /// Writes the buffered records. With `sync`, also makes all earlier writes durable.
   ///
-  /// Begins a new segment when the tail is full; that takes three syncs, and the time of
-  /// preparing it if `prepareRoom` has not finished before.
-  /// - Parameter marks: false leaves the mark of the sync to a later call of `writeMark`, so that
-  ///   those who wait for the sync need not wait for it.
-  /// - Throws: `WALError.io`; nothing appended since the last good flush may count as durable. What finds
-  ///   no room (`isRefusalForSpace`) stays appended, and another flush goes on where this one stopped.
+  /// Starts a new segment when the tail is full. That takes three syncs, plus any preallocation
+  /// that `prepareRoom` has not finished.
+  /// - Parameter marks: false defers the synced mark to a later `writeMark`, so that
+  ///   acknowledgements do not wait for it.
+  /// - Throws: `WALError.io`. Nothing appended since the last successful flush may then count as
+  ///   durable. If the disk is full (`isRefusalForSpace`), the records stay buffered and the next
+  ///   flush resumes where this one stopped.
   public func flush(sync: Bool, marks: Bool = true) throws(WALError) {
     try guarded { () throws(WALError) in
       try writePending(syncFollows: sync)
@@ -159,8 +165,8 @@ public final class WriteAheadLog {
     }
   }
 
-  /// Writes what was appended, for a `flush` with `sync` that follows at once.
-  /// - Returns: whether it went past the page cache, so that this has waited for the disk to take it.
+  /// Writes the buffered records. A `flush` with `sync` must follow immediately.
+  /// - Returns: whether the write used `O_DIRECT`, and so has already waited for the disk.
   public func writeForSync() throws(WALError) -> Bool {
     try guarded { () throws(WALError) in try writePending(syncFollows: true) }
   }
@@ -174,12 +180,12 @@ public final class WriteAheadLog {
     guard let mark = unwrittenMark else { return }
     unwrittenMark = nil
     do throws(WALError) { try owner.write(mark) } catch {
-      // An older mark says less, and nothing wrong.
+      // On a full disk the older mark stays, which is still a valid lower bound.
       if !error.isRefusalForSpace { throw error }
     }
   }
 
-  /// Flushes, and gives the files back. The log is of no use afterwards.
+  /// Flushes and closes the files. The WAL cannot be used afterwards.
   public func close() throws(WALError) {
     try guarded { () throws(WALError) in
       try writePending()
@@ -235,7 +241,7 @@ public final class WriteAheadLog {
     return count
   }
 
-  /// - Returns: whether all went past the page cache.
+  /// - Returns: whether everything was written with `O_DIRECT`.
   @discardableResult
   func writePending(syncFollows: Bool = false) throws(WALError) -> Bool {
     if buffer.count > written {
@@ -262,8 +268,9 @@ public final class WriteAheadLog {
     return false
   }
 
-  /// Whether writes are so small that the time of a sync matters more than the bytes: those up to a few
-  /// blocks are done a third sooner where zeros were written before, larger ones not at all.
+  /// Whether recent writes are so small that sync latency matters more than bandwidth. Writes of a
+  /// few blocks finish a third sooner in space that was zeroed beforehand. Larger ones gain
+  /// nothing.
   var writesLittle: Bool { meanWriteBytes <= Self.littleBytes }
 
   private static let littleBytes = 32 << 10
