@@ -4,23 +4,25 @@ import ApusScheduling
 import ApusStorage
 import RaftActor
 
-/// Decides when the write buffer goes to the BACKEND thread, and follows it until it is in the file.
+/// Decides when the write buffer is sent to the BACKEND thread, and tracks it until LMDB has
+/// committed it.
 final class Committer {
   private static let retryTicks = 10
   private static let warningTicks = 100
-  /// Entries without effect move only the applied index, which is worth a commit this rarely.
+  /// The interval between commits if entries have changed nothing but the applied index.
   private static let idleTicks = 50
 
   private let store: StoreState
   /// Sealed buffers whose commit has not been reported yet, oldest first.
   private(set) var pending: [SealedBuffer] = []
-  /// Replies that are due once a buffer is in the file.
+  /// Replies to send once their buffer is committed.
   private var heldReplies: [(buffer: UInt64, reply: StoreReply)] = []
   private var sealedIndex: LogIndex
   private var sealedAtTick = 0
   private var retryAtTick: Int?
   private var warningAtTick = 0
-  /// A full disk is not waited for like a slow one, because the writes that free space must go on.
+  /// Whether the last commit failed. Backpressure is then off, because on a full disk the writes
+  /// that free space must still be applied.
   private var hasFailed = false
   /// For how many ticks the oldest pending commit has been running.
   private(set) var waitTicks = 0
@@ -57,7 +59,7 @@ final class Committer {
   }
 
   func seal() {
-    // What is buffered beside an arriving snapshot is part of it, and older.
+    // The snapshot that is being installed is newer than the buffered changes, and includes them.
     guard !store.isInstalling else { return }
     store.buffers.put(.meta, BackendKey.lineage, store.machine.lineage.encoded)
     let sealed = store.buffers.seal(
@@ -77,7 +79,7 @@ final class Committer {
 
   // MARK: - Outcomes
 
-  /// Sends replies once all that has been sealed is in the file.
+  /// Sends the replies once all sealed buffers are committed.
   func replyWhenCommitted(_ replies: [StoreReply]) {
     guard let last = pending.last?.id else { return store.replies += replies }
     heldReplies += replies.map { (last, $0) }
@@ -101,7 +103,8 @@ final class Committer {
     return true
   }
 
-  /// A full disk is no reason to stop, because reads can go on. Nor is a shortage that passes.
+  /// Schedules a retry if the error is transient, or if the disk is full, because reads can still
+  /// be served. Any other error stops the store.
   func failed(_ error: BackendError) {
     switch error {
     case .diskFull where store.role.role != .leader:
@@ -130,8 +133,8 @@ final class Committer {
     heldReplies = []
   }
 
-  /// One member's disk does not stop the writes of all: a follower keeps in memory what it cannot store,
-  /// up to a bound. A leader with a full disk speaks for the cluster and raises the alarm.
+  /// A follower with a full disk buffers changes in memory, up to a limit, so that it does not stop
+  /// the whole cluster's writes. Only a leader raises the NOSPACE alarm for its full disk.
   private func waitForSpace(_ error: BackendError) {
     let bytes = store.buffers.pendingBytes
     guard bytes < Limits.unstoredBytesMax else {

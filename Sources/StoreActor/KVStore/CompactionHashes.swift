@@ -2,10 +2,10 @@ import ApusBase
 import ApusScheduling
 import ApusStorage
 
-/// The hashes of all that the last compactions found, each taken before anything was removed.
+/// The hashes of the most recent compactions, each computed before any record was removed.
 ///
-/// `HashKV` answers with them, as in etcd, so it says the same for a revision before, during and
-/// after a compaction there.
+/// `HashKV` returns them, as in etcd, so its result for a revision is the same before, during and
+/// after a compaction at that revision.
 final class CompactionHashes {
   /// As many as etcd remembers.
   private static let kept = 10
@@ -25,7 +25,7 @@ final class CompactionHashes {
 
   func hash(at revision: Int64) -> KeyValueHash? { taken.last { $0.revision == revision } }
 
-  /// Forgets everything, and continues with what the store's file says.
+  /// Resets the state to the hash record in the database, and restarts an unfinished hash.
   func resume() {
     (taken, cursor) = ([], nil)
     guard let record = storedRecord, record.revision == store.machine.kv.compactRevision else {

@@ -15,7 +15,7 @@ final class CompactionJob: StoreJob {
   private var isPaused = false
   /// When the compaction was accepted, and how many records had been removed until then.
   private var began: (at: Instant, removed: UInt64) = (.zero, 0)
-  /// The compaction's last buffer, until it is in the file.
+  /// The ID of the compaction's last sealed buffer, until it is committed.
   private var awaitedCommit: UInt64?
   /// How many records had been removed when that buffer was sealed.
   private var removedAtCommit: UInt64 = 0
@@ -49,7 +49,7 @@ final class CompactionJob: StoreJob {
     longReads.compactionHashChanged()
   }
 
-  /// Holds a reply back until nothing superfluous is left in memory or in the file.
+  /// Defers a reply until the compacted records are removed from memory and from the database.
   func replyWhenFinished(_ reply: StoreReply) {
     waiters.append((store.machine.kv.compactRevision, reply))
     isUnderWay = true
@@ -111,7 +111,8 @@ final class CompactionJob: StoreJob {
       >= UInt64(Limits.compactionBatchesPerCommit * batchSize)
   }
 
-  /// A caller waits for the end, so the configured pauses are skipped.
+  /// Whether a request is waiting for the compaction, in which case the configured pauses are
+  /// skipped.
   private var isUrgent: Bool {
     !waiters.isEmpty || !waitingDefragments.isEmpty || longReads.awaitCompactionHash
   }
@@ -153,7 +154,7 @@ final class CompactionJob: StoreJob {
     space.compactionFinished()
   }
 
-  /// Continues with what a newly loaded store has left undone.
+  /// Resumes the unfinished compaction of a newly loaded store, if there is one.
   private func resume() {
     awaitedCommit = nil
     removedAtCommit = store.machine.kv.removedRecords

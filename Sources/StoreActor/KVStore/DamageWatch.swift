@@ -1,7 +1,8 @@
 import ApusBase
 import ApusStorage
 
-/// Picks up the damage that any thread has met: snapshots, hashes and defragmentations read too.
+/// Reacts to corruption that any thread has found, for example during a snapshot, a hash or a
+/// defragmentation.
 ///
 /// A damaged value fails only the requests that need it. Any other damage stops the store, because
 /// it could no longer apply entries as its peers do.

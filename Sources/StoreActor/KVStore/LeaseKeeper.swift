@@ -34,7 +34,7 @@ final class LeaseKeeper {
       store.machine.lessor.demote()
       shareAll()
     }
-    // Only a leader learns of what these callers wait for.
+    // Only a leader can complete these keepalives.
     for waiting in expiring + awaitingCheckpoint { store.fail(waiting.id, .notPrimaryLessor) }
     expiring = []
     awaitingCheckpoint = []
@@ -55,15 +55,15 @@ final class LeaseKeeper {
 
   func shareAll() { shared.replaceAll(from: store.machine.lessor, term: store.role.term) }
 
-  /// Called before anybody is told of the entry that has changed them.
+  /// Updates the shared lease table. Called before any response or event reveals the change.
   func share(_ changed: [LeaseID]) {
     shared.synchronize(&store.machine.lessor) { lessor, table, _ in
       for id in changed { table.update(id, from: lessor) }
     }
   }
 
-  /// Puts the end of leases whose time is up into the log, under the term that saw them expire: a
-  /// leader that was paused and deposed meanwhile cannot end a lease that its successor renewed.
+  /// Proposes the revocation of expired leases. The proposal is tied to the current term, so that a
+  /// leader that was paused and deposed cannot revoke a lease that its successor has renewed.
   private func proposeRevocations() {
     let expired = shared.synchronize(&store.machine.lessor) { lessor, _, now in
       lessor.expired(now: now)
@@ -82,11 +82,11 @@ final class LeaseKeeper {
     store.host.proposeAsLeader(store.role.term, caller, requests)
   }
 
-  /// Puts the remaining time of long leases into the log now and then, so that a change of leader does
-  /// not give them all of it again.
+  /// Periodically proposes the remaining TTL of long leases, so that a leader change does not reset
+  /// them to their full TTL.
   ///
-  /// Also asks once more for the checkpoints that keepalives want to be taken back: the first request
-  /// may have been dropped.
+  /// Also proposes again to clear the checkpoints that keepalives are waiting for, because the
+  /// first proposal may have been dropped.
   private func proposeCheckpoints() {
     let due = shared.synchronize(&store.machine.lessor) { lessor, table, now in
       let due = lessor.dueCheckpoints(now: now)

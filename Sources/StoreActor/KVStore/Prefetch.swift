@@ -1,13 +1,14 @@
 import ApusBase
 import RaftActor
 
-/// Has the processor load together what the next requests of a batch will touch (`KeyIndex.prefetch`).
+/// Prefetches the memory that the next requests of a batch will access into the CPU cache
+/// (`KeyIndex.prefetch`).
 ///
 /// The functions take the state machine as `inout`, because the compiler would otherwise copy it.
 enum Prefetch {
-  /// The memory of this many requests fits the processor's nearest cache.
+  /// The data of this many requests fits in the L1 cache.
   static let groupSize = 16
-  /// Fewer gain less than the second search costs.
+  /// With fewer requests, prefetching saves less than its extra index search costs.
   private static let groupSizeMin = 4
 
   static func reads(_ reads: ArraySlice<StoreRead>, _ machine: inout StateMachine<DiskRecords>) {
@@ -33,7 +34,7 @@ enum Prefetch {
     machine.kv.prefetchChanges(of: keys)
   }
 
-  /// Of a put, or of a transaction's first comparison.
+  /// Returns the key of a put, or of a transaction's first comparison.
   private static func firstKey(inEntry data: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
     typealias Kind = InternalRequestEnvelope.Kind
     if let put = content(Kind.put.rawValue, in: data) { return content(1, in: put) }
@@ -42,7 +43,7 @@ enum Prefetch {
     }
   }
 
-  /// Fields ascend, as everybody writes them.
+  /// Returns the content of a field. Assumes ascending field numbers, as all encoders write them.
   private static func content(
     _ number: Int, in message: UnsafeRawBufferPointer
   ) -> UnsafeRawBufferPointer? {

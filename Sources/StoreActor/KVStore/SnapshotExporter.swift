@@ -41,7 +41,7 @@ final class SnapshotExporter {
     guard let (member, snapshot) = forMembers.removeValue(forKey: id) else {
       return store.host.exported(id, result)
     }
-    // A snapshot that was installed meanwhile is not what was announced.
+    // If a snapshot was installed meanwhile, the pinned data no longer matches the metadata.
     guard case .success(let source) = result, source.index == snapshot.metadata.index else {
       return store.host.snapshotMade(member, nil)
     }

@@ -17,7 +17,8 @@ final class SpaceKeeper {
   private var freeSpace = FreeSpace()
   private var isGivingBack = false
   private var isStopped = false
-  /// What puts had added to the store before the current batch, and when the last compaction began.
+  /// The total bytes that puts had added before the current batch, and when the last compaction
+  /// began.
   private var writtenBefore: Int64 = 0
   private var writtenAtCompaction: Int64 = 0
 
@@ -27,7 +28,7 @@ final class SpaceKeeper {
     quota = SpaceQuota(policy: store.settings.spacePolicy, bytes: store.settings.quotaBytes)
   }
 
-  /// What the next write may take; nil without a quota.
+  /// The bytes left within the quota, or nil if there is no quota.
   var bytesLeft: Int64? { quota.left(used: usedBytes) }
 
   var status: StoreSpace {
@@ -101,7 +102,7 @@ final class SpaceKeeper {
 
   private var writtenBytes: Int64 { writtenBefore + store.machine.counts.storedBytes }
 
-  // MARK: - Giving space back
+  // MARK: - Reclaiming disk space
 
   /// - Returns: whether the store should now begin a defragmentation with ``ownDefragment``.
   func beginGivingBack() -> Bool {
@@ -147,6 +148,6 @@ final class SpaceKeeper {
 }
 
 extension ApplyCounts {
-  /// About what the puts take in the store.
+  /// An estimate of the space that the puts use in the database.
   fileprivate var storedBytes: Int64 { Int64(putBytes) + Int64(puts) * 64 }
 }

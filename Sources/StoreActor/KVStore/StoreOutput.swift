@@ -17,7 +17,8 @@ final class SharedStoreStatus: Sendable {
   }
 }
 
-/// Tells the rest of the member what the store has done: first the status, then replies, then events.
+/// Publishes the store's results to the rest of the member: first the status, then the replies,
+/// then the watch events.
 final class StoreOutput {
   let status: SharedStoreStatus
   private let store: StoreState
@@ -26,7 +27,7 @@ final class StoreOutput {
   private let space: SpaceKeeper
   private let damage: DamageWatch
   private let committer: Committer
-  /// Raft has not been told of all entries that were applied.
+  /// Whether entries were applied since the applied index was last reported to Raft.
   private var hasUnreportedEntries = false
   private var isReportDue = false
 
@@ -48,8 +49,9 @@ final class StoreOutput {
   func finishBatch(hasApplied: Bool) {
     flush()
     if hasApplied { hasUnreportedEntries = true }
-    // A follower's Raft needs to know only now and then, and waking it for each batch is costly.
-    // While the buffer is full Raft is not told, so that it stops taking entries from other members.
+    // A follower reports the applied index only once per tick, because waking Raft for each batch
+    // is costly. Nothing is reported while the write buffer is full. That is backpressure: Raft
+    // then stops accepting entries from other members.
     if hasUnreportedEntries, store.role.role == .leader || store.role.leader == 0 || isReportDue,
       !committer.isBufferFull
     {

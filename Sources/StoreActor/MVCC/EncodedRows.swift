@@ -1,10 +1,10 @@
 public import ApusBase
 import ApusStorage
 
-/// Rows of a range as they stand in its answer: `kvs` fields of a RangeResponse, encoded.
+/// The key-value pairs (rows) of a range, encoded as the `kvs` fields of a RangeResponse.
 ///
-/// Kept in pieces of bounded size: a long answer is neither moved while it grows nor put together
-/// at its end, and costs no allocation per row.
+/// They are kept in pieces of bounded size, so a large response is neither reallocated as it grows
+/// nor joined at the end, and needs no allocation per row.
 public struct EncodedRows: Equatable, Sendable {
   /// A piece is closed before it grows beyond this, unless a single row is larger.
   static let pieceBytes = 256 << 10
@@ -24,7 +24,7 @@ public struct EncodedRows: Equatable, Sendable {
 
   /// Adds an encoded mvccpb.KeyValue.
   ///
-  /// - Parameter following: rows that are expected behind it, of about the same size.
+  /// - Parameter following: how many more rows of about this size are expected.
   mutating func append(_ row: RecordParts, following: Int = 0) {
     let size = row.byteCount
     let bytes = FieldSize.content(size)
@@ -73,7 +73,7 @@ public struct EncodedRows: Equatable, Sendable {
       open.reserveCapacity(max(bytes, min(bytes + rows * (bytes + 8), Self.pieceBytes)))
     } else if open.count + bytes > Self.pieceBytes {
       closed.append(open)
-      // More of the kind is to come.
+      // The response is large, so allocate the next piece at its full size.
       open = []
       open.reserveCapacity(max(bytes, Self.pieceBytes))
     }

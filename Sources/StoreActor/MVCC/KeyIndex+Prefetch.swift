@@ -1,12 +1,12 @@
 import ApusBase
 
-// A search waits for memory half a dozen times, each of which tells where to look next. Keys that go down the tree
-// together, step by step, share these waits.
+// A search has about six cache misses, each of which depends on the previous one. Searching for
+// several keys together, level by level, lets their misses overlap.
 
 extension KeyIndex {
-  /// Asks for the memory that finding these keys will touch.
+  /// Prefetches the memory that searches for these keys will access.
   ///
-  /// - Returns: for most keys their entry, for others a neighbour's or none.
+  /// - Returns: approximate results. Most keys yield their own entry, others a neighbour's or none.
   func prefetch(_ keys: [ShortKey]) -> [KeyEntry] {
     var places = keys.map { _ in (node: Int(root), slot: 0) }
     for level in 0..<height {
@@ -40,7 +40,7 @@ extension KeyIndex {
     return entries
   }
 
-  /// Asks for the memory that one more change of these entries will touch.
+  /// Prefetches the memory that the next change of these entries will access.
   func prefetchHistories(of entries: [KeyEntry]) {
     let slots = entries.lazy.map { Int($0.history) }.filter { $0 >= 0 }
     for slot in slots { histories.prefetch(slot..<slot + 1) }

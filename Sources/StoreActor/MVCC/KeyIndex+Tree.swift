@@ -2,7 +2,7 @@ import ApusBase
 
 /// The shape of the tree: descent, growth by splitting, shrinking by merging.
 extension KeyIndex {
-  /// The leaf where `key` stands or would stand.
+  /// Returns the leaf that holds `key`, or would hold it.
   func descend(to key: UnsafeRawBufferPointer) -> Int32 {
     var node = root
     for _ in 0..<height {
@@ -29,7 +29,7 @@ extension KeyIndex {
     liveCount += delta
   }
 
-  /// Adds a key that the index does not know. Live counts are the caller's.
+  /// Inserts a new key. The caller must update the live counts.
   mutating func insert(_ entry: KeyEntry, key: UnsafeRawBufferPointer, at location: Location) {
     let leaf = Int(location.leaf)
     leaves[leaf].keys.insert(key, at: location.slot)

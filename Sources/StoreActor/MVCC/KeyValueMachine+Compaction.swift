@@ -1,4 +1,4 @@
-/// One compaction on its way: first all keys are looked at, then records are removed by revision.
+/// A compaction in progress. It first visits all keys, and then removes records in revision order.
 struct CompactionPass: Sendable {
   var cursor: CompactionCursor
   var unneeded = UnneededRecords()
@@ -30,7 +30,7 @@ extension KeyValueMachine {
     keys: Int, marks: Int = .max, drops: Int = .max
   ) -> Bool {
     guard finishedCompactRevision < compactRevision else { return true }
-    // Taken out, so that it is changed in place.
+    // Move the pass out of `self`, to avoid copy-on-write.
     var pass = compaction ?? CompactionPass(cursor: CompactionCursor(revision: compactRevision))
     compaction = nil
     if !pass.cursor.isDone {

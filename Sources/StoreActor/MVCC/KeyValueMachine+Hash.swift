@@ -22,7 +22,7 @@ public struct HashCursor: Sendable {
   fileprivate var next: Revision?
   /// Records at or below the compact revision count if they are their key's newest as of this.
   fileprivate var keepRevision: Int64
-  /// The hash that belongs to a compaction: of the history before it, which is still there.
+  /// Whether this is a compaction's hash, which covers the history before its records are removed.
   fileprivate var isOfCompaction = false
 
   /// The result, once complete.
@@ -55,8 +55,8 @@ extension KeyValueMachine {
   }
 
   private func startedHash(_ revision: Int64) -> HashCursor {
-    // etcd keeps what a compaction at the hashed revision would keep, but drops nothing if that is
-    // nothing at all; then exactly the survivors of the real compaction are left.
+    // etcd hashes the old records that a compaction at the hashed revision would keep. If that set
+    // is empty, it filters nothing, and so hashes all records that survived the real compaction.
     let keepsAny = index.scan(KeyBounds(.from([])), at: revision, visitsMax: .max) { _ in false }
     return HashCursor(
       revision: revision, compactRevision: compactRevision,
@@ -64,17 +64,17 @@ extension KeyValueMachine {
       keepRevision: keepsAny == .done ? compactRevision : revision)
   }
 
-  /// Begins the hash that etcd remembers for the newest compaction: of everything up to its limit, as
-  /// the compaction before it had left it.
+  /// Begins the hash that etcd stores for the newest compaction. It covers the records up to that
+  /// compaction's revision that the previous compaction has left.
   ///
-  /// Must be complete before the first ``compactionStep(keys:forgets:drops:)`` of that compaction.
-  /// - Parameter previous: the limit before; its removals are complete.
+  /// It must be complete before the first ``compactionStep(keys:marks:drops:)`` of that compaction.
+  /// - Parameter previous: the revision of the previous compaction, which must have finished.
   public func beginCompactionHash(after previous: Int64) -> HashCursor {
     var cursor = startedHash(compactRevision)
     cursor.compactRevision = previous
     cursor.isOfCompaction = true
     if cursor.keepRevision != cursor.revision {
-      // A compaction keeps a tombstone at its own limit, which counts as something kept.
+      // A compaction keeps a tombstone at its own revision, so the kept set is then not empty.
       let last = Revision(main: cursor.revision, sub: .max)
       var keepsTombstone = false
       store.forEachRecord(from: Revision(main: cursor.revision), through: last, reading: .length) {

@@ -113,21 +113,22 @@ extension KeyValueMachine {
     return cursor.isDone
   }
 
-  /// The same for who knows that nothing of the cursor's revision is removed. At least one key or row is looked at.
+  /// Like `advance`, but unchecked: the caller ensures that the cursor's records still exist.
+  /// Visits at least one key or row.
   func run(_ cursor: inout RangeCursor, visits: Int, bytes: Int) {
     guard cursor.sorter != nil else { return scan(&cursor, visits: visits, bytes: bytes) }
     if cursor.rest != nil {
       scanToSort(&cursor, visits: visits, bytes: bytes)
-      // What sorting takes is work for another slice, if slices are wanted at all.
+      // Sort in the next time slice, unless the caller wants the whole result in one step.
       if cursor.rest != nil || visits != .max { return }
     }
     collect(&cursor, visits: visits, bytes: bytes)
   }
 
-  /// Like ``advance(_:visits:bytes:)`` for a read in key order, but only adds up the lengths of its rows. The index
-  /// knows those of current values.
+  /// Like ``advance(_:visits:bytes:)`` for a read in key order, but only adds up the lengths of its
+  /// rows. The lengths of current values come from the index.
   ///
-  /// - Parameter records: how many of the others are looked at.
+  /// - Parameter records: the maximum number of rows to read whose length is not in the index.
   func measure(_ cursor: inout RangeCursor, visits: Int, records: Int) throws(KVError) -> Bool {
     if cursor.isDone { return true }
     if cursor.revision < compactRevision { throw .compacted }
@@ -155,7 +156,7 @@ extension KeyValueMachine {
     return cursor.isDone
   }
 
-  /// Keys first and then their records, which are read quicker when the next ones are known.
+  /// Finds the keys first and then reads their records, so that upcoming records can be prefetched.
   private func scan(_ cursor: inout RangeCursor, visits: Int, bytes: Int) {
     if cursor.keysOnly { return scanKeys(&cursor, visits: visits, bytes: bytes) }
     if cursor.unread.count < visits { findRecords(&cursor, visits: visits - cursor.unread.count) }
@@ -198,7 +199,7 @@ extension KeyValueMachine {
   }
 
   private func scanToSort(_ cursor: inout RangeCursor, visits: Int, bytes: Int) {
-    // Taken out, so that the rows are not copied when one is added.
+    // Move the sorter out of the cursor, to avoid copy-on-write when a row is added.
     guard let bounds = cursor.rest, var sorter = cursor.sorter.take() else { return }
     var kept = 0
     let end = index.scan(bounds, at: cursor.revision, visitsMax: visits) { visible in
@@ -225,7 +226,7 @@ extension KeyValueMachine {
     }
   }
 
-  /// Puts sorted rows into order, then reads them.
+  /// Sorts the selected rows, and then reads their records.
   private func collect(_ cursor: inout RangeCursor, visits: Int, bytes: Int) {
     guard var sorter = cursor.sorter.take() else { return }
     let byValue = sorter.target == .value

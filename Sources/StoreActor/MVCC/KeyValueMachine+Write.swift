@@ -120,7 +120,7 @@ extension KeyValueMachine {
       revision: step.visible, deleted: Int64(victims.count), previous: previous)
   }
 
-  /// Deletes one live key. Leases are the caller's matter.
+  /// Writes a tombstone for one live key. The caller must detach the key from its lease.
   private mutating func bury(
     _ key: Bytes, at location: KeyIndex.Location, step: inout WriteStep,
     effects: inout ApplyEffects

@@ -13,10 +13,10 @@ public struct KeyValueMachine<Store: RecordStore> {
   public internal(set) var currentRevision: Int64 = 1
   /// Reads below this revision are refused; -1 if there never was a compaction.
   public internal(set) var compactRevision: Int64 = -1
-  /// Records that this compaction needs no longer are gone. Below ``compactRevision`` while a
-  /// compaction is under way.
+  /// The revision of the last compaction whose records are all removed. It is below
+  /// ``compactRevision`` while a compaction is in progress.
   public internal(set) var finishedCompactRevision: Int64 = -1
-  /// Only the owner's own parts (flushing, statistics) may be changed from outside.
+  /// The owner may flush the store and update its statistics, but must not change its records.
   public var store: Store
   public internal(set) var index = KeyIndex()
   var compaction: CompactionPass?
@@ -28,18 +28,17 @@ public struct KeyValueMachine<Store: RecordStore> {
   /// A fresh store. `store` must be empty.
   public init(store: Store) { self.store = store }
 
-  /// Why a stored state cannot be taken up.
+  /// Why a stored state cannot be loaded.
   public enum RestoreError: Error, Equatable, Sendable {
     /// The record is not a key-value message, or has no key.
     case unreadableRecord(Revision)
   }
 
-  /// Takes up a stored state: rebuilds the index from all records.
+  /// Loads a stored state by rebuilding the index from all records.
   ///
-  /// - Parameters:
-  ///   - finishedCompactRevision: of the newest compaction that was completed, -1 if none.
-  ///   - scheduledCompactRevision: of the newest compaction that was begun, -1 if none. When it is
-  ///     above the finished one, ``compactionStep(keys:forgets:drops:)`` has work at once.
+  /// - Parameter finishedCompactRevision: the revision of the last completed compaction, or -1.
+  /// - Parameter scheduledCompactRevision: the revision of the last started compaction, or -1. If
+  ///   it is the higher one, ``compactionStep(keys:marks:drops:)`` resumes that compaction.
   public init(
     restoring store: Store, finishedCompactRevision: Int64, scheduledCompactRevision: Int64
   ) throws(RestoreError) {

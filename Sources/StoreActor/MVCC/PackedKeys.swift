@@ -1,19 +1,20 @@
 import ApusBase
 
-/// Sorted keys in one contiguous buffer: the keys of one node of the index.
+/// The sorted keys of one index node, in one contiguous buffer.
 ///
-/// A key costs its own bytes plus eight. A search waits for memory more than it computes, so it goes by four bytes of each
-/// key that lie side by side, and looks at the keys themselves only where those are equal.
+/// Each key has eight bytes of overhead. Cache misses dominate the cost of a search, so it compares
+/// four bytes of each key (its head), which are stored in a dense array. It reads a full key only
+/// if the heads are equal.
 struct PackedKeys: Sendable {
   fileprivate struct Slot {
     var end: UInt32
-    /// What follows the shared prefix, big-endian, filled with zeros.
+    /// The four bytes after the common prefix, big-endian and padded with zeros.
     var head: UInt32 = 0
   }
 
   private(set) var bytes: Bytes = []
   private var slots: [Slot] = []
-  /// All keys begin alike for at least so long.
+  /// The length of a prefix that all keys share. It need not be the longest one.
   private var sharedBytes = 0
 
   init(reserving keys: Int = 0) { slots.reserveCapacity(keys) }
@@ -27,7 +28,7 @@ struct PackedKeys: Sendable {
 
   private func start(of slot: Int) -> Int { slot == 0 ? 0 : Int(slots[slot - 1].end) }
 
-  /// The keys in place.
+  /// Access to the keys without copying them.
   struct View {
     fileprivate let bytes: UnsafeRawBufferPointer
     fileprivate let slots: UnsafeBufferPointer<Slot>
@@ -56,7 +57,7 @@ struct PackedKeys: Sendable {
       return (low, false)
     }
 
-    /// 0 if `key` begins like all others; there has to be one.
+    /// Returns 0 if `key` starts with the common prefix. The node must not be empty.
     @inline(__always)
     fileprivate func compareWithPrefix(_ key: UnsafeRawBufferPointer) -> Int {
       UnsafeRawBufferPointer(start: key.baseAddress, count: min(key.count, sharedBytes))
@@ -80,14 +81,14 @@ struct PackedKeys: Sendable {
     withKeys { $0.search(key) }
   }
 
-  /// Asks for the memory with which a search begins.
+  /// Prefetches the memory that a search reads first.
   @inline(__always)
   func prefetch() {
     slots.prefetch(0..<KeyIndex.leafKeysMax)
     bytes.prefetch(0..<sharedBytes + 1)
   }
 
-  /// About where `key` stands, by heads alone. Asks for the memory of the key that stands there.
+  /// Estimates the slot of `key` from the heads alone, and prefetches the key in that slot.
   @inline(__always)
   func approach(_ key: UnsafeRawBufferPointer) -> Int {
     let head = Self.head(of: key, from: sharedBytes)
@@ -147,7 +148,8 @@ struct PackedKeys: Sendable {
     }
   }
 
-  /// What the first and the last key share, all do.
+  /// Recomputes the common prefix and the heads. The keys are sorted, so all share the common
+  /// prefix of the first and the last.
   private mutating func renewHeads() {
     guard count > 0 else { return }
     sharedBytes = withKeys { keys in

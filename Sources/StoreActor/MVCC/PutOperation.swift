@@ -56,7 +56,7 @@ public struct PutOperation: Equatable, Sendable {
       in: request)
   }
 
-  /// - Parameter request: what the fields were found in.
+  /// - Parameter request: the bytes from which `fields` was parsed.
   init(_ fields: PutFields, in request: ArraySlice<UInt8>) {
     key = Bytes(request.part(fields.key))
     value = request.part(fields.value)

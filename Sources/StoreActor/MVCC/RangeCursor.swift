@@ -6,11 +6,11 @@ import EtcdAPI
 public struct RangeCursor: Sendable {
   /// The revision read at, whatever is written meanwhile.
   public let revision: Int64
-  /// The store's revision when the read began: the header's.
+  /// The store's revision when the read began, for the response header.
   public let headerRevision: Int64
   /// Rows read and not taken yet.
   public private(set) var rows = EncodedRows()
-  /// Of all rows so far, kept or not.
+  /// The encoded size of all rows so far, including those that were taken or only measured.
   private(set) var rowBytes = 0
   /// Visible keys in the range. Final once ``isDone``; known earlier for a read of the current state.
   public private(set) var count: Int64 = 0
@@ -19,15 +19,15 @@ public struct RangeCursor: Sendable {
   let keysOnly: Bool
   private let limit: Int
   private let countsOnly: Bool
-  /// Keys that were found to be rows, in key order.
+  /// The number of keys that a read in key order has selected for the response.
   private var rowsFound = 0
   private var rowsRead = 0
   private(set) var countIsKnown = false
   /// What is left to scan; nil when that is done.
   var rest: KeyBounds?
-  /// Of rows that the scan has found, and whose records are yet to be read.
+  /// The revisions of the rows that the scan has found, but whose records are not read yet.
   var unread: ArraySlice<Revision> = []
-  /// Rows wait here if key order is not the answer's.
+  /// Collects the rows if the response is filtered or not in key order.
   var sorter: RowSorter?
 
   init(_ request: RangeOperation, revision: Int64, headerRevision: Int64) {
@@ -55,13 +55,14 @@ public struct RangeCursor: Sendable {
     return result
   }
 
-  /// For an answer that leaves in parts.
+  /// Removes and returns the rows read so far, for a response that is sent in parts.
   public mutating func takeRows() -> EncodedRows {
     defer { rows = EncodedRows() }
     return rows
   }
 
-  /// A cursor without rows, to go the rest of this one's way with ``KeyValueMachine/measure(_:visits:records:)``.
+  /// Returns a copy without rows, for measuring the rest of the range with
+  /// ``KeyValueMachine/measure(_:visits:records:)``.
   func measuring() -> RangeCursor {
     assert(sorter == nil, "only key order is measured")
     var copy = self
@@ -71,7 +72,7 @@ public struct RangeCursor: Sendable {
 
   // MARK: - Reading
 
-  /// By a read in key order, at most.
+  /// How many more rows the limit allows, for a read in key order.
   var rowsWanted: Int { limit - rowsFound }
   /// Whether the limit is reached, so that at most counting is left.
   var isPageFull: Bool { rowsRead >= limit }
@@ -84,9 +85,9 @@ public struct RangeCursor: Sendable {
     if hasAll { endScan() }
   }
 
-  /// A read in key order meets a visible key.
+  /// Counts a visible key during a read in key order.
   ///
-  /// - Returns: whether it is one of the rows.
+  /// - Returns: whether the key is within the limit, and so belongs in the response.
   mutating func countKey() -> Bool {
     addToCount()
     guard rowsFound < limit else { return false }

@@ -22,7 +22,8 @@ public struct RangeOperation: Equatable, Sendable {
 }
 
 extension RangeOperation {
-  /// Reads an encoded request. swift-protobuf, which copies the keys, sees to orders, filters and damage.
+  /// Decodes a request. Common requests are parsed in place. Others, such as sorted, filtered or
+  /// malformed ones, fall back to swift-protobuf, which copies the keys.
   ///
   /// - Throws: `BinaryDecodingError`.
   public init(decoding request: ArraySlice<UInt8>) throws {

@@ -1,6 +1,7 @@
 import EtcdAPI
 
-/// A transaction that only reads, under way: what it compares is decided, its ranges are pinned.
+/// A read-only transaction in progress. Its comparisons are evaluated, and its ranges are pinned to
+/// their revisions.
 public struct ReadOnlyTxnCursor: Sendable {
   let revision: Int64
   let succeeded: Bool
@@ -8,12 +9,12 @@ public struct ReadOnlyTxnCursor: Sendable {
   var rest: [RangeCursor]
   var responses: [OperationResult] = []
 
-  /// Of the rows that are read.
+  /// The size of the rows read so far.
   fileprivate(set) var byteCount = 0
 
   public var isDone: Bool { rest.isEmpty }
 
-  /// Of the ranges that are not read yet.
+  /// The lowest revision among the unfinished ranges.
   var oldestRevision: Int64 { rest.lazy.filter { !$0.isDone }.map(\.revision).min() ?? .max }
 
   /// The answer. Complete once ``isDone``.
@@ -50,7 +51,7 @@ extension KeyValueMachine {
     return cursor.isDone
   }
 
-  /// The same for who knows that nothing of the cursor's revisions is removed.
+  /// Like `advance`, but unchecked: the caller ensures that the cursor's records still exist.
   func run(_ cursor: inout ReadOnlyTxnCursor, visits: Int, bytes: Int) {
     var (visits, bytes) = (visits, bytes)
     while var range = cursor.rest.popLast() {
@@ -59,7 +60,8 @@ extension KeyValueMachine {
       cursor.byteCount += range.rows.byteCount - bytesBefore
       guard range.isDone else { return cursor.rest.append(range) }
       cursor.responses.append(.range(range.result))
-      // A count of history leaves no trace of how many keys it looked at.
+      // A range at an older revision does not report how many keys it visited, so charge the whole
+      // budget.
       let looked = range.countIsKnown ? range.rows.count - countBefore + 1 : visits
       visits -= min(visits, looked)
       bytes -= min(bytes, range.rows.byteCount - bytesBefore)

@@ -21,8 +21,8 @@ public protocol RecordStore {
   /// The same record, with or without its value. Damage to the value does not matter.
   func fields(at revision: Revision) -> Bytes
 
-  /// How often one of the functions below has met a damaged value, and passed on the record without
-  /// it. A result during which this has changed must not leave the member.
+  /// How many times the functions below have found a damaged value, and returned the record without
+  /// it. If the count changes during a read, its result must not be sent.
   var damagedReads: Int { get }
 
   /// Calls `body` with the same record in place; the buffer is valid only during the call.
@@ -30,12 +30,12 @@ public protocol RecordStore {
     at revision: Revision, _ body: (UnsafeRawBufferPointer) -> Result
   ) -> Result
 
-  /// The same, for who copies it anyway.
+  /// Like `withRecord`, but the record may come in parts. For callers that copy it anyway.
   func withParts(at revision: Revision, _ body: (RecordParts) -> Void)
 
-  /// The same with one record after the other, until `body` returns false.
+  /// Calls `body` with the parts of each record in turn, until it returns false.
   ///
-  /// - Returns: how many it was called with.
+  /// - Returns: the number of calls.
   func withParts(at revisions: ArraySlice<Revision>, _ body: (RecordParts) -> Bool) -> Int
 
   /// A hint: these records will be read in a moment.

@@ -137,7 +137,7 @@ public enum QuotaCost {
 
   private static func putBytes(key: Int, value: Int) -> Int { putOverheadBytes + key + value }
 
-  /// The dearer of the two branches, nested transactions included if they are to be counted.
+  /// The cost of the more expensive branch. Includes nested transactions if `countsNested` is set.
   public static func bytes(_ request: Txn, countsNested: Bool = true) -> Int {
     func sum(_ operations: [Txn.Operation]) -> Int {
       operations.reduce(0) { total, operation in

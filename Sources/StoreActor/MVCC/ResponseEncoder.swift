@@ -23,7 +23,7 @@ public struct ResponseEncoder: Sendable {
     return write(Size.range(result, header)) { $0.range(result, header) }
   }
 
-  /// The same with one row.
+  /// Encodes a RangeResponse with exactly one key-value pair.
   func range(of row: RecordParts, revision: Int64) -> Bytes {
     let header = header(revision)
     return write(header.fieldSize + FieldSize.content(row.byteCount) + FieldSize.integer(1)) {
@@ -50,7 +50,7 @@ public struct ResponseEncoder: Sendable {
     return write(Size.txn(result, header)) { $0.txn(result, header) }
   }
 
-  /// The same in pieces: a long one is spliced from those of its rows, which are not copied.
+  /// Encodes a RangeResponse in pieces. A large one reuses the pieces of its rows without copying.
   public func pieces(_ result: RangeResult) -> [Bytes] {
     let header = header(result.revision)
     return splice(Size.range(result, header) - Size.spliced(.range(result))) {
@@ -58,13 +58,13 @@ public struct ResponseEncoder: Sendable {
     }
   }
 
-  /// The same in pieces, as for ranges.
+  /// Encodes a TxnResponse in pieces, without copying the rows of large ranges.
   public func pieces(_ result: TxnResult) -> [Bytes] {
     let header = header(result.revision)
     return splice(Size.txn(result, header) - Size.spliced(.txn(result))) { $0.txn(result, header) }
   }
 
-  /// What stands before the rows of a range, and behind them.
+  /// Encodes the fields of a RangeResponse that precede and follow its rows.
   func frame(of result: RangeResult) -> (beginning: Bytes, ending: Bytes) {
     let ending = write(Size.ending(result)) { $0.ending(result) }
     return (headerField(revision: result.revision), ending)
@@ -90,7 +90,7 @@ public struct ResponseEncoder: Sendable {
     }
   }
 
-  /// What responses begin with that are written elsewhere.
+  /// Encodes only the header field, for responses that are encoded elsewhere.
   func headerField(revision: Int64) -> Bytes {
     let header = header(revision)
     return write(header.fieldSize) { $0.header(header) }
@@ -169,13 +169,13 @@ private enum Size {
     return sum
   }
 
-  /// Of a ResponseOp message.
+  /// The size of a ResponseOp message.
   static func operation(_ result: OperationResult) -> Int {
     if case .empty = result { return 0 }
     return FieldSize.content(response(result))
   }
 
-  /// Of the response inside a ResponseOp.
+  /// The size of the response inside a ResponseOp.
   static func response(_ result: OperationResult) -> Int {
     switch result {
     case .range(let result): range(result, Header(revision: result.revision))
@@ -186,7 +186,7 @@ private enum Size {
     }
   }
 
-  /// Of the rows that are too long to be copied.
+  /// The size of the rows that are spliced in, because they are too large to copy.
   static func spliced(_ result: OperationResult) -> Int {
     switch result {
     case .range(let result): result.rows.isLong ? result.rows.byteCount : 0

@@ -1,10 +1,10 @@
 import ApusBase
 import Glibc
 
-/// Stored records on their way into the index at start, sorted by key batch by batch.
+/// A batch of stored records that is sorted by key and then inserted into the index at startup.
 ///
-/// Records come in the order in which they were written, which for the index is a random one, and a
-/// large index does not fit the processor's caches. Neighbouring keys share their nodes.
+/// Records are read in revision order, which is random with respect to keys, and a large index does
+/// not fit in the CPU caches. After sorting, consecutive insertions go to the same nodes.
 struct RestoreBatch {
   private struct Item {
     let start: Int

@@ -58,7 +58,8 @@ public struct ApplyEffects: Equatable, Sendable {
   public init() {}
 
   public mutating func removeAll() {
-    // One by one, which is what there mostly is: the general way looks up how to destroy a change.
+    // There is usually one change. Removing it singly is faster than `removeAll`, which looks up at
+    // run time how to destroy an element.
     while !changes.isEmpty { changes.removeLast() }
     if !leases.isEmpty { leases.removeAll(keepingCapacity: true) }
   }

@@ -2,7 +2,7 @@
 public struct ApplyCounts: Sendable {
   public var ranges: UInt64 = 0
   public var puts: UInt64 = 0
-  /// Of keys and values that were put.
+  /// The total size of the keys and values that were put.
   public var putBytes = 0
   public var deletes: UInt64 = 0
   /// Transactions of more than one operation.
@@ -18,7 +18,7 @@ public struct ApplyCounts: Sendable {
     putBytes += key + value
   }
 
-  /// Counts what of a transaction was run.
+  /// Counts the operations of the branch that the transaction executed.
   mutating func count(_ request: Txn, _ result: TxnResult) {
     let before = ranges + puts + deletes
     countOperations(request, result)

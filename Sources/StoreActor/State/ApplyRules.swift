@@ -1,36 +1,39 @@
-/// What releases of etcd do differently when they apply an entry: the one place that says so.
+/// All differences between etcd releases in how they apply an entry.
 ///
-/// Members that apply an entry unlike others part from them for good. So all members of Apus go by the
-/// oldest release that is there, which is replicated itself: see ``Membership/oldestRelease``. What the
-/// releases of the others do not agree on is refused before it gets into the log.
+/// A member that applies an entry differently from the others diverges permanently. So every Apus
+/// member follows the oldest release in the cluster, which is itself replicated state
+/// (``Membership/oldestRelease``). Requests on which the other members' releases disagree are
+/// refused before they are proposed.
 public struct ApplyRules: Equatable, Sendable {
-  /// Of alarms of two kinds only one is in force: see ``AlarmSet/onlyKind``.
+  /// If alarms of two kinds are raised, only one kind is enforced. See ``AlarmSet/onlyKind``.
   public let heedsOneAlarm: Bool
-  /// Nobody is asked for rights as long as an alarm is in force that was raised since the start.
+  /// Permission checks are skipped while an alarm that was raised since startup is active.
   public let forgetsRightsUnderAlarm: Bool
-  /// An alarm of an unknown kind ends the member.
+  /// An alarm of an unknown kind makes the member exit.
   public let endsAtUnknownAlarms: Bool
-  /// A transaction's nested ones are looked at for rights, too.
+  /// Permissions are also checked in nested transactions.
   public let guardsNestedTxns: Bool
-  /// The puts of a transaction need the right to their lease and to the previous value, too.
+  /// Puts in a transaction also need permission for their lease and for the previous value.
   public let guardsPutsInTxns: Bool
-  /// Root may end a lease whatever the revision of users and roles was when he asked for it.
+  /// Root may revoke a lease even if the request carries an outdated auth revision.
   public let letsRootEndLeases: Bool
-  /// A permission on a range without keys is refused.
+  /// A permission on an empty key range is refused.
   public let refusesEmptyPermissions: Bool
-  /// A member that was not asked itself drops the ranges of a transaction, and what is wrong with them.
+  /// Members other than the caller's skip the ranges of a transaction, and so miss their errors.
   public let dropsUnaskedRanges: Bool
-  /// Puts inside of nested transactions cost space.
+  /// Puts in nested transactions count against the quota.
   public let countsNestedPuts: Bool
-  /// Passwords that come in clear, from 3.4, are refused beyond what bcrypt looks at; before, they are cut.
+  /// Plaintext passwords, which etcd 3.4 proposes, are refused if they exceed bcrypt's length
+  /// limit. Older releases truncate them.
   public let refusesLongPasswords: Bool
 
-  /// As the newest release does.
+  /// The rules of the newest release.
   public static let complete = ApplyRules(Release(3, 7, .max))
 
-  /// - Parameter release: the oldest one that is there.
+  /// - Parameter release: the oldest release in the cluster.
   public init(_ release: Release) {
-    /// The releases that began with it, one for each line of patches; lines that are older never did.
+    /// Whether `release` has a behaviour, given the first patch of each minor version that has it.
+    /// Minor versions older than those listed never have it, and newer ones always do.
     func began(_ firsts: (minor: Int, patch: Int)...) -> Bool {
       if let first = firsts.first(where: { $0.minor == release.minor }) {
         return release.patch >= first.patch
@@ -62,13 +65,15 @@ extension Membership {
   /// an exported data directory has none.
   public var peerVersionMin: String { excludesOlderReleases ? "3.7.0" : "3.0.0" }
 
-  /// By the oldest member that is there: its release as far as it is known, else the cluster's version.
+  /// The rules of the oldest member's release if that is known, and otherwise of the cluster
+  /// version.
   public var applyRules: ApplyRules {
-    // 3.0 says that not all members could be asked, nothing about their age.
+    // Cluster version 3.0 only means that some member's version could not be queried.
     guard let cluster = clusterVersion.flatMap(Release.init), cluster >= Release(3, 4) else {
       return oldestRelease.map(ApplyRules.init) ?? .complete
     }
-    // What was said of the members may be older than the cluster's version.
+    // The recorded release may predate an upgrade, so it counts only if it matches the cluster
+    // version.
     if let oldestRelease, oldestRelease.minor == cluster.minor { return ApplyRules(oldestRelease) }
     return cluster < Release(3, 7) ? ApplyRules(cluster) : .complete
   }

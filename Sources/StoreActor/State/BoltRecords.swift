@@ -1,8 +1,8 @@
 public import ApusBase
 public import ApusStorage
 
-/// The records of a bbolt file, which nobody changes: for those who go through all of them in order.
-/// A single record is found as slowly as the last one.
+/// The records of a read-only bbolt file, for sequential scans. Looking up a single record is slow,
+/// because it scans from the beginning.
 public struct BoltRecords: RecordStore {
   private let reader: BoltReader
   private let keys: BoltReader.Bucket

@@ -1,14 +1,15 @@
 import ApusBase
 
-/// What the file says of the newest compaction's hash.
+/// The stored state of the newest compaction's hash.
 ///
-/// Written when the hash is begun and when it is complete, which is before the compaction removes anything.
-/// So one that goes on after a restart has the hash of one that was never interrupted.
+/// It is written when hashing begins and when it completes, both before the compaction removes
+/// anything. So a compaction that resumes after a restart has the same hash as an uninterrupted
+/// one.
 struct CompactionHashRecord: Equatable, Sendable {
   let revision: Int64
-  /// The limit of the compaction before.
+  /// The revision of the previous compaction.
   let previous: Int64
-  /// Nil: begun, and everything is still there.
+  /// Nil while hashing is unfinished, in which case no record has been removed yet.
   var hash: UInt32?
 
   init(revision: Int64, previous: Int64, hash: UInt32? = nil) {
@@ -17,7 +18,7 @@ struct CompactionHashRecord: Equatable, Sendable {
     self.hash = hash
   }
 
-  /// Nil for bytes that are none.
+  /// Returns nil if the bytes are not a valid record.
   init?(decoding bytes: UnsafeRawBufferPointer) {
     guard bytes.count == 16 || bytes.count == 20 else { return nil }
     revision = Int64(bigEndian: bytes.loadUnaligned(as: Int64.self))

@@ -1,10 +1,11 @@
 public import ApusBase
 public import ApusStorage
 
-/// The production ``RecordStore``: LMDB under the buffers that are on their way into it.
+/// The production ``RecordStore``: LMDB, overlaid with the write buffers that are not committed
+/// yet.
 ///
-/// A damaged value is counted in ``damagedReads``. Any other damage goes to `failed`, because nothing
-/// that the store does afterwards could be trusted.
+/// A damaged value is counted in ``damagedReads``. Any other damage goes to `failed`, because
+/// nothing that the store does afterwards could be trusted.
 public struct DiskRecords: RecordStore {
   public let buffers: BufferedRecordStore
   let failed: @Sendable (BackendError) -> Never
@@ -55,7 +56,8 @@ public struct DiskRecords: RecordStore {
     return withoutValue(at: revision).withUnsafeBytes { body(RecordParts(head: $0)) }
   }
 
-  /// After a read has failed. If more than the value is damaged, this fails too.
+  /// Returns the record without its value, after a read has failed. If more than the value is
+  /// damaged, this fails too.
   private func withoutValue(at revision: Revision) -> Bytes {
     buffers.damagedReads += 1
     return fields(at: revision)

@@ -1,10 +1,10 @@
 import ApusBase
 public import EtcdAPI
 
-// Which answer clients get for each refusal of the store: the one place where they are matched.
+// The only mapping from the store's errors to the errors that clients receive.
 
 extension EtcdError {
-  /// What is no refusal is a fault of the member.
+  /// An error of an unknown type is reported as an internal error.
   public init(catching error: any Error) {
     self =
       switch error {

@@ -4,19 +4,18 @@ public import ApusStorage
 import Glibc
 public import RaftActor
 
-/// A store file that a leader has sent, on its way to take the place of this member's store.
+/// A snapshot file from the leader, which is to replace this member's store.
 ///
-/// It is examined before Raft hears of it: once the log names a received snapshot as its base, there is
-/// no way back to the old store.
+/// It is validated before it is passed to Raft, because once the WAL records the snapshot, the
+/// member cannot return to its old store.
 public enum ReceivedStore {
   private static let membersSuffix = ".members"
 
-  /// Checks that the file is whole and is what its message says, and puts beside it what the message
-  /// knows better than the file.
+  /// Checks that the file is intact and matches its Raft message.
   ///
-  /// Members before 3.6 keep the truth about the membership in the message. Reads the whole file: not
-  /// on the loop.
-  /// - Throws: what is wrong with it, as text for the log.
+  /// Before etcd 3.6, the message holds the authoritative membership, which is then saved next to
+  /// the file. This reads the whole file, so it must not run on the event loop.
+  /// - Throws: an error that describes the problem for the server log.
   /// - Returns: the history that the file belongs to.
   @discardableResult
   public static func examine(_ path: String, _ snapshot: Snapshot) throws -> Lineage {
@@ -32,7 +31,7 @@ public enum ReceivedStore {
     return lineage
   }
 
-  /// Checks that the file is whole and holds the store as of that entry.
+  /// Checks that the file is intact and that its consistent index is `index`.
   @discardableResult
   public static func check(_ path: String, endsAt index: LogIndex) throws -> SnapshotContents {
     let contents = try SnapshotFile.inspect(path)
@@ -51,7 +50,7 @@ public enum ReceivedStore {
     }
   }
 
-  /// What is to be written over the file's own tables, in the same step that installs it.
+  /// The changes to make to the file's tables, atomically with its installation.
   static func overrides(_ path: String) throws(BackendError) -> SnapshotOverrides {
     var overrides = SnapshotOverrides()
     guard access(path + membersSuffix, F_OK) == 0 else { return overrides }
@@ -93,8 +92,7 @@ public enum ReceivedStore {
 }
 
 extension SnapshotOverrides {
-  /// Puts a membership in the place of the one that the tables hold. A version that the membership does
-  /// not know stays.
+  /// Replaces the stored membership. A stored version is kept if `membership` has none.
   public mutating func replaceMembership(_ membership: Membership) {
     clear(.members)
     clear(.membersRemoved)

@@ -8,8 +8,9 @@ extension SnapshotOverrides {
     set(.meta, BackendKey.confState, state.storedJSON)
   }
 
-  /// Lets every etcd from 3.4 on use the file: each takes a storage version up to its own, and from 3.4.32
-  /// on none before 3.5. A cluster's version would keep older members out.
+  /// Makes the file usable by etcd 3.4 and later. Each release accepts storage versions up to its
+  /// own, and since 3.4.32 none below 3.5. The cluster version is removed by default, because it
+  /// would exclude older members.
   public mutating func setPortableVersion(keepsClusterVersion: Bool = false) {
     set(.meta, BackendKey.storageVersion, Bytes("3.5.0".utf8))
     guard !keepsClusterVersion else { return }

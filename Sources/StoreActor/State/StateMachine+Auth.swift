@@ -4,9 +4,9 @@ import EtcdAPI
 import RaftActor
 import SwiftProtobuf
 
-/// Users and roles: the requests that change them, and who may do what at apply.
+/// Applies the requests of the Auth service, which manage users and roles.
 extension StateMachine {
-  /// Applies a request of the Auth service. What only reads has an answer and no effect.
+  /// Applies a request of the Auth service. Read-only requests only produce a response.
   mutating func applyAuth(
     _ kind: InternalRequestEnvelope.Kind, _ body: Bytes, _ caller: AuthCaller, _ index: LogIndex,
     output: inout ApplyOutput
@@ -51,7 +51,7 @@ extension StateMachine {
     }
     return try Etcdserverpb_AuthenticateResponse.with {
       $0.header = header()
-      // Which number follows is for the member to decide that answers.
+      // The member that responds to the client decides which number the token finally ends with.
       $0.token = "\(letters).\(index)"
     }.serializedBytes()
   }

@@ -5,11 +5,13 @@ import RaftActor
 import SwiftProtobuf
 
 extension StateMachine {
-  /// More of them in one range of a transaction that writes are read after it was applied.
+  /// In a transaction that writes, a range over more keys than this is read after the transaction
+  /// has been applied.
   private static var keysReadAtOnceMax: Int { 1000 }
 
-  /// Requests on key-values and leases, in etcd's order of checks: alarms, rights, the request itself.
-  /// One that exceeds this member's own quota runs all the same: members must stay equal.
+  /// Applies a request on keys or leases. The checks run in etcd's order: alarms, permissions, then
+  /// the request itself. A request that exceeds this member's own quota is applied anyway, because
+  /// members must not diverge.
   mutating func applyData(
     _ kind: InternalRequestEnvelope.Kind, _ payload: ArraySlice<UInt8>, _ caller: AuthCaller,
     isOwn: Bool, hasSpace: (Int64) -> Bool, output: inout ApplyOutput
@@ -93,8 +95,8 @@ extension StateMachine {
     }
   }
 
-  /// Runs what costs space: refused by everybody under an alarm, reported when only this member's
-  /// own quota is exceeded.
+  /// Runs a request that uses space. Under the NOSPACE alarm, every member refuses it. If only this
+  /// member's quota is exceeded, the request is applied, but reported as `noSpace`.
   private mutating func spending(
     _ cost: Int64, _ hasSpace: (Int64) -> Bool, _ output: inout ApplyOutput,
     _ body: (inout Self, inout ApplyOutput) throws -> Bytes

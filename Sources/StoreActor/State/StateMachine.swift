@@ -15,19 +15,20 @@ public struct TableWrite: Sendable {
 /// A compaction that is in force.
 public struct AcceptedCompaction: Equatable, Sendable {
   public var revision: Int64
-  /// The limit before, if everything below it was gone already.
+  /// The previous compaction's revision, or nil if that compaction had not finished.
   public var completedBefore: Int64?
 }
 
-/// An answer to `id` that is not complete yet.
+/// The response to a transaction whose ranges are still to be read.
 public struct DeferredReply: Sendable {
   public var id: UInt64 = 0
   public var txn: DeferredTxn
-  /// With the term of the entry.
+  /// Encodes the header with the term of the transaction's entry.
   public let encoder: ResponseEncoder
 }
 
-/// What applying one entry leaves to be done. The owner keeps one and empties it after each entry.
+/// The effects of applying one entry, which the owner carries out. It reuses one instance and
+/// clears it after each entry.
 public struct ApplyOutput: Sendable {
   /// Answers to callers of this member.
   public var replies: [StoreReply] = []
@@ -41,24 +42,24 @@ public struct ApplyOutput: Sendable {
   /// This member's own quota is exceeded: it must raise the alarm.
   public var exceedsQuota = false
   public var compacted: AcceptedCompaction?
-  /// The caller whose reply is the last in `replies` wants to hear of it only when everything that
-  /// compactions so far have made superfluous is gone.
+  /// Whether the last of `replies` must be held until all compacted records are removed (a physical
+  /// compaction).
   public var waitsForCompaction = false
-  /// A transaction whose caller gets its answer when all of it is read.
+  /// A transaction whose response is sent once its ranges have been read.
   public var deferred: DeferredReply?
-  /// Granted, revoked, checkpointed, or given a key.
+  /// The leases that were granted, revoked or checkpointed, or had a key attached.
   public var changedLeases: [LeaseID] = []
   public var revokedLease: LeaseID?
   /// Leases whose checkpoint was taken back.
   public var clearedCheckpoints: [LeaseID] = []
   public var tokenEvent: TokenEvent?
-  /// What the entry asked for, if it was a request, and why it had no effect.
+  /// The kind of request in the entry, if any, and the error with which it failed.
   public var kind: InternalRequestEnvelope.Kind?
   public var failure: EtcdError?
 
   public init() {}
 
-  /// What most entries leave empty is only looked at: this runs once per entry.
+  /// Runs once per entry, so fields that are usually empty are tested before they are cleared.
   public mutating func removeAll() {
     while !replies.isEmpty { replies.removeLast() }
     effects.removeAll()
@@ -79,12 +80,12 @@ public struct ApplyOutput: Sendable {
   }
 }
 
-/// Everything that the log decides, as a value: key-values, leases, alarms, members, users and roles.
+/// The replicated state, as a value: key-values, leases, alarms, members, users and roles.
 ///
-/// Members that apply the same entries hold the same state. Nothing here depends on time or on whether
-/// a caller waits, but for the reply and the quota alarm. Two settings take part and have to be equal on
-/// all members, as in etcd: the cap on learners, and the election timeout, of which the lessor makes the
-/// shortest TTL.
+/// Members that apply the same entries hold the same state. Apart from the reply and the quota
+/// alarm, nothing depends on time or on whether a client is waiting. As in etcd, two settings
+/// affect the state and must be equal on all members: the maximum number of learners, and the
+/// election timeout, from which the minimum lease TTL is derived.
 public struct StateMachine<Records: RecordStore> {
   public struct Settings: Sendable {
     public var member: MemberID
@@ -120,7 +121,7 @@ public struct StateMachine<Records: RecordStore> {
     didSet { rules = membership.applyRules }
   }
   public internal(set) var auth: AuthState
-  /// Follows the membership.
+  /// Derived from `membership`.
   private(set) var rules: ApplyRules
   /// The last entry applied, and its term.
   public private(set) var applied: LogIndex
@@ -128,9 +129,9 @@ public struct StateMachine<Records: RecordStore> {
   public internal(set) var lineage: Lineage
   public private(set) var responseEncoder: ResponseEncoder
   private let callerBits: UInt64
-  /// What was applied since they were last taken.
+  /// The operations applied since the last `takeCounts()`.
   var counts = ApplyCounts()
-  /// The time of the entry under way; only a leader's lease clocks read it.
+  /// The time at which the current entry is applied. Only a leader's lease expiry uses it.
   private(set) var clock: Instant = .zero
 
   public init(
@@ -175,7 +176,7 @@ public struct StateMachine<Records: RecordStore> {
     }
   }
 
-  /// Says how old the oldest member is if the store does not: one that came from etcd never does.
+  /// Sets the oldest member's release unless the store records it. A store from etcd never does.
   public mutating func assume(oldestRelease: Release?) {
     if membership.oldestRelease == nil { membership.oldestRelease = oldestRelease }
   }
@@ -244,7 +245,7 @@ public struct StateMachine<Records: RecordStore> {
     EtcdError(.internal, "grpc: error unmarshalling request: \(error)")
   }
 
-  /// Only the member that took the call has a caller that waits.
+  /// Replies only if this member received the request, because no client waits at the others.
   func reply(_ id: UInt64, _ outcome: StoreReply.Outcome, output: inout ApplyOutput) {
     if isOwn(id) { output.replies.append(StoreReply(id: id, outcome: outcome)) }
   }
@@ -279,8 +280,8 @@ public struct StateMachine<Records: RecordStore> {
     }
   }
 
-  /// On whose behalf the entry was proposed, and whether anybody is to ask for his rights. What only reads
-  /// has no effect that members have to share.
+  /// Returns the user who proposed the entry, marked as trusted if older etcd releases would skip
+  /// the permission check. Reads are always checked, because they cannot make members diverge.
   private func caller(
     of envelope: InternalRequestEnvelope, _ kind: InternalRequestEnvelope.Kind
   ) -> AuthCaller {
@@ -323,7 +324,7 @@ public struct StateMachine<Records: RecordStore> {
     reply(request.id, .message([]), output: &output)
   }
 
-  /// A member list changes a few times in its life: all of it is written each time.
+  /// Rewrites the whole member list, which is affordable because it rarely changes.
   private func storeMembership(output: inout ApplyOutput) {
     output.membershipChanged = true
     output.writes += membership.tableWrites

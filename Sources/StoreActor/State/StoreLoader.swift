@@ -4,7 +4,7 @@ import EtcdAPI
 public import RaftActor
 import SwiftProtobuf
 
-/// Takes up the state that the store's file holds: at start, and after a snapshot was installed.
+/// Loads the state machine from the database, at startup and after a snapshot is installed.
 public enum StoreLoader {
   public enum LoadError: Error, CustomStringConvertible {
     case unreadable(table: String, reason: String)
@@ -18,13 +18,13 @@ public enum StoreLoader {
     }
   }
 
-  /// - Parameters:
-  ///   - lessor: an empty one, or the one whose leases are to be replaced.
-  ///   - legacyMembership: the v2 store beside a received snapshot. Senders before 3.6 keep the truth
-  ///     there; empty if there is none.
-  ///   - position: where the log begins. If the store ends there, its configuration is the truth: the
-  ///     file of a sender before 3.6 may still call a promoted member a learner.
-  ///   - term: of the last applied entry, if the file does not say (etcd 3.4).
+  /// - Parameter lessor: an empty lessor, or the one whose leases are to be replaced.
+  /// - Parameter legacyMembership: the v2 store that came with a received snapshot, or empty. It is
+  ///   authoritative if the sender is older than 3.6.
+  /// - Parameter position: where the Raft log begins. If the store ends there, this configuration
+  ///   is authoritative, because a file from before 3.6 may still list a promoted member as a
+  ///   learner.
+  /// - Parameter term: the term of the last applied entry, used if the file has none (etcd 3.4).
   public static func load(
     backend: Backend, settings: StateMachine<DiskRecords>.Settings, lessor: Lessor,
     legacyMembership: Bytes = [], position: SnapshotMetadata = SnapshotMetadata(), term: Term = 0,
@@ -40,7 +40,8 @@ public enum StoreLoader {
     kv.forEachLeasedKey { lease, key in lessor.attach(restored: key, to: lease) }
     let alarms = try table(view, .alarm) { key, _ in try AlarmSet.Alarm(decoding: key) }
     let (auth, isNumbered) = try auth(view)
-    // As etcd does: its members take a revision that is missing in a received store for 0.
+    // Store the auth revision, as etcd does. An etcd member that receives a snapshot without one
+    // reads it as 0.
     if !isNumbered, let write = auth.revisionWrite.value {
       buffers.put(.auth, AuthState.revisionKey, write)
     }
@@ -61,7 +62,7 @@ public enum StoreLoader {
     return machine
   }
 
-  /// Who belongs to the cluster. The parameters are those of `load`.
+  /// Loads the cluster's membership. The parameters are those of `load`.
   public static func membership(
     backend: Backend, legacyMembership: Bytes = [], position: SnapshotMetadata
   ) throws -> Membership {
@@ -115,15 +116,15 @@ public enum StoreLoader {
     guard !legacy.isEmpty, var told = try? Membership(decodingV2Store: legacy) else {
       return stored
     }
-    // The v2 store knows nothing of downgrades and releases, whoever wrote it.
+    // The v2 store never holds these fields, so they come from the tables.
     told.downgrade = stored.downgrade
     told.oldestRelease = stored.oldestRelease
     told.barredNames = stored.barredNames
-    // From 3.6 on the tables are the truth; before, they may be stale.
+    // The tables are authoritative from 3.6 on. In older releases they may be stale.
     return told.isLegacy || stored.members.isEmpty ? told : stored
   }
 
-  /// - Returns: also whether the file says which revision of users and roles it holds.
+  /// - Returns: the users and roles, and whether the database holds an auth revision.
   private static func auth(_ view: ReadView) throws -> (AuthState, isNumbered: Bool) {
     let flag = try view.get(.auth, AuthState.enabledKey).map { Bytes($0) }
     var revision: UInt64 = 0

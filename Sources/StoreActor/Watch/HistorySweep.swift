@@ -12,10 +12,10 @@ struct HistorySweep: Sendable {
 
   var isOverdue: Bool { revisionsDue > 0 }
 
-  /// The sweep reads two revisions for each new one, so it arrives at any rate of writes.
+  /// The sweep reads two revisions for each new one, so it catches up at any write rate.
   mutating func revisionWritten() { revisionsDue += 2 }
 
-  /// Nothing more can be sent for now, so there is no point in hurrying.
+  /// Clears the revisions that are due, because no more events can be sent for now.
   mutating func rest() { revisionsDue = 0 }
 
   /// Where the next pass begins; nil if no watcher can take events.

@@ -1,7 +1,7 @@
 public import ApusBase
 
-/// One change on its way to its watchers: each wire form is made on first use, then shared. In arrays
-/// of their own, which new batches share until they grow.
+/// A change that is being delivered to watchers. Each encoding is created on first use and then
+/// shared. It is kept in a one-element array, which new batches share until they grow.
 struct PreparedChange {
   let change: Change
   private var plain: [WatchEvent] = []
@@ -9,8 +9,9 @@ struct PreparedChange {
 
   init(_ change: Change) { self.change = change }
 
-  /// Has to come before `event(withPrevious: true)`; asks once. To be called for watchers that want it
-  /// only: a closure that is handed on for every event has what it captures counted each time.
+  /// Looks up the previous key-value, once. Must precede `event(withPrevious: true)`. Call it only
+  /// for watchers that want that value, because passing the closure retains and releases its
+  /// captures each time.
   mutating func findPrevious(_ previous: (Change) -> Bytes?) {
     guard withPrevious.isEmpty else { return }
     withPrevious =
@@ -29,7 +30,7 @@ struct PreparedChange {
 }
 
 extension WatchHub {
-  /// Takes note of a revision that no watcher has to be told of; false if there may be one.
+  /// Advances to the next revision if there are no watchers. If it returns false, call `notify`.
   mutating func pass(_ revision: Int64) -> Bool {
     guard index.count == 0, revision == currentRevision + 1 else { return false }
     currentRevision = revision
@@ -56,7 +57,7 @@ extension WatchHub {
     currentRevision = revision
     guard index.count > 0 else { return }
     if laggingCount > 0 { sweep.revisionWritten() }
-    // Taken out so that the loop may change the hub.
+    // Move the array out of `self`, so that the loop can mutate the hub.
     var found: [Int] = []
     swap(&found, &matched)
     for change in changes {
@@ -99,8 +100,8 @@ extension WatchHub {
     }
   }
 
-  /// Whether a watcher's stream takes a change of this revision now. All changes of one revision that
-  /// a watcher wants go into one batch: the stream decides at the first of them.
+  /// Whether a watcher's stream accepts a change of this revision now. A revision is never split
+  /// between batches, so once its first change is accepted, the others are too.
   func accepts(_ revision: Int64, for slot: Int) -> Bool {
     watchers[slot].acceptedRevision == revision || takesEvents(watchers[slot].stream)
   }
@@ -152,13 +153,13 @@ extension WatchHub {
 }
 
 extension WatchOutput {
-  /// Adds an event to a batch, in place: moved out and back, as a copy would share the array of
-  /// events and have it copied.
+  /// Appends an event to a batch in place. The batch is moved out of the enum and back, because a
+  /// second reference to its array would trigger copy-on-write.
   fileprivate mutating func append(_ event: WatchEvent, bytes: Int, headerRevision: Int64) {
     guard case .events(var batch) = consume self else {
       preconditionFailure("a watcher's last batch moved")
     }
-    // Where a second one comes, more do.
+    // A batch that gets a second event usually gets more.
     if batch.events.count == 1 { batch.events.reserveCapacity(16) }
     batch.events.append(event)
     batch.bytes += bytes

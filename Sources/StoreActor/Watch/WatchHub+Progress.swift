@@ -42,8 +42,8 @@ extension WatchHub {
     }
   }
 
-  /// Queues a progress report behind everything queued so far. No later event may join a batch in
-  /// front of it: the report would then claim less than what was sent before it.
+  /// Queues a progress notification after all queued output. Later events must not be merged into
+  /// an earlier batch, or the notification's revision would be lower than that of events before it.
   private mutating func report(_ progress: WatchOutput, on position: Int) {
     queue(progress, on: position)
     streams[position].mergeFrom = streams[position].queue.count

@@ -1,14 +1,14 @@
 import ApusBase
 
-/// All watchers of one member: who wants which change, and what each stream is to be told.
+/// Matches changes to the member's watchers, and queues the responses of each watch stream.
 ///
-/// A value owned by the store's actor and used on the store thread only. The owner announces every
-/// revision with `notify` in the step that makes it readable, feeds history to watchers that are
-/// behind, and hands what `takeOutput` returns to whoever writes to the sockets.
+/// The store's actor owns this value and uses it only on the store thread. It calls `notify` for
+/// every revision in the step that makes the revision readable, supplies history for lagging
+/// watchers, and sends the result of `takeOutput` to the clients.
 ///
-/// A watcher is *synced* when everything it wants up to `currentRevision` has been queued, else
-/// *lagging*: then its `next` revision is the only source of what it gets from history. Nothing is
-/// ever skipped: a watcher that needs compacted history ends with the compact revision.
+/// A watcher is *synced* if all its events up to `currentRevision` have been queued. Otherwise it
+/// is *lagging*, and catches up from the history, starting at its `next` revision. No event is ever
+/// skipped: a watcher that needs compacted history is cancelled with the compact revision.
 public struct WatchHub: Sendable {
   /// Chosen by the owner of the streams; never reused while open.
   public typealias StreamID = UInt64
@@ -30,23 +30,25 @@ public struct WatchHub: Sendable {
     /// Earlier output still waits for memory.
     var isHeld = false
     var laggingCount = 0
-    /// Without reserved ids.
+    /// The number of watchers, not counting reserved IDs.
     var watcherCount = 0
     /// Upper bound of the start revisions on this stream.
     var highestStart: Int64 = 0
   }
 
-  /// In a watcher's place in a stream's table: cancelled by a compaction, id still taken.
+  /// Replaces the slot in `Stream.watchers` if a compaction cancelled the watcher. Its ID stays
+  /// taken.
   private static let reserved = -1
 
-  /// A watcher in its slot; `generation` tells successive tenants of the slot apart.
+  /// A watcher. Slots are reused, and `generation` distinguishes the successive watchers of one
+  /// slot.
   struct Watcher: Sendable {
     var generation: UInt64 = 0
     var isLive = true
     let stream: Int
     let id: Int64
     var range: KeyRange
-    /// As requested; 0 = from the creation on.
+    /// The requested start revision. 0 means the first revision after the watcher's creation.
     let start: Int64
     let wantsPuts: Bool
     let wantsDeletes: Bool
@@ -58,16 +60,17 @@ public struct WatchHub: Sendable {
     var isSynced: Bool
     /// No events since the last progress tick.
     var isQuiet = true
-    /// The revision whose changes the stream agreed to take last.
+    /// The last revision for which an event was queued.
     var acceptedRevision: Int64 = 0
     var batch = OpenBatch()
   }
 
   /// A watcher's last batch, which later events may join as long as it is queued.
   struct OpenBatch: Sendable {
-    /// The stream's when the batch was queued: if it is another now, the batch was taken.
+    /// The stream's epoch when the batch was queued. If that has changed, the batch has left the
+    /// queue.
     var epoch: UInt64 = 0
-    /// In the stream's queue.
+    /// The batch's index in the stream's queue.
     var position = 0
     /// Distinct revisions among its events.
     var revisionCount = 0
@@ -158,11 +161,12 @@ public struct WatchHub: Sendable {
 
   // MARK: Watchers
 
-  /// Creates a watcher and queues exactly one creation answer, plus a cancellation if its start is
-  /// already compacted. Takes effect at `currentRevision`, which the answer carries.
+  /// Creates a watcher and queues exactly one creation response, plus a cancellation if its start
+  /// revision is compacted. The watcher takes effect at `currentRevision`, which the response
+  /// carries.
   ///
-  /// - Parameter refusal: the reason of a failed authorization, if it failed. It is a parameter
-  ///   because the check ranks between the others.
+  /// - Parameter refusal: why authorization failed, if it did. It is passed in because that error
+  ///   must be reported after one of the checks here and before the others.
   public mutating func create(stream id: StreamID, request: WatchCreate, refusal: String? = nil) {
     guard let position = streamSlots[id] else { return }
     if request.startRevision < 0 {
@@ -190,7 +194,7 @@ public struct WatchHub: Sendable {
     if isPast { markLagging(slot, next: request.startRevision) }
   }
 
-  /// Ends a watcher, with an answer; an id that the stream does not know gets none.
+  /// Cancels a watcher and queues the response. An unknown ID gets no response.
   public mutating func cancel(stream id: StreamID, watchID: Int64) {
     guard let position = streamSlots[id],
       let entry = streams[position].watchers.removeValue(forKey: watchID)

@@ -10,13 +10,14 @@ public struct WatchResponseEncoder: Sendable {
 
   private var encoder: ResponseEncoder
   private let fragmentBytes: Int
-  /// The last header, as field 1 of a response, and what it says.
+  /// The last header, encoded as field 1 of a response, and its revision.
   private var header: Bytes = []
   private var headerRevision: Int64 = 0
-  /// Header, watch id and fragment mark, at their longest.
+  /// The maximum encoded size of the header, the watch ID and the fragment flag.
   private let headBytesMax: Int
 
-  /// - Parameter fragmentBytes: size from which a response is cut, if its watcher allows it.
+  /// - Parameter fragmentBytes: the size from which a response is fragmented, if its watcher allows
+  ///   it.
   public init(
     cluster: ClusterID, member: MemberID, fragmentBytes: Int = Self.fragmentBytesDefault
   ) {
@@ -120,7 +121,7 @@ public struct WatchResponseEncoder: Sendable {
 }
 
 extension WatchOutput {
-  /// 0 is left out.
+  /// The revision for the response header. 0 is omitted from the encoding.
   fileprivate var headerRevision: Int64 {
     switch self {
     case .created(_, let revision), .refused(_, let revision), .canceled(_, let revision),

@@ -6,7 +6,7 @@ import SwiftProtobuf
 /// A `HashKV` request.
 final class LongHash: LongRead {
   private var cursor: HashCursor
-  /// The hashes that may answer it; nil if it asks for what the store holds now.
+  /// The compaction hashes that may serve as the result. Nil if the hash must be computed afresh.
   private let known: CompactionHashes?
   private let startedAt = Instant.now
 

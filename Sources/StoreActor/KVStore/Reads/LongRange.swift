@@ -4,17 +4,17 @@ import ApusScheduling
 /// A range whose response is one message. A large one continues as a ``PacedRange`` if it can.
 final class LongRange: LongRead {
   private let request: RangeOperation
-  /// Its caller can take the response piece by piece.
+  /// Whether the response can be sent in pieces before it is complete.
   private var takesPieces: Bool
   private var cursor: RangeCursor
-  /// Runs ahead of `cursor` to the end, before the range is paced.
+  /// A second cursor that runs ahead to compute the response's length before streaming begins.
   private var measuring: RangeCursor?
   override var byteCount: Int { takesPieces ? 0 : cursor.rows.byteCount }
   override var isPaced: Bool { takesPieces }
 
   init(id: UInt64, request: RangeOperation, takesPieces: Bool, cursor: RangeCursor) {
     self.request = request
-    // What is sorted would be sorted twice.
+    // A sorted range is not streamed, because measuring it first would sort it twice.
     self.takesPieces = takesPieces && RangeCursor.isPlain(request)
     self.cursor = cursor
     super.init(id: id)
@@ -31,7 +31,8 @@ final class LongRange: LongRead {
     return nil
   }
 
-  /// Begins again after a compaction has overtaken it, if its caller asked for no revision.
+  /// Restarts at the current revision after the original one was compacted. Returns false if the
+  /// request names a revision.
   func restart(in store: StoreState) -> Bool {
     guard request.revision <= 0, let fresh = try? store.machine.kv.openRange(request) else {
       return false
@@ -40,10 +41,11 @@ final class LongRange: LongRead {
     return true
   }
 
-  /// One slice of finding out how long the response will be. After the last, the response begins.
+  /// Measures the response's length for one time slice. Once the length is known, sends the
+  /// beginning of the response and continues as a ``PacedRange``.
   private func measure(in store: StoreState) throws(KVError) -> LongRead {
     guard !store.isInstalling else {
-      // The snapshot may take the rows away, so their length must not be announced.
+      // The snapshot may remove the records, so the response's length must not be sent in advance.
       (takesPieces, measuring) = (false, nil)
       return self
     }
@@ -56,7 +58,7 @@ final class LongRange: LongRead {
       return self
     }
     let (beginning, ending) = store.machine.responseEncoder.frame(of: rest.result)
-    // A page of an older revision would count all keys behind it once more.
+    // Reuse the count. A page at an older revision would otherwise count all following keys again.
     cursor.knowCount(Int(rest.count))
     store.host.send(
       AnswerPieces(
@@ -69,7 +71,7 @@ final class LongRange: LongRead {
 /// A range whose response is a stream of messages.
 final class StreamedRange: LongRead {
   private var cursor: RangeCursor
-  /// The rows of the next message, which may take several slices.
+  /// The number of key-value pairs in the next message, which may take several slices to read.
   private var partRows = 10
   override var isPaced: Bool { true }
 

@@ -1,19 +1,21 @@
 import ApusBase
 import ApusScheduling
 
-/// A read that goes on between batches. It is a class, so that what it has read is never copied.
+/// A read that runs in time slices between batches. It is a class so that its partial result is
+/// never copied.
 class LongRead {
   let id: UInt64
-  /// What was allowed, and under which revision of users and roles; nil if nobody was asked.
+  /// The request and caller that were authorized, and the auth revision at that time. Nil if no
+  /// permission was checked.
   var authorization: (kind: StoreRead.Kind, caller: AuthCaller, revision: UInt64)?
   /// The client in whose fair queue it waits.
   var reader: ClientIdentity
-  /// It waits for nothing but its turn.
+  /// Whether the read can run as soon as it is scheduled.
   var isReady = true
-  /// Kept by ``LongReadTurns``.
+  /// Whether the read is in a scheduling queue. Maintained by ``LongReadTurns``.
   var isInLine = false
   var isPostponed = false
-  /// Of an answer that grows until it is complete.
+  /// The current size of a response that is built in memory.
   var byteCount: Int { 0 }
   /// Whether the response is sent while it is read, instead of being built as a whole.
   var isPaced: Bool { false }

@@ -1,7 +1,7 @@
 import ApusScheduling
 
-/// The long reads that are under way, whose turn it is, and the memory that they hold. Many reads of
-/// one client delay other clients no more than one does.
+/// Schedules long reads round-robin by client, and accounts for their memory. A client with many
+/// reads delays other clients no more than a client with one.
 struct LongReadTurns: ~Copyable {
   private let responses: Budget
   /// The part of `responses` that is held by responses that are built as a whole.
@@ -27,12 +27,13 @@ struct LongReadTurns: ~Copyable {
 
   subscript(id: UInt64) -> LongRead? { byID[id] }
 
-  /// In the order of their ids, so that a simulation repeats. Looks at all.
+  /// Returns the reads of one type, sorted by ID so that simulations are deterministic. Scans all
+  /// reads.
   func reads<Kind: LongRead>(_ kind: Kind.Type) -> [Kind] {
     byID.values.compactMap { $0 as? Kind }.sorted { $0.id < $1.id }
   }
 
-  /// Takes a new read, one that needs another slice, or one in the place of another with its id.
+  /// Schedules a read. It may be new, need another slice, or replace the read with the same ID.
   mutating func add(_ read: LongRead) {
     byID[read.id] = read
     read.memory = Permit(of: read.isPaced ? responses : building)
@@ -44,7 +45,7 @@ struct LongReadTurns: ~Copyable {
     ready.append(read.id, of: read.reader)
   }
 
-  /// Takes a read that gets neither memory nor turns before ``beginPostponed()``.
+  /// Queues a read that gets no memory and does not run until ``beginPostponed()``.
   mutating func postpone(_ read: LongRead) {
     byID[read.id] = read
     read.isPostponed = true
@@ -59,13 +60,13 @@ struct LongReadTurns: ~Copyable {
     add(read)
   }
 
-  /// What a read has waited for is there.
+  /// Makes a waiting read runnable again.
   mutating func resume(_ read: LongRead) {
     read.isReady = true
     if !read.isPostponed { add(read) }
   }
 
-  /// The read whose turn it is. After its slice it is added again, or removed.
+  /// Returns the next read to run. After its slice, the caller must add it again or remove it.
   mutating func takeNext() -> LongRead? {
     while mayOutgrow, let (id, reader) = outgrown.popFirst() {
       guard byID[id] != nil else { continue }

@@ -18,7 +18,7 @@ final class LongReads: StoreJob {
 
   func add(_ read: LongRead) { turns.add(read) }
 
-  /// The client has taken most of what was sent.
+  /// Resumes a streamed read, because its client has consumed most of the data sent so far.
   func resume(_ id: UInt64) {
     if let read = turns[id] { turns.resume(read) }
   }
@@ -48,7 +48,7 @@ final class LongReads: StoreJob {
 
   // MARK: - Pinned reads
 
-  /// Takes the ranges of a transaction that has been applied.
+  /// Schedules the deferred ranges of a transaction that has been applied.
   func answerLater(_ reply: DeferredReply) {
     let read = LongWrite(reply)
     if store.isShortOfMemory || hasPostponed { turns.postpone(read) } else { turns.add(read) }
@@ -63,7 +63,8 @@ final class LongReads: StoreJob {
   /// Whether a read still needs records that the current compaction removes.
   var delayCompaction: Bool { !overtaken.isEmpty }
 
-  /// A compaction waits for the reads whose rows it would remove, so these no longer wait for their clients.
+  /// Lifts flow control from the reads whose records a compaction will remove, because the
+  /// compaction has to wait for them.
   func hurryPinnedReads(before revision: Int64) {
     for read in turns.reads(PinnedRead.self) where read.revision < revision {
       read.isOvertaken = true

@@ -2,17 +2,18 @@ import ApusBase
 import ApusScheduling
 import EtcdAPI
 
-/// The rest of a long range, read as fast as its client takes it, so that the response is never in
-/// memory as a whole.
+/// Streams the rest of a large range as fast as the client reads it, so that the whole response is
+/// never in memory.
 ///
-/// gRPC sends a message's length before its first byte. ``LongRange`` therefore measures the rows
-/// first, and once that length has left, nothing may keep them from following.
+/// gRPC sends a message's length first, so ``LongRange`` measures the response beforehand. Once the
+/// length is sent, exactly those key-value pairs must follow.
 final class PacedRange: PinnedRead {
-  /// Left free in a slice's last piece, so that an ordinary row that goes beyond the slice still fits.
+  /// Space left free in a slice's last piece, so that a key-value pair of ordinary size that
+  /// crosses the slice's limit still fits.
   private static let spareBytes = 16 << 10
 
   private var cursor: RangeCursor
-  /// What follows the last row.
+  /// The encoded fields that follow the last key-value pair.
   private let ending: Bytes
   override var isPaced: Bool { true }
 
@@ -24,7 +25,7 @@ final class PacedRange: PinnedRead {
   }
 
   override func step(in store: StoreState) throws -> LongRead? {
-    // Its rows cannot wait for the client, and they do not fit in memory either.
+    // The records are about to be removed, and there is no memory to buffer them for the client.
     if isOvertaken, store.isShortOfMemory { throw EtcdError.rangeOvertaken }
     try readIntactValues(in: store) {
       store.machine.kv.run(

@@ -1,6 +1,6 @@
 import ApusScheduling
 
-/// Reads that wait for their client's turn. Those that arrived together stay in their batch's memory.
+/// Per-client queues of reads. Reads that arrived together are kept as a slice of their batch.
 typealias ReadLines = FairQueue<ClientIdentity, ArraySlice<StoreRead>>
 
 extension ReadLines {
