@@ -3,21 +3,22 @@ public import ApusBase
 import ApusScheduling
 public import ApusStorage
 
-/// What the thread that owns the store's file is asked to do, in order.
+/// A request to the thread that writes the LMDB database. Requests are handled in order.
 public enum BackendInput: Sendable {
   case commit(SealedBuffer)
   /// Gives the space of removed records back to the file system.
   case defragment(id: UInt64)
-  /// The next slice of it.
+  /// Runs the next time slice of the defragmentation.
   case continueDefragment
-  /// Pins the store for a snapshot, with what these buffers add if they are not in the file.
+  /// Pins the store for a snapshot, including those of the `waiting` buffers that are not
+  /// committed.
   case pin(id: UInt64, overrides: SnapshotOverrides, waiting: [SealedBuffer])
   /// Replaces the store by a received file.
   case install(path: String)
   case hash(id: UInt64)
   /// Gives back the space of removed values, and of a file that was replaced.
   case reclaim
-  /// The next slice of it.
+  /// Runs the next time slice of `reclaim`.
   case continueReclaim
 }
 
@@ -30,13 +31,14 @@ public enum BackendReport: Sendable {
   case pinned(id: UInt64, Result<SnapshotSource, BackendError>)
   case installed(Result<SnapshotContents, BackendError>)
   case hashed(id: UInt64, Result<UInt32, BackendError>, took: Duration)
-  /// A commit failed. Of a full disk or map nothing was written: it may be tried again.
+  /// A commit failed. If the disk or the LMDB map was full, nothing was written and it may be
+  /// retried.
   case failed(BackendError)
 }
 
-/// The member around a ``BackendWriter``. Called on its thread.
+/// What a ``BackendWriter`` needs from the rest of the member. Called on the writer's thread.
 public protocol BackendHost: Sendable {
-  /// For the store.
+  /// Forwards a report to the store.
   func report(_ report: BackendReport)
   /// Sends an input to the writer after a time.
   func send(_ input: BackendInput, after pause: Duration)
@@ -67,7 +69,7 @@ public actor BackendWriter: InboxActor {
     self.host = host
   }
 
-  /// For whoever has to know the inbox before there is a writer.
+  /// Creates the inbox separately, for actors that need it before the writer exists.
   public static func makeInbox() -> Inbox<BackendInput> {
     Inbox(name: "backend")
   }
@@ -153,7 +155,8 @@ public actor BackendWriter: InboxActor {
     host.report(.defragmentationEnded(took: took, error))
   }
 
-  /// Leaves the disk to others for a while, unless memory fills meanwhile.
+  /// Throttles maintenance I/O by pausing before the next slice, unless the defragmentation's
+  /// journal of concurrent commits is using too much memory.
   private func rest(since started: Instant, then next: BackendInput) {
     let isPressed = backend.journalBytes > Limits.defragmentJournalBytes
     host.send(next, after: isPressed ? .zero : Limits.maintenance.rest(after: .now - started))
@@ -162,7 +165,7 @@ public actor BackendWriter: InboxActor {
   private func reclaim() {
     let started = Instant.now
     do throws(BackendError) {
-      // For what waits for readers the store asks again.
+      // If read views still hold a file, the store sends another `reclaim` later.
       reclaims = try backend.reclaim(maxBytes: UnlinkedFile.sliceBytes) == .goesOn
       if reclaims { rest(since: started, then: .continueReclaim) }
     } catch {

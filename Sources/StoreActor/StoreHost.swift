@@ -3,9 +3,9 @@ public import ApusStorage
 import EtcdAPI
 public import RaftActor
 
-/// The member around a ``KVStore``, which hears what comes of its inputs.
+/// Receives the results of a ``KVStore`` on behalf of the rest of the member.
 ///
-/// Called on the STORE thread, at most a few times per batch if not said otherwise.
+/// Called on the STORE thread, at most a few times per batch unless stated otherwise.
 public protocol StoreHost: AnyObject, Sendable {
   /// Answers, by the ids of their requests.
   func reply(_ replies: StoreReplies)
@@ -13,16 +13,16 @@ public protocol StoreHost: AnyObject, Sendable {
   func deliver(_ deliveries: [StreamDelivery])
   /// One part of a streamed range; the last one is followed by a reply without message.
   func stream(_ id: UInt64, _ message: Bytes)
-  /// The store goes on after ``StoreInput/continueRead(id:)``.
+  /// Sends part of a large response. The store continues after ``StoreInput/continueRead(id:)``.
   func send(_ answer: AnswerPieces)
-  /// What this request writes is applied, its answer takes as long as it takes.
+  /// The request's writes are applied, but its response may take arbitrarily long.
   func deferred(_ id: UInt64)
 
   func applied(_ index: LogIndex)
   /// One batch has been applied and has led to `revision`. Its first entry was begun at `began`.
   func applied(_ entries: [Entry], revision: Int64, began: Instant)
   func configurationApplied(_ change: ConfChange, _ index: LogIndex)
-  /// The file holds everything up to this entry.
+  /// LMDB has committed all entries up to `index`.
   func stored(_ index: LogIndex)
   /// The answer to ``StoreInput/makeSnapshot(for:)``; nil = there is none.
   func snapshotMade(_ member: MemberID, _ made: (snapshot: Snapshot, body: any SnapshotBody)?)
@@ -45,8 +45,8 @@ public protocol StoreHost: AnyObject, Sendable {
   func measured(_ measure: StoreMeasure)
   /// How long applying one request took, and whether it had its effect. Called for each.
   func applyTook(_ kind: InternalRequestEnvelope.Kind, _ succeeded: Bool, _ took: Duration)
-  /// How long one range took that was answered at once.
+  /// Reports the latency of a range that was served in one step.
   func rangeTook(_ succeeded: Bool, _ took: Duration)
-  /// The member cannot go on.
+  /// Makes the member exit after a fatal error.
   func failed(_ reason: String) -> Never
 }

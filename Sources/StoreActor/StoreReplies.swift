@@ -12,8 +12,8 @@ public struct StoreReply: Sendable {
 
   public var id: UInt64
   public var outcome: Outcome
-  /// What follows the bytes of `outcome`'s message: a long one comes in the pieces that it was made
-  /// from, uncopied.
+  /// The remaining pieces of a large message, after the first in `outcome`. They are not joined, to
+  /// avoid a copy.
   public var rest: ArraySlice<Bytes> = []
 
   public init(id: UInt64, outcome: Outcome) {
@@ -27,14 +27,14 @@ public struct StoreReply: Sendable {
   }
 }
 
-/// Replies on their way to another thread, in order.
+/// An ordered batch of replies for another thread.
 ///
-/// Short messages lie one behind the other. Memory that one thread allocates and another reads and frees makes both
-/// wait for the other's cache, which takes longer than two copies.
+/// Short messages are packed into one buffer. Copying them twice is faster than the cache traffic
+/// that results when one thread allocates each message and another reads and frees it.
 public struct StoreReplies: Sendable {
   private struct Slot {
     let id: UInt64
-    /// In `messages`; or, without an end, in `others`.
+    /// An offset in `messages` or, if `end` is nil, an index into `others`.
     let start: Int
     let end: Int?
   }
@@ -46,7 +46,7 @@ public struct StoreReplies: Sendable {
   private var others: [StoreReply] = []
   /// The size of the messages that are not short.
   private(set) var longBytes = 0
-  /// Accounts for those until the receiver has passed them to their connections.
+  /// Accounts for `longBytes` until the receiver has passed the messages to their connections.
   var permit: SharedPermit?
 
   public init(_ replies: [StoreReply] = []) { self += replies }
@@ -72,7 +72,7 @@ public struct StoreReplies: Sendable {
     message.withUnsafeBytes { pack($0, id) }
   }
 
-  /// Deals them out by their ids, without making an array of each message.
+  /// Partitions the replies by request ID, without allocating an array for each message.
   public func split(in count: Int, by part: (UInt64) -> Int) -> [StoreReplies] {
     var empty = StoreReplies()
     empty.permit = permit

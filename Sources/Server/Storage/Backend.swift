@@ -5,13 +5,14 @@ public import RaftActor
 import Synchronization
 
 public struct BackendOptions: Sendable {
-  /// Address space for the file, an upper bound of its size. If the kernel refuses, halves are tried.
+  /// The size of LMDB's memory map, which limits the file's size. It is halved until the kernel
+  /// accepts it.
   public var mapBytes: Int
   /// Leave durability to the kernel (`--unsafe-no-fsync`). A power cut may then damage the file.
   public var noSync: Bool
-  /// Values of this length and more lie in value files.
+  /// Values of at least this size are stored in value files.
   public var longValueBytes = EntryPlaces.longBytes
-  /// Of those that the store writes itself.
+  /// The size of the value files that the store writes itself.
   public var valueFileBytes = 64 << 20
   /// Whether values may stay in WAL segments and received snapshots, through hard links
   /// (`--share-wal-files`). Only file systems with coherent hard links are used that way.
@@ -20,7 +21,7 @@ public struct BackendOptions: Sendable {
   public var isCopy = false
   /// Opens a store without creating, changing or deleting any file, as on a read-only volume.
   public var isReadOnly = false
-  /// Of the files that are created. Only tests ask for an older one.
+  /// The format of new files. Only tests use an older one.
   var format = StoreFormat.current
 
   public init(mapBytes: Int = 1 << 40, noSync: Bool = false) {
@@ -37,12 +38,12 @@ public final class Backend: Sendable {
   public typealias Progress = (consistentIndex: LogIndex, term: Term)
 
   struct Sizes {
-    /// What LMDB has handed out, free pages included.
+    /// The bytes that LMDB has allocated, including free pages.
     var tree = 0
-    /// That and the values, removed ones included.
+    /// `tree` plus the values in value files, including removed ones.
     var allocated = 0
     var inUse = 0
-    /// The last sealed buffer that they include.
+    /// The ID of the last sealed buffer that these sizes include.
     var buffer: UInt64 = 0
   }
 
@@ -99,7 +100,7 @@ public final class Backend: Sendable {
     try removeTemporaries(directory)
     let environment: Environment
     if FileSystem.exists(directory + "/" + StoreFile.data) {
-      // The process that put it in place may have ended before its name was durable.
+      // The previous process may have exited between renaming the file and syncing the directory.
       try FileSystem.syncDirectory(directory)
       environment = try openExisting(directory, options, owner, progress)
     } else {
@@ -118,7 +119,7 @@ public final class Backend: Sendable {
     let environment = try Environment(
       directory: directory, isNew: false, options: options, owner: owner)
     do throws(BackendError) { try environment.proveMetas() } catch {
-      // On a full disk the next commit does it, which has to find room anyway.
+      // On a full disk, leave this to the next commit, which needs free space anyway.
       if !error.mayPass { throw error }
     }
     return environment
@@ -143,7 +144,8 @@ public final class Backend: Sendable {
     if index > 0 { entryPlaces?.excludeExistingSegments() }
     values = try ValueDirectory(directory)
     let log = ValueLog(values, places: entryPlaces ?? EntryPlaces(), options: options)
-    // Without any, those that are missing are noticed when the keys are read.
+    // Skip the scan if there are no value files. Missing ones are then detected when the keys are
+    // loaded.
     if !values.files.all.isEmpty { log.adopt(try ValueUsage(counting: environment)) }
     if !options.isCopy { try log.requireWholeFiles() }
     writer = Mutex(WriterState(consistentIndex: index, term: term, values: log))
@@ -153,7 +155,7 @@ public final class Backend: Sendable {
   // MARK: State
 
   var environment: Environment { current.withLock { $0 } }
-  /// The first damage beyond values that any thread has met.
+  /// The first corruption that any thread has found, not counting damaged values.
   public var damage: BackendError? { environment.damage }
 
   /// Increases whenever another file takes the place of the live one.
@@ -167,7 +169,7 @@ public final class Backend: Sendable {
 
   var sizes: Sizes { measured.withLock { $0 } }
 
-  /// Whether ``reclaim(maxBytes:)`` has something to do, at once or when views have moved on. Any thread.
+  /// Whether ``reclaim(maxBytes:)`` has work, now or once the read views are renewed. Any thread.
   public var hasGarbage: Bool { garbage.load(ordering: .relaxed) }
 
   /// Read views that exist now. Any thread.
@@ -187,7 +189,7 @@ public final class Backend: Sendable {
   /// The last id that was given out.
   var lastBufferID: UInt64 { bufferCounter.load(ordering: .relaxed) }
 
-  /// Tells other threads what the writer has left.
+  /// Publishes the sizes and the garbage flag to other threads.
   func publish(_ state: WriterState) throws(BackendError) {
     garbage.store(state.values.hasGarbage || !state.replaced.isEmpty, ordering: .relaxed)
     do throws(BackendError) {
@@ -198,7 +200,7 @@ public final class Backend: Sendable {
         inUse: tree.inUse + usage.liveBytes, buffer: state.committedBuffer)
       measured.withLock { $0 = sizes }
     } catch {
-      // The sizes of the commit before will do.
+      // After a transient error, keep the sizes of the previous commit.
       if !error.mayPass { throw error }
     }
   }
@@ -256,19 +258,19 @@ public final class Backend: Sendable {
     }
   }
 
-  /// Writes the batch's long values to value files, and returns what the tree is to hold.
+  /// Writes the batch's large values to value files, and returns the batch to write to LMDB.
   func separated(
     _ batch: WriteBatch, through index: LogIndex, _ state: WriterState
   ) throws(BackendError) -> WriteBatch {
     do throws(BackendError) { return try state.values.separate(batch, through: index) } catch {
       state.values.discard()
-      // On a full disk the tree may have free pages: it takes whole records, too.
+      // On a full disk, keep the values in their records, because LMDB may still have free pages.
       if !error.mayPass { throw error }
       return batch
     }
   }
 
-  /// One transaction of the tree. The values that it refers to are durable.
+  /// Writes one LMDB transaction. The values that it references must already be durable.
   func write(
     _ batch: WriteBatch, progress: Progress?, _ state: inout WriterState
   ) throws(BackendError) {
@@ -276,7 +278,7 @@ public final class Backend: Sendable {
     let before = environment.lastTransaction
     var usage = state.values.usage
     defer {
-      // One whose last sync has failed is there all the same.
+      // A transaction is visible even if its final sync failed.
       if environment.lastTransaction > before {
         state.values.usage = usage
         state.values.keep()

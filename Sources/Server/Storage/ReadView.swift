@@ -3,23 +3,25 @@ import CApusLMDB
 import Glibc
 import Synchronization
 
-/// The committed content of the store at one moment.
+/// A consistent view of the committed store: an LMDB read transaction and its value files.
 ///
-/// Belongs to the thread that uses it (it is not Sendable); any thread may make its own. Buffers it
-/// hands out stay valid until `renew()` or the view's end; records only until the next is read. Pages it can see are not reused meanwhile,
-/// so a long-lived view makes the file grow: renew after every commit.
+/// A view is confined to one thread, and any thread may create its own. Returned buffers stay valid
+/// until `renew()` or until the view is destroyed, but a record is valid only until the next one is
+/// read. LMDB cannot reuse pages that a view can see, so a long-lived view makes the file grow.
+/// Renew it after every commit.
 public final class ReadView {
   private let backend: Backend
   private(set) var environment: Environment
   private(set) var txn: OpaquePointer
-  /// Stands where the last record was read: those of a range often lie side by side.
+  /// Stays at the last record that was read, because the records of a range are often adjacent.
   private var records: TableCursor
   private var lastRead = Revision(main: -1)
   /// LMDB copies the pages that a transaction changes and leaves all others in place (`mdb_page_touch`), and an
   /// append changes no leaf but the last. So a record on any other leaf stays where it is until
   /// ``Environment/lastRearrangement``. Unchecked exclusivity: only ever read, added to or replaced in one step.
   @exclusivity(unchecked) private var cache = RecordCache()
-  /// Of the newest record, once it was looked up: a key that is a page away from it is on another leaf.
+  /// The address of the newest record's key, looked up on demand. A key that is at least a page
+  /// away from it is on another leaf, and so may be cached.
   private var lastKey: UnsafeRawPointer?
   private(set) var files: ValueFiles
   private var joined = JoinedRecord()
@@ -36,7 +38,7 @@ public final class ReadView {
       throw error
     }
     backend.views.add(1, ordering: .relaxed)
-    // A commit may have come between files and transaction.
+    // A commit may have happened between listing the value files and beginning the transaction.
     try renew()
   }
 
@@ -119,9 +121,9 @@ public final class ReadView {
     return try find(revision)
   }
 
-  /// The kernel may have read the pages from the disk again since the record was found.
+  /// Verifies a cached record again, because the kernel may have evicted and reread its pages.
   ///
-  /// - Returns: nil if it is damaged, which a search then reports.
+  /// - Returns: nil if it is damaged. The search that follows reports the error.
   @inline(__always)
   private func verified(_ found: RecordCache.Found, at revision: Revision) -> RecordParts? {
     var stored = found.stored
@@ -195,7 +197,7 @@ public final class ReadView {
     lastRead = revision
     return try RevisionKey.withBytes(revision) { (key) throws(BackendError) in
       let ordinary = UnsafeRawBufferPointer(rebasing: key[..<RevisionKey.byteCount])
-      // Keys that were written one after the other are often read so: no search then.
+      // Records are often read in the order in which they were written, so try the next one first.
       if mayBeNext, let next = try records.next(), next.key.compare(ordinary) == 0 {
         return next
       }
@@ -223,7 +225,8 @@ public final class ReadView {
       Bool
   ) throws(BackendError) {
     let cursor = try TableCursor(environment, txn, bucket)
-    // Byte order of the stored form agrees with that of keys as far as the plain part goes.
+    // Stored keys sort like the real keys only within their unhashed prefix, so seek by that
+    // prefix.
     let start = Bytes(from.prefix(LongKey.plainBytesMax))
     var entry = try start.withBuffer { (raw) throws(BackendError) in try cursor.seek(raw) }
     var run: [TableCursor.Entry] = []
@@ -301,7 +304,7 @@ public final class ReadView {
 }
 
 extension Revision {
-  /// Whether this is the change that a transaction, or the one after it, would add behind `other`.
+  /// Whether this revision directly follows `other`, in the same transaction or in the next.
   fileprivate func mayFollow(_ other: Revision) -> Bool {
     main == other.main ? sub == other.sub + 1 : main == other.main + 1 && sub == 0
   }

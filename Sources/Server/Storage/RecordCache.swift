@@ -1,16 +1,19 @@
 import ApusBase
 import Glibc
 
-/// Where in the mapped files records were found, so that the next read of one needs no search.
+/// Caches the addresses of records in the memory-mapped files, so that reading one again needs no
+/// search.
 ///
-/// The keys of a range lie all over a store that has lived, and each search of LMDB's tree misses the processor's
-/// caches several times. A direct-mapped table of 16 MiB, whose pages take memory only once they are used.
+/// In an aged database the records of a range are scattered, and each LMDB search has several CPU
+/// cache misses. This is a direct-mapped table of 16 MiB, whose pages use memory only once they are
+/// touched.
 ///
-/// LMDB promises a pointer only until its transaction ends. ``ReadView`` says why a place holds for longer, and
-/// `RecordCacheTests` tests that against the installed LMDB. Each use of a place also verifies the record's checksum,
-/// which covers the revision, so a place that no longer holds costs a search and never yields another record.
+/// LMDB guarantees a pointer only until its transaction ends. ``ReadView`` explains why an address
+/// stays valid for longer, and `RecordCacheTests` tests that against the installed LMDB. Each hit
+/// also verifies the record's checksum, which covers the revision, so a stale address costs a
+/// search and never yields the wrong record.
 struct RecordCache: ~Copyable {
-  /// What the tree holds, checksums included, and the value if that lies apart.
+  /// The bytes in LMDB, including checksums, and the value's address if it is in a value file.
   typealias Found = (stored: UnsafeRawBufferPointer, value: UnsafeRawPointer?)
 
   private struct Slot {
@@ -39,13 +42,14 @@ struct RecordCache: ~Copyable {
     return (UnsafeRawBufferPointer(start: start, count: Int(slot.byteCount)), slot.value)
   }
 
-  /// Has the processor fetch a few records at once.
+  /// Prefetches several records into the CPU cache.
   func prefetch(_ revisions: [Revision]) {
     for revision in revisions { prefetchSlot(of: revision) }
     for revision in revisions { prefetchRecord(at: revision) }
   }
 
-  /// For who reads many, before each: the next ones arrive while this one is copied.
+  /// Prefetches the records after `position`, so that they load while the current one is copied.
+  /// Call it before reading each record of a list.
   func prefetch(behind position: Int, of revisions: UnsafeBufferPointer<Revision>) {
     func due(_ distance: Int) -> Range<Int> {
       let next = position + distance
@@ -59,7 +63,7 @@ struct RecordCache: ~Copyable {
     if let slots { prefetchMemory(at: slots + Self.index(of: revision), byteCount: 1) }
   }
 
-  /// Its beginning, if its place is known; the processor finds the rest by itself.
+  /// Prefetches the beginning of a cached record. The hardware prefetcher loads the rest.
   private func prefetchRecord(at revision: Revision) {
     guard let (stored, value) = record(at: revision) else { return }
     prefetchMemory(at: stored.baseAddress, byteCount: min(stored.count, 320))

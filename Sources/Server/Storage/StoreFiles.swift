@@ -13,7 +13,7 @@ enum StoreFile {
   static let owner = "store.lock"
 }
 
-/// An open file, closed when its owner goes.
+/// An open file that is closed when this value is destroyed.
 public struct OwnedFile: ~Copyable {
   let descriptor: Int32
   let path: String
@@ -115,7 +115,7 @@ enum FileSystem {
     guard Glibc.rename(from, to) == 0 else { throw .system(to, "rename", errno) }
   }
 
-  /// Absence is success.
+  /// Succeeds if the file does not exist.
   static func remove(_ path: String) throws(BackendError) {
     guard unlink(path) == 0 || errno == ENOENT else { throw .system(path, "unlink", errno) }
   }

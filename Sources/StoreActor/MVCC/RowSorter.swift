@@ -1,24 +1,25 @@
 import ApusBase
 import EtcdAPI
 
-/// Picks and orders the rows of a range that are wanted in another order than that of keys, or not
-/// all of them.
+/// Selects and sorts the rows of a range that is filtered or not in key order.
 ///
-/// Rows are offered in key order, then taken best first. Only the rows that may be answered are kept,
-/// and of each what it is sorted by and where it is stored: a limit bounds the memory. No step costs
-/// more than the logarithm of the rows kept. Ties keep key order, in either direction.
+/// Rows are offered in key order, and then taken in response order. Only rows that may end up in
+/// the response are kept, each as its sort key and revision, so the request's limit bounds the
+/// memory. Each step is logarithmic in the number of kept rows. Ties stay in key order, in either
+/// direction.
 struct RowSorter: Sendable {
   private struct Item: Sendable {
     /// What rows are sorted by, if it is a number.
     let number: Int64
     /// What rows are sorted by, if they are sorted by value.
     let value: Bytes
-    /// In key order.
+    /// The row's position in key order.
     let position: Int
     let revision: Revision
   }
 
-  /// Apart from the sorter: a closure over that would hold the heap, which would be copied at each change.
+  /// A separate type, because a closure that captured the sorter would retain its heap and cause a
+  /// copy-on-write at each change.
   private struct Ranking: Sendable {
     let isByValue: Bool
     let descends: Bool
@@ -43,9 +44,9 @@ struct RowSorter: Sendable {
   private let offersMax: Int
   private var offers = 0
   private var matches = 0
-  /// The rows to answer so far, the last one of the answer first.
+  /// The best rows so far. The top of the heap is the row that comes last in the response.
   private var heap = BinaryHeap<Item>()
-  /// Where the rows to answer are stored, the last one first; filled once all were offered.
+  /// The revisions of the response's rows, in reverse order. Filled after all rows were offered.
   private var order: [Revision] = []
 
   init(_ request: RangeOperation) {
@@ -61,7 +62,7 @@ struct RowSorter: Sendable {
 
   /// Further rows would be passed over.
   var hasAll: Bool { offers >= offersMax }
-  /// Rows that match and are beyond the limit. Final once all were offered.
+  /// Whether more rows match than the limit allows. Final once all rows were offered.
   var more: Bool { matches > limit }
 
   /// Whether more than the mod revision of a row is needed to place it.

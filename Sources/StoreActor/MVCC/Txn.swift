@@ -13,7 +13,7 @@ public struct Txn: Equatable, Sendable {
     case put(PutOperation)
     case deleteRange(Etcdserverpb_DeleteRangeRequest)
     case txn(Txn)
-    /// It asks for nothing.
+    /// An operation without a request.
     case empty
   }
 

@@ -4,8 +4,9 @@ import FoundationEssentials
 import SwiftProtobuf
 
 extension Txn {
-  /// Transactions inside each other that can be applied: as many as protobuf for Go reads. etcd has no
-  /// limit but that of the operations (`--max-txn-ops`, 128), of which each level needs one.
+  /// The deepest nesting of transactions that can be applied, which is what Go's protobuf can
+  /// decode. etcd's only other limit is `--max-txn-ops` (128), because each level needs one
+  /// operation.
   public static let levelsMax = 5000
   /// The deepest nesting that a client may send. Decoders recurse, so this limit protects their
   /// stack. It is twice what the default `--max-txn-ops` allows.
@@ -15,12 +16,12 @@ extension Txn {
   /// to three for an operation in the innermost transaction.
   public static func messageDepth(levels: Int) -> Int { 2 * levels + 3 }
 
-  /// Decodes an etcdserverpb.TxnRequest, by hand where it consists of what nearly all consist of.
+  /// Decodes an etcdserverpb.TxnRequest, with a hand-written fast path for common transactions.
   ///
-  /// swift-protobuf, which takes several times as long, sees to everything unusual: operations with more
-  /// than one content, nested transactions, fields of another type, and damage.
-  /// - Parameter levels: transactions that may lie inside each other. What clients send is looked at before
-  ///   anybody has counted its operations.
+  /// Unusual ones fall back to swift-protobuf, which is several times slower: operations with more
+  /// than one request, nested transactions, unexpected wire types and malformed input.
+  /// - Parameter levels: the maximum nesting depth. It is needed because a client's request is
+  ///   decoded before its operations are counted.
   /// - Throws: `BinaryDecodingError`.
   public init(decoding request: ArraySlice<UInt8>, levels: Int = Txn.requestLevelsMax) throws {
     let usual = request.withUnsafeBytes { try? UsualTxn(contents: request, bytes: $0).read() }
@@ -29,7 +30,7 @@ extension Txn {
 }
 
 extension Etcdserverpb_TxnRequest {
-  /// Decodes a transaction in which others lie inside each other, deeper than swift-protobuf goes by itself.
+  /// Decodes a transaction that may be nested more deeply than swift-protobuf's default limit.
   public init(nested bytes: Bytes, levels: Int = Txn.levelsMax) throws {
     var options = BinaryDecodingOptions()
     options.messageDepthLimit = Txn.messageDepth(levels: min(levels, Txn.levelsMax))
@@ -39,7 +40,7 @@ extension Etcdserverpb_TxnRequest {
 
 /// Reads transactions that need no merging of messages.
 private struct UsualTxn {
-  /// For swift-protobuf.
+  /// Thrown to fall back to swift-protobuf.
   struct Unusual: Error {}
 
   /// The encoded transaction. Values are parts of it, which share its memory.
@@ -63,7 +64,7 @@ private struct UsualTxn {
 
   private func readComparison(_ buffer: UnsafeRawBufferPointer) throws -> Txn.Comparison {
     var comparison = Txn.Comparison()
-    /// The field that is there of the five of which a message has one, and what it holds.
+    /// The field number and value of the `target_union` oneof.
     var content = (field: 0, number: Int64(0), value: 0..<0)
     var reader = ProtobufReader(buffer)
     while let field = try reader.next() {

@@ -1,17 +1,17 @@
 import ApusBase
 
-/// Records that a compaction found to be unneeded: added in the order of their keys, taken in that of their
-/// revisions.
+/// The records that a compaction will remove. They are added in key order and taken in revision
+/// order.
 ///
-/// Records lie in the file by revision, so what is removed together was written together and its pages
-/// become free whole. Sorted block by block, so that no step takes long.
+/// LMDB stores records by revision, so removing them in that order frees whole pages. They are
+/// sorted one block at a time, so that no step takes long.
 struct UnneededRecords: Sendable {
   private static let revisionsPerBlock: Int64 = 4_096
 
   private var blocks: [Int64: [Mark]] = [:]
   /// The blocks not taken from yet, last first; nil while records are added.
   private var order: [Int64]?
-  /// Of the block under way, last first.
+  /// The remaining records of the current block, in reverse order.
   private var current: [Mark] = []
 
   mutating func add(_ record: DroppedRecord) {

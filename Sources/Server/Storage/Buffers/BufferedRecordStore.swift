@@ -1,20 +1,20 @@
 public import ApusBase
 public import RaftActor
 
-/// The store's records as the STORE thread sees them: the committed file, under the buffers that are
-/// on their way into it, under the buffer being filled.
+/// The STORE thread's view of the records, in three layers: the active write buffer, the sealed
+/// buffers that are being committed, and the LMDB database.
 ///
-/// Cycle: apply entries with `append`, `remove`, `put`, `delete`; `seal` and hand the result to the
-/// BACKEND thread; when it reports the commit, `didCommit`. Confined to one thread (not Sendable).
+/// Entries are applied with `append`, `remove`, `put` and `delete`. `seal` returns a buffer for the
+/// BACKEND thread to commit, and `didCommit` drops it afterwards. Confined to one thread.
 public final class BufferedRecordStore {
   private let backend: Backend
   private let view: ReadView
-  // Unchecked exclusivity (docs/performance.md). That a record is not changed while somebody reads it in place
-  // the compiler sees to: the state machine holds this store as a value.
+  // Exclusivity checks are off (docs/performance.md). The compiler still prevents changing a record
+  // while it is read in place, because the state machine holds this store as a value.
   @exclusivity(unchecked) private var active = WriteBuffer()
   /// Sealed and not known to be committed, oldest first.
   @exclusivity(unchecked) private var sealed: [SealedBuffer] = []
-  /// Most records that are read are in the file: these two tell without a look at the buffers.
+  /// Most reads are of committed records. These two properties let such reads skip the buffers.
   @exclusivity(unchecked) private var firstBuffered: Revision?
   @exclusivity(unchecked) private var hasRemovals = false
   /// See ``RecordStore/damagedReads``.
@@ -30,9 +30,11 @@ public final class BufferedRecordStore {
     sealed.reduce(active.byteCount) { $0 + $1.buffer.byteCount }
   }
 
-  /// The store's size and the part in use, once all that waits is in it: that fills free room first.
+  /// The store's size and the part in use once all buffers are committed, assuming that they fill
+  /// free space first.
   ///
-  /// `taken` is without removed values, and lets values have the tree's free pages: etcd would write there again.
+  /// `taken` is the size that etcd's file would have. It excludes removed values, and counts LMDB's
+  /// free pages as available for values, because etcd would reuse them.
   public var sizes: (file: Int64, inUse: Int64, taken: Int64) {
     let written = backend.sizes
     var inUse = written.inUse + active.byteCount
@@ -85,8 +87,8 @@ public final class BufferedRecordStore {
     return result
   }
 
-  /// Buffers up to `id` are in the file: moves the view there and drops them. Invalidates buffers
-  /// handed out before.
+  /// Drops the buffers up to `id`, which are committed, and renews the read view. Invalidates
+  /// pointers to records that were read earlier.
   public func didCommit(through id: UInt64) throws(BackendError) {
     try view.renew()
     sealed.removeAll { $0.id <= id }

@@ -12,13 +12,13 @@ public struct WriteBatch: Sendable {
     let bucket: BackendBucket
     let keyCount: UInt32
     let valueCount: UInt32
-    /// Where the value is among the long records; -1: behind the key.
+    /// The value's index in `longRecords`, or -1 if it follows the key in the arena.
     var long: Int32 = -1
     /// Where the key starts in the arena.
     let offset: Int
   }
 
-  /// From here on to keep a record costs less than to copy it.
+  /// From this size on, retaining a record's array is cheaper than copying it into the arena.
   private static let longBytes = 2 << 10
 
   private(set) var operations: [Operation] = []
@@ -27,7 +27,7 @@ public struct WriteBatch: Sendable {
   private var longByteCount = 0
   private(set) var longestRecord = 0
   private(set) var removesRecords = false
-  /// By ascending operation.
+  /// The Raft entries that large values came from, ordered by operation.
   var origins: [(operation: Int, origin: ValueOrigin)] = []
 
   public init() {}
@@ -35,7 +35,7 @@ public struct WriteBatch: Sendable {
   /// Reserves room for about as much as `other` holds: the next batch is often of that size.
   init(sizedLike other: WriteBatch) {
     operations.reserveCapacity(min(other.operations.count, 1 << 16))
-    // To grow is to copy all of it; what is not touched takes no memory.
+    // Reserve generously, because growing copies the whole arena and untouched pages use no memory.
     arena.reserveCapacity(min(other.arena.count * 3 / 2, 16 << 20))
   }
 
@@ -86,7 +86,8 @@ public struct WriteBatch: Sendable {
         offset: offset))
   }
 
-  /// A copy with other bytes for those records, tombstones aside, for which `replacement` has any.
+  /// Returns a copy in which each record is replaced by the result of `replacement`, unless that is
+  /// nil. Tombstones are not replaced.
   func replacingRecords(
     _ replacement: (UnsafeRawBufferPointer, ValueOrigin?) throws(BackendError) -> Bytes?
   ) throws(BackendError) -> WriteBatch {

@@ -130,12 +130,12 @@ public struct SealedBuffer: Sendable {
 }
 
 extension Backend {
-  /// Commits a sealed buffer; see `commit(_:consistentIndex:term:)`. Buffers in order of id.
+  /// Commits a sealed buffer. Buffers must be passed in ID order.
   ///
-  /// A buffer that is in the file already, or that an installed snapshot has overtaken, is passed
-  /// over: sending one twice does no harm. After an error that may pass, later buffers meet the
-  /// same error until the one that failed is tried again: its entries must not be left out below a
-  /// higher consistent index.
+  /// A buffer that is already committed, or superseded by an installed snapshot, is skipped, so
+  /// sending one twice is harmless. After a transient error, later buffers fail with the same error
+  /// until the failed one is retried. Otherwise the consistent index would advance past its
+  /// entries.
   public func commit(_ sealed: SealedBuffer) throws(BackendError) {
     let (committed, refused) = writer.withLock { ($0.committedBuffer, $0.refused) }
     if sealed.id <= committed { return }

@@ -4,21 +4,22 @@ import RaftActor
 
 /// Fills an empty tree from a snapshot file, in transactions of bounded size.
 final class BulkLoader {
-  /// Of what is loaded.
+  /// The value file usage of the loaded records.
   private(set) var usage = ValueUsage()
 
   private let path: String
   private let environment: Environment
-  /// With files of its own, which go whole if loading fails.
+  /// A separate value log, so that its files can be deleted entirely if loading fails.
   private let values: ValueLog
   private let isReceived: Bool
-  /// The snapshot as a value file, asked for with the first long value.
+  /// The hard link that makes the snapshot a value file. It is attempted at the first large value.
   private var link: (wasTried: Bool, file: ValueFile.Number?)
   private var txn: OpaquePointer?
   private var pendingBytes = 0
   private var slices = SlicedSync()
 
-  /// - Parameter isReceived: the file is the member's to keep, and its log wants the disk, too.
+  /// - Parameter isReceived: whether the member received the snapshot. It may then keep the file,
+  ///   and writes in small synced slices because its WAL needs the disk too.
   init(
     _ path: String, into environment: Environment, _ directory: ValueDirectory,
     options: BackendOptions, isReceived: Bool
@@ -26,7 +27,7 @@ final class BulkLoader {
     self.path = path
     self.environment = environment
     self.isReceived = isReceived
-    // As the tree is, before it takes the place of another.
+    // The values are always synced, as the LMDB file is before it replaces the old one.
     var synced = options
     synced.noSync = false
     values = ValueLog(directory, places: EntryPlaces(), options: synced)

@@ -1,23 +1,23 @@
 import CApusLMDB
 import Glibc
 
-/// Has the kernel fetch the first and last pages of long records ahead of a scan that reads only these.
+/// Read-ahead for a scan that reads only the first and last pages of large records.
 ///
-/// A scan of a cold file otherwise waits for two reads per long record, one after the other, and with
-/// each the kernel reads what lies around the page, up to megabytes, of which no one has any use.
-/// Among short records it is of use: there the kernel is left to itself.
+/// On a cold file, such a scan would wait for two consecutive disk reads per large record, and for
+/// each the kernel would read up to megabytes of unneeded surrounding pages. Among small records
+/// the kernel's own read-ahead is useful, so no hints are given there.
 struct EdgeReadAhead: ~Copyable {
   static let longBytes = 64 << 10
-  /// Most records ahead: two reads each, more than a disk has slots for.
+  /// How many records to read ahead. At two reads each, that exceeds a disk's queue depth.
   private static let depth = 256
-  /// As many short records in turn end a region of long ones.
+  /// This many consecutive small records end a region of large ones.
   private static let shortRunMax = 64
   private static let pageBytes = UInt(getpagesize())
-  /// What may stand behind a value: a lease, as a tag and ten bytes.
+  /// Covers the only field that can follow a value: the lease, with a tag and up to ten bytes.
   private static let tailBytes = 16
 
   private let lead: TableCursor
-  /// Records behind the scan's present one that the lead has passed.
+  /// The number of records by which `lead` is ahead of the scan.
   private var ahead = 0
   private var isAtEnd = false
   private var shortRun = 0

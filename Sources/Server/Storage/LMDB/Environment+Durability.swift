@@ -2,12 +2,12 @@ import CApusLMDB
 import Glibc
 import Synchronization
 
-/// When a commit is on the disk, and what a failed sync leaves to do.
+/// Makes commits durable, and recovers from a failed sync.
 extension Environment {
   /// Commits a transaction, and makes it durable unless syncs are off.
   ///
-  /// After an error nothing that the last durable state needs was overwritten: pages that this commit
-  /// has set free are used again two commits later at the earliest, and `proveMetas` comes before.
+  /// An error leaves the last durable state intact. Pages that this commit frees are reused two
+  /// commits later at the earliest, and `proveMetas` runs before that.
   func commit(_ txn: OpaquePointer) throws(BackendError) {
     do throws(BackendError) { try writeSummary(txn) } catch {
       mdb_txn_abort(txn)
@@ -39,10 +39,10 @@ extension Environment {
     try check(code, "sync")
   }
 
-  /// Writes the two meta pages over themselves and syncs them, unless the disk is known to have them.
+  /// Rewrites and syncs the two meta pages, unless they are known to be durable.
   ///
-  /// After a failed sync, in this process or an earlier one, they can be read as they were written and
-  /// need not be on the disk; a later sync would not tell (fsync(2), "ERRORS").
+  /// After a failed sync, in this process or an earlier one, they may be in the page cache but not
+  /// on the disk, and a later sync would not report that (fsync(2), "ERRORS").
   func proveMetas() throws(BackendError) {
     guard !hasProvenMetas.load(ordering: .relaxed), let descriptor else { return }
     let metas = UnsafeMutableRawBufferPointer.allocate(byteCount: 2 * pageBytes, alignment: 16)
@@ -56,8 +56,8 @@ extension Environment {
     hasProvenMetas.store(true, ordering: .relaxed)
   }
 
-  /// A process that read the file and was killed holds its place, and with it all pages since then,
-  /// until somebody looks for such places (lmdb.h, "Caveats").
+  /// Clears the reader slots of killed processes. A stale slot keeps LMDB from reusing any page
+  /// that was freed since (lmdb.h, "Caveats").
   func forgetDeadReaders() {
     var count: Int32 = 0
     mdb_reader_check(handle, &count)

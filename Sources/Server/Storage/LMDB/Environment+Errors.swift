@@ -11,7 +11,7 @@ extension Environment {
   func failure(_ code: Int32, _ operation: String) -> BackendError {
     switch code {
     case MDB_MAP_FULL: .mapFull(file: path, mapBytes: mapBytes)
-    // What LMDB says of a write that ended early, too.
+    // LMDB also reports a short write as EIO.
     case EIO: .system(path, operation, reasonOfShortWrite() ?? EIO)
     case _ where Self.isDamage(code): damaged("\(operation): \(Self.text(of: code))")
     default: Self.failure(code, operation, path)
@@ -22,13 +22,14 @@ extension Environment {
     var txn: OpaquePointer?
     let state = mdb_txn_begin(handle, nil, UInt32(MDB_RDONLY), &txn)
     if let txn { mdb_txn_abort(txn) }
-    // LMDB gives a file up whose meta page it could not write, for whatever reason.
+    // After any failure to write a meta page, LMDB refuses all further use of the environment.
     return state == MDB_PANIC
       ? .ioFailure(file: path, operation: "write of a meta page", errno: code)
       : failure(code, "commit")
   }
 
-  /// Writes on at the file's end, where LMDB holds nothing, until the kernel says why it cannot.
+  /// Finds the errno behind a short write, by writing past the end of the file until that fails.
+  /// LMDB has no data there, and the file is truncated back afterwards.
   private func reasonOfShortWrite() -> Int32? {
     var status = stat()
     guard let descriptor, fstat(descriptor, &status) == 0 else { return nil }

@@ -3,10 +3,10 @@ import CApusLMDB
 import Glibc
 import Synchronization
 
-/// One open LMDB file with its ten tables.
+/// An open LMDB file with its ten tables.
 ///
-/// LMDB allows the handle on all threads; a transaction belongs to whoever began it. The file is
-/// closed when the last holder (backend or read view) lets go.
+/// The handle may be used on any thread, but a transaction belongs to the caller that began it. The
+/// file is closed when the backend and all read views have released this object.
 final class Environment: Sendable {
   // LMDB synchronises the environment itself; the pointer never changes.
   nonisolated(unsafe) let handle: OpaquePointer
@@ -17,14 +17,14 @@ final class Environment: Sendable {
   let mapBytes: Int
   let pageBytes: Int
   let format: StoreFormat
-  /// Keeps the directory ours as long as any file of it is open.
+  /// Keeps the directory locked while any of its files is open.
   private let owner: DirectoryLock
   /// Nil for a file that is opened read-only.
   private let readers: ReaderTable?
   /// As of the write transaction under way. LMDB admits one writer at a time.
   nonisolated(unsafe) var writtenSummary = StoreSummary()
   private let firstDamage = Mutex<BackendError?>(nil)
-  /// Whether the disk is known to have the meta pages as they can be read.
+  /// Whether the current meta pages are known to be durable.
   let hasProvenMetas: Atomic<Bool>
   /// The last transaction that did more to the `key` table than to append. Set before its commit.
   let lastRearrangement = Atomic<Int>(0)
@@ -42,8 +42,8 @@ final class Environment: Sendable {
     let path = directory + "/" + StoreFile.data
     let file = directory + "/" + (isNew ? StoreFile.temporary : StoreFile.data)
     let noSync = isNew || options.noSync
-    // LMDB would write its meta pages through a descriptor of their own, to which Linux reports an old
-    // error of the other once more (errseq_t); `write` syncs them instead.
+    // Without MDB_NOMETASYNC, LMDB writes its meta pages through a second descriptor, on which
+    // Linux reports an old error of the first one again (errseq_t). `write` syncs them instead.
     var flags = MDB_NOSUBDIR | MDB_NOTLS | MDB_NOMETASYNC | (noSync ? MDB_NOSYNC : 0)
     if options.isReadOnly {
       // The directory's lock keeps writers away, so LMDB's own is not needed.
@@ -139,7 +139,8 @@ final class Environment: Sendable {
     return (tables, code == 0 ? .withChecksums : .withoutChecksums)
   }
 
-  /// The first damage to pages or records that any thread has met. Damaged values are no part of it.
+  /// The first corruption of pages or records that any thread has found, not counting damaged
+  /// values.
   var damage: BackendError? { firstDamage.withLock { $0 } }
 
   /// The error for damage to this file, which is remembered.
@@ -163,7 +164,7 @@ final class Environment: Sendable {
 
   // MARK: Transactions
 
-  /// The newest one that readers see.
+  /// The ID of the newest transaction that is visible to readers.
   var lastTransaction: Int {
     var info = MDB_envinfo()
     mdb_env_info(handle, &info)
@@ -276,8 +277,8 @@ struct TableCursor: ~Copyable {
 
   func next() throws(BackendError) -> Entry? { try move(MDB_NEXT, MDB_val()) }
 
-  /// For long scans. A leaf is filled from its end, so that the processor does not guess what is read next; the
-  /// next leaf mostly lies behind this one, with entries of like size.
+  /// Like `next`, with prefetching for long scans. LMDB fills a leaf from its end, which defeats
+  /// the hardware prefetcher. The next leaf is usually the next page, with entries of similar size.
   func nextOfMany() throws(BackendError) -> Entry? {
     let entry = try next()
     if let start = entry?.key.baseAddress {
@@ -286,13 +287,13 @@ struct TableCursor: ~Copyable {
     return entry
   }
 
-  /// The entry at exactly `key`. Cheap if that lies on the page where the cursor stands: the way from the
-  /// tree's root is spared.
+  /// Returns the entry at exactly `key`. If it is on the cursor's current page, LMDB skips the
+  /// descent from the root.
   func find(_ key: UnsafeRawBufferPointer) throws(BackendError) -> Entry? {
     try move(MDB_SET_KEY, MDB_val(key))
   }
 
-  /// Goes on in another read transaction, or in this one once it was renewed.
+  /// Rebinds the cursor to a new or renewed read transaction.
   func renew(_ txn: OpaquePointer) throws(BackendError) {
     try environment.check(apus_guarded_cursor_renew(MappedFaults.slot, txn, cursor), "renew cursor")
   }

@@ -1,7 +1,8 @@
 import ApusBase
 import CApusLMDB
 
-/// A read transaction that stays where it is. For the writer: it holds no value files.
+/// A read transaction that is never renewed. Only for the writer, because it does not keep value
+/// files from being deleted.
 final class PinnedTransaction {
   let environment: Environment
   let txn: OpaquePointer

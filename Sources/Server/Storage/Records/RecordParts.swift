@@ -1,10 +1,10 @@
 public import ApusBase
 
-/// A record where it lies, which may be in three places. To be copied once, to where it is wanted.
+/// A record in up to three separate buffers, so that it can be copied straight to its destination.
 public struct RecordParts {
-  /// The fields before `value`, or all.
+  /// The fields before `value`, or the whole record if the value is stored inline.
   public let head: UnsafeRawBufferPointer
-  /// Without tag and length; empty if it does not lie apart.
+  /// The value without its tag and length. Empty if it is stored inline.
   public var value: UnsafeRawBufferPointer
   public var tail: UnsafeRawBufferPointer
 
@@ -19,7 +19,7 @@ public struct RecordParts {
     value.isEmpty ? head.count : head.count + FieldSize.content(value.count) + tail.count
   }
 
-  /// The record as it was.
+  /// Writes the reassembled record.
   @inline(__always)
   public func write(to output: inout FieldOutput) {
     output.raw(head)
@@ -28,10 +28,11 @@ public struct RecordParts {
   }
 }
 
-/// What a scan reads of each record; a hint to what has to come from the disk.
+/// The part of each record that a scan needs, as a hint for what to read from the disk.
 public enum RecordPart: Sendable {
   case whole
-  /// Its fields but not its value, which may be long: the first bytes and the last. Anything may stand in the value's place.
+  /// All fields except the value, that is, the record's first and last bytes. The value's bytes are
+  /// undefined.
   case edges
   /// None of its bytes.
   case length

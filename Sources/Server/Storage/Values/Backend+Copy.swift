@@ -4,7 +4,8 @@ import Synchronization
 // A store that was copied file by file while its member ran: the tree may be newer than the value files.
 
 extension Backend {
-  /// What may have been written while a copy was made. To drop more would be no repair.
+  /// The most revisions that can plausibly be written during a copy. Dropping more would be data
+  /// loss rather than a repair.
   private static let uncopiedRevisionsMax: Int64 = 10_000
 
   /// The first revision whose values had not been written when their files were copied; nil if all are there.

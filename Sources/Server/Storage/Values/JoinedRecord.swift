@@ -19,7 +19,7 @@ struct JoinedRecord: ~Copyable {
     part == .whole ? join(parts) : joinEdges(parts)
   }
 
-  /// The same with any bytes in the value's place.
+  /// Like `join`, but leaves the value's bytes undefined.
   private mutating func joinEdges(_ parts: RecordParts) -> UnsafeRawBufferPointer {
     guard !parts.value.isEmpty else { return parts.head }
     let whole = room(for: parts)

@@ -11,7 +11,7 @@ final class PackedFileWriter {
   private var pending: Bytes = []
   private var writtenCount = 0
   private var syncedCount = 0
-  /// How far records may refer to it.
+  /// The number of bytes that committed records may reference.
   private var keptCount = 0
 
   init(in directory: ValueDirectory, capacity: Int) throws(BackendError) {
@@ -50,7 +50,7 @@ final class PackedFileWriter {
   /// A commit refers to what was flushed.
   func keep() { keptCount = writtenCount }
 
-  /// Gives back the room of what no commit refers to. The writer is of no use afterwards.
+  /// Truncates the bytes that no commit references. The writer cannot be used afterwards.
   func discardRest() { ftruncate(file.descriptor, off_t(keptCount)) }
 
   private func writePending() throws(BackendError) {

@@ -8,14 +8,15 @@ extension BackendOptions {
   }
 }
 
-/// Makes value files of the log's segments, by hard links: a segment then stays until both log and store have let go.
+/// Turns WAL segments into value files by hard-linking them. A segment's data then exists until
+/// both the WAL and the store have unlinked it.
 struct SegmentLinks {
-  /// A segment has 64 MB and the write that crosses that line.
+  /// The size to map. A segment holds 64 MB, plus the write that crosses that limit.
   private static let capacity = 128 << 20
 
   let places: EntryPlaces
   let directory: ValueDirectory
-  /// The segment that was asked for last; without a file if it cannot be had.
+  /// The most recently requested segment. `file` is nil if it could not be linked.
   private var newest: (segment: String, file: ValueFile.Number?)?
   private var segments: [ValueFile.Number: String] = [:]
 
@@ -37,7 +38,7 @@ struct SegmentLinks {
     return place
   }
 
-  /// Whether the log is known to keep the file for its own sake.
+  /// Whether the file is known to be still a segment of the WAL.
   func isInLog(_ file: ValueFile.Number) -> Bool { segments[file].map(FileSystem.exists) ?? false }
 
   /// No more values are to be placed in it.

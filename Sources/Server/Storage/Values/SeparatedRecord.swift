@@ -1,6 +1,6 @@
 import ApusBase
 
-/// Where a value lies.
+/// The location of a value in a value file.
 struct ValuePlace: Equatable, Sendable {
   static let offsetMax = Int(UInt32.max)
 
@@ -17,13 +17,15 @@ struct ValuePlace: Equatable, Sendable {
   }
 }
 
-/// What the `key` table holds of a record whose value lies in a value file: its place, and the other fields.
+/// The form in which the `key` table stores a record whose value is in a value file: the value's
+/// location, followed by the other fields.
 struct SeparatedRecord {
   /// Begins with a wire type that no protobuf message has, so that readers of format 1 refuse it. Ends with the
   /// format's number.
   private static let mark: UInt32 = 0x02_53_41_07
   private static let headerBytes = 22
-  /// Fits a leaf, so that longer records are told apart without a look at their own pages.
+  /// Small enough to fit in an LMDB leaf, so that larger records are ruled out by their size
+  /// without reading their overflow pages.
   private static let bytesMax = 1_536
   private static let valueTag: UInt8 = 5 << 3 | 2
 
@@ -74,11 +76,12 @@ struct SeparatedRecord {
 
   // MARK: - From a whole record
 
-  /// The value of a record, if it is as long as that and the record can be put together again.
+  /// Returns the range of a record's value if it can be separated: it has at least `bytesMin`
+  /// bytes, and the record can be reassembled exactly.
   static func value(of record: UnsafeRawBufferPointer, atLeast bytesMin: Int) -> Range<Int>? {
     guard record.count > bytesMin, let value = try? StoredKeyValue(parsing: record).value,
       value.count >= bytesMin, headerBytes + record.count - value.count <= bytesMax,
-      // Else its length is not written in the shortest way.
+      // If the tag is not here, the length is not a minimal varint and could not be reproduced.
       record[value.lowerBound - prefixCount(value.count)] == valueTag
     else { return nil }
     return value

@@ -40,7 +40,7 @@ final class ValueDirectory: Sendable {
 
   var files: ValueFiles { current.withLock { $0 } }
 
-  /// The files that go with the read transaction that `begin` starts.
+  /// Returns the files that match the read transaction that `begin` starts.
   func files(for begin: () throws(BackendError) -> Void) throws(BackendError) -> ValueFiles {
     try current.withLock { (files) throws(BackendError) in
       try begin()
@@ -65,14 +65,14 @@ final class ValueDirectory: Sendable {
     }
   }
 
-  /// Gives a file that somebody else has written a name here. Nil if it is on another disk, or the file system knows no
-  /// hard links (link(2): EXDEV, EPERM).
+  /// Hard-links a WAL segment or a snapshot into this directory. Returns nil if it is on another
+  /// file system, or hard links are not supported (link(2): EXDEV, EPERM).
   func link(_ source: String, capacity: Int = 0) throws(BackendError) -> ValueFile? {
     do throws(BackendError) {
       return try add(.segment, capacity: capacity) { (path) throws(BackendError) in
         guard Glibc.link(source, path) == 0 else { throw .system(path, "link", errno) }
         let file = try OwnedFile(path: path, flags: O_RDONLY)
-        // Its count of names is part of the file, not of the directory.
+        // The link count is stored in the inode, so syncing the directory is not enough.
         try file.sync()
         return file
       }

@@ -1,19 +1,20 @@
 import ApusBase
 import Glibc
 
-/// A file in which long values lie, mapped for reading. What a record refers to in it never changes.
+/// A file of large values, memory-mapped for reading. Bytes that a record references never change.
 final class ValueFile: Sendable {
   typealias Number = UInt32
 
   enum Kind: String, CaseIterable {
     /// Written by the store: one value after the other.
     case packed
-    /// A segment of the log, or a received snapshot, under a second name.
+    /// A hard link to a WAL segment or to a received snapshot.
     case segment
   }
 
   struct Name: CustomStringConvertible {
-    /// Sorts behind the tree's file: who copies a running member by name gets all values that it refers to.
+    /// Sorts after the LMDB file's name, so that copying a running member's files in name order
+    /// gets all values that the copied database references.
     private static let prefix = "values-"
 
     let number: Number
@@ -33,7 +34,7 @@ final class ValueFile: Sendable {
 
   let name: Name
   let path: String
-  /// When it was opened.
+  /// The file's size when it was opened.
   let byteCount: Int
   // Safe on any thread: the map is read-only, stays for as long as this object, and is read only where writing is done.
   private nonisolated(unsafe) let map: UnsafeRawBufferPointer

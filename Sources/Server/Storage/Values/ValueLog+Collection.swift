@@ -3,7 +3,8 @@ import ApusBase
 import Glibc
 import RaftActor
 
-// Giving back the room of removed values: what is left in a file moves to the newest one, then the file goes.
+// Value log garbage collection: a file's live values move to the newest file, and then the file is
+// deleted.
 
 extension ValueLog {
   struct Collection {
@@ -11,7 +12,7 @@ extension ValueLog {
     var sweep: (file: ValueFile.Number, next: Revision)?
     /// Files that a defragmentation waits for.
     var wanted: Set<ValueFile.Number> = []
-    /// While a compaction is under way, what is left in a file may be about to go.
+    /// Moves pause during a compaction, because it may be about to remove the remaining values.
     var isCompacting = false
     /// The free disk space when a move last failed. Moves pause until there is more, or until a
     /// commit succeeds.
@@ -22,7 +23,7 @@ extension ValueLog {
     fileprivate var unmapped: [String] = []
   }
 
-  /// What a look at a record counts for in a slice.
+  /// The cost of visiting one record, in bytes of a slice's budget.
   private static let visitBytes = 64
 
   var hasGarbage: Bool {
@@ -73,7 +74,8 @@ extension ValueLog {
     return (freesNothing ? 1 : 0, liveBytes, file.name.number)
   }
 
-  /// Less is moved than is won, so that no value is written more than once again in the mean.
+  /// Whether a file should be collected. Normally that must free at least as much as it moves, so
+  /// that on average a value is rewritten at most once.
   private func isDue(_ file: ValueFile) -> Bool {
     let number = file.name.number
     guard let used = usage.files[number], used.liveBytes > 0, !collection.wanted.contains(number)
@@ -85,10 +87,11 @@ extension ValueLog {
       && !links.isInLog(number)
   }
 
-  /// Goes on over about `maxBytes`. False if there is nothing to do.
+  /// Collects garbage for about `maxBytes`. Returns false if there is nothing to do.
   ///
-  /// The counts only choose a file. That it may go, a look at every record that could refer to it decides.
-  /// - Parameter commit: makes records durable whose values have moved.
+  /// The usage counts only select a file. It is deleted only after every record that could
+  /// reference it has been checked.
+  /// - Parameter commit: durably stores the records whose values have moved.
   func sweep(
     _ environment: Environment, maxBytes: Int, commit: (WriteBatch) throws(BackendError) -> Void
   ) throws(BackendError) -> Bool {
@@ -108,7 +111,7 @@ extension ValueLog {
     return true
   }
 
-  /// - Returns: the records with their new places, and where to go on.
+  /// - Returns: the records with their new locations, and the revision at which to continue.
   private func move(
     from file: ValueFile.Number, _ revisions: ClosedRange<Revision>, of environment: Environment,
     maxBytes: Int
@@ -127,7 +130,8 @@ extension ValueLog {
         }
         budget -= Self.visitBytes
         guard var record = SeparatedRecord(stored), record.place.file == file else { return true }
-        // Damage moves along, and shows when the value is read.
+        // A damaged value moves with its old checksum, so the damage is still detected when it is
+        // read.
         let value = try files.file(of: record.place).uncheckedValue(at: record.place)
         // A read error may be transient, so the file stays until the value can be read or is removed.
         guard MappedFaults.isReadable(value) else {
@@ -168,7 +172,7 @@ extension ValueLog {
   }
 
   private func delete(_ path: String, _ environment: Environment) throws(BackendError) {
-    // After a failed sync the disk may have an older tree than can be read.
+    // After a failed sync, the disk may hold an older LMDB state that still references the file.
     try environment.proveMetas()
     guard UnlinkedFile.unlink(path) == 0 || errno == ENOENT else {
       throw .system(path, "unlink", errno)

@@ -23,7 +23,7 @@ final class ValueLog {
     links = SegmentLinks(places, directory)
   }
 
-  /// Starts over with the records of another tree.
+  /// Resets the usage to that counted in a newly opened or repaired LMDB database.
   func adopt(_ counted: ValueUsage) {
     usage = counted
     collection.sweep = nil
@@ -51,9 +51,10 @@ final class ValueLog {
 
   // MARK: - Writing
 
-  /// The batch as the tree is to hold it. Its long values are durable on return.
+  /// Returns the batch with its large values replaced by references. The values are durable on
+  /// return.
   ///
-  /// - Parameter index: of the last entry that it comes from.
+  /// - Parameter index: the index of the batch's last Raft entry.
   func separate(_ batch: WriteBatch, through index: LogIndex) throws(BackendError) -> WriteBatch {
     guard batch.longestRecord > options.longValueBytes else { return batch }
     var entries = links.places.places(through: index)[...]
@@ -71,9 +72,10 @@ final class ValueLog {
     return separated
   }
 
-  /// What the tree is to hold in the place of a record; nil: the record itself. To be followed by ``flush()``.
+  /// Returns the bytes to store in LMDB instead of `record`, or nil to store it unchanged.
+  /// ``flush()`` must follow.
   ///
-  /// - Parameter written: where the disk has that part of the record already, if anywhere.
+  /// - Parameter written: returns the value's location if it is already on the disk.
   func separate(
     _ record: UnsafeRawBufferPointer,
     written: (_ value: Range<Int>, _ checksum: UInt32) throws(BackendError) -> ValuePlace? = {
@@ -112,13 +114,14 @@ final class ValueLog {
 
   func flush() throws(BackendError) { try packed?.flush(sync: !options.noSync) }
 
-  /// The tree refers to what was written.
+  /// Keeps the written values, because a commit now references them.
   func keep() {
     packed?.keep()
     uncommittedFiles = []
   }
 
-  /// It does not, and never will. What comes next goes to a new file: after a failed sync, later ones prove nothing.
+  /// Discards the values written since the last commit. Later values go to a new file, because
+  /// after a failed sync, further syncs of the same file cannot be trusted.
   func discard() {
     packed?.discardRest()
     packed = nil

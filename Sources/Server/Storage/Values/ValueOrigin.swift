@@ -2,20 +2,21 @@ import ApusBase
 import CApusIntrinsics
 import RaftActor
 
-/// Where in an entry of the log a record's value stands.
+/// The position of a record's value within a Raft entry.
 struct ValueOrigin: Equatable, Sendable {
   let index: LogIndex
   let term: Term
-  /// In the entry's data.
+  /// The offset in the entry's data.
   let offset: Int
 }
 
 extension WriteBatch {
-  /// A value is looked for by the two bytes of length before it and its own first ones.
+  /// The search pattern for a value: the two length bytes before it, and its first 30 bytes.
   private static let probe = -2..<30
 
-  /// Looks for the long values of records in the entry that has made them. By their bytes, so that what is found is
-  /// right whatever the request was. After a miss the rest is written again, which keeps the search linear.
+  /// Locates the records' large values in the entry that wrote them. It compares bytes, so a match
+  /// is correct for any kind of request. It stops at the first miss to keep the search linear, and
+  /// the remaining values are then copied to a value file.
   mutating func noteOrigin(_ entry: Entry, of indexes: ArraySlice<Int32>) {
     var start = 0
     for index in indexes.lazy.map(Int.init) {

@@ -4,11 +4,11 @@ import ApusBase
 struct ValueUsage {
   struct File {
     var liveBytes = 0
-    /// Of values whose records were removed.
+    /// The size of the values whose records were removed.
     var deadBytes = 0
-    /// All records that refer to it are among these.
+    /// Includes the revisions of all records that reference the file.
     var revisions: ClosedRange<Revision>
-    /// The one that lies farthest behind.
+    /// The value with the highest offset.
     var last: ValuePlace
 
     fileprivate mutating func add(_ place: ValuePlace, at revision: Revision) {
@@ -38,7 +38,8 @@ struct ValueUsage {
       .add(place, at: revision)
   }
 
-  /// - Parameter isMoved: its value counts at another place from now on.
+  /// - Parameter isMoved: whether the value moved to another location, where it is counted from now
+  ///   on.
   mutating func remove(_ stored: UnsafeRawBufferPointer, isMoved: Bool) {
     guard let place = SeparatedRecord(stored)?.place, let index = files.index(forKey: place.file)
     else { return }
