@@ -22,7 +22,7 @@ extension DataCopy {
   }
 }
 
-/// The records that say where a store stands.
+/// The metadata that can still be read from a possibly damaged store.
 private struct ReadableStore {
   /// Nil if it cannot be read.
   var index: LogIndex?

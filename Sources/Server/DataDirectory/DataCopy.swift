@@ -69,7 +69,8 @@ public struct DataCopy: Codable, Equatable, Sendable {
   /// Whether the files may be deleted, which takes more proof than setting them aside.
   public func isRedundant(beside lineage: Lineage, of cluster: ClusterID) -> Bool {
     guard holdsWrites else { return true }
-    // The data of a restore is in no entry, so only a later term identifies it.
+    // Restored data is not in any Raft entry, so only an entry of a term after the founding proves
+    // that both histories began with the same data.
     return isEndKnown && committed.contains { $0.term > Term.founding }
       && coverage(by: lineage, of: cluster) == .complete
       && written.map(lineage.coverage) ?? .complete == .complete

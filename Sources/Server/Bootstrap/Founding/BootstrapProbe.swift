@@ -5,10 +5,10 @@ import ApusObservability
 import ApusPeerTransport
 import FoundationEssentials
 
-/// Asks the other members of a new cluster whether this one has lived before.
+/// Queries the other members of a new cluster to find out whether this member has run before.
 ///
-/// A member that lost its data and comes back under its old id would vote a second time in elections
-/// that it has forgotten. etcd's members tell by their list.
+/// A member that restarts under its old ID after losing its data could vote twice in one term. The
+/// other members' member lists reveal an earlier run, also if they are etcd.
 struct BootstrapProbe {
   private static let timeout: Duration = .seconds(1)
 
@@ -29,7 +29,8 @@ struct BootstrapProbe {
     }
   }
 
-  /// Whether a list of members has this one with addresses for clients, which it tells once it serves.
+  /// Whether a member list has client URLs for `member`. A member publishes them before it serves,
+  /// so they prove an earlier run.
   static func knows(_ member: MemberID, in body: Bytes) -> Bool {
     struct Listed: Decodable {
       var id: UInt64

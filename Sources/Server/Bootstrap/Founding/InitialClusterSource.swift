@@ -3,8 +3,8 @@ import ApusBase
 package import ApusConfiguration
 package import ApusObservability
 
-/// Who belongs to the cluster that this member makes or joins: what the flags say, or DNS where they
-/// leave it to that. Blocks; only for a member without a log.
+/// Finds the members of the cluster to found or join, from the flags or by DNS discovery. It
+/// blocks, and is used only by a member without a Raft log.
 package struct InitialClusterSource: Sendable {
   let configuration: MemberConfiguration
   let log: EtcdLogger

@@ -7,10 +7,10 @@ package import ApusPeerTransport
 package import StoreActor
 import Synchronization
 
-/// Takes back the founding of a cluster beside one that already has this member.
+/// Undoes the founding of a cluster if this member turns out to belong to an existing one.
 ///
-/// A founder that has lost its disk cannot know of members that `--initial-cluster` omits until they
-/// dial it, which may be after it has founded a second cluster. Any thread.
+/// A founder that has lost its disk cannot know of members that `--initial-cluster` omits until
+/// they dial it, which may be after it has founded a second cluster. Any thread.
 package final class RivalClusterGuard: Sendable {
   private let settings: AutopilotSettings
   private let cluster: ClusterID
@@ -31,7 +31,8 @@ package final class RivalClusterGuard: Sendable {
     self.process = process
   }
 
-  /// Whether `own` is as it was founded, and another cluster has all its members' places.
+  /// Whether `own` still has its founding membership, and another cluster has members with the same
+  /// names and peer URLs.
   private static func duplicates(_ own: ClusterView, _ other: MemberReport) -> Bool {
     own.cluster == ChosenID.cluster(founders: own.members) && other.view.cluster != own.cluster
       && own.members.allSatisfy { founder in

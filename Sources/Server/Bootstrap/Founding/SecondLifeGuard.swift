@@ -32,17 +32,17 @@ package final class SecondLifeGuard: Sendable {
     var failures = 0
   }
 
-  /// Raft repeats what is dropped beyond this.
+  /// Older messages beyond this limit are dropped. Raft sends them again.
   private static let heldMessagesMax = 16
-  /// After so many questions without an answer only vote requests wait, because a peer's address may
-  /// have changed since the cluster was founded.
+  /// After this many failed queries, only the peer's vote requests are held, because its address
+  /// may have changed since the cluster was founded.
   private static let failuresMax = 5
 
   private let member: MemberID
   private let cluster: ClusterID
   private let data: FoundingData
   private let voterCount: Int
-  /// Of the members that are known at the start.
+  /// The peer URLs of the members that are known at startup.
   private let urls: [MemberID: [String]]
   private let raft: Inbox<RaftInput>
   private let process: any ProcessHost
@@ -175,7 +175,7 @@ package final class SecondLifeGuard: Sendable {
       let held = settle(other, .cleared)
       if !held.isEmpty { raft.send(.messages(held)) }
     case .noAnswer:
-      // The peer's next message asks again.
+      // The peer's next message triggers another query.
       _ = settle(other, .unknown)
       peers.withLock { $0[other]?.failures += 1 }
     case .otherData(let isGuarded):

@@ -91,7 +91,7 @@ struct ServiceDiscovery {
     return own
   }
 
-  /// Records that lead nowhere are left out unless all do.
+  /// Records whose host cannot be resolved are skipped. It is an error if no record is left.
   private func members(
     _ service: String, _ scheme: EtcdURL.Scheme, _ own: [String: EtcdURL]
   ) throws(NameError) -> [Found] {

@@ -3,11 +3,11 @@ package import ApusPeerTransport
 import RaftActor
 package import StoreActor
 
-/// Whom to connect to: the members, and for a member that is about to join, those that the running
-/// cluster has told it of, until its own log has caught up with its addition.
+/// Determines the peers to connect to. A joining member also uses the member list that the cluster
+/// returned, until it has applied its own addition.
 package struct JoiningPeers: Sendable {
   package let local: MemberID
-  /// What the cluster told; empty for a member that knows its cluster already.
+  /// The member list that the cluster returned. Empty unless this member is joining.
   let told: [PeerMember]
 
   package init(local: MemberID, told: [PeerMember]) {
@@ -18,17 +18,18 @@ package struct JoiningPeers: Sendable {
   package func peers(of membership: Membership) -> [PeerMember] {
     guard !told.isEmpty, membership[id: local] == nil else { return membership.peers }
     let told = told.filter { !membership.removed.contains($0.id) }
-    // The log begins with older memberships: addresses in them may be out of date.
+    // Prefer that list, because early Raft entries may hold outdated addresses.
     return told
       + membership.peers.filter { known in !told.contains { $0.id == known.id } }
   }
 }
 
 extension Membership {
-  /// Whom to connect to, and how.
+  /// The IDs and peer URLs of all members.
   var peers: [PeerMember] { members.map { PeerMember(id: $0.id, urls: $0.peerURLs) } }
 
-  /// The same before the first entries are applied, which name the members of a new cluster.
+  /// The peers to connect to at startup. In a new cluster they come from the first Raft entries,
+  /// which are not applied yet.
   package func peers(beside storage: MemberStorage) -> [PeerMember] {
     guard members.isEmpty, storage.joins.isEmpty else {
       return JoiningPeers(local: storage.member, told: storage.joins).peers(of: self)

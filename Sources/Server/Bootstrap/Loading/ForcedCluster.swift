@@ -9,9 +9,9 @@ package import StoreActor
 /// writes. The removal of the other members follows in a new term, which begins a new ``Lineage``.
 package struct ForcedCluster: Equatable {
   package let hardState: HardState
-  /// What stays of the log.
+  /// The existing entries that are kept.
   package let kept: [Entry]
-  /// What is written behind it, committed.
+  /// The entries that are appended after `kept`, already committed.
   package let appended: [Entry]
   let removed: [MemberID]
 
@@ -24,7 +24,8 @@ package struct ForcedCluster: Equatable {
     applied: LogIndex, hardState: HardState, base: SnapshotMetadata, entries: [Entry]
   ) throws(StorageError) {
     let commit = max(hardState.commit, applied, base.index)
-    // Its own removal would leave no member, so the entries after it move up.
+    // An uncommitted removal of this member would leave no member. It is dropped, and the normal
+    // entries after it are appended again.
     func isOwnRemoval(_ entry: Entry) -> Bool {
       guard entry.index > commit, entry.kind == .configurationChange,
         let change = try? ConfChange(decoding: entry.data)

@@ -12,10 +12,10 @@ package struct MemberStorage {
   package let log: Handover<WriteAheadLog>
   package let backend: Backend
   package let machine: Handover<StateMachine<DiskRecords>>
-  /// What the store holds.
+  /// The store's applied index and revision.
   package let applied: LogIndex
   package let revision: Int64
-  /// Of the entries that the store and the WAL show to be committed.
+  /// The lineage of the entries that the store and the WAL show to be committed.
   package let committed: Lineage
   package let membership: Membership
   package let hardState: HardState

@@ -19,7 +19,7 @@ extension StorageLoader {
     return try bootstrap(identities, in: directory)
   }
 
-  /// Takes the place that an ``AutomaticStart`` has obtained.
+  /// Founds or joins the cluster to which an ``AutomaticStart`` was admitted.
   package func create(for admission: AutomaticStart.Admission) throws -> MemberStorage {
     let (view, directory) = (admission.view, try prepare())
     guard directory.isEmpty else {

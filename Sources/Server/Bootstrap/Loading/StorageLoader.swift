@@ -110,7 +110,7 @@ package struct StorageLoader: Sendable {
       isAtFounding: recovered.isAtFounding && !isForced, previous: directory.tie)
   }
 
-  /// Gives back what a file has grown by, if that is worth the time (`--bootstrap-defrag-...`).
+  /// Defragments the store if its free space reaches the threshold (`--bootstrap-defrag-...`).
   private func defragmentAtStart(_ backend: Backend) throws {
     let threshold = configuration.bootstrapDefragBytes
     let free = backend.sizeBytes - backend.sizeInUseBytes

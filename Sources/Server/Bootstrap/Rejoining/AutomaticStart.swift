@@ -11,7 +11,7 @@ import StoreActor
 /// are in the directory stay in place, and the cluster is not asked to remove their owner, until a
 /// ``ReplacementProof`` allows it.
 package struct AutomaticStart: Sendable {
-  /// A place in a cluster.
+  /// The cluster and the member ID with which this member may start.
   package struct Admission: Sendable {
     package let view: ClusterView
     package let id: MemberID
@@ -140,8 +140,9 @@ package struct AutomaticStart: Sendable {
     return .admitted(admission)
   }
 
-  /// The peer that has called this member removed may have been forced, and stopped since. The members
-  /// that it has removed then have a cluster to return to.
+  /// Whether to check the removal again, because no leader has been found for a while. The peer
+  /// that reported it may have been started with `--force-new-cluster` and stopped since. The
+  /// members that it removed can then return to their old cluster.
   private mutating func doubtsRemoval(now: Instant) -> Bool {
     leaderlessSince = [.cluster, .quorum].contains(obstacle) ? leaderlessSince ?? now : nil
     guard cause == .removed, let leaderlessSince, host.retirement == nil else { return false }

@@ -23,7 +23,7 @@ package final class MemberDisk: BootstrapHost {
     layout = loader.configuration.directory
   }
 
-  /// The directory as ``examine()`` has opened it, so that a start reads its WAL no more often.
+  /// Returns the directory that ``examine()`` opened, to avoid reading the WAL again.
   package func takeDirectory() -> DataDirectory? { opened.withLock { $0.take() } }
 
   package func examine() throws -> DirectoryState {

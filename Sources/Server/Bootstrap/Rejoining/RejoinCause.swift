@@ -42,7 +42,7 @@ package struct RejoinCause: Equatable, Sendable {
       {
         self = retirement.lostEntry == nil ? .removed : .lostEntries
       } else if hardState.commit == 0, hardState.vote == 0 {
-        // It knows no peer, so it would never learn that the cluster has given up on it.
+        // The member knows no peer, so it would never learn that the cluster has removed it.
         self.init("the member was stopped before it had received any data")
       } else {
         return nil

@@ -8,7 +8,7 @@ import RaftActor
 struct ReplacementProof {
   /// Why it does not; nil if it does, or if the ``Applicant`` waits for another reason anyway.
   private(set) var obstacle: Obstacle?
-  /// The member that holds what the files hold.
+  /// A member that has the data in these files.
   private(set) var witness: HistoryReport?
   /// The owner of the files, if the witness has removed it.
   private(set) var removedOwner: MemberID?

@@ -1,9 +1,9 @@
 import StoreActor
 
-// What the versions of the members say about the cluster's.
+// Derives the cluster version from the members' versions.
 
 extension Release {
-  /// Whether the lowest version of all members takes the place of the cluster's.
+  /// Whether this version, the lowest of all members, should replace the current cluster version.
   func isDue(after current: Release, downgrade: DowngradeInfo?) -> Bool {
     guard let downgrade, downgrade.isEnabled else { return self > current }
     return isOneMinorBelow(current) && Release(downgrade.targetVersion) == self

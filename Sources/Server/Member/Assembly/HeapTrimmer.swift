@@ -3,18 +3,18 @@ import ApusBase
 import ApusScheduling
 import Synchronization
 
-/// Has the heap give back what a peak has left in it.
+/// Returns free heap memory to the kernel after a peak.
 ///
-/// By itself glibc gives back only the end of a heap, and one small block that lives on keeps everything before
-/// it. `malloc_trim` finds the rest (malloc_trim(3), "since glibc 2.8"), but makes threads that allocate wait for
-/// about 0.1 ms per MiB: so it is left for a calm moment, unless memory is running out.
+/// glibc itself releases only the top of a heap, so one small live block pins all memory below it.
+/// `malloc_trim` releases the rest (malloc_trim(3), "since glibc 2.8"), but blocks allocating
+/// threads for about 0.1 ms per MiB. So it waits for low CPU use, unless memory is running out.
 final class HeapTrimmer: Sendable {
   static let period: Duration = .seconds(1)
 
   private let moment = Mutex(TrimMoment(limitBytes: MemoryLimit.bytes))
   private let executor: any ActorExecutor
 
-  /// - Parameter executor: a thread that nobody waits for.
+  /// - Parameter executor: a background thread on which no request depends.
   init(executor: any ActorExecutor) { self.executor = executor }
 
   /// To be called once in every period.
@@ -31,18 +31,19 @@ final class HeapTrimmer: Sendable {
   }
 }
 
-/// When to trim: a value that is asked once per second.
+/// Decides when to trim the heap. It is queried once per second.
 struct TrimMoment {
-  /// What has to have come on top, or a quarter if that is more.
+  /// Anonymous RSS must grow by this much before a trim, or by 25% if that is more.
   static let growthBytes = 32 << 20
-  /// Processor time within a second.
+  /// The member counts as idle if it uses less CPU time per second than this.
   static let calm: Duration = .milliseconds(100)
-  /// A member that is never calm is held up once for each such growth.
+  /// A member that is never idle is trimmed after this many seconds, once for each such growth.
   static let secondsOfPatience = 60
-  /// Seconds before each try: what is in use at one may be free at the next. What is left after the last stays.
+  /// The seconds to wait before each attempt. There are several, because memory that is in use at
+  /// one may be free at the next. Memory that remains after the last is the new baseline.
   static let pauses = [0, 4, 16, 64]
 
-  /// What the process may use in all.
+  /// The memory limit of the process.
   private let limitBytes: Int
   private var bytesAfterTrim = 0
   private var lowestBytes = Int.max

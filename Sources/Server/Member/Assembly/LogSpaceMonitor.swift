@@ -5,17 +5,17 @@ import ApusObservability
 import RaftActor
 import StoreActor
 
-/// The disk has no room for the log: soon, or for so many bytes that wait already.
+/// The WAL's disk is full and `waitingBytes` are buffered, or it is nearly full if that is 0.
 struct LogShortage: Sendable {
   var waitingBytes: Int
   var reason: String
 }
 
-/// The actor that acts when the log's disk has no room: the leader raises the NOSPACE alarm while there
-/// still is some, for its disk speaks for the cluster; what waits already is tried again and again.
+/// Handles a full WAL disk by retrying the buffered writes periodically. A leader also raises the
+/// NOSPACE alarm while it still has space to do so, because the whole cluster depends on its disk.
 actor LogSpaceMonitor: InboxActor {
   private static let retryInterval: Duration = .milliseconds(200)
-  /// Between two lines in the log.
+  /// The minimum interval between warnings in the server log.
   private static let warningInterval: Duration = .seconds(10)
 
   nonisolated let executor: any ActorExecutor

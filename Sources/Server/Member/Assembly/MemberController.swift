@@ -10,27 +10,27 @@ import RaftActor
 import StoreActor
 import SwiftProtobuf
 
-/// What the controller hears.
+/// A message to the ``MemberController``.
 enum ControllerInput: Sendable {
   case tick
   case softState(RaftCore.SoftState)
   case membership(Membership)
-  /// The body of a member's `/version`, or nil if it could not be asked; in answer to that round.
+  /// A member's `/version` response in the given polling round, or nil if the request failed.
   case version(MemberID, String?, round: UInt64)
   case published(Bool)
   /// Whether the cluster now has the users and roles of `--auth-file`.
   case authFileApplied(Bool)
-  /// The oldest member's release was proposed, whatever came of it.
+  /// The proposal of the oldest member's release has succeeded or failed.
   case releaseTold
   case versionSet(Bool)
 }
 
-/// The actor that makes this member part of its cluster: publishes its name and addresses, and, on the
-/// leader, sees to it that the cluster's version is the lowest of its members'.
+/// Publishes this member's name and client URLs to the cluster. On the leader, it also keeps the
+/// cluster version at the lowest version of all members.
 actor MemberController: InboxActor {
   /// The leader asks all members for their versions this often.
   private static let versionTicks = 40
-  /// Every member does as long as the log does not tell how old the others are.
+  /// The shorter interval at which every member polls while the oldest member's release is unknown.
   private static let urgentTicks = 5
 
   nonisolated let executor: any ActorExecutor
@@ -45,10 +45,10 @@ actor MemberController: InboxActor {
   private var membership: Membership
   private var softState = RaftCore.SoftState(role: .follower, leader: 0, term: 0)
   private var versions: [MemberID: Release] = [:]
-  /// A member gives the same answer for as long as it runs; it is taken apart once.
+  /// Caches each member's parsed response, which does not change while that member runs.
   private var lastAnswers: [MemberID: (body: String, version: Release)] = [:]
   private var answers = 0
-  /// Counts the rounds of asking: answers to an older one say nothing.
+  /// The number of the current polling round. Responses to earlier rounds are ignored.
   private var round: UInt64 = 0
   private var ticks = 0
   private var isPublishing = false
@@ -86,7 +86,7 @@ actor MemberController: InboxActor {
       if let version = new.clusterVersion, version != loggedVersion {
         loggedVersion = version
         log.info("set cluster version", ("cluster-version", version))
-        // Scripts and tests take this line of etcd's for a member that is ready.
+        // Scripts and tests treat this etcd log line as the sign that a member is ready.
         let release = Release(version).map { "\($0.major).\($0.minor)" } ?? version
         log.info("enabled capabilities for version", ("cluster-version", release))
       }
@@ -123,25 +123,27 @@ actor MemberController: InboxActor {
     if retriesAuthFile, ticks % 5 == 0 { applyAuthFile() }
     guard ticks % Self.urgentTicks == 0 || ticks % Self.versionTicks == 0 else { return }
     let asks = softState.role == .leader || !isPublished || hasOlderMembers
-    // Answers to an older round say nothing: slow members are given their time.
+    // A new round discards outstanding responses, so poll early only once all members have
+    // responded.
     let isUrgent = hasOlderMembers && membership.oldestRelease == nil && isEveryoneAsked
     if ticks % (isUrgent ? Self.urgentTicks : Self.versionTicks) == 0, asks { askVersions() }
   }
 
   // MARK: - Older members
 
-  /// Of which releases they are matters to every member, not to the leader alone.
+  /// Whether the cluster may have members of older releases. Every member then polls their
+  /// versions, not only the leader.
   private var hasOlderMembers: Bool {
     membership.clusterVersion.flatMap(Release.init).map { $0 < Release(3, 7) } ?? false
   }
 
   private var isTellingRelease = false
 
-  /// Puts the release of the oldest member into the log, unless that tells it already: entries have to be
-  /// applied by the same rules everywhere, so what decides has to be an entry itself. It goes with what
-  /// this member publishes anyway, which etcd understands.
+  /// Proposes the oldest member's release, unless it is already recorded. It selects the rules by
+  /// which entries are applied, so it must be replicated through Raft itself. It is added to this
+  /// member's published attributes, a request that etcd understands.
   private func tellOldestRelease() {
-    // While somebody cannot be asked, what is known stays.
+    // Keep the recorded release while any member is unreachable.
     guard isPublished, !isTellingRelease, isEveryoneAsked,
       versions.count == membership.members.count || membership.oldestRelease == nil,
       let oldest = versions.values.min(), oldest != versions[member],
@@ -169,7 +171,8 @@ actor MemberController: InboxActor {
     guard !isPublished, !isPublishing, softState.leader != 0,
       membership[id: member] != nil
     else { return }
-    // Beside an etcd 3.4 the older form is the only one that everybody understands.
+    // Wait until the versions are known, because an etcd 3.4 member understands only the legacy
+    // request.
     let others = membership.members.filter { $0.id != member }
     guard others.isEmpty || isEveryoneAsked || membership.clusterVersion != nil else {
       if round == 0 { askVersions() }
@@ -210,7 +213,7 @@ actor MemberController: InboxActor {
   private var needsLegacyForm: Bool {
     let cluster = membership.clusterVersion.flatMap(Release.init)
     let known = versions.values + (cluster.map { [$0] } ?? [])
-    // A cluster version of 3.0 says that not all members could be asked, nothing about their age.
+    // Cluster version 3.0 only means that some member's version could not be queried.
     return known.contains { $0 < Release(3, 5) && $0 > Release(3, 0) }
   }
 
@@ -295,9 +298,9 @@ actor MemberController: InboxActor {
     return version
   }
 
-  /// None yet: the lowest of all, or 3.0.0 if somebody cannot be asked. Later it is only raised, and
-  /// only when everybody has answered. While a downgrade is under way it waits for the first member of
-  /// the older release, and then is lowered to that.
+  /// Proposes a cluster version if one is due. The first is the lowest of all members, or 3.0.0 if
+  /// one is unreachable. Later it is only raised, and only if all members have responded. During a
+  /// downgrade, it is lowered once the first member runs the older release.
   private func decideVersion() {
     guard softState.role == .leader, !isSettingVersion,
       isEveryoneAsked, !membership.members.isEmpty
@@ -331,7 +334,7 @@ actor MemberController: InboxActor {
     }
   }
 
-  /// The job's last step, which tools wait for in the leader's log.
+  /// Finishes a downgrade. Tools wait for this message in the leader's server log.
   private func endDowngrade(_ downgrade: DowngradeInfo) {
     log.info("the cluster has been downgraded", ("cluster-version", downgrade.targetVersion))
     isSettingVersion = true

@@ -17,13 +17,13 @@ import Synchronization
 /// One member from start to end: opens its data, creates its threads, and runs the event loop until
 /// it is asked to stop. ``MemberWiring`` places the actors on those threads and connects them.
 final class MemberProcess {
-  /// Without `--force-new-cluster` if that is not meant for this start.
+  /// `--force-new-cluster` is cleared here if it does not apply to this start.
   private(set) var configuration: MemberConfiguration
   private var forceFlag: ForceFlag
   private let log: EtcdLogger
   private let metrics: MemberMetrics
 
-  /// - Throws: what keeps the member from starting, as text for the log.
+  /// Sets up the metrics. The member starts with ``run()``.
   init(configuration: MemberConfiguration, log: EtcdLogger) {
     self.configuration = configuration
     forceFlag = ForceFlag(configuration)
@@ -42,7 +42,9 @@ final class MemberProcess {
     }
   }
 
-  /// Runs the member. Returns the signal that ended it, 0 if the cluster did.
+  /// Runs the member. Returns the signal that stopped it, or 0 if it was removed from the cluster.
+  ///
+  /// - Throws: the reason why the member cannot start, for the server log.
   func run() throws -> Int32 {
     describeStart()
     let auth = try makeAuth()
@@ -71,7 +73,7 @@ final class MemberProcess {
     let logThread = try ThreadExecutor(name: "apus-log")
     let storeThread = try ThreadExecutor(name: "apus-store")
     let backendThread = try ThreadExecutor(name: "apus-backend")
-    // Not waited for at the end: a file that is half written then is removed at the next start.
+    // Shutdown does not wait for this thread. The next start removes any partly written file.
     let exportThread = try ThreadExecutor(name: "apus-export")
     let jsonThread = try ThreadExecutor(name: "apus-json")
     let metricsThread = try ThreadExecutor(name: "apus-metrics")
@@ -96,7 +98,7 @@ final class MemberProcess {
     return member.signal
   }
 
-  /// How clients are told apart. The threads that check passwords are not waited for at the end.
+  /// Sets up client authentication. Shutdown does not wait for the threads that check passwords.
   private func makeAuth() throws -> ServerAuth {
     let options: AuthTokenOptions
     let provider: ServerAuth.Provider

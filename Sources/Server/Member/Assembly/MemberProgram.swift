@@ -8,9 +8,10 @@ import ApusStorage
 import Glibc
 import StoreActor
 
-/// The process around a member: logging, the exit code, the last words.
+/// The process that runs a member: sets up logging, reports fatal errors and chooses the exit code.
 public enum MemberProgram {
-  /// Runs a member to its end and returns the exit code. Ends by the signal that it was stopped with.
+  /// Runs a member until it stops, and returns the exit code. If a signal stopped it, the process
+  /// terminates by that signal instead.
   public static func run(_ configuration: MemberConfiguration, _ records: [LogRecord]) -> Int32 {
     let log: EtcdLogger
     do throws(LogSinkError) {
@@ -22,7 +23,8 @@ public enum MemberProgram {
     defer { log.sink.flush() }
     log.write(records)
     DescriptorLimit.raise()
-    // A file at its limit (ulimit -f) is an error of the write, which is seen to.
+    // Exceeding the file size limit (ulimit -f) then fails the write, which is handled, instead of
+    // killing the process.
     signal(SIGXFSZ, SIG_IGN)
     if let reason = resourceProblem(configuration) {
       log.fatal("the member cannot start", ("error", reason))
@@ -68,8 +70,8 @@ public enum MemberProgram {
     return nil
   }
 
-  /// Parents tell by the status that the member was told to stop. As first process of a container
-  /// there is no such death: 0 says as much.
+  /// Raises the signal again, so that the parent sees from the exit status that the member was
+  /// asked to stop. A container's PID 1 cannot be killed that way, so it exits with 0.
   static func end(bySignal number: Int32, _ log: EtcdLogger) -> Int32 {
     guard getpid() != 1 else { return 0 }
     log.sink.flush()

@@ -4,12 +4,12 @@ import ApusObservability
 import Glibc
 import RaftActor
 
-/// What the supervisor hears.
+/// A message to the ``MemberSupervisor``.
 enum SupervisorInput: Sendable {
   case softState(RaftCore.SoftState)
   /// The last client connection is gone.
   case connectionsIdle
-  /// A peer says that this member is none any longer.
+  /// A peer reports that this member was removed from the cluster.
   case removed
   /// The removal of this member was applied here.
   case removalApplied
@@ -21,14 +21,14 @@ protocol SupervisedMember: AnyObject, Sendable {
   func tick(_ count: Int)
   /// This leader's heartbeats are late.
   func heartbeatsLate(by excess: Duration)
-  /// Whether there is another voter to take the leadership.
+  /// Starts a leadership transfer. Returns false if there is no other voter.
   func transferLeadership() -> Bool
   func stopServing()
   /// Writes and closes everything, then ends the loop.
   func end(signal: Int32)
 }
 
-/// The actor that gives a member its time and its end: ticks, signals, and the steps of a shutdown.
+/// Drives the member's ticks, handles signals, and runs the steps of a shutdown.
 actor MemberSupervisor {
   /// How long a shutdown waits for a new leader, and for clients to be done.
   private static let transferTime: Duration = .seconds(1)
@@ -106,7 +106,8 @@ actor MemberSupervisor {
     member.tick(ticks)
   }
 
-  /// Each tick of a leader sends heartbeats; twice the interval between two is too long.
+  /// Reports late heartbeats: a leader sends them on each tick, and more than two intervals have
+  /// passed since the last.
   private func noteLateness() {
     let now = Instant.now
     defer { tickedAt = softState.role == .leader ? now : nil }
@@ -129,7 +130,8 @@ actor MemberSupervisor {
 
   // MARK: - Removal
 
-  /// The others learn of the removal from this member if it led; then it goes by itself.
+  /// Shuts down after a delay, because if this member is the leader, the others learn of its
+  /// removal from it.
   private func leave() {
     guard phase == .running, departure == nil else { return }
     let first = LoopTimer(loop: executor) { self.transferLeaving() }
@@ -140,8 +142,7 @@ actor MemberSupervisor {
     if !rejoins { wait(Self.removalDelay) { self.endRemoved() } }
   }
 
-  /// Not before the successor had time to apply the removal, without which it would not stand for
-  /// election.
+  /// Runs after a delay, because the successor does not campaign until it has applied the removal.
   private func transferLeaving() {
     guard phase == .running, softState.role == .leader else { return }
     _ = member.transferLeadership()
@@ -156,7 +157,7 @@ actor MemberSupervisor {
     drain()
   }
 
-  // MARK: - The end
+  // MARK: - Shutdown
 
   private func received(_ number: Int32) {
     if rejoins, signal == 0 { signal = number }

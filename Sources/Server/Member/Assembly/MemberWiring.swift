@@ -49,7 +49,7 @@ struct MemberWiring {
 
   var process: MemberProcessHost { MemberProcessHost(configuration: configuration, log: log) }
 
-  /// Starts everything; what the loop runs from here on is events.
+  /// Creates and starts all actors. From then on the member is driven by events.
   func start() throws -> RunningMember {
     let raft = makeRaft()
     let logWriter = makeLogWriter(raft)
@@ -129,7 +129,7 @@ struct MemberWiring {
   ) throws {
     let reusePort = configuration.socketReusePort
     let receivers = zip(servers, serverLoops).map { server, loop in
-      // Connections go to the first one alone, or to the others.
+      // Connections are served either by the main loop alone or by all client loops together.
       let sharing = loop === self.loop ? 1 : clientLoops.count
       let addresses = security.clientListeners(urls, loop: loop, among: sharing)
       return server.assumeIsolated { $0.receivers(of: addresses, for: protocols, loop: loop) }

@@ -10,13 +10,13 @@ import FoundationEssentials
 import StoreActor
 import SwiftProtobuf
 
-/// What the pages of the peer port hear.
+/// A message to ``PeerServices``.
 enum PeerServiceInput: Sendable {
   case request(PeerRequest)
   case answer(UInt64, StoreReply.Outcome)
 }
 
-/// The actor behind the peer port's pages: what members ask each other beside Raft's messages.
+/// Serves the peer port's HTTP endpoints, other than those for Raft messages.
 actor PeerServices: InboxActor {
   enum Pending { case renewal, renewals, timeToLive, hash, promotion, downgrade, relayed }
 
@@ -154,7 +154,8 @@ actor PeerServices: InboxActor {
       var revision: Int64?
       var computed: Bool?
     }
-    // The address may have belonged to a member of the other cluster, which would take its own data for damaged.
+    // A member of another cluster may still list this address. If it got this store's hash, it
+    // would conclude that its own data is corrupt.
     if let asker = request.headers.first("X-Etcd-Cluster-ID"), !asker.isEmpty,
       asker != cluster.hex
     {
