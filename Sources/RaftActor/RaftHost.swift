@@ -1,8 +1,8 @@
 public import ApusBase
 
-/// The member around a ``RaftNode``, which sees to what Raft decides.
+/// Carries out the effects of a ``RaftNode`` on behalf of the rest of the member.
 ///
-/// Called on the loop, each at most once per batch.
+/// Called on the loop, with work in batches.
 public protocol RaftHost: AnyObject, Sendable {
   /// Appends to the log. ``RaftInput/persisted(_:)`` tells when it is durable.
   func persist(_ batch: LogBatch)
@@ -11,7 +11,7 @@ public protocol RaftHost: AnyObject, Sendable {
   func apply(_ entries: [Entry])
   func confirmReads(_ reads: [RaftCore.ReadState])
   func softStateChanged(_ state: RaftCore.SoftState)
-  /// Nobody will hear of these again.
+  /// These proposals were dropped, and no other result will be reported for them.
   func proposalsDropped(_ ids: [UInt64], _ reason: RaftCore.DropReason)
   /// These were handed to a leader, but can no longer be committed.
   func proposalsLost(_ proposals: [LostProposal])
@@ -22,10 +22,10 @@ public protocol RaftHost: AnyObject, Sendable {
   func makeSnapshot(for member: MemberID)
   /// Answered by ``RaftInput/snapshotInstalled(_:)``.
   func installSnapshot(_ snapshot: Snapshot)
-  /// This leader's log stands still (``LogStall``).
+  /// This leader transfers leadership, because its WAL has stalled (``LogStall``).
   func givesWay(to successor: MemberID)
   /// Send ``RaftInput/announcementDue`` in two milliseconds or so.
   func announceLater()
-  /// The member must end, at once and without a further promise.
+  /// The member must exit immediately, without sending another acknowledgement or vote.
   func fail(_ failure: RaftFailure) -> Never
 }

@@ -8,13 +8,13 @@ public enum RaftInput: Sendable {
   case tick
   /// Encoded requests to replicate, with the ids under which their callers wait.
   case propose(ids: [UInt64], payloads: [Bytes])
-  /// Time that need not be waited for: the first peer is there.
+  /// Fast-forwards the election timer, because the first peer has connected.
   case advance(ticks: Int)
-  /// Followers are to hear of the commit index at once.
+  /// Sends the commit index to the followers now.
   case announceCommit
-  /// The time that a commit waits for entries to go with it is over.
+  /// The timer that delays sending a commit index without entries has expired.
   case announcementDue
-  /// Clients watch at this member, or read from it without asking the leader.
+  /// This member has watchers or serializable reads, so it needs to learn of commits promptly.
   case observed
   /// Stand for election at once; for a member that is alone.
   case campaign
@@ -64,18 +64,18 @@ public struct LogBatch: Sendable {
   public var retainAfter: LogIndex?
 }
 
-/// The actor around ``RaftCore``: feeds it batches, sees to its effects, trims the log.
-///
-/// A shell without decisions of its own, but for when the log is short enough to keep.
+/// The actor that drives ``RaftCore``. It feeds it batches of inputs, passes its effects to the
+/// host, and decides when to trim the Raft log.
 public actor RaftNode {
-  /// Entry bytes after which the log on disk is trimmed, however few entries that are: a segment at a time.
+  /// The WAL is trimmed after this many bytes of entries, about one segment, however few entries
+  /// that is.
   private static let bytesBetweenTrims = 64 << 20
 
   /// How long things are kept.
   public struct LogPolicy: Sendable {
     /// Entries between two points to which the log is trimmed (`--snapshot-count`).
     public var entriesBetween: UInt64
-    /// Entries kept behind such a point for slow members (`--snapshot-catchup-entries`).
+    /// The entries kept before a trim point, for slow followers (`--snapshot-catchup-entries`).
     public var catchUpEntries: UInt64
     /// Whether a member that lacks older entries gets a snapshot even if the WAL still has them.
     public var limitsCatchUp: Bool
@@ -108,12 +108,13 @@ public actor RaftNode {
   /// As of the last batch. Any thread.
   public nonisolated var status: RaftCore.Status { latestStatus.withLock { $0 } }
 
-  // Unchecked exclusivity: each input touches these many times. The core is a value that knows nothing of this
-  // actor, and what the host gets was taken out before.
+  // Exclusivity checks are off, because each input accesses these properties many times. This is
+  // safe because the core never calls back into the actor, and effects are taken out of it before
+  // the host is called.
   @exclusivity(unchecked) private var core: RaftCore
   private let policy: LogPolicy
   @exclusivity(unchecked) private var host: (any RaftHost)?
-  /// Promises that wait for a sync, oldest first.
+  /// Acknowledgements, votes and snapshot installations that wait for a WAL sync, oldest first.
   @exclusivity(unchecked) private var afterSync:
     [(sequence: UInt64, messages: [Message], install: Snapshot?)] = []
   /// A hard state that differs from the log's in the commit index alone. It is not worth a write of
@@ -130,9 +131,9 @@ public actor RaftNode {
   private var retainingRelease: LogIndex?
   private var configurationChangedAt: LogIndex = 0
   @exclusivity(unchecked) private var proposer: Proposer
-  /// The commit that followers are told of soon, unless entries tell them before.
+  /// The commit index to send to the followers soon, unless the next entries carry it first.
   private var announcement: LogIndex?
-  /// A member that is alone need not wait for anybody's silence before it leads.
+  /// Set for a sole voter, which need not wait for an election timeout.
   private var campaignsWhenReady = false
   private var unfitToLead: [MemberID] = []
   private var hasUnportableEntry: Bool
@@ -245,8 +246,9 @@ public actor RaftNode {
     core.transferLeader(to: successor)
   }
 
-  /// The next entries tell followers of a commit, which saves each of them a message, an answer and two
-  /// wake-ups per write of a client that waits for one write before it sends the next.
+  /// Delays sending the commit index, so that the next entries can carry it. With a client that
+  /// writes sequentially, this saves each follower a message, a response and two wake-ups per
+  /// write.
   private func announceLater() {
     guard announcement == nil, core.hasUntoldCommit(of: core.commit) else { return }
     announcement = core.commit
@@ -324,7 +326,7 @@ public actor RaftNode {
     host.persist(LogBatch(sequence: asked, hardState: state))
   }
 
-  /// Sends what was waiting for syncs that are done.
+  /// Sends the messages, and installs the snapshots, whose WAL sync has completed.
   private func releasePromises(to host: any RaftHost) {
     while let first = afterSync.first, first.sequence <= persisted {
       afterSync.removeFirst()
@@ -333,10 +335,10 @@ public actor RaftNode {
     }
   }
 
-  /// Drops what neither a restart nor a slow member needs any longer.
+  /// Drops the entries that neither a restart nor a slow follower needs.
   ///
-  /// The point recorded in the log lies at or below what the store's file holds, so that the store
-  /// and the log together are always complete.
+  /// The WAL's snapshot record is never beyond the index that LMDB has committed, so the store and
+  /// the WAL together always hold every entry.
   private func trimLog(stored: LogIndex) {
     let point = min(stored, core.applied)
     guard let term = core.log.term(at: point) else { return }
@@ -345,7 +347,8 @@ public actor RaftNode {
     let isLarge = bytes > bytesAtTrim + UInt64(Self.bytesBetweenTrims)
     if isLong || isLarge, point >= configurationChangedAt {
       (trimmedThrough, bytesAtTrim) = (point, bytes)
-      // A snapshot record counts only up to the commit index before it.
+      // Write the hard state first, because recovery ignores a snapshot record above the commit
+      // index.
       writeState()
       let metadata = SnapshotMetadata(index: point, term: term, confState: core.confState)
       let needed = core.walNeededAfter

@@ -20,7 +20,8 @@ extension RaftCore {
     public var mustSync = false
     /// May leave before the writes of this batch are durable.
     public var sendNow: [Message] = []
-    /// Promises: must not leave before the writes of this batch and all earlier ones are durable.
+    /// Acknowledgements, votes and other messages that must not be sent until the writes of this
+    /// batch and all earlier ones are durable.
     public var sendAfterSync: [Message] = []
     /// To apply, in order: committed, and durable here.
     public var committed: [Entry] = []
@@ -41,7 +42,7 @@ extension RaftCore {
 
   public enum Role: Equatable, Sendable { case follower, preCandidate, candidate, leader }
 
-  /// What is worth telling the rest of the member; never stored.
+  /// The role, leader and term, as reported to the rest of the member. It is not persisted.
   public struct SoftState: Equatable, Sendable {
     public var role: Role
     /// 0 = none known.
@@ -78,7 +79,8 @@ extension RaftCore {
     case dropped(DropReason)
   }
 
-  /// How the leader sends to a member: carefully, optimistically, or not until a snapshot arrived.
+  /// How the leader replicates to a member: one append at a time, pipelined, or paused for a
+  /// snapshot.
   public enum PeerState: Equatable, Sendable { case probe, replicate, snapshot }
 
   public struct PeerStatus: Equatable, Sendable {
@@ -117,17 +119,18 @@ extension RaftCore {
 }
 
 extension RaftCore.Status {
-  /// Who should lead next: of the other voters that answer, one with the longest log.
-  /// A voter that is unfit to lead is chosen only if there is no other.
+  /// The best member to transfer leadership to: the active voter with the longest log. A voter that
+  /// is unfit to lead is chosen only if there is no other.
   ///
-  /// After each quorum check nobody counts as heard for a round trip; then those will do whose entries flow.
+  /// A quorum check clears every `recentActive` flag for a round trip. During that time, voters in
+  /// the `replicate` state qualify.
   public var successor: MemberID? {
     let voters = peers.filter { $0.id != id && !$0.isLearner }
     return Self.best(of: voters.filter { !unfitToLead.contains($0.id) }) ?? Self.best(of: voters)
   }
 
   private static func best(of voters: [RaftCore.PeerStatus]) -> MemberID? {
-    // A member that has just stopped still counts as heard, but no longer replicates.
+    // A member that has just stopped is still `recentActive`, but no longer replicates.
     let flowing = voters.filter { $0.state == .replicate }
     let groups = [flowing.filter(\.recentActive), voters.filter(\.recentActive), flowing]
     let able = groups.first { !$0.isEmpty } ?? []

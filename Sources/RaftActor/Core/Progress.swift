@@ -19,11 +19,13 @@ struct Progress: Sendable {
   var entriesRequested = false
   /// Quorum checks without a sign of life after which the member no longer counts as catching up.
   private var catchUpChecksLeft = 0
-  /// Anything was heard since the last quorum check.
+  /// Whether the member has responded since the last quorum check.
   var recentActive: Bool
-  /// It has forwarded a write or a read since the last quorum check: clients wait for what it applies.
+  /// Whether the member has forwarded a write or a read since the last quorum check, so that its
+  /// clients are waiting for it to apply entries.
   var forwards = false
-  /// Its last acknowledgement did not say that commits can wait.
+  /// Whether the member wants each commit index at once: its last acknowledgement did not carry
+  /// `commitsCanWait`.
   var isObserved = false
   /// No append leaves until a response arrives.
   var paused = false
@@ -113,7 +115,8 @@ struct Progress: Sendable {
     catchUpChecksLeft = wasHeard ? Self.catchUpChecks : catchUpChecksLeft - 1
   }
 
-  /// The entry behind which the member will go on from the log, unless it is silent or lost.
+  /// The index after which the member will need entries. Nil if it is inactive or its position is
+  /// unknown.
   var resumesAfter: LogIndex? {
     if snapshotRequested { return match }
     switch state {
@@ -121,7 +124,7 @@ struct Progress: Sendable {
     case .replicate where isCatchingUp: return match
     case .probe where isCatchingUp: return next - 1
     case .replicate: return recentActive ? next - 1 : nil
-    // Only behind a snapshot, or an election, is a probe ahead of what was acknowledged.
+    // A probe is ahead of `match` only after a snapshot or an election.
     case .probe: return recentActive && next > match + 1 ? next - 1 : nil
     }
   }
@@ -129,7 +132,7 @@ struct Progress: Sendable {
   /// Whether an append would tell the member of a commit it does not know.
   func canRaiseCommit(to commit: LogIndex) -> Bool { commit > sentCommit && sentCommit < next - 1 }
 
-  /// Records an acknowledgement; whether it was news.
+  /// Records an acknowledgement, and returns whether it advanced `match`.
   mutating func acknowledge(_ index: LogIndex) -> Bool {
     guard index > match else { return false }
     match = index
@@ -138,7 +141,8 @@ struct Progress: Sendable {
     return true
   }
 
-  /// Records a rejection of an append behind `rejected`; false if it is stale.
+  /// Records the rejection of the append that follows index `rejected`. Returns false if it is
+  /// stale.
   mutating func reject(_ rejected: LogIndex, hint: LogIndex) -> Bool {
     switch state {
     case .replicate:

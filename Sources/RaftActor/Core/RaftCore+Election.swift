@@ -1,7 +1,7 @@
 import ApusBase
 
 extension RaftCore {
-  /// Only a voter that has its whole state may lead.
+  /// Only a voter that is not installing a snapshot may become leader.
   var isPromotable: Bool {
     pendingSnapshot == 0 && isVoter(id)
   }
@@ -32,13 +32,14 @@ extension RaftCore {
     electionTimeout = ticks + Int(generator.next() % UInt64(ticks))
   }
 
-  /// The connection to the leader broke: most of the random part of the timeout is spared. A leader
-  /// that lives goes on unharmed, since its heartbeats start the timeout anew, and nobody grants a
-  /// vote before the least timeout has passed.
+  /// Shortens the random part of the election timeout, after the connection to the leader broke.
+  /// This cannot disrupt a live leader: its heartbeats reset the timer, and the minimum timeout
+  /// stays the same.
   mutating func expectLossOfLeader() {
     let ticks = configuration.electionTicks
     let spread = max(1, ticks / 3)
-    // Drawn only once, or many losses would bring all members to the same least timeout.
+    // Draw only once, or repeated disconnections would push all members to the same minimum
+    // timeout.
     guard role != .leader, electionTimeout >= ticks + spread else { return }
     electionTimeout = ticks + Int(generator.next() % UInt64(spread))
   }
@@ -87,8 +88,8 @@ extension RaftCore {
     if term > self.term {
       self.term = term
       vote = 0
-      // Promises of the old term mean nothing any longer. A snapshot holds resources of the owner,
-      // who was told that it will leave.
+      // Drop the queued messages of older terms. Snapshots stay, because the owner holds resources
+      // for them and expects them to be sent.
       outNow.removeAll { $0.term != 0 && $0.term < term && $0.kind != .snapshot }
       outAfterSync.removeAll { $0.term != 0 && $0.term < term && $0.kind != .snapshot }
     }
@@ -113,7 +114,7 @@ extension RaftCore {
 
   // MARK: - Votes
 
-  /// - Parameter voter: the only one to ask, unless it has answered.
+  /// - Parameter voter: if set, only this voter is asked, and only if it has not responded yet.
   private mutating func requestVotes(
     kind: Message.Kind, term: Term, context: Bytes, of voter: MemberID? = nil
   ) {
@@ -137,8 +138,9 @@ extension RaftCore {
     let isUpToDate = log.isUpToDate(index: message.index, term: message.logTerm)
     guard isFree, isUpToDate else {
       send(Message(kind: response, to: message.from, term: term, reject: true))
-      // It ignored our request while it still counted on the old leader, and cannot win against our log:
-      // unless it is asked again, nobody leads for a whole timeout more.
+      // The sender may have ignored our pre-vote while it still followed the old leader, and its
+      // log is too old to win. Ask it again, or the cluster has no leader for another election
+      // timeout.
       if role == .preCandidate, !isUpToDate {
         requestVotes(kind: .preVote, term: term + 1, context: [], of: message.from)
       }
@@ -152,11 +154,11 @@ extension RaftCore {
     if isPreVote, yields(to: message) { becomeFollower(term: term, leader: 0) }
   }
 
-  /// Whether another pre-candidate of this round goes first.
+  /// Whether to withdraw in favour of another pre-candidate for the same term.
   ///
-  /// Members that lost their leader's connection at the same moment ask each other at the same moment,
-  /// too. Where both go on, both vote for themselves, and nobody leads for a whole timeout more. A
-  /// pre-candidate has promised nothing, so it may always step back.
+  /// Members that lose the leader at the same moment also start their pre-votes together. If both
+  /// continued, they would split the vote and lose another election timeout. Withdrawing is always
+  /// safe, because a pre-candidate has cast no vote.
   private func yields(to message: Message) -> Bool {
     role == .preCandidate && message.term == term + 1 && message.from > id && isVoter(message.from)
   }

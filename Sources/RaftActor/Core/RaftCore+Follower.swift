@@ -1,8 +1,9 @@
 import ApusBase
 
 extension RaftCore {
-  /// The context of an append's response by which a follower says that nobody observes it. etcd neither writes
-  /// nor reads one there (`stepLeader` in raft.go), so its members hear of each commit at once, as they expect.
+  /// The context with which a follower's append response says that it does not need commit indexes
+  /// promptly. etcd neither sets nor reads that field (`stepLeader` in raft.go), so its members get
+  /// each commit index at once, as they expect.
   static let commitsCanWait: Bytes = [1]
 
   /// An append, heartbeat or snapshot of the present term.
@@ -42,8 +43,9 @@ extension RaftCore {
     compareCommitted(index: message.index, term: message.logTerm)
     for entry in message.entries where entry.index <= commit && failure == nil {
       compareCommitted(index: entry.index, term: entry.term)
-      // Members that have gone back in time use their terms a second time, so equal terms are not
-      // enough. Founders write their first membership changes themselves, with different names.
+      // Members that were rolled back reuse their terms, so compare the content too. Membership
+      // changes are exempt, because each founder writes the first ones itself, with different
+      // names.
       if entry.kind == .normal, entry.index > log.baseIndex,
         log.entries(from: entry.index, through: entry.index) != [entry]
       {
@@ -59,8 +61,9 @@ extension RaftCore {
     failure = .replacedEntry(index, leader: leader)
   }
 
-  /// An acknowledgement that is left out need not be remembered: after each heartbeat, a leader
-  /// sends another append to a follower that has not acknowledged everything.
+  /// Whether too many committed entries are unapplied, so that appends are not acknowledged
+  /// (backpressure). A skipped acknowledgement need not be remembered: after each heartbeat, the
+  /// leader sends another append to a follower that has not acknowledged everything.
   private var isBacklogged: Bool {
     log.bytes(after: applied) - log.bytes(after: commit) > configuration.maxUnappliedBytes
   }
@@ -121,7 +124,8 @@ extension RaftCore {
     acceptAppend(of: message, index: last)
   }
 
-  /// Starts anew behind `snapshot`, unless the log holds that position or this member is not in it.
+  /// Resets the log to `snapshot`, unless the log already holds that position or this member is not
+  /// in its configuration.
   private mutating func accept(_ snapshot: Snapshot) -> Bool {
     let metadata = snapshot.metadata
     let state = metadata.confState

@@ -53,8 +53,8 @@ extension RaftCore {
   private func refusal(bytes: Int) -> DropReason? {
     if memberSlot(id) == nil { return .notMember }
     if transferee != 0 { return .transferInProgress }
-    // A single proposal of any size passes when nothing else waits.
-    // What followers committed without this member's disk waits here, too.
+    // Count the entries that are uncommitted, or committed by the followers but not yet durable
+    // here. If there are none, a proposal of any size is accepted.
     let waiting = log.bytes(after: min(commit, durable))
     // Followers keep forwarding writes while this member's store is stalled. The limit is wider than
     // theirs, because a burst may be committed at once.

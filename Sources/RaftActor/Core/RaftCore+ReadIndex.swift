@@ -123,7 +123,7 @@ extension RaftCore {
     for request in parked { enqueueRead(request) }
   }
 
-  /// Gives what has arrived a round of its own and asks the members about it.
+  /// Starts a round for the newly arrived reads, and sends the heartbeats that confirm it.
   mutating func startReadRound() {
     guard !reads.arrived.isEmpty else { return }
     reads.lastRound += 1

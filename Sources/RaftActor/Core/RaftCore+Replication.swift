@@ -11,7 +11,8 @@ extension RaftCore {
     guard index > commit, log.term(at: index) == term else { return }
     if forwardedThrough > commit { announcesToForwarders = true }
     raiseCommit(to: index)
-    // A member that is removed has to hear of it before it is gone from here.
+    // A member that is being removed must learn of that commit before the leader stops sending to
+    // it.
     if pendingConfIndex > applied { announcesCommit = true }
     releaseParkedReads()
   }
@@ -35,7 +36,7 @@ extension RaftCore {
     }
   }
 
-  /// Whether a majority was heard since the last call.
+  /// Whether a majority has responded since the last call.
   private mutating func hasActiveQuorum() -> Bool {
     var voters = 0
     var active = 0
@@ -75,7 +76,8 @@ extension RaftCore {
   }
 
   private mutating func flush(_ slot: Int) {
-    // Fields one by one: a copy of the whole would make the window's array copy on its next change.
+    // Read the fields individually. Copying the `Progress` would make the next change of its
+    // in-flight array a copy-on-write.
     let next = members[slot].next
     let isThrottled = members[slot].state == .replicate && members[slot].inflight.isFull
     let hasNews = next <= log.lastIndex && !isThrottled
@@ -170,7 +172,7 @@ extension RaftCore {
   mutating func wantSnapshot(_ slot: Int) {
     // Making a snapshot for a dead member is wasted.
     guard members[slot].recentActive, !members[slot].snapshotRequested else { return }
-    // What was in flight optimistically is no longer here to be sent again.
+    // The in-flight entries are no longer available for resending.
     if members[slot].state == .replicate { members[slot].becomeProbe() }
     members[slot].snapshotRequested = true
     members[slot].beginCatchUp()

@@ -1,7 +1,8 @@
 import ApusBase
 
 extension RaftCore {
-  /// Marks the election that a leader asked for; peers must not ignore it for the lease.
+  /// Marks an election for a leadership transfer. Voters must not ignore it because of the leader
+  /// lease.
   static let transferContext: Bytes = Array("CampaignTransfer".utf8)
 
   /// Handles one message from a peer. Malformed, misaddressed and local-only ones are ignored.
@@ -33,7 +34,8 @@ extension RaftCore {
     }
   }
 
-  /// Brings the own term in line with the message's. False: the message is done with.
+  /// Applies Raft's rules for a higher or lower term. Returns false if the message needs no further
+  /// handling.
   private mutating func passesTermRules(_ message: Message) -> Bool {
     if message.term > term { return passesHigherTerm(message) }
     guard message.term < term else { return true }
@@ -45,8 +47,8 @@ extension RaftCore {
     case .preVote:
       send(Message(kind: .preVoteResponse, to: message.from, term: term, reject: true))
     case .vote:
-      // Lets the candidate catch up with the term at once. Two members that lack votes of each other
-      // and raise their terms in turn might otherwise never stand in the same one.
+      // Send the candidate the current term at once. Otherwise two members that need each other's
+      // votes could keep raising their terms alternately, and never campaign in the same one.
       send(Message(kind: .voteResponse, to: message.from, term: term, reject: true))
     default:
       break

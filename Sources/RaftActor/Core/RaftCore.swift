@@ -36,9 +36,10 @@ public struct RaftCore: Sendable {
     /// Identifies this process in its numbered proposals, and must differ from every other one's.
     /// With nil, the member neither offers nor uses the failover extensions, like etcd.
     public var session: UInt64?
-    /// A commit without entries to go with it is told to followers only when the owner calls
-    /// ``RaftCore/announceCommit()``, with a read round, or with the next tick; at once if a client
-    /// of theirs may wait for it, or if it is a change of members.
+    /// Whether to delay sending a commit index that has no entries to carry it. It is then sent
+    /// when the owner calls ``RaftCore/announceCommit()``, with a read round, or with the next
+    /// tick. It is still sent at once if a follower's client may be waiting for it, or for a
+    /// membership change.
     public var announcesCommitLazily: Bool
 
     public init(
@@ -113,11 +114,12 @@ public struct RaftCore: Sendable {
   public internal(set) var transferee: MemberID = 0
   /// The next flush may send appends that say nothing but the commit index.
   var announcesCommit = false
-  /// The same, for followers that forward requests: their clients wait for what was committed.
+  /// Like `announcesCommit`, but only for followers that forward requests, whose clients are
+  /// waiting.
   var announcesToForwarders = false
   /// The last entry that a follower has proposed.
   var forwardedThrough: LogIndex = 0
-  /// For so many ticks more this member asks its leader to tell it of each commit at once.
+  /// The remaining ticks during which this member asks the leader for each commit index at once.
   var observedTicks = 0
   var reads = ReadQueue()
   /// An accepted snapshot that the owner has not installed; 0 = none.
@@ -169,14 +171,14 @@ public struct RaftCore: Sendable {
     lastHardState = hardState
     lastSoftState = SoftState(role: .follower, leader: 0, term: hardState.term)
     if log.lastTerm > term {
-      // The sync was cut between the entries and the hard state behind them. No vote of that term was
-      // durable then, so none was cast.
+      // A crash left the entries on the disk, but not the hard state after them. No vote in that
+      // term was durable, so none was sent.
       term = log.lastTerm
       vote = 0
     }
-    // A leader proposes a change of the membership only once it has applied the one before. So all of
-    // them but the last are committed, even if the hard state that said so was cut off with the end of
-    // the log: without this knowledge, the member could win an election by an outdated quorum.
+    // A leader proposes a membership change only after it has applied the previous one. So all but
+    // the last are committed, even if the hard state that recorded this was lost with the WAL's
+    // tail. Otherwise this member could win an election with an outdated quorum.
     if let change = log.lastConfigurationButOne { commit = max(commit, change) }
     precondition(applied >= snapshot.index, "the state machine is older than the log")
     precondition(commit <= log.lastIndex, "the log ends before its commit index")
@@ -227,12 +229,12 @@ public struct RaftCore: Sendable {
   public mutating func applied(through index: LogIndex) {
     guard index > applied else { return }
     precondition(index <= applying, "applied what was not to be applied")
-    // While a snapshot waits, reports of older entries say nothing new about the future.
+    // Without lazy announcements, the commit index is sent as soon as it is applied here.
     if !configuration.announcesCommitLazily { announcesCommit = true }
     applied = index
   }
 
-  /// Whether there is a follower that could be told of the commit of this entry and was not.
+  /// Whether some follower could be sent the commit of `index`, and has not been yet.
   public func hasUntoldCommit(of index: LogIndex) -> Bool {
     guard role == .leader else { return false }
     for slot in members.indices where members[slot].id != id && !members[slot].isPaused {
@@ -244,8 +246,8 @@ public struct RaftCore: Sendable {
   /// Followers are to be told the commit index, whether or not there are entries for them.
   public mutating func announceCommit() { announcesCommit = true }
 
-  /// Clients watch here, or read without asking the leader: they would feel a commit that is told late. Holds
-  /// for an election timeout.
+  /// Requests prompt commit notifications for one election timeout, because watchers or
+  /// serializable reads at this member would notice a delay.
   public mutating func observed() { observedTicks = configuration.electionTicks }
 
   /// The state machine now is the snapshot at `index`.
@@ -267,12 +269,13 @@ public struct RaftCore: Sendable {
 
   // MARK: - Output
 
-  /// Everything to be done since the last call; nil if there is nothing.
+  /// Returns the work that has accumulated since the last call, or nil if there is none.
   ///
-  /// On a leader this is where appends are made: at most one per follower and call, so proposals and
-  /// acknowledgements that arrived together share one. A follower far behind gets more on the next
-  /// call. A commit alone is told once it is applied here, or with the next tick: until then the next
-  /// entries may carry it, and no follower's work comes before the answer to the client.
+  /// A leader builds its appends here, at most one per follower and call, so proposals and
+  /// acknowledgements that arrived together share one. A follower that is far behind gets more on
+  /// the next call. A commit index without entries normally waits until it is applied here, or
+  /// longer with `announcesCommitLazily`. The next entries may carry it meanwhile, and the
+  /// followers' work does not delay the response to the client.
   public mutating func takeEffects() -> Effects? {
     if role == .leader {
       startReadRound()
@@ -335,10 +338,11 @@ public struct RaftCore: Sendable {
     return entries
   }
 
-  /// Queues a message, in the lane that its promise allows.
+  /// Queues a message, to be sent either now or after the next WAL sync.
   ///
-  /// Votes, granted votes and append responses speak for the disk. So does any message of a term that
-  /// is not on the disk yet: a member that forgets a term could lead it twice.
+  /// Vote requests, granted votes and append responses claim that state is durable, so they wait
+  /// for the sync. So does any message of a term that is not durable yet, because a member that
+  /// forgets a term could lead it twice.
   mutating func send(_ message: Message) {
     var message = message
     if message.from == 0 { message.from = id }
@@ -350,7 +354,7 @@ public struct RaftCore: Sendable {
     case .preVote:
       outNow.append(message)
     case .preVoteResponse where !message.reject:
-      // Carries the candidate's term and promises nothing.
+      // It carries the candidate's term, and depends on no durable state.
       outNow.append(message)
     default:
       if message.term > durableTerm {
@@ -361,7 +365,8 @@ public struct RaftCore: Sendable {
     }
   }
 
-  /// Of several append responses to one peer only the strongest of each kind is kept.
+  /// Queues a message until the sync. Append responses to one peer are merged: only the highest
+  /// acknowledgement and the latest rejection are kept.
   private mutating func sendAfterSync(_ message: Message) {
     if message.kind == .appendResponse,
       let slot = outAfterSync.lastIndex(where: {
@@ -377,7 +382,7 @@ public struct RaftCore: Sendable {
     outAfterSync.append(message)
   }
 
-  // MARK: - Shared by the aspects
+  // MARK: - Helpers for the extensions
 
   /// The index of `id` in `members`.
   func memberSlot(_ id: MemberID) -> Int? { members.firstIndex { $0.id == id } }

@@ -8,7 +8,7 @@ public struct RaftLog: Sendable {
   /// The position before the first entry held.
   public private(set) var baseIndex: LogIndex
   public private(set) var baseTerm: Term
-  /// Up to and including the base.
+  /// The terms of the dropped entries, up to and including the base.
   var droppedTerms: TermHistory
   /// Slots below `head` were dropped and hold no data.
   private var storage: [Entry] = []
@@ -127,7 +127,7 @@ public struct RaftLog: Sendable {
     return (low, low == baseIndex ? baseTerm : storage[slot(low)].term)
   }
 
-  /// Of the entries in `(after, through]`, which are held.
+  /// The index of the last matching entry in `(after, through]`. That range must be in memory.
   func lastIndex(after: LogIndex, through: LogIndex, where isWanted: (Entry) -> Bool) -> LogIndex? {
     stride(from: through, to: after, by: -1).first { isWanted(storage[slot($0)]) }
   }
@@ -157,8 +157,8 @@ public struct RaftLog: Sendable {
   var capacity: Int { max(storage.capacity, byteEnds.capacity) }
 
   mutating func reserve(_ additional: Int) {
-    // Asking for an exact capacity each time would make appending quadratic. Doubled is what is held,
-    // not the capacity: a copy of the log may have left the two arrays with different ones.
+    // Reserving the exact capacity each time would make appending quadratic. Double the count
+    // rather than the capacity, because after a copy the two arrays may have different capacities.
     let needed = storage.count + additional
     if needed > storage.capacity { storage.reserveCapacity(max(needed, storage.count * 2)) }
     if needed > byteEnds.capacity { byteEnds.reserveCapacity(max(needed, storage.count * 2)) }
@@ -180,7 +180,7 @@ public struct RaftLog: Sendable {
     let end = slot(index) + 1
     droppedBytes = byteEnds[end - 1]
     for slot in head..<end {
-      // They have long left the processor's caches.
+      // Prefetch ahead, because these old entries are no longer in the CPU caches.
       storage[min(slot + 8, end - 1)].data.prefetch(0..<1)
       storage[slot].data = []
       droppedTerms.append(term: storage[slot].term)

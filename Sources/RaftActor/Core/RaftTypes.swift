@@ -23,7 +23,7 @@ public struct Entry: Equatable, Sendable {
   }
 }
 
-/// What a member must never forget (raftpb.HardState).
+/// The Raft state that must survive a restart (raftpb.HardState).
 public struct HardState: Equatable, Sendable {
   public var term: Term
   /// The candidate voted for in `term`; 0 = none.
@@ -37,7 +37,7 @@ public struct HardState: Equatable, Sendable {
   }
 }
 
-/// Who votes and who only listens (raftpb.ConfState). Lists are kept sorted ascending.
+/// The voters and learners (raftpb.ConfState). The lists are sorted in ascending order.
 public struct ConfState: Equatable, Sendable {
   public var voters: [MemberID]
   public var learners: [MemberID]
