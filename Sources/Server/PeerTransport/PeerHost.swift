@@ -1,13 +1,15 @@
 public import ApusBase
 public import RaftActor
 
-/// The member around a ``PeerTransport``, which hears what comes from other members.
+/// Receives a ``PeerTransport``'s messages and events on behalf of the rest of the member.
 ///
 /// Called on the loop; must not block.
 public protocol PeerHost: AnyObject, Sendable {
-  /// Messages for this member's Raft: at most one call per loop turn, heartbeats of streams left out.
+  /// Delivers the Raft messages of one event loop iteration. The streams' link heartbeats are
+  /// omitted.
   func received(_ messages: [Message])
-  /// Something for that member was lost. Said once, and again only after it was heard from.
+  /// A message to `member` was lost. It is reported again only after that member has sent
+  /// something.
   func unreachable(_ member: MemberID)
   /// All streams with that member are closed, and all its addresses refuse connections. Silence
   /// never counts. This is repeated with each refusal; `inactive` lists all unconnected peers.

@@ -13,9 +13,10 @@ enum PeerInput: Sendable {
   case snapshotPiece(token: UInt64, SnapshotSender.Piece)
 }
 
-/// The state of a ``PeerTransport``: its peers, connections and what waits for the end of the turn.
+/// The state of a ``PeerTransport``: its peers, its connections, and the messages that are batched
+/// until the end of the event loop iteration.
 ///
-/// Lives in the actor and is called by it, by the streams' callbacks and by the loop: one thread.
+/// The actor, the streams' callbacks and the loop's hook all call it on the loop thread.
 final class PeerHub {
   /// Links and connections are looked after this often.
   private static let tickInterval: Duration = .milliseconds(100)
@@ -37,12 +38,12 @@ final class PeerHub {
   let metrics: PeerMetrics
   private let logger: EtcdLogger
   let loop: EventLoop
-  /// Back onto the loop from another thread.
+  /// Sends an input to the transport from another thread.
   let post: @Sendable (PeerInput) -> Void
   /// Headers of every Raft request, of every answer to one, and of other requests.
   private(set) var raftHeaders: [HTTPField] = []
-  /// etcd reads no status of an answer that does not say a version (rafthttp/stream.go, `dial`): a member
-  /// that was removed would never learn of it.
+  /// etcd ignores the status of a response without a version header (rafthttp/stream.go, `dial`),
+  /// so without one a removed member would never learn of its removal.
   let answerHeaders: [HTTPField]
   private let clusterHeaders: [HTTPField]
   private var router: PeerRouter
@@ -50,8 +51,8 @@ final class PeerHub {
 
   private var listeners: [Listener] = []
   private var timer: LoopTimer?
-  // Unchecked exclusivity of peers and received messages: every turn looks at them, and nothing that runs during
-  // an access knows of them.
+  // Exclusivity checks are off for `peers` and `received`, because every loop iteration accesses
+  // them. This is safe because no code that runs during an access uses them.
   /// Ascending by id.
   @exclusivity(unchecked) private var peers: [RemotePeer] = []
   private var remotes: [Remote] = []
@@ -105,7 +106,7 @@ final class PeerHub {
     ]
   }
 
-  /// Of the monotonic clock.
+  /// The time of the monotonic clock.
   var now: Instant { .now }
 
   func connect(to url: PeerURL, completion: @escaping Connector.Completion) -> Connector {
@@ -114,7 +115,7 @@ final class PeerHub {
       timeout: configuration.dialTimeout, loop: loop, scratch: scratch, completion: completion)
   }
 
-  /// Fields in their order.
+  /// Writes a line to the server log, with the fields in the given order.
   func log(
     _ level: LogLevel, _ message: String, _ fields: [(String, String)], file: String = #fileID,
     line: UInt = #line
@@ -193,7 +194,7 @@ final class PeerHub {
     }
   }
 
-  /// Hands on what the turn has brought, and sends what it has produced.
+  /// Delivers the messages received in this event loop iteration, and flushes the outgoing ones.
   private func endTurn() {
     deliverReceived()
     for peer in peers { peer.flush() }
@@ -276,7 +277,7 @@ final class PeerHub {
       return question.completion(.failure(.overloaded))
     }
     let connection = PeerClientConnection(url: target, hub: self) { [weak self] connection in
-      // One request each: the URL may never be asked again.
+      // Close the connection after one request, because the URL may never be used again.
       connection.abort(.stopped)
       self?.calls.removeAll { $0 === connection }
     }
@@ -410,7 +411,7 @@ final class PeerHub {
     return decision
   }
 
-  /// At a bounded rate: whoever is refused asks again ten times a second.
+  /// Rate-limited, because a refused peer retries ten times a second.
   private func logRefusal(_ refusal: PeerRefusal, _ head: HTTP1RequestHead) {
     guard now >= refusalLogDue else { return }
     refusalLogDue = now + Self.refusalLogInterval
@@ -434,7 +435,7 @@ final class PeerHub {
       ])
   }
 
-  /// What is wrong with a Raft message that came by POST; nil if it is for this member's Raft.
+  /// Why a Raft message that arrived by POST is refused, or nil if it is accepted.
   func objection(to message: Message) -> PeerRefusal? {
     if isRemoved(message.from) { return .removedSender }
     return message.to == configuration.id ? nil : .processing
@@ -453,8 +454,8 @@ final class PeerHub {
 
   // MARK: Received snapshots
 
-  /// nil if too many are under way, or there can be no thread for their files.
-  /// - Parameter checksum: what the sender says of the file.
+  /// Returns nil if too many snapshots are being received, or their thread cannot be started.
+  /// - Parameter checksum: the sender's checksum of the file.
   func makeSnapshotReceiver(
     checksum: UInt32?, onSlow: @escaping (Bool) -> Void,
     onEnd: @escaping (SnapshotReceiver.Verdict) -> Void
@@ -474,7 +475,8 @@ final class PeerHub {
     return fileExecutor
   }
 
-  /// Reads a piece of a snapshot that is being sent, on the thread of such files. Not called back after `stop`.
+  /// Reads the next piece of an outgoing snapshot on the snapshot thread. `body` is not called
+  /// after `stop`.
   func readPiece(of snapshot: any SnapshotBody, _ body: @escaping (SnapshotSender.Piece) -> Void) {
     lastPiece += 1
     let token = lastPiece
@@ -485,7 +487,7 @@ final class PeerHub {
   }
 
   func didReceiveSnapshot(_ message: Message, _ path: String) {
-    // What came before it is delivered before it.
+    // Deliver earlier messages first, to keep the order.
     endTurn()
     host.snapshotReceived(message, path: path)
   }

@@ -2,9 +2,10 @@ public import ApusBase
 public import ApusObservability
 import Synchronization
 
-/// What is counted of each peer, by etcd's names. Any thread; a short lock.
+/// The per-peer metrics, under etcd's names. Any thread may use them, behind a short lock.
 public final class PeerMetrics: Sendable {
-  /// Looked up for every message: one object, so that there is one reference to count.
+  /// The metrics of one peer. They are looked up for every message, and a class needs only one
+  /// retain.
   final class Series: Sendable {
     let sentBytes: Counter
     let sendFailures: Counter
@@ -41,7 +42,8 @@ public final class PeerMetrics: Sendable {
     self.disk = disk
   }
 
-  /// Every peer has its series from the moment it is a member: a rate needs a zero to begin from.
+  /// Creates a peer's series as soon as it is a member, because computing a rate needs an initial
+  /// zero.
   public func update(members: [MemberID]) {
     state.withLock { state in
       let present = Set(members.filter { $0 != local })

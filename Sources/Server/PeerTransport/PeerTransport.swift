@@ -3,11 +3,11 @@ public import ApusBase
 public import ApusHTTP
 public import ApusObservability
 
-/// The actor that talks to the other members: etcd's peer protocol over HTTP/1.1.
+/// The actor that communicates with the other members, using etcd's peer protocol over HTTP/1.1.
 ///
-/// Listens on the peer port, keeps two streams to and from each member, and falls back to POSTs.
-/// It lives on the loop of its sockets. What is encoded in one turn of the loop leaves at the end
-/// of that turn; nothing on that path waits for a timer.
+/// It listens on the peer port, keeps two streams to and from each member, and falls back to POSTs.
+/// It runs on the loop of its sockets. Messages are sent at the end of the event loop iteration
+/// that encoded them, and never wait for a timer.
 public actor PeerTransport {
   /// Small requests that may wait for one member.
   static let queuedRequestsMax = 1 << 16
@@ -50,7 +50,7 @@ public actor PeerTransport {
     return ports
   }
 
-  /// Asks for something. Any thread; from the loop thread it is done before the turn ends.
+  /// Submits a command from any thread. From the loop thread, it runs before the iteration ends.
   public nonisolated func submit(_ command: PeerCommand) {
     inbox.send(.command(command))
   }
@@ -72,7 +72,7 @@ public actor PeerTransport {
     submit(.post(to: member, question))
   }
 
-  /// Asks any base URL, for example `http://10.0.0.7:2380`, for a page. A body is sent if there is one.
+  /// Sends a GET request to any base URL, such as `http://10.0.0.7:2380`, with an optional body.
   ///
   /// - Parameter completion: as with `post`.
   public nonisolated func get(

@@ -24,7 +24,7 @@ public enum PeerCommand: Sendable {
   case stop
 }
 
-/// A small request to another member's peer port, and who waits for the answer.
+/// A small request to another member's peer port, with its completion handler.
 public struct PeerQuestion: Sendable {
   public typealias Completion = @Sendable (Result<PeerResponse, PeerError>) -> Void
 
@@ -101,14 +101,14 @@ public enum PeerError: Error, Sendable, Equatable, CustomStringConvertible {
   }
 }
 
-/// Who this member is and what it allows its peers.
+/// This member's identity, addresses and limits for the peer protocol.
 public struct PeerConfiguration: Sendable {
   public var id: MemberID
   public var clusterID: ClusterID
   /// The peer URLs that this member tells others.
   public var advertisedURLs: [String]
   public var listen: [ListenAddress]
-  /// The same addresses with what connections go through; nil for plain ones. Called on the loop.
+  /// Returns the listen addresses with their TLS settings. Nil for plaintext. Called on the loop.
   public var secureListeners: (@Sendable () -> [SecuredAddress])?
   public var dialing: PeerDialer
   /// An existing folder; received store files are put there.
@@ -130,7 +130,7 @@ public struct PeerConfiguration: Sendable {
   public var frequentConnectionsMax = 32
   /// Unanswered requests on one connection. Every release of Apus closes a connection that has more.
   static let pipelineDepth = 16
-  /// Silence after which a stream is given up; etcd's own limit.
+  /// A stream is closed after this long without data, as in etcd.
   var streamTimeout: Duration = .seconds(5)
 
   public init(

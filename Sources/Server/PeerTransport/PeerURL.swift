@@ -28,14 +28,15 @@ struct PeerURL: Equatable {
     self.text = url.description
     isSecure = url.usesTLS
     isUnix = url.isUnix
-    // The file of a socket may have a path alone, which is no host.
+    // The URL of a Unix socket may have a path but no host.
     host = url.host.isEmpty ? "localhost" : url.host
     authority = url.host.isEmpty ? host : url.authority
     address = url.listenAddress
   }
 }
 
-/// The URLs of one member and the one in use: whoever fails with it moves everybody on.
+/// A member's URLs, and the one in use. If a connection fails, all new connections use the next
+/// URL.
 final class PeerAddresses {
   private(set) var urls: [PeerURL] = []
   private var picked = 0
@@ -52,7 +53,7 @@ final class PeerAddresses {
 
   var current: PeerURL? { urls.isEmpty ? nil : urls[picked] }
 
-  /// Takes the next URL, unless somebody else has done so already.
+  /// Switches to the next URL, unless another failed connection has already done so.
   func failed(_ url: PeerURL) {
     if !urls.isEmpty, urls[picked] == url { picked = (picked + 1) % urls.count }
   }

@@ -2,7 +2,7 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 
-/// One request to a peer, and who waits for its answer.
+/// A request to a peer, with its completion handler.
 struct PeerCall {
   var method: String
   var target: String

@@ -53,7 +53,7 @@ final class PeerClientPool {
     return true
   }
 
-  /// Connections to a URL that is out of use give way.
+  /// Frees a slot if necessary, by closing an idle connection to a URL that is no longer in use.
   private func makeRoom() -> Bool {
     if connections.count < connectionsMax { return true }
     guard let stale = connections.first(where: { $0.isIdle }) else { return false }

@@ -3,7 +3,7 @@ package import ApusBase
 package import ApusConfiguration
 package import ApusHTTP
 
-/// Pages of other members' peer ports, read before this member's own actors run.
+/// Blocking GET requests to other members' peer ports, for use before this member's actors run.
 package enum PeerPages {
   package struct Page {
     var url: EtcdURL

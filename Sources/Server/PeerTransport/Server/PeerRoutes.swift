@@ -25,8 +25,8 @@ public struct PeerRefusal: Equatable, Sendable {
   }
   static let incompatibleVersion = PeerRefusal(status: 412, text: incompatibleVersionText)
   static let clusterMismatch = PeerRefusal(status: 412, text: clusterMismatchText)
-  /// A message for a member that was here before, too. etcd from 3.6 on answers 403 to that, by which its sender
-  /// ends for good although it only has to hear of the change.
+  /// Also returned for a message to a former member at this address. etcd 3.6 and later return 403
+  /// for that, which makes the sender exit although it has only missed a membership change.
   static let processing = PeerRefusal(status: 500, text: "error processing raft message")
   static let removedSender = PeerRefusal(
     status: 403, text: "cannot process message from removed member", isJSON: true)
@@ -53,7 +53,7 @@ public struct PeerRefusal: Equatable, Sendable {
   public var body: Bytes { Bytes((isJSON ? "{\"message\":\"\(text)\"}" : "\(text)\n").utf8) }
 }
 
-/// Who sent a request, as far as it told.
+/// The sender of a request, according to its headers.
 struct PeerSender: Equatable {
   let id: MemberID
   let urls: [String]
@@ -61,7 +61,7 @@ struct PeerSender: Equatable {
 
 struct PeerDecision: Equatable {
   let route: PeerRoute
-  /// A sender that answers may have to reach although it is not a member yet.
+  /// A sender that may need responses although it is not known as a member yet.
   var remember: PeerSender?
 }
 

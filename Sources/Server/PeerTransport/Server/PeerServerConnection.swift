@@ -24,12 +24,12 @@ final class PeerServerConnection {
   private struct Incoming {
     let head: HTTP1RequestHead
     let route: PeerRoute
-    /// The answer's place among those of this connection.
+    /// The position of the response among this connection's responses.
     let slot: UInt64
     let bodyBytesMax: Int
     var body: Bytes = []
     var receiver: SnapshotReceiver?
-    /// Answered before its end: the rest is passed over.
+    /// The request was refused before it was complete, so the rest of its body is skipped.
     var isRefused = false
   }
 
@@ -73,7 +73,8 @@ final class PeerServerConnection {
     do throws(HTTP1Error) {
       try codec.receive(bytes) { note($0) }
     } catch {
-      // HTTP/2, TLS or noise: nothing that an answer would help.
+      // The client does not speak HTTP/1.1 (it may be HTTP/2 or TLS), so an error response would
+      // not help.
       guard case .serving = phase else { return }
       hub.log(
         .debug, "rejected connection on peer port",
@@ -105,7 +106,7 @@ final class PeerServerConnection {
     incoming = Incoming(
       head: head, route: decision.route, slot: slotCount, bodyBytesMax: limit)
     if case .refuse(let refusal) = decision.route {
-      // A body that is not wanted is not waited for either.
+      // Refuse at once, without waiting for the body.
       if codecExpectsBody(head) { refuseEarly(refusal) }
       return
     }
@@ -166,7 +167,7 @@ final class PeerServerConnection {
   // MARK: Routes
 
   private func attach(_ kind: PeerStreamKind, _ from: MemberID, _ request: Incoming) {
-    // An answer that is still owed would end up inside the stream.
+    // A pending response to an earlier request would end up inside the stream.
     guard let peer = hub.peer(from), slots.count == 1, request.head.minorVersion == 1 else {
       return connection.close()
     }

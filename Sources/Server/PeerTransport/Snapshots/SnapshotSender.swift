@@ -13,8 +13,8 @@ final class SnapshotSender {
   private static let answerTime: Duration = .seconds(600)
 
   let url: PeerURL
-  /// CRC-32C of the file, in hexadecimal. TCP's own checksum lets one error in some ten thousand pass,
-  /// and no one would notice a changed value. Members of etcd overlook it.
+  /// The header with the file's CRC-32C, in hexadecimal. TCP's checksum misses one error in tens of
+  /// thousands, and nothing else would detect a changed value. etcd ignores the header.
   static let checksumHeader = "X-Apus-Snapshot-CRC32C"
 
   private let message: Message
@@ -116,7 +116,7 @@ final class SnapshotSender {
 
   /// Sends pieces until the socket is full or the file is done.
   private func pump() {
-    // The answer may take long.
+    // Release the snapshot now, because the response may take a long time.
     if remaining <= 0 { body = nil }
     guard connection?.isWritable == true else { return }
     read { [self] piece in

@@ -8,7 +8,7 @@ import RaftActor
 /// Opens it again for ever, at most once in each `redialInterval`.
 final class PeerStreamReader {
   static let redialInterval: Duration = .milliseconds(100)
-  /// Body of a refusal that is looked at.
+  /// The maximum number of bytes to read from the body of an error response.
   private static let refusalBytesMax = 1024
 
   private enum Phase {
@@ -33,7 +33,7 @@ final class PeerStreamReader {
   private var lastHeard: Instant = .zero
   private var heardSinceTick = false
   private var refusal: (status: Int, body: Bytes)?
-  /// Why the bytes under way end the stream.
+  /// The error in the bytes being processed, which closes the stream afterwards.
   private var failure: String?
   /// The last attempt did not even reach the port.
   private(set) var cannotConnect = false
@@ -184,7 +184,7 @@ final class PeerStreamReader {
     }
   }
 
-  /// Etcd's reading of a refusal.
+  /// Interprets an error response as etcd does.
   private func explain(_ status: Int, _ body: Bytes) -> String {
     let text = String(decoding: body, as: UTF8.self).split(separator: "\n").first ?? ""
     switch status {

@@ -2,10 +2,11 @@ import ApusActors
 import ApusBase
 import RaftActor
 
-/// The outgoing half of a connection between members: a stream that the other member has opened and this one writes.
+/// The outgoing half of a connection between members: a stream that the other member has opened and
+/// this one writes.
 ///
-/// Messages of one loop turn become one chunk of the endless response, written at the end of the
-/// turn.
+/// The messages of one event loop iteration become one chunk of an endless HTTP response, which is
+/// written at the end of the iteration.
 final class PeerStreamWriter {
   enum Outcome { case sent, detached, dropped }
 
@@ -20,10 +21,11 @@ final class PeerStreamWriter {
   private let timeout: Duration
   private(set) var connection: StreamConnection?
   private var encoder = MsgAppV2Encoder()
-  // Unchecked exclusivity: every turn looks at it, and a connection tells of errors later, never from within a write.
-  /// The chunk under way: room for its head, then frames.
+  // Exclusivity checks are off, because every loop iteration accesses `chunk`. This is safe because
+  // a connection never reports an error from within a write.
+  /// The chunk being built: space for its header, followed by frames.
   @exclusivity(unchecked) private var chunk: Bytes = []
-  /// What the socket had not taken when the chunk was begun.
+  /// The connection's unsent bytes when the chunk was started.
   private var queuedBytes = 0
   private var writtenBytes = 0
   private var heartbeatDue: Instant = .zero
@@ -56,12 +58,12 @@ final class PeerStreamWriter {
     chunk.removeAll(keepingCapacity: false)
   }
 
-  /// Encodes a message for the end of this turn.
+  /// Encodes a message, to be written at the end of this event loop iteration.
   func send(_ message: Message) -> Outcome {
     guard connection != nil else { return .detached }
     beginChunk()
     guard queuedBytes + chunk.count < queueBytesMax else {
-      // The other end must not take the next append for a continuation.
+      // Reset the encoder, so that the next append is not encoded as a continuation across the gap.
       encoder = MsgAppV2Encoder()
       return .dropped
     }
