@@ -3,11 +3,12 @@ public import ApusHTTP
 
 /// Calls that are made inside of this process, below HTTP/2: those of the simulator's clients. On the server's executor.
 extension ClientServer {
-  /// - Parameters:
-  ///   - path: `/service/method`.
-  ///   - deadline: on the host's clock.
-  ///   - connection: the number of the connection that the call stands in for.
-  ///   - owner: hears the answers.
+  /// Starts a local call.
+  ///
+  /// - Parameter path: `/service/method`.
+  /// - Parameter deadline: a time on the host's clock.
+  /// - Parameter connection: the number of the simulated connection.
+  /// - Parameter owner: receives the responses.
   public func begin(
     _ path: String, deadline: Instant? = nil, fields: [HTTPField] = [], connection: UInt64 = 0,
     owner: any LocalCallOwner

@@ -2,12 +2,14 @@ import ApusBase
 import RaftActor
 import StoreActor
 
-/// Linearizable reads on their way to a confirmed index: all that wait when a round begins share it.
+/// Batches linearizable reads into ReadIndex rounds. All reads that are waiting when a round begins
+/// share that round.
 ///
-/// A value machine: the owner sends the ids it returns to Raft, and tells it what comes back.
+/// It does no I/O: the owner sends each round's ID to Raft, and reports the confirmation back.
 struct ReadCoordinator: Sendable {
   private struct Round: Sendable {
-    /// Ids under which the round was asked; each try has a new one, any answer will do.
+    /// The ReadIndex request IDs of this round, one per attempt. A response to any of them confirms
+    /// it.
     var ids: [UInt64]
     var reads: [StoreRead]
     let startedAt: Instant
@@ -21,7 +23,7 @@ struct ReadCoordinator: Sendable {
   private var round: Round?
   /// Confirmed reads that wait in the store until it has applied their index.
   private var awaitingStore = FirstInFirstOut<(reads: [StoreRead], index: LogIndex, at: Instant)>()
-  /// Between two tries of a round, and the longest that one may take.
+  /// The interval between attempts, and the timeout of a whole round.
   private let retryAfter: Duration
   private let giveUpAfter: Duration
 
@@ -44,7 +46,7 @@ struct ReadCoordinator: Sendable {
     waiting = []
   }
 
-  /// Under which the round was asked last; 0 if there is none.
+  /// The ID of the current round's latest attempt, or 0 if there is no round.
   var lastID: UInt64 { round?.ids.last ?? 0 }
 
   var isIdle: Bool { round == nil && waiting.isEmpty }
@@ -52,7 +54,7 @@ struct ReadCoordinator: Sendable {
   /// When Raft was asked under `id`, if that is the latest attempt.
   func askedAt(id: UInt64) -> Instant? { lastID == id ? round?.askedAt : nil }
 
-  /// A time at or before which Raft had not yet been asked under `id`; nil for an older round.
+  /// A lower bound of the time at which request `id` was sent to Raft. Nil for an older round.
   func askedNoEarlierThan(id: UInt64) -> Instant? {
     askedAt(id: id) ?? (round?.ids.contains(id) == true ? round?.startedAt : nil)
   }

@@ -3,7 +3,7 @@ import StoreActor
 import SwiftProtobuf
 
 extension SwiftProtobuf.Message {
-  /// Decodes a message that the session lends for the length of the call.
+  /// Decodes a message from a buffer that is valid only during this call.
   init(copying message: UnsafeRawBufferPointer) throws {
     try self.init(serializedBytes: Bytes(message))
   }

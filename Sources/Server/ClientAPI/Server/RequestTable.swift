@@ -1,7 +1,7 @@
-/// Values by ids that count up, most of which are removed soon.
+/// A map from sequential request IDs to values, most of which are short-lived.
 ///
-/// An id's low bits are its place, so that a batch of requests lies side by side and nothing is hashed. What stays
-/// until its place is needed again moves to a dictionary.
+/// An ID's low bits are its slot in an array, so the requests of a batch are adjacent and need no
+/// hashing. An entry that is still present when its slot is needed again moves to a dictionary.
 struct RequestTable<Value> {
   private static var placeCount: Int { 2048 }
 
@@ -18,7 +18,7 @@ struct RequestTable<Value> {
 
   subscript(id: UInt64) -> Value? { isRecent(id) ? recent[Self.place(of: id)]?.value : older[id] }
 
-  /// Replaces what the id has.
+  /// Inserts a value, replacing any with the same ID.
   mutating func insert(_ value: consuming Value, at id: UInt64) {
     if recent.isEmpty { recent = Array(repeating: nil, count: Self.placeCount) }
     _ = remove(id)
@@ -38,7 +38,7 @@ struct RequestTable<Value> {
     return value
   }
 
-  /// In the order of their ids. Looks at all.
+  /// Returns the matching entries, sorted by ID. Scans the whole table.
   func filter(_ isIncluded: (Value) -> Bool) -> [(id: UInt64, value: Value)] {
     var found = older.filter { isIncluded($0.value) }.map { (id: $0.key, value: $0.value) }
     if count > older.count {

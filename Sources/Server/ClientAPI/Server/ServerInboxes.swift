@@ -3,11 +3,11 @@ import ApusBase
 import RaftActor
 import StoreActor
 
-/// The inboxes of a member's client servers as one: what is sent here reaches the server that it concerns,
-/// or all of them.
+/// Routes each input to the client server that it concerns, or to all of them.
 ///
-/// The first is on Raft's loop, and sees to what the member itself and its peers ask for; ``ClientThreads`` says
-/// which serve clients. The id of a request, or of a stream, tells whose it is.
+/// The first server runs on Raft's loop, and handles the requests of the member itself and of its
+/// peers. ``ClientThreads`` decides which servers get clients. The ID of a request or a stream
+/// encodes the server that owns it.
 public struct ServerInboxes: Sendable {
   public let inboxes: [Inbox<ServerInput>]
   public let threads: ClientThreads
@@ -40,7 +40,7 @@ public struct ServerInboxes: Sendable {
     }
   }
 
-  /// An id that no server has made is nobody's, and ignored wherever it arrives.
+  /// An ID that no server generated goes to the first server, which ignores it.
   private func owner(of id: UInt64) -> Int {
     let origin = RequestIDGenerator.origin(of: id)
     return origin < inboxes.count ? origin : 0

@@ -14,15 +14,15 @@ public enum ServerInput: Sendable {
   case softState(RaftCore.SoftState)
   case proposalsDropped([UInt64], RaftCore.DropReason)
   case proposalsLost([LostProposal])
-  /// A write is applied, what it reads takes as long as it takes.
+  /// A write is applied, but its deferred ranges may take arbitrarily long.
   case deferred(id: UInt64)
   case exported(id: UInt64, Result<SnapshotSource, BackendError>)
   case chunks(id: UInt64, [Bytes], isLast: Bool)
-  /// An answer's JSON, written on another thread; nil if it has none.
+  /// A response that another thread has encoded as JSON, or nil if it could not be encoded.
   case encodedJSON(id: UInt64, Bytes?)
   /// A request's protobuf form, decoded from JSON on another thread.
   indirect case decodedJSON(id: UInt64, Result<Bytes, JSONFailure>)
-  /// Written on another thread.
+  /// Metrics that another thread has rendered.
   indirect case rendered(id: UInt64, RenderedMetrics)
   case peerResponse(id: UInt64, status: Int?, body: Bytes)
   /// A read that another member asks for.
@@ -31,14 +31,15 @@ public enum ServerInput: Sendable {
   case renewals(request: UInt64, [LeaseID])
   /// The promotion of a learner that another member asks the leader for.
   case promote(request: UInt64, MemberID)
-  /// A call that a client of another member makes of this one.
+  /// A client's call that another member relays to this one.
   case relayed(RelayedCall)
   case linkChanged(MemberID, isActive: Bool)
   /// The NOSPACE alarm was raised, or could not be.
   case spaceAlarmSettled
   /// A worker has done the job `id`.
   case worked(id: UInt64, worker: Int, PasswordResult)
-  /// Whether a member of etcd 3.5.0 to 3.5.2 is there, which counts tokens in its own way.
+  /// Whether the cluster has a member of etcd 3.5.0 to 3.5.2, which numbers auth tokens
+  /// differently.
   case tokensCountFromEntry(Bool)
   case propose(
     InternalRequestEnvelope.Kind, Bytes, @Sendable (StoreReply.Outcome) -> Void)
@@ -70,7 +71,7 @@ public struct ForwardedRead: Sendable {
     /// Only a leader may answer: leases.
     case leadership
     case linearizability
-    /// What this member has now.
+    /// The read is served from this member's current state.
     case nothing
   }
 }

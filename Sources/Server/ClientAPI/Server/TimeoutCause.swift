@@ -1,7 +1,7 @@
 import ApusBase
 import EtcdAPI
 
-/// What this member knows of why requests run out of time.
+/// The facts that determine which timeout error a request gets.
 struct TimeoutCause {
   var member: MemberID
   /// The leader now, 0 if there is none.
@@ -12,7 +12,7 @@ struct TimeoutCause {
   var electedAt: Instant?
   var electionTimeout: Duration
 
-  /// What the caller of a request that began at `start` is told, by etcd's rules.
+  /// The error for a request that began at `start`, by etcd's rules.
   func error(startedAt start: Instant) -> EtcdError {
     if let electedAt, start < electedAt, start + electionTimeout * 2 > electedAt {
       return .timeoutLeaderFailure
@@ -21,7 +21,7 @@ struct TimeoutCause {
     return isConnected(since: start) ? .timeout : .timeoutConnectionLost
   }
 
-  /// To the leader, or as leader to a quorum.
+  /// Whether this member has stayed connected to the leader or, as leader, to a quorum.
   private func isConnected(since start: Instant) -> Bool {
     guard leader == member else { return links.isConnected(leader, since: start) }
     let connected = voters.count { $0 == member || links.isConnected($0, since: start) }

@@ -6,9 +6,9 @@ import RaftActor
 import StoreActor
 import SwiftProtobuf
 
-/// What members ask each other on behalf of their clients.
+/// Requests that members forward to each other on behalf of their clients.
 extension Turn {
-  /// Asks the leader about a lease, by the pages that etcd has for that on its peer port.
+  /// Forwards a lease request to the leader, using etcd's HTTP endpoints on the peer port.
   func askLeader(
     _ path: String, _ body: Bytes, id: UInt64, then step: @escaping (StoreReply.Outcome) -> Void
   ) {
@@ -27,7 +27,7 @@ extension Turn {
     waiting.take(id)?.waiter.answer(outcome)
   }
 
-  /// Answers what another member asks.
+  /// Serves a read that another member has forwarded.
   func serve(_ request: ForwardedRead) {
     let answer = { (outcome: StoreReply.Outcome) in
       self.host.answerPeer(request.request, outcome)
@@ -42,8 +42,9 @@ extension Turn {
 
   /// Renews a lease, or looks up its remaining time.
   ///
-  /// A leader that is cut off does not know the leases that its successor grants. So it says that one is gone only
-  /// when a quorum has confirmed it: the holder would give up its locks.
+  /// A partitioned leader does not know the leases that its successor grants. So it reports a lease
+  /// as missing only after a quorum has confirmed its leadership, because the lease's holder would
+  /// then give up its locks.
   func readAsLeader(
     _ kind: StoreRead.Kind, for call: Call? = nil, caller: AuthCaller? = nil,
     then step: @escaping (StoreReply.Outcome) -> Void
@@ -83,7 +84,8 @@ extension Turn {
 }
 
 extension StoreReply.Outcome {
-  /// Both answers have the TTL as field 3. Of a lease that is gone it is 0 in a renewal, else -1.
+  /// Whether the response says that the lease does not exist. Both response types have the TTL in
+  /// field 3, which is then 0 for a keepalive and -1 otherwise.
   fileprivate func deniesLease(askedBy kind: StoreRead.Kind) -> Bool {
     guard case .message(let message) = self,
       let ttl = message.withUnsafeBytes({ try? ProtobufReader.int64(3, in: $0) })

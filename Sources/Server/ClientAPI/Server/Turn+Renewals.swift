@@ -4,18 +4,21 @@ import ApusObservability
 import RaftActor
 import StoreActor
 
-/// What the store has been asked for renewals of leases.
+/// The lease keepalives that are waiting for the store.
 ///
-/// A renewal waits for what is committed, which may grant or revoke its lease. But a long write, a backlog or a slow disk
-/// must not let leases expire: after a whole tick it is answered by ``SharedLeases``, and so are all that follow a slow one
-/// until the store has caught up. etcd 3.7 renews a lease that it knows at once (`LeaseRenew` in v3_server.go).
+/// A keepalive waits until committed entries are applied, because they may grant or revoke its
+/// lease. But a long write, a backlog or a slow disk must not let leases expire. So after a whole
+/// tick it is answered from ``SharedLeases``. After one slow keepalive, later ones bypass the store
+/// until it has caught up. etcd 3.7 renews a known lease at once (`LeaseRenew` in v3_server.go).
 struct OpenRenewals {
   fileprivate let slowAfter: Duration
-  /// Since the last tick, and before. Most have been answered.
+  /// The keepalives sent to the store since the last tick, and before it. Most are already
+  /// answered.
   fileprivate var recent: [StoreRead] = []
   fileprivate var older: [StoreRead] = []
   fileprivate var isStoreHeldUp = false
-  /// Asked in this turn while it is. Answered at once, the renewals that wait on a stream would nest.
+  /// The keepalives of this loop iteration that bypass the store. Answering them immediately would
+  /// recurse, because each response starts the next keepalive of its stream.
   fileprivate var unsent = FirstInFirstOut<(read: StoreRead, freshness: Freshness)>()
 
   init(tickInterval: Duration) { slowAfter = tickInterval / 10 }
@@ -24,7 +27,7 @@ struct OpenRenewals {
 }
 
 extension Turn {
-  /// - Parameter kind: a renewal, or the question for the right to one.
+  /// - Parameter kind: a keepalive, or the permission check for one.
   func askForRenewal(
     _ kind: StoreRead.Kind, _ freshness: Freshness, caller: AuthCaller?,
     then step: @escaping (StoreReply.Outcome) -> Void
@@ -53,13 +56,13 @@ extension Turn {
       if !answerWithoutStore(read) {
         sendRenewal(read, freshness)
       } else if case .leaseKeepAlive = read.kind {
-        // The store counts those that it was sent, answered or not.
+        // The store counts only the keepalives that it receives, so count this one here.
         metrics.lease.renewed.increment()
       }
     }
   }
 
-  /// With each tick.
+  /// Answers the keepalives that have waited for a whole tick. Called on each tick.
   func answerOverdueRenewals() {
     let overdue = renewals.older.filter { waiting[$0.id] != nil }
     (renewals.older, renewals.recent) = (renewals.recent, [])
@@ -78,7 +81,7 @@ extension Turn {
 
   private func answerWithoutStore(_ read: StoreRead) -> Bool {
     guard let message = messageWithoutStore(for: read) else { return false }
-    // First, as the answer lets the next renewal of its stream begin.
+    // This must come first, because the response starts the next keepalive of its stream.
     noteHeldUpStore()
     answer(StoreReply(id: read.id, outcome: .message(message)))
     return true

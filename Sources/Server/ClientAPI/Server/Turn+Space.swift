@@ -17,7 +17,7 @@ extension Turn {
     !storeStatus.alarms.isEmpty && storeStatus.alarms.contains { $0.kind == .nospace }
   }
 
-  /// Fails the call once this member's alarm is raised, which the quota monitor sees to.
+  /// Asks the quota monitor to raise this member's NOSPACE alarm, and fails the call once it has.
   func refuseForSpace(_ call: Call) { refuseForSpace(.call(call)) }
 
   func refuseForSpace(_ waiter: Waiter) {
@@ -32,10 +32,11 @@ extension Turn {
     for waiter in refused { waiter.answer(.failure(.noSpace)) }
   }
 
-  /// Proposes what takes space if the alarm has been taken back, which this member may not know yet.
+  /// Catches up with the leader, in case the alarm has been disarmed, and proposes the write only
+  /// if it has.
   ///
-  /// Under the alarm every member would refuse it when it is applied. In the log it would only take the room that a
-  /// full disk has left, again with each try.
+  /// Under the alarm, every member would refuse the write when applying it. Each attempt would only
+  /// use up more of a nearly full disk for the WAL.
   func proposeUnderAlarm(
     _ kind: InternalRequestEnvelope.Kind, _ payload: Bytes, for call: Call
   ) {

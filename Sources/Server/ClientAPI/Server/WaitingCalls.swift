@@ -4,9 +4,9 @@ import StoreActor
 
 /// What happens with the answer to a request.
 enum Waiter {
-  /// It is the call's answer, as it is.
+  /// The result is sent unchanged as the call's response.
   case call(Call)
-  /// A service goes on with it, for a call if there is one.
+  /// The result is passed to a continuation, which may belong to a call.
   case step(Call?, (StoreReply.Outcome) -> Void)
 
   var call: Call? {
@@ -25,7 +25,8 @@ enum Waiter {
   }
 }
 
-/// Who waits for what, by request id. Every way out removes exactly once.
+/// The requests that are waiting for a result, by ID. Each is removed exactly once, however it
+/// ends.
 struct WaitingCalls {
   struct Entry {
     var waiter: Waiter
@@ -38,7 +39,8 @@ struct WaitingCalls {
   }
 
   private var entries = RequestTable<Entry>()
-  /// Ids in order of their deadline, which is the same distance for all.
+  /// The request IDs in deadline order. Appending keeps that order, because all have the same
+  /// timeout.
   private var order: [(id: UInt64, deadline: Instant)] = []
   private var head = 0
   private(set) var writes = 0
@@ -81,7 +83,8 @@ struct WaitingCalls {
     }
   }
 
-  /// The write under `id` is applied. What it reads takes as long as it takes.
+  /// Ends the write phase of an applied request, and removes its timeout, because its deferred
+  /// ranges may take arbitrarily long.
   mutating func keepAsRead(_ id: UInt64) {
     guard var entry = entries[id] else { return }
     entry.write.take()?.end()
@@ -94,7 +97,7 @@ struct WaitingCalls {
 
   subscript(id: UInt64) -> Waiter? { entries[id]?.waiter }
 
-  /// Calls whose own deadline has passed, in the order of their ids. Looks at all that are open.
+  /// Returns the calls whose client deadline has passed, sorted by ID. Scans all waiting requests.
   func overdue(now: Instant) -> [(id: UInt64, call: Call, isWrite: Bool)] {
     entries.filter { $0.waiter.call?.deadline ?? .never <= now }.compactMap { id, entry in
       entry.waiter.call.map { (id, $0, entry.isWrite) }

@@ -20,8 +20,8 @@ public final class ClientEndpoint {
   let connections: Connections
   private let sessions: GRPCServerContext
   private let secureSessions: GRPCServerContext
-  /// Output on its way from a session to its socket. One for all: memory that every connection has to
-  /// itself has left the processor's caches by the time it is used again.
+  /// The buffer between a session and its socket. All connections share it, because a
+  /// per-connection buffer would be evicted from the CPU caches between uses.
   private var output = Bytes()
 
   init(protocols: Protocols, services: Services, connections: Connections) {
@@ -31,8 +31,9 @@ public final class ClientEndpoint {
     var configuration = services.turn.session
     configuration.acceptsHTTP = protocols != .grpc
     sessions = GRPCServerContext(configuration)
-    // etcd serves TLS by Go's http.Server, which knows no policy for pings (grpc-go, ServeHTTP): clients
-    // are set up for that. nghttp2 ends those that leave its answers unread.
+    // etcd serves TLS through Go's http.Server, which does not limit pings (grpc-go, ServeHTTP),
+    // and clients rely on that. nghttp2 still disconnects a client that does not read the
+    // acknowledgements.
     var lenient = configuration
     lenient.enforcesPingPolicy = false
     secureSessions = GRPCServerContext(lenient)

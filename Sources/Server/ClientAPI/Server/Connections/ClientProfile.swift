@@ -2,14 +2,13 @@ import ApusBase
 import ApusHTTP
 import ApusObservability
 
-/// What a call's header fields say of its client, and the counters of it.
+/// The client properties that a call's headers state, and the request counters for its API version.
 final class ClientProfile {
-  /// Versions that are told apart: what clients say about themselves must not make this member's metrics
-  /// grow for ever.
+  /// Limits the series of the request counter, because clients choose the version label freely.
   private static let versionsMax = 128
 
   let fields: HeaderFields
-  /// False if the version is no text.
+  /// False if the version is not valid UTF-8.
   let hasValidVersion: Bool
   /// Calls are refused while there is no leader.
   let requiresLeader: Bool

@@ -1,23 +1,23 @@
 import ApusBase
 import Synchronization
 
-/// Which of a member's servers gets the next connection (`--io-threads`). Server 0 shares its thread with Raft, which
-/// saves each call two hand-overs; every other has a thread of its own. Any thread.
+/// Assigns new connections to the member's client servers (`--io-threads`). Server 0 shares Raft's
+/// thread, which saves two thread handoffs per call. Every other server has its own thread.
 ///
-/// A connection stays with the server that it came to.
+/// A connection never moves to another server. Any thread may use this object.
 public final class ClientThreads: Sendable {
-  /// The share of a processor from which a thread counts as busy.
+  /// The CPU utilization at which a thread counts as busy.
   static let busyShare = 0.7
-  /// After which threads that are not needed get no more connections.
+  /// After this long at low CPU use, the additional threads get no new connections.
   static let calmTime: Duration = .seconds(600)
-  /// With fewer, Raft, the log and the store leave nothing to further threads.
+  /// With fewer CPUs, Raft, the WAL and the store leave no CPU time for additional threads.
   private static let processorsMin = 4
 
   private struct State {
-    /// Servers 1 to this take connections in turns; none: server 0 takes them.
+    /// Servers 1 to `spread` get new connections round-robin. If it is 0, server 0 gets them all.
     var spread: Int
     var turn = 0
-    /// Of each server's thread, at its last report.
+    /// The last reported CPU utilization of each server's thread.
     var shares: [Double]
     var neededAt = Instant.zero
   }
@@ -27,7 +27,7 @@ public final class ClientThreads: Sendable {
   private let followsLoad: Bool
   private let state: Mutex<State>
   private let used: Atomic<Int>
-  /// Open at all servers.
+  /// The number of open connections across all servers.
   let connections = Atomic<Int>(0)
 
   /// - Parameter wanted: threads that serve clients; 0 = by load.
@@ -41,7 +41,7 @@ public final class ClientThreads: Sendable {
     used = Atomic(spread + 1)
   }
 
-  /// Servers from this one on never had a client.
+  /// The number of servers in use. Those with this index or a higher one have never had a client.
   var usedCount: Int { used.load(ordering: .acquiring) }
 
   func nextServer() -> Int {
@@ -52,9 +52,9 @@ public final class ClientThreads: Sendable {
     }
   }
 
-  /// A server's thread has used this share of a processor since its last report.
+  /// Records the CPU utilization of a server's thread since its last report.
   ///
-  /// - Returns: how many threads take connections, if that has changed.
+  /// - Returns: the number of threads that get new connections, if it has changed.
   func report(share: Double, of server: Int, now: Instant) -> Int? {
     guard followsLoad else { return nil }
     return state.withLock { state in

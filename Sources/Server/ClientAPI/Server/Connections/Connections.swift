@@ -7,36 +7,38 @@ import ApusTLS
 import StoreActor
 import Synchronization
 
-/// The open connections of a server, and those that have something to send at the end of the turn.
+/// A server's open connections, including those to flush at the end of the event loop iteration.
 ///
-/// Belongs to the server's thread.
+/// Confined to the server's thread.
 final class Connections {
-  /// So many connections are answered before what they are sent is written: while their memory is still
-  /// in the processor's caches.
+  /// Flush early once this many connections have output, while their memory is still in the CPU
+  /// caches.
   private static let touchedMax = 64
-  /// For the same reason so many answers of one connection are written when those of the next begin.
+  /// For the same reason, a connection with this many responses is flushed as soon as the next
+  /// connection gets output.
   private static let answersPerWriteMin = 16
 
   private let turn: Turn
   private let threads: ClientThreads
-  /// When this thread's load was last told, and its processor time until then.
+  /// When this thread's load was last reported, and its total CPU time then.
   private var reported: (at: Instant, used: Duration)?
   private let number: Int
   private let usesCertificateNames: Bool
   private var open: [UInt64: ClientConnection] = [:]
-  /// Differs from the numbers of other servers of this member.
+  /// The next connection ID. It is unique across the member's servers.
   private var next: UInt64
   /// Accepted before the member has joined; they are read from then on.
   private var early: [ClientConnection] = []
   private var isServing = false
   private var isShuttingDown = false
   private var ticks = 0
-  /// The tick in which idle connections were last closed for want of room.
+  /// The tick in which idle connections were last closed to admit new ones.
   private var evictedAt = -1
-  // Unchecked exclusivity: looked at in every turn, and only ever emptied, filled and copied in one step.
+  // The connections with output. Exclusivity checks are off, because every loop iteration accesses
+  // this array. This is safe because each access is a single array operation.
   @exclusivity(unchecked) private var touched: [ClientConnection] = []
-  /// Those in the midst of long answers. One of them goes on in each turn, so that many hold up a
-  /// short answer no more than one does.
+  /// The connections that are sending large responses. One of them continues per loop iteration, so
+  /// many of them delay a small response no more than one does.
   private var backlog = FirstInFirstOut<ClientConnection>()
 
   init(_ turn: Turn, number: Int, usesCertificateNames: Bool) {
@@ -63,14 +65,14 @@ final class Connections {
       self.turn.refreshTime()
       connection.becameWritable()
     }
-    // After the client's end only a failed write tells that it has gone.
+    // After a client's half-close, only a failed write reveals that it has disconnected.
     stream.onClose = {
       self.turn.refreshTime()
       connection.close()
     }
     guard !isServing, endpoint.protocols != .metrics else { return read(from: connection) }
     early.append(connection)
-    // Nobody reads these yet, so nobody notices when their clients give up.
+    // These sockets are not read yet, so disconnections go unnoticed and they would accumulate.
     if early.count > Limits.earlyConnectionsMax { early.removeFirst().close() }
   }
 
@@ -110,7 +112,8 @@ final class Connections {
         let turn = self.turn
         turn.metrics.network.clientReceivedBytes.increment(by: UInt64(bytes.count))
         turn.refreshTime()
-        // The client may know already what another server of this member has told it.
+        // Another server thread may already have given this client a newer state than the cached
+        // status.
         if self.threads.usedCount > 1 { turn.refreshStatus() }
         connection.receive(bytes, now: turn.now)
       },
@@ -181,7 +184,7 @@ final class Connections {
 
   // MARK: - Output
 
-  /// There is output to be flushed at the end of this turn.
+  /// Schedules a flush of the connection at the end of this event loop iteration.
   func touched(_ connection: ClientConnection) { touched.append(connection) }
 
   func backlogged(_ connection: ClientConnection) { backlog.append(connection) }

@@ -8,13 +8,13 @@ final class HTTP1Connection: HTTPResponder {
   /// Requests, and bytes of their bodies, that may wait while one is answered.
   private static let aheadMax = 1024
   private static let aheadBytesMax = 64 << 10
-  /// Bytes of a body that nobody wants, after which the connection is closed instead.
+  /// The connection is closed if more than this many body bytes arrive after the response.
   private static let unwantedBytesMax = 256 << 10
 
   /// A request as far as it has arrived.
   private struct Incoming {
     let head: HTTP1RequestHead
-    /// What of the body is still to be handed over: only of those that are not being answered.
+    /// The buffered body of a pipelined request that has not been started yet.
     var body = Bytes()
     var isComplete = false
   }
@@ -37,7 +37,7 @@ final class HTTP1Connection: HTTPResponder {
   private var output = Bytes()
   private var socket: WebSocketConnection?
   private var isOver = false
-  /// Since when the client has owed the rest of a request's head; nil while it owes none.
+  /// When an incomplete request head began to arrive. Nil if there is none.
   private(set) var owingSince: Instant?
 
   init(connection: ClientConnection, stream: StreamConnection) {
@@ -75,8 +75,8 @@ final class HTTP1Connection: HTTPResponder {
     owingSince = owesHead ? owingSince ?? now : nil
   }
 
-  /// The client has ended its half of the connection, as `nc -N` and simple probes do. It still hears the answers to
-  /// what it has asked (RFC 9293, 3.6), but for those that may take for ever: it may as well have gone.
+  /// Handles a client's half-close, as sent by `nc -N` and simple probes. The client still gets its
+  /// responses (RFC 9293, 3.6), except for unbounded ones, because it may also have disconnected.
   func receivedEnd() {
     guard !isOver else { return }
     hasEnded = true
@@ -88,7 +88,7 @@ final class HTTP1Connection: HTTPResponder {
     guard !isOver, socket == nil else { return }
     switch event {
     case .head(let head):
-      // A client that sends without end gets no further than this.
+      // Limit the number of pipelined requests.
       guard requests.count < Self.aheadMax else { return finishConnection() }
       requests.append(Incoming(head: head))
       advance()
@@ -130,7 +130,8 @@ final class HTTP1Connection: HTTPResponder {
     defer { isAdvancing = false }
     while !isOver, socket == nil, exchange == nil, let first = requests.first {
       guard isAnswered else {
-        // Answers would pile up for a client that asks ahead and does not read.
+        // Backpressure: responses would pile up for a client that pipelines requests but does not
+        // read.
         guard output.count + stream.queuedBytes < stream.highWatermark else { return }
         start(first)
         if !isOver { stream.resumeReading() }

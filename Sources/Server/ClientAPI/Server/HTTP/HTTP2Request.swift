@@ -1,7 +1,7 @@
 import ApusBase
 import ApusHTTP
 
-/// A request of HTTP/2 that is not gRPC: what its call carries through the session.
+/// An HTTP/2 request that is not gRPC. It is attached to its call.
 final class HTTP2Request {
   let exchange: HTTPExchange
   private let responder: HTTP2Responder

@@ -1,7 +1,7 @@
 import ApusBase
 import ApusHTTP
 
-/// Where an exchange's answer goes: one version of HTTP each.
+/// Writes the response of an exchange. There is one implementation per HTTP version.
 protocol HTTPResponder: AnyObject {
   /// - Parameter length: bytes of the body if known; nil = it ends with `end`.
   func begin(status: Int, headers: [HTTPField], length: Int?)
@@ -12,7 +12,7 @@ protocol HTTPResponder: AnyObject {
   var queuedBytes: Int { get }
 }
 
-/// What hears of a request's body and of the client's end.
+/// Receives a request's body and the events of its connection.
 protocol HTTPRequestHandler: AnyObject {
   /// The bytes are valid during the call only.
   func received(_ bytes: UnsafeRawBufferPointer)
@@ -34,13 +34,13 @@ final class HTTPExchange {
   let headers: HTTP1Headers
   /// nil in tests.
   let connection: ClientConnection?
-  /// Over HTTP/2.
+  /// The underlying call, if the request arrived over HTTP/2.
   weak var stream: ServerCall?
-  /// Sees the body; pages have none. Let go when the exchange is over.
+  /// Receives the body, if the endpoint takes one. Released when the exchange ends.
   var handler: (any HTTPRequestHandler)?
   /// Added to every answer.
   var commonHeaders: [HTTPField] = []
-  /// The body is messages without an end: what is asked for once is asked for with the first.
+  /// Whether the body is an endless stream of messages. A unary request then consists of the first.
   var isMessageStream = false
   private(set) var hasBegun = false
   private(set) var isOver = false
@@ -108,7 +108,7 @@ final class HTTPExchange {
 
   var mayLast: Bool { handler?.mayLast ?? false }
 
-  // MARK: - Told by the connection
+  // MARK: - Events from the connection
 
   func received(_ bytes: UnsafeRawBufferPointer) { handler?.received(bytes) }
 

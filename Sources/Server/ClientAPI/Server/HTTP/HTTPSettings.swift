@@ -11,9 +11,9 @@ public struct HTTPSettings: Sendable {
   /// Whether the API is served in JSON.
   public var servesGateway = true
   public var servesProfiles = false
-  /// Whether the page for operators is served.
+  /// Whether the web UI is served.
   public var servesUI = true
-  /// Whether `origins` was said, or is the default.
+  /// Whether `--cors` was set explicitly.
   public var isCORSGiven = false
   /// The program and its arguments.
   public var commandLine: [String] = []
