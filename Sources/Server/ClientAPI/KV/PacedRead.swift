@@ -3,7 +3,8 @@ import ApusHTTP
 import ApusScheduling
 import StoreActor
 
-/// A read that the store goes on with when the client has nearly taken what it was sent.
+/// Flow control for a streamed read: resumes it in the store once the client has consumed most of
+/// the data sent so far.
 final class PacedRead: CallObserver {
   private let id: UInt64
   private let turn: Turn

@@ -3,11 +3,12 @@ import EtcdAPI
 import StoreActor
 import SwiftProtobuf
 
-/// A transaction on its way through a log that members of etcd before 3.7 read, too.
+/// Wraps a transaction so that etcd members before 3.7 apply it like all other members.
 ///
-/// Those that were not asked themselves drop its ranges before they look at anything, and write where the others
-/// refuse it for a revision that is compacted or yet to come. Nested ones they leave whole: so this one goes as the
-/// only operation of another, and its answer is taken out of the other's.
+/// Unless it received the request, such a member drops the transaction's ranges before checking
+/// them. It would therefore write where the others refuse a compacted or future revision. Nested
+/// transactions keep their ranges, so the request is proposed as the only operation of an outer
+/// transaction, and its response is extracted afterwards.
 struct WrappedTxn {
   let request: Bytes
 

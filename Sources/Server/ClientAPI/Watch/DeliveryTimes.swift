@@ -19,7 +19,7 @@ struct DeliveryTimes {
     progress += delivery.progress
   }
 
-  /// The time is shared out evenly.
+  /// Records the elapsed time, divided evenly among the messages.
   func observe(in metrics: WatchMetrics) {
     guard messages > 0 else { return }
     let each = Instant.now.seconds(since: start) / Double(messages)

@@ -23,7 +23,7 @@ final class ValueLog {
     links = SegmentLinks(places, directory)
   }
 
-  /// Resets the usage to that counted in a newly opened or repaired LMDB database.
+  /// Resets the usage to that counted in a newly opened, installed or repaired LMDB database.
   func adopt(_ counted: ValueUsage) {
     usage = counted
     collection.sweep = nil

@@ -51,7 +51,7 @@ final class WebSocketConnection: HTTPResponder {
 
   // MARK: - The answer
 
-  /// The status cannot be told any more: an error is told by its body.
+  /// Does nothing, because no HTTP status can follow the upgrade. Errors are reported in the body.
   func begin(status: Int, headers: [HTTPField], length: Int?) {}
 
   func send(_ body: Bytes) {
