@@ -7,11 +7,15 @@ import pytest
 
 INSTALLER = pathlib.Path(__file__).resolve().parents[2] / "scripts" / "install-programs"
 PACKAGES = {
+    "actionlint": "actionlint",
+    "coredns": "coredns",
     "helm": "kubernetes-helm",
     "kube-apiserver": "kubernetes-server",
     "kube-controller-manager": "kubernetes-server",
+    "kube-proxy": "kubernetes-node",
     "kube-scheduler": "kubernetes-server",
     "kubectl": "kubernetes-client",
+    "kubelet": "kubernetes-node",
     "minio": "minio-server",
     "weed": "seaweedfs",
 }
@@ -24,3 +28,8 @@ def find(program):
             f"needs {program}: put it on PATH, or install micromamba, which gets {PACKAGES[program]} from conda-forge")
     folder = subprocess.run([INSTALLER, PACKAGES[program]], stdout=subprocess.PIPE, text=True, check=True).stdout
     return str(pathlib.Path(folder.strip()) / program)
+
+
+def install_packages(*names):
+    """Installs the Debian packages that are missing."""
+    subprocess.run([INSTALLER.with_name("install-packages"), *names], check=True)

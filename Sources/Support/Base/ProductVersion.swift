@@ -4,7 +4,15 @@ public enum ProductVersion {
   public static let etcd = "3.7.1"
   /// The cluster version a cluster of such members settles on.
   public static let etcdMinor = "3.7.0"
-  public static let apus = "0.1.0"
+  /// The release. `packaging/version` sets it, and reads it for the packages.
+  public static let apus = "0.2.0"
+  /// The commit from which the program was built, or "none".
+  static let commit = String(commitStamp().drop { $0 != ":" }.dropFirst().prefix { $0 != " " })
+
+  /// `packaging/stamp-commit` overwrites the 24 characters after the colon in the linked program.
+  /// The optimiser must therefore not see that they are constant.
+  @inline(never) @_optimize(none)
+  private static func commitStamp() -> String { "apus-commit:none                    " }
 
   /// The compiler, as far as it can be told.
   public static let toolchain: String = {
@@ -36,7 +44,7 @@ public enum ProductVersion {
   /// The answer to `--version`: etcd's four lines, then our own.
   public static let text = """
     etcd Version: \(etcd)
-    Git SHA: none
+    Git SHA: \(commit)
     Go Version: none
     Go OS/Arch: \(platform)
     Apus Version: \(apus)

@@ -7,7 +7,7 @@ import Glibc
 
 @main
 struct Launcher: ParsableCommand {
-  static let version = "0.1.0"
+  static let version = ProductVersion.apus
 
   static let configuration = CommandConfiguration(
     commandName: "launcher",

@@ -1,5 +1,6 @@
 // The command line.
 
+import ApusBase
 import ArgumentParser
 
 @main
@@ -25,7 +26,7 @@ struct Bench: AsyncParsableCommand {
         apus-bench kubernetes --nodes 5000 -d 600
         apus-bench put -e https://10.0.0.1:2379 --cacert ca.pem --user root:secret
       """,
-    version: "apus-bench 0.1.0",
+    version: "apus-bench \(ProductVersion.apus)",
     subcommands: [
       PutCommand.self, RangeCommand.self, TxnCommand.self, MixedCommand.self, WatchCommand.self,
       LeaseGrantCommand.self,

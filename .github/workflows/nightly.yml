@@ -1,0 +1,34 @@
+# The tests that take too long for CI.
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - scripts/test extended -k test_kubernetes.py
+          - scripts/test extended -k test_systemd.py
+          - scripts/test extended -k 'not test_kubernetes.py and not test_systemd.py'
+          - scripts/faults
+    runs-on: ubuntu-latest
+    timeout-minutes: 240
+    container:
+      image: swift:6.3-bookworm
+      # Tests create namespaces, mount file systems and run containers. The init process reaps orphaned members.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade test builds the last release from the history.
+          fetch-depth: 0
+      - uses: ./.github/actions/prepare
+      - run: ${{ matrix.command }}
