@@ -13,7 +13,7 @@ from harness import BUILD, ETCD_BIN, ROOT, until
 
 ADDRESSES = {"n1": "10.0.1.10", "n2": "10.0.1.11", "n3": "10.0.1.12", "n4": "10.0.1.13"}
 # The shell is the first process of its PID namespace, so everything that it starts ends with it.
-ISOLATED = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+ISOLATED = ["unshare", "--net", "--mount", "--uts", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc"]
 
 # The service users cannot reach the programs in a checkout under a home directory, so these are mounted elsewhere.
 INSTALL = """
@@ -35,6 +35,7 @@ for user in apus etcd; do
   install -d -m 700 -o $user -g $user /var/lib/$user
 done
 ip link set lo up
+hostname $NAME
 """
 
 
@@ -45,11 +46,11 @@ def available():
 class Shell:
     """A shell in new namespaces. It exits at the first command that fails."""
 
-    def __init__(self, log, environment):
+    def __init__(self, log, environment, enter=ISOLATED):
         self.log, self.commands, self.offset = log, 0, 0
         self.timeout = 120
         with open(log, "wb") as output:
-            self.process = subprocess.Popen([*ISOLATED, "bash", "-eu", "-o", "pipefail"], stdin=subprocess.PIPE, stdout=output,
+            self.process = subprocess.Popen([*enter, "bash", "-eu", "-o", "pipefail"], stdin=subprocess.PIPE, stdout=output,
                                             stderr=output, text=True, env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"} | environment)
         self.run("true")
         self.network = f"/proc/{self.process.pid}/ns/net"
@@ -107,15 +108,22 @@ class Hosts:
 
     def __getitem__(self, name):
         if name not in self.shells:
-            shell = self.shells[name] = Shell(self.folder / f"{name}.log", {"NAME": name, "IP": ADDRESSES[name], "TMPDIR": "/var/tmp"})
-            journal = self.folder / f"{name}.journal"
-            journal.touch()
-            shell.run(INSTALL.format(build=BUILD.resolve(), etcd=ETCD_BIN, work=self.work, journal=journal, python=sys.executable, root=ROOT))
-            switch = ["nsenter", f"--net={self.switch.network}", "ip", "link"]
-            subprocess.run([*switch, "add", "name", name, "type", "veth", "peer", "name", "eth0", "netns", str(shell.process.pid)], check=True)
-            subprocess.run([*switch, "set", name, "up", "master", "switch"], check=True)
-            shell.run("ip address add $IP/24 dev eth0; ip link set eth0 up; PATH=/run/bin:/run/apus:/run/etcd:$PATH")
+            self.create(name)
         return self.shells[name]
+
+    def create(self, name):
+        shell = self.shells[name] = Shell(self.folder / f"{name}.log", {"NAME": name, "IP": ADDRESSES[name], "TMPDIR": "/var/tmp"})
+        journal = self.folder / f"{name}.journal"
+        journal.touch()
+        shell.run(INSTALL.format(build=BUILD.resolve(), etcd=ETCD_BIN, work=self.work, journal=journal, python=sys.executable, root=ROOT))
+        self.connect(name, shell)
+        shell.run("PATH=/run/bin:/run/apus:/run/etcd:$PATH")
+
+    def connect(self, name, shell):
+        switch = ["nsenter", f"--net={self.switch.network}", "ip", "link"]
+        subprocess.run([*switch, "add", "name", name, "type", "veth", "peer", "name", "eth0", "netns", str(shell.process.pid)], check=True)
+        subprocess.run([*switch, "set", name, "up", "master", "switch"], check=True)
+        shell.run(f"ip address add {ADDRESSES[name]}/24 dev eth0; ip link set eth0 up")
 
     def run(self, block):
         """Runs a block of the manual, and compares what it prints with the output that the page shows."""

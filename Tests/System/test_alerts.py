@@ -1,4 +1,4 @@
-"""The alert rules for Prometheus."""
+"""The alert rules for Prometheus, and the Grafana dashboard."""
 
 import json
 import re
@@ -11,6 +11,9 @@ from harness import ROOT, Cluster
 
 FILE = ROOT / "packaging/helm/apus/alerts.yaml"
 RULES = [rule for group in yaml.safe_load(FILE.read_text())["groups"] for rule in group["rules"]]
+QUERIES = [query for panel in json.loads(FILE.with_name("dashboard.json").read_text())["panels"] for query in panel.get("targets", ())]
+ACTIVE, KNOWN = (f'etcd_network_{state}_peers,Remote="a"' for state in ("active", "known"))
+ALARM = 'etcd_debugging_server_alarms,alarm_type="NOSPACE"'
 MINUTES, DAY = 120, 86400
 FSYNCS = "etcd_disk_wal_fsync_duration_seconds_bucket"
 
@@ -22,7 +25,7 @@ HEALTHY = {
     'apus_disk_free_bytes,use="data"': 2e9, 'apus_disk_free_bytes,use="wal"': 2e9, "process_open_fds": 100, "process_max_fds": 1000,
     "apus_certificate_expiry_timestamp_seconds": 30 * DAY,
     "apus_store_damaged": 0, "apus_wal_damaged": 0, "apus_repair_last_timestamp_seconds": 0, "apus_hash_mismatch": 0,
-    "apus_history_conflict": 0,
+    "apus_history_conflict": 0, ACTIVE: 1, KNOWN: 1, ALARM: 0,
     "apus_backup_enabled": 1, "apus_backup_restorable": 1, "apus_backup_lag_seconds": 10, "apus_backup_gaps_total": 1,
     "apus_backup_failures_total": 50, "apus_backup_read_back_failed": 0, "apus_backup_settings_differ": 0,
 }
@@ -35,6 +38,10 @@ CASES = [
     (1, {"up": "1x117 0 0 0"}, ""),
     (1, DOWN, "MemberDown"),
     (3, DOWN, "MemberDown NoLeader"),
+    (2, {ACTIVE: 0}, "MemberUnreachable"),
+    (3, {ACTIVE: 0, KNOWN: 0}, ""),
+    (3, dict.fromkeys(HEALTHY), "NoMembers"),
+    (3, {ALARM: 1}, "AlarmActive"),
     (1, {"etcd_server_has_leader": None}, "MemberWithoutLeader"),
     (3, {"etcd_server_has_leader": 0}, "MemberWithoutLeader NoLeader"),
     (3, {"etcd_server_leader_changes_seen_total": "0+1x120"}, "FrequentLeaderChanges"),
@@ -60,13 +67,13 @@ CASES = [
 ]
 
 
-def test_members_have_the_metrics_of_every_rule():
+def test_members_have_the_metrics_of_every_rule_and_panel():
     with Cluster(["apus"]) as cluster:
         metrics = cluster.members[0].metrics()
     exported = {"up", *re.findall(r"^(?:# TYPE )?(\w+)", metrics, re.MULTILINE)}
-    # This family exists only with TLS.
-    exported.add("apus_certificate_expiry_timestamp_seconds")
-    assert {name for rule in RULES for name in re.findall(r"(\w+)\{", rule["expr"])} - exported == set()
+    # A family with labels is absent until it has a series. The reference is generated from the same registry.
+    exported.update(re.findall(r"^\| `(\w+)` \| \w+ \| `", (ROOT / "docs/metrics.md").read_text(), re.MULTILINE))
+    assert {name for rule in RULES + QUERIES for name in re.findall(r"(\w+)\{", rule["expr"])} - exported == set()
 
 
 def test_every_rule_has_a_case_and_is_in_the_manual():
@@ -75,8 +82,8 @@ def test_every_rule_has_a_case_and_is_in_the_manual():
     assert names == set(re.findall(r"`(Apus\w+)`", (ROOT / "docs/operate/monitoring.md").read_text()))
 
 
-def promtool_test(members, changes, firing):
-    series = [{"series": f'{{job="apus",instance="m{member}",__name__="{name}"{comma}{labels}}}',
+def promtool_test(job, members, changes, firing):
+    series = [{"series": f'{{job="{job}",instance="m{member}",__name__="{name}"{comma}{labels}}}',
                "values": value if isinstance(value, str) else f"{value:.0f}+0x{MINUTES}"}
               for member in range(3) for key, value in (HEALTHY | (changes if member < members else {})).items() if value is not None
               for name, comma, labels in [key.partition(",")]]
@@ -87,7 +94,16 @@ def promtool_test(members, changes, firing):
 
 @pytest.mark.extended
 @pytest.mark.skipif(not shutil.which("promtool"), reason="promtool is not installed (Debian: prometheus)")
-def test_each_fault_fires_exactly_its_alerts(tmp_path):
-    (tmp_path / "tests.yaml").write_text(json.dumps({"rule_files": [str(FILE)], "tests": [promtool_test(*case) for case in CASES]}))
+@pytest.mark.parametrize("job", ["apus", "apus-etcd"])
+def test_each_fault_fires_exactly_its_alerts(job, tmp_path):
+    (tmp_path / "tests.yaml").write_text(json.dumps({"rule_files": [str(FILE)], "tests": [promtool_test(job, *case) for case in CASES]}))
     done = subprocess.run(["promtool", "test", "rules", tmp_path / "tests.yaml"], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.extended
+@pytest.mark.skipif(not shutil.which("promtool"), reason="promtool is not installed (Debian: prometheus)")
+def test_prometheus_accepts_the_queries_of_the_dashboard(tmp_path):
+    rules = [{"record": f"query{number}", "expr": query["expr"].replace("$__rate_interval", "5m")} for number, query in enumerate(QUERIES)]
+    (tmp_path / "rules.yaml").write_text(json.dumps({"groups": [{"name": "dashboard", "rules": rules}]}))
+    subprocess.run(["promtool", "check", "rules", tmp_path / "rules.yaml"], check=True)

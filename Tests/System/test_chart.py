@@ -52,9 +52,35 @@ def test_lint(helm, values):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_the_chart_has_the_version_of_the_image():
-    version = re.match(r"apus \((.*?)\)", (ROOT / "packaging/debian/changelog").read_text())[1]
-    assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] == version
+def test_the_values_of_chart_0_1_0_give_the_defaults(render):
+    """With --reuse-values, Helm does not add the defaults of newer values. Setting a value to null removes it."""
+    existing = {"issuer": "existing"}
+    old = dict.fromkeys(["forceRollout", "dnsCacheSeconds", "extraEnv", "extraVolumes", "extraVolumeMounts", "networkPolicy"]) | {
+        "tls": existing | {"clientIssuerRef": None, "peerIssuerRef": None}, "auth": {"disabledInCluster": None},
+        "monitoring": {"job": None, "dashboard": None}}
+    resources = render(old)
+    assert resources == render({"tls": existing})
+    assert pod(resources)["spec"]["containers"][0]["readinessProbe"]["initialDelaySeconds"] > 30
+
+
+def test_an_own_issuer_replaces_only_its_ca(render):
+    resources = render({"tls": {"issuer": "cert-manager", "clientIssuerRef": {"name": "company", "kind": "ClusterIssuer"}}})
+    issuers = {each["spec"]["secretName"]: each["spec"]["issuerRef"]["name"] for each in resources.values() if each["kind"] == "Certificate"}
+    assert issuers == {"apus-server": "company", "apus-root": "company", "apus-peer": "apus-peer-ca", "apus-peer-ca": "apus-self-signed"}
+
+
+def test_only_members_reach_the_peer_port(render):
+    shop = {"podSelector": {"matchLabels": {"app": "shop"}}}
+    resources = render({"networkPolicy": {"enabled": True, "clients": [shop]}})
+    sources = {tuple(each["port"] for each in rule["ports"]): rule["from"] for rule in resources["NetworkPolicy/apus"]["spec"]["ingress"]}
+    members = {"podSelector": resources["StatefulSet/apus"]["spec"]["selector"]}
+    assert sources == {(2379, 2380, 2381): [members], (2379,): [shop], (2381,): [{"podSelector": {}}]}
+
+
+def test_alerts_follow_the_name_of_the_job(render):
+    resources = render({"monitoring": {"serviceMonitor": True, "alerts": True, "job": "my-etcd"}})
+    assert resources["ServiceMonitor/apus"]["spec"]["endpoints"][0]["relabelings"][0]["replacement"] == "my-etcd"
+    assert set(re.findall(r'job=~?"(.*?)"', str(resources["PrometheusRule/apus"]))) == {"my-etcd"}
 
 
 def test_the_server_has_every_setting(render):
@@ -119,6 +145,12 @@ def test_alerts_cover_only_this_release(render):
     ({"auth": {"users": [{"name": "a", "certificateSecret": "apus-peer"}]}}, "a name of its own"),
     ({"backup": {"to": "file:///backup"}}, "set backup.claimName"),
     ({"backup": {"to": "file:///tmp", "claimName": "a"}}, "file:///tmp"),
+    ({"auth": {"disabledInCluster": True}}, "set auth.disabledInCluster=false"),
+    ({"tls": {"clientIssuerRef": {"name": "a"}}}, "need tls.issuer=cert-manager"),
+    ({"tls": {"issuer": "cert-manager", "clientIssuerRef": {"name": "a"}, "peerIssuerRef": {"name": "a", "kind": "Issuer"}}}, "any client could join"),
+    ({"extraEnv": [{"name": "ETCD_FORCE_NEW_CLUSTER", "value": "true"}]}, "belong in flags"),
+    ({"extraVolumes": [{"name": "data"}]}, "rename it"),
+    ({"extraVolumeMounts": [{"name": "a", "mountPath": "/var/lib/apus/data/"}]}, "would hide"),
     ({"flags": {"data-dir": "/tmp"}}, "would replace a setting"),
     ({"flags": {"force-new-cluster": True}}, "a cluster of its own"),
 ])

@@ -1,14 +1,14 @@
-"""The pages about Kubernetes and the Helm chart, run on the example hosts with a real control plane."""
+"""The pages about Kubernetes and the Helm chart, run on the example hosts with a real control plane and kubelet."""
 
 import base64
 import contextlib
 import json
 import re
-import subprocess
+import shutil
 import sys
+import time
 
 import example_hosts
-import kubelet
 import programs
 import pytest
 from certificates import Authority
@@ -18,30 +18,17 @@ from manual import SYSTEMD, runnable
 HELM, RECOVERY = ROOT / "docs/deploy/helm.md", ROOT / "docs/operate/kubernetes-recovery.md"
 pytestmark = [pytest.mark.extended, pytest.mark.skipif(not example_hosts.available(), reason="namespaces need root")]
 
-# `kubectl exec` would need the streaming protocol of a real kubelet.
-KUBECTL = """#!/bin/sh
-[ "$1" = exec ] || exec {kubectl} "$@"
-pod=$2
-shift 3
-exec runc exec "$pod" "$@"
-"""
-NODES = f"""
-kube-controller-manager --kubeconfig=$KUBECONFIG --leader-elect=false --secure-port=0 \
-  --controllers=statefulset,serviceaccount,endpointslice,persistentvolume-binder,pvc-protection,garbagecollector,disruption 2> controllers.log &
-kube-scheduler --kubeconfig=$KUBECONFIG --leader-elect=false --secure-port=0 2> scheduler.log &
-kubectl proxy > proxy.log 2>&1 &
-until curl -fs http://127.0.0.1:8001/readyz; do sleep 0.2; done
-ip link add pods up type bridge
-ip address add {kubelet.GATEWAY}/16 dev pods
-{sys.executable} {kubelet.__file__} $BUNDLE > kubelet.log 2>&1 &
-echo "kill $!; runc list -q | xargs -rn1 runc delete --force" > /run/stop-pods
-trap 'sh /run/stop-pods' EXIT
-"""
+NODE = ROOT / "Tests/System/kubernetes_node.sh"
+# The host's address in the network of the pods.
+GATEWAY = "10.244.0.1"
+UPGRADE = "helm upgrade --install apus packaging/helm/apus --reuse-values"
+# For tests that are not about DNS, so that a pod restarts in 15 s and not in 45 s.
+short_dns_cache = pytest.mark.parametrize("kubernetes", [1], indirect=True, ids=[""])
 S3_SERVER = f"""
 export AWS_ACCESS_KEY_ID=tester AWS_SECRET_ACCESS_KEY=not-a-secret
 mkdir -p /var/lib/s3/backups
 MINIO_ROOT_USER=$AWS_ACCESS_KEY_ID MINIO_ROOT_PASSWORD=$AWS_SECRET_ACCESS_KEY MINIO_UPDATE=off MINIO_BROWSER=off \
-  minio server /var/lib/s3 --address {kubelet.GATEWAY}:9000 --certs-dir s3 > minio.log 2>&1 &
+  minio server /var/lib/s3 --address {GATEWAY}:9000 --certs-dir s3 > minio.log 2>&1 &
 until curl -fs --cacert s3-ca.pem https://s3.example.com:9000/minio/health/cluster; do sleep 0.5; done
 """
 
@@ -61,8 +48,8 @@ def hosts_with_logs(folder):
             yield hosts
         finally:
             # pytest shows this only after a failure.
-            for log in sorted(hosts.work.glob("*.log")):
-                print(f"--- {log.name}", *log.read_text(errors="replace").splitlines()[-25:], sep="\n")
+            for log in sorted([*hosts.work.glob("*.log"), *hosts.work.glob("pods/*/*/*.log")]):
+                print(f"--- {log.relative_to(hosts.work)}", *log.read_text(errors="replace").splitlines()[-25:], sep="\n")
 
 
 def wait_for_backup(host, metrics="curl -fs http://127.0.0.1:2379/metrics"):
@@ -110,7 +97,7 @@ def test_the_recovery_walk_through(tmp_path):
 
 
 class Kubernetes:
-    """A control plane and three nodes, all on the host n1."""
+    """A control plane and one node, both on the host n1."""
 
     def __init__(self, hosts):
         self.hosts, self.host, self.work = hosts, hosts["n1"], hosts.work
@@ -126,10 +113,10 @@ class Kubernetes:
             self.hosts.run(block)
 
     def deploy(self, options):
-        self.run(f"helm upgrade --install apus packaging/helm/apus --reuse-values {options}; kubectl rollout status statefulset/apus")
+        self.run(f"{UPGRADE} {options}; kubectl rollout status statefulset/apus")
 
     def refusal(self, options):
-        return self.run(f"! helm upgrade apus packaging/helm/apus --reuse-values {options}")
+        return self.run(f"! {UPGRADE} {options}")
 
     def voters(self):
         """The IDs of the members by name. None may be a learner."""
@@ -145,49 +132,124 @@ class Kubernetes:
             (self.work / secret / name).write_bytes(base64.b64decode(content))
         return f"etcdctl --endpoints=https://apus.$NAMESPACE.svc:2379 --cacert={secret}/ca.crt --cert={secret}/tls.crt --key={secret}/tls.key"
 
+    @contextlib.contextmanager
+    def writing(self, may_fail=False):
+        """Runs a client that never retries. Every member must have the acknowledged writes afterwards."""
+        self.client("apus-root")
+        self.run(f"""rm -f writing
+            {sys.executable} {NODE.with_name("steady_writer.py")} apus.$NAMESPACE.svc:2379 apus-root > writes.json &
+            writer=$!
+            until [ -e writing ]; do kill -0 $writer; sleep 0.2; done""")
+        yield
+        self.run("rm writing; wait $writer")
+        writes = json.loads((self.work / "writes.json").read_text())
+        print(f"{len(writes['acknowledged'])} writes, {len(writes['failed'])} failed, the slowest took {writes['slowest']:.2f} s")
+        assert len(writes["acknowledged"]) > 10 and (may_fail or writes["failed"] == [])
+        for pod in self.voters():
+            assert set(writes["acknowledged"]) <= set(self.run(f"kubectl exec {pod} -- apusctl get --prefix --keys-only /written/").split())
+
+    def wait_for(self, command, text):
+        until(lambda: text in self.run(f"sleep 1; {command} || true"), 180, text)
+
 
 @pytest.fixture
-def kubernetes(image, tmp_path):
+def kubernetes(request, image, tmp_path):
+    """The parameter is the time in seconds for which DNS caches, by default that of kubeadm."""
+    cache = getattr(request, "param", 30)
+    programs.install_packages("containerd", "containernetworking-plugins", "iptables")
     with hosts_with_logs(tmp_path) as hosts:
         host = hosts["n1"]
-        install(host, "helm", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
-        (hosts.work / "packaging").symlink_to(ROOT / "packaging")
-        (hosts.work / "kubectl").write_text(KUBECTL.format(kubectl=programs.find("kubectl")))
-        host.run("install kubectl /run/bin; apus --data-dir /var/lib/control-plane 2> control-plane.log &")
+        install(host, "coredns", "helm", "kube-apiserver", "kube-controller-manager", "kube-proxy", "kube-scheduler", "kubectl", "kubelet")
+        shutil.copytree(ROOT / "packaging/helm", hosts.work / "packaging/helm")
+        host.run(f"sed -i 's/^dnsCacheSeconds: 30/dnsCacheSeconds: {cache}/' packaging/helm/apus/values.yaml")
+        host.run("apus --data-dir /var/lib/control-plane 2> control-plane.log &")
         api_server = runnable(RECOVERY, "start-an-api-server")[0].text
-        host.run(re.sub(r"--etcd-servers=\S+", "--etcd-servers=http://127.0.0.1:2379", api_server))
-        host.run(f"BUNDLE={image}/bundle NAMESPACE=default\n{NODES}")
-        try:
-            yield Kubernetes(hosts)
-        finally:
-            # The containers would end with the host, but their cgroups would stay. A shell that has failed has stopped them itself.
-            inside = ["nsenter", f"--mount=/proc/{host.process.pid}/ns/mnt", f"--pid=/proc/{host.process.pid}/ns/pid_for_children"]
-            log = (hosts.work / "kubelet.log").read_text()
-            subprocess.run([*inside, "sh", "/run/stop-pods"], check=False)
-        assert "crashed" not in log
+        host.run(re.sub(r"--etcd-servers=\S+", "--etcd-servers=http://127.0.0.1:2379 --kubelet-preferred-address-types=InternalIP", api_server))
+        host.run(f"NAMESPACE=default LAYOUT={image}/layout VERSION=$({ROOT}/packaging/version) GATEWAY={GATEWAY} DNS_CACHE={cache}; . {NODE}")
+        yield Kubernetes(hosts)
+        assert "restarting failed container" not in host.run("kubectl get events --all-namespaces")
 
 
+def test_an_upgrade_while_dns_returns_old_addresses(kubernetes):
+    kubernetes.deploy("")
+    with kubernetes.writing():
+        kubernetes.deploy("--set flags.auto-compaction-retention=1h")
+
+
+@short_dns_cache
+def test_no_rollout_costs_the_quorum(kubernetes):
+    kubernetes.run(f"{UPGRADE} --set image.repository=registry.example.com/wrong")
+    kubernetes.wait_for("kubectl get pod apus-0", "ImagePull")
+    kubernetes.run(re.search("`(.*)`", kubernetes.refusal("--set image.repository=apus"))[1])
+    kubernetes.deploy("--set image.repository=apus")
+    with kubernetes.writing():
+        kubernetes.run("kubectl cordon node; kubectl delete pod apus-0")
+        kubernetes.wait_for("kubectl get pod apus-0", "Pending")
+        assert "apus-0 is not ready" in kubernetes.refusal("--set podLabels.a=b")
+        # Like a rollback or a restart with kubectl, this passes no check.
+        kubernetes.run(f"{UPGRADE} --set podLabels.a=b,forceRollout=true")
+        kubernetes.wait_for("kubectl logs apus-2", "this pod stops when")
+        time.sleep(30)  # the usual grace period
+        assert "deletionTimestamp" in kubernetes.get("pod apus-2")["metadata"]
+        kubernetes.run("kubectl uncordon node; kubectl rollout status statefulset/apus")
+
+        kubernetes.run(f"{UPGRADE} --set image.repository=registry.example.com/wrong,forceRollout=false")
+        kubernetes.wait_for("kubectl get pod apus-2", "ImagePull")
+        kubernetes.deploy("--set image.repository=apus")
+
+        kubernetes.run("kubectl delete pod apus-0 apus-1; kubectl rollout status statefulset/apus")
+    # Neither a member that hangs nor one that the quorum needs may use up the long grace period.
+    kubernetes.run("kubectl exec apus-0 -- sh -c 'kill -STOP $(pidof apus)'")
+    kubernetes.run("kubectl cordon node; kubectl delete pod apus-0 --timeout=2m; helm uninstall apus")
+    kubernetes.wait_for("kubectl get pods", "No resources")
+
+
+@short_dns_cache
+def test_a_changed_value_works_or_is_refused(kubernetes):
+    (kubernetes.work / "extras.json").write_text(json.dumps({
+        "extraEnv": [{"name": "FOLDER", "value": "/extra"}], "extraVolumes": [{"name": "extra", "emptyDir": {}}],
+        "extraVolumeMounts": [{"name": "extra", "mountPath": "/extra"}], "networkPolicy": {"enabled": True}, "monitoring": {"dashboard": True}}))
+    kubernetes.deploy("-f extras.json --set replicaCount=1,storage.size=1.5Gi")
+    kubernetes.run("kubectl exec apus-0 -- sh -ec 'touch $FOLDER/file; apusctl put key value'")
+    for value, advice in {"auth.enabled=false": "apusctl auth disable", "storage.size=2Gi": "--cascade=orphan",
+                          "storage.className=fast": "--cascade=orphan", "fullnameOverride=other": "fullnameOverride=apus",
+                          "clusterDomain=other": "keep clusterDomain", "tls.issuer=existing": "maintenance=true"}.items():
+        assert advice in kubernetes.refusal(f"--set {value}")
+    pod = kubernetes.get("pod apus-0")["metadata"]["uid"]
+    kubernetes.follow("grow-the-volumes")
+    assert kubernetes.get("pod apus-0")["metadata"]["uid"] == pod
+    assert kubernetes.get("pvc data-apus-0")["spec"]["resources"]["requests"] == {"storage": "16Gi"}
+
+    kubernetes.follow("change-values")
+    assert kubernetes.run("etcdctl --endpoints=apus-0.apus-headless.default.svc:2379 get key") == "key\nvalue\n"
+    kubernetes.run("kubectl create secret generic password --from-literal=password=secret")
+    kubernetes.deploy("--set auth.enabled=true,auth.disabledInCluster=false,auth.rootPasswordSecret=password")
+    assert "user name is empty" in kubernetes.run("! kubectl exec apus-0 -- apusctl get key")
+    assert kubernetes.run("kubectl exec apus-0 -- apusctl --user root:secret get key") == "key\nvalue\n"
+
+
+@short_dns_cache
 def test_the_helm_page(kubernetes):
     kubernetes.follow("install", "add-users")
     kubernetes.run("NAMESPACE=apus")
-    assert len({pod["spec"]["nodeName"] for pod in kubernetes.get("pods")["items"]}) == 3
     until(lambda: kubernetes.get("pdb apus")["status"]["disruptionsAllowed"] == 1, 60, "budget of one pod")
     shop = kubernetes.client("shop-tls")
     assert kubernetes.run(f"{shop} put /shop/apple 3") == "OK\n"
     assert "permission denied" in kubernetes.run(f"! {shop} get greeting")
-    on_metrics_port = """curl -s -o /dev/null -w '%{http_code}' -d '{"key": "AA=="}' http://apus.apus.svc:2381/v3/kv/range"""
+    on_metrics_port = """curl -s -o /dev/null -w '%{http_code}' -d '{"key": "AA=="}' http://apus-headless.apus.svc:2381/v3/kv/range"""
     assert kubernetes.run(on_metrics_port) == "404"
     founders = kubernetes.voters()
 
-    growing, shrinking = runnable(HELM, "scale")
-    kubernetes.hosts.run(growing)
-    assert len(kubernetes.voters()) == 5
-    assert "upgrade with shrinkFrom=5 first" in kubernetes.refusal("--set replicaCount=3")
-    kubernetes.hosts.run(shrinking)
-    assert kubernetes.voters() == founders
+    with kubernetes.writing():
+        growing, shrinking = runnable(HELM, "scale")
+        kubernetes.hosts.run(growing)
+        assert len(kubernetes.voters()) == 5
+        assert "upgrade with shrinkFrom=5 first" in kubernetes.refusal("--set replicaCount=3")
+        kubernetes.hosts.run(shrinking)
+        assert kubernetes.voters() == founders
 
-    kubernetes.follow("replace-a-lost-volume")
-    assert [name for name, member in kubernetes.voters().items() if member != founders[name]] == ["apus-1"]
+        kubernetes.follow("replace-a-lost-volume")
+        assert [name for name, member in kubernetes.voters().items() if member != founders[name]] == ["apus-1"]
 
     authority = Authority(kubernetes.work / "s3")
     authority.sign("server", names="DNS:s3.example.com")
@@ -205,38 +267,31 @@ def test_the_helm_page(kubernetes):
     assert kubernetes.run(f"{shop} get /shop/apple") == "/shop/apple\n4\n"
 
 
+@short_dns_cache
 def test_scaling_loses_no_acknowledged_write(kubernetes):
     kubernetes.deploy("--set replicaCount=1")
-    root = kubernetes.client("apus-root")
-    kubernetes.run(f"""for key in $(seq 100000); do
-        [ ! -e stop ] || break
-        if {root} put /written/$key value > /dev/null 2>&1; then echo /written/$key; fi
-        sleep 0.2
-      done > acknowledged &
-      writer=$!""")
-    # The last step reuses the volumes of members that have left.
-    for old, new in ((1, 3), (3, 5), (5, 3), (3, 1), (1, 3)):
-        if new < old:
-            kubernetes.deploy(f"--set replicaCount={new},shrinkFrom={old}")
+    # A cluster of one or two is unavailable while a pod restarts. The last step reuses the volumes of members that have left.
+    with kubernetes.writing(may_fail=True):
+        for old, new in ((1, 3), (3, 1), (1, 3)):
+            if new < old:
+                kubernetes.deploy(f"--set replicaCount={new},shrinkFrom={old}")
+                assert len(kubernetes.voters()) == new
+            kubernetes.deploy(f"--set replicaCount={new},shrinkFrom=0")
             assert len(kubernetes.voters()) == new
-        kubernetes.deploy(f"--set replicaCount={new},shrinkFrom=0")
-        assert len(kubernetes.voters()) == new
-    acknowledged = set(kubernetes.run("touch stop; wait $writer; cat acknowledged").split())
-    assert len(acknowledged) > 10
-    for pod in kubernetes.voters():
-        assert acknowledged <= set(kubernetes.run(f"kubectl exec {pod} -- apusctl get --prefix --keys-only /written/").split())
 
 
+@short_dns_cache
 def test_a_pod_that_cannot_start_is_deleted_only_by_force(kubernetes):
-    kubernetes.deploy("--set antiAffinity=required")
-    upgrade = "helm upgrade apus packaging/helm/apus --reuse-values --set"
-    kubernetes.run(f"{upgrade} replicaCount=4; kubectl wait pod/apus-3 --for=create; kubectl wait pod/apus-3 --for=condition=PodScheduled=false")
-    kubernetes.run(f"{upgrade} replicaCount=3,shrinkFrom=4")
+    kubernetes.deploy("--set antiAffinity=required,replicaCount=1")
+    kubernetes.run(f"{UPGRADE} --set replicaCount=2")
+    kubernetes.wait_for("kubectl get events", "anti-affinity")
+    kubernetes.run(f"{UPGRADE} --set replicaCount=1,shrinkFrom=2")
     assert "still leaving" in kubernetes.refusal("--set shrinkFrom=0")
     kubernetes.deploy("--set shrinkFrom=0,forceShrink=true")
-    assert len(kubernetes.voters()) == 3
+    assert len(kubernetes.voters()) == 1
 
 
+@short_dns_cache
 def test_passwords_new_certificates_and_a_second_installation(kubernetes):
     values = {"replicaCount": 1, "tls": {"clients": "server"}, "backup": {"to": "file:///backup", "claimName": "backup"},
               "auth": {"rootPasswordSecret": "password", "users": [{"name": "$(POD_NAME) é", "roles": ["root"], "passwordSecret": "password"}]}}
@@ -268,6 +323,7 @@ def test_passwords_new_certificates_and_a_second_installation(kubernetes):
     assert kubernetes.run(f"kubectl exec apus-0 -- apusctl {login} get key") == "key\nvalue\n"
 
 
+@short_dns_cache
 def test_moving_from_etcd_with_a_snapshot(kubernetes):
     kubernetes.run("""etcd --data-dir /var/lib/old --listen-client-urls http://127.0.0.1:3379 --advertise-client-urls http://127.0.0.1:3379 \
           --listen-peer-urls http://127.0.0.1:3380 2> etcd.log &
@@ -278,7 +334,7 @@ def test_moving_from_etcd_with_a_snapshot(kubernetes):
         $old --user root:old snapshot save old.db
         kill $!""")
     kubernetes.deploy("--set maintenance=true")
-    kubernetes.run("kubectl exec apus-0 -- sh -c 'cat > /var/lib/apus/restored.db' < old.db")
+    kubernetes.run("kubectl cp old.db apus-0:/var/lib/apus/restored.db")
     kubernetes.hosts.run(runnable(HELM, "restore-the-cluster")[-1])
     assert len(kubernetes.voters()) == 3
     assert kubernetes.run("kubectl exec apus-1 -- apusctl --user app:old get greeting") == "greeting\nhello\n"

@@ -7,6 +7,10 @@ replicaCount: 3
 shrinkFrom: 0
 # Deletes surplus pods without checking that their members have left, which can cost the quorum.
 forceShrink: false
+# Upgrades although a pod is not ready and the quorum needs all others.
+forceRollout: false
+# How long the cluster's DNS may return a pod's old address. A new pod is ready 5 s later at the earliest.
+dnsCacheSeconds: 30
 # The pods run no member, so that you can work on their volumes with `kubectl exec`.
 maintenance: false
 
@@ -24,7 +28,12 @@ flags: {}
 #  auto-compaction-retention: 1h
 #  quota-backend-bytes: 4294967296
 
-# Kubernetes does not allow these two to change after the installation.
+# Further entries for the container's env and volumeMounts and the pod's volumes, as Kubernetes writes them.
+extraEnv: []
+extraVolumeMounts: []
+extraVolumes: []
+
+# To change these two later, see docs/deploy/helm.md#grow-the-volumes.
 storage:
   size: 8Gi
   # Empty for the default storage class.
@@ -36,6 +45,9 @@ tls:
   clients: mutual
   # Who creates the Secrets with the certificates: helm, cert-manager, or you (existing).
   issuer: helm
+  # With cert-manager: your own issuers instead of the chart's CAs, as {name: company, kind: ClusterIssuer}.
+  clientIssuerRef: {}
+  peerIssuerRef: {}
   validityDays: 1825
   # Further names and addresses under which clients reach the cluster.
   dnsNames: []
@@ -43,6 +55,8 @@ tls:
 
 auth:
   enabled: true
+  # Confirms that you have run `apusctl auth disable`, which must precede a change to enabled=false.
+  disabledInCluster: false
   # A Secret whose key `password` has the password of root. Optional with mutual TLS.
   rootPasswordSecret: ""
   users: []
@@ -89,6 +103,17 @@ monitoring:
   alerts: false
   # The labels by which your Prometheus selects both resources.
   labels: {}
+  # The label `job` of the metrics, by default NAME-headless. etcd's mixin needs "etcd" in it.
+  job: ""
+  # A ConfigMap with the Grafana dashboard, and with the label grafana_dashboard=1.
+  dashboard: false
+
+# Admits only members to the peer port, and only these sources to the two other ports. Each list is
+# the `from` of a NetworkPolicy. An empty one admits the pods of this namespace.
+networkPolicy:
+  enabled: false
+  clients: []
+  metrics: []
 
 service:
   type: ClusterIP

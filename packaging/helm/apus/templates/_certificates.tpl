@@ -29,3 +29,17 @@ holder of a peer certificate can join the cluster. The wildcard covers pods that
 
 {{- /* 30 years, so that a CA outlives the certificates that it renews. */ -}}
 {{- define "apus.caValidityDays" }}10950{{ end -}}
+
+{{- /* The user's own issuers of cert-manager, by the name of the CA that each replaces. */ -}}
+{{- define "apus.ownIssuers" -}}
+{{- range $side := list "client" "peer" }}
+{{- with get $.Values.tls (print $side "IssuerRef") }}
+{{ include "apus.name" $ }}-{{ $side }}-ca: {{ merge (deepCopy .) (dict "kind" "Issuer" "group" "cert-manager.io") | toJson }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{- /* A text that changes whenever the certificates would come from other CAs. */ -}}
+{{- define "apus.issuer" -}}
+{{ .Values.tls.issuer }}{{ include "apus.ownIssuers" . }}
+{{- end -}}

@@ -17,6 +17,9 @@
 {{- if and (not $auth.enabled) (or $auth.rootPasswordSecret $auth.users $auth.roles) -}}
   {{- fail "auth.rootPasswordSecret, auth.users and auth.roles need auth.enabled=true" -}}
 {{- end -}}
+{{- if and $auth.enabled $auth.disabledInCluster -}}
+  {{- fail "auth.enabled=true enables authentication again; set auth.disabledInCluster=false" -}}
+{{- end -}}
 {{- $roles := list "root" -}}
 {{- range $auth.roles -}}
   {{- if has .name $roles }}{{ fail (printf "auth.roles has %q twice" .name) }}{{ end -}}
@@ -45,6 +48,14 @@
   {{- fail (printf "each certificateSecret needs a name of its own, but the Secrets would be %s" (join ", " $secrets)) -}}
 {{- end -}}
 
+{{- $issuers := include "apus.ownIssuers" . | fromYaml | values -}}
+{{- if and $issuers (ne .Values.tls.issuer "cert-manager") -}}
+  {{- fail "tls.clientIssuerRef and tls.peerIssuerRef need tls.issuer=cert-manager" -}}
+{{- end -}}
+{{- if ne (len $issuers) (len (uniq $issuers)) -}}
+  {{- fail "with one issuer for both, any client could join the cluster as a member; remove tls.peerIssuerRef" -}}
+{{- end -}}
+
 {{- $backup := .Values.backup -}}
 {{- if and (hasPrefix "file:" ($backup.to | default "")) (not $backup.claimName) -}}
   {{- fail "a backup to a folder needs a volume; set backup.claimName" -}}
@@ -62,27 +73,21 @@
     {{- fail (printf "flags.%s would replace a setting of the chart; remove it" $flag) -}}
   {{- end -}}
 {{- end -}}
-{{- end -}}
 
-{{- /*
-Refuses to delete pods whose members are still in the cluster, because that can cost the quorum.
-Without a connection to Kubernetes, as in `helm template`, lookup finds nothing.
-*/ -}}
-{{- define "apus.checkShrinking" -}}
-{{- $wanted := include "apus.podCount" . | int -}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "apus.name" .) -}}
-  {{- $pods := int .spec.replicas -}}
-  {{- $members := dig "metadata" "annotations" "apus/members" $pods . | int -}}
-  {{- if and (lt $wanted $pods) (not $.Values.forceShrink) -}}
-    {{- if lt $wanted $members -}}
-      {{- fail (printf "members must leave the cluster before their pods are deleted; upgrade with shrinkFrom=%d first, and then with shrinkFrom=0" $pods) -}}
-    {{- end -}}
-    {{- /* A pod that was told to leave becomes ready when its member has left. */ -}}
-    {{- $observed := eq (int .status.observedGeneration) (int .metadata.generation) -}}
-    {{- $told := ge (int .status.updatedReplicas) (int (sub $pods $members)) -}}
-    {{- if not (and $observed $told (eq (int .status.readyReplicas) $pods)) -}}
-      {{- fail (printf "members are still leaving the cluster; wait for `kubectl rollout status statefulset/%s`, or see docs/deploy/helm.md#scale" .metadata.name) -}}
-    {{- end -}}
+{{- $variables := list -}}
+{{- range include "apus.environment" . | fromYamlArray }}{{ $variables = append $variables .name }}{{ end -}}
+{{- range .Values.extraEnv -}}
+  {{- if or (has .name $variables) (hasPrefix "ETCD_" .name) -}}
+    {{- fail (printf "extraEnv must not set %s; the chart's variables are fixed, and the server's settings belong in flags" .name) -}}
+  {{- end -}}
+{{- end -}}
+{{- $volumes := include "apus.files" . | fromYaml | keys | concat (list "data" "tmp" "backup") -}}
+{{- range .Values.extraVolumes -}}
+  {{- if has .name $volumes }}{{ fail (printf "the chart has a volume named %s; rename it in extraVolumes" .name) }}{{ end -}}
+{{- end -}}
+{{- range .Values.extraVolumeMounts -}}
+  {{- if regexMatch "^/var/lib/apus($|/data($|/))" (clean .mountPath) -}}
+    {{- fail (printf "a volume at %s would hide the member's data; choose another mountPath" .mountPath) -}}
   {{- end -}}
 {{- end -}}
 {{- end -}}

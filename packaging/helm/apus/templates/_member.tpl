@@ -67,6 +67,8 @@ backup-{{ $flag }}: {{ include "apus.literal" . | quote }}
 {{- define "apus.environment" -}}
 - name: POD_NAME
   valueFrom: {fieldRef: {fieldPath: metadata.name}}
+- name: POD_IP
+  valueFrom: {fieldRef: {fieldPath: status.podIP}}
 {{- range $flag, $value := include "apus.settings" . | fromYaml }}
 - name: ETCD_{{ $flag | upper | replace "-" "_" }}
   value: {{ quote $value }}

@@ -7,6 +7,8 @@ metadata:
 spec:
   selfSigned: {}
 {{- range $caName, $certificates := include "apus.certificates" . | fromYaml }}
+{{- $ownIssuer := get (include "apus.ownIssuers" $ | fromYaml) $caName }}
+{{- if not $ownIssuer }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
@@ -27,6 +29,7 @@ metadata:
   {{- include "apus.metadata" (list $ $caName) | nindent 2 }}
 spec:
   ca: {secretName: {{ $caName }}}
+{{- end }}
 {{- range $certificates }}
 ---
 apiVersion: cert-manager.io/v1
@@ -39,7 +42,7 @@ spec:
   duration: {{ mul 24 $.Values.tls.validityDays }}h0m0s
   usages: [digital signature, server auth, client auth]
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
-  issuerRef: {name: {{ $caName }}}
+  issuerRef: {{ $ownIssuer | default (dict "name" $caName) | toJson }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -27,3 +27,17 @@ spec:
     - {name: client, port: 2379, targetPort: client}
     - {name: peer, port: 2380, targetPort: peer}
     - {name: metrics, port: 2381, targetPort: metrics}
+{{- if not .Values.maintenance }}
+---
+# The preStop hook reads this name. Without it, pods stop regardless of the quorum.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "apus.metadata" (list . (print $name "-ready")) | nindent 2 }}
+spec:
+  clusterIP: None
+  selector:
+    {{- include "apus.selector" . | nindent 4 }}
+  ports:
+    - {name: peer, port: 2380, targetPort: peer}
+{{- end }}

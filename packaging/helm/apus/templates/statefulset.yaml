@@ -1,5 +1,5 @@
 {{- include "apus.checkValues" . }}
-{{- include "apus.checkShrinking" . }}
+{{- include "apus.checkChanges" . }}
 {{- $name := include "apus.name" . }}
 {{- $selector := include "apus.selector" . | fromYaml }}
 {{- $files := include "apus.files" . | fromYaml }}
@@ -10,6 +10,8 @@ metadata:
   {{- include "apus.metadata" (list . $name) | nindent 2 }}
   annotations:
     apus/members: {{ quote .Values.replicaCount }}
+    apus/chart: {{ quote .Chart.Name }}
+    apus/issuer: {{ include "apus.issuer" . | quote }}
 spec:
   replicas: {{ include "apus.podCount" . }}
   serviceName: {{ $name }}-headless
@@ -60,6 +62,11 @@ spec:
       {{- if .Values.maintenance }}
       # As the first process of a container, sleep ignores SIGTERM.
       terminationGracePeriodSeconds: 1
+      {{- else }}
+      # The longest time for which the preStop hook keeps a member that the quorum needs.
+      terminationGracePeriodSeconds: 86400
+      # The hook kills a member that hangs, which is impossible for the first process of a namespace.
+      shareProcessNamespace: true
       {{- end }}
       containers:
         - name: apus
@@ -80,25 +87,44 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 43200
+            terminationGracePeriodSeconds: 30
           livenessProbe:
             httpGet: {path: /livez, port: metrics}
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 30
+            terminationGracePeriodSeconds: 30
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
+            # Peers reach a new pod only when its old address has left the DNS caches.
+            {{- /* After --reuse-values, the values that an earlier chart did not have are absent. */}}
+            initialDelaySeconds: {{ hasKey .Values "dnsCacheSeconds" | ternary .Values.dnsCacheSeconds 30 | add 5 }}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - sh
+                  - -c
+                  - {{ .Files.Get "before-stop.sh" | replace "\r" "" | toJson }}
+                  - before-stop
+                  - {{ include "apus.domain" . }}
+                  - {{ $name }}-ready.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
           {{- end }}
           env:
             {{- include "apus.environment" . | nindent 12 }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
           {{- with .Values.backup.s3.credentialsSecret }}
           envFrom:
             - secretRef: {name: {{ quote . }}}
           {{- end }}
           ports:
-            - {name: client, containerPort: 2379}
+            # A Service omits pods that lack its port's name, and a member that leaves serves no clients.
+            - {name: {{ and .Release.IsUpgrade (include "apus.isShrinking" .) | empty | ternary "client" "leaving" }}, containerPort: 2379}
             - {name: peer, containerPort: 2380}
             - {name: metrics, containerPort: 2381}
           resources: {{ toJson .Values.resources }}
@@ -116,6 +142,9 @@ spec:
             {{- range $directory, $_ := $files }}
             - {name: {{ $directory }}, mountPath: /etc/apus/{{ $directory }}, readOnly: true}
             {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
         {{- with .Values.backup.claimName }}
@@ -126,6 +155,9 @@ spec:
           projected:
             defaultMode: 288  # 0440
             sources: {{ toJson $sources }}
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}
   volumeClaimTemplates:
     - apiVersion: v1
