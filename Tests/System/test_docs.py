@@ -3,53 +3,17 @@
 import example_hosts
 import manual
 import pytest
+from guides import OPERATOR_PAGES, follow
 from harness import ROOT
-from manual import SYSTEMD, TLS, runnable
 
-PAGES = [ROOT / "README.md", ROOT / "docs/getting-started.md", *sorted(ROOT.glob("docs/deploy/*.md")), *sorted(ROOT.glob("docs/operate/*.md"))]
-# test_kubernetes.py runs these pages, because they need a control plane.
-PAGES = [page for page in PAGES if page.name not in ("helm.md", "kubernetes-recovery.md")]
-
-
-def etcd_cluster():
-    """The example cluster as the systemd page sets it up, but with etcd."""
-    blocks = runnable(SYSTEMD, "configure-the-members", "start-the-cluster")
-    for block in blocks:
-        block.text = block.text.replace("/var/lib/apus/$NAME", "/var/lib/etcd/default").replace("apus", "etcd")
-    return blocks
-
-
-def cluster_with_backup():
-    """The example cluster, with a continuous backup in a folder that all hosts have mounted."""
-    text = ("install -d -o apus shared /var/lib/apus/backup; mount --bind shared /var/lib/apus/backup\n"
-            "echo ETCD_BACKUP_TO=file:///var/lib/apus/backup >> /etc/default/apus\n")
-    backup = manual.Block(__file__, "", text, steps=[["n1"], ["n2"], ["n3"]])
-    return [*runnable(SYSTEMD, "configure-the-members"), backup, *runnable(SYSTEMD, "start-the-cluster")]
-
-
-def prerequisites(page):
-    """The blocks that set up what a page assumes."""
-    match page.name:
-        case "README.md" | "getting-started.md" | "systemd.md":
-            return []
-        case "tls.md":
-            return runnable(SYSTEMD, "configure-the-members")
-        case "enable-tls.md":
-            return runnable(SYSTEMD) + runnable(TLS, "create-certificates", "install-the-certificates")
-        case "point-in-time-restore.md":
-            return cluster_with_backup()
-        case "migration.md":
-            return etcd_cluster()
-        case _:
-            return runnable(SYSTEMD)
+PAGES = [ROOT / "README.md", ROOT / "docs/getting-started.md", *OPERATOR_PAGES]
 
 
 @pytest.mark.skipif(not example_hosts.available(), reason="namespaces need root")
-@pytest.mark.parametrize("page", [page for page in PAGES if runnable(page)], ids=lambda page: page.stem)
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
 def test_commands_run_as_written(page, tmp_path):
     with example_hosts.Hosts(tmp_path) as hosts:
-        for block in prerequisites(page) + runnable(page):
-            hosts.run(block)
+        follow(hosts, page)
 
 
 @pytest.mark.skipif(not example_hosts.available(), reason="namespaces need root")
