@@ -7,7 +7,7 @@ import RaftActor
 /// Everything between this member and one other: two streams each way, POSTs, snapshots, probes.
 final class RemotePeer {
   private static let probeInterval: Duration = .seconds(4)
-  /// Time for the last messages to a removed member: they tell it so.
+  /// How long a removed member stays connected, so that it can learn of its removal.
   private static let graceTime: Duration = .seconds(1)
   private static let snapshotsMax = 4
   private static let snapshotBackoffRange: ClosedRange<Duration> = .seconds(1) ... .seconds(30)
@@ -71,7 +71,7 @@ final class RemotePeer {
     case .sent: break
     case .dropped: dropped()
     case .detached:
-      // Nobody listens there: a POST would meet the same refusal at more expense.
+      // The peer's port is unreachable, so a POST would fail too, at a higher cost.
       if !isActive, readers.allSatisfy(\.cannotConnect) {
         dropped()
       } else {
@@ -96,7 +96,7 @@ final class RemotePeer {
     }
   }
 
-  /// Hands what this turn has encoded to the sockets.
+  /// Writes the messages of this event loop iteration to the sockets.
   func flush() {
     if appendWriter.isDirty { hub.countSent(appendWriter.flush(), to: id) }
     if messageWriter.isDirty { hub.countSent(messageWriter.flush(), to: id) }
@@ -108,8 +108,8 @@ final class RemotePeer {
 
   // MARK: Snapshots
 
-  /// Raft has one snapshot at a time on its way to a member, and may think better of it: a file
-  /// that is still unclaimed belongs to no message any more.
+  /// Sets the file for the next snapshot message. It replaces an unclaimed one, because Raft sends
+  /// a member one snapshot at a time and must have abandoned the earlier one.
   func announceSnapshot(_ body: any SnapshotBody) { announced = (body, hub.now + .seconds(10)) }
 
   private func sendSnapshot(_ message: Message) {
@@ -198,7 +198,8 @@ final class RemotePeer {
     hub.log(
       .warn, "lost TCP streaming connection with remote peer",
       streamFields("stream-reader-type", reader.kind) + [("error", reason)])
-    // It may have brought something since the stream of the other direction was lost.
+    // Report again, because this stream may have delivered a message since the outgoing one was
+    // lost.
     if !messageWriter.isAttached { reportUnreachable() }
     reportIfGone()
   }
@@ -230,7 +231,7 @@ final class RemotePeer {
     hub.receive(message, from: id)
   }
 
-  /// The member lives: the next loss is worth a report again.
+  /// The member is alive, so the next lost message is reported again.
   func heard() { unreachableReported = false }
 
   // MARK: Health
@@ -262,12 +263,12 @@ final class RemotePeer {
   private func reportUnreachable() {
     if unreachableReported { return }
     unreachableReported = true
-    // Behind the report, a member's last words would pass for a sign of life.
+    // Deliver pending messages first. After the report, Raft would take them as a sign of life.
     hub.deliverReceived()
     hub.host.unreachable(id)
   }
 
-  /// The peer has refused our stream: said at a bounded rate, since it is tried ten times a second.
+  /// Logs that the peer refused a stream. Rate-limited, because it is retried ten times a second.
   func didMeetRefusal(_ text: String) {
     guard hub.now >= refusalLogDue else { return }
     refusalLogDue = hub.now + Self.refusalLogInterval
