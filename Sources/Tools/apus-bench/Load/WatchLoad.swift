@@ -38,8 +38,9 @@ final class WatchLoad: LoadConnectionOwner, @unchecked Sendable {
   private var result = WatchResult()
   private var onCreated: ((String?) -> Void)?
   private var isEnding = false
-  /// Events of puts that were sent before this are not counted.
-  private var from: Instant = .never
+  /// Events of puts that were sent before this are not counted. It is set from the start,
+  /// because on a busy machine the first events can arrive before `begin` has run.
+  private var from: Instant = .now
   private var end: Instant = .never
 
   init(_ plan: WatchPlan) throws {
