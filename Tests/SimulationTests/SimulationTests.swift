@@ -7,20 +7,19 @@ import Testing
 @testable import ApusSimulation
 
 @Suite struct SimulationTests {
-  /// A seed determines everything, or a failure could not be replayed.
+  /// A seed determines everything, or a failure could not be replayed. Debug builds are slow, so
+  /// this takes one seed, and `scripts/test simulation` compares more.
   @Test(arguments: Layer.allCases) func equalSeedsGiveEqualRuns(layer: Layer) {
-    for seed in 4...6 as ClosedRange<UInt64> {
-      var request = RunRequest(seed: seed)
-      request.layer = layer
-      request.seconds = 2
-      let first = request.run()
-      let second = request.run()
-      #expect(first.traceHash == second.traceHash && first.counts == second.counts)
-      #expect(first.violation == nil, "seed \(seed): \(String(describing: first.violation))")
-      #expect(first.counts.steps > 100)
-      request.seed += 100
-      #expect(request.run().traceHash != first.traceHash)
-    }
+    var request = RunRequest(seed: 4)
+    request.layer = layer
+    request.seconds = 2
+    let first = request.run()
+    let second = request.run()
+    #expect(first.traceHash == second.traceHash && first.counts == second.counts)
+    #expect(first.violation == nil)
+    #expect(first.counts.steps > 100)
+    request.seed += 100
+    #expect(request.run().traceHash != first.traceHash)
   }
 
   /// Some runs where `swift test` and the sanitizers see them; `simulate` makes far more.
