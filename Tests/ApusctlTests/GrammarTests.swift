@@ -142,6 +142,20 @@ private func flagFault(_ words: String...) -> String? {
     #expect(Commands.root(name: "etcdctl").suggestions(for: "nosuch") == [])
   }
 
+  @Test func examplesAreValidForTheirCommands() throws {
+    let root = Commands.root(name: "apusctl")
+    func check(_ command: CommandSpec) throws {
+      for example in command.examples {
+        let words = example.split(separator: " ").map(String.init)
+        let match = CommandMatch(root: root, words: words, globalFlags: GlobalFlags.all)
+        #expect(match.path.last?.summary == command.summary, "\(example)")
+        _ = try FlagParser.parse(match.words, command.flags + GlobalFlags.all)
+      }
+      for subcommand in command.subcommands { try check(subcommand) }
+    }
+    try check(root)
+  }
+
   @Test func helpOfEveryCommandNamesItsFlags() {
     func check(_ path: [CommandSpec]) {
       let text = HelpText.text(path)

@@ -141,11 +141,11 @@ private func run(
     let unknown = await run("c")
     #expect(unknown.code == 1)
     #expect(
-      unknown.error == "Error: unknown command \"c\" for \"etcdctl\"\n\nDid you mean this?\n"
-        + "\tcompaction\n\tcheck\n\tcompletion\n\nRun 'etcdctl --help' for usage.\n")
+      unknown.error == "Error: unknown command \"c\" for \"apusctl\"\n\nDid you mean this?\n"
+        + "\tcompaction\n\tcheck\n\tcompletion\n\nRun 'apusctl --help' for usage.\n")
     #expect(
       await run("nosuch").error
-        == "Error: unknown command \"nosuch\" for \"etcdctl\"\nRun 'etcdctl --help' for usage.\n")
+        == "Error: unknown command \"nosuch\" for \"apusctl\"\nRun 'apusctl --help' for usage.\n")
     let group = await run("lease", "bogus")
     #expect(group.code == 0 && group.out.contains("keep-alive"))
     let flag = await run("get", "--bogus", "k")
@@ -160,6 +160,7 @@ private func run(
     let help = await run("help", "get")
     #expect(help.out == (await run("get", "--help")).out)
     #expect(help.out.contains("--print-value-only"))
+    #expect(help.out.contains("Examples:\n  apusctl get "))
     let topic = await run("help", "nosuch")
     #expect(topic.code == 0 && topic.error.hasPrefix("Unknown help topic [`nosuch`]\n"))
   }

@@ -160,6 +160,7 @@ def test_refusals(backups, tmp_path, line):
         for name, content in files.items():
             (folder / name).write_bytes(content)
         code, out, error = run(tool, *line.split(), cwd=folder)
+        error = error.replace(f'for "{tool.name}"', "for the name that was typed")
         results.append((code, "" if code == 0 else out, error if error.startswith("Error") else ""))
         if tool is APUSUTL and code != 0:
             assert not (folder / "new").exists(), "a failed restore leaves nothing"

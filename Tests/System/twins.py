@@ -65,7 +65,8 @@ class Twin:
         # The text as Python reads it, with bytes for \xNN.
         stdin = eval(given).encode("latin-1") if given else b""
         try:
-            done = subprocess.run([str(self.program), *words], input=stdin, capture_output=True, check=False,
+            # Errors use the name that the program was called by.
+            done = subprocess.run(["etcdctl", *words], executable=self.program, input=stdin, capture_output=True, check=False,
                                   timeout=60, env=environment, cwd=self.folder)
         except subprocess.TimeoutExpired:
             return b"", b"hangs", None

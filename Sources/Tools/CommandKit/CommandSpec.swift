@@ -18,6 +18,8 @@ public struct CommandSpec: Sendable {
   /// The words after the name in the usage line.
   public let arguments: String
   public let summary: String
+  /// Command lines for the help, without the name of the program.
+  public let examples: [String]
   public var details = ""
   public var group: Group?
   public var flags: [FlagSpec] = []
@@ -36,13 +38,15 @@ public struct CommandSpec: Sendable {
   public var needsWholeName = false
 
   public init(
-    _ name: String, _ arguments: String = "", _ summary: String, details: String = "",
-    group: Group? = nil, flags: [FlagSpec] = [], subcommands: [CommandSpec] = [],
+    _ name: String, _ arguments: String = "", _ summary: String, examples: [String] = [],
+    details: String = "", group: Group? = nil, flags: [FlagSpec] = [],
+    subcommands: [CommandSpec] = [],
     action: Action? = nil
   ) {
     self.name = name
     self.arguments = arguments
     self.summary = summary
+    self.examples = examples
     self.details = details
     self.group = group
     self.flags = flags

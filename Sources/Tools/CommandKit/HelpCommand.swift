@@ -2,7 +2,7 @@
 
 public enum HelpCommand {
   public static func spec(group: CommandSpec.Group? = nil) -> CommandSpec {
-    CommandSpec("help", "[command]", "Help about any command", group: group, action: run)
+    CommandSpec("help", "[command]", "Explains a command", group: group, action: run)
   }
 
   @Sendable

@@ -6,8 +6,14 @@ public enum HelpText {
   /// The whole help of the last command of `path`; the first is the root.
   public static func text(_ path: [CommandSpec]) -> String {
     guard let command = path.last else { return "" }
+    return description(of: command, program: path[0].name) + "\n\n" + usage(path)
+  }
+
+  /// What a command does, followed by its examples.
+  static func description(of command: CommandSpec, program: String) -> String {
     let intro = command.details.isEmpty ? command.summary : command.details
-    return intro + "\n\n" + usage(path)
+    guard !command.examples.isEmpty else { return intro }
+    return intro + "\n\nExamples:" + command.examples.map { "\n  \(program) \($0)" }.joined()
   }
 
   public static func usage(_ path: [CommandSpec]) -> String {
@@ -26,16 +32,14 @@ public enum HelpText {
     text += "\nFlags:\n" + flagList(command.flags + [help(command)] + (isRoot ? listed ?? [] : []))
     if !isRoot, let listed, !listed.isEmpty { text += "\nGlobal Flags:\n" + flagList(listed) }
     if command.subcommands.isEmpty == false {
-      text += "\nUse \"\(line) [command] --help\" for more information about a command.\n"
+      text += "\n\"\(line) [command] --help\" explains a command.\n"
     }
     if listed != nil { return text }
-    return text
-      + "\nUse \"\(root.name) options\" for a list of global command-line options "
-      + "(applies to all commands).\n"
+    return text + "\n\"\(root.name) options\" lists the flags that all commands accept.\n"
   }
 
   private static func help(_ command: CommandSpec) -> FlagSpec {
-    .toggle("help", short: "h", "help for \(command.name)")
+    .toggle("help", short: "h", "explain \(command.name)")
   }
 
   private static func commandList(_ command: CommandSpec) -> String {

@@ -22,7 +22,7 @@ public enum ManualPage {
       \\fIcommand\\fR [\\fIarguments\\fR] [\\fIflags\\fR]
       .SH COMMANDS
 
-      """ + commands(of: root, path: []) + ".SH GLOBAL FLAGS\n" + flags(globalFlags)
+      """ + commands(of: root, path: [root.name]) + ".SH GLOBAL FLAGS\n" + flags(globalFlags)
   }
 
   /// All commands below `parent` that do something, by name.
@@ -30,8 +30,8 @@ public enum ManualPage {
     parent.subcommands.filter { !$0.isHidden }.sorted { $0.name < $1.name }.map { command in
       let path = path + [command.name]
       guard command.action != nil else { return commands(of: command, path: path) }
-      let words = (path + (command.arguments.isEmpty ? [] : [command.arguments]))
-      let body = command.details.isEmpty ? command.summary : command.details
+      let words = (path.dropFirst() + (command.arguments.isEmpty ? [] : [command.arguments]))
+      let body = HelpText.description(of: command, program: path[0])
       return ".SS \(escaped(words.joined(separator: " ")))\n" + paragraphs(body)
         + flags(command.flags) + commands(of: command, path: path)
     }.joined()

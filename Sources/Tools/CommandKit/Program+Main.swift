@@ -7,7 +7,7 @@ extension Program {
 
   /// Runs this process's command line, and ends it.
   ///
-  /// - Parameter alias: the name of etcd's tool, which help uses if the program was called by it.
+  /// - Parameter alias: the name of etcd's tool, which help and errors use if the program was called by it.
   public static func main(
     _ name: String, alias: String,
     _ make: (_ name: String, Console, _ environment: [String: String]) -> Program

@@ -7,20 +7,17 @@ public struct Program: Sendable {
   public let root: CommandSpec
   /// The flags that every command has.
   public let globalFlags: [FlagSpec]
-  /// The name in texts that scripts match; help shows the name of the root command.
-  public let contractName: String
   public let console: Console
   public let environment: [String: String]
   /// An error of the grammar stands behind the usage again, where scripts look for it.
   public var repeatsErrors = false
 
   public init(
-    root: CommandSpec, globalFlags: [FlagSpec], contractName: String, console: Console,
+    root: CommandSpec, globalFlags: [FlagSpec], console: Console,
     environment: [String: String]
   ) {
     self.root = root
     self.globalFlags = globalFlags
-    self.contractName = contractName
     self.console = console
     self.environment = environment
   }
@@ -72,14 +69,14 @@ public struct Program: Sendable {
   }
 
   private func unknownCommand(_ word: String) -> Int32 {
-    let reason = "unknown command \(GoText.quote(word)) for \(GoText.quote(contractName))"
+    let reason = "unknown command \(GoText.quote(word)) for \(GoText.quote(root.name))"
     var text = ""
     let suggestions = root.suggestions(for: word)
     if !suggestions.isEmpty {
       text += "\nDid you mean this?\n" + suggestions.map { "\t\($0)\n" }.joined() + "\n"
     }
     console.printFailure(reason)
-    console.printError(text + "Run '\(contractName) --help' for usage.")
+    console.printError(text + "Run '\(root.name) --help' for usage.")
     if repeatsErrors { console.printFailure(reason) }
     return CommandFailure.Code.error
   }

@@ -7,34 +7,35 @@ import ApusObservability
 public enum RestoreCommand {
   public static let spec = CommandSpec(
     "restore", "<filename> --data-dir {output dir} [options]",
-    "Restores an etcd member snapshot to an etcd directory", flags: flags, action: run)
+    "Creates the data directory of a new cluster's member from a snapshot",
+    examples: ["snapshot restore backup.db --data-dir restored"], flags: flags, action: run)
 
   private static let flags = [
-    FlagSpec("data-dir", .string, "", "Path to the output data directory"),
+    FlagSpec("data-dir", .string, "", "data directory to create"),
     FlagSpec(
-      "wal-dir", .string, "", "Path to the WAL directory (use --data-dir if none given)"),
+      "wal-dir", .string, "", "WAL directory to create (default: inside --data-dir)"),
     FlagSpec(
       "initial-cluster", .string, "default=http://localhost:2380",
-      "Initial cluster configuration for restore bootstrap"),
+      "all members of the new cluster, as NAME=PEER-URL,..."),
     FlagSpec(
       "initial-cluster-token", .string, "etcd-cluster",
-      "Initial cluster token for the etcd cluster during restore bootstrap"),
+      "text that makes the new cluster's IDs differ from the old one's"),
     FlagSpec(
       "initial-advertise-peer-urls", .string, "http://localhost:2380",
-      "List of this member's peer URLs to advertise to the rest of the cluster"),
-    FlagSpec("name", .string, "default", "Human-readable name for this member"),
+      "URLs at which the other members will reach this one"),
+    FlagSpec("name", .string, "default", "this member's name in --initial-cluster"),
     FlagSpec.toggle(
       "skip-hash-check",
-      "Ignore snapshot integrity hash value (required if copied from data directory)"),
+      "do not verify the file's checksum, which a copy of etcd's database lacks"),
     FlagSpec(
       "initial-memory-map-size", .int64, "10737418240",
       "Accepted for compatibility with etcd; the database sizes its memory map automatically"),
     FlagSpec(
-      "bump-revision", .int64, "0", "How much to increase the latest revision after restore"),
+      "bump-revision", .int64, "0",
+      "add this to the revision, so that clients do not see it go backwards"),
     FlagSpec.toggle(
       "mark-compacted",
-      "Mark the latest revision after restore as the point of scheduled compaction (required if "
-        + "--bump-revision > 0, disallowed otherwise)"),
+      "make clients that watch older revisions start over; always goes with --bump-revision"),
   ]
 
   @Sendable

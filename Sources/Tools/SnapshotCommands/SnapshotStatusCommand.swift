@@ -7,10 +7,8 @@ import StoreActor
 
 public enum SnapshotStatusCommand {
   public static let spec = CommandSpec(
-    "status", "<filename>", "Gets backend snapshot status of a given file",
-    details: "When --write-out is set to simple, this command prints out comma-separated status "
-      + "lists for each endpoint.\n"
-      + "The items in the lists are hash, revision, total keys, total size.",
+    "status", "<filename>", "Checks and describes a snapshot file",
+    details: "Checks a snapshot file, and prints its hash, revision, number of keys and size.",
     action: run)
 
   @Sendable

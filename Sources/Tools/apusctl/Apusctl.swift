@@ -14,7 +14,7 @@ struct Apusctl {
     name: String, console: Console, environment: [String: String]
   ) -> Program {
     Program(
-      root: Commands.root(name: name), globalFlags: GlobalFlags.all, contractName: contractName,
+      root: Commands.root(name: name), globalFlags: GlobalFlags.all,
       console: console, environment: environment)
   }
 }

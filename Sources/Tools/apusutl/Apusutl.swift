@@ -15,7 +15,7 @@ struct Apusutl {
   ) -> Program {
     var program = Program(
       root: Commands.root(name: name), globalFlags: Commands.globalFlags,
-      contractName: contractName, console: console, environment: environment)
+      console: console, environment: environment)
     program.repeatsErrors = true
     return program
   }

@@ -10,15 +10,12 @@ public enum CompletionCommand {
     others: [String] = [], group: CommandSpec.Group? = nil
   ) -> CommandSpec {
     CommandSpec(
-      "completion", "[bash|zsh|fish]", "Generate completion script",
+      "completion", "[bash|zsh|fish]", "Prints a script for shell completion",
+      examples: ["completion fish | source", "completion bash > completion.bash"],
       details: """
-        Prints a completion script.
+        Prints a script for shell completion.
 
-          bash:  source <(NAME completion bash)
-          zsh:   source <(NAME completion zsh)      # after compinit
-          fish:  NAME completion fish | source
-
-        To enable completion in every shell, add the line to ~/.bashrc, ~/.zshrc or
+        Load it with 'source' in ~/.bashrc, in ~/.zshrc after compinit, or in
         ~/.config/fish/config.fish.
         """,
       group: group

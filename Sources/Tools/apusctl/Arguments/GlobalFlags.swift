@@ -6,13 +6,12 @@ enum GlobalFlags {
   static let all: [FlagSpec] = [
     FlagSpec(
       "auth-jwt-token", .string, "",
-      "JWT token used for authentication (if this option is used, --user and --password should "
-        + "not be set)"),
+      "send this JSON Web Token instead of logging in with --user"),
     FlagSpec("cacert", .string, "", "verify server certificates with this CA bundle"),
     FlagSpec("cert", .string, "", "identify this client with this certificate file"),
-    FlagSpec("command-timeout", .duration, "5s", "timeout for short-running commands"),
+    FlagSpec("command-timeout", .duration, "5s", "how long to wait for a response"),
     FlagSpec("debug", .bool, "false", "print the effective client settings to standard error"),
-    FlagSpec("dial-timeout", .duration, "2s", "dial timeout for client connections"),
+    FlagSpec("dial-timeout", .duration, "2s", "how long to wait for a connection"),
     FlagSpec(
       "discovery-srv", .string, "", short: "d",
       "domain to query for SRV records that describe the members"
@@ -20,24 +19,29 @@ enum GlobalFlags {
     FlagSpec(
       "discovery-srv-name", .string, "", "suffix of the SRV service name for DNS discovery"),
     FlagSpec("endpoints", .list, "127.0.0.1:2379", "addresses of the members, host:port or URL"),
-    FlagSpec("hex", .bool, "false", "print byte strings as hex encoded strings"),
-    FlagSpec("insecure-discovery", .bool, "true", "accept insecure SRV records"),
+    FlagSpec("hex", .bool, "false", "print keys and values in hexadecimal"),
+    FlagSpec("insecure-discovery", .bool, "true", "also use discovered members that have no TLS"),
     FlagSpec(
       "insecure-skip-tls-verify", .bool, "false",
       "skip verification of server certificates (insecure)"),
-    FlagSpec("insecure-transport", .bool, "true", "disable transport security"),
-    FlagSpec("keepalive-time", .duration, "2s", "keepalive time for client connections"),
-    FlagSpec("keepalive-timeout", .duration, "6s", "keepalive timeout for client connections"),
+    FlagSpec(
+      "insecure-transport", .bool, "true",
+      "connect without TLS, unless a certificate or the URL asks for it"),
+    FlagSpec(
+      "keepalive-time", .duration, "2s", "ping a connection that has been silent for this long"),
+    FlagSpec(
+      "keepalive-timeout", .duration, "6s",
+      "close a connection whose ping has no reply after this long"),
     FlagSpec("key", .string, "", "key file of the client certificate"),
     FlagSpec("max-recv-bytes", .int64, "0", "maximum size of a response in bytes; 0 means 2 GiB"),
     FlagSpec("max-request-bytes", .int64, "0", "maximum size of a request in bytes; 0 means 2 MiB"),
     FlagSpec(
       "password", .string, "",
-      "password for authentication (if this option is used, --user option shouldn't include password)"
+      "password of --user, which is then only a name"
     ),
     FlagSpec(
       "user", .string, "",
-      "username[:password] for authentication (prompt if password is not supplied)"),
+      "log in as NAME or NAME:PASSWORD; a missing password is prompted for"),
     FlagSpec(
       "write-out", .string, "simple", short: "w",
       values: ["fields", "json", "protobuf", "simple", "table"],

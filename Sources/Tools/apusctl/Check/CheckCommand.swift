@@ -14,35 +14,36 @@ enum CheckCommand {
   }
 
   private static let cleaning: [FlagSpec] = [
-    .toggle("auto-compact", "Compact storage with last revision after test is finished."),
-    .toggle("auto-defrag", "Defragment storage after test is finished."),
+    .toggle("auto-compact", "afterwards, discard the history of all keys"),
+    .toggle("auto-defrag", "afterwards, defragment the endpoints"),
   ]
 
   static let spec = CommandSpec(
-    "check", "", "Commands for checking properties of the etcd cluster", group: .utility,
+    "check", "", "Measures a cluster under a test load", group: .utility,
     subcommands: [
       CommandSpec(
-        "perf", "[options]", "Check the performance of the etcd cluster",
+        "perf", "[options]", "Writes test keys, and judges throughput and latency",
+        examples: ["check perf --duration 10s"],
         flags: [
-          load("The performance check's workload model"),
+          load("size of the load"),
           FlagSpec(
             "prefix", .string, "/etcdctl-check-perf/",
-            "The prefix for writing the performance check's keys."),
-          FlagSpec("duration", .duration, "1m0s", "Duration of the write load."),
+            "unused prefix for the test keys"),
+          FlagSpec("duration", .duration, "1m0s", "how long to write"),
         ] + cleaning, action: PerformanceCheck.run),
       CommandSpec(
         "datascale", "[options]",
-        "Check the memory usage of holding data for different workloads on a given server endpoint.",
+        "Writes test keys, and reports how much memory they take",
         details: """
-          Check the memory usage of holding data for different workloads on a given server endpoint.
+          Writes test keys, and reports how much memory they take
 
           Memory usage is read from /metrics of the first endpoint.
           """,
         flags: [
-          load("The datascale check's workload model"),
+          load("size of the load"),
           FlagSpec(
             "prefix", .string, "/etcdctl-check-datascale/",
-            "The prefix for writing the datascale check's keys."),
+            "unused prefix for the test keys"),
         ] + cleaning, action: DataScaleCheck.run),
     ])
 

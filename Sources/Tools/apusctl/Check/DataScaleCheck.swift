@@ -22,7 +22,8 @@ enum DataScaleCheck {
     let text = call.flags.string("prefix")
     let prefix = Data(RawText.bytes(text))
     let session = try await call.connect()
-    try await CheckCommand.checkIsEmpty(prefix, session, advice: "etcdctl del --prefix \(text)")
+    try await CheckCommand.checkIsEmpty(
+      prefix, session, advice: "\(call.path[0].name) del --prefix \(text)")
     let load = try LoadRun(
       session, clients: model.clients, prefix: prefix, keyBytes: partBytes, valueBytes: partBytes)
     let before = try await memory(session, "before")

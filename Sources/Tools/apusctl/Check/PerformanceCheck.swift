@@ -20,7 +20,7 @@ enum PerformanceCheck {
     let duration = call.flags.duration("duration")
     let session = try await call.connect()
     try await CheckCommand.checkIsEmpty(
-      prefix, session, advice: "'etcdctl del --prefix \(text)'")
+      prefix, session, advice: "'\(call.path[0].name) del --prefix \(text)'")
     let load = try LoadRun(
       session, clients: model.clients, prefix: prefix, keyBytes: 256, valueBytes: 1024)
     let interruption = try Interruption()

@@ -6,10 +6,11 @@ import EtcdClient
 
 enum AlarmCommand {
   static let spec = CommandSpec(
-    "alarm", "", "Alarm related commands", group: .cluster,
+    "alarm", "", "Shows and clears the NOSPACE and CORRUPT alarms", group: .cluster,
     subcommands: [
-      CommandSpec("list", "", "Lists all alarms", action: list),
-      CommandSpec("disarm", "", "Disarms all alarms", action: disarm),
+      CommandSpec("list", "", "Prints each active alarm and its member", action: list),
+      CommandSpec(
+        "disarm", "", "Clears every alarm, so that writes are accepted again", action: disarm),
     ])
 
   @Sendable

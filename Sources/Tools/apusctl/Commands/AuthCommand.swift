@@ -6,11 +6,11 @@ import EtcdClient
 
 enum AuthCommand {
   static let spec = CommandSpec(
-    "auth", "", "Enable or disable authentication", group: .authentication,
+    "auth", "", "Controls whether clients must log in", group: .authentication,
     subcommands: [
-      CommandSpec("enable", "", "Enables authentication", action: enable),
-      CommandSpec("disable", "", "Disables authentication", action: disable),
-      CommandSpec("status", "", "Returns authentication status", action: status),
+      CommandSpec("enable", "", "Makes clients log in; the user root must exist", action: enable),
+      CommandSpec("disable", "", "Lets every client do everything", action: disable),
+      CommandSpec("status", "", "Shows whether clients must log in", action: status),
     ])
 
   private static func refuseArguments(_ call: Invocation) throws(CommandFailure) {

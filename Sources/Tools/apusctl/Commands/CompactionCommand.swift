@@ -7,7 +7,8 @@ import EtcdClient
 
 enum CompactionCommand {
   static let spec = CommandSpec(
-    "compaction", "[options] <revision>", "Compacts the event history in etcd", group: .keyValue,
+    "compaction", "[options] <revision>", "Discards the history before a revision",
+    examples: ["compaction 1000"], group: .keyValue,
     flags: [
       .toggle("physical", "wait until the compacted revisions have been removed from the store")
     ], action: run)

@@ -6,8 +6,10 @@ import EtcdClient
 
 enum DefragCommand {
   static let spec = CommandSpec(
-    "defrag", "", "Defragments the storage of the etcd members with given endpoints",
-    group: .cluster, flags: [.toggle("cluster", "use all endpoints from the cluster member list")],
+    "defrag", "", "Returns the free space in members' stores to the file system",
+    examples: ["defrag --cluster"],
+    group: .cluster,
+    flags: [.toggle("cluster", "contact every member, not only those in --endpoints")],
     action: run)
 
   @Sendable

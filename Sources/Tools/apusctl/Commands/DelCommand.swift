@@ -8,15 +8,16 @@ import FoundationEssentials
 
 enum DelCommand {
   static let flags: [FlagSpec] = [
-    .toggle("prefix", "delete keys with matching prefix"),
-    .toggle("from-key", "delete keys that are greater than or equal to the given key"),
-    .toggle("prev-kv", "return deleted key-value pairs"),
-    .toggle("range", "delete a range of keys without the delay"),
+    .toggle("prefix", "delete all keys that begin with the argument"),
+    .toggle("from-key", "delete this key and all that sort after it"),
+    .toggle("prev-kv", "print the keys and values that were deleted"),
+    .toggle("range", "confirm that a range is meant, and skip the warning"),
   ]
 
   static let spec = CommandSpec(
     "del", "[options] <key> [range_end]",
-    "Removes the specified key or range of keys [key, range_end)",
+    "Deletes a key, or the keys from it up to but excluding range_end",
+    examples: ["del /app/colour", "del --prefix /app/"],
     group: .keyValue, flags: flags, action: run)
 
   @Sendable

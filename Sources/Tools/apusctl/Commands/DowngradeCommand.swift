@@ -6,21 +6,21 @@ import EtcdClient
 
 enum DowngradeCommand {
   static let spec = CommandSpec(
-    "downgrade", "", "Downgrade related commands", group: .cluster,
+    "downgrade", "", "Lowers the version of a cluster of etcd members", group: .cluster,
     subcommands: [
       CommandSpec(
         "validate", "<TARGET_VERSION>",
-        "Validate downgrade capability before starting downgrade",
+        "Checks whether a downgrade to a version is possible",
         action: { call async throws(CommandFailure) in
           try await run(call, .validate, try version(call))
         }),
       CommandSpec(
-        "enable", "<TARGET_VERSION>", "Start a downgrade action to cluster",
+        "enable", "<TARGET_VERSION>", "Begins a downgrade to a version",
         action: { call async throws(CommandFailure) in
           try await run(call, .enable, try version(call))
         }),
       CommandSpec(
-        "cancel", "", "Cancel the ongoing downgrade action to cluster",
+        "cancel", "", "Abandons a downgrade that is under way",
         action: { call async throws(CommandFailure) in try await run(call, .cancel, "") }),
     ])
 

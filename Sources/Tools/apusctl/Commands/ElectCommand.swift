@@ -8,14 +8,17 @@ import FoundationEssentials
 
 enum ElectCommand {
   static let spec = CommandSpec(
-    "elect", "<election-name> [proposal]", "Observes and participates in leader election",
+    "elect", "<election-name> [proposal]", "Stands in an election among clients, or follows it",
+    examples: ["elect scheduler host-1", "elect --listen scheduler"],
     details: """
-      Observes and participates in leader election.
+      Stands in an election among clients, or follows it.
 
       With a proposal, waits to be elected, prints the key, and stays leader until SIGINT or
       SIGTERM. With --listen, prints the leader's key and proposal whenever either changes.
       """,
-    group: .concurrency, flags: [.toggle("listen", short: "l", "observation mode")], action: run)
+    group: .concurrency,
+    flags: [.toggle("listen", short: "l", "follow the election without standing in it")],
+    action: run)
 
   /// Seconds until others notice that a candidate is gone.
   private static let sessionTTL: Int64 = 60

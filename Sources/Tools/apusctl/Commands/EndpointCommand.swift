@@ -8,28 +8,30 @@ import FoundationEssentials
 
 enum EndpointCommand {
   private static let clusterFlag = FlagSpec.toggle(
-    "cluster", "use all endpoints from the cluster member list")
+    "cluster", "contact every member, not only those in --endpoints")
 
   static let spec = CommandSpec(
-    "endpoint", "", "Endpoint related commands", group: .cluster, flags: [clusterFlag],
+    "endpoint", "", "Inspects individual members", group: .cluster, flags: [clusterFlag],
     subcommands: [
       CommandSpec(
-        "health", "", "Checks the healthiness of endpoints specified in `--endpoints` flag",
+        "health", "", "Checks that each member can serve requests",
         flags: [clusterFlag], action: health),
       CommandSpec(
-        "status", "", "Prints out the status of endpoints specified in `--endpoints` flag",
+        "status", "", "Shows each member's version, size and Raft state",
+        examples: ["endpoint status --cluster -w table"],
         details: """
-          Prints out the status of endpoints specified in `--endpoints` flag.
+          Shows each member's version, size and Raft state.
 
           The simple format has these columns: endpoint, ID, version, storage version, db size, in
           use, percentage not in use, quota, is leader, is learner, raft term, raft index, raft
           applied index, errors, downgrade target version, downgrade enabled.
           """, flags: [clusterFlag], action: status),
       CommandSpec(
-        "hashkv", "", "Prints the KV history hash for each endpoint in --endpoints",
+        "hashkv", "", "Prints each member's hash of its keys and their history",
+        examples: ["endpoint hashkv --cluster --rev 42"],
         flags: [
           clusterFlag,
-          FlagSpec("rev", .int64, "0", "maximum revision to hash (default: latest revision)"),
+          FlagSpec("rev", .int64, "0", "hash the history up to this revision; 0 means all of it"),
         ], action: hashKV),
     ])
 

@@ -9,29 +9,36 @@ import FoundationEssentials
 enum GetCommand {
   static let flags: [FlagSpec] = [
     FlagSpec(
-      "consistency", .string, "l", values: ["l", "s"], "Linearizable(l) or Serializable(s)"),
+      "consistency", .string, "l", values: ["l", "s"],
+      "l (linearizable) is always current; s (serializable) needs no quorum, but may be stale"),
     FlagSpec(
       "order", .string, "", values: ["ASCEND", "DESCEND"],
-      "Order of results; ASCEND or DESCEND"),
+      "direction of the sort: ASCEND or DESCEND"),
     FlagSpec(
       "sort-by", .string, "", values: ["CREATE", "KEY", "MODIFY", "VALUE", "VERSION"],
-      "Sort target; CREATE, KEY, MODIFY, VALUE, or VERSION"),
-    FlagSpec("limit", .int64, "0", "Maximum number of results"),
-    FlagSpec("rev", .int64, "0", "Specify the kv revision"),
-    FlagSpec("min-create-rev", .int64, "0", "Minimum create revision"),
-    FlagSpec("max-create-rev", .int64, "0", "Maximum create revision"),
-    FlagSpec("min-mod-rev", .int64, "0", "Minimum modification revision"),
-    FlagSpec("max-mod-rev", .int64, "0", "Maximum modification revision"),
-    .toggle("prefix", "Get keys with matching prefix"),
-    .toggle("from-key", "Get keys that are greater than or equal to the given key"),
-    .toggle("keys-only", "Get only the keys"),
-    .toggle("count-only", "Get only the count"),
-    .toggle("print-value-only", "Only write values when using the \"simple\" output format"),
-    .toggle("stream", "Use the RangeStream RPC"),
+      "field to sort by: CREATE, KEY, MODIFY, VALUE or VERSION"),
+    FlagSpec("limit", .int64, "0", "read at most this many keys; 0 reads all"),
+    FlagSpec("rev", .int64, "0", "read the keys as they were at this revision"),
+    FlagSpec(
+      "min-create-rev", .int64, "0", "leave out keys that were created before this revision"),
+    FlagSpec("max-create-rev", .int64, "0", "leave out keys that were created after this revision"),
+    FlagSpec(
+      "min-mod-rev", .int64, "0", "leave out keys that were last changed before this revision"),
+    FlagSpec(
+      "max-mod-rev", .int64, "0", "leave out keys that were last changed after this revision"),
+    .toggle("prefix", "read all keys that begin with the argument"),
+    .toggle("from-key", "read this key and all that sort after it"),
+    .toggle("keys-only", "leave out the values"),
+    .toggle("count-only", "print how many keys match; needs -w fields"),
+    .toggle("print-value-only", "leave out the keys; only with -w simple"),
+    .toggle("stream", "receive a large result in parts"),
   ]
 
   static let spec = CommandSpec(
-    "get", "[options] <key> [range_end]", "Gets the key or a range of keys", group: .keyValue,
+    "get", "[options] <key> [range_end]",
+    "Reads a key, or the keys from it up to but excluding range_end",
+    examples: ["get /app/colour", "get --prefix /app/ --keys-only", "get /app/colour --rev 42"],
+    group: .keyValue,
     flags: flags, action: run)
 
   @Sendable

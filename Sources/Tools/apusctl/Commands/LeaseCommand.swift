@@ -7,17 +7,19 @@ import EtcdClient
 
 enum LeaseCommand {
   static let spec = CommandSpec(
-    "lease", "", "Lease related commands", group: .keyValue,
+    "lease", "", "Manages leases, which delete their keys when they expire", group: .keyValue,
     subcommands: [
-      CommandSpec("grant", "<ttl>", "Creates leases", action: grant),
-      CommandSpec("revoke", "<leaseID>", "Revokes leases", action: revoke),
       CommandSpec(
-        "timetolive", "<leaseID> [options]", "Get lease information",
-        flags: [.toggle("keys", "Get keys attached to this lease")], action: timeToLive),
-      CommandSpec("list", "", "List all active leases", action: list),
+        "grant", "<ttl>", "Creates a lease that lasts for ttl seconds",
+        examples: ["lease grant 60"], action: grant),
+      CommandSpec("revoke", "<leaseID>", "Ends a lease and deletes its keys", action: revoke),
       CommandSpec(
-        "keep-alive", "[options] <leaseID>", "Keeps leases alive (renew)",
-        flags: [.toggle("once", "Resets the keep-alive time to its original value and exits")],
+        "timetolive", "<leaseID> [options]", "Shows how long a lease has left",
+        flags: [.toggle("keys", "also list the lease's keys")], action: timeToLive),
+      CommandSpec("list", "", "Prints the ID of each lease", action: list),
+      CommandSpec(
+        "keep-alive", "[options] <leaseID>", "Renews a lease until the command is interrupted",
+        flags: [.toggle("once", "renew the lease once, then exit")],
         action: keepAlive),
     ])
 

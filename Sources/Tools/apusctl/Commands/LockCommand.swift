@@ -6,9 +6,10 @@ import EtcdClient
 
 enum LockCommand {
   static let spec = CommandSpec(
-    "lock", "<lockname> [exec-command arg1 arg2 ...]", "Acquires a named lock",
+    "lock", "<lockname> [exec-command arg1 arg2 ...]", "Waits for a lock and holds it",
+    examples: ["lock migration -- ./migrate.sh"],
     details: """
-      Acquires a named lock.
+      Waits for a lock and holds it.
 
       Without a command, the lock is held until SIGINT or SIGTERM. A command runs with ETCD_LOCK_KEY
       and ETCD_LOCK_REV in its environment, and lock exits with the command's exit code. Insert '--'
@@ -18,7 +19,9 @@ enum LockCommand {
       receive SIGTERM, then SIGKILL before the lease can expire, and lock exits with code 1.
       """,
     group: .concurrency,
-    flags: [FlagSpec("ttl", .int64, "10", "timeout for session")], action: run)
+    flags: [
+      FlagSpec("ttl", .int64, "10", "seconds after which the lock is released if this process dies")
+    ], action: run)
 
   private static let expired = "session expired"
 

@@ -8,31 +8,39 @@ import SwiftProtobuf
 
 enum MemberCommand {
   private static let peerURLs = FlagSpec(
-    "peer-urls", .list, "", "comma separated peer URLs for the member")
+    "peer-urls", .list, "", "URLs at which the other members reach it, separated by commas")
 
   static let spec = CommandSpec(
-    "member", "", "Membership related commands", group: .cluster,
+    "member", "", "Shows and changes the members of the cluster", group: .cluster,
     subcommands: [
       CommandSpec(
-        "list", "", "Lists all members in the cluster",
+        "list", "", "Prints each member's ID, name and URLs",
         details: """
-          Lists all members in the cluster.
+          Prints each member's ID, name and URLs.
 
           The simple format has these columns: ID, status, name, peer addresses, client addresses,
           is learner.
           """,
-        flags: [FlagSpec("consistency", .string, "l", "Linearizable(l) or Serializable(s)")],
+        flags: [
+          FlagSpec(
+            "consistency", .string, "l",
+            "l (linearizable) is always current; s (serializable) needs no quorum, but may be stale"
+          )
+        ],
         action: list),
       CommandSpec(
-        "add", "<memberName> [options]", "Adds a member into the cluster",
-        flags: [peerURLs, .toggle("learner", "indicates if the new member is raft learner")],
+        "add", "<memberName> [options]",
+        "Announces a new member, and prints the settings to start it with",
+        examples: ["member add n4 --learner --peer-urls http://10.0.1.13:2380"],
+        flags: [peerURLs, .toggle("learner", "give the member no vote until it is promoted")],
         action: add),
-      CommandSpec("remove", "<memberID>", "Removes a member from the cluster", action: remove),
       CommandSpec(
-        "update", "<memberID> [options]", "Updates a member in the cluster", flags: [peerURLs],
+        "remove", "<memberID>", "Takes a member out of the cluster for good", action: remove),
+      CommandSpec(
+        "update", "<memberID> [options]", "Changes a member's peer URLs", flags: [peerURLs],
         action: update),
       CommandSpec(
-        "promote", "<memberID>", "Promotes a non-voting member in the cluster", action: promote),
+        "promote", "<memberID>", "Gives a vote to a learner that has caught up", action: promote),
     ])
 
   @Sendable

@@ -8,25 +8,26 @@ import FoundationEssentials
 
 enum MirrorCommand {
   static let spec = CommandSpec(
-    "make-mirror", "[options] <destination>", "Makes a mirror at the destination etcd cluster",
+    "make-mirror", "[options] <destination>", "Keeps a copy of keys in another cluster",
+    examples: ["make-mirror --prefix /app/ 10.0.2.10:2379"],
     details: """
-      Makes a mirror at the destination etcd cluster.
+      Keeps a copy of keys in another cluster.
 
       Copies the existing keys, then replicates changes until it is interrupted. Leases are not
       copied. The number of copied keys is printed every 30 seconds.
       """,
     group: .utility,
     flags: [
-      FlagSpec("prefix", .string, "", "Key-value prefix to mirror"),
+      FlagSpec("prefix", .string, "", "copy only the keys that begin with this"),
       FlagSpec(
-        "rev", .int64, "0", "Specify the kv revision to start to mirror; nothing older is copied"),
+        "rev", .int64, "0", "copy only the changes from this revision on"),
       FlagSpec(
         "max-txn-ops", .int64, "128",
-        "Maximum number of operations permitted in a transaction during syncing updates"),
+        "write at most this many changes in one transaction"),
       FlagSpec(
         "dest-prefix", .string, "",
-        "destination prefix to mirror a prefix to a different prefix in the destination cluster"),
-      .toggle("no-dest-prefix", "mirror key-values to the root of the destination cluster"),
+        "replace --prefix with this in the copied keys"),
+      .toggle("no-dest-prefix", "remove --prefix from the copied keys"),
       FlagSpec("dest-cert", .string, "", "client certificate file for the destination cluster"),
       FlagSpec(
         "dest-key", .string, "", "key file of the client certificate for the destination cluster"),
@@ -35,11 +36,11 @@ enum MirrorCommand {
         "verify the destination's server certificates with this CA bundle"),
       FlagSpec(
         "dest-insecure-transport", .bool, "true",
-        "Disable transport security for client connections"),
+        "reach the destination without TLS, unless a certificate or its URL asks for it"),
       FlagSpec(
         "dest-user", .string, "",
-        "Destination username[:password] for authentication (prompt if password is not supplied)"),
-      FlagSpec("dest-password", .string, "", "Destination password for authentication"),
+        "log in to the destination as NAME or NAME:PASSWORD"),
+      FlagSpec("dest-password", .string, "", "password of --dest-user"),
     ], action: run)
 
   @Sendable

@@ -8,7 +8,7 @@ import EtcdClient
 enum MoveLeaderCommand {
   static let spec = CommandSpec(
     "move-leader", "<transferee-member-id>",
-    "Transfers leadership to another etcd cluster member.", group: .cluster, action: run)
+    "Makes another member the leader", group: .cluster, action: run)
 
   @Sendable
   private static func run(_ call: Invocation) async throws(CommandFailure) {

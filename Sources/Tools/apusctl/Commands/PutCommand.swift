@@ -8,17 +8,18 @@ import FoundationEssentials
 
 enum PutCommand {
   static let flags: [FlagSpec] = [
-    FlagSpec("lease", .string, "0", "lease ID (in hexadecimal) to attach to the key"),
-    .toggle("prev-kv", "return the previous key-value pair before modification"),
-    .toggle("ignore-value", "updates the key using its current value"),
-    .toggle("ignore-lease", "updates the key using its current lease"),
+    FlagSpec("lease", .string, "0", "delete the key when the lease with this hexadecimal ID ends"),
+    .toggle("prev-kv", "print the value that was replaced"),
+    .toggle("ignore-value", "keep the value that the key has"),
+    .toggle("ignore-lease", "keep the lease that the key has"),
   ]
 
   static let spec = CommandSpec(
-    "put", "[options] <key> <value> (<value> can also be given from stdin)",
-    "Puts the given key into the store",
+    "put", "[options] <key> [<value>]",
+    "Sets the value of a key",
+    examples: ["put /app/colour blue", "put /app/config < config.json"],
     details: """
-      Puts the given key into the store.
+      Sets the value of a key.
 
       Without <value>, the value is all of standard input, including a trailing newline. Insert '--'
       before a key or value that starts with '-': put <key> -- <value>.

@@ -7,30 +7,30 @@ import FoundationEssentials
 
 enum RoleCommand {
   static let spec = CommandSpec(
-    "role", "", "Role related commands", group: .authentication,
+    "role", "", "Manages roles, which hold permissions on keys", group: .authentication,
     subcommands: [
-      CommandSpec("add", "<role name>", "Adds a new role", action: add),
-      CommandSpec("delete", "<role name>", "Deletes a role", action: delete),
-      CommandSpec("get", "<role name>", "Gets detailed information of a role", action: get),
-      CommandSpec("list", "", "Lists all roles", action: list),
+      CommandSpec("add", "<role name>", "Creates a role without permissions", action: add),
+      CommandSpec("delete", "<role name>", "Removes a role, also from its users", action: delete),
+      CommandSpec("get", "<role name>", "Shows a role's permissions", action: get),
+      CommandSpec("list", "", "Prints the name of each role", action: list),
       CommandSpec(
         "grant-permission", "[options] <role name> <permission type> <key> [endkey]",
-        "Grants a key to a role",
+        "Lets a role read or write keys",
+        examples: ["role grant-permission app readwrite --prefix /app/"],
         flags: [
-          .toggle("prefix", "grant a prefix permission"),
+          .toggle("prefix", "grant access to all keys that begin with the argument"),
           .toggle(
             "from-key",
-            "grant a permission of keys that are greater than or equal to the given key "
-              + "using byte compare"),
+            "grant access to this key and all that sort after it"),
         ], action: grant),
       CommandSpec(
-        "revoke-permission", "[options] <role name> <key> [endkey]", "Revokes a key from a role",
+        "revoke-permission", "[options] <role name> <key> [endkey]",
+        "Takes a permission away from a role",
         flags: [
-          .toggle("prefix", "revoke a prefix permission"),
+          .toggle("prefix", "revoke access to all keys that begin with the argument"),
           .toggle(
             "from-key",
-            "revoke a permission of keys that are greater than or equal to the given key "
-              + "using byte compare"),
+            "revoke access to this key and all that sort after it"),
         ], action: revoke),
     ])
 

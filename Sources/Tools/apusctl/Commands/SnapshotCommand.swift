@@ -10,10 +10,11 @@ import Glibc
 
 enum SnapshotCommand {
   static let spec = CommandSpec(
-    "snapshot", "", "Manages etcd node snapshots", group: .cluster,
+    "snapshot", "", "Saves, checks and restores snapshot files", group: .cluster,
     subcommands: [
       CommandSpec(
-        "save", "<filename>", "Stores an etcd node backend snapshot to a given file", action: save),
+        "save", "<filename>", "Downloads a snapshot from one member",
+        examples: ["snapshot save backup.db --endpoints 10.0.1.10:2379"], action: save),
       SnapshotStatusCommand.spec,
       RestoreCommand.spec,
     ])

@@ -6,24 +6,24 @@ import EtcdClient
 
 enum TxnCommand {
   static let spec = CommandSpec(
-    "txn", "[options]", "Txn processes all the requests in one transaction",
+    "txn", "[options]", "Compares keys and runs requests in one atomic step",
     details: """
-      Txn processes all the requests in one transaction.
+      Compares keys and runs requests in one atomic step.
 
       Standard input has three sections, each ended by an empty line: the comparisons, the requests
       to run if all comparisons succeed, and the requests to run otherwise. Quote numbers too.
 
-        mod("key1") > "0"
+        value("state") = "idle"
 
-        put key1 "overwrote-key1"
+        put state busy
 
-        put key1 "created-key1"
+        get state
 
       Comparisons: ver|version, c|create, m|mod, val|value, lease with =, !=, <, >.
       Requests: get, put and del with the flags of these commands.
       """,
     group: .keyValue,
-    flags: [.toggle("interactive", short: "i", "Input transaction in interactive mode")],
+    flags: [.toggle("interactive", short: "i", "prompt for each section")],
     action: run)
 
   @Sendable

@@ -7,30 +7,34 @@ import EtcdClient
 enum UserCommand {
   private static let interactive = FlagSpec(
     "interactive", .bool, "true",
-    "Read password from stdin instead of interactive terminal")
+    "prompt for the password; if false, read it from standard input")
 
   static let spec = CommandSpec(
-    "user", "", "User related commands", group: .authentication,
+    "user", "", "Manages users and their passwords", group: .authentication,
     subcommands: [
       CommandSpec(
-        "add", "<user name or user:password> [options]", "Adds a new user",
+        "add", "<user name or user:password> [options]", "Creates a user without roles",
+        examples: ["user add alice"],
         flags: [
           interactive,
-          FlagSpec("new-user-password", .string, "", "Supply password from the command line flag"),
-          .toggle("no-password", "Create a user without password (CN based auth only)"),
+          FlagSpec(
+            "new-user-password", .string, "",
+            "the password, which other users of this host can then see"),
+          .toggle("no-password", "let the user log in only with a client certificate"),
         ], action: add),
-      CommandSpec("delete", "<user name>", "Deletes a user", action: delete),
+      CommandSpec("delete", "<user name>", "Removes a user", action: delete),
       CommandSpec(
-        "get", "<user name> [options]", "Gets detailed information of a user",
-        flags: [.toggle("detail", "Show permissions of roles granted to the user")], action: get),
-      CommandSpec("list", "", "Lists all users", action: list),
+        "get", "<user name> [options]", "Shows a user's roles",
+        flags: [.toggle("detail", "also show what each role permits")], action: get),
+      CommandSpec("list", "", "Prints the name of each user", action: list),
       CommandSpec(
-        "passwd", "<user name> [options]", "Changes password of user", flags: [interactive],
+        "passwd", "<user name> [options]", "Sets a new password for a user", flags: [interactive],
         action: passwd),
       CommandSpec(
-        "grant-role", "<user name> <role name>", "Grants a role to a user", action: grantRole),
+        "grant-role", "<user name> <role name>", "Gives a user the permissions of a role",
+        examples: ["user grant-role alice app"], action: grantRole),
       CommandSpec(
-        "revoke-role", "<user name> <role name>", "Revokes a role from a user",
+        "revoke-role", "<user name> <role name>", "Takes a role away from a user",
         action: revokeRole),
     ])
 

@@ -7,18 +7,20 @@ import EtcdClient
 
 enum WatchCommand {
   static let flags: [FlagSpec] = [
-    .toggle("interactive", short: "i", "Interactive mode"),
-    .toggle("prefix", "Watch on a prefix if prefix is set"),
-    .toggle("prev-kv", "get the previous key-value pair before the event happens"),
-    .toggle("progress-notify", "get periodic watch progress notification from server"),
-    FlagSpec("rev", .int64, "0", "Revision to start watching"),
+    .toggle("interactive", short: "i", "read requests from standard input"),
+    .toggle("prefix", "watch all keys that begin with the argument"),
+    .toggle("prev-kv", "also print the value before each change"),
+    .toggle(
+      "progress-notify", "report the current revision from time to time while nothing changes"),
+    FlagSpec("rev", .int64, "0", "begin with the changes of this revision"),
   ]
 
   static let spec = CommandSpec(
     "watch", "[options] [key or prefix] [range_end] [--] [exec-command arg1 arg2 ...]",
-    "Watches events stream on keys or prefixes",
+    "Prints changes to keys as they happen",
+    examples: ["watch --prefix /app/", "watch /app/config -- ./reload.sh"],
     details: """
-      Watches events stream on keys or prefixes.
+      Prints changes to keys as they happen.
 
       The command after '--' is run once per event, with ETCD_WATCH_REVISION,
       ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE in its environment. The key and

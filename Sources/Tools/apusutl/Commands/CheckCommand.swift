@@ -11,7 +11,7 @@ enum CheckCommand {
     "check", "<data-dir>", "Checks the data directory of a stopped member for corruption",
     details: "Reads the whole WAL and database without changing them. If it finds corruption, it "
       + "fails\nand reports where the damage begins and what can be saved.",
-    flags: [FlagSpec("wal-dir", .string, "", "the WAL directory (use <data-dir> if none given)")],
+    flags: [FlagSpec("wal-dir", .string, "", "the WAL directory (default: inside <data-dir>)")],
     action: run)
 
   @Sendable

@@ -10,23 +10,25 @@ enum Commands {
       "time to wait for a database that another process has open; 0 waits indefinitely"),
     FlagSpec(
       "write-out", .string, "simple", short: "w",
-      "set the output format (fields, json, protobuf, simple, table)"),
+      "output format: fields, json, protobuf, simple, table"),
   ]
 
   /// - Parameter name: how the program was called.
   static func root(name: String) -> CommandSpec {
     var root = CommandSpec(
-      name, "", "An administrative command line tool for etcd3.",
+      name, "", "Works on snapshots, backups and the data of stopped members.",
       subcommands: [
         CommandSpec(
-          "snapshot", "", "Manages etcd node snapshots",
+          "snapshot", "", "Saves, checks and restores snapshot files",
           subcommands: [RestoreCommand.spec, SaveCommand.spec, SnapshotStatusCommand.spec]),
         BackupCommand.spec, CertCommand.spec,
         CheckCommand.spec, CompletionCommand.spec(others: [Apusutl.contractName]),
         CompletionCommand.candidates, DefragCommand.spec, DumpCommand.spec, ExportCommand.spec,
         HashKVCommand.spec, HelpCommand.spec(), ManualPage.command, MigrateCommand.spec,
         SalvageCommand.spec,
-        CommandSpec("version", "", "Prints the version of etcdutl", action: version),
+        CommandSpec(
+          "version", "", "Prints the etcd release that this tool is compatible with",
+          action: version),
       ])
     root.listedGlobalFlags = globalFlags
     return root

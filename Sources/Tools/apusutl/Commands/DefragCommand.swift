@@ -10,10 +10,10 @@ import StoreActor
 
 enum DefragCommand {
   static let spec = CommandSpec(
-    "defrag", "", "Defragments the storage of the etcd",
+    "defrag", "", "Returns the free space in a stopped member's store to the file system",
     flags: [
       FlagSpec(
-        "data-dir", .string, "", "Required. Defragments a data directory not in use by etcd."
+        "data-dir", .string, "", "Required. Data directory of the member"
       ).required
     ], action: run)
 

@@ -20,7 +20,7 @@ enum DumpCommand {
           + "object.\nAn entry replaces any entries printed earlier with the same or a higher "
           + "index.\nThe contents of user and role requests are omitted.",
         flags: [
-          FlagSpec("wal-dir", .string, "", "the WAL directory (use <data-dir> if none given)"),
+          FlagSpec("wal-dir", .string, "", "the WAL directory (default: inside <data-dir>)"),
           FlagSpec("from", .int64, "0", "index of the first entry"),
           FlagSpec("to", .int64, "0", "index of the last entry (default: the end)"),
         ], action: log),

@@ -8,10 +8,10 @@ import StoreActor
 
 enum HashKVCommand {
   static let spec = CommandSpec(
-    "hashkv", "<filename>", "Prints the KV history hash of a given file",
+    "hashkv", "<filename>", "Prints the hash of the stored keys and their history",
     details: "The argument is a snapshot file or the data directory of a stopped member.",
     flags: [
-      FlagSpec("rev", .int64, "0", "maximum revision to hash (default: latest revision)")
+      FlagSpec("rev", .int64, "0", "hash the history up to this revision; 0 means all of it")
     ], action: run)
 
   @Sendable

@@ -9,22 +9,21 @@ import Glibc
 enum MigrateCommand {
   static let spec = CommandSpec(
     "migrate", "",
-    "Migrates schema of etcd data dir files to make them compatible with different etcd version",
+    "Prepares an etcd data directory for another etcd release",
     details: """
       Migrates the data directory of a stopped etcd member to another etcd release.
 
       An Apus member needs no migration. Use "export" to convert its data directory for etcd.
       """,
     flags: [
-      FlagSpec("data-dir", .string, "", "Path to the etcd data dir").required,
+      FlagSpec("data-dir", .string, "", "data directory of the stopped etcd member").required,
       FlagSpec(
         "target-version", .string, "",
-        "Target etcd version to migrate contents of data dir. Minimal value 3.5. Format \"X.Y\" for "
-          + "example 3.6."
+        "release to prepare for, such as 3.6; at least 3.5"
       ).required,
       .toggle(
         "force",
-        "Ignore migration failure and forcefully override storage version. Not recommended."),
+        "set the version even if the migration fails, which may leave the data unusable"),
     ], action: run)
 
   @Sendable

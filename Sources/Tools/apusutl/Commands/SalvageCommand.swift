@@ -17,7 +17,7 @@ enum SalvageCommand {
       + "snapshot. The data directory is not changed. Use the file with snapshot restore.",
     flags: [
       FlagSpec("data-dir", .string, "", "Required. Data directory of the member").required,
-      FlagSpec("wal-dir", .string, "", "Its WAL directory (use --data-dir if none given)"),
+      FlagSpec("wal-dir", .string, "", "Its WAL directory (default: inside --data-dir)"),
     ],
     action: run)
 
