@@ -16,30 +16,31 @@ public struct StoreRead: Sendable {
     indirect case txn(Txn)
     /// A range answered in parts; see ``StoreHost/stream(_:_:)``.
     indirect case rangeStream(RangeOperation)
-    /// At a compacted revision it is the one that the compaction took, unless `isComputed` asks for what the
-    /// store holds now.
+    /// At a compaction's revision this returns that compaction's hash, unless `isComputed` requests
+    /// a fresh one.
     case hashKV(revision: Int64, isComputed: Bool = false)
     case leases
     case leaseTimeToLive(LeaseID, keys: Bool)
     case leaseKeepAlive(LeaseID)
-    /// Whether the caller may renew a lease or list its keys, for a leader that cannot tell who asks.
+    /// Checks whether the caller may renew a lease or list its keys. The leader cannot, because a
+    /// forwarded request does not identify its caller.
     case leaseAccess(LeaseID, AuthState.Access)
     /// Answered with a `UsageMessage`.
     indirect case usage(UsageRequest)
     /// The lengths of these keys' values, as ``ValueSizes``.
     case valueSizes([Bytes])
-    /// Only that everything up to the index is applied.
+    /// Reads nothing, and only waits until the index is applied.
     case nothing
   }
 
   public var id: UInt64
   public var kind: Kind
-  /// On whose behalf; nil = the member's own, which nobody has to allow.
+  /// The user whose permissions apply. Nil for the member's own reads, which are not checked.
   public var caller: AuthCaller?
   /// See ``ClientIdentity/connection(_:)``; 0 = none.
   public var connection: UInt64 = 0
 
-  /// With whose reads it takes turns.
+  /// The client in whose fair queue the read is scheduled.
   var reader: ClientIdentity? {
     connection == 0 && caller?.isAnonymous ?? true ? nil : ClientIdentity(caller, connection)
   }
@@ -60,10 +61,10 @@ public struct StoreRead: Sendable {
   }
 }
 
-/// The next bytes of an answer that is sent while it is made. They stand in the place of its reply.
+/// The next bytes of a response that is streamed as it is produced. No ``StoreReply`` follows.
 public struct AnswerPieces: Sendable {
   public let id: UInt64
-  /// With the first ones: the length of the whole answer.
+  /// The length of the whole response. Set only with the first pieces.
   public let announces: Int?
   public let pieces: [Bytes]
   public let isLast: Bool
@@ -92,7 +93,7 @@ public enum WatchCommand: Sendable {
   case create(UInt64, WatchCreate, WatchCaller = .member)
   case cancel(UInt64, watchID: Int64)
   case progress(UInt64)
-  /// The client takes no more for now, or does again.
+  /// Flow control: the client has stopped reading (`blocked`), or has resumed (`ready`).
   case blocked(UInt64)
   case ready(UInt64)
 }
@@ -150,7 +151,7 @@ public struct StoreStatus: Sendable {
   /// Open views of the file.
   public var readViews: Int
   public var watch: WatchStatistics
-  /// Of the last compactions, oldest first; empty unless they are to be compared.
+  /// The hashes of the most recent compactions, oldest first.
   public var compactionHashes: [KeyValueHash]
   public var lineage = Lineage()
   /// Nil unless damaged values were found, and are still in the store.
@@ -169,26 +170,26 @@ public struct StoreStatus: Sendable {
 public enum StoreMeasure: Sendable {
   case commit(took: Duration)
   case applied(ApplyCounts)
-  /// An entry took longer than operators want to know of.
+  /// Applying an entry took longer than the warning threshold.
   case slowApply(took: Duration, request: String, failure: EtcdError?)
   case expired(leases: Int)
   /// One slice of a compaction.
   case compactionStep(took: Duration)
   case defragmentationBegan
   case defragmentationEnded(took: Duration, BackendError?)
-  /// Of the whole file, and of the history up to a revision.
+  /// The time to hash the whole database (`hashed`), or the history up to a revision.
   case hashed(took: Duration)
   case hashedRevision(took: Duration)
-  /// A follower's disk is full; so many bytes wait for room.
+  /// A follower's disk is full, and `waiting` bytes are buffered in memory.
   case diskFull(waiting: Int)
-  /// The file is about to be rewritten without its free pages, though nobody has asked for it.
+  /// The store starts an automatic defragmentation.
   case givesBackSpace(freeBytes: Int64, sizeBytes: Int64)
 }
 
 /// A compaction that has removed everything it had to.
 public struct FinishedCompaction: Sendable {
   public var revision: Int64
-  /// Of the history before it, if that was taken.
+  /// The hash of the history before the compaction, if it was computed.
   public var hash: UInt32?
   /// Since it was accepted, or since this member's start.
   public var took: Duration

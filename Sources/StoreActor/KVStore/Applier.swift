@@ -14,7 +14,7 @@ final class Applier {
   private let compaction: CompactionJob
   private let output: StoreOutput
   private let quotas: SharedQuotas
-  /// What the current entry has left to do. It is kept to reuse its arrays.
+  /// The effects of the current entry. It is a property so that its arrays are reused.
   @exclusivity(unchecked) private var result = ApplyOutput()
 
   init(
@@ -49,7 +49,7 @@ final class Applier {
       }
       let (kind, failure) = (result.kind, result.failure)
       passOnEffects(of: entry)
-      // One look at the clock per entry: the end of one is the beginning of the next.
+      // Read the clock once per entry: the end of one is the beginning of the next.
       let after = store.clock()
       if let kind { host.applyTook(kind, failure == nil, after - before) }
       if after - before > store.settings.slowApply {

@@ -8,9 +8,9 @@ extension KVStore {
     /// The time by which a new leader extends all leases.
     public var electionTimeout: Duration
     public var fragmentBytes: Int
-    /// Rounds of progress notifications, in ticks.
+    /// The interval between watch progress notifications, in ticks.
     public var progressTicks: Int
-    /// The time beyond which applying a batch is reported as slow.
+    /// An entry that takes longer than this to apply is reported as slow.
     public var slowApply: Duration
     /// Records that compaction removes in one slice.
     public var compactionBatch: Int
@@ -20,7 +20,7 @@ extension KVStore {
     /// Shared with the client servers.
     public let quotas = SharedQuotas()
     public let load = SharedLoad()
-    /// The most that a commit is put off: ticks, and entries applied.
+    /// The longest delay of an LMDB commit, in ticks and in applied entries.
     public var commitTicks = 1
     public var commitEntries: UInt64 = 10_000
 

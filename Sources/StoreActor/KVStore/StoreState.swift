@@ -12,10 +12,11 @@ final class StoreState {
   let settings: KVStore.Settings
   let host: any StoreHost
   let digests = TableDigests()
-  /// What leases count down by.
+  /// The clock for lease expiry.
   let clock: @Sendable () -> Instant
 
-  // These values know nothing of the actor, so no access to one can lead to another (docs/performance.md).
+  // Exclusivity checks are off (docs/performance.md). This is safe because these values never call
+  // back into the actor, so accesses cannot overlap.
   @exclusivity(unchecked) var machine: StateMachine<DiskRecords>
   /// The replies that have not been sent yet.
   @exclusivity(unchecked) var replies = StoreReplies()

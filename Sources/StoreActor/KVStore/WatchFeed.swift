@@ -9,7 +9,7 @@ final class WatchFeed: StoreJob {
   @exclusivity(unchecked) private var hub: WatchHub
   private var encoder: WatchResponseEncoder
   private let load: LoadRecorder
-  /// False from a pass that found no lagging watcher able to take events, until that may have changed.
+  /// False after a pass found every lagging watcher blocked, until that may have changed.
   private var mayCatchUp = true
   /// Responses that wait for memory, by stream. Watchers share their events until these are encoded,
   /// so a large revision is in memory once here, however many watchers get it.
@@ -146,7 +146,8 @@ final class WatchFeed: StoreJob {
     mayCatchUp = true
   }
 
-  /// Response by response, because one stream may have many watchers.
+  /// Queues each response separately, because a stream with many watchers may need a lot of memory
+  /// for all of them.
   private func hold(_ delivery: WatchDelivery) {
     for output in delivery.outputs {
       let bytes = if case .events(let batch) = output { batch.bytes } else { 0 }

@@ -36,7 +36,8 @@ struct OlderMark: Sendable {
 /// `recordBytes` belong to the newest change, so they are known for the current state only.
 struct KeyEntry: Sendable {
   var latest: Mark
-  /// Of the record of `latest`, in what would be padding: a list is measured without a look at its records.
+  /// The size of the record of `latest`, so that a range can be measured without reading its
+  /// records. It occupies what would be padding.
   var recordBytes: UInt32
   var previous = Mark.none
   /// Slot in `KeyIndex.histories` of the changes before `previous`, oldest first. If there are

@@ -102,8 +102,8 @@ extension KeyIndex {
     return .done
   }
 
-  /// The next leaf that has a live key, or -1. The head of a queue lies behind all that was taken from it since the
-  /// last compaction.
+  /// The next leaf that has a live key, or -1. This keeps queue workloads fast, where the first
+  /// live key follows all keys that were deleted since the last compaction.
   private func liveLeaf(after dead: Leaf) -> Int {
     guard dead.next >= 0 else { return -1 }
     var before = rank(of: leaves[Int(dead.next)].keys[0])

@@ -26,14 +26,14 @@ public struct KeyIndex: Sendable {
   }
 
   struct Branch: Sendable {
-    /// The smallest key that may stand below `children[i + 1]`, for each `i`.
+    /// Separator `i` is the lower bound of the keys in the subtree `children[i + 1]`.
     var separators = PackedKeys()
     var children: [Int32] = []
     /// Live keys below each child.
     var live: [Int] = []
   }
 
-  /// Where a key stands or would stand. Valid until the index changes.
+  /// The position that a key has, or would have. Valid until the index changes.
   public struct Location {
     let leaf: Int32
     let slot: Int
@@ -74,7 +74,7 @@ public struct KeyIndex: Sendable {
 
   public init() {}
 
-  // MARK: - Points
+  // MARK: - Point lookups
 
   public func find(_ key: Bytes) -> Location { key.withUnsafeBytes { find($0) } }
 
@@ -135,15 +135,15 @@ public struct KeyIndex: Sendable {
       latest: Mark(state.revision, isLeased: state.isLeased), recordBytes: UInt32(recordBytes),
       created: state.created, version: state.version)
     key.withUnsafeBytes { key in
-      // First: a split divides counts that include the new key.
+      // Update the counts first, because a split assumes that they include the new key.
       if self.state(at: location) == nil { addLive(1, to: key) }
       add(entry, key: key, at: location)
     }
   }
 
-  /// Takes in a change of a key.
+  /// Adds a change to a key's entry.
   ///
-  /// - Parameter new: what the key's entry would be if it had no other.
+  /// - Parameter new: the entry that the key would have if this were its only change.
   private mutating func add(_ new: KeyEntry, key: UnsafeRawBufferPointer, at location: Location) {
     if !new.isLive { lastDeletion = max(lastDeletion, new.latest.main) }
     guard location.isKnown else { return insert(new, key: key, at: location) }

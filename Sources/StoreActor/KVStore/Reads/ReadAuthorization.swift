@@ -21,12 +21,13 @@ extension StoreState {
         try auth.checkLease(caller, .read, lease, machine.lessor)
       }
     case .usage(let request): _ = try auth.readableKeys(of: caller, under: request.prefix)
-    // Whether these are asked by root is seen to before they get here.
+    // The client server has already checked for root where these need it.
     case .hashKV, .valueSizes, .nothing: break
     }
   }
 
-  /// What the reader may see could be less by now than when the read began.
+  /// Checks a long read again if users or roles have changed, because its permission may be
+  /// revoked.
   func authorizeAgain(_ read: LongRead) throws(EtcdError) {
     guard let granted = read.authorization, granted.revision != machine.auth.revision else {
       return

@@ -5,10 +5,11 @@ import EtcdAPI
 import RaftActor
 import SwiftProtobuf
 
-/// What is left of a slice for reads, in the time that it takes to look at a key. Counted, not timed, so that a simulation
-/// repeats.
+/// The remaining work budget of a time slice for reads, in key visits. Work is counted rather than
+/// timed, so that simulations are deterministic.
 private struct ReadSlice {
-  // What a read is taken to cost beside its answer's bytes. A range may look at keys that it does not return.
+  // The fixed cost of a read, apart from its response's size. A range costs more, because it may
+  // visit keys that it does not return.
   static let visitsPerKey = 2
   static let visitsPerRange = 16
   static let bytesPerVisit = Limits.sliceBytes / Limits.sliceVisits
@@ -17,7 +18,8 @@ private struct ReadSlice {
 }
 
 extension StoreRead {
-  /// In whose line it waits if it has to; nil for what is brief and concerns leases, and the member's own.
+  /// The client in whose queue the read waits. Nil for reads that are never queued, such as cheap
+  /// lease requests and the member's own reads.
   fileprivate var line: ClientIdentity? {
     switch kind {
     case .key, .range, .txn, .leases, .leaseTimeToLive(_, keys: true): reader
@@ -33,13 +35,14 @@ final class ReadQueue: StoreJob {
   private let leases: LeaseKeeper
   /// Reads that wait for an entry, in the order of their arrival.
   private var awaitingEntry: [(reads: [StoreRead], atLeast: LogIndex)] = []
-  /// Reads that wait for their client's turn.
+  /// The per-client queues, which are served round-robin.
   private var lines = ReadLines()
   /// Reads with large responses, which wait until clients have taken earlier ones.
   private var awaitingMemory = ReadLines()
-  /// They take turns with the ranges of transactions that write.
+  /// Alternates free memory between `awaitingMemory` and the deferred ranges of transactions.
   private var isTurnOfWrites = false
-  /// They are removed together at the end of the batch, because a client may leave thousands.
+  /// Cancelled reads. They are removed together at the end of the batch, because a disconnecting
+  /// client may cancel thousands.
   private var cancelled: Set<UInt64> = []
 
   init(_ store: StoreState, _ longReads: LongReads, _ leases: LeaseKeeper) {
@@ -69,7 +72,8 @@ final class ReadQueue: StoreJob {
     cancelled = []
   }
 
-  /// Answers reads for one slice. What clients ask of keys beyond that waits for their turns, as does what comes behind it.
+  /// Serves reads for one time slice. The remaining key reads are queued per client, as are later
+  /// reads of a client that has a queue.
   private func serve(_ reads: [StoreRead]) {
     var slice = ReadSlice()
     if lines.isEmpty {
@@ -79,7 +83,7 @@ final class ReadQueue: StoreJob {
     }
   }
 
-  /// Serves those that need not wait.
+  /// Serves the reads that need not wait, and queues the others.
   private func line(up reads: ArraySlice<StoreRead>, in slice: inout ReadSlice) {
     var next = reads.startIndex
     while next < reads.endIndex {
@@ -102,7 +106,7 @@ final class ReadQueue: StoreJob {
     (!awaitingMemory.isEmpty || longReads.hasPostponed) && !store.isShortOfMemory
   }
 
-  /// One slice for those that wait for their turns, and one for those that have waited for memory.
+  /// Runs one time slice for the reads that waited for memory, and one for the per-client queues.
   func step() {
     var slice = ReadSlice()
     while slice.visitsLeft > 0, hasMemoryForWaiting {
@@ -120,7 +124,7 @@ final class ReadQueue: StoreJob {
     }
   }
 
-  /// - Returns: those for which the slice had nothing left.
+  /// - Returns: the reads that did not fit in the slice.
   private func serve(
     _ reads: ArraySlice<StoreRead>, in slice: inout ReadSlice
   ) -> ArraySlice<StoreRead> {
@@ -134,7 +138,7 @@ final class ReadQueue: StoreJob {
       let read = reads[next]
       next += 1
       let succeeded = answer(read, in: &slice)
-      // One look at the clock per read: the end of one is the beginning of the next.
+      // Read the clock once per read: the end of one is the beginning of the next.
       let after = Instant.now
       switch read.kind {
       case .key, .range: store.host.rangeTook(succeeded, after - before)
@@ -200,7 +204,8 @@ final class ReadQueue: StoreJob {
       begin(LongTxn(id: read.id, cursor: cursor), for: read)
       return nil
     case .hashKV(let revision, let isComputed):
-      // 0 is the current revision, and a compaction at 0 is possible, too.
+      // Revision 0 means the current one, so it must not match the hash of a compaction at revision
+      // 0.
       return try longReads.hash(read.id, at: revision, isComputed: isComputed || revision <= 0)
     case .leases: return try leases.list()
     case .leaseTimeToLive(let id, let keys): return try leases.timeToLive(id, withKeys: keys)
