@@ -5,7 +5,7 @@ from manual import ROOT, SYSTEMD, TLS, runnable
 
 # test_kubernetes.py runs the two other pages, because they need a control plane.
 OPERATOR_PAGES = [page for folder in ("deploy", "operate") for page in sorted(ROOT.glob(f"docs/{folder}/*.md"))
-                  if runnable(page) and page.name not in ("helm.md", "kubernetes-recovery.md")]
+                  if runnable(page) and page.name not in ("helm.md", "kubernetes-recovery.md", "shared-cluster.md")]
 
 
 def etcd_cluster():

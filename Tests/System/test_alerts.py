@@ -25,7 +25,7 @@ HEALTHY = {
     'apus_disk_free_bytes,use="data"': 2e9, 'apus_disk_free_bytes,use="wal"': 2e9, "process_open_fds": 100, "process_max_fds": 1000,
     "apus_certificate_expiry_timestamp_seconds": 30 * DAY,
     "apus_store_damaged": 0, "apus_wal_damaged": 0, "apus_repair_last_timestamp_seconds": 0, "apus_hash_mismatch": 0,
-    "apus_history_conflict": 0, ACTIVE: 1, KNOWN: 1, ALARM: 0,
+    "apus_history_conflict": 0, "apus_prefix_quota_used": 79, "apus_prefix_quota_limit": 100, ACTIVE: 1, KNOWN: 1, ALARM: 0,
     "apus_backup_enabled": 1, "apus_backup_restorable": 1, "apus_backup_lag_seconds": 10, "apus_backup_gaps_total": 1,
     "apus_backup_failures_total": 50, "apus_backup_read_back_failed": 0, "apus_backup_settings_differ": 0,
 }
@@ -47,6 +47,7 @@ CASES = [
     (3, {"etcd_server_leader_changes_seen_total": "0+1x120"}, "FrequentLeaderChanges"),
     (1, {f'{FSYNCS},le="0.008"': 0}, "SlowDisk"),
     (3, {"etcd_mvcc_db_total_size_in_bytes": 1.7e9}, "QuotaNearlyUsed"),
+    (3, {"apus_prefix_quota_used": 81}, "PrefixQuotaNearlyUsed"),
     (1, {'apus_disk_free_bytes,use="data"': 1.2e9}, "DiskNearlyFull"),
     (1, {"process_open_fds": 900}, "FileDescriptorsNearlyUsed"),
     (1, {"apus_certificate_expiry_timestamp_seconds": 20 * DAY}, "CertificateExpiresSoon"),
@@ -69,6 +70,7 @@ CASES = [
 
 def test_members_have_the_metrics_of_every_rule_and_panel():
     with Cluster(["apus"]) as cluster:
+        cluster.ctl("put", "__apus/quota/a", '{"keys": 1}', check=True)
         metrics = cluster.members[0].metrics()
     exported = {"up", *re.findall(r"^(?:# TYPE )?(\w+)", metrics, re.MULTILINE)}
     # A family with labels is absent until it has a series. The reference is generated from the same registry.

@@ -96,6 +96,33 @@ def test_the_recovery_walk_through(tmp_path):
         assert hosts["n1"].run("apusutl backup list $backup -w json").count('"history"') == 2
 
 
+def test_two_api_servers_share_a_cluster(tmp_path):
+    with hosts_with_logs(tmp_path) as hosts:
+        host = hosts["n1"]
+        install(host, "kube-apiserver", "kubectl")
+
+        def run(page, *sections):
+            for block in runnable(ROOT / "docs" / page, *sections):
+                hosts.run(block)
+
+        run("deploy/systemd.md", "configure-the-members")
+        run("deploy/tls.md", "create-certificates", "install-the-certificates", "start-with-https-urls")
+        run("operate/shared-cluster.md", "create-the-tenants", "start-the-api-servers")
+        host.run("""(i=0; until [ -e stop ]; do kubectl --context blue create configmap probe-$((++i)) || exit 1; sleep 0.5; done) > probes.log 2>&1 &
+            prober=$!""")
+        run("operate/shared-cluster.md", "fill-one-tenant", "find-the-cause")
+        # With no byte to spare, this deletion needs three updates.
+        host.run("""apusctl quota set /red/ --bytes 1MB
+            red="kubectl --context red -n reports"
+            $red patch configmap report-1 -p '{"metadata": {"finalizers": ["example.com/hold"]}}'
+            $red delete configmap report-1 --wait=false
+            $red patch configmap report-1 -p '{"metadata": {"finalizers": null}}'""")
+        run("operate/shared-cluster.md", "clean-up")
+        host.run("touch stop; wait $prober")
+        assert "probe-1 created" in (hosts.work / "probes.log").read_text()
+        assert not re.search("quota of prefix|permission denied", (hosts.work / "blue.log").read_text())
+
+
 class Kubernetes:
     """A control plane and one node, both on the host n1."""
 

@@ -136,20 +136,20 @@ def test_a_user_sees_the_keys_that_their_roles_allow(page):
             page.wait_text(text, TIMEOUT)
 
 
-def test_usage_is_estimated_and_then_measured(page):
-    with Cluster(("apus",)) as cluster:
-        member = cluster.members[0]
-        put(member, "/a/only", "x" * 93)
-        # The first keys are unlike the later ones, so the estimate is wrong.
-        for index in range(10, 30):
-            put(member, f"/b/{index}", "x" * (5 if index < 20 else 1009))
-        show(page, member, "usage")
-        page.wait_text("21 keys, about", TIMEOUT)
-        assert rows(page) == [["/b/", "20", "≈ 200 B"], ["/a/", "1", "100 B"]]
-        page.click("button", "Measure exactly")
-        until(lambda: rows(page) == [["/b/", "20", "10.0 KiB"], ["/a/", "1", "100 B"]], TIMEOUT)
+def test_usage_shows_space_quotas_and_the_load_of_all_members(page):
+    with Cluster() as cluster:
+        put(cluster.members[0], "__apus/quota//b/", '{"keys": 5}')
+        put(cluster.members[0], "/a/<b>only", "x" * 80)
+        for member in cluster.members:
+            put(member, "/b/key", "x" * 10_223)
+        show(page, cluster.members[0], "usage")
+        page.wait_text("address:127.0.0.1", TIMEOUT)
+        space, quota, load = (row for row in rows(page) if row[0] == "/b/")
+        assert space == ["/b/", "1", "10.0 KiB", "20.0 KiB"]
+        assert quota[2] == "1 of 5"
+        assert load[1:4] == ["0", "3", "30.0 KiB"]
         page.click("a", "/a/")
-        until(lambda: rows(page) == [["/a/only", "1", "100 B"]], TIMEOUT)
+        until(lambda: rows(page)[:1] == [["/a/<b>only", "1", "100 B", "0 B"]], TIMEOUT)
 
 
 def test_a_write_and_a_deletion_are_undone_from_the_history(page):

@@ -36,7 +36,7 @@ public struct KeySample: Sendable {
 
   /// What ``changes`` counts, as text.
   var recent: String {
-    "the last \(NumberText.grouped(changes)) \(isReported ? "write requests" : "changes")"
+    "the last \(NumberText.grouped(changes)) changes"
   }
 
   /// Counts one of the latest changes.

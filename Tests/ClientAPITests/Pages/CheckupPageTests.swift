@@ -21,7 +21,9 @@ import Testing
 
   private static let figures = #"""
     {"time": 2000000000.5, "window": 3.0,
-     "sample": {"stored": [["YQ==", 7]], "changes": [["L2JpZw==", 1400000], ["YQ==", 7]]},
+     "space": {"view": "largest", "rows": [], "total": {"keys": 1},
+               "largest_value": {"key": "L2JpZw==", "bytes": 1400000}},
+     "writes": [{"view": "writes", "rows": [{"name": "YQ==", "writes": 1}], "total": {"writes": 2}}],
      "members": [
        {"id": "1", "name": "m1", "endpoint": "http://a:1", "isLearner": false, "answerTime": 0.002,
         "status": {"version": "3.7.1", "leader": "1", "raftTerm": "5", "raftIndex": "90000",

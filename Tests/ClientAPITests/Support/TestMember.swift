@@ -30,6 +30,8 @@ final class TestMember: ServerHost, @unchecked Sendable {
 
   var now: Instant = 100_000_000_000
   private(set) lazy var leases = SharedLeases { [unowned self] in now }
+  let quotas = SharedQuotas()
+  let load = SharedLoad()
   var raftStatus = RaftCore.Status(
     id: TestMember.id, term: 2, vote: 1, role: .leader, leader: TestMember.id, commit: 10,
     applied: 10, durable: 10, firstIndex: 1, lastIndex: 10, pendingConfIndex: 0, transferee: 0,

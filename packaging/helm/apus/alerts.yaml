@@ -75,6 +75,14 @@ groups:
         annotations:
           summary: The member {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its space quota.
           description: At the quota, the cluster refuses writes. See docs/operate/space.md.
+      - alert: ApusPrefixQuotaNearlyUsed
+        # Every member reports the use of the whole cluster.
+        expr: max by (job, prefix, resource) (apus_prefix_quota_used{job=~"apus|apus-etcd"} / apus_prefix_quota_limit{job=~"apus|apus-etcd"}) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The prefix {{ $labels.prefix }} uses {{ $value | humanizePercentage }} of its {{ $labels.resource }} quota.
+          description: At the quota, writes under this prefix are refused. See docs/operate/quotas.md.
       - alert: ApusDiskNearlyFull
         # A defragmentation, or a snapshot from the leader, needs space for a second copy of the store.
         expr: >-

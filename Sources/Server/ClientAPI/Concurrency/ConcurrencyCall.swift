@@ -97,7 +97,7 @@ final class ConcurrencyCall: CallObserver {
       guard let checked = checked(transaction), hasSpace(for: QuotaCost.bytes(checked)) else {
         return
       }
-      propose(.txn, transaction, Self.answer)
+      proposeWithinQuotas(transaction, checked)
     case .read(let transaction):
       guard let checked = checked(transaction), let caller = caller() else { return }
       turn.read(.txn(checked), .linearizable, caller: caller) { self.answered($0, Self.answer) }
@@ -163,6 +163,20 @@ final class ConcurrencyCall: CallObserver {
       return false
     }
     return true
+  }
+
+  private func proposeWithinQuotas(_ request: Etcdserverpb_TxnRequest, _ checked: Txn) {
+    guard turn.quotas.concerns(checked) else { return propose(.txn, request, Self.answer) }
+    guard let caller = caller() else { return }
+    turn.quotas.admit(checked, for: call, by: caller) { [self] decision in
+      switch decision {
+      case .failure(let error): advance(.failed(error))
+      case .success(let reservation):
+        propose(.txn, request) { response in
+          try withExtendedLifetime(reservation) { try Self.answer(response) }
+        }
+      }
+    }
   }
 
   private func propose(

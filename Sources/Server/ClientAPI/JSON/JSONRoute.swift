@@ -1,4 +1,5 @@
 import ApusBase
+import ApusUsage
 import EtcdAPI
 import FoundationEssentials
 import SwiftProtobuf
@@ -36,6 +37,13 @@ struct JSONRoute: Sendable {
     encode = { try JSONMapping.encode(Response.self, $0) }
   }
 
+  /// For a method whose messages hold JSON already.
+  private init(wrapping method: APIMethod) {
+    self.method = method
+    decode = { UsageMessage.wrap($0) }
+    encode = { try UsageMessage.text(in: $0) }
+  }
+
   /// The route of a path; nil if there is none.
   static func find(_ path: String) -> JSONRoute? { table[path] }
 
@@ -43,7 +51,8 @@ struct JSONRoute: Sendable {
 
   private static let table: [String: JSONRoute] = {
     typealias KV = (String, JSONRoute)
-    let all: [KV] = data + leases + cluster + maintenance + auth + concurrency
+    let own: [KV] = [("apus/usage", JSONRoute(wrapping: .usage))]
+    let all: [KV] = data + leases + cluster + maintenance + auth + concurrency + own
     return Dictionary(uniqueKeysWithValues: all.map { ("/v3/" + $0.0, $0.1) })
   }()
 

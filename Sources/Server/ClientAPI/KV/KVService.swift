@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import EtcdAPI
+import FoundationEssentials
 import RaftActor
 import StoreActor
 import SwiftProtobuf
@@ -12,23 +13,33 @@ struct KVService {
 
   func put(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let request = try PutFields(parsing: message)
+    let key = UnsafeRawBufferPointer(rebasing: message[request.key])
+    call.attribute(.write, to: key)
     if request.prevKv, !turn.admission.admits(call, message, weight: AnswerWeight.value) { return }
     guard turn.hasSpace(for: Int64(QuotaCost.bytes(request))) else {
       return turn.refuseForSpace(call)
     }
     try request.validate()
-    try turn.propose(.put, message, for: call, takesSpace: true)
+    guard turn.quotas.concerns(putOf: key) else {
+      return try turn.propose(.put, message, for: call, takesSpace: true)
+    }
+    let bytes = Bytes(message)
+    try withinQuotas(Txn(only: .put(try PutOperation(decoding: bytes[...]))), call) {
+      try turn.propose(.put, bytes, for: call, takesSpace: true)
+    }
   }
 
   func range(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let bytes = Bytes(message)
     call.remember(bytes)
     if let read = KeyRead(decoding: message), !turn.isLearner {
+      call.subject = (read.key, .read)
       guard turn.admission.admits(call, message, weight: AnswerWeight.value) else { return }
       try turn.read(.key(read.key), read.isSerializable ? .local : .linearizable, for: call)
       return
     }
     let request = try RangeOperation(decoding: bytes[...])
+    call.attribute(.read, to: request.key)
     try RequestValidation.validate(request)
     if !request.serializable, turn.isLearner { throw EtcdError.learnerUnsupported }
     guard turn.admission.admits(call, message, weight: AnswerWeight.of(request)) else { return }
@@ -38,39 +49,70 @@ struct KVService {
 
   func deleteRange(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let request = try Etcdserverpb_DeleteRangeRequest(copying: message)
+    call.attribute(.write, to: request.key)
     try RequestValidation.validate(request)
     guard turn.admission.admits(call, message, weight: AnswerWeight.of(request)) else { return }
     let caller = try turn.caller(of: call)
     if turn.storeStatus.appliesWithoutRights {
       try turn.storeStatus.auth.checkDelete(caller, request)
     }
-    try turn.propose(.deleteRange, message, for: call)
+    let operation = Txn.Operation.deleteRange(request)
+    guard operation.mayChangeQuotas, !turn.storeStatus.auth.isAdmin(caller) else {
+      return try turn.propose(.deleteRange, message, for: call)
+    }
+    let bytes = Bytes(message)
+    try withinQuotas(Txn(only: operation), call) {
+      try turn.propose(.deleteRange, bytes, for: call)
+    }
   }
 
   func txn(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
-    let request = try Txn(decoding: Bytes(message)[...])
+    let bytes = Bytes(message)
+    let request = try Txn(decoding: bytes[...])
+    call.attribute(to: request)
     let cost = Int64(QuotaCost.bytes(request))
     guard turn.hasSpace(for: cost) else { return turn.refuseForSpace(call) }
     try RequestValidation.validate(request, maxOps: turn.settings.maxTxnOps)
     guard turn.admission.admits(call, message, weight: AnswerWeight.of(request)) else { return }
     guard TxnRules.isReadOnly(request) else {
-      let caller = try turn.caller(of: call)
-      try checkRights(request, of: caller)
-      guard !WrappedTxn.isNeeded(for: request, turn.storeStatus.rules) else {
-        return try turn.propose(.txn, WrappedTxn(message).request, caller: caller) { outcome in
-          switch outcome {
-          case .message(let response):
-            call.attempt { call.reply(try WrappedTxn.answer(in: response)) }
-          case .failure(let error): call.fail(error)
-          }
-        }
+      guard turn.quotas.concerns(request) else {
+        return try propose(request, message, for: call, takesSpace: cost > 0)
       }
-      return try turn.propose(
-        .txn, message, for: call, takesSpace: cost > 0, operations: request.operationCount)
+      return try withinQuotas(request, call) {
+        try bytes.withUnsafeBytes { try propose(request, $0, for: call, takesSpace: cost > 0) }
+      }
     }
-    call.remember(Bytes(message))
+    call.remember(bytes)
     let freshness = TxnRules.isSerializable(request) ? Freshness.local : .linearizable
     try turn.read(.txn(request), freshness, for: call)
+  }
+
+  private func propose(
+    _ request: Txn, _ message: UnsafeRawBufferPointer, for call: Call, takesSpace: Bool
+  ) throws {
+    let caller = try turn.caller(of: call)
+    try checkRights(request, of: caller)
+    guard WrappedTxn.isNeeded(for: request, turn.storeStatus.rules) else {
+      return try turn.propose(
+        .txn, message, for: call, takesSpace: takesSpace, operations: request.operationCount)
+    }
+    try turn.propose(.txn, WrappedTxn(message).request, caller: caller) { outcome in
+      switch outcome {
+      case .message(let response):
+        call.attempt { call.reply(try WrappedTxn.answer(in: response)) }
+      case .failure(let error): call.fail(error)
+      }
+    }
+  }
+
+  private func withinQuotas(_ write: Txn, _ call: Call, propose: @escaping () throws -> Void) throws
+  {
+    turn.quotas.admit(write, for: call, by: try turn.caller(of: call)) { decision in
+      call.attempt {
+        call.quotaReservation = try decision.get()
+        try propose()
+      }
+    }
   }
 
   /// Members of older releases do not check everything when they apply a transaction.

@@ -2,12 +2,14 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import EtcdAPI
+import FoundationEssentials
 import StoreActor
 import SwiftProtobuf
 
 extension KVService {
   func rangeStream(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let request = try RangeOperation(decoding: Bytes(message)[...])
+    call.attribute(.read, to: request.key)
     try RequestValidation.validate(request)
     guard request.sortOrder == .none || request.sortOrder == .ascend && request.sortTarget == .key
     else {

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusDiagnosis
 import ApusHTTP
+import ApusUsage
 
 /// Judges a cluster for the page, as `apusctl doctor` does: the page gathers the figures, this asks nobody.
 final class CheckupPage {
@@ -58,8 +59,8 @@ extension ClusterFigures {
     else { return nil }
     self.init(
       members: members.map { MemberFigures(page: $0) },
-      keys: page["sample"].map { .success(KeySample(page: $0)) }
-        ?? .failure(Unseen(page["sampleFailure"]?.text ?? "not sampled")),
+      keys: KeySample(page: page).map { .success($0) }
+        ?? .failure(Unseen(page["usageFailure"]?.text ?? "no usage report")),
       time: time, window: window)
   }
 }
@@ -102,19 +103,14 @@ extension MemberFigures.Status {
 }
 
 extension KeySample {
-  /// Keys and changes as `[key in base64, bytes of the value]`.
-  fileprivate init(page: JSONValue) {
-    self.init()
-    func each(_ name: String, _ add: (Bytes, Int) -> Void) {
-      for row in page[name]?.elements ?? [] {
-        guard let row = row.elements, row.count == 2, let text = row[0].text,
-          let key = Base64.decode(text.utf8), let count = row[1].integer(as: Int.self)
-        else { continue }
-        add(key, count)
-      }
-    }
-    each("stored") { add(stored: $0, valueBytes: $1) }
-    each("changes") { add(change: $0, valueBytes: $1) }
+  /// More reports than any cluster has members are ignored, so that their sum cannot overflow.
+  private static let reportsMax = 64
+
+  fileprivate init?(page: JSONValue) {
+    guard let space = page["space"].flatMap(UsageReport.init(json:)) else { return nil }
+    let writes = (page["writes"]?.elements ?? []).prefix(Self.reportsMax)
+      .compactMap(UsageReport.init(json:))
+    self.init(space: space, writes: UsageReport(summing: writes, for: UsageRequest(.writes)))
   }
 }
 

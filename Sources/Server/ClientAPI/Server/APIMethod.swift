@@ -15,6 +15,7 @@ enum APIMethod: Int, CaseIterable {
   case lock, unlock
   case healthCheck, healthWatch, healthList
   case backupHistory, backupControl
+  case usage
 
   var path: String {
     let (service, method) = name
@@ -80,6 +81,7 @@ enum APIMethod: Int, CaseIterable {
     case .healthList: ("grpc.health.v1.Health", "List")
     case .backupHistory: ("apuspb.Backup", "History")
     case .backupControl: ("apuspb.Backup", "Control")
+    case .usage: ("apuspb.Usage", "Report")
     }
   }
 
@@ -103,7 +105,9 @@ enum APIMethod: Int, CaseIterable {
   }
 
   /// A learner serves it, too. Of ranges those that are serializable, which their messages tell.
-  var isForLearners: Bool { self == .range || self == .status || self == .snapshot }
+  var isForLearners: Bool {
+    self == .range || self == .status || self == .snapshot || self == .usage
+  }
 
   private static let services = Set(allCases.map(\.name.service))
 

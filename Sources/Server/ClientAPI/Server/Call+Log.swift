@@ -26,11 +26,15 @@ extension Call {
   }
 
   func countSent(bytes: Int, messages: Int = 1) {
+    sentBytes += bytes
     turn.metrics.network.clientSentBytes.increment(by: UInt64(bytes))
     counters.messagesSent.increment(by: UInt64(messages))
   }
 
-  func countEnd(code: Int) { counters.handled(code: code) }
+  func countEnd(code: Int) {
+    counters.handled(code: code)
+    recordLoad()
+  }
 
   /// Keeps a request for the case that it turns out to be slow. Costs a reference.
   func remember(_ message: Bytes) {

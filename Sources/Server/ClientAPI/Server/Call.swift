@@ -46,6 +46,11 @@ final class Call {
   var hasRequest = false
   var hasClientFinished = false
   var requestBytes = 0
+  @exclusivity(unchecked) var sentBytes = 0
+  /// What the call counts for in the load report.
+  @exclusivity(unchecked) var subject: (key: ShortKey, kind: LoadSample.Kind)?
+  /// It ends with this object, which outlives a cancellation while its write is in the Raft log.
+  var quotaReservation: QuotaGate.Reservation?
   /// A short request, for the log if it turns out to be slow.
   var request: RememberedRequest?
   var showsToken = false

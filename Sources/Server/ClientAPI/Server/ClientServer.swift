@@ -117,7 +117,9 @@ public actor ClientServer {
           turn.answer(reply)
           connections.flushIfMany()
         }
-      case .serve: connections.serve()
+      case .serve:
+        turn.host.quotas.resetRates(now: turn.now)
+        connections.serve()
       case .tick:
         services.handle(input)
         connections.tick()

@@ -13,6 +13,8 @@ public protocol ServerHost: Sendable {
   var raftStatus: RaftCore.Status { get }
   var storeStatus: StoreStatus { get }
   var leases: SharedLeases { get }
+  var quotas: SharedQuotas { get }
+  var load: SharedLoad { get }
   var now: Instant { get }
 
   /// Posts to the peer port of another member, which answers with ``ServerInput/peerResponse(id:status:body:)``.

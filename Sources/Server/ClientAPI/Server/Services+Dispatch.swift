@@ -40,6 +40,7 @@ extension Services {
     case .moveLeader: try maintenance.moveLeader(call, message)
     case .downgrade: try downgrades.downgrade(call, message)
     case .backupHistory, .backupControl: try serveBackup(call, message)
+    case .usage: try serveUsage(call, message)
 
     case .lock: try lock.lock(call, message)
     case .unlock: try lock.unlock(call, message)

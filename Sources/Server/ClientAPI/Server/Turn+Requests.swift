@@ -308,6 +308,7 @@ extension Turn {
     }
     answerOverdueRenewals()
     answerOverdueBatches()
+    quotas.tick()
     dequeueWrites(evenIfFull: true)
     expire()
     if admission.tick(now: now) || shouldConfirmLeadership { askForReadRound() }

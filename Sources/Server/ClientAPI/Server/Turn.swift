@@ -53,6 +53,8 @@ final class Turn {
   /// When the last confirmed ReadIndex round was asked for. No newer leader existed at that time.
   var leaderConfirmedAt: Instant?
   let admission: AdmissionController
+  let quotas: QuotaGate
+  let load: LoadRecorder
   /// What waits for the NOSPACE alarm.
   var refusedForSpace: [Waiter] = []
   var authenticator: Authenticator
@@ -82,6 +84,8 @@ final class Turn {
     ids = RequestIDGenerator(
       member: settings.member, startedAt: startedAt, origin: number)
     admission = AdmissionController(settings: settings, metrics: metrics.clients)
+    quotas = QuotaGate(host.quotas, memory: settings.memory)
+    load = LoadRecorder(host.load, seed: settings.member &+ UInt64(number))
     renewals = OpenRenewals(tickInterval: settings.tickInterval)
     readRounds = ReadCoordinator(giveUpAfter: settings.requestTimeout)
     authenticator = Authenticator(auth)
@@ -159,6 +163,7 @@ final class Turn {
   func end() {
     if renewals.hasUnsent { answerUnsentRenewals() }
     if forwarded.hasUnsent { sendRenewalsToLeader() }
+    quotas.resume()
     if admission.hasQueuedWrites { dequeueWrites(evenIfFull: false) }
     admission.dequeueUploads(now: now)
     if !proposals.ids.isEmpty {

@@ -29,6 +29,7 @@ final class WatchService {
     case .createRequest(let create):
       do {
         let caller = try turn.caller(of: call)
+        turn.host.load.setClient(call.clientName(caller), of: stream.id)
         turn.watchCommands.append(.create(stream.id, WatchCreate(create), .client(caller)))
       } catch let error as EtcdError {
         turn.watchCommands.append(.create(stream.id, WatchCreate(create), .refused(error)))
@@ -62,6 +63,7 @@ final class WatchService {
 
   fileprivate func ended(_ id: UInt64) {
     streams[id] = nil
+    turn.host.load.setClient(nil, of: id)
     turn.watchCommands.append(.close(id))
   }
 

@@ -5,6 +5,7 @@ import ApusClientAPI
 import ApusConfiguration
 import ApusObservability
 import ApusScheduling
+import ApusUsage
 import EtcdAPI
 import RaftActor
 import StoreActor
@@ -35,6 +36,14 @@ extension MemberWiring {
     settings.commitTicks = Int(
       max(1, configuration.backendBatchInterval.nanoseconds / max(1, tick)))
     settings.commitEntries = configuration.backendBatchLimit
+    metrics.quotas.setSource { [quotas = settings.quotas] in
+      quotas.rows(now: .now).flatMap { row in
+        QuotaResource.allCases.compactMap { resource -> QuotaMetrics.Reading? in
+          guard let limit = row.limits?[resource] else { return nil }
+          return (row.name, resource.rawValue, resource.use(in: row.figures), limit)
+        }
+      }
+    }
     return KVStore(
       machine: storage.machine.take(), backend: storage.backend, inbox: storeInbox,
       backendInbox: backendWriter.inbox, settings: settings, executor: storeThread,

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusClientAPI
 import ApusObservability
+import ApusUsage
 import RaftActor
 import StoreActor
 
@@ -20,5 +21,14 @@ struct MemberQuotaHost: QuotaHost {
 
   func warn(_ message: String, usedBytes: Int64, quotaBytes: Int64) {
     log.warn(message, ("quota-size-bytes", quotaBytes), ("size-bytes", usedBytes))
+    servers.send(
+      .read(.usage(UsageRequest(.largest, limit: 3)), linearizable: false) { [log] outcome in
+        guard case .message(let message) = outcome,
+          let report = UsageMessage.decode(message).flatMap(UsageReport.init(json:))
+        else { return }
+        log.warn(
+          "these prefixes take most space; apusctl usage shows more",
+          ("prefixes", report.highlights.joined(separator: ", ")))
+      })
   }
 }

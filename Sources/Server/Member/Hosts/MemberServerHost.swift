@@ -27,6 +27,8 @@ struct MemberServerHost: ServerHost {
   var raftStatus: RaftCore.Status { raftNode.status }
   var storeStatus: StoreStatus { keyValueStore.status }
   var leases: SharedLeases { keyValueStore.leases }
+  var quotas: SharedQuotas { keyValueStore.settings.quotas }
+  var load: SharedLoad { keyValueStore.settings.load }
   var now: Instant { .now }
 
   func post(id: UInt64, to member: MemberID, path: String, body: Bytes, headers: [HTTPField]) {

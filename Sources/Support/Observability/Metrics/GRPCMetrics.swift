@@ -131,6 +131,7 @@ public struct GRPCMetrics: Sendable {
       unary("Campaign", "Proclaim", "Leader", "Resign") + [("Observe", .serverStream)]
     ),
     ("apuspb.Backup", unary("History", "Control")),
+    ("apuspb.Usage", unary("Report")),
     ("v3lockpb.Lock", unary("Lock", "Unlock")),
     ("grpc.health.v1.Health", unary("Check", "List") + [("Watch", .serverStream)]),
   ]

@@ -16,6 +16,7 @@ public struct MemberMetrics: Sendable {
   public let watch: WatchMetrics
   public let lease: LeaseMetrics
   public let space: SpaceMetrics
+  public let quotas: QuotaMetrics
   public let damage: DamageMetrics
   public let certificates: CertificateMetrics
   public let backup: BackupMetrics
@@ -38,6 +39,7 @@ public struct MemberMetrics: Sendable {
     watch = WatchMetrics(registry)
     lease = LeaseMetrics(registry)
     space = SpaceMetrics(registry)
+    quotas = QuotaMetrics(registry)
     damage = DamageMetrics(registry)
     certificates = CertificateMetrics(registry)
     backup = BackupMetrics(registry)

@@ -25,7 +25,9 @@ enum Commands {
   private static let cluster = [
     AlarmCommand.spec, BackupCommand.spec, DefragCommand.spec, DoctorCommand.spec,
     DowngradeCommand.spec, EndpointCommand.spec,
-    MemberCommand.spec, MoveLeaderCommand.spec, SnapshotCommand.spec, TopCommand.spec,
+    MemberCommand.spec, MoveLeaderCommand.spec, QuotaCommand.spec, SnapshotCommand.spec,
+    TopCommand.spec,
+    UsageCommand.spec,
   ]
 
   private static let authentication = [AuthCommand.spec, RoleCommand.spec, UserCommand.spec]

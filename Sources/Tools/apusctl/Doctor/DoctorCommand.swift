@@ -12,8 +12,8 @@ enum DoctorCommand {
       details: """
         Diagnoses cluster health and performance, and recommends fixes.
 
-        Requests each member's status, scrapes its metrics twice, and samples a few keys and the
-        latest changes. The command is read-only. It exits with 0 if it finds no problem.
+        Requests each member's status, scrapes its metrics twice, and looks at the largest and
+        busiest keys. The command is read-only. It exits with 0 if it finds no problem.
         """,
       group: .cluster,
       flags: [
@@ -21,7 +21,7 @@ enum DoctorCommand {
         FlagSpec(
           "election-timeout", .duration, "1s",
           "Election timeout of the members, which they do not report"),
-        FlagSpec("keys", .bool, "true", "Also sample keys and recent changes"),
+        FlagSpec("keys", .bool, "true", "Also look at the largest and busiest keys"),
       ], action: run)
     spec.needsWholeName = true
     return spec

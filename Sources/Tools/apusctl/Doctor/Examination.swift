@@ -3,6 +3,8 @@
 import ApusBase
 import ApusCommandKit
 import ApusDiagnosis
+import ApusUsage
+import EtcdClient
 
 struct Examination {
   let session: Session
@@ -29,6 +31,22 @@ struct Examination {
     guard let member = members.first(where: { $0.answer != nil }) else {
       return .failure(Unseen("no member answers"))
     }
-    return await KeySampler(client: session.client, member: member).sample()
+    let query = UsageQuery(session: session, timeout: session.commandTimeout)
+    let (writes, missing) = await query.load(UsageRequest(.writes, limit: 50), of: members)
+    let reporter = members.first { member in !missing.contains { $0.member.id == member.id } }
+    var space: UsageReport?
+    if let reporter {
+      space = try? await query.report(
+        UsageRequest(.largest, limit: 3), at: Endpoint(reporter.endpoint))
+    }
+    if let space, !missing.contains(where: { $0.error.code == .unimplemented }) {
+      return .success(KeySample(space: space, writes: writes))
+    }
+    // etcd does not report its load, but the history shows the writes of all members.
+    return await KeySampler(client: session.client, member: member).sample().map { sample in
+      var sample = sample
+      sample.largestPrefixes = space?.highlights ?? []
+      return sample
+    }
   }
 }

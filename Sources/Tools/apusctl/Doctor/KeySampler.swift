@@ -1,4 +1,4 @@
-// A few keys, and the latest changes.
+// A few keys and the latest changes, for clusters with members that have no usage reports.
 
 import ApusCommandKit
 import ApusDiagnosis

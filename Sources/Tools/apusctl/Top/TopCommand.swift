@@ -12,7 +12,7 @@ enum TopCommand {
       "top", "[options]", "Shows a live view of the members' status and load",
       details: """
         Shows a live view of the members: each member's role, replication lag in Raft entries,
-        request rates, database size and alarms.
+        request rates, database size and alarms. The busiest prefixes and clients follow below.
 
         On a terminal, the view refreshes until Ctrl-C. Otherwise it is printed once. Rates are
         computed from the members' /metrics. A member is "unreachable" if it does not answer this
@@ -65,9 +65,12 @@ enum TopCommand {
       if isLive || before != nil {
         let table = table(survey, before, seconds: (now - time).inSeconds)
           .table(width: session.console.terminalWidth())
+        let busiest = await UsageQuery(session: session, timeout: .seconds(1))
+          .busiest(of: survey.members)
         // Moves the cursor home and clears the screen.
         let home = isLive ? Array("\u{1b}[H\u{1b}[J".utf8) : []
         session.console.write(home + table.drawn(hasColours: session.console.coloursOutput))
+        for line in busiest { session.console.print(line) }
         shown += 1
       }
       (before, time) = (survey, now)

@@ -45,6 +45,8 @@ final class SimulatedServerHost: ServerHost {
   var raftStatus: RaftCore.Status { node.status }
   var storeStatus: StoreStatus { keyValues.status }
   var leases: SharedLeases { keyValues.leases }
+  var quotas: SharedQuotas { keyValues.settings.quotas }
+  var load: SharedLoad { keyValues.settings.load }
   var memory: MemoryBudget { keyValues.settings.memory }
   var now: Instant { clock.now }
 

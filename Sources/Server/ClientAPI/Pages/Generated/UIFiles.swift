@@ -1328,21 +1328,14 @@ extension UIFile {
 
       """##),
     "examination.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "b1b44701aad1fdf8",
+      "text/javascript; charset=utf-8", tag: "c2e0da397298a802",
       ##"""
       // Asks the members for what `apusctl doctor` asks them, and this one to judge it.
-      import { judge, metricsOf, range, stream } from "./api.js";
-      import { fromBase64, isOpenEnd, prefixEnd, toBase64 } from "./bytes.js";
-      import { survey, timeout } from "./members.js";
+      import { call, judge, metricsOf } from "./api.js";
+      import { loadReports, survey, timeout } from "./members.js";
 
-      // Milliseconds between the two looks at the metrics, and for what may have nothing to say.
+      // Milliseconds between the two looks at the metrics.
       const lookEvery = 3000;
-      const patience = 2000;
-
-      const changesMax = 1000;
-      const keysPerLook = 25;
-      const looks = 4;
-      const bytesMax = 4 << 20;
 
       const now = () => Date.now() / 1000;
 
@@ -1355,7 +1348,7 @@ extension UIFile {
         };
         const first = await look();
         const start = now();
-        const figures = await sample(first.find((member) => member.status), signal);
+        const figures = await usage(signal);
         await pause(lookEvery - 1000 * (now() - start), signal);
         const members = await look();
         for (const member of members) member.earlier = first.find(({ id }) => id === member.id)?.metrics;
@@ -1385,79 +1378,16 @@ extension UIFile {
         return found;
       }
 
-      // MARK: - A few keys, and the latest changes
-
-      /** Little is read, whatever is in the store: the number of rows follows from the mean size of a value. */
-      async function sample(member, signal) {
-        if (!member) return { sampleFailure: "no member answers" };
-        const revision = Number(member.status.header.revision);
-        if (revision <= 1) return { sample: { stored: [], changes: [] } };
-        const figure = (name) => Number(new RegExp(`^${name} (\\S+)$`, "m").exec(member.metrics ?? "")?.[1] ?? 0);
-        const rows = (most, total) => {
-          const size = Number(member.status.dbSizeInUse ?? 0);
-          return total > 0 && size > 0 ? Math.min(most, Math.max(1, Math.floor((bytesMax * total) / size))) : most;
-        };
-        const compacted = Math.max(0, figure("etcd_debugging_mvcc_compact_revision"));
+      /** The largest prefixes, and the keys that are written most. */
+      async function usage(signal) {
         try {
-          const stored = await storedKeys(rows(keysPerLook, figure("etcd_debugging_mvcc_keys_total")), signal);
-          const count = rows(changesMax, revision - compacted);
-          const changes = await latestChanges(Math.max(compacted + 1, revision - count + 1), revision, signal);
-          return { sample: { stored, changes } };
+          const space = await call("apus/usage", { view: "largest", limit: 3 }, signal, { timeout });
+          const { reports } = await loadReports((await survey(signal)).members, { view: "writes" }, signal);
+          return { space, writes: reports };
         } catch (error) {
           if (signal.aborted) throw error;
-          return { sampleFailure: error.message };
+          return { usageFailure: error.message };
         }
-      }
-
-      /** Keys from several places: after each look, those that begin like what it has shown are passed over. */
-      async function storedKeys(limit, signal) {
-        const found = [];
-        let start = new Uint8Array(1);
-        let bytes = 0;
-        for (let look = 0; look < looks && bytes < bytesMax; look++) {
-          const { entries, more } = await range(start, new Uint8Array(1), { limit, serializable: true }, signal);
-          for (const { key, value } of entries) {
-            found.push([toBase64(key), value.length]);
-            bytes += value.length;
-          }
-          if (!more || entries.length === 0) break;
-          const [first, last] = [entries[0].key, entries.at(-1).key];
-          const differs = first.findIndex((byte, index) => byte !== last[index]);
-          const shared = differs < 0 ? first.length : differs;
-          // In turns past the last key's neighbours and past all that begin alike.
-          const end = prefixEnd(last.subarray(0, Math.max(1, shared + ((look + 1) % 2))));
-          // Nothing comes behind it.
-          if (isOpenEnd(end)) break;
-          start = end;
-        }
-        return found;
-      }
-
-      async function latestChanges(start, last, signal) {
-        const found = [];
-        let bytes = 0;
-        const end = new AbortController();
-        const stop = () => end.abort();
-        signal.addEventListener("abort", stop, { once: true });
-        const timer = setTimeout(stop, patience);
-        const request = { create_request: { key: "AA==", range_end: "AA==", start_revision: start, fragment: true } };
-        try {
-          await stream("watch", request, end.signal, ({ events = [], canceled }) => {
-            for (const { kv } of events) {
-              const size = fromBase64(kv.value).length;
-              found.push([kv.key, size]);
-              bytes += size;
-            }
-            const isAll = Number(events.at(-1)?.kv.mod_revision ?? 0) >= last;
-            if (canceled || isAll || found.length >= changesMax || bytes >= bytesMax) stop();
-          });
-        } catch (error) {
-          if (!end.signal.aborted || signal.aborted) throw error;
-        } finally {
-          clearTimeout(timer);
-          signal.removeEventListener("abort", stop);
-        }
-        return found;
       }
 
       """##),
@@ -1929,7 +1859,7 @@ extension UIFile {
 
       """##),
     "members.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "d4dd4030f2cb34ee",
+      "text/javascript; charset=utf-8", tag: "4ae7b07355d709a1",
       ##"""
       // The members and their status. No request here needs a quorum or appends to the Raft log.
       import { call, callMember, codes, metricsOf } from "./api.js";
@@ -1962,6 +1892,20 @@ extension UIFile {
         }));
         members.sort((a, b) => title(a).localeCompare(title(b), "en", { numeric: true }));
         return { members, own, leader: members.find((member) => member.ID === own.leader), alarms: alarms(members) };
+      }
+
+      /** Each member's report of its load, and the members that gave none. */
+      export async function loadReports(members, request, signal) {
+        const reports = await Promise.all(members.map(async ({ id, isSelf, status }) => {
+          if (!status) return null;
+          try {
+            return await (isSelf ? call("apus/usage", request, signal, { timeout }) : callMember(id, "apus/usage", request, signal, { timeout }));
+          } catch (error) {
+            if (signal.aborted) throw error;
+            return null;
+          }
+        }));
+        return { reports: reports.filter(Boolean), missing: members.filter((_, index) => !reports[index]) };
       }
 
       export const title = (member) => member.name || member.id;
@@ -2376,104 +2320,90 @@ extension UIFile {
 
       """##),
     "usage.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "14cf2c9a598da671",
+      "text/javascript; charset=utf-8", tag: "8fe17fc9987e77c0",
       ##"""
-      // How many keys and bytes lie under each prefix.
-      import { fromAddress, prefixEnd, successor, toAddress } from "./bytes.js";
+      // The size, the load and the quotas of prefixes, as `apusctl usage` and `apusctl quota list` show them.
+      import { call, user } from "./api.js";
+      import { fromAddress, fromBase64, toAddress, toBase64 } from "./bytes.js";
       import { h, put } from "./dom.js";
       import { bytes, count } from "./format.js";
-      import { isRestricted, permittedRange } from "./permitted.js";
+      import { loadReports, survey, title } from "./members.js";
       import { shownKey } from "./text.js";
-      import { level } from "./walk.js";
 
-      const rowsMax = 200;
-      /** Keys per request. The first request knows nothing about the size of the values. */
-      const page = { first: 8, largest: 256, bytes: 2 << 20 };
+      const loadRowsMax = 20;
+      const spaceColumns = [["Keys", "keys", count], ["Live", "live_bytes", bytes], ["History", "history_bytes", bytes]];
+      const loadColumns = [["Reads", "reads", count], ["Writes", "writes", count], ["In", "bytes_in", bytes],
+        ["Out", "bytes_out", bytes], ["Events", "watch_events", count]];
+      const against = (limit, format) => (use, { limits }) => limit in limits ? `${format(use)} of ${format(limits[limit])}` : format(use);
+      const quotaColumns = [["Bytes", "live_bytes", against("bytes", bytes)], ["Keys", "keys", against("keys", count)],
+        ["Write rate", "write_rate", against("write_rate", (rate) => `${bytes(rate)}/s`)]];
 
-      /** A range of keys that is read page by page. Its size is extrapolated from the keys read so far. */
-      class Measurement {
-        keys = 0;
-        keysRead = 0;
-        bytesRead = 0;
-        limit = page.first;
+      function link(row) {
+        const name = fromBase64(row.name);
+        return h("a", { href: `#/${row.is_prefix ? "usage" : "keys"}/${toAddress(name)}` }, name.length > 0 ? shownKey(name) : "All keys");
+      }
 
-        constructor(label, start, end) {
-          Object.assign(this, { label, next: start, end });
-        }
+      /** The rows of a report, and one more for the rest of its total. */
+      function table(heading, label, columns, { rows, total }) {
+        const line = (name, row) => h("tr", {}, h("td", {}, name),
+          columns.map(([column, field, format]) => h("td", { "data-label": column }, format(row[field], row))));
+        const lines = rows.map((row) => line(label(row), row));
+        const rest = Object.entries(total ?? {}).map(([field, sum]) => [field, rows.reduce((left, row) => left - row[field], sum)]);
+        if (rest.some(([, left]) => left > 0)) lines.push(line(h("em", {}, "all others"), Object.fromEntries(rest)));
+        return h("table", { class: "usage" },
+          h("thead", {}, h("tr", {}, [heading, ...columns.map(([column]) => column)].map((name) => h("th", { scope: "col" }, name)))),
+          h("tbody", {}, lines));
+      }
 
-        get isExact() { return this.next === null; }
-
-        get size() { return this.keysRead > 0 ? (this.bytesRead / this.keysRead) * this.keys : 0; }
-
-        async step(signal) {
-          const { entries, count: left, more } = await permittedRange(this.next, this.end, { limit: this.limit }, signal);
-          const size = entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
-          this.keys = this.keysRead + left;
-          this.keysRead += entries.length;
-          this.bytesRead += size;
-          this.next = more ? successor(entries.at(-1).key) : null;
-          this.limit = Math.max(1, Math.min(page.largest, 4 * this.limit, Math.floor((page.bytes * entries.length) / size)));
-        }
+      /** Adds up the members' reports, and ranks the rows as a member does. */
+      function summed(reports) {
+        const add = (sum, row) => ({ ...row, ...Object.fromEntries(loadColumns.map(([, field]) => [field, (sum?.[field] ?? 0) + row[field]])) });
+        const weight = (row) => 1024 * (row.reads + row.writes + row.watch_events) + row.bytes_in + row.bytes_out;
+        const rows = new Map();
+        for (const row of reports.flatMap((report) => report.rows)) rows.set(row.name, add(rows.get(row.name), row));
+        return {
+          rows: [...rows.values()].sort((a, b) => weight(b) - weight(a)).slice(0, loadRowsMax),
+          total: reports.map((report) => report.total).reduce(add, undefined),
+        };
       }
 
       export function showUsage(root, signal, argument) {
         const path = h("p", { class: "summary" });
-        const summary = h("span", { class: "hint", role: "status" }, "Counting…");
-        const exactly = h("button", { hidden: true, onclick: () => measureExactly().catch(fail) }, "Measure exactly");
-        const body = h("tbody");
-        root.append(h("div", { class: "headline" }, h("h1", {}, "Usage"), path),
-          h("section", { "aria-label": "Usage by prefix" }, h("div", { class: "title" }, summary, exactly),
-            h("table", { class: "usage" },
-              h("thead", {}, h("tr", {}, ["Prefix", "Keys", "Size"].map((name) => h("th", { scope: "col" }, name)))), body)));
-        let rows = [];
+        const status = h("p", { class: "hint", role: "status" }, "Counting…");
+        root.append(h("div", { class: "headline" }, h("h1", {}, "Usage"), path), status);
 
-        function fail(error) {
-          exactly.disabled = false;
-          if (!signal.aborted) put(summary, `The request failed: ${error.message}.`);
+        function addSection(name, hint, content) {
+          status.before(h("section", { "aria-label": name },
+            h("div", { class: "title" }, h("h2", {}, name), h("span", { class: "hint" }, hint)), content));
         }
 
-        async function estimate() {
-          const prefix = fromAddress(argument);
-          put(path, prefix.length === 0 ? "The current keys and values, without their history."
-            : [h("a", { href: "#/usage" }, "All keys"), " › ", shownKey(prefix)]);
-          const { found, next } = await level(prefix, prefix.length > 0 ? prefix : new Uint8Array(1), rowsMax, signal);
-          rows = found.map(({ bytes: key, isFolder }) => new Measurement(
-            h("a", { href: `#/${isFolder ? "usage" : "keys"}/${toAddress(key)}` }, shownKey(key)),
-            key, isFolder ? prefixEnd(key) : successor(key)));
-          if (next) rows.push(new Measurement(h("em", {}, "all later keys"), next, prefixEnd(prefix)));
-          for (const [index, row] of rows.entries()) {
-            put(summary, `Counting ${index + 1} of ${rows.length}…`);
-            await row.step(signal);
-          }
-          draw();
+        async function addLoad(heading, label, request, members) {
+          const { reports, missing } = await loadReports(members, request, signal);
+          const hint = ["The last minute", reports.some((report) => report.is_estimate) && "estimated from a sample",
+            missing.length > 0 && `without ${missing.map(title).join(", ")}`];
+          addSection(`Load by ${heading.toLowerCase()}`, hint.filter(Boolean).join(", "), table(heading, label, loadColumns, summed(reports)));
         }
 
-        async function measureExactly() {
-          exactly.disabled = true;
-          for (const row of rows) {
-            while (!row.isExact) {
-              await row.step(signal);
-              put(summary, `Read ${count(total("keysRead"))} of ${count(total("keys"))} keys…`);
-            }
-          }
-          draw();
+        async function show() {
+          const key = fromAddress(argument);
+          const prefix = toBase64(key);
+          put(path, key.length === 0 ? "What fills and loads the cluster." : [h("a", { href: "#/usage" }, "All keys"), " › ", shownKey(key)]);
+          const space = await call("apus/usage", { view: "space", prefix }, signal);
+          const { keys, live_bytes: live, history_bytes: history } = space.total;
+          addSection("Space", `${count(keys)} ${keys === 1 ? "key" : "keys"}${user() ? " that you may read" : ""}, ${bytes(live)} live, ${bytes(history)} of history`,
+            table("Prefix", link, spaceColumns, space));
+          const quotas = await call("apus/usage", { view: "quotas", prefix }, signal);
+          if (quotas.rows.length > 0) addSection("Quotas", "", table("Prefix", link, quotaColumns, quotas));
+          const { own, members } = await survey(signal);
+          document.dispatchEvent(new CustomEvent("read", { detail: { isStale: !own.leader } }));
+          await addLoad("Prefix", link, { view: "load", prefix }, members);
+          await addLoad("Client", (row) => shownKey(fromBase64(row.name)), { view: "clients", prefix }, members);
+          put(status, "");
         }
 
-        const total = (name) => rows.reduce((sum, row) => sum + row[name], 0);
-
-        function draw() {
-          const isExact = rows.every((row) => row.isExact);
-          const size = total("size");
-          put(summary, `${count(total("keys"))} ${total("keys") === 1 ? "key" : "keys"}${isRestricted() ? " that you may read" : ""}, `,
-            isExact ? `${bytes(size)}.` : `about ${bytes(size)}, estimated from the first keys of each prefix.`);
-          exactly.hidden = isExact;
-          put(body, rows.toSorted((a, b) => b.size - a.size).map((row) => h("tr", {},
-            h("td", {}, row.label), h("td", { "data-label": "Keys" }, count(row.keys)),
-            h("td", { "data-label": "Size" }, row.isExact ? "" : "≈ ", bytes(row.size),
-              h("meter", { min: 0, max: size || 1, value: row.size, "aria-label": "Share of the total size" })))));
-        }
-
-        estimate().catch(fail);
+        show().catch((error) => {
+          if (!signal.aborted) put(status, `The request failed: ${error.message}.`);
+        });
       }
 
       """##),
@@ -2581,7 +2511,7 @@ extension UIFile {
 
       """##),
     "views.css": UIFile(
-      "text/css; charset=utf-8", tag: "f90000b4525bb8c0",
+      "text/css; charset=utf-8", tag: "fea214c1a2397a4c",
       ##"""
       /* What single views have of their own. */
 
@@ -2676,8 +2606,7 @@ extension UIFile {
       .diff .gap { color: var(--soft); }
 
       /* Usage */
-      .usage td:first-child { width: 60%; overflow-wrap: anywhere; }
-      .usage meter { max-width: none; }
+      .usage td:first-child { width: 40%; overflow-wrap: anywhere; }
 
       /* Changes */
       .view.changes { gap: 20px; }

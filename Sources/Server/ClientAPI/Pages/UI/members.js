@@ -31,6 +31,20 @@ export async function survey(signal) {
   return { members, own, leader: members.find((member) => member.ID === own.leader), alarms: alarms(members) };
 }
 
+/** Each member's report of its load, and the members that gave none. */
+export async function loadReports(members, request, signal) {
+  const reports = await Promise.all(members.map(async ({ id, isSelf, status }) => {
+    if (!status) return null;
+    try {
+      return await (isSelf ? call("apus/usage", request, signal, { timeout }) : callMember(id, "apus/usage", request, signal, { timeout }));
+    } catch (error) {
+      if (signal.aborted) throw error;
+      return null;
+    }
+  }));
+  return { reports: reports.filter(Boolean), missing: members.filter((_, index) => !reports[index]) };
+}
+
 export const title = (member) => member.name || member.id;
 
 /** An alarm among the errors of a status: `memberID:7 alarm:NOSPACE`. */

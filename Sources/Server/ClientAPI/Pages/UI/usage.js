@@ -1,97 +1,83 @@
-// How many keys and bytes lie under each prefix.
-import { fromAddress, prefixEnd, successor, toAddress } from "./bytes.js";
+// The size, the load and the quotas of prefixes, as `apusctl usage` and `apusctl quota list` show them.
+import { call, user } from "./api.js";
+import { fromAddress, fromBase64, toAddress, toBase64 } from "./bytes.js";
 import { h, put } from "./dom.js";
 import { bytes, count } from "./format.js";
-import { isRestricted, permittedRange } from "./permitted.js";
+import { loadReports, survey, title } from "./members.js";
 import { shownKey } from "./text.js";
-import { level } from "./walk.js";
 
-const rowsMax = 200;
-/** Keys per request. The first request knows nothing about the size of the values. */
-const page = { first: 8, largest: 256, bytes: 2 << 20 };
+const loadRowsMax = 20;
+const spaceColumns = [["Keys", "keys", count], ["Live", "live_bytes", bytes], ["History", "history_bytes", bytes]];
+const loadColumns = [["Reads", "reads", count], ["Writes", "writes", count], ["In", "bytes_in", bytes],
+  ["Out", "bytes_out", bytes], ["Events", "watch_events", count]];
+const against = (limit, format) => (use, { limits }) => limit in limits ? `${format(use)} of ${format(limits[limit])}` : format(use);
+const quotaColumns = [["Bytes", "live_bytes", against("bytes", bytes)], ["Keys", "keys", against("keys", count)],
+  ["Write rate", "write_rate", against("write_rate", (rate) => `${bytes(rate)}/s`)]];
 
-/** A range of keys that is read page by page. Its size is extrapolated from the keys read so far. */
-class Measurement {
-  keys = 0;
-  keysRead = 0;
-  bytesRead = 0;
-  limit = page.first;
+function link(row) {
+  const name = fromBase64(row.name);
+  return h("a", { href: `#/${row.is_prefix ? "usage" : "keys"}/${toAddress(name)}` }, name.length > 0 ? shownKey(name) : "All keys");
+}
 
-  constructor(label, start, end) {
-    Object.assign(this, { label, next: start, end });
-  }
+/** The rows of a report, and one more for the rest of its total. */
+function table(heading, label, columns, { rows, total }) {
+  const line = (name, row) => h("tr", {}, h("td", {}, name),
+    columns.map(([column, field, format]) => h("td", { "data-label": column }, format(row[field], row))));
+  const lines = rows.map((row) => line(label(row), row));
+  const rest = Object.entries(total ?? {}).map(([field, sum]) => [field, rows.reduce((left, row) => left - row[field], sum)]);
+  if (rest.some(([, left]) => left > 0)) lines.push(line(h("em", {}, "all others"), Object.fromEntries(rest)));
+  return h("table", { class: "usage" },
+    h("thead", {}, h("tr", {}, [heading, ...columns.map(([column]) => column)].map((name) => h("th", { scope: "col" }, name)))),
+    h("tbody", {}, lines));
+}
 
-  get isExact() { return this.next === null; }
-
-  get size() { return this.keysRead > 0 ? (this.bytesRead / this.keysRead) * this.keys : 0; }
-
-  async step(signal) {
-    const { entries, count: left, more } = await permittedRange(this.next, this.end, { limit: this.limit }, signal);
-    const size = entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
-    this.keys = this.keysRead + left;
-    this.keysRead += entries.length;
-    this.bytesRead += size;
-    this.next = more ? successor(entries.at(-1).key) : null;
-    this.limit = Math.max(1, Math.min(page.largest, 4 * this.limit, Math.floor((page.bytes * entries.length) / size)));
-  }
+/** Adds up the members' reports, and ranks the rows as a member does. */
+function summed(reports) {
+  const add = (sum, row) => ({ ...row, ...Object.fromEntries(loadColumns.map(([, field]) => [field, (sum?.[field] ?? 0) + row[field]])) });
+  const weight = (row) => 1024 * (row.reads + row.writes + row.watch_events) + row.bytes_in + row.bytes_out;
+  const rows = new Map();
+  for (const row of reports.flatMap((report) => report.rows)) rows.set(row.name, add(rows.get(row.name), row));
+  return {
+    rows: [...rows.values()].sort((a, b) => weight(b) - weight(a)).slice(0, loadRowsMax),
+    total: reports.map((report) => report.total).reduce(add, undefined),
+  };
 }
 
 export function showUsage(root, signal, argument) {
   const path = h("p", { class: "summary" });
-  const summary = h("span", { class: "hint", role: "status" }, "Counting…");
-  const exactly = h("button", { hidden: true, onclick: () => measureExactly().catch(fail) }, "Measure exactly");
-  const body = h("tbody");
-  root.append(h("div", { class: "headline" }, h("h1", {}, "Usage"), path),
-    h("section", { "aria-label": "Usage by prefix" }, h("div", { class: "title" }, summary, exactly),
-      h("table", { class: "usage" },
-        h("thead", {}, h("tr", {}, ["Prefix", "Keys", "Size"].map((name) => h("th", { scope: "col" }, name)))), body)));
-  let rows = [];
+  const status = h("p", { class: "hint", role: "status" }, "Counting…");
+  root.append(h("div", { class: "headline" }, h("h1", {}, "Usage"), path), status);
 
-  function fail(error) {
-    exactly.disabled = false;
-    if (!signal.aborted) put(summary, `The request failed: ${error.message}.`);
+  function addSection(name, hint, content) {
+    status.before(h("section", { "aria-label": name },
+      h("div", { class: "title" }, h("h2", {}, name), h("span", { class: "hint" }, hint)), content));
   }
 
-  async function estimate() {
-    const prefix = fromAddress(argument);
-    put(path, prefix.length === 0 ? "The current keys and values, without their history."
-      : [h("a", { href: "#/usage" }, "All keys"), " › ", shownKey(prefix)]);
-    const { found, next } = await level(prefix, prefix.length > 0 ? prefix : new Uint8Array(1), rowsMax, signal);
-    rows = found.map(({ bytes: key, isFolder }) => new Measurement(
-      h("a", { href: `#/${isFolder ? "usage" : "keys"}/${toAddress(key)}` }, shownKey(key)),
-      key, isFolder ? prefixEnd(key) : successor(key)));
-    if (next) rows.push(new Measurement(h("em", {}, "all later keys"), next, prefixEnd(prefix)));
-    for (const [index, row] of rows.entries()) {
-      put(summary, `Counting ${index + 1} of ${rows.length}…`);
-      await row.step(signal);
-    }
-    draw();
+  async function addLoad(heading, label, request, members) {
+    const { reports, missing } = await loadReports(members, request, signal);
+    const hint = ["The last minute", reports.some((report) => report.is_estimate) && "estimated from a sample",
+      missing.length > 0 && `without ${missing.map(title).join(", ")}`];
+    addSection(`Load by ${heading.toLowerCase()}`, hint.filter(Boolean).join(", "), table(heading, label, loadColumns, summed(reports)));
   }
 
-  async function measureExactly() {
-    exactly.disabled = true;
-    for (const row of rows) {
-      while (!row.isExact) {
-        await row.step(signal);
-        put(summary, `Read ${count(total("keysRead"))} of ${count(total("keys"))} keys…`);
-      }
-    }
-    draw();
+  async function show() {
+    const key = fromAddress(argument);
+    const prefix = toBase64(key);
+    put(path, key.length === 0 ? "What fills and loads the cluster." : [h("a", { href: "#/usage" }, "All keys"), " › ", shownKey(key)]);
+    const space = await call("apus/usage", { view: "space", prefix }, signal);
+    const { keys, live_bytes: live, history_bytes: history } = space.total;
+    addSection("Space", `${count(keys)} ${keys === 1 ? "key" : "keys"}${user() ? " that you may read" : ""}, ${bytes(live)} live, ${bytes(history)} of history`,
+      table("Prefix", link, spaceColumns, space));
+    const quotas = await call("apus/usage", { view: "quotas", prefix }, signal);
+    if (quotas.rows.length > 0) addSection("Quotas", "", table("Prefix", link, quotaColumns, quotas));
+    const { own, members } = await survey(signal);
+    document.dispatchEvent(new CustomEvent("read", { detail: { isStale: !own.leader } }));
+    await addLoad("Prefix", link, { view: "load", prefix }, members);
+    await addLoad("Client", (row) => shownKey(fromBase64(row.name)), { view: "clients", prefix }, members);
+    put(status, "");
   }
 
-  const total = (name) => rows.reduce((sum, row) => sum + row[name], 0);
-
-  function draw() {
-    const isExact = rows.every((row) => row.isExact);
-    const size = total("size");
-    put(summary, `${count(total("keys"))} ${total("keys") === 1 ? "key" : "keys"}${isRestricted() ? " that you may read" : ""}, `,
-      isExact ? `${bytes(size)}.` : `about ${bytes(size)}, estimated from the first keys of each prefix.`);
-    exactly.hidden = isExact;
-    put(body, rows.toSorted((a, b) => b.size - a.size).map((row) => h("tr", {},
-      h("td", {}, row.label), h("td", { "data-label": "Keys" }, count(row.keys)),
-      h("td", { "data-label": "Size" }, row.isExact ? "" : "≈ ", bytes(row.size),
-        h("meter", { min: 0, max: size || 1, value: row.size, "aria-label": "Share of the total size" })))));
-  }
-
-  estimate().catch(fail);
+  show().catch((error) => {
+    if (!signal.aborted) put(status, `The request failed: ${error.message}.`);
+  });
 }

@@ -1,0 +1,37 @@
+import ApusBase
+import EtcdAPI
+import FoundationEssentials
+import StoreActor
+
+/// Counts the calls of the KV service for `apusctl usage --load`.
+extension Call {
+  func attribute(_ kind: LoadSample.Kind, to key: some ContiguousBytes) {
+    subject = (key.withUnsafeBytes { ShortKey(beginningOf: $0) }, kind)
+  }
+
+  /// A transaction counts once: for the first key that it may write, or else the first that it reads.
+  func attribute(to txn: Txn) {
+    _ = txn.containsOperation { operation in
+      switch operation {
+      case .put(let put): attribute(.write, to: put.key)
+      case .deleteRange(let request): attribute(.write, to: request.key)
+      case .range(let range):
+        if subject == nil { attribute(.read, to: range.key) }
+        return false
+      case .txn, .empty: return false
+      }
+      return true
+    }
+    if subject == nil, let compare = txn.compares.first { attribute(.read, to: compare.key) }
+  }
+
+  /// Refused and cancelled calls count too, because they also load the member.
+  func recordLoad() {
+    guard subject != nil, let priority = turn.load.draw(bytes: requestBytes + sentBytes),
+      let (key, kind) = subject
+    else { return }
+    turn.load.keep(
+      kind, key: key, client: clientName, bytesIn: requestBytes, bytesOut: sentBytes,
+      priority: priority)
+  }
+}

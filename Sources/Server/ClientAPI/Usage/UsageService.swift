@@ -1,0 +1,25 @@
+import ApusBase
+import ApusUsage
+import EtcdAPI
+import StoreActor
+
+/// The service `apuspb.Usage`, which etcd does not have.
+extension Services {
+  /// The request is parsed on the event loop, so it must be short.
+  private static let usageRequestBytesMax = 16 << 10
+
+  func serveUsage(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
+    guard message.count <= Self.usageRequestBytesMax else { throw EtcdError.requestTooLarge }
+    guard let request = UsageMessage.decode(Bytes(message)).flatMap(UsageRequest.init(json:)) else {
+      let views = UsageRequest.View.allCases.map(\.rawValue).joined(separator: ", ")
+      throw EtcdError(
+        .invalidArgument,
+        "apus: a usage request is a JSON object with a view (\(views)), a prefix in base64, and a "
+          + "limit from 1 to \(UsageRequest.rowsMax)")
+    }
+    guard turn.admission.admits(call, message, weight: AnswerWeight.list) else { return }
+    // A report should show the caller's last write, but it is also needed without a quorum.
+    let catchesUp = [.space, .quotas].contains(request.view) && turn.leader != 0 && !turn.isLearner
+    try turn.read(.usage(request), catchesUp ? .linearizable : .local, for: call)
+  }
+}
