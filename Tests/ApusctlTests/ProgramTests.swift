@@ -156,7 +156,7 @@ private func run(
   @Test func wordsWithoutACluster() async {
     #expect(await run("version").out == "etcdctl version: 3.7.1\nAPI version: 3.7\n")
     #expect(
-      await run("options").out.hasPrefix("The following options can be passed to any command:\n\n"))
+      await run("options").out.hasPrefix("All commands accept these flags:\n\n"))
     let help = await run("help", "get")
     #expect(help.out == (await run("get", "--help")).out)
     #expect(help.out.contains("--print-value-only"))

@@ -6,7 +6,7 @@ enum Commands {
   /// - Parameter name: how the program was called.
   static func root(name: String) -> CommandSpec {
     CommandSpec(
-      name, "", "A simple command line client for etcd3.",
+      name, "", "Reads, writes and manages a running Apus or etcd cluster.",
       subcommands: keyValue + cluster + concurrency + authentication + tools + utility)
   }
 
@@ -35,14 +35,15 @@ enum Commands {
   private static let utility = [
     HelpCommand.spec(group: .utility),
     CommandSpec(
-      "options", "", "Show the global command-line options", group: .utility, action: options),
+      "options", "", "Lists the flags that all commands accept", group: .utility, action: options),
     CommandSpec(
-      "version", "", "Prints the version of etcdctl", group: .utility, action: version),
+      "version", "", "Prints the etcd release that this tool is compatible with", group: .utility,
+      action: version),
   ]
 
   @Sendable
   private static func options(_ call: Invocation) async throws(CommandFailure) {
-    call.console.print("The following options can be passed to any command:\n")
+    call.console.print("All commands accept these flags:\n")
     call.console.write(Array(HelpText.flagList(GlobalFlags.all).utf8))
   }
 
