@@ -38,6 +38,17 @@ def test_large_puts_wait_for_memory(api):
         assert [call.code() for call in calls] == [grpc.StatusCode.OK] * 64
 
 
+def test_a_burst_of_puts_that_fit_the_first_window_waits_for_memory(api):
+    with HangingCluster(("apus",), flags=[SMALL_BUDGET]) as cluster, grpc.insecure_channel(cluster.endpoints[0]) as channel:
+        (member,) = cluster.members
+        member.hang.symlink_to("/")
+        request = api.rpc.PutRequest(key=b"k", value=b"v" * 60_000)
+        calls = [api.grpc.KVStub(channel).Put.future(request, timeout=120) for _ in range(500)]
+        until(lambda: member.metric('grpc_server_started_total{grpc_method="Put"') == len(calls))
+        member.hang.unlink()
+        assert {call.code() for call in calls} == {grpc.StatusCode.OK}
+
+
 def test_a_leader_whose_store_hangs_takes_no_more_and_gives_way(api):
     with HangingCluster(flags=[SMALL_BUDGET]) as cluster:
         member, other = cluster.leader(), cluster.followers()[0]

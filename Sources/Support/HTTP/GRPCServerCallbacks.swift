@@ -94,6 +94,8 @@ enum GRPCServerCallbacks {
       let isAck = head.flags & UInt8(NGHTTP2_FLAG_ACK.rawValue) != 0
       session.onPing(
         isAck: isAck, opaque: withUnsafeBytes(of: frame.ping.opaque_data) { Array($0) })
+    case NGHTTP2_SETTINGS.rawValue:
+      if head.flags & UInt8(NGHTTP2_FLAG_ACK.rawValue) != 0 { session.onSettingsAcknowledged() }
     case NGHTTP2_RST_STREAM.rawValue:
       session.onReset(call(raw, head.stream_id))
     default: break

@@ -17,6 +17,11 @@ extension GRPCServerSession: MessageReceiving {
       nghttp2_session_consume_connection(connection.raw, bytes.count)
       return
     }
+    // A plain request's body has no prefix that would announce its size.
+    if call.kind == .http { widenWindow(of: call) }
+    collect(call, bytes)
+    noteHeld(call)
+    if call.partialPermit.bytes > 0, call.window == .initial { announceLargeMessage(of: call) }
     if call.window == .awaitingOwner {
       // The connection's window stays open, or the messages that have memory could not finish.
       nghttp2_session_consume_connection(connection.raw, bytes.count)
@@ -24,17 +29,12 @@ extension GRPCServerSession: MessageReceiving {
     } else {
       nghttp2_session_consume(connection.raw, call.id, bytes.count)
     }
-    // A plain request's body has no prefix that would announce its size.
-    if call.kind == .http { widenWindow(of: call) }
-    collect(call, bytes)
-    noteHeld(call)
-    if call.partialPermit.bytes > 0, call.window == .initial { announceLargeMessage(of: call) }
   }
 
   private func announceLargeMessage(of call: ServerCall) {
     guard context.configuration.wideWindowBytes != nil, call.phase == .open, !call.isReceivePaused,
       let count = call.inbox.partial.withUnsafeBytes(GRPCMessageFramer.parsePrefix)?.count,
-      count > context.configuration.streamWindowBytes
+      count > firstWindowBytes
     else { return }
     call.window = .awaitingOwner
     delegate?.call(call, announced: count)

@@ -18,6 +18,8 @@ public final class GRPCServerSession: HTTP2Session {
   @exclusivity(unchecked) public internal(set) var weightOfCalls = 0
   /// The bytes of all calls' responses that wait for the peer.
   @exclusivity(unchecked) public private(set) var queuedBytes = 0
+  /// What the client may send on a stream before the owner has widened its window.
+  @exclusivity(unchecked) public private(set) var firstWindowBytes: Int
   private(set) var now = Instant.zero
   /// The header block of which a part has arrived, from one ``receive(_:now:)`` to the next.
   private var incompleteHeaders: IncomingHeaders?
@@ -56,6 +58,7 @@ public final class GRPCServerSession: HTTP2Session {
     let configuration = context.configuration
     self.context = context
     self.delegate = delegate
+    firstWindowBytes = configuration.streamWindowBytes
     headerPermit = Permit(of: configuration.receiveBudget)
     pingPolicy = PingPolicy(intervalMin: configuration.pingIntervalMin)
     resets = TokenBucket(
@@ -78,6 +81,15 @@ public final class GRPCServerSession: HTTP2Session {
 
   /// The number of requests that are open, plain HTTP ones included.
   public var openCallCount: Int { calls.count }
+
+  /// Changes the first window of new and open streams (RFC 9113, 6.9.2).
+  public func setFirstWindow(bytes: Int) {
+    guard bytes != firstWindowBytes else { return }
+    firstWindowBytes = bytes
+    var entry = nghttp2_settings_entry(
+      settings_id: Int32(NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE.rawValue), value: UInt32(bytes))
+    nghttp2_submit_settings(connection.raw, UInt8(NGHTTP2_FLAG_NONE.rawValue), &entry, 1)
+  }
 
   /// Takes bytes from the peer and makes the delegate's calls that follow from them.
   ///
@@ -218,6 +230,12 @@ extension GRPCServerSession {
     {
       terminate(debug: "too_many_pings")
     }
+  }
+
+  /// nghttp2 refills a window when half of it is consumed, and checks that only when it is told of
+  /// consumed bytes. A stream whose window has just become negative would wait for ever.
+  func onSettingsAcknowledged() {
+    for call in calls { nghttp2_session_consume_stream(connection.raw, call.id, 0) }
   }
 
   func onReset(_ call: ServerCall?) {

@@ -38,6 +38,9 @@ public enum Limits {
   /// that would make the window smaller than the protocol's default (RFC 9113, 6.9.2).
   public static let waitingUploads = 2048
   public static let firstWindowBytesMin = 65_535
+  /// The first window of a connection that sends a burst while memory is short. Small writes still
+  /// fit, and thousands of larger ones can wait.
+  public static let narrowWindowBytes = writeQuantum
   /// The default of `--read-window`. With 256, a client that keeps 1,024 reads in flight gets a
   /// fifth fewer responses.
   public static let readWindow = 1024

@@ -33,6 +33,10 @@ public struct MemoryBudget: Sendable {
       min(bytes / 4, Limits.unstoredBytesMax), 2 * Limits.commitsInFlight * Limits.commitBytes)
   }
 
+  /// Bursts are slowed down once requests hold this much, and no connection has more on its way.
+  /// Both amounts and a connection's reservations fit into one client's queue together.
+  public var burstBytes: Int { queued.limit / Limits.sharesPerQueue }
+
   /// What is left for watch events. They may overdraw `responses` by a quarter, because reads that
   /// take all memory as soon as it is free would otherwise starve them.
   public var availableForEvents: Int { responses.available + responses.limit / 4 }

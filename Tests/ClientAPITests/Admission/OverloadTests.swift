@@ -144,6 +144,25 @@ import Testing
     #expect(client.error == (isApplied ? nil : EtcdError.timeout.message))
   }
 
+  @Test func uploadsAreRefusedEarlyOnlyAfterOneHasMissedItsDeadline() throws {
+    let server = try TestServer { $0.memory = MemoryBudget(bytes: 64 << 20) }
+    func upload(seconds: Int) throws -> Call {
+      let call = try #require(server.open(.put, timeout: .seconds(seconds)).rpc.userData as? Call)
+      server.turn.admission.admitUpload(of: call, bytes: 2 << 20, now: server.member.now)
+      return call
+    }
+    let (granted, patient, first) = try (
+      upload(seconds: 60), upload(seconds: 6), upload(seconds: 2)
+    )
+    server.wait(.milliseconds(1_900))
+    #expect(granted.hasUpload && !first.isOver)
+    let second = try upload(seconds: 2)
+    server.wait(.milliseconds(200))
+    #expect(first.isOver && !second.isOver)
+    server.wait(.milliseconds(400))
+    #expect(second.isOver && !patient.isOver)
+  }
+
   @Test func uploadsWaitForMemoryThatASilentClientCannotKeep() throws {
     let server = try TestServer { $0.memory = MemoryBudget(bytes: 64 << 20) }
     let calls = try (0..<6).map { _ in try #require(server.open(.put).rpc.userData as? Call) }

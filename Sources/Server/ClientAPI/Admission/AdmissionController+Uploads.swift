@@ -29,6 +29,8 @@ struct UploadStage: ~Copyable {
     let reserved: Budget
     /// It has not sent a request within its reservation, and gets no other until it has.
     var isStalled = false
+    /// The longest timeout that one of its requests has missed since its queue was last empty.
+    var missedTimeout = Duration.zero
 
     init(within shared: Budget) { reserved = Budget(within: shared) }
   }
@@ -44,10 +46,32 @@ struct UploadStage: ~Copyable {
 }
 
 extension AdmissionController {
+  /// Requests that fit into their first window arrive without a reservation, and enough of them
+  /// would overflow the queues. A narrow window makes them wait in the client like large ones.
+  ///
+  /// Closing the connection's window instead would deadlock: clients interleave their requests, so
+  /// all memory could be held by incomplete ones.
+  func slowDownBurst(of session: GRPCServerSession) {
+    guard session.openCallCount * session.firstWindowBytes > Limits.writeQueueBytes,
+      isRequestMemoryShort
+    else { return }
+    session.setFirstWindow(bytes: Limits.narrowWindowBytes)
+  }
+
+  /// Restoring the first window earlier would let all waiting requests in at once.
+  func isBurstOver(onConnection id: UInt64) -> Bool {
+    !isRequestMemoryShort && !uploads.queue.contains(id)
+  }
+
+  private var isRequestMemoryShort: Bool {
+    settings.memory.incoming.used + settings.memory.queued.used > settings.memory.burstBytes
+  }
+
   func admitUpload(of call: Call, bytes: Int, now: Instant) {
     let id = call.connection?.id ?? call.connectionNumber
     let sender = uploads.senders[id] ?? UploadStage.Sender(within: uploads.reserved)
     uploads.senders[id] = sender
+    if !uploads.queue.contains(id) { sender.missedTimeout = .zero }
     uploads.queue.append(UploadStage.Waiting(call: call, bytes: bytes, sender: sender), of: id)
     dequeueUploads(now: now)
   }
@@ -60,8 +84,8 @@ extension AdmissionController {
       let next = uploads.queue.popFirst(where: { mayReserve($0.sender) })?.element
     {
       guard let call = next.call, !call.isOver else { continue }
-      guard !isLateUpload(call, uploads.serviceTime, now: now) else {
-        refuseUpload(call)
+      guard !isLateUpload(call, of: next.sender, uploads.serviceTime, now: now) else {
+        refuseUpload(call, of: next.sender)
         continue
       }
       uploads.granted[ObjectIdentifier(call)] = UploadStage.Grant(
@@ -92,14 +116,14 @@ extension AdmissionController {
       if grant.call?.hasRequest == false { grant.sender.isStalled = true }
     }
     let serviceTime = uploads.serviceTime
-    var late: [Call] = []
+    var late: [(Call, UploadStage.Sender)] = []
     uploads.queue.update { waiting in
       guard let call = waiting.call, !call.isOver else { return nil }
-      guard isLateUpload(call, serviceTime, now: now) else { return waiting }
-      late.append(call)
+      guard isLateUpload(call, of: waiting.sender, serviceTime, now: now) else { return waiting }
+      late.append((call, waiting.sender))
       return nil
     }
-    for call in late { refuseUpload(call) }
+    for (call, sender) in late { refuseUpload(call, of: sender) }
     let active = uploads.senders.filter { id, sender in
       sender.isStalled || sender.reserved.used > 0 || uploads.queue.contains(id)
     }
@@ -111,13 +135,24 @@ extension AdmissionController {
     !sender.isStalled && sender.reserved.used < max(1, settings.memory.uploads.available)
   }
 
-  /// A request that has arrived after all may have been proposed, so it cannot be refused.
-  private func isLateUpload(_ call: Call, _ serviceTime: ServiceTime, now: Instant) -> Bool {
-    !call.hasRequest && call.isTooLate(for: serviceTime, now: now)
+  /// Under proven overload a request waits for at most a quarter of its time. Otherwise each would
+  /// start at its last moment, and often fail in the write stage after it has used a reservation.
+  private func isLateUpload(
+    _ call: Call, of sender: UploadStage.Sender, _ serviceTime: ServiceTime, now: Instant
+  ) -> Bool {
+    // A request that has arrived after all may have been proposed, so it cannot be refused.
+    guard !call.hasRequest, let timeout = call.timeout else { return false }
+    return call.isTooLate(for: serviceTime, now: now)
+      || !timeout.clearlyExceeds(sender.missedTimeout) && now > call.startedAt + timeout / 4
   }
 
-  private func refuseUpload(_ call: Call) {
+  private func refuseUpload(_ call: Call, of sender: UploadStage.Sender) {
+    sender.missedTimeout = max(sender.missedTimeout, call.timeout ?? .zero)
     metrics.countRefusedWrite(of: call.clientName)
     call.finish(Refusal.tooLate.status)
   }
+}
+
+extension Call {
+  fileprivate var timeout: Duration? { deadline.map { max($0, startedAt) - startedAt } }
 }

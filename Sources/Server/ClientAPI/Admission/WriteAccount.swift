@@ -37,7 +37,7 @@ final class WriteAccount {
 
   /// A missed deadline proves nothing about writes that have clearly more time.
   func isOverloaded(for timeout: Duration) -> Bool {
-    overload.map { timeout.nanoseconds / 5 <= $0.timeout.nanoseconds / 4 } ?? false
+    overload.map { !timeout.clearlyExceeds($0.timeout) } ?? false
   }
 
   /// Whether a new write would spend more than half of its spare time in the queue. The other half
@@ -46,4 +46,9 @@ final class WriteAccount {
     guard let overload, isOverloaded(for: timeout) else { return false }
     return overload.time * queuedCost.used * 2 > (timeout - serviceTime) * overload.cost
   }
+}
+
+extension Duration {
+  /// Timeouts that a client has set alike differ a little when they arrive.
+  func clearlyExceeds(_ other: Duration) -> Bool { nanoseconds / 5 > other.nanoseconds / 4 }
 }

@@ -76,6 +76,7 @@ final class ClientConnection: GRPCServerDelegate {
     }
     if let session {
       if !session.receive(bytes, now: now) { return sessionEnded(session) }
+      endpoint.services.turn.admission.slowDownBurst(of: session)
       // Most requests are answered later, and then tell of themselves.
       if session.wantsWrite { touch() }
       serveQueuedReads()
@@ -199,6 +200,9 @@ final class ClientConnection: GRPCServerDelegate {
     if let session {
       if isLingering || !session.tick(now: now) { close() }
       endpoint.services.turn.admission.pruneReads(of: self, now: now)
+      if endpoint.services.turn.admission.isBurstOver(onConnection: id) {
+        session.setFirstWindow(bytes: endpoint.services.turn.session.streamWindowBytes)
+      }
       touch()
     } else if let since = owingSince, now - since > Self.headTime {
       close()
