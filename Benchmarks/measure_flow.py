@@ -157,32 +157,6 @@ def costly_requests(kind: str, _scale: float) -> str:
                 f"{elections} elections")
 
 
-def overload(kind: str, scale: float, seconds: int = 300) -> str:
-    """The traffic of 200,000 Kubernetes nodes for five minutes, which is more than two cores can carry. Sampled every 30 s."""
-    with Cluster((kind,) * 3, flags=LARGE_QUOTA) as cluster:
-        leader = cluster.leader()
-        command = [str(BENCH), "kubernetes", f"--nodes={int(200_000 * scale)}", f"--duration={seconds}", f"--compaction-interval={seconds / 10}",
-                   "-e", ",".join(cluster.endpoints), "--json", "--quiet"]
-        series = 'grpc_server_handled_total{grpc_code="OK",grpc_method="Txn"'
-        started, before, lines = time.monotonic(), 0, []
-        with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
-            try:
-                for tenth in range(1, 11):
-                    time.sleep(max(0, started + tenth / 10 * seconds - time.monotonic()))
-                    done = sum(member.metric(series) for member in cluster.members)
-                    lines.append(f"{(done - before) * 10 / seconds:,.0f} writes/s; "
-                                 f"database: {leader.metric('etcd_mvcc_db_total_size_in_bytes') / 2**20:,.0f} MiB; "
-                                 f"anonymous RSS per member: {memory_mib(cluster, 'RssAnon') / 3:,.0f} MiB")
-                    before = done
-                until(lambda: not any(member.metric("etcd_server_proposals_pending") for member in cluster.members), 180)
-                cluster.ctl("put", "after", "the load", check=True)
-                lines.append(f"no write is pending {time.monotonic() - started - seconds:.1f} s after the load")
-                lines.append(f"errors: {json.loads(process.communicate(timeout=180)[0])['errors']}")
-            finally:
-                process.kill()
-        return "\n    ".join(["", *lines])
-
-
 def kubernetes(kind: str, scale: float, seconds: int = 600) -> str:
     """The traffic of 100,000 Kubernetes nodes for ten minutes. A follower is restarted, and later the leader is paused for 5 s."""
     with Cluster((kind,) * 3, flags=LARGE_QUOTA) as cluster:

@@ -156,7 +156,7 @@ def renew_all(leader_kind: str, follower_kind: str, count: int) -> str:
 ROWS = {"leader": hanging_leader, "snapshot": snapshot_under_load, "watchers": resuming_watchers, "leases": distant_keepalives,
         "distance": measure_flow.distance, "ranges": measure_flow.ranges, "compaction": measure_flow.compaction,
         "json": measure_flow.unread_json, "cgroup": measure_flow.small_cgroup, "cost": measure_flow.costly_requests}
-LONG_ROWS = {"kubernetes": measure_flow.kubernetes, "overload": measure_flow.overload}
+LONG_ROWS = {"kubernetes": measure_flow.kubernetes}
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)

@@ -1,0 +1,89 @@
+"""Offers three members more Kubernetes traffic than the machine can carry, and shows whether they stay level and recover."""
+
+import argparse
+import dataclasses
+import json
+import signal
+import subprocess
+import time
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+
+from harness import Cluster, Member, until
+from load import BENCH, LARGE_QUOTA, memory_mib
+
+SAMPLES = 10
+ACKNOWLEDGED = 'grpc_server_handled_total{grpc_code="OK",grpc_method="Txn"'
+
+
+@dataclasses.dataclass
+class Scrape:
+    """The metrics of one member, with the time at which they arrived. A busy member responds late."""
+
+    time: float
+    lines: list[str]
+
+    def __getitem__(self, series: str) -> float:
+        return sum(float(line.split()[-1]) for line in self.lines if line.startswith(series))
+
+
+def scrape(member: Member) -> Scrape:
+    with urllib.request.urlopen(f"{member.client_url}/metrics", timeout=60) as response:
+        return Scrape(time.monotonic(), response.read().decode().splitlines())
+
+
+def scrape_all(cluster: Cluster) -> list[Scrape]:
+    with ThreadPoolExecutor() as pool:
+        return list(pool.map(scrape, cluster.members))
+
+
+def columns(before: list[Scrape], after: list[Scrape]) -> dict[str, float]:
+    def rate(series: str) -> float:
+        return sum((new[series] - old[series]) / (new.time - old.time) for old, new in zip(before, after, strict=True))
+
+    def most(series: str) -> float:
+        return max(each[series] for each in after)
+
+    return {"acknowledged/s": rate(ACKNOWLEDGED), "applied/s": rate("etcd_server_proposals_applied_total") / len(after),
+            "refused/s": rate("apus_client_refused_writes_total"), "pending": sum(each["etcd_server_proposals_pending"] for each in after),
+            "members' CPU %": 100 * rate("process_cpu_seconds_total"), "elections": most("etcd_server_leader_changes_seen_total") - 1,
+            "database MiB": most("etcd_mvcc_db_total_size_in_bytes") / 2**20}
+
+
+def measure(kind: str, nodes: int, seconds: float) -> None:
+    with Cluster((kind,) * 3, flags=LARGE_QUOTA) as cluster:
+        cluster.leader()
+        command = [str(BENCH), "kubernetes", f"--nodes={nodes}", f"--duration={seconds}", f"--compaction-interval={seconds / SAMPLES}",
+                   "-e", ",".join(cluster.endpoints), "--json", "--quiet"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+            try:
+                until(lambda: any(each[ACKNOWLEDGED] for each in scrape_all(cluster)), 60)
+                started, before = time.monotonic(), scrape_all(cluster)
+                for sample in range(1, SAMPLES + 1):
+                    time.sleep(max(0, started + sample / SAMPLES * seconds - time.monotonic()))
+                    after = scrape_all(cluster)
+                    row = {"second": time.monotonic() - started, **columns(before, after), "RssAnon MiB": memory_mib(cluster, "RssAnon") / 3}
+                    if sample == 1:
+                        print("  ".join(row))
+                    print("  ".join(f"{value:{len(name)},.0f}" for name, value in row.items()), flush=True)
+                    before = after
+                # The generator would go on to send what is overdue. Ending it would cancel the queued writes.
+                process.send_signal(signal.SIGSTOP)
+                stopped = time.monotonic()
+                until(lambda: not any(each["etcd_server_proposals_pending"] for each in scrape_all(cluster)), 180)
+                cluster.ctl("put", "after", "the load", check=True)
+                print(f"No write is pending {time.monotonic() - stopped:.1f} s after the load.")
+                process.send_signal(signal.SIGCONT)
+                for error, count in json.loads(process.communicate(timeout=180)[0])["errors"].items():
+                    print(f"{count:9,}  {error}")
+            finally:
+                process.kill()
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--kind", default="apus", help="apus, etcd34 or etcd35")
+    parser.add_argument("--nodes", type=int, default=200_000, help="ten nodes cause one write per second")
+    parser.add_argument("--seconds", type=float, default=300)
+    options = parser.parse_args()
+    measure(options.kind, options.nodes, options.seconds)
