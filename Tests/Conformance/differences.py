@@ -49,6 +49,7 @@ TOKEN_REASONS = (
 OLD_DECODER = ("illegal base64", "json: cannot unmarshal", "unknown value", "invalid character")
 STATUS = "HTTP /v3/maintenance/status"
 UNDECODABLE = "grpc: error unmarshalling request: "
+TXN_MISTAKES = ("required revision has been compacted", "required revision is a future revision", "requested lease not found")
 REFUSALS = ("etcdserver: permission denied", "etcdserver: user name is empty",
             "etcdserver: invalid auth token")
 
@@ -80,6 +81,12 @@ DIFFERENCES = [
         "An unknown `sort_order` or `sort_target` is refused with `etcdserver: invalid sort option`. Releases "
         "before 3.6 ignore an unknown order and crash on an unknown target.",
         lambda d: text(d.apus) == "etcdserver: invalid sort option" and code(d.reference) is None),
+    Difference(
+        "first-mistake", BOTH, "etcd 3.7",
+        "A transaction with several mistakes reports that of the first operation, and a put's missing lease before "
+        "its missing key. The compared releases check all puts before the ranges, and the key before the lease.",
+        lambda d: d.label == "KV.Txn" and text(d.apus).endswith(TXN_MISTAKES)
+        and text(d.reference).endswith(("requested lease not found", "key not found"))),
     Difference(
         "alarm-header", ("etcd34",), "etcd 3.7",
         "`AlarmResponse` has a header. 3.4 omits it.",

@@ -50,10 +50,17 @@ struct TxnReader {
   let reads: TxnReads
   /// Puts and deletes on the taken path that are still to be run.
   var writesLeft = 0
+  var readsAfterWrite = false
+  /// The keys of all those writes, in order. Empty unless a range may stand between two of them.
+  var writtenKeys: [KeyRange] = []
   private(set) var places: [[Int]] = []
   private(set) var cursors: [RangeCursor] = []
 
   init(_ reads: TxnReads) { self.reads = reads }
+
+  func willWrite(in range: KeyRange) -> Bool {
+    writtenKeys.suffix(writesLeft).contains { $0.contains(range.start) || range.contains($0.start) }
+  }
 
   mutating func put(off cursor: RangeCursor, at place: [Int]) {
     cursors.append(cursor)

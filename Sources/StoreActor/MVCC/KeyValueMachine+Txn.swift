@@ -26,12 +26,12 @@ extension KeyValueMachine {
   ) throws(KVError) -> (result: TxnResult, deferred: DeferredTxn?) {
     let path = decide(request)
     var reader = TxnReader(reads)
-    // All puts first, then all ranges: of two mistakes, etcd reports that of the put.
     var position = 0
-    try checkPuts(
-      request, path, &position, leaseExists: leaseExists, writes: &reader.writesLeft)
-    position = 0
-    try checkRanges(request, path, &position)
+    try check(request, path, &position, leaseExists: leaseExists, reader: &reader)
+    if case .later = reads, reader.readsAfterWrite, reader.writesLeft > 1 {
+      position = 0
+      reader.writtenKeys = writtenKeys(request, path, &position)
+    }
     var step = WriteStep(after: currentRevision)
     position = 0
     var result = run(
@@ -112,37 +112,45 @@ extension KeyValueMachine {
 
   // MARK: - Checks
 
-  /// Checks the puts on the taken path, in order, and counts what will write.
-  private func checkPuts(
+  /// Checks the operations on the taken path, and counts those that write. The first mistake is
+  /// reported, as by `checkTxn` in etcd 3.7 (server/etcdserver/txn/txn.go).
+  private func check(
     _ request: Txn, _ path: [Bool], _ position: inout Int,
-    leaseExists: (LeaseID) -> Bool, writes: inout Int
+    leaseExists: (LeaseID) -> Bool, reader: inout TxnReader
   ) throws(KVError) {
     let succeeded = path[position]
     position += 1
     for operation in succeeded ? request.success : request.failure {
       switch operation {
       case .txn(let nested):
-        try checkPuts(nested, path, &position, leaseExists: leaseExists, writes: &writes)
+        try check(nested, path, &position, leaseExists: leaseExists, reader: &reader)
       case .put(let put):
         try checkPut(put, leaseExists: leaseExists)
-        writes += 1
-      case .deleteRange: writes += 1
-      case .range, .empty: break
+        reader.writesLeft += 1
+      case .deleteRange: reader.writesLeft += 1
+      case .range(let range):
+        try checkRange(range)
+        if reader.writesLeft > 0 { reader.readsAfterWrite = true }
+      case .empty: break
       }
     }
   }
 
-  /// Checks the ranges on the taken path, in order.
-  private func checkRanges(_ request: Txn, _ path: [Bool], _ position: inout Int) throws(KVError) {
+  /// The keys of each put and delete on the taken path, in order.
+  private func writtenKeys(_ request: Txn, _ path: [Bool], _ position: inout Int) -> [KeyRange] {
     let succeeded = path[position]
     position += 1
+    var keys: [KeyRange] = []
     for operation in succeeded ? request.success : request.failure {
       switch operation {
-      case .txn(let nested): try checkRanges(nested, path, &position)
-      case .range(let range): try checkRange(range)
-      case .put, .deleteRange, .empty: break
+      case .txn(let nested): keys += writtenKeys(nested, path, &position)
+      case .put(let put): keys.append(.single(put.key))
+      case .deleteRange(let delete):
+        keys.append(KeyRange(key: Bytes(delete.key), rangeEnd: Bytes(delete.rangeEnd)))
+      case .range, .empty: break
       }
     }
+    return keys
   }
 
   /// Unlike a range on its own, only revision 0 is passed over here, not negative ones.
@@ -152,12 +160,11 @@ extension KeyValueMachine {
     if request.revision < compactRevision { throw .compacted }
   }
 
-  /// Unlike a put on its own, the key is looked at before the lease.
   private func checkPut(_ request: PutOperation, leaseExists: (LeaseID) -> Bool) throws(KVError) {
+    if request.lease != 0 && !leaseExists(request.lease) { throw .leaseNotFound }
     if request.ignoreValue || request.ignoreLease {
       guard index.state(of: request.key) != nil else { throw .keyNotFound }
     }
-    if request.lease != 0 && !leaseExists(request.lease) { throw .leaseNotFound }
   }
 
   // MARK: - Execution
@@ -195,8 +202,8 @@ extension KeyValueMachine {
     return TxnResult(revision: 0, succeeded: succeeded, responses: responses)
   }
 
-  /// A range can be put off if nothing that this transaction still writes is of the revision that it reads:
-  /// inside of one revision, a later look could not tell what came after it.
+  /// A range can be deferred unless the transaction goes on to change its keys in the revision that
+  /// it reads, because a later read would see those changes too.
   private func read(
     _ range: RangeOperation, _ step: WriteStep, at place: [Int], _ number: Int,
     reader: inout TxnReader
@@ -206,8 +213,8 @@ extension KeyValueMachine {
     switch reader.reads {
     case .skipped: return .empty
     case .later(let keys)
-    where (revision < step.main || reader.writesLeft == 0)
-      && isLong(range, at: revision, newest: newest, keysMax: keys):
+    where isLong(range, at: revision, newest: newest, keysMax: keys)
+      && (revision < step.main || !reader.willWrite(in: KeyRange(range))):
       reader.put(off: cursor(range, at: revision, newest: newest), at: place + [number])
       return .empty
     case .atOnce, .later:

@@ -98,7 +98,7 @@ struct TxnTests {
     func operation(_ depth: Int, _ revision: Int64) -> Etcdserverpb_RequestOp {
       switch draw(depth < 2 ? 6 : 5) {
       case 0, 1, 2:
-        .range("k", to: "l") {
+        .range(draw(1) == 0 ? "k" : key(), to: draw(1) == 0 ? "l" : key()) {
           $0.revision = draw(3) == 0 ? Int64.random(in: 1...revision, using: &random) : 0
           $0.limit = Int64(draw(2) * 3)
           $0.keysOnly = draw(4) == 0
@@ -200,15 +200,19 @@ struct TxnTests {
     #expect(try machine.read("b").count == 0)
   }
 
-  @Test func mistakesOfPutsComeBeforeThoseOfRanges() throws {
+  @Test func theFirstMistakeIsReported() throws {
     var machine = Machine.fresh
     let future = Etcdserverpb_RequestOp.range("a") { $0.revision = 9 }
     let leased = Etcdserverpb_RequestOp.put("b", lease: 5)
-    for operations in [
-      [future, leased], [leased, future], [future, .txn(.when(then: [leased]))],
-    ] {
+    var leasedAndAbsent = leased
+    leasedAndAbsent.requestPut.ignoreValue = true
+    let cases: [([Etcdserverpb_RequestOp], KVError)] = [
+      ([future, leased], .futureRevision), ([leased, future], .leaseNotFound),
+      ([.txn(.when(then: [future])), leased], .futureRevision), ([leasedAndAbsent], .leaseNotFound),
+    ]
+    for (operations, error) in cases {
       var effects = ApplyEffects()
-      #expect(throws: KVError.leaseNotFound) {
+      #expect(throws: error) {
         try machine.txn(
           .when(then: operations), leaseExists: { _ in false }, effects: &effects)
       }
