@@ -67,6 +67,8 @@ public struct FieldOutput {
 
   @inline(__always)
   private mutating func varint(_ value: UInt64) {
+    // Tags and most lengths are one byte long.
+    if value < 0x80 { return take(1).storeBytes(of: UInt8(value), as: UInt8.self) }
     var (next, rest) = (take(ProtobufWriter.varintCount(value)), value)
     while rest >= 0x80 {
       next.storeBytes(of: UInt8(truncatingIfNeeded: rest) | 0x80, as: UInt8.self)
@@ -78,10 +80,10 @@ public struct FieldOutput {
 
   @inline(__always)
   private mutating func take(_ byteCount: Int) -> UnsafeMutableRawPointer {
-    guard let base = buffer.baseAddress, byteCount <= buffer.count - count else {
+    guard let base = buffer.baseAddress, byteCount <= buffer.count &- count else {
       preconditionFailure("more is written than was announced")
     }
-    defer { count += byteCount }
+    defer { count &+= byteCount }
     return base + count
   }
 }

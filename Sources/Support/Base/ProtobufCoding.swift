@@ -191,6 +191,11 @@ public struct ProtobufReader {
   }
 
   private mutating func longVarint() throws(ProtobufError) -> UInt64 {
+    // The lengths of most values take two bytes.
+    if buffer.count &- offset >= 2, buffer[offset &+ 1] < 0x80 {
+      defer { offset &+= 2 }
+      return UInt64(buffer[offset] & 0x7f) | UInt64(buffer[offset &+ 1]) << 7
+    }
     var value: UInt64 = 0
     for position in 0..<10 {
       guard position < buffer.count &- offset else { throw .truncated }
