@@ -58,6 +58,9 @@ let package = Package(
     .systemLibrary(
       name: "CApusOpenSSL", path: "Sources/CLibraries/COpenSSL", pkgConfig: "libssl",
       providers: [.apt(["libssl-dev"])]),
+    .target(
+      name: "CApusOpenSSLStart", dependencies: ["CApusOpenSSL"],
+      path: "Sources/CLibraries/COpenSSLStart"),
     .systemLibrary(
       name: "CApusCrypt", path: "Sources/CLibraries/CCrypt", providers: [.apt(["libcrypt-dev"])]),
     .systemLibrary(
@@ -102,7 +105,8 @@ let package = Package(
       ],
       path: "Sources/Actors", swiftSettings: settings + inlining),
     .target(
-      name: "ApusTLS", dependencies: ["ApusBase", "ApusActors", "CApusOpenSSL"],
+      name: "ApusTLS",
+      dependencies: ["ApusBase", "ApusActors", "CApusOpenSSL", "CApusOpenSSLStart"],
       path: "Sources/Support/TLS", swiftSettings: settings),
     .target(
       name: "ApusHTTP",

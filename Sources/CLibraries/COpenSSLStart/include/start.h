@@ -1,0 +1,1 @@
+// This module has no interface. Linking it is enough: see start.c.
