@@ -185,7 +185,7 @@ public final class Listener: LoopResource, @unchecked Sendable {
   private static func openTCP(
     _ host: String, _ port: UInt16, _ address: ListenAddress, _ options: Options
   ) throws(ListenError) -> Int32 {
-    let isWildcard = host == "" || host == "*" || host == "0.0.0.0" || host == "::"
+    let isWildcard = Self.isWildcard(host)
     if isWildcard, let any = SocketAddress(ip: "::", port: port) {
       // One socket for both families, as Go does it, unless the system has no IPv6.
       do {
@@ -193,7 +193,7 @@ public final class Listener: LoopResource, @unchecked Sendable {
       } catch  where error.errno == EAFNOSUPPORT || error.errno == EADDRNOTAVAIL {
       }
     }
-    let ip = isWildcard ? "0.0.0.0" : host == "localhost" ? localhost : host
+    let ip = isWildcard ? "0.0.0.0" : Self.ip(of: host)
     guard let socketAddress = SocketAddress(ip: ip, port: port) else {
       throw ListenError(description: "listen tcp: lookup \(host): no such host", errno: 0)
     }
@@ -201,9 +201,14 @@ public final class Listener: LoopResource, @unchecked Sendable {
     return try openTCP(socketAddress, shown, options)
   }
 
-  /// As Go chooses it: the IPv4 address, unless the name has none.
-  private static var localhost: String {
-    (try? BlockingResolver.address(of: "localhost")) == "::1" ? "::1" : "127.0.0.1"
+  public static func isWildcard(_ host: String) -> Bool {
+    ["", "*", "0.0.0.0", "::"].contains(host)
+  }
+
+  /// `localhost` is bound as in Go: to its IPv4 address, unless it has none.
+  public static func ip(of host: String) -> String {
+    guard host == "localhost" else { return host }
+    return (try? BlockingResolver.address(of: host)) == "::1" ? "::1" : "127.0.0.1"
   }
 
   private static func openTCP(

@@ -115,6 +115,8 @@ import Testing
   func onlyClustersOfKnownVersionsAreJoined(versions: [String], fits: Bool) {
     let bodies = versions.map { #"{"etcdserver":"3.9.9","etcdcluster":"\#($0)"}"# }
     #expect(ClusterVersionWindow.isCompatible(bodies) == fits)
+    let refusal = ClusterVersionWindow.refusal(bodies)
+    #expect(refusal.contains("downgrade enable 3.7") == versions.contains("3.8.0"))
   }
 }
 

@@ -66,7 +66,7 @@ private func edit(_ member: inout MemberFigures, _ change: (inout MemberFigures.
   #expect(checkup.findings == [])
   #expect(checkup.outcomes.filter { $0.state != .ok } == [])
   #expect(checkup.json["healthy"]?.flag == true)
-  #expect(checkup.json["checks"]?.elements?.count == 18)
+  #expect(checkup.json["checks"]?.elements?.count == 19)
 }
 
 private struct Case: CustomTestStringConvertible, Sendable {
@@ -374,7 +374,7 @@ private func whatIsWrongIsNamedWithItsFigure(_ wrong: Case) throws {
     unseen == [
       "integrity", "backup", "disk", "network", "load", "clocks", "space", "history", "values",
       "writes",
-      "watches",
+      "watches", "clients",
     ])
   #expect(!checkup.outcomes.contains { $0.state == .unseen && $0.unseen.isEmpty })
 }

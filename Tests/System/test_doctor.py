@@ -7,6 +7,7 @@ import pytest
 from certificates import Authority
 from diagnosis import doctor, findings
 from harness import BUILD, Cluster
+from ports import free_ports
 
 KINDS = {"apus": ("apus",) * 3, "etcd34": ("etcd34",) * 3, "etcd35": ("etcd35",) * 3}
 
@@ -75,13 +76,29 @@ def test_without_rights_the_rest_is_seen():
         assert checks["values"]["state"] == "ok"
 
 
-def test_a_certificate_near_its_end(tmp_path):
+@pytest.mark.parametrize("has_metrics", [True, False])
+def test_a_certificate_near_its_end(tmp_path, has_metrics):
     authority = Authority(tmp_path)
     certificate, key = authority.sign("server", days=9)
     flags = [f"--cert-file={certificate}", f"--key-file={key}"]
+    if not has_metrics:
+        flags.append(f"--listen-client-http-urls=https://127.0.0.1:{free_ports(1)[0]}")
     with Cluster(("apus",), flags=flags, client_scheme="https") as cluster:
         _, checks = doctor(cluster, "--cacert", authority.root, endpoints=[f"https://{cluster.endpoints[0]}"])
         assert "expires in 9 days" in checks["certificates"]["findings"][0]["finding"]
+
+
+def test_initial_flags_with_outdated_peer_urls():
+    with Cluster() as cluster:
+        first, second = cluster.followers()
+        first.initial_cluster = cluster.initial_cluster.replace(second.peer_url, second.peer_url.replace("http", "https"))
+        second.initial_cluster = cluster.initial_cluster.replace(first.peer_url, f"http://localhost:{first.peer_port}")
+        for member in (second, first):
+            member.stop()
+            member.start().wait_ready()
+        first.wait_log("peer URLs that are no longer in use")
+        assert [each["finding"] for each in doctor(cluster)[1]["cluster"]["findings"]] == [
+            f"the --initial-* flags of {first.name} have outdated peer URLs for 1 member"]
 
 
 def test_nobody_answers():

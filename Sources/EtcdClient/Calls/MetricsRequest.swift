@@ -10,8 +10,13 @@ package struct MetricsAnswer: Sendable {
   package let text: String
   /// The line `Date` of the answer; nil if the member does not tell the time.
   package let date: String?
-  /// Seconds since 1970 at which the member's certificate ends; nil without TLS.
-  package let certificateEnd: Int64?
+}
+
+package struct MetricsScrape: Sendable {
+  package let page: Result<MetricsAnswer, EtcdClientError>
+  /// When the certificate of the TLS handshake expires, in seconds since 1970. It is known even if
+  /// the port serves no metrics.
+  package var certificateEnd: Int64?
 }
 
 extension EtcdClient {
@@ -19,16 +24,19 @@ extension EtcdClient {
   package func metrics(
     endpoint: Endpoint, timeout: Duration = .seconds(5)
   ) async throws(EtcdClientError) -> MetricsAnswer {
+    try await scrape(endpoint: endpoint, timeout: timeout).page.get()
+  }
+
+  package func scrape(endpoint: Endpoint, timeout: Duration) async -> MetricsScrape {
     let core = self.core
-    let result = await withCheckedContinuation { continuation in
+    return await withCheckedContinuation { continuation in
       let isAccepted = core.submit {
         MetricsRequest.send(to: endpoint, pool: core.pool, timeout: timeout) {
           continuation.resume(returning: $0)
         }
       }
-      if !isAccepted { continuation.resume(returning: .failure(.closed)) }
+      if !isAccepted { continuation.resume(returning: MetricsScrape(page: .failure(.closed))) }
     }
-    return try result.get()
   }
 }
 
@@ -39,8 +47,9 @@ private final class MetricsRequest: ClientOperation {
   private static let responseBytesMax = 64 << 20
 
   private let pool: ChannelPool
-  private var completion: ((Outcome) -> Void)?
+  private var completion: ((MetricsScrape) -> Void)?
   private var connection: StreamConnection?
+  private var certificateEnd: Int64?
   private var connector: Connector?
   private var timer: LoopTimer?
   private var response: [UInt8] = []
@@ -48,7 +57,7 @@ private final class MetricsRequest: ClientOperation {
 
   static func send(
     to endpoint: Endpoint, pool: ChannelPool, timeout: Duration,
-    completion: @escaping (Outcome) -> Void
+    completion: @escaping (MetricsScrape) -> Void
   ) {
     let request = MetricsRequest(pool, completion)
     request.operationID = pool.add(request)
@@ -69,7 +78,7 @@ private final class MetricsRequest: ClientOperation {
     }
   }
 
-  private init(_ pool: ChannelPool, _ completion: @escaping (Outcome) -> Void) {
+  private init(_ pool: ChannelPool, _ completion: @escaping (MetricsScrape) -> Void) {
     self.pool = pool
     self.completion = completion
   }
@@ -80,6 +89,7 @@ private final class MetricsRequest: ClientOperation {
     connector = nil
     guard completion != nil else { return connection.close() }
     self.connection = connection
+    certificateEnd = connection.peerCertificate?.notAfter
     connection.startReading(
       onBytes: { bytes in
         self.response.append(contentsOf: bytes)
@@ -107,8 +117,7 @@ private final class MetricsRequest: ClientOperation {
       .success(
         MetricsAnswer(
           text: String(decoding: response[end.upperBound...], as: UTF8.self),
-          date: date.map { String($0.dropFirst("date: ".count)) },
-          certificateEnd: connection?.peerCertificate?.notAfter)))
+          date: date.map { String($0.dropFirst("date: ".count)) })))
   }
 
   private func finish(_ outcome: Outcome) {
@@ -121,6 +130,6 @@ private final class MetricsRequest: ClientOperation {
     connection?.close()
     connection = nil
     pool.remove(operationID)
-    completion(outcome)
+    completion(MetricsScrape(page: outcome, certificateEnd: certificateEnd))
   }
 }

@@ -448,6 +448,11 @@ extension ConfigurationDraft {
     where values.unsigned(flag) == 0 {
       throw Self.refused("--\(flag) must be >0")
     }
+    for word in values.words("auth-legacy-calls") where LegacyCall(rawValue: word) == nil {
+      throw Self.refused(
+        "--auth-legacy-calls has the unknown call \(word.goQuoted); use one or more of "
+          + LegacyCall.allCases.map(\.rawValue).joined(separator: ","))
+    }
     if (1..<UInt64(MemoryBudget.bytesMin)).contains(values.unsigned("memory-budget")) {
       throw Self.refused(
         "--memory-budget is in bytes and must be at least \(MemoryBudget.bytesMin), or 0 for "

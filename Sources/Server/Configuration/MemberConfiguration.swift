@@ -141,6 +141,7 @@ public struct MemberConfiguration: Sendable {
   public var authToken: String
   /// Out of range: the default is used.
   public var bcryptCost: Int
+  public var legacyCalls: [LegacyCall]
   public var authTokenTTL: Duration
   /// The path of an ``AuthFile``; empty if there is none.
   public var authFile: String
@@ -261,6 +262,7 @@ extension MemberConfiguration {
     selfSignedYears = max(1, Int(clamping: min(values.unsigned("self-signed-cert-validity"), 1000)))
     authFile = values.text("auth-file")
     authToken = values.text("auth-token")
+    legacyCalls = values.words("auth-legacy-calls").compactMap { LegacyCall(rawValue: $0) }
     bcryptCost = Int(clamping: values.unsigned("bcrypt-cost"))
     authTokenTTL = .seconds(Int64(clamping: values.unsigned("auth-token-ttl").orDefault(300)))
     backup = BackupConfiguration(values)

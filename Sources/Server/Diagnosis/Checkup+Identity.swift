@@ -56,6 +56,12 @@ extension Checkup {
         "after the loss of its disk it could found a second cluster; list all members, or set "
           + "--initial-cluster-state=existing")
     }
+    if let count = metrics["apus_initial_cluster_outdated_members"], count > 0 {
+      outcome.warn(
+        "the --initial-* flags of \(name) have outdated peer URLs for \(counted(count, "member"))",
+        "after the loss of its disk it could not rejoin; put the URLs of apusctl member list into "
+          + "--initial-cluster and --initial-advertise-peer-urls (ETCD_INITIAL_*), and restart it")
+    }
     if metrics.isSet("apus_force_new_cluster") {
       outcome.warn(
         "\(name) runs with --force-new-cluster",

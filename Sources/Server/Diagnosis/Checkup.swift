@@ -8,7 +8,7 @@ public struct Checkup: Sendable {
     outcomes = [
       Self.members, Self.cluster, Self.leader, Self.alarms, Self.integrity, Self.backup,
       Self.versions, Self.disk, Self.network, Self.load, Self.lag, Self.clocks, Self.certificates,
-      Self.space, Self.history, Self.values, Self.writes, Self.watches,
+      Self.space, Self.history, Self.values, Self.writes, Self.watches, Self.clients,
     ].map { $0(figures) }
   }
 

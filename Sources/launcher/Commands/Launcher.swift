@@ -42,6 +42,8 @@ struct Launcher: ParsableCommand {
       LogsCommand.self, AddCommand.self, RemoveCommand.self, ReplaceCommand.self,
       DemoCommand.self,
     ])
+
+  static func main() { main(ProcessArguments.afterName) }
 }
 
 enum ClusterFileLoader {

@@ -14,6 +14,8 @@ import Synchronization
 package final class InitialClusterMonitor: Sendable {
   private let member: MemberID
   private let others: [MemberConfiguration.InitialMember]
+  /// This member's peer URLs, once for each flag that has them.
+  private let ownURLs: [[EtcdURL]]
   private let leaving: [String]
   private let dataDirectory: String
   /// The membership is as recent as the WAL once the store has applied this entry.
@@ -34,6 +36,9 @@ package final class InitialClusterMonitor: Sendable {
     mayFound = isAutomatic && configuration.initialClusterState == .new
     member = storage.member
     others = configuration.initialCluster.filter { $0.name != configuration.name }
+    ownURLs =
+      configuration.initialCluster.filter { $0.name == configuration.name }.map(\.peerURLs)
+      + [configuration.advertisePeerURLs]
     leaving = configuration.leavingMembers
     dataDirectory = configuration.dataDirectory
     commitAtStart = storage.hardState.commit
@@ -51,6 +56,25 @@ package final class InitialClusterMonitor: Sendable {
     guard previous != membership else { return }
     reportAbsent(from: membership, isFirst: previous == nil)
     if mayFound { reportUnlisted(in: membership) }
+    // Flags that name no other member are defaults, or could not be used to rejoin anyway.
+    if !others.isEmpty { reportOutdated(in: membership) }
+  }
+
+  private func reportOutdated(in membership: Membership) {
+    let outdated = membership.members.filter { record in
+      let actual = record.peerURLs.compactMap { try? EtcdURL($0) }
+      let given =
+        record.id == member ? ownURLs : others.filter { $0.name == record.name }.map(\.peerURLs)
+      return given.joined().contains { !actual.contains(where: $0.mayEqual) }
+    }
+    let isNews = outdated.count > metrics.outdatedMembers.value
+    metrics.outdatedMembers.set(outdated.count)
+    guard isNews else { return }
+    log.warn(
+      "--initial-cluster or --initial-advertise-peer-urls has peer URLs that are no longer in use; "
+        + "this member could not rejoin after the loss of its disk",
+      ("members", outdated.map(\.name)), ("actual-peer-urls", outdated.flatMap(\.peerURLs)),
+      ("advice", "put the actual URLs into both flags (ETCD_INITIAL_*), and restart this member"))
   }
 
   private func reportUnlisted(in membership: Membership) {
@@ -102,5 +126,13 @@ extension MemberConfiguration.InitialMember {
   /// Either is enough, because a member can be renamed and its peer URLs can be updated.
   fileprivate func describes(_ record: MemberRecord) -> Bool {
     record.name == name || peerURLs.contains { record.peerURLs.contains($0.description) }
+  }
+}
+
+extension EtcdURL {
+  /// A join compares resolved addresses, so a host name may stand for any other host.
+  fileprivate func mayEqual(_ other: EtcdURL) -> Bool {
+    let hasName = IPLiteral.scope(of: host) == nil || IPLiteral.scope(of: other.host) == nil
+    return scheme == other.scheme && port == other.port && (hasName || host == other.host)
   }
 }

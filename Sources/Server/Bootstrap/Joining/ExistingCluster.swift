@@ -141,7 +141,7 @@ struct ExistingClusterProbe {
   private func requireCompatible(_ told: [String]) throws {
     guard ClusterVersionWindow.isCompatible(told) else {
       log.warn("the running cluster does not fit this member", ("versions", told))
-      throw ConfigurationError("incompatible with current running cluster")
+      throw ConfigurationError(ClusterVersionWindow.refusal(told))
     }
   }
 }
@@ -149,6 +149,24 @@ struct ExistingClusterProbe {
 /// Which clusters a member of this version may join.
 enum ClusterVersionWindow {
   private static let oldest = Release(3, 0)
+
+  /// A higher cluster version allows entries and fields that this member would not apply. etcd's
+  /// downgrade rules them out, but it lowers the version only while all members respond
+  /// (`decideClusterVersion` in server/etcdserver/version/monitor.go).
+  static func refusal(_ bodies: [String]) -> String {
+    let text = "incompatible with current running cluster"
+    guard let own = Release(ProductVersion.etcdMinor),
+      let theirs = bodies.compactMap(Release.cluster).max(), theirs > own
+    else { return text }
+    let advice =
+      own.isOneMinorBelow(theirs)
+      ? "Remove this new member from the cluster, run `etcdctl downgrade enable "
+        + "\(own.major).\(own.minor)`, wait until /version shows the cluster version \(own), and "
+        + "add the member again"
+      : "Use a newer release of Apus"
+    return "\(text): its version is \(theirs), and Apus could misread the Raft entries of versions "
+      + "above \(own). \(advice)"
+  }
 
   /// - Parameter bodies: the bodies of the other members' `/version`, of those that answered.
   static func isCompatible(_ bodies: [String]) -> Bool {

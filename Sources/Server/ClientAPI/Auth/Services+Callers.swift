@@ -1,4 +1,5 @@
 import ApusBase
+import ApusConfiguration
 import EtcdAPI
 import RaftActor
 import StoreActor
@@ -9,16 +10,20 @@ extension APIMethod {
     /// Anybody whose name is known.
     case user
     case root
+    /// It depends on `--auth-legacy-calls`.
+    case legacy(LegacyCall)
   }
 
   /// What a caller must be before the request is looked at. Rights to keys are asked where they are
   /// read or written, and changes of users and roles where they are applied.
   var requiredRight: RequiredRight {
     switch self {
-    case .compact, .memberRemove, .memberUpdate, .memberPromote, .defragment, .hash, .hashKV,
+    case .compact: .legacy(.compact)
+    case .memberList: .legacy(.memberList)
+    case .memberRemove, .memberUpdate, .memberPromote, .defragment, .hash, .hashKV,
       .snapshot, .moveLeader, .downgrade, .backupControl:
       .root
-    case .status, .memberList, .leaseRevoke, .leaseTimeToLive, .leaseLeases, .backupHistory: .user
+    case .status, .leaseRevoke, .leaseTimeToLive, .leaseLeases, .backupHistory: .user
     default: .none
     }
   }
@@ -32,6 +37,7 @@ extension Services {
     case .none: break
     case .user: try turn.requireUser(call)
     case .root: try turn.requireRoot(call)
+    case .legacy(let kind): try legacyCalls.admit(call, as: kind)
     }
   }
 

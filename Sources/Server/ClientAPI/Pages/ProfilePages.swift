@@ -15,7 +15,7 @@ enum ProfilePages {
     case "cmdline":
       PageResponse(
         status: 200, contentType: text,
-        body: CommandLine.arguments.joined(separator: "\0"))
+        body: ProcessArguments.all.joined(separator: "\0"))
     case "threadcreate": PageResponse(status: 200, contentType: text, body: threads)
     case "heap", "allocs": PageResponse(status: 200, contentType: text, body: heap)
     case "profile", "trace", "goroutine", "block", "mutex", "symbol":

@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusConfiguration
 import ApusHTTP
 public import ApusScheduling
 
@@ -38,6 +39,8 @@ public struct ServerSettings: Sendable {
   public var barsRemovedMembers = false
   /// Whether this member is named in `--leaving-members`.
   public var isLeaving = false
+  /// `--auth-legacy-calls`.
+  public var legacyCalls: [LegacyCall] = []
   /// Client connections open at a time, at all servers together.
   public var connectionsMax: Int
   public var http: HTTPSettings
@@ -92,6 +95,7 @@ extension GRPCServerConfiguration {
       1 << 20)
     // Well below HTTP/2's largest window, because a late acknowledgement of our settings adds to it.
     wideWindowBytes = min(max(1 << 20, receiveMessageBytesMax + (1 << 16)), 1 << 30)
+    connectionWindowBytes = min(connectionWindowBytes, settings.memory.burstBytes)
     acceptsHTTP = true
     routes = APIMethod.routes
     receiveBudget = settings.memory.incoming

@@ -20,6 +20,7 @@ final class Services {
   let maintenance: MaintenanceService
   let users: AuthService
   let logins: Logins
+  let legacyCalls = LegacyCallGuard()
   private let passwords: PasswordJobs
   let lock: LockService
   let election: ElectionService

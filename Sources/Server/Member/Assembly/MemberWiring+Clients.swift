@@ -56,6 +56,7 @@ extension MemberWiring {
       connectionsMax: Self.connectionsMax, http: httpSettings)
     settings.threads = servers.threads
     settings.writeWindowBytes = configuration.writeWindowBytes
+    settings.legacyCalls = configuration.legacyCalls
     settings.readWindow = configuration.readWindow
     settings.clientQueueBytes = configuration.clientQueueBytes
     settings.renewsWithoutStore = configuration.featureGates.isEnabled(.fastLeaseKeepAlive)
@@ -77,7 +78,7 @@ extension MemberWiring {
       servesGateway: configuration.enableGRPCGateway,
       servesProfiles: configuration.enableProfiles || configuration.logging.level <= .debug,
       servesUI: configuration.enableUI, isCORSGiven: configuration.isCORSGiven,
-      commandLine: CommandLine.arguments)
+      commandLine: ProcessArguments.all)
   }
 }
 

@@ -33,6 +33,7 @@ final class RunningMember: SupervisedMember {
   private let damage: Inbox<DamageInput>
   private let history: Inbox<HistoryMonitor.Input>
   private let initialCluster: InitialClusterMonitor?
+  private let alarms: AlarmLog
   private let endedBy = Atomic<Int32>(0)
 
   init(
@@ -58,6 +59,7 @@ final class RunningMember: SupervisedMember {
     heap = HeapTrimmer(executor: wiring.exportThread)
     damage = wiring.damageInbox
     history = wiring.historyInbox
+    alarms = AlarmLog(commitAtStart: wiring.storage.hardState.commit, log: log)
     initialCluster = InitialClusterMonitor(
       wiring.storage, wiring.configuration, metrics: metrics.setup, log: log)
   }
@@ -95,6 +97,7 @@ final class RunningMember: SupervisedMember {
   private func tickStore(_ count: Int) {
     let status = store.status
     initialCluster?.tick(status)
+    alarms.tick(status)
     store.inbox.send(.tick)
     compactor.inbox.send(
       .tick(revision: status.revision, isLeader: raft.status.role == .leader, status.space))

@@ -35,6 +35,9 @@ enum ProcessRestart {
     sigemptyset(&none)
     pthread_sigmask(SIG_SETMASK, &none, nil)
     let entries: [UnsafeMutablePointer<CChar>?] = environment.map { strdup($0) }
-    execve(program, CommandLine.unsafeArgv, entries + [nil])
+    let arguments: [UnsafeMutablePointer<CChar>?] = ProcessArguments.bytes.map {
+      strdup($0.map { CChar(truncatingIfNeeded: $0) } + [0])
+    }
+    execve(program, arguments + [nil], entries + [nil])
   }
 }

@@ -18,7 +18,7 @@ public enum LogOutput: Sendable {
   ) throws(LogSinkError) -> [LogOutput] {
     if names.contains("/dev/null") { return [] }
     if names == ["systemd/journal"] {
-      let program = CommandLine.arguments.first.map { LogFileNames(path: $0).stem } ?? "apus"
+      let program = ProcessArguments.all.first.map { LogFileNames(path: $0).stem } ?? "apus"
       return [.journal(try LogJournal(identifier: program))]
     }
     let rotated = rotation == nil ? nil : names.first(where: isFile)

@@ -9,6 +9,7 @@ public struct ClientMetrics: Sendable {
   private let refusedReads: Labelled<Counter>
   private let longReadBytes: Labelled<Counter>
   public let stalledConnections: Counter
+  public let refusedLegacyCalls: Labelled<Counter>
   private let memoryUsed: Labelled<Gauge>
   private let memoryLimit: Labelled<Gauge>
 
@@ -16,6 +17,10 @@ public struct ClientMetrics: Sendable {
     stalledConnections = registry.counter(
       "apus_stalled_client_disconnects_total",
       "Clients disconnected because they did not read their responses while memory was short.")
+    refusedLegacyCalls = registry.counters(
+      "apus_auth_refused_legacy_calls_total",
+      "Rejected calls that older etcd releases allow, and that --auth-legacy-calls would allow.",
+      labels: ["call"])
     memoryUsed = registry.gauges(
       "apus_memory_budget_used_bytes",
       "Memory held for clients: incoming requests, queued requests, and responses.", labels: ["use"]

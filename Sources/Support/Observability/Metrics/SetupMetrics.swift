@@ -5,6 +5,7 @@ import Synchronization
 public struct SetupMetrics: Sendable {
   public let unknownInitialMembers: Gauge
   public let unlistedMembers: Gauge
+  public let outdatedMembers: Gauge
   public let hasForceFlag: Gauge
   private let directories: Directories
 
@@ -17,6 +18,9 @@ public struct SetupMetrics: Sendable {
     unlistedMembers = registry.gauge(
       "apus_initial_cluster_unlisted_members",
       "Members that --initial-cluster omits, if this member could found a cluster without them.")
+    outdatedMembers = registry.gauge(
+      "apus_initial_cluster_outdated_members",
+      "Members whose peer URLs in this member's --initial-* flags are no longer in use.")
     hasForceFlag = registry.gauge(
       "apus_force_new_cluster", "1 if this member runs with --force-new-cluster, otherwise 0.")
     let directories = Directories()

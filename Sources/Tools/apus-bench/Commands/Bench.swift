@@ -32,6 +32,8 @@ struct Bench: AsyncParsableCommand {
       LeaseGrantCommand.self,
       LeaseKeepAliveCommand.self, KubernetesCommand.self, CompareCommand.self,
     ])
+
+  static func main() async { await main(ProcessArguments.afterName) }
 }
 
 struct PutCommand: AsyncParsableCommand {

@@ -24,6 +24,7 @@ struct ClusterProbe {
     let answerTime: Double
     let list: Etcdserverpb_MemberListResponse?
     let page: Result<Page, EtcdClientError>
+    let certificateEnd: Int64?
 
     var answer: Etcdserverpb_StatusResponse? { try? status.get() }
 
@@ -39,7 +40,6 @@ struct ClusterProbe {
 
   private struct Page: Sendable {
     let metrics: Metrics
-    let certificateEnd: Int64?
     let clockLead: ClosedRange<Double>?
   }
 
@@ -98,7 +98,7 @@ struct ClusterProbe {
   private static func observe(
     _ endpoint: Endpoint, withList: Bool, _ client: EtcdClient, _ timeout: Duration
   ) async -> Observation {
-    async let page = scrape(endpoint, client, timeout)
+    async let scraped = scrape(endpoint, client, timeout)
     let start = ContinuousClock.now
     let status: Result<Etcdserverpb_StatusResponse, EtcdClientError>
     do throws(EtcdClientError) {
@@ -112,26 +112,24 @@ struct ClusterProbe {
       list = try? await client.memberList(
         linearizable: false, CallOptions(timeout: .after(timeout), endpoint: endpoint))
     }
+    let (page, certificateEnd) = await scraped
     return Observation(
-      endpoint: endpoint, status: status, answerTime: answerTime, list: list, page: await page)
+      endpoint: endpoint, status: status, answerTime: answerTime, list: list, page: page,
+      certificateEnd: certificateEnd)
   }
 
   private static func scrape(
     _ endpoint: Endpoint, _ client: EtcdClient, _ timeout: Duration
-  ) async -> Result<Page, EtcdClientError> {
+  ) async -> (page: Result<Page, EtcdClientError>, certificateEnd: Int64?) {
     let sent = WallClock.now.inSeconds
-    do throws(EtcdClientError) {
-      let answer = try await client.metrics(endpoint: endpoint, timeout: timeout)
+    let scrape = await client.scrape(endpoint: endpoint, timeout: timeout)
+    let page = scrape.page.map { answer in
       let lead = answer.date.flatMap {
         MemberFigures.clockLead(date: $0, sent: sent, received: WallClock.now.inSeconds)
       }
-      return .success(
-        Page(
-          metrics: Metrics(text: answer.text), certificateEnd: answer.certificateEnd,
-          clockLead: lead))
-    } catch {
-      return .failure(error)
+      return Page(metrics: Metrics(text: answer.text), clockLead: lead)
     }
+    return (page, scrape.certificateEnd)
   }
 
   // MARK: - Results
@@ -158,11 +156,11 @@ struct ClusterProbe {
     }
     var figures = MemberFigures(member, at: found.endpoint, status: .success(.init(status)))
     figures.answerTime = found.answerTime
+    figures.certificateEnd = found.certificateEnd
     switch found.page {
     case .failure(let error): figures.metricsFailure = error.message
     case .success(let page):
       figures.metrics = page.metrics
-      figures.certificateEnd = page.certificateEnd
       figures.clockLead = page.clockLead
     }
     return figures

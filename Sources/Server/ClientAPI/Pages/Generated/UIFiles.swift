@@ -825,7 +825,7 @@ extension UIFile {
 
       """##),
     "checkup.js": UIFile(
-      "text/javascript; charset=utf-8", tag: "ed23cde64889ff14",
+      "text/javascript; charset=utf-8", tag: "ca7596124e858f31",
       ##"""
       // What is wrong with the cluster, or slow, and what to do.
       import { h, put } from "./dom.js";
@@ -867,7 +867,7 @@ extension UIFile {
       function row({ check, state, seen, findings, unseen }) {
         const told = findings.length > 0
           ? findings.map(({ finding, advice }) => h("div", {}, h("p", { class: "finding" }, finding), h("p", { class: "hint" }, advice)))
-          : [seen && h("p", {}, seen), ...unseen.map((text) => h("p", { class: "hint" }, text))];
+          : [seen && h("p", {}, seen), ...unseen.map((text) => h("p", { class: "hint" }, state === "unseen" ? text : `not checked: ${text}`))];
         return h("li", { class: state },
           h("span", { class: `state ${state}` }, names[state]), h("strong", {}, check), h("div", {}, told));
       }

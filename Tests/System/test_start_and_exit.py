@@ -1,0 +1,48 @@
+"""The programs start and exit under the conditions of real hosts."""
+
+import pathlib
+import subprocess
+
+import grpc
+import pytest
+from certificates import Authority
+from harness import BUILD, Cluster
+
+
+@pytest.fixture(scope="module")
+def preloaded(tmp_path_factory):
+    library = tmp_path_factory.mktemp("preloaded") / "preloaded.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, pathlib.Path(__file__).parent / "preloaded.c", "-ldl"], check=True)
+    return lambda program, *words: subprocess.run(
+        [BUILD / program, *words], env={"LD_PRELOAD": str(library)}, capture_output=True, text=True, timeout=30, check=False)
+
+
+@pytest.mark.parametrize("program", ["apus", "apusctl", "apusutl", "apus-bench", "launcher"])
+def test_arguments_are_found_after_a_library_has_changed_the_environment(preloaded, program):
+    assert "no-such-flag" in preloaded(program, "--no-such-flag").stderr
+
+
+def test_exit_does_not_free_openssl_under_other_threads(preloaded, tmp_path):
+    authority = Authority(tmp_path)
+    certificate, key = authority.sign("server")
+    with Cluster(("apus",), flags=[f"--cert-file={certificate}", f"--key-file={key}"], client_scheme="https") as cluster:
+        done = preloaded("apusctl", "--cacert", authority.root, "--endpoints", cluster.members[0].client_url, "put", "k", "")
+        assert (done.returncode, done.stdout, done.stderr) == (0, "OK\n", "watching OpenSSL\n")
+
+
+def test_two_names_of_one_listen_address():
+    cluster = Cluster(("apus",))
+    (member,) = cluster.members
+    member.flags = [f"--listen-client-urls=http://localhost:{member.client_port},{member.client_url}",
+                    f"--listen-peer-urls={member.peer_url},http://localhost:{member.peer_port}"]
+    with cluster:
+        cluster.ctl("put", "k", "v", check=True)
+
+
+def test_a_stored_alarm_is_logged_at_the_start(api):
+    with Cluster(("apus",)) as cluster, grpc.insecure_channel(cluster.endpoints[0]) as channel:
+        (member,) = cluster.members
+        api.grpc.MaintenanceStub(channel).Alarm(api.rpc.AlarmRequest(action="ACTIVATE", memberID=1, alarm="NOSPACE"), timeout=30)
+        channel.close()
+        member.stop()
+        member.start().wait_log("apusctl alarm disarm")
