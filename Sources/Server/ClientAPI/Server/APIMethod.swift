@@ -96,7 +96,7 @@ enum APIMethod: Int, CaseIterable {
     }
   }
 
-  /// Taking long is no sign of trouble.
+  /// Whether calls are expected to be long-running.
   var mayLast: Bool {
     switch self {
     case .watch, .leaseKeepAlive, .snapshot, .campaign, .observe, .lock: true

@@ -6,14 +6,14 @@ import EtcdAPI
 import RaftActor
 import StoreActor
 
-/// A request as the log may tell of it.
+/// A request that is kept for the server log, in case it turns out to be slow.
 struct RememberedRequest {
   let bytes: Bytes
-  /// It is kept as the entry that it has become.
+  /// Whether `bytes` is the Raft entry that wraps the request.
   let isEntry: Bool
 }
 
-/// What metrics and log are told of calls.
+/// The metrics and log lines of calls.
 extension Call {
   /// Longer requests are not kept until they are answered.
   private static let rememberedBytesMax = 1024
@@ -42,13 +42,13 @@ extension Call {
     request = RememberedRequest(bytes: message, isEntry: false)
   }
 
-  /// The same of a request that has become an entry, which the log holds anyway.
+  /// Keeps a request as its Raft entry, which the Raft log holds in memory anyway.
   func remember(entry: Bytes) {
     guard entry.count <= Self.rememberedBytesMax, method.requestKind != nil else { return }
     request = RememberedRequest(bytes: entry, isEntry: true)
   }
 
-  /// Of a call that was answered.
+  /// Records the latency of a finished call.
   func noteTime(code: Int, responseBytes: Int, failure: String?) {
     let took = turn.now - startedAt
     let seconds = turn.now.seconds(since: startedAt)
@@ -58,8 +58,8 @@ extension Call {
     noteSlow(took: took, responseBytes: responseBytes, failure: code == 0 ? nil : failure)
   }
 
-  /// etcd's two lines about slow requests. Where everything is slow most of them are dropped, so that what
-  /// they say is put together only for those that are written.
+  /// Logs etcd's two warnings about slow requests. Their fields are built lazily, because most of
+  /// these lines are dropped when every request is slow.
   private func noteSlow(took: Duration, responseBytes: Int, failure: String?) {
     let (log, settings) = (turn.log, turn.settings)
     let isSlowRange = (method == .range || method == .rangeStream) && took > settings.slowApply
@@ -135,7 +135,7 @@ extension APIMethod {
     }
   }
 
-  /// How the message of a call is to be read for the log. Nothing is told of users and roles.
+  /// How to decode the request for the server log. Requests about users and roles are never logged.
   fileprivate var requestKind: InternalRequestEnvelope.Kind? {
     switch self {
     case .range, .rangeStream: .range

@@ -7,7 +7,7 @@ import EtcdAPI
 import StoreActor
 import SwiftProtobuf
 
-/// What is told of a call that lasts: a stream, or a wait for others.
+/// Receives the events of a long-running call, such as a stream or a wait for a lock.
 protocol CallObserver: AnyObject {
   /// The client has sent its last message.
   func clientFinished()
@@ -54,7 +54,7 @@ final class Call {
   /// A short request, for the log if it turns out to be slow.
   var request: RememberedRequest?
   var showsToken = false
-  /// By a gateway for JSON.
+  /// Whether a JSON gateway has relayed the call.
   var isRelayed = false
   private var isTimeNoted = false
   /// Its request waits until this member has caught up; what arrives behind it waits as well.
@@ -83,7 +83,7 @@ final class Call {
   /// See ``ClientIdentity/connection(_:)``; 0 = none.
   var connectionNumber: UInt64
 
-  /// For people. All programs of a host that show no name have one.
+  /// The client's name for logs and metrics. Anonymous clients on one host share the same name.
   func clientName(_ caller: AuthCaller) -> String {
     if turn.storeStatus.auth.isEnabled, !caller.isAnonymous { return "user:\(caller.name)" }
     if let name = connection?.certificateName { return "certificate:\(name)" }
@@ -125,7 +125,8 @@ final class Call {
     end(code: 0, responseBytes: bytes)
   }
 
-  /// The same in several steps. What the client takes for it does not count as the call's time.
+  /// Sends part of a streamed response. The time that the client takes to read it does not count
+  /// towards the call's latency.
   func reply(_ answer: AnswerPieces) {
     guard !isOver else { return }
     if let bytes = answer.announces {
@@ -191,7 +192,7 @@ final class Call {
     end(code: StatusCode.unavailable.rawValue)
   }
 
-  /// Takes a step of the call; what it throws is the call's end.
+  /// Runs a step of the call, and fails the call if it throws.
   func attempt(_ step: () throws -> Void) {
     do {
       try step()

@@ -6,10 +6,11 @@ public import ApusTLS
 import RaftActor
 import StoreActor
 
-/// The actor that clients talk to: owns listeners and connections, and hands their calls to ``Services``.
+/// The actor that serves clients. It owns the listeners and connections, and passes their calls to
+/// ``Services``.
 ///
-/// Lives on a loop. What arrives in one turn leaves in one batch to Raft and one to the store; what is answered in
-/// one turn leaves with one write per connection.
+/// It runs on an event loop. The requests of one loop iteration are sent as one batch to Raft and
+/// one to the store. Its responses are sent with one write per connection.
 public actor ClientServer {
 
   nonisolated let executor: any TurnExecutor
@@ -57,10 +58,10 @@ public actor ClientServer {
 
   // MARK: - Addresses
 
-  /// What takes connections of clients that come in by `addresses`, one for each. Connections are
-  /// accepted at once and served once the member has joined.
+  /// Creates one receiver of client connections per address. Connections are accepted at once, and
+  /// served once the member has joined.
   ///
-  /// - Parameter loop: the server's own, here and below.
+  /// - Parameter loop: the server's own loop, as in the methods below.
   public func receivers(
     of addresses: [SecuredAddress], for protocols: ClientEndpoint.Protocols, loop: EventLoop
   ) -> [StreamReceiver] {
@@ -137,9 +138,9 @@ public actor ClientServer {
   private func endTurn() {
     turn.end()
     connections.flush()
-    // Flushing makes room for held calls and for events, which others should hear at once.
+    // Flushing may admit queued calls and unblock watch streams, so send those requests at once.
     turn.end()
-    // Those with more to send than a turn allows go on in the next one.
+    // Keep the loop from blocking, so that the remaining output is sent in the next iteration.
     if connections.haveOutput { executor.execute {} }
   }
 }

@@ -23,13 +23,14 @@ public protocol ServerHost: Sendable {
   func answerPeer(_ request: UInt64, _ outcome: StoreReply.Outcome)
   /// This member's quota does not allow a request; ``ServerInput/spaceAlarmSettled`` follows.
   func quotaExceeded()
-  /// Runs what would hold up the server on another thread, in order.
+  /// Runs slow work on another thread, in order, so that it does not block the server.
   func runAside(_ thread: SideThread, _ work: @escaping @Sendable () -> Void)
   /// The server is shutting down, and its last connection is gone.
   func connectionsEnded(of server: Int)
 }
 
-/// Metrics have their own, as they matter most while the member is busy.
+/// A thread for slow work. Metrics have their own, because they matter most while the member is
+/// busy.
 public enum SideThread: Sendable {
   case json
   case metrics

@@ -17,15 +17,15 @@ enum Freshness {
   case leases
 }
 
-/// Requests of services. An answer goes to a call as it is (`for:`), or to a further step of the service (`then`).
+/// How services send requests to Raft and the store. A result goes either straight to a call
+/// (`for:`) or to a continuation (`then:`).
 extension Turn {
   // MARK: - Writes
 
-  /// Puts a client's request into the log as it came, in the client's name.
+  /// Proposes a client's request on its behalf, without encoding it again.
   ///
-  /// - Parameters:
-  ///   - takesSpace: it is refused under the NOSPACE alarm.
-  ///   - operations: how many the store may have to apply.
+  /// - Parameter takesSpace: whether the request is refused under the NOSPACE alarm.
+  /// - Parameter operations: how many operations the store may have to apply.
   func propose(
     _ kind: InternalRequestEnvelope.Kind, _ message: UnsafeRawBufferPointer, for call: Call,
     takesSpace: Bool = false, operations: Int = 1
@@ -60,7 +60,7 @@ extension Turn {
     }
   }
 
-  /// - Parameter caller: in whose name; the member's own if there is none.
+  /// - Parameter caller: the user on whose behalf it is proposed. By default, the member itself.
   func propose(
     _ kind: InternalRequestEnvelope.Kind, _ payload: Bytes, caller: AuthCaller = .anonymous,
     then step: @escaping (StoreReply.Outcome) -> Void
@@ -74,14 +74,15 @@ extension Turn {
     add(entry, id, bytes: entry.count, then: step)
   }
 
-  /// The form that etcd before 3.6 uses for its own matters.
+  /// Proposes a v2 request, which etcd before 3.6 uses for member attributes and the cluster
+  /// version.
   func propose(_ request: LegacyRequest, then step: @escaping (StoreReply.Outcome) -> Void) {
     var request = request
     request.id = ids.next()
     add(request.encoded(), request.id, bytes: 0, then: step)
   }
 
-  /// What services and the member ask for in steps of their own waits for no client.
+  /// Proposes a request of a service or of the member. It bypasses the clients' admission queues.
   private func add(
     _ entry: Bytes, _ id: UInt64, bytes: Int, then step: @escaping (StoreReply.Outcome) -> Void
   ) {
@@ -129,18 +130,20 @@ extension Turn {
 
   // MARK: - Reads
 
-  /// Reads for a client, who is told the answer as it is. However long that takes, it is the client's deadline that
-  /// counts.
+  /// Starts a read whose result is the call's response. Once it runs, only the client's deadline
+  /// limits its duration.
   func read(_ kind: StoreRead.Kind, _ freshness: Freshness, for call: Call) throws {
     let read = begin(kind, freshness, caller: try caller(of: call), .call(call), isLimited: false)
     send(read, freshness)
     call.pendingID = read.id
   }
 
-  /// - Parameters:
-  ///   - call: whose client waits, if one does.
-  ///   - caller: on whose behalf; nil = the member's own, which nobody has to allow.
-  ///   - isLimited: whether it may take no longer than any request.
+  /// Starts a read whose result goes to `step`.
+  ///
+  /// - Parameter call: the call that waits for it, if any.
+  /// - Parameter caller: the user whose permissions apply. Nil for the member's own, unchecked
+  ///   reads.
+  /// - Parameter isLimited: whether the request timeout applies.
   @discardableResult
   func read(
     _ kind: StoreRead.Kind, _ freshness: Freshness, for call: Call? = nil,
@@ -172,7 +175,7 @@ extension Turn {
     case .local: reads.local.append(read)
     case .linearizable: readRounds.add(read, now: now)
     case .leases:
-      // With users, the right to renew depends on the lease's keys.
+      // With authentication enabled, the permission to renew a lease depends on its keys.
       if case .leaseKeepAlive = read.kind, !storeStatus.auth.isEnabled {
         reads.renewals.append(read)
       } else {
@@ -181,7 +184,7 @@ extension Turn {
     }
   }
 
-  /// Takes the next step of a call once this member has everything that the cluster had decided when it arrived.
+  /// Runs `step` once this member has applied every entry that was committed when the call arrived.
   func catchUp(for call: Call, then step: @escaping () throws -> Void) {
     read(.nothing, .linearizable) { outcome in
       if case .failure(let error) = outcome { return call.fail(error) }
@@ -203,8 +206,8 @@ extension Turn {
     readRounds.sent(ready, atLeast: state.index, applied: storeStatus.applied, now: now)
   }
 
-  /// Nobody waits for the answer any more. A write that is in the log still takes the cluster's
-  /// time, so it keeps its place in the window.
+  /// Abandons a request whose call has ended. A proposed write still loads the cluster, so it keeps
+  /// counting towards the in-flight limit.
   func giveUp(_ id: UInt64) {
     guard waiting.contains(id) else { return }
     if let write = waiting.write(id) {
@@ -239,16 +242,15 @@ extension Turn {
 
   // MARK: - What services send themselves
 
-  /// Has the answer to `id` given to a call, however long it takes.
+  /// Registers `call` for the result of request `id`, without a timeout.
   func expect(_ id: UInt64, for call: Call) {
     waiting.add(id, .call(call), now: now, deadline: nil)
   }
 
-  /// Goes on with the answer to a change that was, or will be, proposed under `id`.
+  /// Registers `step` for the result of the proposal `id`.
   ///
-  /// - Parameters:
-  ///   - bytes: in the log.
-  ///   - isLimited: whether it may take no longer than any request.
+  /// - Parameter bytes: the size of its Raft entry.
+  /// - Parameter isLimited: whether the request timeout applies.
   func expect(
     _ id: UInt64, for call: Call? = nil, bytes: Int = 0, isLimited: Bool = true,
     then step: @escaping (StoreReply.Outcome) -> Void
@@ -285,8 +287,8 @@ extension Turn {
     waiting.take(id)?.waiter.answer(.failure(error))
   }
 
-  /// What this id writes is applied; from here on it is a long read: no time limit of the member, and an end with its
-  /// client.
+  /// Turns an applied write into a long read. It no longer times out, and is cancelled with its
+  /// call.
   func deferred(_ id: UInt64) {
     guard let waiter = waiting[id] else { return endRead(id) }
     guard let call = waiter.call else { return }
@@ -339,8 +341,8 @@ extension Turn {
     entry.waiter.answer(.failure(timeoutCause.error(startedAt: entry.startedAt)))
   }
 
-  /// Ends calls whose own deadline has passed. The outcome of a write is unknown then: its client must not be told so
-  /// with a status that it takes as leave to send it again.
+  /// Fails calls whose client deadline has passed. A write's outcome is then unknown, so it must
+  /// not get a status that the client treats as safe to retry.
   func endOverdue() {
     for (id, call, isWrite) in waiting.overdue(now: now) {
       call.fail(isWrite ? .timeout : .deadlineExceeded)

@@ -8,10 +8,12 @@ import RaftActor
 import StoreActor
 import SwiftProtobuf
 
-/// One turn of the server's loop, as services see it: time and state as of its beginning, and the requests that
-/// collect in it, to leave as one batch to Raft and one to the store.
+/// The request pipeline that services use. It collects the requests of one event loop iteration (a
+/// turn), and sends them as one batch to Raft and one to the store. It also caches the time and the
+/// member's status.
 ///
-/// There is one object for all turns, which also knows who waits for which answer. It belongs to the server's thread.
+/// One object serves all iterations, and tracks the requests that wait for a result. It is confined
+/// to the server's thread.
 final class Turn {
   let settings: ServerSettings
   let session: GRPCServerConfiguration
@@ -24,10 +26,11 @@ final class Turn {
   let log: EtcdLogger
   let requestTimes: RequestTimes
 
-  // Unchecked exclusivity: the marked properties are used in every call, and only ever read, replaced or appended to in one step.
-  /// The clock is not read for each of a thousand calls that come together.
+  // Exclusivity checks of the marked properties are off, because every call uses them. This is safe
+  // because each access is a single read, assignment or append.
+  /// The cached time, which saves reading the clock for each call of a batch.
   private(set) var now: Instant
-  /// When requests that begin now have taken too long.
+  /// The time at which a request that begins now times out.
   private(set) var deadline: Instant
   private(set) var raftStatus: RaftCore.Status
   private(set) var storeStatus: StoreStatus
@@ -44,7 +47,7 @@ final class Turn {
   @exclusivity(unchecked) var reads = ReadBatches()
   @exclusivity(unchecked) var watchCommands: [WatchCommand] = []
   @exclusivity(unchecked) var readRounds: ReadCoordinator
-  /// Since the last tick.
+  /// Whether a read was served from local state since the last tick.
   var hasReadLocally = false
   @exclusivity(unchecked) var renewals: OpenRenewals
   var forwarded = ForwardedRenewals()
@@ -55,7 +58,7 @@ final class Turn {
   let admission: AdmissionController
   let quotas: QuotaGate
   let load: LoadRecorder
-  /// What waits for the NOSPACE alarm.
+  /// Refused requests, which fail once the NOSPACE alarm is raised.
   var refusedForSpace: [Waiter] = []
   var authenticator: Authenticator
 
@@ -95,7 +98,8 @@ final class Turn {
 
   var isLeader: Bool { leader == settings.member }
 
-  /// A learner looks again each time: nothing tells this server of its promotion, and its clients know already.
+  /// A learner refreshes its status on each check, because this server is not notified of a
+  /// promotion that its clients may already know of.
   var isLearner: Bool {
     if wasLearner { refreshStatus() }
     return wasLearner
@@ -157,9 +161,9 @@ final class Turn {
       electedAt: electedAt, electionTimeout: settings.electionTimeout)
   }
 
-  // MARK: - The end of the turn
+  // MARK: - End of an iteration
 
-  /// Sends on what has collected.
+  /// Sends the requests of this event loop iteration to Raft and the store.
   func end() {
     if renewals.hasUnsent { answerUnsentRenewals() }
     if forwarded.hasUnsent { sendRenewalsToLeader() }
@@ -191,9 +195,10 @@ final class Turn {
     if !reads.ofLeases.isEmpty || !reads.renewals.isEmpty { sendReadsOfLeases() }
   }
 
-  /// What another member has told a client of a lease is known here once all that is committed is applied.
+  /// Lease reads wait until the commit index is applied, so that they reflect any lease change that
+  /// another member has acknowledged to a client.
   private func sendReadsOfLeases() {
-    // Not the turn's status: while this member's disk is behind, nothing tells this server of commits.
+    // Avoid the cached status: while this member's disk lags, no message arrives to refresh it.
     let raft = host.raftStatus
     if !reads.ofLeases.isEmpty { store.send(.read(reads.ofLeases, atLeast: raft.commit)) }
     if !reads.renewals.isEmpty {
@@ -207,6 +212,6 @@ final class Turn {
 struct ReadBatches {
   var local: [StoreRead] = []
   var ofLeases: [StoreRead] = []
-  /// Those of them to which it does not matter which keys a lease has.
+  /// Keepalives whose result does not depend on the lease's keys.
   var renewals: [StoreRead] = []
 }

@@ -50,7 +50,7 @@ final class WatchService {
     turn.watchCommands.append(.create(stream.id, WatchCreate(create), .refused(error)))
   }
 
-  /// Sends responses of the store; false if the stream is no client's.
+  /// Sends the store's watch responses. Returns false if `id` is not a client's watch stream.
   func deliver(_ messages: FramedMessages, to id: UInt64) -> Bool {
     guard let stream = streams[id] else { return false }
     stream.send(messages)
@@ -71,7 +71,7 @@ final class WatchService {
     end(.deadlineExceeded) { ($0.deadline ?? .never) <= turn.now }
   }
 
-  /// There has been no leader for long.
+  /// Ends the streams that require a leader, after a long time without one.
   func endLeaderless() { end(.noLeader) { $0.needsLeader } }
 
   func shutDown() { end(.stopped) { _ in true } }
@@ -98,12 +98,13 @@ final class WatchStream: CallObserver {
 
   fileprivate func send(_ messages: FramedMessages) {
     call.send(messages)
-    // At or below the low mark, the stream would never hear that it has become writable.
+    // The limit must not be below the low watermark, or `becameWritable` might never be called.
     let isShortOfMemory = call.turn.settings.memory.responses.isExhausted
     let limit = isShortOfMemory ? call.turn.session.writableLowBytes : Limits.watchQueueBytes
     guard !isBlocked, call.queuedBytes > limit else { return }
     isBlocked = true
-    // Creations and cancellations are answered in any case: no more of them meanwhile.
+    // Stop reading requests, because their responses would be queued even while the stream is
+    // blocked.
     call.pauseReceiving()
     service.tell(.blocked(id))
   }
