@@ -212,15 +212,15 @@ def test_no_rollout_costs_the_quorum(kubernetes):
     with kubernetes.writing():
         kubernetes.run("kubectl cordon node; kubectl delete pod apus-0")
         kubernetes.wait_for("kubectl get pod apus-0", "Pending")
-        assert "apus-0 is not ready" in kubernetes.refusal("--set podLabels.a=b")
+        force = re.search(r"apus-0 is not ready.*(forceRollout=\d+)", kubernetes.refusal("--set podLabels.a=b"))[1]
         # Like a rollback or a restart with kubectl, this passes no check.
-        kubernetes.run(f"{UPGRADE} --set podLabels.a=b,forceRollout=true")
+        kubernetes.run(f"{UPGRADE} --set podLabels.a=b,{force}")
         kubernetes.wait_for("kubectl logs apus-2", "this pod stops when")
         time.sleep(30)  # the usual grace period
         assert "deletionTimestamp" in kubernetes.get("pod apus-2")["metadata"]
         kubernetes.run("kubectl uncordon node; kubectl rollout status statefulset/apus")
 
-        kubernetes.run(f"{UPGRADE} --set image.repository=registry.example.com/wrong,forceRollout=false")
+        kubernetes.run(f"{UPGRADE} --set image.repository=registry.example.com/wrong")
         kubernetes.wait_for("kubectl get pod apus-2", "ImagePull")
         kubernetes.deploy("--set image.repository=apus")
 
@@ -238,7 +238,9 @@ def test_a_changed_value_works_or_is_refused(kubernetes):
         "extraVolumeMounts": [{"name": "extra", "mountPath": "/extra"}], "networkPolicy": {"enabled": True}, "monitoring": {"dashboard": True}}))
     kubernetes.deploy("-f extras.json --set replicaCount=1,storage.size=1.5Gi")
     kubernetes.run("kubectl exec apus-0 -- sh -ec 'touch $FOLDER/file; apusctl put key value'")
-    for value, advice in {"auth.enabled=false": "apusctl auth disable", "storage.size=2Gi": "--cascade=orphan",
+    for value, advice in {"auth.enabled=false,storage.size=2Gi": "apusctl auth disable",
+                          "auth.enabled=false,auth.disabledInCluster=true,tls.clients=none": "a second upgrade",
+                          "storage.size=2Gi": "--cascade=orphan",
                           "storage.className=fast": "--cascade=orphan", "fullnameOverride=other": "fullnameOverride=apus",
                           "clusterDomain=other": "keep clusterDomain", "tls.issuer=existing": "maintenance=true"}.items():
         assert advice in kubernetes.refusal(f"--set {value}")
@@ -247,7 +249,7 @@ def test_a_changed_value_works_or_is_refused(kubernetes):
     assert kubernetes.get("pod apus-0")["metadata"]["uid"] == pod
     assert kubernetes.get("pvc data-apus-0")["spec"]["resources"]["requests"] == {"storage": "16Gi"}
 
-    kubernetes.follow("change-values")
+    kubernetes.follow("add-users", "change-values")
     assert kubernetes.run("etcdctl --endpoints=apus-0.apus-headless.default.svc:2379 get key") == "key\nvalue\n"
     kubernetes.run("kubectl create secret generic password --from-literal=password=secret")
     kubernetes.deploy("--set auth.enabled=true,auth.disabledInCluster=false,auth.rootPasswordSecret=password")
@@ -311,7 +313,7 @@ def test_scaling_loses_no_acknowledged_write(kubernetes):
 def test_a_pod_that_cannot_start_is_deleted_only_by_force(kubernetes):
     kubernetes.deploy("--set antiAffinity=required,replicaCount=1")
     kubernetes.run(f"{UPGRADE} --set replicaCount=2")
-    kubernetes.wait_for("kubectl get events", "anti-affinity")
+    kubernetes.wait_for("kubectl get pod apus-1 -o json", "anti-affinity")
     kubernetes.run(f"{UPGRADE} --set replicaCount=1,shrinkFrom=2")
     assert "still leaving" in kubernetes.refusal("--set shrinkFrom=0")
     kubernetes.deploy("--set shrinkFrom=0,forceShrink=true")

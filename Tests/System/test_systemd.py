@@ -61,14 +61,15 @@ def test_the_package_from_installation_to_purge(hosts):
 @pytest.mark.parametrize("first, second", [(INSTALL_ETCD, INSTALL), (INSTALL, INSTALL_ETCD)], ids=["second", "first"])
 def test_a_single_member_takes_over_the_data_and_the_names(hosts, first, second):
     host, (replace,) = hosts["n1"], runnable(MIGRATION, "replace-a-member-in-place")
-    host.run(f"{first}; {second}; etcdctl put key kept; test ! -L /usr/bin/etcd")
-    # An operator's shell continues after a command has failed.
-    host.run(f"set +e\n{replace.text.replace('/etcd/default', '/etcd/elsewhere')}set -e")
+    # Debian has already started etcd in the default directory, which is therefore not the one in use.
+    host.run(f"{first}; {second}; echo 'ETCD_DATA_DIR=\"/var/lib/etcd/in use\"' >> /etc/default/etcd; systemctl restart etcd")
+    host.run("etcdctl put key kept; test ! -L /usr/bin/etcd")
+    assert "did not finish" in host.run(f"echo ETCD_CONFIG_FILE=/etc/etcd.yaml >> /etc/default/etcd\n{replace.text}sed -i '$d' /etc/default/etcd")
     assert state(host) == "inactive"
     host.run("systemctl is-active etcd")
-    host.run(replace.text)
+    assert "is healthy" in host.run(replace.text)
     assert ", n1, " in host.run("apusctl member list; apusctl put later newer")
-    host.run(f"set +e\n{replace.text}set -e; systemctl restart apus")
+    assert "did not finish" in host.run(f"{replace.text}systemctl restart apus")
     host.run("apt remove etcd-server etcd-client")
     assert "Apus Version" in host.run("etcd --version")
     assert "key\nkept\nlater\nnewer" in host.run("etcdctl get --prefix ''")

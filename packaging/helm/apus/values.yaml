@@ -7,8 +7,9 @@ replicaCount: 3
 shrinkFrom: 0
 # Deletes surplus pods without checking that their members have left, which can cost the quorum.
 forceShrink: false
-# Upgrades although a pod is not ready and the quorum needs all others.
-forceRollout: false
+# Upgrades although a pod is not ready and the quorum needs all others. It is the number of the
+# revision that the refusal names, so that it applies only once.
+forceRollout: 0
 # How long the cluster's DNS may return a pod's old address. A new pod is ready 5 s later at the earliest.
 dnsCacheSeconds: 30
 # The pods run no member, so that you can work on their volumes with `kubectl exec`.
@@ -104,6 +105,7 @@ monitoring:
   # The labels by which your Prometheus selects both resources.
   labels: {}
   # The label `job` of the metrics, by default NAME-headless. etcd's mixin needs "etcd" in it.
+  # Releases in one namespace need different ones.
   job: ""
   # A ConfigMap with the Grafana dashboard, and with the label grafana_dashboard=1.
   dashboard: false

@@ -8,7 +8,9 @@ in `helm template`, lookup finds nothing.
   {{- $variables := dict -}}
   {{- range $container.env }}{{ $_ := set $variables .name .value }}{{ end -}}
   {{- $change := dict "root" $ "old" . "variables" $variables "wasRunning" (hasKey $container "readinessProbe") -}}
-  {{- range list "Shrinking" "Domain" "Storage" "Authentication" "Issuer" "Quorum" "Progress" -}}
+  {{- $_ := set $change "isForced" (eq (int $.Values.forceRollout) $.Release.Revision) -}}
+  {{- /* The last two advise deleting the StatefulSet, after which nothing can be compared. */ -}}
+  {{- range list "Shrinking" "Domain" "Authentication" "Issuer" "Quorum" "Progress" "Storage" -}}
     {{- include (print "apus.check" .) $change -}}
   {{- end -}}
 {{- else -}}
@@ -61,7 +63,7 @@ in `helm template`, lookup finds nothing.
 {{- $storage := .root.Values.storage -}}
 {{- $isResized := ne (include "apus.bytes" $claim.resources.requests.storage) (include "apus.bytes" $storage.size) -}}
 {{- if or $isResized (ne (get $claim "storageClassName") (get $storage "className")) -}}
-  {{- fail (printf "Kubernetes cannot change the storage of a StatefulSet; first run `kubectl -n %s delete statefulset %s --cascade=orphan`, and see docs/deploy/helm.md#grow-the-volumes" .old.metadata.namespace .old.metadata.name) -}}
+  {{- fail (printf "Kubernetes cannot change the storage of a StatefulSet; keep storage.size=%s and storage.className=%q, or first run `kubectl -n %s delete statefulset %s --cascade=orphan`, and see docs/deploy/helm.md#grow-the-volumes" $claim.resources.requests.storage (get $claim "storageClassName") .old.metadata.namespace .old.metadata.name) -}}
 {{- end -}}
 {{- end -}}
 
@@ -70,6 +72,10 @@ in `helm template`, lookup finds nothing.
 {{- if and .variables.ETCD_AUTH_FILE (not $auth.enabled) (not $auth.disabledInCluster) -}}
   {{- $login := empty .variables.ETCDCTL_CERT | ternary " --user root:PASSWORD" "" -}}
   {{- fail (printf "the cluster's data would keep authentication enabled; first run `kubectl -n %s exec %s-0 -- apusctl auth disable%s`, and then upgrade with auth.disabledInCluster=true as well" .old.metadata.namespace .old.metadata.name $login) -}}
+{{- end -}}
+{{- /* An old pod that restarts enables authentication again, so root must still be able to log in. */ -}}
+{{- if and .variables.ETCD_AUTH_FILE .variables.ETCDCTL_CERT (not $auth.enabled) (ne .root.Values.tls.clients "mutual") -}}
+  {{- fail "turn off authentication first, and change tls.clients in a second upgrade; see docs/deploy/helm.md#change-values" -}}
 {{- end -}}
 {{- end -}}
 
@@ -104,14 +110,14 @@ So a pod that is not ready matters if a ready one has a higher number.
   {{- if $isReady }}{{ $skipped = $unready }}{{ else }}{{ $unready = append $unready $name }}{{ end -}}
 {{- end -}}
 {{- $canSpareNone := eq (sub $members (len $skipped)) (add1 (div $members 2)) -}}
-{{- if and .wasRunning $skipped $canSpareNone (not .root.Values.maintenance) (not .root.Values.forceRollout) -}}
-  {{- fail (printf "the quorum needs all other pods while %s is not ready; wait for it or repair it. If this upgrade is the repair, set forceRollout=true, and then delete that pod" (join " or " $skipped)) -}}
+{{- if and .wasRunning $skipped $canSpareNone (not .root.Values.maintenance) (not .isForced) -}}
+  {{- fail (printf "the quorum needs all other pods while %s is not ready; wait for it or repair it. If this upgrade is the repair, set forceRollout=%d, and then delete that pod" (join " or " $skipped) .root.Release.Revision) -}}
 {{- end -}}
 {{- end -}}
 
 {{- /* A rollout waits for the first pod that it replaces, which is never ready while the others cannot start. */ -}}
 {{- define "apus.checkProgress" -}}
-{{- if not (or .old.status.readyReplicas .root.Values.maintenance .root.Values.forceRollout) -}}
+{{- if not (or .old.status.readyReplicas .root.Values.maintenance .isForced) -}}
   {{- $set := .old.metadata -}}
   {{- range $number := sub .old.spec.replicas 1 | int | until -}}
     {{- range lookup "v1" "Pod" $set.namespace (printf "%s-%d" $set.name $number) | dig "status" "containerStatuses" list -}}
