@@ -159,8 +159,8 @@ private func text(_ registry: MetricsRegistry) -> String {
     put.handled(code: 99)
     put.handlingTime?.observe(0.2)
     let lines = lines(metrics)
-    #expect(lines.filter { $0.hasPrefix("grpc_server_started_total{") }.count == 54)
-    #expect(lines.filter { $0.hasPrefix("grpc_server_handled_total{") }.count == 54 * 17)
+    #expect(lines.filter { $0.hasPrefix("grpc_server_started_total{") }.count == 55)
+    #expect(lines.filter { $0.hasPrefix("grpc_server_handled_total{") }.count == 55 * 17)
     let labels = #"grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary""#
     for line in [
       "grpc_server_started_total{\(labels)} 1",
