@@ -11,8 +11,8 @@ extension FlagTable {
   private static let urlsOrNone = FlagSpec.Kind.urls(allowing: "")
 
   static let member: [FlagSpec] = [
-    FlagSpec("name", .text, default: "default", "Human-readable name for this member."),
-    FlagSpec("data-dir", .path, "Path to the data directory. Defaults to '<name>.etcd'."),
+    FlagSpec("name", .text, default: "default", "The name that identifies this member in lists."),
+    FlagSpec("data-dir", .path, "Where the member keeps its data. Defaults to '<name>.etcd'."),
     FlagSpec("wal-dir", .path, "Path to a dedicated directory for the WAL (write-ahead log)."),
     FlagSpec(
       "snapshot-count", .unsigned, default: "10000",
@@ -25,7 +25,7 @@ extension FlagTable {
       "Skip most of the election timeout at startup, so that a leader is elected sooner."),
     FlagSpec(
       "listen-peer-urls", urls, default: "http://localhost:2380",
-      "URLs to listen on for peer traffic."),
+      "URLs on which this member accepts connections from other members."),
     FlagSpec(
       "listen-client-urls", urls, default: "http://localhost:2379",
       "URLs to listen on for client gRPC traffic, and for HTTP unless --listen-client-http-urls "
@@ -123,7 +123,7 @@ extension FlagTable {
       "config-file", .path,
       "Path to a configuration file. If set, other flags and environment variables are ignored.",
       key: .missing),
-    FlagSpec("version", .bool, "Print the version and exit.", key: .missing),
+    FlagSpec("version", .bool, "Show which release this is, without starting.", key: .missing),
   ]
 
   static let clustering: [FlagSpec] = [
