@@ -117,6 +117,9 @@ def test_a_prefix_far_over_its_quota_can_be_cleaned_up(apus, clients):
     assert "the limit is 1024 bytes, and 5000" in refusal(clients[0].put, b"/over/new", b"")
     assert refusal(clients[1].put, b"/over/key", bytes(502_000))
     assert not refusal(clients[1].put, b"/over/key", bytes(500_100))
+    assert any(text.startswith('prefix "/over/" uses 500,1') for text in findings(doctor(apus)[1]))
+    written = get(apus.members[0].client_port, "/v3/apus/usage", "POST", body='{"view": "writes"}')[1]
+    assert [base64.b64encode(key).decode() in written for key in (b"/over/key", b"/over/new")] == [True, False]
     apusctl(apus, "del", "--prefix", "/over/")
     assert not refusal(clients[2].put, b"/over/new", b"")
 
@@ -127,8 +130,11 @@ def test_the_write_rate_counts_all_members_and_kept_values(api, apus, clients):
     assert not refusal(clients[0].kv.Put, api.rpc.PutRequest(key=b"/rate/key", ignore_value=True))
     for client in clients:
         client.get(b"any")
-        assert "the limit is 500 bytes written per second" in refusal(client.put, b"/rate/key", b"")
+        assert "the limit is 500 bytes written per second" in refusal(client.put, b"/rate/key", bytes(100_000))
+    assert not refusal(clients[0].put, b"/rate/key", b"a small update")
     assert apusctl(apus, "del", "/rate/key") == "1\n"
+    apusctl(apus, "quota", "set", "/rate/", "--write-rate=600")
+    assert not refusal(clients[1].put, b"/rate/key", b"")
 
 
 def test_concurrent_writers_overshoot_little(api, apus, clients):
@@ -155,6 +161,7 @@ def test_limits_are_parsed_and_checked(apus):
     assert rows(apus, "quota", "list")[b"/parsed/"]["limits"] == {"bytes": 400_000_000, "write_rate": 3 << 29}
     for flag in ("--bytes=-1", "--bytes=1.5", "--bytes=4XB", "--bytes=" + "9" * 400, "--keys=1k", "--write-rate="):
         assert "expected a" in apusctl(apus, "quota", "set", "/parsed/", flag, fails=True)
+    assert "shorten the prefix" in apusctl(apus, "usage", "--load", "k" * 97, fails=True)
     assert "has no quota" in apusctl(apus, "quota", "remove", "/unknown/", fails=True)
     assert "is not a quota" in apusctl(apus, "put", "__apus/quota/x", '{"byte": 1}', fails=True)
     for body in ('{"limit": 0}', '{"view": "other"}', '{"prefix": "!"}', "[]"):
@@ -174,6 +181,8 @@ def test_users_see_their_own_usage_and_change_no_quota():
         assert "permission denied" in apusctl(cluster, *APP, "put", "other/new", "value", fails=True)
         assert 'prefix "": the limit is 3 keys; ' in apusctl(cluster, *APP, "put", "app/new", "value", fails=True)
         assert rows(cluster, *users.ROOT, "usage", "--load", "--by=client")[b"user:app"]["writes"] == 2
+        assert rows(cluster, *users.ROOT, "usage", "--load")[b"other/"]["writes"] == 1
+        assert set(rows(cluster, *APP, "usage", "--load", "--by=client")) == {b"user:app", b"others"}
 
         apusctl(cluster, *users.ROOT, "role", "grant-permission", "app", "readwrite", "--prefix", "")
         for words in (["quota", "set", "app/", "--keys=9"], ["quota", "remove", "app/"], ["del", "--from-key", "A"]):
@@ -238,6 +247,9 @@ def test_two_runaway_tenants_among_a_hundred_harm_no_other(api):
         for tenant in range(100):
             set_quota(cluster, clients, f"/t{tenant}/", "--bytes=2MB", "--write-rate=10MB")
         stop = threading.Event()
+        create = api.rpc.WatchRequest(create_request=api.rpc.WatchCreateRequest(key=b"/t99/key"))
+        watch = api.grpc.WatchStub(clients[1].channel).Watch(iter([create]), timeout=400)
+        assert next(watch).created
 
         def run_away(endpoint, keys, size):
             client = Client(api, endpoint)
@@ -255,6 +267,7 @@ def test_two_runaway_tenants_among_a_hundred_harm_no_other(api):
                     for tenant in range(2, 100):
                         clients[tenant % 3].put(b"/t%d/key" % tenant, bytes(1000), timeout=20)
                         assert clients[0].get(b"/t%d/key" % tenant, timeout=20).count == 1
+                    assert len(next(watch).events) == 1
             finally:
                 stop.set()
             assert sum(each.result() for each in fillers) > 0 and sum(each.result() for each in rewriters) > 0

@@ -45,7 +45,8 @@ extension Checkup {
     if isShort, let largest = try? figures.keys.get().largestPrefixes, !largest.isEmpty {
       outcome.warn(
         "most space is taken by \(largest.joined(separator: ", "))",
-        "apusctl usage PREFIX shows more, and apusctl quota set limits a prefix")
+        "apusctl usage PREFIX shows more, and apusctl quota set limits a prefix; during NOSPACE, "
+          + "first stop the client or revoke its role, and recover from the alarm")
     }
     if let first = quotas.first, quotas.contains(where: { $0.bytes != first.bytes }) {
       outcome.warn(
@@ -56,7 +57,30 @@ extension Checkup {
     }
     if let fullest { outcome.seen = fullest.text } else { outcome.unseen = ["quota: no metrics"] }
     checkFreeDisk(figures, &outcome)
+    checkPrefixQuotas(figures, &outcome)
     return outcome
+  }
+
+  /// Every member reports the use of the whole cluster, so one of them is enough.
+  private static func checkPrefixQuotas(_ figures: ClusterFigures, _ outcome: inout Outcome) {
+    let pages = figures.members.compactMap(\.metrics)
+    guard let metrics = pages.first(where: { !$0.series("apus_prefix_quota_limit").isEmpty })
+    else { return }
+    var limits: [[String?]: Double] = [:]
+    for limit in metrics.series("apus_prefix_quota_limit") {
+      limits[[limit["prefix"], limit["resource"]]] = limit.value
+    }
+    for use in metrics.series("apus_prefix_quota_used") {
+      guard let prefix = use["prefix"], let resource = use["resource"],
+        let limit = limits[[prefix, resource]], use.value > limit * quotaShareMax,
+        let used = Int(exactly: use.value), let allowed = Int(exactly: limit)
+      else { continue }
+      outcome.warn(
+        "prefix \"\(prefix)\" uses \(NumberText.grouped(used)) of its \(resource) quota of "
+          + NumberText.grouped(allowed),
+        "writes beyond the quota are refused; find the cause with apusctl usage PREFIX, or raise "
+          + "the limit with apusctl quota set")
+    }
   }
 
   private static func checkFreeDisk(_ figures: ClusterFigures, _ outcome: inout Outcome) {
@@ -139,7 +163,8 @@ extension Checkup {
         heaviest.use.changes >= rewritesMin
       {
         outcome.warn(
-          "\(heaviest.key) holds up to \(NumberText.size(Int64(heaviest.use.largest))) and was "
+          "\(heaviest.key) holds \(sample.isReported ? "about" : "up to") "
+            + "\(NumberText.size(Int64(heaviest.use.largest))) and was "
             + "written \(heaviest.use.changes) times in \(sample.recent)",
           "every write stores the whole value on every member; split the value, and write only "
             + "the part that changes")

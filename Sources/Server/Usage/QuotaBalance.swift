@@ -30,6 +30,23 @@ public struct QuotaCharge: Equatable, Sendable {
   }
 }
 
+/// Recent writes, which drain at the write rate. It counts as full at one second of that rate.
+private struct LeakyBucket {
+  private var bytes = 0.0
+  private var filledAt = Instant.zero
+
+  func level(rate: Int, now: Instant) -> Double {
+    max(0, bytes - now.seconds(since: filledAt) * Double(rate))
+  }
+
+  /// A member that catches up applies minutes of writes at once. The bucket therefore takes no
+  /// more than eight client servers can admit concurrently.
+  mutating func add(_ written: Int, rate: Int, now: Instant) {
+    let (before, most) = (level(rate: rate, now: now), Double(3 * rate + 8 * written))
+    (bytes, filledAt) = (max(before, min(before + Double(written), most)), now)
+  }
+}
+
 /// The use of one quota, and the rules by which it admits writes.
 ///
 /// Every member applies every write, so each one knows the use of the whole cluster, except for the
@@ -44,24 +61,27 @@ public struct QuotaBalance: Sendable {
 
   /// Kubernetes adds a timestamp or a finalizer to an object in order to delete it.
   private static let smallGrowthBytes = 1024
+  /// Such a timestamp still fits when larger updates have used up their headroom.
+  private static let tinyGrowthBytes = 128
   private static let smallValueBytes = 16 << 10
   private static let headroomBytesMin = 64 << 10
   private static let rateWindow = 10.0
 
-  public var limits: QuotaLimits
+  /// A new rate starts without the debt of the old one, so that raising it helps at once.
+  public var limits: QuotaLimits {
+    didSet { if limits.writeRate != oldValue.writeRate { emptyBuckets() } }
+  }
   public private(set) var keys: Int
   public private(set) var bytes: Int
-  /// The use without the latest small updates. It exceeds a limit that was set below the use.
-  private var baseBytes: Int
-  /// A leaky bucket, which drains at the write rate and holds one second of it.
-  private var bucket = (bytes: 0.0, at: Instant.zero)
+  private var allWrites = LeakyBucket()
+  /// One large write can fill the other bucket for minutes, which must not stop lease renewals.
+  private var smallUpdates = LeakyBucket()
   private var window: (start: Instant, bytes: Int, previousBytes: Int)
 
   public init(limits: QuotaLimits, keys: Int, bytes: Int, now: Instant) {
     self.limits = limits
     self.keys = keys
     self.bytes = bytes
-    baseBytes = bytes
     window = (now, 0, 0)
   }
 
@@ -71,22 +91,24 @@ public struct QuotaBalance: Sendable {
   public mutating func applied(_ change: QuotaCharge, now: Instant) {
     keys += change.keys
     bytes += change.bytes
-    let isSmall = change.keys <= 0 && change.bytes <= 2 * Self.smallGrowthBytes
-    baseBytes = isSmall ? min(baseBytes, bytes) : bytes
     advanceWindow(to: now)
     window.bytes += change.written
     guard let rate = limits.writeRate else { return }
-    // A member that catches up applies minutes of writes at once. The bucket therefore takes no
-    // more than eight client servers can admit concurrently.
-    let (level, most) = (bucketLevel(now: now), Double(3 * rate + 8 * change.written))
-    bucket = (max(level, min(level + Double(change.written), most)), now)
+    allWrites.add(change.written, rate: rate, now: now)
+    // The margin covers everything that was admitted as small by an estimate of its size.
+    if change.keys <= 0, change.written <= Self.smallValueBytes / 8 * 9 {
+      smallUpdates.add(change.written, rate: rate, now: now)
+    }
   }
 
   /// Forgets the writes so far, because they were replayed and not made at this rate.
-  public mutating func resetRate(now: Instant) { (bucket, window) = ((0, now), (now, 0, 0)) }
+  public mutating func resetRate(now: Instant) {
+    emptyBuckets()
+    window = (now, 0, 0)
+  }
 
-  private func bucketLevel(now: Instant) -> Double {
-    max(0, bucket.bytes - now.seconds(since: bucket.at) * Double(limits.writeRate ?? 0))
+  private mutating func emptyBuckets() {
+    (allWrites, smallUpdates) = (LeakyBucket(), LeakyBucket())
   }
 
   private mutating func advanceWindow(to now: Instant) {
@@ -122,15 +144,15 @@ public struct QuotaBalance: Sendable {
       if inFlight.keys > min(spare, limit / 100) { mustWait = true }
     }
     if let limit = limits.bytes, charge.bytes > 0 {
-      let spare = (isSmall ? ceiling(above: limit) : limit) - bytes - charge.bytes
+      let spare =
+        (isSmall ? ceiling(above: limit, growth: charge.bytes) : limit) - bytes - charge.bytes
       guard spare >= 0 else { return .refuse(.bytes) }
       if inFlight.bytes > min(spare, limit / 100) { mustWait = true }
     }
     if let rate = limits.writeRate {
       // Any room admits a write, so that a value larger than the rate can be written at all.
-      // Small updates have a second of their own, so that other writes do not crowd them out.
-      let burst = isSmall && charge.written <= Self.smallValueBytes ? 2 * rate : rate
-      let spare = burst - Int(bucketLevel(now: now))
+      let bucket = isSmall && charge.written <= Self.smallValueBytes ? smallUpdates : allWrites
+      let spare = rate - Int(bucket.level(rate: rate, now: now))
       guard spare > 0 else { return .refuse(.writeRate) }
       if inFlight.written > min(spare, rate / 4) { mustWait = true }
     }
@@ -138,9 +160,10 @@ public struct QuotaBalance: Sendable {
   }
 
   /// Small updates need a bound too, or a client could fill the store by appending to its values.
-  private func ceiling(above limit: Int) -> Int {
-    let base = max(limit, baseBytes)
-    return base + max(base / 4, Self.headroomBytesMin)
+  /// It depends only on the definition, so neither writes nor restarts move it.
+  private func ceiling(above limit: Int, growth: Int) -> Int {
+    let base = max(limit, limits.bytesWhenSet)
+    return base + max(base / 4, Self.headroomBytesMin) * (growth <= Self.tinyGrowthBytes ? 2 : 1)
   }
 
   /// The text of a refusal.
@@ -148,15 +171,13 @@ public struct QuotaBalance: Sendable {
     -> String
   {
     let limit = limits[resource] ?? 0
+    let recent = Int(allWrites.level(rate: limit, now: now))
+    let retry = showsUse && limit > 0 ? "retry in \(max(1, recent / limit)) s" : "retry later"
     let (unit, use, advice) =
       switch resource {
       case .bytes: ("bytes", "\(bytes) are in use", "delete unneeded keys")
       case .keys: ("keys", "\(keys) are in use", "delete unneeded keys")
-      case .writeRate:
-        (
-          "bytes written per second", "recent writes use \(Int(bucketLevel(now: now)))",
-          "retry with backoff"
-        )
+      case .writeRate: ("bytes written per second", "recent writes use \(recent)", retry)
       }
     return "apus: the write exceeds the quota of prefix \(GoText.quote(prefix)): the limit is "
       + "\(limit) \(unit)\(showsUse ? ", and \(use)" : ""); \(advice), or have the quota raised"

@@ -21,11 +21,15 @@ public struct QuotaLimits: Equatable, Sendable {
   public static let keyPrefix = Bytes("__apus/quota/".utf8)
   /// One PiB, so that no sum overflows.
   public static let valueMax = 1 << 50
+  private static let bytesWhenSetKey = "bytes_when_set"
 
   public var bytes: Int?
   public var keys: Int?
   /// Bytes per second.
   public var writeRate: Int?
+  /// The use when the quota was set, if that was above the limit. Small updates get their headroom
+  /// above it, so that such a prefix can still be cleaned up.
+  public var bytesWhenSet = 0
 
   public init() {}
 
@@ -47,20 +51,24 @@ public struct QuotaLimits: Equatable, Sendable {
   }
 
   public var json: JSONValue {
-    .object(
-      QuotaResource.allCases.compactMap { resource in
-        self[resource].map { JSONValue.Member(resource.rawValue, .int($0)) }
-      })
+    var members = QuotaResource.allCases.compactMap { resource in
+      self[resource].map { JSONValue.Member(resource.rawValue, .int($0)) }
+    }
+    if bytesWhenSet > 0 { members.append(.init(Self.bytesWhenSetKey, .int(bytesWhenSet))) }
+    return .object(members)
   }
 
   /// Unknown fields are an error, because a misspelt limit would protect nothing.
   public init?(json: JSONValue) {
     guard case .object(let members) = json, !members.isEmpty else { return nil }
     for member in members {
-      guard let resource = QuotaResource(rawValue: member.key),
-        let limit = member.value.integer(as: Int.self), (0...Self.valueMax).contains(limit)
+      guard let limit = member.value.integer(as: Int.self), (0...Self.valueMax).contains(limit)
       else { return nil }
-      self[resource] = limit
+      switch QuotaResource(rawValue: member.key) {
+      case let resource?: self[resource] = limit
+      case nil where member.key == Self.bytesWhenSetKey: bytesWhenSet = limit
+      case nil: return nil
+      }
     }
   }
 

@@ -5,6 +5,8 @@ import ApusUsage
 struct LoadScan {
   private let request: UsageRequest
   private let readable: KeyIntervals
+  /// The only client that is named; nil if all are.
+  private let ownName: String?
   private var periods: [LoadWindow.Period]
   /// The next sample of the last period.
   private var position = 0
@@ -14,7 +16,11 @@ struct LoadScan {
   /// What rounding has left over, so that it does not distort the sums.
   private var remainder = 0.0
 
-  init(_ request: UsageRequest, periods: [LoadWindow.Period], readable: KeyIntervals) {
+  init(
+    _ request: UsageRequest, periods: [LoadWindow.Period], readable: KeyIntervals,
+    ownName: String? = nil
+  ) {
+    self.ownName = ownName
     self.request = request
     self.periods = periods
     self.readable = readable
@@ -58,11 +64,13 @@ struct LoadScan {
   private func row(of sample: LoadSample) -> UsageRow? {
     let key = sample.key.withBytes { Bytes($0) }
     let isCut = key.count == ShortKey.bytesMax
-    guard key.starts(with: request.prefix),
+    guard key.starts(with: request.prefix), !key.isEmpty || request.view == .clients,
       readable.covers(isCut ? KeyRange(prefix: key) : .single(key))
     else { return nil }
     switch request.view {
-    case .clients: return UsageRow(name: Bytes(sample.client.utf8), isPrefix: false)
+    case .clients:
+      let name = ownName == nil || ownName == sample.client ? sample.client : "others"
+      return UsageRow(name: Bytes(name.utf8), isPrefix: false)
     case .writes: return sample.kind == .write ? UsageRow(name: key, isPrefix: isCut) : nil
     default:
       let level = key.withUnsafeBytes { $0.nextLevel(after: request.prefix.count) }

@@ -3,8 +3,9 @@ import ApusUsage
 
 /// One request, or one event for one watcher.
 public struct LoadSample: Sendable {
-  public enum Kind: Sendable { case read, write, event }
+  public enum Kind: Sendable { case read, write, failedWrite, event }
 
+  /// Empty if the request counts only for its client.
   let key: ShortKey
   let kind: Kind
   let bytesIn: Int
@@ -19,7 +20,7 @@ public struct LoadSample: Sendable {
     var figures = UsageFigures()
     switch kind {
     case .read: figures.reads = count
-    case .write: figures.writes = count
+    case .write, .failedWrite: figures.writes = count
     case .event: figures.events = count
     }
     (figures.bytesIn, figures.bytesOut) = (bytesIn * count, bytesOut * count)

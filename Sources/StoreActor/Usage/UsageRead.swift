@@ -20,7 +20,18 @@ final class UsageRead: LongRead {
     case .space, .largest:
       space = SpaceScan(prefix: request.prefix, limit: request.limit, readable: readable)
     case .load, .clients, .writes:
-      load = LoadScan(request, periods: store.settings.load.periods, readable: readable)
+      guard request.prefix.count <= ShortKey.bytesMax else {
+        throw EtcdError(
+          .invalidArgument,
+          "apus: load is recorded for the first \(ShortKey.bytesMax) bytes of a key: shorten the prefix"
+        )
+      }
+      var ownName: String?
+      if let caller = read.caller, !store.machine.auth.isAdmin(caller) {
+        ownName = "user:\(caller.name)"
+      }
+      load = LoadScan(
+        request, periods: store.settings.load.periods, readable: readable, ownName: ownName)
     case .quotas: break
     }
     super.init(id: read.id)

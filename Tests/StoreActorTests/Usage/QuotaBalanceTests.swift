@@ -6,6 +6,7 @@ import Testing
   private func balance(_ resource: QuotaResource, _ limit: Int, bytes: Int = 0) -> QuotaBalance {
     var limits = QuotaLimits()
     limits[resource] = limit
+    limits.bytesWhenSet = bytes
     return QuotaBalance(limits: limits, keys: 0, bytes: bytes, now: .zero)
   }
 
@@ -24,6 +25,12 @@ import Testing
       balance.applied(put(1000, replacing: 0), now: .zero)
     }
     #expect(balance.bytes == 1_250_000)
+    // Neither a write that was admitted elsewhere nor a restart grants new headroom.
+    balance.applied(put(5000), now: .zero)
+    #expect(decide(put(1000, replacing: 0)) == .refuse(.bytes))
+    balance = QuotaBalance(limits: balance.limits, keys: 1, bytes: balance.bytes, now: .zero)
+    #expect(decide(put(1000, replacing: 0)) == .refuse(.bytes))
+    #expect(decide(put(40, replacing: 0)) == .admit)
     #expect(decide(put(5000, replacing: 5000)) == .admit)
   }
 
@@ -43,14 +50,14 @@ import Testing
       balance.applied(charge, now: now)
       written += charge.written
     }
-    #expect((1_000_000...1_020_000 + charge.written).contains(written))
+    #expect((1_000_000...1_010_000 + charge.written).contains(written))
     #expect((8000...13_000).contains(balance.use(now: .zero + .seconds(100)).writeRate))
     #expect(balance.use(now: .zero + .seconds(130)).writeRate == 0)
   }
 
   @Test func smallUpdatesPassWhileOtherWritesUseUpTheRate() {
     var balance = balance(.writeRate, 10_000)
-    balance.applied(put(12_000), now: .zero)
+    balance.applied(put(1_000_000), now: .zero)
     #expect(balance.decide(put(500), inFlight: QuotaCharge(), now: .zero) == .refuse(.writeRate))
     #expect(balance.decide(put(500, replacing: 480), inFlight: QuotaCharge(), now: .zero) == .admit)
   }

@@ -77,7 +77,7 @@ groups:
           description: At the quota, the cluster refuses writes. See docs/operate/space.md.
       - alert: ApusPrefixQuotaNearlyUsed
         # Every member reports the use of the whole cluster.
-        expr: max by (job, prefix, resource) (apus_prefix_quota_used{job=~"apus|apus-etcd"} / apus_prefix_quota_limit{job=~"apus|apus-etcd"}) > 0.8
+        expr: max by (namespace, job, prefix, resource) (apus_prefix_quota_used{job=~"apus|apus-etcd"} / apus_prefix_quota_limit{job=~"apus|apus-etcd"}) > 0.8
         for: 5m
         labels: {severity: warning}
         annotations:

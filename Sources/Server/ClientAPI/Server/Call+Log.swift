@@ -33,7 +33,7 @@ extension Call {
 
   func countEnd(code: Int) {
     counters.handled(code: code)
-    recordLoad()
+    recordLoad(code: code)
   }
 
   /// Keeps a request for the case that it turns out to be slow. Costs a reference.

@@ -26,10 +26,17 @@ extension Call {
   }
 
   /// Refused and cancelled calls count too, because they also load the member.
-  func recordLoad() {
+  func recordLoad(code: Int) {
     guard subject != nil, let priority = turn.load.draw(bytes: requestBytes + sentBytes),
-      let (key, kind) = subject
+      var (key, kind) = subject
     else { return }
+    if code != 0, kind == .write { kind = .failedWrite }
+    // A prefix is not to blame for callers that may not use it. etcd's code for a missing user name
+    // is that of an invalid argument.
+    let denials: [StatusCode] = [.permissionDenied, .unauthenticated, .invalidArgument]
+    if denials.contains(where: { $0.rawValue == code }) {
+      key = ShortKey(beginningOf: UnsafeRawBufferPointer(start: nil, count: 0))
+    }
     turn.load.keep(
       kind, key: key, client: clientName, bytesIn: requestBytes, bytesOut: sentBytes,
       priority: priority)

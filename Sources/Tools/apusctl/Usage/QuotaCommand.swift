@@ -38,6 +38,12 @@ enum QuotaCommand {
     let old = try await quotas(session, under: prefix).rows.first { $0.name == prefix }
     var limits = old?.limits ?? QuotaLimits()
     for (resource, limit) in changes { limits[resource] = limit }
+    limits.bytesWhenSet = 0
+    if let limit = limits.bytes {
+      let space = try await UsageQuery(session: session, timeout: session.commandTimeout)
+        .report(UsageRequest(.space, prefix: prefix, limit: 1))
+      if space.total.liveBytes > limit { limits.bytesWhenSet = space.total.liveBytes }
+    }
     guard limits != QuotaLimits() else {
       throw .badArguments("a quota needs at least one limit; use quota remove to lift all")
     }
