@@ -26,7 +26,7 @@ def test_the_flag_allows_exactly_the_listed_calls(allowed):
         assert "user name is empty" in cluster.ctl("compaction", "2").stderr
         assert "user name is empty" in cluster.ctl("endpoint", "status").stderr
         assert "permission denied" in cluster.ctl(*APP, "defrag").stderr
-        assert clients_check(cluster)["state"] == ("ok" if "compact" in allowed else "warning")
+        assert len(clients_check(cluster)["findings"]) == ("member-list" not in allowed) + ("compact" not in allowed)
         member.stop()
         for call in ("member-list", "compact"):
             assert (f"or set --auth-legacy-calls={call}" in member.log_text()) == (call not in allowed)

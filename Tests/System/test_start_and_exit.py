@@ -46,3 +46,18 @@ def test_a_stored_alarm_is_logged_at_the_start(api):
         channel.close()
         member.stop()
         member.start().wait_log("apusctl alarm disarm")
+
+
+def test_a_data_directory_of_a_newer_etcd_is_refused_unchanged(tmp_path):
+    with Cluster(("apus",)) as cluster:
+        (member,) = cluster.members
+        cluster.ctl("snapshot", "save", tmp_path / "backup.db", check=True)
+        member.stop()
+        member.data = tmp_path / "restored"
+        cluster.ctl("snapshot", "restore", tmp_path / "backup.db", "--data-dir", member.data, "--name", member.name,
+                    "--initial-cluster", cluster.initial_cluster, "--initial-advertise-peer-urls", member.peer_url, check=True)
+        store = member.data / "member" / "snap" / "db"
+        newer = store.read_bytes().replace(b"storageVersion3.5.0", b"storageVersion3.8.0")
+        store.write_bytes(newer)
+        assert member.start().process.wait(30) != 0
+        assert "downgrade enable 3.7" in member.log_since_start() and store.read_bytes() == newer

@@ -87,6 +87,12 @@ struct EtcdStore {
     overrides.setProgress(consistentIndex: end, term: term)
     // From 3.6 on, the store's own tables hold the authoritative membership.
     let version = contents.storageVersion.flatMap { Release(String(decoding: $0, as: UTF8.self)) }
+    if let version, let own = Release(ProductVersion.etcdMinor), version > own {
+      throw StorageError(
+        "etcd's store \(path) has version \(version), and Apus supports versions up to \(own). Start "
+          + "etcd again, run `etcdctl downgrade enable \(own.major).\(own.minor)`, and wait until "
+          + "`etcdctl endpoint status` shows that storage version")
+    }
     if version.map({ $0 < Release(3, 6) }) ?? true {
       overrides.replaceMembership(
         try membership(recovered, through: end, maxLearners: maxLearners))

@@ -4,21 +4,18 @@ extension Checkup {
   static func clients(_ figures: ClusterFigures) -> Outcome {
     var outcome = Outcome("clients")
     for member in figures.members {
-      // Patroni retries every few seconds. A single refusal may be a person who forgot to log in.
-      if let before = member.earlier?.refusals(of: "member-list"),
-        member.metrics?.refusals(of: "member-list") ?? 0 > before
-      {
+      // Patroni retries within seconds, and Kubernetes compacts every five minutes.
+      if member.metrics?.keepsRefusing("member-list", since: figures.time - 60) == true {
         outcome.warn(
           "\(member.label) is refusing the member list to clients that have not logged in",
           "its server log names them; upgrade them (Patroni up to 4.1.0 does this), or set "
             + "--auth-legacy-calls=member-list")
       }
-      if let count = member.metrics?.refusals(of: "compact"), count > 1 {
+      if member.metrics?.keepsRefusing("compact", since: figures.time - 900) == true {
         outcome.warn(
-          "\(member.label) has refused \(counted(count, "compaction")) of users without the root "
-            + "role since it started",
-          "its server log names them; unless that is solved, grant the role or set "
-            + "--auth-legacy-calls=compact, or the history may grow until the quota is reached")
+          "\(member.label) is refusing compactions to users without the root role",
+          "its server log names them; grant the role or set --auth-legacy-calls=compact, or the "
+            + "history may grow until the quota is reached")
       }
     }
     let apus = figures.members.filter { $0.apusVersion != nil }
@@ -45,6 +42,12 @@ extension Checkup {
 }
 
 extension Metrics {
+  /// A single refusal may be a person who forgot to log in.
+  fileprivate func keepsRefusing(_ call: String, since time: Double) -> Bool {
+    let times = series("apus_auth_last_refused_legacy_call_timestamp_seconds")
+    return refusals(of: call) > 1 && times.contains { $0["call"] == call && $0.value >= time }
+  }
+
   fileprivate func refusals(of call: String) -> Double {
     series("apus_auth_refused_legacy_calls_total").first { $0["call"] == call }?.value ?? 0
   }

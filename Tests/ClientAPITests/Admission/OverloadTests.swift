@@ -144,7 +144,8 @@ import Testing
     #expect(client.error == (isApplied ? nil : EtcdError.timeout.message))
   }
 
-  @Test func uploadsAreRefusedEarlyOnlyAfterOneHasMissedItsDeadline() throws {
+  @Test(arguments: [false, true])
+  func uploadsAreRefusedEarlyOnlyAfterOneHasMissedItsDeadline(isStalled: Bool) throws {
     let server = try TestServer { $0.memory = MemoryBudget(bytes: 64 << 20) }
     func upload(seconds: Int) throws -> Call {
       let call = try #require(server.open(.put, timeout: .seconds(seconds)).rpc.userData as? Call)
@@ -157,10 +158,16 @@ import Testing
     server.wait(.milliseconds(1_900))
     #expect(granted.hasUpload && !first.isOver)
     let second = try upload(seconds: 2)
+    if !isStalled {
+      _ = try server.call(.put, request, timeout: .seconds(2))
+      for id in try server.takeProposals().map(\.id) {
+        try server.answer(id, Etcdserverpb_PutResponse())
+      }
+    }
     server.wait(.milliseconds(200))
     #expect(first.isOver && !second.isOver)
     server.wait(.milliseconds(400))
-    #expect(second.isOver && !patient.isOver)
+    #expect(second.isOver != isStalled && !patient.isOver)
   }
 
   @Test func uploadsWaitForMemoryThatASilentClientCannotKeep() throws {

@@ -52,19 +52,20 @@ extension AdmissionController {
   /// Closing the connection's window instead would deadlock: clients interleave their requests, so
   /// all memory could be held by incomplete ones.
   func slowDownBurst(of session: GRPCServerSession) {
-    guard session.openCallCount * session.firstWindowBytes > Limits.writeQueueBytes,
-      isRequestMemoryShort
-    else { return }
+    let isBusy = session.openCallCount * session.firstWindowBytes > Limits.writeQueueBytes
+    // Many connections with few calls each can make a burst together.
+    let threshold = isBusy ? settings.memory.burstBytes : settings.memory.queued.limit / 2
+    guard requestBytes > threshold else { return }
     session.setFirstWindow(bytes: Limits.narrowWindowBytes)
   }
 
   /// Restoring the first window earlier would let all waiting requests in at once.
   func isBurstOver(onConnection id: UInt64) -> Bool {
-    !isRequestMemoryShort && !uploads.queue.contains(id)
+    requestBytes <= settings.memory.burstBytes && !uploads.queue.contains(id)
   }
 
-  private var isRequestMemoryShort: Bool {
-    settings.memory.incoming.used + settings.memory.queued.used > settings.memory.burstBytes
+  private var requestBytes: Int {
+    settings.memory.incoming.used + settings.memory.queued.used
   }
 
   func admitUpload(of call: Call, bytes: Int, now: Instant) {
@@ -85,7 +86,7 @@ extension AdmissionController {
     {
       guard let call = next.call, !call.isOver else { continue }
       guard !isLateUpload(call, of: next.sender, uploads.serviceTime, now: now) else {
-        refuseUpload(call, of: next.sender)
+        refuseUpload(call, of: next.sender, now: now)
         continue
       }
       uploads.granted[ObjectIdentifier(call)] = UploadStage.Grant(
@@ -123,7 +124,7 @@ extension AdmissionController {
       late.append((call, waiting.sender))
       return nil
     }
-    for (call, sender) in late { refuseUpload(call, of: sender) }
+    for (call, sender) in late { refuseUpload(call, of: sender, now: now) }
     let active = uploads.senders.filter { id, sender in
       sender.isStalled || sender.reserved.used > 0 || uploads.queue.contains(id)
     }
@@ -146,8 +147,11 @@ extension AdmissionController {
       || !timeout.clearlyExceeds(sender.missedTimeout) && now > call.startedAt + timeout / 4
   }
 
-  private func refuseUpload(_ call: Call, of sender: UploadStage.Sender) {
-    sender.missedTimeout = max(sender.missedTimeout, call.timeout ?? .zero)
+  private func refuseUpload(_ call: Call, of sender: UploadStage.Sender, now: Instant) {
+    // A deadline that is missed during a stall says nothing about capacity.
+    let timeout = call.timeout ?? .zero
+    let isStall = now > lastWriteAppliedAt + timeout / 4
+    sender.missedTimeout = isStall ? .zero : max(sender.missedTimeout, timeout)
     metrics.countRefusedWrite(of: call.clientName)
     call.finish(Refusal.tooLate.status)
   }

@@ -214,6 +214,8 @@ extension AdmissionController {
 
   // MARK: - Measurements
 
+  var lastWriteAppliedAt: Instant { writes.lastApplied.at }
+
   func applied(_ write: PendingWrite, now: Instant) {
     guard write.admittedAt <= now else { return }
     writes.lastApplied = (now, write.admittedAt)

@@ -29,6 +29,7 @@ final class LegacyCallGuard {
   private func report(_ call: Call, _ kind: LegacyCall) {
     let turn = call.turn
     turn.metrics.clients.refusedLegacyCalls.series(kind.rawValue).increment()
+    turn.metrics.clients.lastRefusedLegacyCall.series(kind.rawValue).set(Int(WallClock.seconds))
     guard turn.now >= nextWarningAt[kind] ?? .zero else { return }
     nextWarningAt[kind] = turn.now + Self.warningInterval
     let (refused, remedy) =

@@ -108,6 +108,7 @@ actor MemberController: InboxActor {
     guard let downgrade, downgrade != loggedDowngrade else { return }
     loggedDowngrade = downgrade
     if downgrade.isEnabled {
+      guard Release(downgrade.targetVersion) != Release(ProductVersion.etcdMinor) else { return }
       log.warn(
         "the cluster is being downgraded to an older release, which cannot read this member's "
           + "data; replace this member with an etcd member first, or cancel the downgrade",

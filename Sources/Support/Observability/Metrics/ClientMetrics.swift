@@ -10,6 +10,7 @@ public struct ClientMetrics: Sendable {
   private let longReadBytes: Labelled<Counter>
   public let stalledConnections: Counter
   public let refusedLegacyCalls: Labelled<Counter>
+  public let lastRefusedLegacyCall: Labelled<Gauge>
   private let memoryUsed: Labelled<Gauge>
   private let memoryLimit: Labelled<Gauge>
 
@@ -20,6 +21,10 @@ public struct ClientMetrics: Sendable {
     refusedLegacyCalls = registry.counters(
       "apus_auth_refused_legacy_calls_total",
       "Rejected calls that older etcd releases allow, and that --auth-legacy-calls would allow.",
+      labels: ["call"])
+    lastRefusedLegacyCall = registry.gauges(
+      "apus_auth_last_refused_legacy_call_timestamp_seconds",
+      "When a call that --auth-legacy-calls would allow was last rejected, as a Unix time.",
       labels: ["call"])
     memoryUsed = registry.gauges(
       "apus_memory_budget_used_bytes",

@@ -202,6 +202,8 @@ final class ClientConnection: GRPCServerDelegate {
       endpoint.services.turn.admission.pruneReads(of: self, now: now)
       if endpoint.services.turn.admission.isBurstOver(onConnection: id) {
         session.setFirstWindow(bytes: endpoint.services.turn.session.streamWindowBytes)
+      } else {
+        endpoint.services.turn.admission.slowDownBurst(of: session)
       }
       touch()
     } else if let since = owingSince, now - since > Self.headTime {
@@ -260,6 +262,10 @@ final class ClientConnection: GRPCServerDelegate {
 
   func call(_ rpc: ServerCall, announced byteCount: Int) {
     guard let call = rpc.userData as? Call else { return }
+    // A narrow window is meant for requests that carry values. Others must not wait behind them.
+    guard
+      call.method == .put || call.method == .txn || byteCount > call.turn.session.streamWindowBytes
+    else { return rpc.widenWindow() }
     call.turn.admission.admitUpload(of: call, bytes: byteCount, now: call.turn.now)
   }
 
