@@ -155,18 +155,21 @@ import Testing
     let (granted, patient, first) = try (
       upload(seconds: 60), upload(seconds: 6), upload(seconds: 2)
     )
-    server.wait(.milliseconds(1_900))
-    #expect(granted.hasUpload && !first.isOver)
-    let second = try upload(seconds: 2)
-    if !isStalled {
-      _ = try server.call(.put, request, timeout: .seconds(2))
-      for id in try server.takeProposals().map(\.id) {
-        try server.answer(id, Etcdserverpb_PutResponse())
+    func applyWrites(tenthsOfASecond count: Int) throws {
+      for _ in 0..<count {
+        _ = try server.call(.put, request, timeout: .seconds(2))
+        for id in try server.takeProposals().map(\.id) {
+          try server.answer(id, Etcdserverpb_PutResponse())
+        }
+        server.wait(.milliseconds(100))
       }
     }
-    server.wait(.milliseconds(200))
+    if isStalled { server.wait(.milliseconds(1_900)) } else { try applyWrites(tenthsOfASecond: 19) }
+    #expect(granted.hasUpload && !first.isOver)
+    let second = try upload(seconds: 2)
+    try applyWrites(tenthsOfASecond: 2)
     #expect(first.isOver && !second.isOver)
-    server.wait(.milliseconds(400))
+    try applyWrites(tenthsOfASecond: 4)
     #expect(second.isOver != isStalled && !patient.isOver)
   }
 

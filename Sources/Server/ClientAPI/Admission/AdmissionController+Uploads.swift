@@ -31,6 +31,8 @@ struct UploadStage: ~Copyable {
     var isStalled = false
     /// The longest timeout that one of its requests has missed since its queue was last empty.
     var missedTimeout = Duration.zero
+    /// When a waiting request last saw that no write was applied for a quarter of its timeout.
+    var sawNoProgressAt = Instant.zero
 
     init(within shared: Budget) { reserved = Budget(within: shared) }
   }
@@ -86,7 +88,7 @@ extension AdmissionController {
     {
       guard let call = next.call, !call.isOver else { continue }
       guard !isLateUpload(call, of: next.sender, uploads.serviceTime, now: now) else {
-        refuseUpload(call, of: next.sender, now: now)
+        refuseUpload(call, of: next.sender)
         continue
       }
       uploads.granted[ObjectIdentifier(call)] = UploadStage.Grant(
@@ -117,14 +119,18 @@ extension AdmissionController {
       if grant.call?.hasRequest == false { grant.sender.isStalled = true }
     }
     let serviceTime = uploads.serviceTime
+    let appliedAt = lastWriteAppliedAt
     var late: [(Call, UploadStage.Sender)] = []
     uploads.queue.update { waiting in
       guard let call = waiting.call, !call.isOver else { return nil }
+      if let timeout = call.timeout, now > max(appliedAt, call.startedAt) + timeout / 4 {
+        waiting.sender.sawNoProgressAt = now
+      }
       guard isLateUpload(call, of: waiting.sender, serviceTime, now: now) else { return waiting }
       late.append((call, waiting.sender))
       return nil
     }
-    for (call, sender) in late { refuseUpload(call, of: sender, now: now) }
+    for (call, sender) in late { refuseUpload(call, of: sender) }
     let active = uploads.senders.filter { id, sender in
       sender.isStalled || sender.reserved.used > 0 || uploads.queue.contains(id)
     }
@@ -147,10 +153,10 @@ extension AdmissionController {
       || !timeout.clearlyExceeds(sender.missedTimeout) && now > call.startedAt + timeout / 4
   }
 
-  private func refuseUpload(_ call: Call, of sender: UploadStage.Sender, now: Instant) {
-    // A deadline that is missed during a stall says nothing about capacity.
+  private func refuseUpload(_ call: Call, of sender: UploadStage.Sender) {
+    // A deadline that is missed because of a stall says nothing about capacity.
     let timeout = call.timeout ?? .zero
-    let isStall = now > lastWriteAppliedAt + timeout / 4
+    let isStall = sender.sawNoProgressAt > call.startedAt
     sender.missedTimeout = isStall ? .zero : max(sender.missedTimeout, timeout)
     metrics.countRefusedWrite(of: call.clientName)
     call.finish(Refusal.tooLate.status)
