@@ -13,7 +13,7 @@ public protocol RaftHost: AnyObject, Sendable {
   func softStateChanged(_ state: RaftCore.SoftState)
   /// These proposals were dropped, and no other result will be reported for them.
   func proposalsDropped(_ ids: [UInt64], _ reason: RaftCore.DropReason)
-  /// These were handed to a leader, but can no longer be committed.
+  /// These proposals were lost, or have waited for a leader. They may be proposed again now.
   func proposalsLost(_ proposals: [LostProposal])
   /// A member has fallen behind the entries in memory. Answered by
   /// ``RaftInput/entriesRead(_:for:)``.

@@ -289,7 +289,7 @@ public actor RaftNode {
       if !effects.committed.isEmpty {
         host.apply(effects.committed)
         let lost = proposer.ledger.committed(effects.committed)
-        if !lost.isEmpty { host.proposalsLost(lost) }
+        if !lost.isEmpty { proposer.lost += lost }
       }
       if core.canSendWholeLog, !effects.committed.allSatisfy(policy.isPortable) {
         hasUnportableEntry = true
@@ -297,11 +297,20 @@ public actor RaftNode {
       if !effects.readStates.isEmpty { host.confirmReads(effects.readStates) }
       if let soft = effects.softState {
         host.softStateChanged(soft)
-        proposer.proposeParked(to: &core)
+        proposer.releaseParked(leader: core.leader)
       }
       for request in effects.entriesWanted { host.readEntries(request) }
       for member in effects.snapshotWanted { host.makeSnapshot(for: member) }
       releasePromises(to: host)
+    }
+    returnProposals(to: host)
+  }
+
+  private func returnProposals(to host: any RaftHost) {
+    let fenced = proposer.ledger.reached(core.applying)
+    if !proposer.lost.isEmpty || !fenced.isEmpty {
+      host.proposalsLost(fenced + proposer.lost)
+      proposer.lost = []
     }
     guard !proposer.dropped.isEmpty else { return }
     for (ids, reason) in proposer.dropped { host.proposalsDropped(ids, reason) }

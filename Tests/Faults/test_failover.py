@@ -157,6 +157,40 @@ def test_a_lease_lasts_as_long_as_a_deposed_leader_has_promised():
                 assert time.monotonic() >= promised
 
 
+@pytest.mark.parametrize(("is_leader", "rule"), [(True, "hold"), (False, "hold"), (False, "refuse")])
+def test_calls_given_up_at_a_cut_off_member_release_no_lock_later(is_leader, rule):
+    with FaultCluster(3, proxied=True) as cluster:
+        leader, followers = roles(cluster.members)
+        cut_off, *others = [leader, *followers] if is_leader else [*followers, leader]
+        with channel([cut_off]) as old, channel(others) as new:
+            there, here, kv = API.lock_grpc.LockStub(old), API.lock_grpc.LockStub(new), API.grpc.KVStub(new)
+
+            def lock(stub, name, lease):
+                return stub.Lock.future(API.lock.LockRequest(name=name, lease=lease), timeout=30)
+
+            def keys():
+                return [each.key for each in kv.Range(API.rpc.RangeRequest(key=b"a", range_end=b"d"), timeout=DEADLINE).kvs]
+
+            for lease in (1, 2):
+                API.grpc.LeaseStub(new).LeaseGrant(API.rpc.LeaseGrantRequest(ID=lease, TTL=90), timeout=DEADLINE)
+            for name, lease in ((b"a", 1), (b"b", 2), (b"c", 1)):
+                lock(here, name, lease).result()
+            waiting = [lock(there, name, 2) for name in (b"a", b"c")]
+            until(lambda: len(keys()) == 5)
+            API.grpc.KVStub(old).Range(API.rpc.RangeRequest(key=b"a"), timeout=DEADLINE)
+            with links(cluster, cut_off, others, rule):
+                for call in waiting:
+                    call.cancel()
+                with pytest.raises(grpc.RpcError):
+                    there.Unlock(API.lock.UnlockRequest(key=b"b/2"), timeout=0.3)
+                for key in (b"a/1", b"b/2"):
+                    here.Unlock(API.lock.UnlockRequest(key=key), timeout=DEADLINE)
+                    lock(here, key[:1], 2).result()
+            # The key that still waits is removed, and those that hold a lock stay.
+            until(lambda: b"c/2" not in keys())
+            assert keys() == [b"a/2", b"b/2", b"c/1"]
+
+
 def test_a_rolling_restart_fails_no_call():
     with Cluster() as cluster, Load(cluster.members) as spread, Load(cluster.members, "pick_first") as pinned:
         for member in cluster.members:

@@ -36,6 +36,16 @@ import Testing
     #expect(lost(after: [(2, 4), (2, 5), (3, 6), (4, 90)]) == [1, 2, 3])
   }
 
+  @Test func aFenceProvesEarlierBatchesLostOnceItIsReached() {
+    var ledger = ProposalLedger()
+    for id: UInt64 in [1, 3] {
+      ledger.add(.init(term: 2, number: id, tick: 0, ids: [id], payloads: [payload(id)]))
+    }
+    ledger.fenced(number: 2, at: 10)
+    let lost = [9, 10, 11].map { ledger.reached($0).map(\.id) }
+    #expect(lost == [[], [1], []])
+  }
+
   @Test func aForgottenBatchIsNeverLost() {
     #expect(lost(after: [(2, 1), (2, 2), (2, 3), (3, 90)], forgetting: 1) == [4, 5])
   }

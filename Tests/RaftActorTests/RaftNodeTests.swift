@@ -13,16 +13,21 @@ private final class NodeHarness {
     let refused = Mutex<[UInt64]>([])
     let written = Mutex<UInt64>(0)
     let announcements = Mutex(0)
+    let inbox: Inbox<RaftInput>
+
+    init(_ inbox: Inbox<RaftInput>) { self.inbox = inbox }
 
     func persist(_ batch: LogBatch) { written.withLock { $0 = batch.sequence } }
     func send(_ messages: [Message]) { sent.withLock { $0 += messages } }
     func proposalsDropped(_ ids: [UInt64], _ reason: RaftCore.DropReason) {
       refused.withLock { $0 += ids }
     }
+    func proposalsLost(_ proposals: [LostProposal]) {
+      inbox.send(.propose(ids: proposals.map(\.id), payloads: proposals.map(\.payload)))
+    }
     func announceLater() { announcements.withLock { $0 += 1 } }
     func fail(_ failure: RaftFailure) -> Never { fatalError("\(failure)") }
 
-    func proposalsLost(_ proposals: [LostProposal]) {}
     func apply(_ entries: [Entry]) {}
     func confirmReads(_ reads: [RaftCore.ReadState]) {}
     func softStateChanged(_ state: RaftCore.SoftState) {}
@@ -33,7 +38,7 @@ private final class NodeHarness {
   }
 
   private let executor = StepExecutor()
-  private let record = Record()
+  private let record: Record
   private let node: RaftNode
 
   init() {
@@ -42,6 +47,7 @@ private final class NodeHarness {
       policy: RaftNode.LogPolicy(
         entriesBetween: 10_000, catchUpEntries: 5000, parkedTicksMax: 20),
       executor: executor)
+    record = Record(node.inbox)
     node.start(record)
     executor.run()
   }

@@ -129,8 +129,6 @@ extension RaftCore {
 
   /// A learner answers too: it may have been promoted without knowing it yet.
   mutating func onVoteRequest(_ message: Message) {
-    // Another member has taken the turn, and a second candidate could split the vote.
-    succession.ticksUntilTurn = nil
     let isPreVote = message.kind == .preVote
     let response: Message.Kind = isPreVote ? .preVoteResponse : .voteResponse
     let isFree =
@@ -146,6 +144,8 @@ extension RaftCore {
       }
       return
     }
+    // This candidate may win, and a second one could split the vote.
+    succession.ticksUntilTurn? += configuration.electionTicks / 2
     if !isPreVote {
       electionElapsed = 0
       vote = message.from

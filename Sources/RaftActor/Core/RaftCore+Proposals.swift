@@ -37,17 +37,16 @@ extension RaftCore {
       if leader != message.from { _ = forward(message.entries, from: message.from) }
       return
     }
-    _ = appendForwarded(message)
+    appendForwarded(message)
   }
 
-  private mutating func appendForwarded(_ message: Message) -> Bool {
+  private mutating func appendForwarded(_ message: Message) {
     let bytes = message.entries.reduce(0) { $0 + RaftLog.bytes(of: $1) }
-    guard refusal(bytes: bytes) == nil else { return false }
+    guard refusal(bytes: bytes) == nil else { return }
     log.reserve(message.entries.count)
     for entry in message.entries { appendProposed(entry) }
     forwardedThrough = log.lastIndex
     if let slot = memberSlot(message.from) { members[slot].forwards = true }
-    return true
   }
 
   private func refusal(bytes: Int) -> DropReason? {
@@ -100,7 +99,7 @@ extension RaftCore {
   /// Whether this member follows a leader that has offered the failover extensions.
   var followsExtendedLeader: Bool { role == .follower && leader != 0 && extendedTerm == term }
 
-  /// Sends one message of proposals, which may safely be sent again under the same number.
+  /// Sends one message of proposals. An empty one asks for a fence.
   mutating func forward(_ payloads: ArraySlice<Bytes>, number: UInt64) {
     precondition(followsExtendedLeader, "the leader would not understand a numbered proposal")
     send(
@@ -114,6 +113,11 @@ extension RaftCore {
     let (session, number) = (message.logTerm, message.index)
     guard role == .leader, message.term == term else { return }
     guard number > proposalNumbers[session] ?? 0 else { return }
-    if appendForwarded(message) { proposalNumbers[session] = number }
+    proposalNumbers[session] = number
+    guard message.entries.isEmpty else { return appendForwarded(message) }
+    send(
+      Message(
+        kind: .proposalFence, to: message.from, term: term, logTerm: session, index: number,
+        commit: log.lastIndex))
   }
 }

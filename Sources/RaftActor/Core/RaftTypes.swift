@@ -93,6 +93,8 @@ public struct Message: Equatable, Sendable {
     /// An extension of Apus: a proposal that counts only once, and only in the message's term. The
     /// number leaves room for further kinds of etcd.
     case numberedProposal = 100
+    /// The response to a numbered proposal without entries; see ``ProposalLedger/fenced(number:at:)``.
+    case proposalFence
   }
 
   /// Only the leader of a term sends these.

@@ -29,8 +29,10 @@ struct ProposalLedger {
   private var later = FirstInFirstOut<Batch>()
   /// The first payload of each of the later batches, by the request ID in it.
   private var beginnings: [UInt64: Bytes] = [:]
-  /// The last batch as it was sent, while any of it is outstanding.
-  private(set) var newest: Batch?
+  /// No batch with a lower number can stand after this index.
+  private var fence: (number: UInt64, index: LogIndex)?
+
+  var isEmpty: Bool { oldest == nil }
 
   /// - Parameter batch: not empty, and later in term or number than all before it.
   mutating func add(_ batch: Batch) {
@@ -44,7 +46,6 @@ struct ProposalLedger {
       beginnings[id] = batch.payloads.first
       later.append(batch)
     }
-    newest = batch
   }
 
   /// Must see every committed entry, in order. After a gap, the ledger has to be replaced.
@@ -61,6 +62,20 @@ struct ProposalLedger {
       oldest?.payloads.removeFirst()
       if oldest?.payloads.isEmpty == true { advance() }
     }
+    return lost
+  }
+
+  /// The leader's log ended at `index` when it began to refuse all batches below `number`. This
+  /// reveals a loss when no later batch follows, like TCP's tail loss probe (RFC 8985).
+  mutating func fenced(number: UInt64, at index: LogIndex) {
+    // A fence that moved on with every response might never be reached.
+    if fence == nil, oldest?.number ?? .max < number { fence = (number, index) }
+  }
+
+  /// - Parameter index: the last entry that ``committed(_:)`` has seen.
+  mutating func reached(_ index: LogIndex) -> [LostProposal] {
+    var lost: [LostProposal] = []
+    while let fence, fence.index <= index { lost += removeOldest() }
     return lost
   }
 
@@ -84,7 +99,7 @@ struct ProposalLedger {
   private mutating func advance() {
     oldest = later.popFirst()
     if let id = oldest?.payloads.first.flatMap(Self.requestID) { beginnings[id] = nil }
-    if oldest == nil { newest = nil }
+    if oldest?.number ?? .max > fence?.number ?? 0 { fence = nil }
   }
 
   private static func requestID(in data: Bytes) -> UInt64? {

@@ -20,18 +20,21 @@ struct Proposer {
   var ledger = ProposalLedger()
   /// For the owner to take.
   var dropped: [Dropped] = []
+  /// For the owner to take. Nothing is sent late from here, because only the client server knows
+  /// whether a proposal's caller still waits.
+  var lost: [LostProposal] = []
 
   init(ticksMax: Int) { self.ticksMax = ticksMax }
 
   mutating func propose(
-    _ ids: [UInt64], _ payloads: [Bytes], to core: inout RaftCore, since tick: Int? = nil
+    _ ids: [UInt64], _ payloads: [Bytes], to core: inout RaftCore
   ) {
     guard let reason = submit(ids, payloads, to: &core) else { return }
     let bytes = payloads.reduce(0) { $0 + $1.count }
     guard reason != .overloaded, parkedBytes + bytes <= Limits.parkedProposalBytesMax else {
       return dropped.append((ids, reason))
     }
-    parked.append((ids, payloads, tick ?? ticks))
+    parked.append((ids, payloads, ticks))
     parkedBytes += bytes
   }
 
@@ -43,25 +46,27 @@ struct Proposer {
       dropped.append((first.ids, .noLeader))
       parked.removeFirst()
     }
-    if ticks - lastSentAtTick >= core.configuration.electionTicks / 2 { resendNewest(&core) }
-    proposeParked(to: &core)
+    if ticks - lastSentAtTick >= core.configuration.electionTicks / 2 { askForFence(&core) }
+    releaseParked(leader: core.leader)
   }
 
   mutating func lostConnection(toLeader leader: MemberID) { silentLeader = leader }
 
   /// Called after the core has seen the message.
   mutating func heard(_ message: Message, _ core: inout RaftCore) {
+    if message.kind == .proposalFence, message.logTerm == core.configuration.session {
+      ledger.fenced(number: message.index, at: message.commit)
+    }
     guard message.from == silentLeader, message.isFromLeader else { return }
     silentLeader = 0
-    resendNewest(&core)
-    proposeParked(to: &core)
+    askForFence(&core)
+    releaseParked(leader: core.leader)
   }
 
-  mutating func proposeParked(to core: inout RaftCore) {
-    guard !parked.isEmpty, reaches(core.leader) else { return }
-    let waiting = parked
+  mutating func releaseParked(leader: MemberID) {
+    guard !parked.isEmpty, reaches(leader) else { return }
+    for (ids, payloads, _) in parked { lost += zip(ids, payloads).map(LostProposal.init) }
     (parked, parkedBytes) = ([], 0)
-    for (ids, payloads, tick) in waiting { propose(ids, payloads, to: &core, since: tick) }
   }
 
   private func reaches(_ leader: MemberID) -> Bool { leader != 0 && leader != silentLeader }
@@ -106,13 +111,10 @@ struct Proposer {
     ledger.add(.init(term: term, number: lastNumber, tick: ticks, ids: ids, payloads: payloads))
   }
 
-  /// No later batch can reveal that the newest one was lost, so it is sent again, like TCP's tail
-  /// loss probe (RFC 8985). Once it is committed, the fate of all earlier ones is known as well.
-  private mutating func resendNewest(_ core: inout RaftCore) {
-    guard let batch = ledger.newest, batch.term == core.term, core.followsExtendedLeader,
-      reaches(core.leader)
-    else { return }
+  private mutating func askForFence(_ core: inout RaftCore) {
+    guard !ledger.isEmpty, core.followsExtendedLeader, reaches(core.leader) else { return }
+    lastNumber += 1
     lastSentAtTick = ticks
-    core.forward(batch.payloads, number: batch.number)
+    core.forward([], number: lastNumber)
   }
 }

@@ -33,6 +33,8 @@ final class RemotePeer {
   private var unreachableReported = false
   /// The addresses that have refused a connection since a stream was last opened.
   private var refusingURLs: [PeerURL] = []
+  /// True at first, because a peer that has never been connected is not worth a warning.
+  private var wasReportedGone = true
   private var removedAt: Instant?
   private var probeDue: Instant
   private var isProbing = false
@@ -216,6 +218,13 @@ final class RemotePeer {
     else { return }
     // A message that Raft saw after the report would void it.
     hub.deliverReceived()
+    if !wasReportedGone {
+      hub.log(
+        .warn,
+        "peer has closed its connections and refuses new ones; a leader that does so is replaced at once (--fast-failover)",
+        [("peer-id", id.hex)])
+    }
+    wasReportedGone = true
     hub.host.peerGone(id, inactive: hub.inactivePeers)
   }
 
@@ -239,7 +248,7 @@ final class RemotePeer {
   func activate() {
     heard()
     if isActive { return }
-    isActive = true
+    (isActive, wasReportedGone) = (true, false)
     // It may have been restarted with more space.
     reportFailedSnapshots(dueBy: .never)
     hub.log(.info, "peer became active", [("peer-id", id.hex)])

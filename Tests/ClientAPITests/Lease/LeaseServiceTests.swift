@@ -96,7 +96,7 @@ import Testing
     server.receive(.softState(RaftCore.SoftState(role: .follower, leader: 0, term: 3)))
     let request = Etcdserverpb_LeaseTimeToLiveRequest.with { $0.id = 4 }
     let client = try server.call(.leaseTimeToLive, request).client
-    server.wait(.milliseconds(900))
+    server.wait(.milliseconds(6900))
     #expect(client.status == nil)
     server.wait(.milliseconds(100))
     #expect(client.error == "etcdserver: no leader")

@@ -87,7 +87,9 @@ import Testing
     try #require(proposals.count == 1)
     let payload = Bytes(proposals[0].data[proposals[0].envelope.payload])
     let transaction = try Etcdserverpb_TxnRequest(serializedBytes: payload)
-    #expect(transaction.success.map(\.requestDeleteRange.key) == [Data("q/2a".utf8)])
+    let deletion = try #require(transaction.failure.first).requestTxn
+    #expect(transaction.success.isEmpty)
+    #expect(deletion.success.map(\.requestDeleteRange.key) == [Data("q/2a".utf8)])
   }
 
   @Test func aDeadlineEndsTheWait() throws {

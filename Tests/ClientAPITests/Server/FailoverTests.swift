@@ -25,14 +25,14 @@ import Testing
     #expect(server.turn.waiting.count == 1)
   }
 
-  @Test(arguments: [2, 3]) func aCallThatRequiresALeaderWaitsForAShortElection(ticks: Int) throws {
+  @Test(arguments: [9, 10]) func aCallThatRequiresALeaderWaitsForAShortElection(ticks: Int) throws {
     let server = try TestServer()
     server.receive(.softState(.init(role: .follower, leader: 0, term: 3)))
     let client = try server.call(.put, put, fields: [HTTPField("hasleader", "true")]).client
     for _ in 0..<ticks { server.receive(.tick) }
     #expect(try server.takeProposals().isEmpty)
     server.receive(.softState(.init(role: .follower, leader: 2, term: 3)))
-    #expect(client.error == (ticks == 3 ? "etcdserver: no leader" : nil))
-    #expect(try server.takeProposals().count == (ticks == 3 ? 0 : 1))
+    #expect(client.error == (ticks == 10 ? "etcdserver: no leader" : nil))
+    #expect(try server.takeProposals().count == (ticks == 10 ? 0 : 1))
   }
 }

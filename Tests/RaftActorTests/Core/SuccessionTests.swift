@@ -61,6 +61,16 @@ import Testing
     #expect(leaders(of: group) == [4])
   }
 
+  @Test func aCandidateThatCannotWinTakesNobodysTurn() {
+    var group = group(of: 3)
+    group.drops = { Set([$0.from, $0.to]) == [1, 2] }
+    _ = group.cores[1]?.propose([[1]])
+    group.elect(2)
+    group.drops = { $0.to == 1 }
+    report(to: [3], in: &group)
+    #expect(leaders(of: group) == [3])
+  }
+
   @Test func aLeaderWithoutTheExtensionsIsLeftToTheTimeout() {
     var group = group(of: 3, extended: false)
     group.sent = []

@@ -29,7 +29,7 @@ extension MemberWorld {
     var message = message
     // Raft never repeats one of etcd's proposals, which would be applied twice.
     let isRepeated = message.kind != .proposal && chance(options.duplication, of: 1000)
-    if plant == .proposalOutlivesTerm, message.kind == .numberedProposal {
+    if plant == .proposalOutlivesTerm, message.kind == .numberedProposal, !message.entries.isEmpty {
       message.kind = .proposal
     }
     let arrival = departure(of: message, from: node) + 50_000 + delay(options.messageDelay)

@@ -67,7 +67,13 @@ extension Services {
   func serveBehind(_ call: Call) {
     let behind = call.behindParked
     call.behindParked = []
-    for message in behind where !call.isOver { message.withUnsafeBytes { serve(call, $0) } }
+    for message in behind where !call.isOver {
+      if call.isParked {
+        call.behindParked.append(message)
+      } else {
+        message.withUnsafeBytes { serve(call, $0) }
+      }
+    }
     if call.hasClientFinished, !call.isParked, !call.isOver { call.observer?.clientFinished() }
   }
 }

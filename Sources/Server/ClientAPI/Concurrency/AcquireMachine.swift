@@ -80,7 +80,7 @@ struct AcquireMachine {
       return response.events.isEmpty ? [] : [.unwatch] + check()
     case (.waiting, .historyLost): return [.unwatch] + check()
     case (.leaving(let error), .answered), (.leaving(let error), .revoked): return end(error)
-    case (.leaving, .retry): return [release]
+    case (.leaving, .retry): return [lateRelease]
     case (_, .failed(let error)): return failed(error)
     case (_, .cancelled): return cancelled()
     default: return []
@@ -218,6 +218,13 @@ struct AcquireMachine {
 
   private var release: ConcurrencyAction {
     ownsLease ? .revoke(lease) : .write(.ifCreated(key, at: revision, then: [.delete(key)]))
+  }
+
+  /// By now the client may have called again at another member, and may hold the lock with this
+  /// very key. So the key is deleted only if an older one stands before it.
+  private var lateRelease: ConcurrencyAction {
+    guard case .write(let deletion) = release else { return release }
+    return .write(contest.ifAnyOlder(than: revision, then: deletion))
   }
 
   private mutating func end(_ error: EtcdError?) -> [ConcurrencyAction] {

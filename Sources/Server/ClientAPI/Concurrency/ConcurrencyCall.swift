@@ -185,7 +185,7 @@ final class ConcurrencyCall: CallObserver {
   ) {
     guard let caller = caller() else { return }
     do {
-      try turn.propose(kind, try request.serializedBytes(), caller: caller) {
+      try turn.propose(kind, try request.serializedBytes(), caller: caller, asStepOf: call) {
         self.answered($0, event)
       }
     } catch {

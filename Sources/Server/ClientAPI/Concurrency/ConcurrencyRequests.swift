@@ -40,6 +40,23 @@ struct Contest: Equatable {
     }
   }
 
+  /// Runs `request` only if some contender came before `revision`.
+  func ifAnyOlder(than revision: Int64, then request: Etcdserverpb_TxnRequest)
+    -> Etcdserverpb_TxnRequest
+  {
+    .with {
+      // A comparison of a range holds if it holds for every key.
+      $0.compare = [
+        .with {
+          ($0.key, $0.rangeEnd) = (prefix, end)
+          ($0.target, $0.result) = (.create, .greater)
+          $0.createRevision = revision - 1
+        }
+      ]
+      $0.failure = [.with { $0.requestTxn = request }]
+    }
+  }
+
   /// Watches for the first contender after `revision`.
   func watchPuts(after revision: Int64) -> WatchCreate {
     WatchCreate(

@@ -96,7 +96,7 @@ struct KVService {
       return try turn.propose(
         .txn, message, for: call, takesSpace: takesSpace, operations: request.operationCount)
     }
-    try turn.propose(.txn, WrappedTxn(message).request, caller: caller) { outcome in
+    try turn.propose(.txn, WrappedTxn(message).request, caller: caller, asStepOf: call) { outcome in
       switch outcome {
       case .message(let response):
         call.attempt { call.reply(try WrappedTxn.answer(in: response)) }

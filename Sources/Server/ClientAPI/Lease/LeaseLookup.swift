@@ -6,13 +6,12 @@ import SwiftProtobuf
 
 /// One call of `LeaseTimeToLive`, which is repeated until a leader answers it.
 ///
-/// Like etcd, it waits for an election timeout if there is no leader (`waitLeader` in v3_server.go).
+/// Like etcd, it waits for a leader until the request times out (`waitLeader` in v3_server.go).
 final class LeaseLookup {
   let call: Call
   private let request: Etcdserverpb_LeaseTimeToLiveRequest
   private let caller: AuthCaller
   private let deadline: Instant
-  private var leaderSeenAt: Instant
   private var waitsForRetry = false
   /// The request that another member has yet to answer.
   private var forwardedID: UInt64?
@@ -22,7 +21,6 @@ final class LeaseLookup {
     self.call = call
     self.caller = caller
     deadline = call.turn.deadline
-    leaderSeenAt = call.turn.now
   }
 
   private var turn: Turn { call.turn }
@@ -46,12 +44,10 @@ final class LeaseLookup {
   }
 
   func retry(leaderChanged: Bool) {
-    if turn.leader != 0 { leaderSeenAt = turn.now }
     // The previous leader may hang.
     if leaderChanged, let forwardedID { turn.fail(forwardedID, .notPrimaryLessor) }
     guard waitsForRetry else { return }
-    if turn.now >= leaderSeenAt + turn.settings.electionTimeout { return call.fail(.noLeader) }
-    if turn.now >= deadline { call.fail(.timeout) } else { ask() }
+    if turn.now >= deadline { call.fail(turn.leader == 0 ? .noLeader : .timeout) } else { ask() }
   }
 
   private func forward() {

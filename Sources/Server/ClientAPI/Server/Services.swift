@@ -114,8 +114,8 @@ final class Services {
     default: break
     }
     if !client.hasValidVersion { return GRPCStatus(.invalidClientAPIVersion) }
-    if client.requiresLeader, turn.leader == 0 { return GRPCStatus(.noLeader) }
     if turn.admission.refusesCalls { return GRPCStatus(.tooManyRequests) }
+    if client.requiresLeader, turn.leader == 0 { return GRPCStatus(.noLeader) }
     return nil
   }
 
@@ -261,9 +261,9 @@ final class Services {
     endWaitForLeader()
   }
 
-  /// A transfer, or an election after a crash, is over within milliseconds. It is no reason to tell
+  /// Most elections, and most losses of a connection, are over very soon. That is no reason to tell
   /// clients that there is no leader, which would make Kubernetes list all its objects again.
-  private var isElectionYoung: Bool { leaderlessTicks < turn.settings.electionTicks / 3 }
+  private var isElectionYoung: Bool { leaderlessTicks < turn.settings.electionTicks }
 
   private func endWaitForLeader() {
     let calls = awaitingLeader

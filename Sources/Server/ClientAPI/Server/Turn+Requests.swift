@@ -63,7 +63,7 @@ extension Turn {
   /// - Parameter caller: the user on whose behalf it is proposed. By default, the member itself.
   func propose(
     _ kind: InternalRequestEnvelope.Kind, _ payload: Bytes, caller: AuthCaller = .anonymous,
-    then step: @escaping (StoreReply.Outcome) -> Void
+    asStepOf call: Call? = nil, then step: @escaping (StoreReply.Outcome) -> Void
   ) throws(EtcdError) {
     let id = ids.next()
     let entry = InternalRequestEnvelope.wrap(
@@ -71,7 +71,11 @@ extension Turn {
       authRevision: caller.revisionInLog(under: storeStatus.rules))
     guard entry.count <= settings.maxRequestBytes else { throw .requestTooLarge }
     guard admission.allowsAtOnce(kind, bytes: entry.count) else { throw .tooManyRequests }
-    add(entry, id, bytes: entry.count, then: step)
+    callsOfSteps[id] = call
+    add(entry, id, bytes: entry.count) { outcome in
+      self.callsOfSteps[id] = nil
+      step(outcome)
+    }
   }
 
   /// Proposes a v2 request, which etcd before 3.6 uses for member attributes and the cluster
@@ -99,7 +103,9 @@ extension Turn {
   /// that has given up may have sent a newer write, which the old one should not overwrite.
   func proposeAgain(_ lost: LostProposal) {
     guard let waiter = waiting[lost.id] else { return }
-    if case .call(let call) = waiter, call.isOver || call.deadline ?? .never <= now {
+    if let call = waiter.call ?? callsOfSteps[lost.id],
+      call.isOver || call.deadline ?? .never <= now
+    {
       return timeOut(lost.id)
     }
     propose(lost.payload, lost.id)
