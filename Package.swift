@@ -280,7 +280,7 @@ let package = Package(
       name: "ApusLauncher",
       dependencies: [
         "ApusActors", "ApusBase", "ApusTLS", "EtcdAPI", "EtcdClient", "ApusConfiguration",
-        "ApusCertificates", arguments, protobuf,
+        "ApusCertificates", "ApusHTTP", arguments, protobuf,
       ],
       path: "Sources/launcher", swiftSettings: settings + unoptimised),
     .executableTarget(

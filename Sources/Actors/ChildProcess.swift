@@ -1,15 +1,8 @@
 // Child processes: start, output, signals, exit.
 
+public import ApusBase
 import CApusLibUV
 import Glibc
-
-/// A program could not be started.
-public struct SpawnError: Error, Sendable, Equatable, CustomStringConvertible {
-  public let path: String
-  public let errno: Int32
-  /// Go's wording: `fork/exec /bin/x: no such file or directory`.
-  public var description: String { "fork/exec \(path): \(errnoText(errno))" }
-}
 
 /// A child process in a session of its own, so that a terminal's Ctrl-C does not reach it.
 ///
@@ -53,7 +46,7 @@ public final class ChildProcess: LoopResource, @unchecked Sendable {
     path: String, arguments: [String], environment: [String]? = nil,
     workingDirectory: String? = nil, loop: EventLoop, onOutput: @escaping OutputHandler,
     onExit: @escaping ExitHandler
-  ) throws(SpawnError) -> ChildProcess {
+  ) throws(SystemCallError) -> ChildProcess {
     loop.preconditionOnLoop()
     let output = try PipePair(path)
     let errors = try PipePair(path)
@@ -64,7 +57,7 @@ public final class ChildProcess: LoopResource, @unchecked Sendable {
       output.writeEnd, errors.writeEnd)
     guard status == 0 else {
       uv_close(asHandle(process), freeClosedHandle)
-      throw SpawnError(path: path, errno: -status)
+      throw SystemCallError("fork/exec", path, errno: -status)
     }
     let child = ChildProcess(loop, process, onExit)
     child.read(output.takeReadEnd(), .standardOutput, onOutput)
@@ -192,10 +185,10 @@ private final class PipePair {
   private var readEnd: Int32
   let writeEnd: Int32
 
-  init(_ path: String) throws(SpawnError) {
+  init(_ path: String) throws(SystemCallError) {
     var ends: [Int32] = [-1, -1]
     let status = uv_pipe(&ends, Int32(UV_NONBLOCK_PIPE.rawValue), 0)
-    if status != 0 { throw SpawnError(path: path, errno: -status) }
+    if status != 0 { throw SystemCallError("fork/exec", path, errno: -status) }
     readEnd = ends[0]
     writeEnd = ends[1]
   }

@@ -1,16 +1,10 @@
 // The libuv loop as a serial executor: sockets, timers and actors share one thread.
 
-import ApusBase
+public import ApusBase
 import ApusScheduling
 import CApusLibUV
 import Glibc
 import Synchronization
-
-/// libuv could not set up a loop.
-public struct EventLoopError: Error, Sendable, Equatable, CustomStringConvertible {
-  public let errno: Int32
-  public var description: String { "create event loop: \(errnoText(errno))" }
-}
 
 /// A libuv loop that runs Swift jobs, inbox drains and closures between its I/O callbacks.
 ///
@@ -94,7 +88,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   private let thread = Mutex<pthread_t?>(nil)
 
   /// Makes a loop; the process ignores SIGPIPE from then on.
-  public init() throws(EventLoopError) {
+  public init() throws(SystemCallError) {
     signal(SIGPIPE, SIG_IGN)
     owner = Atomic(currentThreadID())
     uv = .allocate(capacity: 1)
@@ -112,7 +106,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
       uv.deallocate()
       wake.deallocate()
       readBuffer.deallocate()
-      throw EventLoopError(errno: -status)
+      throw SystemCallError("create", "event loop", errno: -status)
     }
     uv_poll_start(wake, Int32(UV_READABLE.rawValue), eventLoopWoken)
   }
@@ -173,7 +167,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   private func poll(blocking: Bool) { uv_run(uv, blocking ? UV_RUN_ONCE : UV_RUN_NOWAIT) }
 
   /// Runs the loop on a new thread. Call instead of ``run()``.
-  public func start(name: String) throws(ThreadError) {
+  public func start(name: String) throws(SystemCallError) {
     owner.store(0, ordering: .relaxed)
     let started = try startThread(name: name) { self.run() }
     thread.withLock { $0 = started }

@@ -1,13 +1,7 @@
 // Starting a named POSIX thread with a Swift closure.
 
+import ApusBase
 import Glibc
-
-/// A thread could not be created.
-public struct ThreadError: Error, Sendable, Equatable, CustomStringConvertible {
-  public let name: String
-  public let errno: Int32
-  public var description: String { "start thread \(name): \(errnoText(errno))" }
-}
 
 private final class ThreadStart: Sendable {
   let name: String
@@ -24,7 +18,7 @@ private final class ThreadStart: Sendable {
 /// - Parameter name: shown by `ps -L` and `perf`; the kernel keeps the first 15 bytes.
 func startThread(
   name: String, _ body: @escaping @Sendable () -> Void
-) throws(ThreadError) -> pthread_t {
+) throws(SystemCallError) -> pthread_t {
   let context = Unmanaged.passRetained(ThreadStart(name: name, body: body))
   var blocked = sigset_t()
   var previous = sigset_t()
@@ -36,7 +30,7 @@ func startThread(
   let status = pthread_create(&thread, nil, threadMain, context.toOpaque())
   guard status == 0 else {
     context.release()
-    throw ThreadError(name: name, errno: status)
+    throw SystemCallError("start thread", name, errno: status)
   }
   return thread
 }

@@ -1,5 +1,6 @@
 // Blocking lookups on separate threads. Concurrent callers with the same query share one lookup.
 
+import ApusBase
 import Glibc
 import Synchronization
 
@@ -49,7 +50,7 @@ final class SharedLookups<Answer: Sendable>: Sendable {
       return true
     }
     guard needsThread else { return }
-    do throws(ThreadError) {
+    do throws(SystemCallError) {
       pthread_detach(try startThread(name: name) { self.work() })
     } catch {
       work { _ in self.failure }

@@ -1,5 +1,6 @@
 // Process signals as loop callbacks.
 
+public import ApusBase
 import CApusLibUV
 
 /// Calls back on the loop thread for every arrival of one signal (several may be merged into one).
@@ -17,7 +18,7 @@ public final class SignalSource: LoopResource, @unchecked Sendable {
   /// Starts to watch `signal`; its default action no longer happens.
   public init(
     _ signal: Int32, loop: EventLoop, onSignal: @escaping () -> Void
-  ) throws(EventLoopError) {
+  ) throws(SystemCallError) {
     loop.preconditionOnLoop()
     self.loop = loop
     self.signal = signal
@@ -26,14 +27,14 @@ public final class SignalSource: LoopResource, @unchecked Sendable {
     var status = uv_signal_init(loop.uv, handle)
     guard status == 0 else {
       handle.deallocate()
-      throw EventLoopError(errno: -status)
+      throw SystemCallError("handle", "signal", errno: -status)
     }
     handle.pointee.data = Unmanaged.passUnretained(self).toOpaque()
     status = uv_signal_start(handle, signalArrives, signal)
     guard status == 0 else {
       handle.pointee.data = nil
       uv_close(asHandle(handle), freeClosedHandle)
-      throw EventLoopError(errno: -status)
+      throw SystemCallError("handle", "signal", errno: -status)
     }
     resourceID = loop.register(self)
   }

@@ -1,5 +1,6 @@
 // A serial executor that owns one plain thread: for actors that block on disks or compute for long.
 
+public import ApusBase
 import Glibc
 import Synchronization
 
@@ -37,7 +38,7 @@ public final class ThreadExecutor: ActorExecutor, @unchecked Sendable {
   /// Starts the thread.
   ///
   /// - Parameter name: the thread's name; the kernel keeps the first 15 bytes.
-  public init(name: String) throws(ThreadError) {
+  public init(name: String) throws(SystemCallError) {
     self.name = name
     wake = .allocate(capacity: 1)
     sem_init(wake, 0, 0)

@@ -79,7 +79,7 @@ public final class UnlinkedFile: Sendable {
     else { return Glibc.unlink(path) }
     let file = UnlinkedFile(descriptor)
     guard Glibc.unlink(path) == 0 else { return -1 }
-    do throws(PathError) { if let directory { try DurableDirectory.sync(directory) } } catch {
+    do throws(SystemCallError) { if let directory { try DurableDirectory.sync(directory) } } catch {
       errno = error.errno
       return -1
     }

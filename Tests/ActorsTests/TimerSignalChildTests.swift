@@ -126,7 +126,7 @@ extension ActorsSuite {
 
     @Test func throwsIfTheProgramIsMissing() throws {
       let loop = try EventLoop()
-      let error = #expect(throws: SpawnError.self) {
+      let error = #expect(throws: SystemCallError.self) {
         try ChildProcess.spawn(
           path: "/nonexistent/program", arguments: [], loop: loop, onOutput: { _, _ in },
           onExit: { _ in Issue.record("exit of a child that never was") })

@@ -144,12 +144,11 @@ private func cluster(_ members: [MemberPlan], dataDirectory: String = "d") -> Cl
   ),
 ])
 func metricsTellTheRole(_ body: String, _ role: MemberRole) {
-  let plain = "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n\r\n# HELP x\n\(body)"
-  #expect(MetricsAnswer.role(inResponse: Array(plain.utf8)) == role)
+  let plain = "# HELP x\n\(body)"
+  #expect(MetricsAnswer.role(inMetrics: Array(plain.utf8)) == role)
 }
 
 @Test func otherAnswersTellNoRole() {
-  #expect(MetricsAnswer.role(inResponse: Array("HTTP/1.1 404 Not Found\r\n\r\n".utf8)) == nil)
-  #expect(MetricsAnswer.role(inResponse: Array("HTTP/1.1 200 OK\r\n\r\nfoo 1\n".utf8)) == nil)
-  #expect(MetricsAnswer.role(inResponse: []) == nil)
+  #expect(MetricsAnswer.role(inMetrics: Array("foo 1\n".utf8)) == nil)
+  #expect(MetricsAnswer.role(inMetrics: []) == nil)
 }

@@ -1,6 +1,7 @@
 // What a member's /metrics page says.
 
 import ApusActors
+import ApusHTTP
 import ApusTLS
 import EtcdAPI
 
@@ -44,15 +45,12 @@ extension EtcdClient {
 private final class MetricsRequest: ClientOperation {
   typealias Outcome = Result<MetricsAnswer, EtcdClientError>
 
-  private static let responseBytesMax = 64 << 20
-
   private let pool: ChannelPool
   private var completion: ((MetricsScrape) -> Void)?
   private var connection: StreamConnection?
   private var certificateEnd: Int64?
   private var connector: Connector?
   private var timer: LoopTimer?
-  private var response: [UInt8] = []
   private var operationID: UInt64 = 0
 
   static func send(
@@ -90,34 +88,25 @@ private final class MetricsRequest: ClientOperation {
     guard completion != nil else { return connection.close() }
     self.connection = connection
     certificateEnd = connection.peerCertificate?.notAfter
-    connection.startReading(
-      onBytes: { bytes in
-        self.response.append(contentsOf: bytes)
-        if self.response.count > Self.responseBytesMax {
-          self.finish(
-            .failure(
-              EtcdClientError(.resourceExhausted, "the response of /metrics is larger than 64 MiB"))
-          )
-        }
-      }, onEnd: { _ in self.read() })
-    // With version 1.0 the end of the connection ends the page: no parts to put together.
-    connection.write(Array("GET /metrics HTTP/1.0\r\nHost: \(host)\r\n\r\n".utf8))
+    let fetch = HTTP1Fetch("/metrics", host: host) { self.finish(Self.answer(in: $0)) }
+    connection.startReading(onBytes: fetch.receive, onEnd: { _ in fetch.receiveEnd() })
+    connection.write(fetch.request)
   }
 
-  private func read() {
-    let end = response.firstRange(of: Array("\r\n\r\n".utf8))
-    let head = String(decoding: response[..<(end?.lowerBound ?? response.endIndex)], as: UTF8.self)
-    let lines = head.split(whereSeparator: \.isNewline)
-    let line = lines.first ?? ""
-    guard let end, line.hasPrefix("HTTP/1."), line.dropFirst(8).hasPrefix(" 200") else {
-      return finish(.failure(EtcdClientError(.unavailable, "GET /metrics: \(line)")))
-    }
-    let date = lines.first { $0.lowercased().hasPrefix("date: ") }
-    finish(
+  private static func answer(in outcome: HTTP1Fetch.Outcome) -> Outcome {
+    switch outcome {
+    case .success(let (head, body)) where head.status == 200:
       .success(
-        MetricsAnswer(
-          text: String(decoding: response[end.upperBound...], as: UTF8.self),
-          date: date.map { String($0.dropFirst("date: ".count)) })))
+        MetricsAnswer(text: String(decoding: body, as: UTF8.self), date: head.headers.first("Date"))
+      )
+    case .success(let (head, _)):
+      .failure(EtcdClientError(.unavailable, "GET /metrics: \(head.status) \(head.reason)"))
+    case .failure(.unreadable):
+      .failure(EtcdClientError(.unavailable, "GET /metrics: no HTTP/1 response"))
+    case .failure(.tooLarge):
+      .failure(
+        EtcdClientError(.resourceExhausted, "the response of /metrics is larger than 64 MiB"))
+    }
   }
 
   private func finish(_ outcome: Outcome) {

@@ -110,9 +110,7 @@ public struct Lineage: Codable, Equatable, Sendable {
   public init(stored: Bytes?, index: LogIndex, term: Term) {
     self.init(index: index, term: term)
     guard let stored, stored.count % 24 == 8 else { return }
-    let words = stride(from: 0, to: stored.count, by: 8).map { start in
-      stored[start..<start + 8].reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
-    }
+    let words = stored.bigEndianWords
     let runs = stride(from: 1, to: words.count, by: 3).map {
       Run(
         first: words[$0], term: words[$0 + 1], isForced: words[$0 + 2] >> 32 != 0,

@@ -166,13 +166,13 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
   }
 
   public func list(_ directory: String) throws(SystemError) -> [String] {
-    do throws(PathError) { return try Directory.names(directory) } catch {
+    do throws(SystemCallError) { return try Directory.names(directory) } catch {
       throw SystemError(code: error.errno)
     }
   }
 
   public func makeDirectory(_ path: String) throws(SystemError) {
-    do throws(PathError) { try DurableDirectory.make(path) } catch {
+    do throws(SystemCallError) { try DurableDirectory.make(path) } catch {
       throw SystemError(code: error.errno)
     }
   }
@@ -189,7 +189,7 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
   }
 
   public func syncDirectory(_ path: String) throws(SystemError) {
-    do throws(PathError) { try DurableDirectory.sync(path) } catch {
+    do throws(SystemCallError) { try DurableDirectory.sync(path) } catch {
       throw SystemError(code: error.errno)
     }
   }

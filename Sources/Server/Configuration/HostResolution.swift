@@ -7,7 +7,7 @@ import Glibc
 /// not known yet may be known soon: it is asked for again for half a minute in all, as etcd does.
 public final class HostResolution {
   private static let budget: Duration = .seconds(30)
-  private static let pauseMicroseconds: UInt32 = 1_000_000
+  private static let pauseInterval: Duration = .milliseconds(1000)
 
   private let log: EtcdLogger
   private let deadline = Instant.now + HostResolution.budget
@@ -30,7 +30,7 @@ public final class HostResolution {
           ("retry-interval", Duration.seconds(1)), ("error", error.description))
       }
       guard Instant.now < deadline else { return nil }
-      usleep(Self.pauseMicroseconds)
+      blockThread(for: Self.pauseInterval)
     }
   }
 }

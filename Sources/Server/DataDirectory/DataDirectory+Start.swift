@@ -168,7 +168,7 @@ extension DataDirectory {
   // MARK: - Files
 
   private static func make(_ path: String, what: String) throws(StorageError) {
-    do throws(PathError) { try DurableDirectory.make(path) } catch {
+    do throws(SystemCallError) { try DurableDirectory.make(path) } catch {
       throw StorageError("cannot access \(what): \(error)")
     }
     guard access(path, W_OK | X_OK) == 0 else {

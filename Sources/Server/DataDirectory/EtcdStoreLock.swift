@@ -4,7 +4,7 @@ import Glibc
 /// The lock that etcd holds on its store while it runs (`flock` in bbolt's bolt_unix.go).
 /// It is released with this object.
 public final class EtcdStoreLock {
-  private static let retryMicroseconds: UInt32 = 100_000
+  private static let retryInterval: Duration = .milliseconds(100)
 
   private let descriptor: Int32
 
@@ -23,7 +23,7 @@ public final class EtcdStoreLock {
           code == EWOULDBLOCK
             ? "\(path) is in use by another process" : "flock \(path): \(SystemText.error(code))")
       }
-      usleep(Self.retryMicroseconds)
+      blockThread(for: Self.retryInterval)
     }
     descriptor = file
   }

@@ -1,6 +1,5 @@
 public import ApusBase
 import FoundationEssentials
-import Glibc
 
 /// A small JSON file in a data directory.
 public struct StateFile<Value: Codable>: Sendable {
@@ -17,17 +16,10 @@ public struct StateFile<Value: Codable>: Sendable {
 
   /// Replaces the file atomically and durably.
   public func write(_ value: Value) throws {
-    let temporary = path + ".tmp"
-    try WholeFile.write(Bytes(try JSONEncoder().encode(value)), to: temporary)
-    let file = open(temporary, O_WRONLY | O_CLOEXEC)
-    defer { if file >= 0 { close(file) } }
-    guard file >= 0, fsync(file) == 0, rename(temporary, path) == 0 else {
-      throw StorageError.system("write", path)
-    }
-    try DurableDirectory.syncName(of: path)
+    try WholeFile.replace(path, with: Bytes(try JSONEncoder().encode(value)))
   }
 
-  public func remove() throws(PathError) {
+  public func remove() throws(SystemCallError) {
     guard exists else { return }
     try Directory.removeAll(path)
     try DurableDirectory.syncName(of: path)

@@ -71,8 +71,7 @@ public struct StoreReplacement: Sendable {
     let (wal, recovered) = try WriteAheadLog.open(directory: layout.wal)
     let plan = try Plan(lineage, donorTerm: donorTerm, wal: recovered, replacing: copy)
     let received = layout.receivedSnapshot(snapshot.index)
-    guard rename(download, received) == 0 else { throw StorageError.system("rename", download) }
-    try DurableDirectory.syncName(of: received)
+    try DurableDirectory.rename(download, to: received)
     wal.append(snapshot: snapshot)
     try wal.flush(sync: true)
     wal.append(hardState: plan.hardState, entries: [])
@@ -90,12 +89,12 @@ public struct StoreReplacement: Sendable {
 
   public var hasDiverged: Bool { Path.exists(divergenceMark) }
 
-  public func markDivergence() throws(PathError) {
+  public func markDivergence() throws(SystemCallError) {
     try WholeFile.write([], to: divergenceMark)
     try DurableDirectory.syncName(of: divergenceMark)
   }
 
-  public func clearDivergence() throws(PathError) {
+  public func clearDivergence() throws(SystemCallError) {
     try Directory.removeAll(divergenceMark)
     try DurableDirectory.syncName(of: divergenceMark)
   }

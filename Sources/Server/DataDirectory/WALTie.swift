@@ -25,9 +25,7 @@ public struct WALTie: Equatable, Sendable {
   }
 
   init?(decoding bytes: Bytes) {
-    let numbers = stride(from: 0, to: bytes.count - 7, by: 8).map { start in
-      bytes[start..<start + 8].reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
-    }
+    let numbers = bytes.bigEndianWords
     guard numbers.count >= 3 else { return nil }
     self.init(
       owner: WALMetadata(nodeID: numbers[0], clusterID: numbers[1]), run: numbers[2],

@@ -90,24 +90,24 @@ enum FileSystem {
 
   /// Makes creations and renames inside `directory` durable.
   static func syncDirectory(_ directory: String) throws(BackendError) {
-    try translating { () throws(PathError) in try DurableDirectory.sync(directory) }
+    try translating { () throws(SystemCallError) in try DurableDirectory.sync(directory) }
   }
 
   static func makeDirectory(_ path: String) throws(BackendError) {
-    try translating { () throws(PathError) in try DurableDirectory.make(path) }
+    try translating { () throws(SystemCallError) in try DurableDirectory.make(path) }
   }
 
   static func names(in directory: String) throws(BackendError) -> [String] {
     var names: [String] = []
-    try translating { () throws(PathError) in names = try Directory.names(directory) }
+    try translating { () throws(SystemCallError) in names = try Directory.names(directory) }
     return names
   }
 
   private static func translating(
-    _ body: () throws(PathError) -> Void
+    _ body: () throws(SystemCallError) -> Void
   ) throws(BackendError) {
-    do throws(PathError) { try body() } catch {
-      throw .system(error.path, error.call, error.errno)
+    do throws(SystemCallError) { try body() } catch {
+      throw .system(error.subject, error.call, error.errno)
     }
   }
 

@@ -14,8 +14,8 @@ public enum Directory {
   }
 
   /// The names in it, sorted.
-  public static func names(_ path: String) throws(PathError) -> [String] {
-    guard let stream = opendir(path) else { throw PathError("open", path) }
+  public static func names(_ path: String) throws(SystemCallError) -> [String] {
+    guard let stream = opendir(path) else { throw SystemCallError("open", path) }
     defer { closedir(stream) }
     var names: [String] = []
     while let entry = readdir(stream) {
@@ -28,13 +28,13 @@ public enum Directory {
   }
 
   /// Removes a file, a link, or a directory with everything in it. Absence is success.
-  public static func removeAll(_ path: String) throws(PathError) {
+  public static func removeAll(_ path: String) throws(SystemCallError) {
     if unlink(path) == 0 || errno == ENOENT { return }
     // Linux says EISDIR, POSIX EPERM.
-    guard errno == EISDIR || errno == EPERM else { throw PathError("remove", path) }
+    guard errno == EISDIR || errno == EPERM else { throw SystemCallError("remove", path) }
     if rmdir(path) == 0 { return }
-    guard errno == ENOTEMPTY || errno == EEXIST else { throw PathError("remove", path) }
+    guard errno == ENOTEMPTY || errno == EEXIST else { throw SystemCallError("remove", path) }
     for name in try names(path) { try removeAll(Path.join(path, name)) }
-    guard rmdir(path) == 0 else { throw PathError("remove", path) }
+    guard rmdir(path) == 0 else { throw SystemCallError("remove", path) }
   }
 }

@@ -1,44 +1,51 @@
 internal import Glibc
 
-/// Directories that a power cut does not take: whoever comes back without one comes back without memory.
+/// Makes directories and names that survive a power cut. A member that lost its data directory in one
+/// would forget its votes.
 public enum DurableDirectory {
   /// Makes a directory (mode 0700) and all that are missing above it, names included.
   ///
   /// One that is there is no error, be it by a link or a mount: its name is synced all the same, as the
   /// process that gave it may have ended before that.
-  public static func make(_ path: String) throws(PathError) {
+  public static func make(_ path: String) throws(SystemCallError) {
     let path = trimmed(path)
     if !isDirectory(path), mkdir(path, 0o700) != 0 {
       let code = Glibc.errno
       let above = parent(of: path)
       guard code == ENOENT, above != path, !isDirectory(above) else {
-        throw PathError("mkdir", path, errno: code)
+        throw SystemCallError("mkdir", path, errno: code)
       }
       try make(above)
       guard mkdir(path, 0o700) == 0 || Glibc.errno == EEXIST else {
-        throw PathError("mkdir", path)
+        throw SystemCallError("mkdir", path)
       }
     }
     try syncName(of: path)
   }
 
   /// Makes the names in a directory durable.
-  public static func sync(_ path: String) throws(PathError) {
+  public static func sync(_ path: String) throws(SystemCallError) {
     let directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    guard directory >= 0 else { throw PathError("open", path) }
+    guard directory >= 0 else { throw SystemCallError("open", path) }
     defer { close(directory) }
     guard fsync(directory) == 0 else {
-      throw PathError("fsync", path)
+      throw SystemCallError("fsync", path)
     }
   }
 
   /// Makes the name of a file or directory durable, unless it stands in a directory of somebody else who
   /// has seen to that: one that we may not read, or that cannot change.
-  public static func syncName(of path: String) throws(PathError) {
-    do throws(PathError) { try sync(parent(of: trimmed(path))) } catch {
+  public static func syncName(of path: String) throws(SystemCallError) {
+    do throws(SystemCallError) { try sync(parent(of: trimmed(path))) } catch {
       // fsync(2): EROFS and EINVAL where a file system has nothing to sync.
       if ![EACCES, EPERM, EROFS, EINVAL].contains(error.errno) { throw error }
     }
+  }
+
+  /// Gives a complete, synced file or directory its final name, and makes that name durable.
+  public static func rename(_ source: String, to target: String) throws(SystemCallError) {
+    guard Glibc.rename(source, target) == 0 else { throw SystemCallError("rename", source) }
+    try syncName(of: target)
   }
 
   private static func isDirectory(_ path: String) -> Bool {

@@ -26,3 +26,12 @@ extension UInt64 {
   /// Eight bytes, most significant first.
   public var bigEndianBytes: Bytes { withUnsafeBytes(of: bigEndian) { Bytes($0) } }
 }
+
+extension Bytes {
+  /// The numbers of which these are the ``bigEndianBytes``. An incomplete last one is left out.
+  public var bigEndianWords: [UInt64] {
+    stride(from: 0, to: count - 7, by: 8).map { start in
+      self[start..<start + 8].reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+    }
+  }
+}

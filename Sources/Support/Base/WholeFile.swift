@@ -4,16 +4,16 @@ internal import Glibc
 public enum WholeFile {
   /// Files of `/proc`, which have no size, too.
   /// - Parameter bytesMax: about where reading ends, though there be more.
-  public static func read(_ path: String, bytesMax: Int = .max) throws(PathError) -> Bytes {
+  public static func read(_ path: String, bytesMax: Int = .max) throws(SystemCallError) -> Bytes {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else { throw PathError("open", path) }
+    guard descriptor >= 0 else { throw SystemCallError("open", path) }
     defer { close(descriptor) }
     var bytes = Bytes()
     var buffer = Bytes(repeating: 0, count: 1 << 14)
     while bytes.count < bytesMax {
       let count = Glibc.read(descriptor, &buffer, buffer.count)
       if count < 0, Glibc.errno == EINTR { continue }
-      guard count >= 0 else { throw PathError("read", path) }
+      guard count >= 0 else { throw SystemCallError("read", path) }
       if count == 0 { break }
       bytes += buffer[..<count]
     }
@@ -21,16 +21,58 @@ public enum WholeFile {
   }
 
   /// Makes the file, or replaces what is in it. Not durable, and not in one step.
-  public static func write(_ bytes: Bytes, to path: String) throws(PathError) {
+  public static func write(_ bytes: Bytes, to path: String) throws(SystemCallError) {
     let descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-    guard descriptor >= 0 else { throw PathError("open", path) }
+    guard descriptor >= 0 else { throw SystemCallError("open", path) }
     defer { close(descriptor) }
+    guard write(bytes, toDescriptor: descriptor) else { throw SystemCallError("write", path) }
+  }
+
+  /// Writes all bytes. It returns false, with `errno` set, if the system refuses.
+  public static func write(_ bytes: Bytes, toDescriptor descriptor: Int32) -> Bool {
     var rest = bytes[...]
     while !rest.isEmpty {
       let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
       if count < 0, Glibc.errno == EINTR { continue }
-      guard count >= 0 else { throw PathError("write", path) }
+      guard count > 0 else { return false }
       rest = rest.dropFirst(count)
     }
+    return true
+  }
+
+  /// Replaces a file atomically, so that neither a reader nor a crash finds half of it. The new file
+  /// keeps the owner of the old one, so that root can change the files of a service user.
+  ///
+  /// - Parameters:
+  ///   - mode: with nil, the file keeps its mode.
+  ///   - syncs: with false, a power cut may leave the file empty or unchanged.
+  public static func replace(
+    _ path: String, with bytes: Bytes, mode: UInt32? = 0o600, syncs: Bool = true
+  ) throws(SystemCallError) {
+    let temporary = path + ".tmp"
+    // A leftover file might have a wider mode, or be a link.
+    unlink(temporary)
+    let descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+    guard descriptor >= 0 else { throw SystemCallError("open", temporary) }
+    defer { close(descriptor) }
+    var old = stat()
+    let exists = stat(path, &old) == 0
+    // Only root may give a file away; other users keep it.
+    if exists { _ = fchown(descriptor, old.st_uid, old.st_gid) }
+    fchmod(descriptor, mode ?? (exists ? old.st_mode & 0o777 : 0o600))
+    guard write(bytes, toDescriptor: descriptor), !syncs || fsync(descriptor) == 0,
+      rename(temporary, path) == 0
+    else {
+      let error = SystemCallError("write", path)
+      unlink(temporary)
+      throw error
+    }
+    if syncs { try DurableDirectory.syncName(of: path) }
+  }
+
+  public static func replace(
+    _ path: String, with text: String, mode: UInt32? = 0o600, syncs: Bool = true
+  ) throws(SystemCallError) {
+    try replace(path, with: Bytes(text.utf8), mode: mode, syncs: syncs)
   }
 }

@@ -69,7 +69,6 @@ extension EtcdError {
     .unavailable,
     "etcdserver: request timed out, waiting for the applied index took too long")
   public static let tooManyRequests = EtcdError(.unknown, "etcdserver: too many requests")
-  public static let proposalDropped = EtcdError(.unknown, "raft proposal dropped")
   public static let deadlineExceeded = EtcdError(
     .deadlineExceeded, "context deadline exceeded")
   public static let watchCanceled = EtcdError(.cancelled, "etcdserver: watch canceled")

@@ -157,10 +157,7 @@ public final class CertificateDirectory {
     }
     defer { try? Directory.removeAll(staging) }
     try fill(staging)
-    guard rename(staging, folder) == 0 else {
-      throw TLSError("create \(folder): \(SystemText.error(errno))")
-    }
-    try onFiles { try DurableDirectory.syncName(of: folder) }
+    try onFiles { try DurableDirectory.rename(staging, to: folder) }
   }
 }
 

@@ -1,6 +1,6 @@
 // Standard input, output and error of the process.
 
-import ApusBase
+public import ApusBase
 import Glibc
 
 /// What was read up to a line end, which is not part of it, or to the end of the input.
@@ -24,8 +24,8 @@ public struct Console: Sendable {
   public var readAll: @Sendable () -> [UInt8]
   /// Whether a terminal shows what is typed.
   public var hidesInput: @Sendable (Bool) -> Void
-  public var coloursOutput = false
-  public var coloursErrors = false
+  public var outputPalette = Palette(isEnabled: false)
+  public var errorPalette = Palette(isEnabled: false)
   /// The current width of the terminal; nil if the output is not a terminal.
   public var terminalWidth: @Sendable () -> Int? = { nil }
 
@@ -42,22 +42,22 @@ public struct Console: Sendable {
     self.hidesInput = hidesInput
   }
 
-  public func print(_ text: String, _ emphasis: Emphasis? = nil) {
-    write([UInt8](line: coloursOutput ? emphasis?.mark(text) ?? text : text))
+  public func print(_ text: String, _ style: Palette.Style? = nil) {
+    write([UInt8](line: style.map { outputPalette.paint(text, $0) } ?? text))
   }
 
-  public func printError(_ text: String, _ emphasis: Emphasis? = nil) {
-    writeError([UInt8](line: coloursErrors ? emphasis?.mark(text) ?? text : text))
+  public func printError(_ text: String, _ style: Palette.Style? = nil) {
+    writeError([UInt8](line: style.map { errorPalette.paint(text, $0) } ?? text))
   }
 
   /// `Error: REASON`
   public func printFailure(_ reason: String) {
-    printError((coloursErrors ? Emphasis.bad.mark("Error:") : "Error:") + " " + reason)
+    printError(errorPalette.paint("Error:", .boldRed) + " " + reason)
   }
 
   /// Escapes control characters only on a terminal, because scripts expect the bytes of etcdctl.
   public func print(_ table: Table) {
-    write((terminalWidth() == nil ? table : table.printable).drawn(hasColours: coloursOutput))
+    write((terminalWidth() == nil ? table : table.printable).drawn(with: outputPalette))
   }
 
   public static let standard = {
@@ -66,12 +66,18 @@ public struct Console: Sendable {
       writeError: { writeAll($0, to: STDERR_FILENO) },
       readLine: { readStandardLine() },
       readAll: { readStandardInput() }, hidesInput: { hideStandardInput($0) })
-    let environment = ProcessEnvironment.variables
-    console.coloursOutput = Terminal.hasColours(STDOUT_FILENO, environment: environment)
-    console.coloursErrors = Terminal.hasColours(STDERR_FILENO, environment: environment)
-    console.terminalWidth = { Terminal.width(STDOUT_FILENO) }
+    console.outputPalette = Palette(descriptor: STDOUT_FILENO)
+    console.errorPalette = Palette(descriptor: STDERR_FILENO)
+    console.terminalWidth = { standardWidth }
     return console
   }()
+
+  /// Nil if the output is not a terminal. One that reports no size is taken to be unlimited.
+  private static var standardWidth: Int? {
+    var size = winsize()
+    guard ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0 else { return nil }
+    return size.ws_col > 0 ? Int(size.ws_col) : .max
+  }
 
   private static func hideStandardInput(_ isHidden: Bool) {
     var settings = termios()
@@ -85,18 +91,8 @@ public struct Console: Sendable {
   }
 
   private static func writeAll(_ bytes: [UInt8], to descriptor: Int32) {
-    var rest = bytes[...]
-    while !rest.isEmpty {
-      let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-      if count > 0 {
-        rest = rest.dropFirst(count)
-      } else if count < 0, errno == EINTR {
-        continue
-      } else {
-        // Nobody reads any more: what a command line tool does then is to end.
-        exit(1)
-      }
-    }
+    // A command line tool ends when nobody reads its output any more.
+    if !WholeFile.write(bytes, toDescriptor: descriptor) { exit(1) }
   }
 
   private static func readStandardInput() -> [UInt8] {

@@ -1,6 +1,6 @@
 // Rows of cells, and their box.
 
-import ApusBase
+public import ApusBase
 
 /// A header and rows of as many cells.
 public struct Table: Sendable, Equatable {
@@ -15,7 +15,7 @@ public struct Table: Sendable, Equatable {
   /// The same table with ``Shown/printable(_:)`` cells.
   public var printable: Table { Table(header: header, rows: rows.map { $0.map(Shown.printable) }) }
 
-  /// The characters in each line of ``drawn(hasColours:)``.
+  /// The characters in each line of ``drawn(with:)``.
   public var width: Int { TextColumns([header] + rows).widths.reduce(1) { $0 + $1 + 3 } }
 
   public mutating func removeColumn(_ title: String) {
@@ -25,7 +25,7 @@ public struct Table: Sendable, Equatable {
   }
 
   /// The header centred in capitals, the cells right-aligned, drawn with box characters.
-  public func drawn(hasColours: Bool = false) -> [UInt8] {
+  public func drawn(with palette: Palette = Palette(isEnabled: false)) -> [UInt8] {
     let titles = header.map(Self.title)
     let cells = rows.map { $0.map(Self.trimmed) }
     let columns = TextColumns([titles] + cells)
@@ -39,7 +39,7 @@ public struct Table: Sendable, Equatable {
     var text = TextBuffer()
     text.line(rule("┌", "┬", "┐"))
     let heads = columns.align(titles) { _ in .centre }
-    text.line(line(hasColours ? heads.map(Emphasis.heading.mark) : heads))
+    text.line(line(heads.map { palette.paint($0, .bold) }))
     text.line(rule("├", "┼", "┤"))
     for row in cells {
       text.line(line(columns.align(row) { _ in .right }))

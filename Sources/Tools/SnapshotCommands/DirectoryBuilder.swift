@@ -107,8 +107,8 @@ public struct DirectoryBuilder {
 
   private func removeUnfinished() throws(CommandFailure) {
     for path in [target.unfinished, unfinished.wal, unfinished.wal + ".tmp"] {
-      do throws(PathError) { try Directory.removeAll(path) } catch {
-        throw .system(error.call, error.path, error.errno)
+      do throws(SystemCallError) { try Directory.removeAll(path) } catch {
+        throw .system(error.call, error.subject, error.errno)
       }
     }
   }

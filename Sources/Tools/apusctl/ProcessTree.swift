@@ -14,7 +14,7 @@ enum ProcessTree {
     var processes = running(from: [root])
     for process in processes { kill(process, SIGTERM) }
     while !processes.isEmpty, Instant.now < deadline {
-      usleep(10_000)
+      blockThread(for: .milliseconds(10))
       processes = running(from: processes)
     }
     // A stopped process cannot start a child that the next scan would miss.

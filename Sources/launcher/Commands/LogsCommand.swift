@@ -55,7 +55,7 @@ struct LogsCommand: ParsableCommand {
     for index in tails.indices { first += tails[index].lastLines(lines) }
     show(first, formatter)
     while follow {
-      usleep(100_000)
+      blockThread(for: .milliseconds(100))
       var fresh: [LogTail.Line] = []
       for index in tails.indices { fresh += tails[index].newLines() }
       show(fresh, formatter)

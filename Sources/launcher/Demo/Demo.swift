@@ -114,7 +114,7 @@ actor Demo {
     shell.show(["export", "ETCDCTL_ENDPOINTS=" + folder.endpoints.joined(separator: ",")])
     let words = ["launcher", "start", "--log", "quiet"]
     shell.show(words, " &")
-    do throws(SpawnError) {
+    do throws(SystemCallError) {
       cluster = try shell.start(words) {
         self.cluster = nil
         self.clusterOutput = $0.output
@@ -260,14 +260,16 @@ actor Demo {
   private func perform(_ words: [String]) async throws(DemoEnd) -> CommandOutcome {
     if isInterrupted { throw .interrupted }
     let result = await withCheckedContinuation {
-      (continuation: CheckedContinuation<Result<CommandOutcome, SpawnError>, Never>) in
-      do throws(SpawnError) {
+      (continuation: CheckedContinuation<Result<CommandOutcome, SystemCallError>, Never>) in
+      do throws(SystemCallError) {
         try shell.start(words) { continuation.resume(returning: .success($0)) }
       } catch {
         continuation.resume(returning: .failure(error))
       }
     }
-    do throws(SpawnError) { return try result.get() } catch { throw .broken(error.description) }
+    do throws(SystemCallError) { return try result.get() } catch {
+      throw .broken(error.description)
+    }
   }
 
   private func report() async throws(DemoEnd) -> ClusterReport {

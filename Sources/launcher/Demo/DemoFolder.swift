@@ -10,11 +10,11 @@ struct DemoFolder {
 
   static let members = ["m1", "m2", "m3"]
 
-  init() throws(SystemError) {
+  init() throws(SystemCallError) {
     let parent = getenv("TMPDIR").map { String(cString: $0) } ?? ""
     var template = Array(
       Path.join(parent.isEmpty ? "/tmp" : parent, "apus-demo-XXXXXX").utf8CString)
-    guard mkdtemp(&template) != nil else { throw SystemError("create a directory", errno: errno) }
+    guard mkdtemp(&template) != nil else { throw SystemCallError("create", "a directory") }
     path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
     let ports = try Self.freePorts(2 * Self.members.count)
     clientPorts = Array(ports.prefix(Self.members.count))
@@ -27,14 +27,14 @@ struct DemoFolder {
 
       """
     }
-    try Files.replace(
+    try WholeFile.replace(
       Path.join(path, "cluster.conf"), with: "data-dir: data\nmembers:\n" + members.joined())
   }
 
   var endpoints: [String] { clientPorts.map { "127.0.0.1:\($0)" } }
 
   /// Ports that nobody uses at this moment. All are held until the last is found, so that none comes twice.
-  private static func freePorts(_ count: Int) throws(SystemError) -> [UInt16] {
+  private static func freePorts(_ count: Int) throws(SystemCallError) -> [UInt16] {
     var sockets: [Int32] = []
     defer { for socket in sockets { close(socket) } }
     var ports: [UInt16] = []
@@ -50,7 +50,7 @@ struct DemoFolder {
           bind(descriptor, $0, length) == 0 ? getsockname(descriptor, $0, &length) : -1
         }
       }
-      guard status == 0 else { throw SystemError("find a free port", errno: errno) }
+      guard status == 0 else { throw SystemCallError("find", "a free port") }
       ports.append(UInt16(bigEndian: address.sin_port))
     }
     return ports

@@ -47,7 +47,7 @@ final class DemoShell {
   @discardableResult
   func start(
     _ words: [String], onEnd: @escaping (CommandOutcome) -> Void
-  ) throws(SpawnError) -> ChildProcess {
+  ) throws(SystemCallError) -> ChildProcess {
     var output: [UInt8] = []
     let child = try ChildProcess.spawn(
       path: words[0] == "launcher"

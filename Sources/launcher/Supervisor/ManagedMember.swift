@@ -35,7 +35,7 @@ struct ManagedMember: ~Copyable {
   ///   - joining: the initial cluster of a member that joins a running one.
   init(
     _ plan: MemberPlan, of cluster: ClusterFile, isNew: Bool, joining: String? = nil
-  ) throws(SystemError) {
+  ) throws(SystemCallError) {
     self.plan = plan
     self.isNew = isNew
     joins = joining != nil

@@ -1,5 +1,6 @@
 // The file that keeps a member's output.
 
+import ApusBase
 import Glibc
 
 /// Appends to `<data-dir>/<name>.log`. Writes block for a moment; the page cache takes them.
@@ -12,10 +13,10 @@ struct MemberLog: ~Copyable {
   private var descriptor: Int32
   private var bytes: Int
 
-  init(path: String) throws(SystemError) {
+  init(path: String) throws(SystemCallError) {
     self.path = path
     descriptor = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
-    if descriptor < 0 { throw SystemError("open \(path)", errno: errno) }
+    if descriptor < 0 { throw SystemCallError("open", path) }
     bytes = Int(lseek(descriptor, 0, SEEK_END))
   }
 

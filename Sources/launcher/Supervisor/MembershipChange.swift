@@ -35,8 +35,8 @@ struct MembershipChange {
     let entry: Entry = request.isLearner ? .learner : .learnerToBePromoted
     try await join(plan, as: entry, in: file, supervisor) { () throws(ControlError) in
       if let text {
-        do throws(SystemError) {
-          try Files.replace(supervisor.cluster.path, with: text, keepsMode: true)
+        do throws(SystemCallError) {
+          try WholeFile.replace(supervisor.cluster.path, with: text, mode: nil)
         } catch {
           throw ControlError("\(error)")
         }
@@ -116,7 +116,7 @@ struct MembershipChange {
   private func admit(
     _ plan: MemberPlan, in file: ClusterFile, joining: String, _ supervisor: isolated Supervisor
   ) throws(ControlError) -> Int {
-    do throws(SystemError) {
+    do throws(SystemCallError) {
       supervisor.members.append(try ManagedMember(plan, of: file, isNew: true, joining: joining))
     } catch {
       throw ControlError("\(error)")
@@ -160,8 +160,8 @@ struct MembershipChange {
     } catch {
       return say("was removed from the cluster; \(error.description)", name, supervisor)
     }
-    do throws(SystemError) {
-      try Files.replace(supervisor.cluster.path, with: edited, keepsMode: true)
+    do throws(SystemCallError) {
+      try WholeFile.replace(supervisor.cluster.path, with: edited, mode: nil)
     } catch {
       throw ControlError("\(error)")
     }
@@ -250,7 +250,7 @@ struct MembershipChange {
     let path = supervisor.members[index].dataPath
     guard Path.exists(path) else { return }
     let aside: String
-    do throws(SystemError) { aside = try Files.putAside(path, as: path + ".removed") } catch {
+    do throws(SystemCallError) { aside = try Files.putAside(path, as: path + ".removed") } catch {
       throw ControlError("\(error); move \(supervisor.members[index].dataPath) aside by hand")
     }
     say("no longer uses its old data, which was moved to \(aside)", plan.name, supervisor)

@@ -2,18 +2,11 @@
 
 import ApusActors
 import ApusConfiguration
+import ApusHTTP
 import ApusTLS
 
 /// What a member's metrics say about its place in the cluster.
 enum MetricsAnswer {
-  /// The role in an HTTP response with Prometheus text; nil if it is no such response.
-  static func role(inResponse bytes: [UInt8]) -> MemberRole? {
-    guard bytes.starts(with: "HTTP/1.1 200".utf8) || bytes.starts(with: "HTTP/1.0 200".utf8),
-      let end = bytes.firstRange(of: Array("\r\n\r\n".utf8))
-    else { return nil }
-    return role(inMetrics: Array(bytes[end.upperBound...]))
-  }
-
   /// The role in Prometheus text.
   static func role(inMetrics text: [UInt8]) -> MemberRole? {
     var values: [String: Bool] = [:]
@@ -35,11 +28,9 @@ final class MetricsProbe {
   typealias Completion = (MemberRole?) -> Void
 
   private static let timeout: Duration = .seconds(1)
-  private static let responseBytesMax = 8 << 20
 
   private var completion: Completion?
   private var connection: StreamConnection?
-  private var response: [UInt8] = []
 
   /// Asks a member.
   ///
@@ -68,17 +59,15 @@ final class MetricsProbe {
   private func send(_ connection: StreamConnection, host: String, _ timer: LoopTimer) {
     guard completion != nil else { return connection.close() }
     self.connection = connection
-    connection.startReading(
-      onBytes: { bytes in
-        self.response.append(contentsOf: bytes)
-        if self.response.count > Self.responseBytesMax { self.finish(nil) }
-      },
-      onEnd: { _ in
-        timer.cancel()
-        self.finish(MetricsAnswer.role(inResponse: self.response))
-      })
-    // With version 1.0 the end of the connection ends the page: no parts to put together.
-    connection.write(Array("GET /metrics HTTP/1.0\r\nHost: \(host)\r\n\r\n".utf8))
+    let fetch = HTTP1Fetch("/metrics", host: host) { outcome in
+      timer.cancel()
+      guard case .success(let (head, body)) = outcome, head.status == 200 else {
+        return self.finish(nil)
+      }
+      self.finish(MetricsAnswer.role(inMetrics: body))
+    }
+    connection.startReading(onBytes: fetch.receive, onEnd: { _ in fetch.receiveEnd() })
+    connection.write(fetch.request)
   }
 
   private func finish(_ role: MemberRole?) {

@@ -1,6 +1,7 @@
 // Members that have lost their data.
 
 import ApusActors
+import ApusBase
 import ApusConfiguration
 
 extension MemberPlan {
@@ -42,8 +43,8 @@ extension Supervisor {
 
   /// Sees to it that a member which starts without data has never had any; says so if it has.
   ///
-  /// - Throws: ``SystemError`` if it cannot be noted that the member has data from here on.
-  func beginLife(_ index: Int) throws(SystemError) -> Bool {
+  /// - Throws: ``SystemCallError`` if it cannot be noted that the member has data from here on.
+  func beginLife(_ index: Int) throws(SystemCallError) -> Bool {
     if isEmptied(index) {
       members[index].phase = .emptied
       announce(emptiedAdvice(index), index, isBad: true)
@@ -65,7 +66,7 @@ extension Supervisor {
   }
 
   /// What a later launcher compares the file and the members' data with.
-  func rememberMembers() throws(SystemError) {
+  func rememberMembers() throws(SystemCallError) {
     let identity = ClusterIdentity(
       token: cluster.token,
       members: present.map { index in
@@ -74,6 +75,6 @@ extension Supervisor {
           name: members[index].plan.name, peerURL: members[index].plan.peerURL.description,
           isNew: members[index].isNew && !members[index].joins)
       }, makesRoom: makesRoom)
-    try Files.replace(cluster.identityPath, with: identity.text, syncs: true)
+    try WholeFile.replace(cluster.identityPath, with: identity.text)
   }
 }

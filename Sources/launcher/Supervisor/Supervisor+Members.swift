@@ -194,7 +194,8 @@ extension Supervisor {
       }
     }
     // Only a later launcher needs the file, and it looks at the ports too.
-    try? Files.replace(cluster.processesPath, with: ProcessRecord(members: alive).text)
+    try? WholeFile.replace(
+      cluster.processesPath, with: ProcessRecord(members: alive).text, syncs: false)
   }
 
   func report() -> ClusterReport {

@@ -121,7 +121,7 @@ actor Supervisor {
     let kept = ClusterIdentity.kept(cluster)
     let known = kept?.members
     makesRoom = Preflight.holdsData(cluster) ? kept?.makesRoom ?? false : true
-    do throws(SystemError) {
+    do throws(SystemCallError) {
       for plan in cluster.members {
         let isNew = known?.first { $0.name == plan.name }?.isNew ?? false
         members.append(try ManagedMember(plan, of: cluster, isNew: isNew))

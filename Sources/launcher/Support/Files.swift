@@ -3,83 +3,35 @@
 import ApusBase
 import Glibc
 
-/// A system call failed; worded for people.
-struct SystemError: Error, CustomStringConvertible {
-  let description: String
-
-  init(_ operation: String, errno number: Int32) {
-    description = "\(operation): \(SystemText.error(number))"
-  }
-}
-
 enum Files {
   /// Reads a whole file of at most `bytesMax`; files of `/proc`, which have no size, too.
-  static func read(_ path: String, bytesMax: Int = 16 << 20) throws(SystemError) -> String {
+  static func read(_ path: String, bytesMax: Int = 16 << 20) throws(SystemCallError) -> String {
     String(decoding: try readBytes(path, bytesMax: bytesMax), as: UTF8.self)
   }
 
-  static func readBytes(_ path: String, bytesMax: Int) throws(SystemError) -> [UInt8] {
+  static func readBytes(_ path: String, bytesMax: Int) throws(SystemCallError) -> [UInt8] {
     do { return try WholeFile.read(path, bytesMax: bytesMax) } catch {
-      throw SystemError("read \(path)", errno: error.errno)
+      throw SystemCallError("read", path, errno: error.errno)
     }
   }
 
-  /// Replaces a file in one step, so that no reader ever sees half of it.
-  ///
-  /// - Parameters:
-  ///   - keepsMode: others may read it if they could before; else it is for the owner only.
-  ///   - syncs: it is on the disk when this returns.
-  static func replace(
-    _ path: String, with text: String, keepsMode: Bool = false, syncs: Bool = false
-  ) throws(SystemError) {
-    let temporary = path + ".new"
-    let descriptor = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-    guard descriptor >= 0 else { throw SystemError("write \(temporary)", errno: errno) }
-    let isWritten = writeAll(descriptor, text) && (!syncs || fsync(descriptor) == 0)
-    let number = errno
-    close(descriptor)
-    guard isWritten else { throw SystemError("write \(temporary)", errno: number) }
-    var before = stat()
-    if keepsMode, stat(path, &before) == 0 { chmod(temporary, before.st_mode & 0o777) }
-    guard rename(temporary, path) == 0 else { throw SystemError("write \(path)", errno: errno) }
-    if syncs { try syncNames(in: Path.directory(of: path)) }
-  }
-
-  private static func syncNames(in folder: String) throws(SystemError) {
-    let descriptor = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    defer { if descriptor >= 0 { close(descriptor) } }
-    guard descriptor >= 0, fsync(descriptor) == 0 else {
-      throw SystemError("sync \(folder)", errno: errno)
-    }
-  }
-
-  /// Writes everything; false with `errno` set if the system refuses.
+  /// Returns false if the system refuses.
   @discardableResult
   static func writeAll(_ descriptor: Int32, _ text: String) -> Bool {
-    var text = text
-    return text.withUTF8 { bytes in
-      var sent = 0
-      while sent < bytes.count {
-        let count = write(descriptor, bytes.baseAddress?.advanced(by: sent), bytes.count - sent)
-        if count < 0 && errno == EINTR { continue }
-        if count < 0 { return false }
-        sent += count
-      }
-      return true
-    }
+    WholeFile.write(Bytes(text.utf8), toDescriptor: descriptor)
   }
 
   /// Renames a folder to `name`, or to `name.2`, `name.3` and so on if there is one already.
   ///
   /// - Returns: its new path.
-  static func putAside(_ path: String, as name: String) throws(SystemError) -> String {
+  static func putAside(_ path: String, as name: String) throws(SystemCallError) -> String {
     var target = name
     var number = 1
     while Path.exists(target) {
       number += 1
       target = "\(name).\(number)"
     }
-    guard rename(path, target) == 0 else { throw SystemError("rename \(path)", errno: errno) }
+    guard rename(path, target) == 0 else { throw SystemCallError("rename", path) }
     return target
   }
 
@@ -89,14 +41,14 @@ enum Files {
   }
 
   /// Makes a folder, and those above it, for the owner only. A folder that exists is left as it is.
-  static func makeDirectory(_ path: String) throws(SystemError) {
+  static func makeDirectory(_ path: String) throws(SystemCallError) {
     if isDirectory(path) { return }
     let parent = Path.directory(of: path)
     if parent != path && !Path.exists(parent) { try makeDirectory(parent) }
     if mkdir(path, 0o700) != 0 && errno != EEXIST {
-      throw SystemError("create directory \(path)", errno: errno)
+      throw SystemCallError("create directory", path)
     }
-    guard isDirectory(path) else { throw SystemError("create directory \(path)", errno: ENOTDIR) }
+    guard isDirectory(path) else { throw SystemCallError("create directory", path, errno: ENOTDIR) }
   }
 
   /// The target of a symbolic link.

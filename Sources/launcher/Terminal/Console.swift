@@ -1,6 +1,7 @@
 // Standard output, written by a thread of its own.
 
 import ApusActors
+import ApusBase
 import Glibc
 import Synchronization
 
@@ -32,7 +33,7 @@ final class Console: Sendable {
   private static let logLinesMax = 500
   /// Of the lines below the view, what stays on the terminal when the view goes.
   private static let keptLines = 10
-  private static let frameMicroseconds: UInt32 = 50_000
+  private static let frameInterval: Duration = .milliseconds(50)
 
   let isTerminal: Bool
   let palette: Palette
@@ -41,7 +42,7 @@ final class Console: Sendable {
   /// The writer's alone.
   private let screen = Mutex(TerminalScreen())
 
-  init() throws(ThreadError) {
+  init() throws(SystemCallError) {
     isTerminal = isatty(STDOUT_FILENO) == 1
     palette = Palette(descriptor: STDOUT_FILENO)
     writer = try ThreadExecutor(name: "console")
@@ -111,7 +112,7 @@ final class Console: Sendable {
   private func drain() {
     screen.withLock { screen in
       // Changes that come together make one frame.
-      if screen.isOpen { usleep(Self.frameMicroseconds) }
+      if screen.isOpen { blockThread(for: Self.frameInterval) }
       let isShown = state.withLock { $0.view != nil } && TerminalScreen.isOurs
       if !isShown || state.withLock(\.isTextDue) { writeLines(&screen) }
       if isShown { drawFrame(&screen) }

@@ -1,5 +1,5 @@
 public import ApusActors
-import ApusBase
+public import ApusBase
 public import ApusStorage
 public import StoreActor
 import Synchronization
@@ -47,7 +47,7 @@ public actor ArchiverActor: InboxActor {
   public init(
     settings: Archiver.Settings, feed: ArchiveFeed, target: any BackupTarget,
     scratchDirectory: String, host: any ArchiverHost
-  ) throws(ThreadError) {
+  ) throws(SystemCallError) {
     executor = try ThreadExecutor(name: "apus-backup")
     logThread = try ThreadExecutor(name: "apus-backup-log")
     snapshotThread = try ThreadExecutor(name: "apus-backup-db")

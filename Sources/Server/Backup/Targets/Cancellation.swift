@@ -47,7 +47,7 @@ final class Cancellation: Sendable {
 
   func sleep(_ duration: Duration) throws(TargetError) {
     let end = Instant.now + duration
-    while !isCancelled, Instant.now < end { usleep(20_000) }
+    while !isCancelled, Instant.now < end { blockThread(for: .milliseconds(20)) }
     guard !isCancelled else { throw .cancelled }
   }
 

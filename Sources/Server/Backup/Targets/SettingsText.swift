@@ -5,7 +5,7 @@ import ApusYAML
 enum SettingsText {
   private static let bytesMax = 1 << 20
 
-  static func read(_ path: String) throws(PathError) -> Bytes {
+  static func read(_ path: String) throws(SystemCallError) -> Bytes {
     try WholeFile.read(path, bytesMax: bytesMax)
   }
 

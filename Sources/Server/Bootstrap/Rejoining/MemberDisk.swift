@@ -109,7 +109,7 @@ extension MemberDirectory {
   package var retirement: StateFile<Retirement> { StateFile(retirementMark) }
 
   /// Must be called before Raft starts, in every mode.
-  package func forgetApplication() throws(PathError) {
+  package func forgetApplication() throws(SystemCallError) {
     try ticket.remove()
     try retirement.remove()
   }

@@ -78,7 +78,7 @@ public struct PasswordWorkers: Sendable {
     min(4, max(1, Processors.count / 2))
   }
 
-  public init(count: Int = defaultCount) throws(ThreadError) {
+  public init(count: Int = defaultCount) throws(SystemCallError) {
     var threads: [ThreadExecutor] = []
     for number in 0..<count {
       let thread = try ThreadExecutor(name: "apus-login-\(number)")

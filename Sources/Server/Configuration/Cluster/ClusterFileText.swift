@@ -8,7 +8,7 @@ public enum ClusterFileText {
   /// - Throws: ``ConfigurationError`` if it cannot be read, or is in an encoding that YAML does not know.
   public static func read(_ path: String) throws(ConfigurationError) -> String {
     let bytes: Bytes
-    do throws(PathError) {
+    do throws(SystemCallError) {
       bytes = try WholeFile.read(path, bytesMax: fileBytesMax)
     } catch {
       throw ConfigurationError("read \(path): \(SystemText.error(error.errno))")

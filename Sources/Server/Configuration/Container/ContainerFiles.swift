@@ -6,7 +6,7 @@ protocol ContainerFiles {
   func exists(_ path: String) -> Bool
   /// Whether the path is on another file system than the container's root.
   func isOnVolume(_ path: String) -> Bool
-  func names(in directory: String) throws(PathError) -> [String]
+  func names(in directory: String) throws(SystemCallError) -> [String]
 }
 
 struct SystemContainerFiles: ContainerFiles {
@@ -17,5 +17,7 @@ struct SystemContainerFiles: ContainerFiles {
     return stat("/", &root) == 0 && stat(path, &status) == 0 && status.st_dev != root.st_dev
   }
 
-  func names(in directory: String) throws(PathError) -> [String] { try Directory.names(directory) }
+  func names(in directory: String) throws(SystemCallError) -> [String] {
+    try Directory.names(directory)
+  }
 }

@@ -143,7 +143,7 @@ package actor DamageMonitor: InboxActor {
 
   private func scrub() {
     scrubDue = .never
-    do throws(ThreadError) {
+    do throws(SystemCallError) {
       // The thread is not joined at the end, because a scrub writes nothing that matters.
       if scrubThread == nil { scrubThread = try ThreadExecutor(name: "apus-scrub") }
       scrubThread?.execute { [scrubber, inbox] in inbox.send(.scrubbed(walDamage: scrubber.run())) }
@@ -307,8 +307,9 @@ package actor DamageMonitor: InboxActor {
       if isNew { log.error("this member's data differs from the majority's", revision) }
       guard configuration.repairAttemptsPerHour > 0 else { return obstacles.update(.disabled) }
       // It would serve wrong data, and the majority that has outvoted it is a quorum.
-      do throws(PathError) { try StoreReplacement(configuration.directory).markDivergence() } catch
-      {
+      do throws(SystemCallError) {
+        try StoreReplacement(configuration.directory).markDivergence()
+      } catch {
         log.warn("cannot record that the store has diverged", ("error", "\(error)"))
       }
       host.stop(for: Damage.divergence)

@@ -3,7 +3,6 @@ package import ApusConfiguration
 import ApusDataDirectory
 import ApusObservability
 import FoundationEssentials
-import Glibc
 
 /// The repairs of a data directory. It lies outside `member`, which a rejoin replaces, and does not
 /// exist before the first attempt.
@@ -19,8 +18,7 @@ package struct RepairJournal: Codable, Equatable, Sendable {
 
   /// A journal that is missing or unreadable is empty: damage to it must not prevent a repair.
   package init(_ directory: MemberDirectory) {
-    let bytes = (try? WholeFile.read(Self.path(in: directory))) ?? []
-    self = (try? JSONDecoder().decode(Self.self, from: Data(bytes))) ?? RepairJournal()
+    self = StateFile<Self>(Self.path(in: directory)).read() ?? RepairJournal()
   }
 
   func obstacle(limit: Int, now: Int64 = WallClock.seconds) -> RepairObstacle? {
@@ -37,9 +35,8 @@ package struct RepairJournal: Codable, Equatable, Sendable {
 
   /// It is not synced, because a power cut that loses it only allows a few more attempts.
   package func save(in directory: MemberDirectory) throws {
-    let path = Self.path(in: directory)
-    try WholeFile.write(Bytes(try JSONEncoder().encode(self)), to: path + ".tmp")
-    guard rename(path + ".tmp", path) == 0 else { throw StorageError.system("rename", path) }
+    try WholeFile.replace(
+      Self.path(in: directory), with: Bytes(try JSONEncoder().encode(self)), syncs: false)
   }
 
   func publish(to metrics: DamageMetrics) {

@@ -70,7 +70,7 @@ final class MemberBackup: Sendable {
       guard Instant.now < deadline else {
         return log.warn("stopping before the last entries are archived; the target is too slow")
       }
-      usleep(5000)
+      blockThread(for: .milliseconds(5))
     }
   }
 

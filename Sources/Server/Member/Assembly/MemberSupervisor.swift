@@ -91,7 +91,7 @@ actor MemberSupervisor {
     timer.schedule(after: tickInterval, every: tickInterval)
     self.timer = timer
     for number in [SIGINT, SIGTERM] {
-      do throws(EventLoopError) {
+      do throws(SystemCallError) {
         signals.append(
           try SignalSource(number, loop: executor) { self.received(number) })
       } catch {

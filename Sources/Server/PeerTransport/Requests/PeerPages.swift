@@ -47,35 +47,15 @@ package enum PeerPages {
   private static func ask(
     _ page: Page, _ connection: StreamConnection, _ finish: @escaping (PeerResponse?) -> Void
   ) {
-    let codec = HTTP1ClientCodec()
-    var head = HTTP1ResponseHead(status: 0, reason: "", headers: HTTP1Headers())
-    var body: Bytes = []
-    var isOver = false
-    func end(_ answer: PeerResponse?) {
-      guard !isOver else { return }
-      isOver = true
+    let fetch = HTTP1Fetch(
+      page.target, host: page.url.authority, headers: page.headers, body: page.body
+    ) { outcome in
       connection.close()
-      finish(answer)
+      guard case .success(let (head, body)) = outcome else { return finish(nil) }
+      finish(PeerResponse(status: head.status, headers: head.headers, body: body))
     }
-    connection.startReading(
-      onBytes: { bytes in
-        do throws(HTTP1Error) {
-          try codec.receive(bytes) { event in
-            switch event {
-            case .head(let first): head = first
-            case .body(let part): body.append(contentsOf: part)
-            case .end: end(PeerResponse(status: head.status, headers: head.headers, body: body))
-            }
-          }
-        } catch {
-          end(nil)
-        }
-      }, onEnd: { _ in end(nil) })
-    var request = Bytes()
-    HTTP1Encoder.requestHead(
-      method: "GET", target: page.target, host: page.url.authority, headers: page.headers,
-      body: page.body.isEmpty ? .none : .length(page.body.count), keepAlive: false, to: &request)
-    connection.write(request + page.body)
+    connection.startReading(onBytes: fetch.receive, onEnd: { _ in fetch.receiveEnd() })
+    connection.write(fetch.request)
   }
 
   /// Answers so far; ends the loop with the last one. Loop thread.

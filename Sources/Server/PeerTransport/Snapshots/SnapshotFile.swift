@@ -111,17 +111,12 @@ final class SnapshotFile: @unchecked Sendable {
     } else if rename(temporaryPath, path) != 0 {
       return fail("rename \(temporaryPath)")
     }
-    guard syncDirectory() else { return fail("sync \(directory)") }
+    do { try DurableDirectory.sync(directory) } catch {
+      return fail("sync \(directory)", error.errno)
+    }
     isOver = true
     closeDescriptor()
     report(.stored(path))
-  }
-
-  private func syncDirectory() -> Bool {
-    let folder = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    guard folder >= 0 else { return false }
-    defer { close(folder) }
-    return fsync(folder) == 0
   }
 
   private func fail(_ operation: String, _ code: Int32 = errno) {

@@ -84,6 +84,6 @@ final class LineWriter: Sendable {
   /// Waits until everything is written, or the time is over.
   func flush(within time: Duration) {
     let end = Instant.now + time
-    while state.withLock({ $0.isBusy }), Instant.now < end { usleep(500) }
+    while state.withLock({ $0.isBusy }), Instant.now < end { blockThread(for: .microseconds(500)) }
   }
 }

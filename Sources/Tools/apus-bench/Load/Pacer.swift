@@ -15,7 +15,7 @@ final class Pacer: Sendable {
   ///   - onTick: gets the present time, on the loop. Ticks that come late are not made up for.
   init(
     loop: EventLoop, begin: Instant, tick: Duration, onTick: @escaping (Instant) -> Void
-  ) throws(ThreadError) {
+  ) throws(SystemCallError) {
     // Used on the loop only.
     nonisolated(unsafe) let onTick = onTick
     thread = try ThreadExecutor(name: "pacer")

@@ -71,9 +71,9 @@ enum EndpointCommand {
       for row in rows {
         let line = SimplePrinter.health(row)
         if row.error.isEmpty {
-          call.console.print(line, .good)
+          call.console.print(line, .green)
         } else {
-          call.console.printError(line, .bad)
+          call.console.printError(line, .boldRed)
         }
       }
     case .json: call.console.print(JSONPrinter.health(rows))

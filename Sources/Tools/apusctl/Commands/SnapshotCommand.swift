@@ -52,8 +52,8 @@ enum SnapshotCommand {
       unlink(part)
       throw error
     }
-    guard rename(part, path) == 0 else {
-      throw failure("could not rename \(part) to \(path) (\(SystemText.error(errno)))")
+    do throws(SystemCallError) { try DurableDirectory.rename(part, to: path) } catch {
+      throw failure("could not rename \(part) to \(path) (\(error))")
     }
     call.console.print("Snapshot saved at \(path)")
     if !version.isEmpty { call.console.print("Server version \(version)") }

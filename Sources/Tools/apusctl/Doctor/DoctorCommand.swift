@@ -73,16 +73,16 @@ enum DoctorCommand {
         }
       }
       for finding in outcome.findings {
-        console.print(head + Shown.printable(finding.text), .bad)
+        console.print(head + Shown.printable(finding.text), .boldRed)
         console.print(indent + "-> " + Shown.printable(finding.advice))
       }
     }
     let count = checkup.findings.count
     console.print("")
     if count == 0 {
-      console.print("No problems found.", .good)
+      console.print("No problems found.", .green)
     } else {
-      console.print(count == 1 ? "1 problem found." : "\(count) problems found.", .bad)
+      console.print(count == 1 ? "1 problem found." : "\(count) problems found.", .boldRed)
     }
   }
 }

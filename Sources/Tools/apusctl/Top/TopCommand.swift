@@ -69,7 +69,7 @@ enum TopCommand {
           .busiest(of: survey.members)
         // Moves the cursor home and clears the screen.
         let home = isLive ? Array("\u{1b}[H\u{1b}[J".utf8) : []
-        session.console.write(home + table.drawn(hasColours: session.console.coloursOutput))
+        session.console.write(home + table.drawn(with: session.console.outputPalette))
         for line in busiest { session.console.print(line) }
         shown += 1
       }

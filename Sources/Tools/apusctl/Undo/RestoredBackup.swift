@@ -63,7 +63,7 @@ final class RestoredBackup {
     call.console.printError("Using \(store.position.text) of history \(store.history.fullName).")
     if !isOwn {
       call.console.printError(
-        "Warning: the cluster does not confirm that this history is its own.", .bad)
+        "Warning: the cluster does not confirm that this history is its own.", .boldRed)
     }
   }
 

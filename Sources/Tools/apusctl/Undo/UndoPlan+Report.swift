@@ -25,7 +25,7 @@ extension UndoPlan {
   /// Prints the outcome of writing the changes at these indices.
   func summarise(_ attempted: [Int], on console: Console) {
     for index in attempted where ![.planned, .written].contains(changes[index].state) {
-      console.print(changes[index].line, .bad)
+      console.print(changes[index].line, .boldRed)
     }
     let written = indices(in: .written).count
     console.print("Wrote \(written) of \(attempted.count) planned changes.")

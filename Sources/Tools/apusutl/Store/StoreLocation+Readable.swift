@@ -1,3 +1,4 @@
+import ApusBase
 import ApusStorage
 import Glibc
 import StoreActor
@@ -23,7 +24,7 @@ extension StoreLocation {
       do throws(BackendError) { return try open() } catch {
         guard case .directoryInUse = error, timeout == .zero || ContinuousClock.now < deadline
         else { throw error }
-        usleep(100_000)
+        blockThread(for: .milliseconds(100))
       }
     }
   }

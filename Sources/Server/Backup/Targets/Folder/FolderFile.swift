@@ -73,5 +73,5 @@ extension TargetError {
     self.init(kind ?? derived, "\(call) \(path): \(SystemText.error(code))")
   }
 
-  init(_ error: PathError) { self.init(call: error.call, error.path, errno: error.errno) }
+  init(_ error: SystemCallError) { self.init(call: error.call, error.subject, errno: error.errno) }
 }
