@@ -1,6 +1,7 @@
 """Every error text of the data services that clients tell apart, provoked. Users and roles have tests of their own."""
 
 import concurrent.futures
+import contextlib
 import pathlib
 import re
 import subprocess
@@ -10,6 +11,7 @@ import time
 import grpc
 import pytest
 from harness import ROOT, Cluster
+from relay import move_leader
 
 HERE = pathlib.Path(__file__).parent
 COMPATIBILITY = ROOT / "docs" / "compatibility.md"
@@ -273,6 +275,14 @@ def endless(first):
     time.sleep(60)
 
 
+@contextlib.contextmanager
+def led_by_etcd():
+    """Writes that are lost with an etcd leader cannot be proposed again, so they time out."""
+    with Cluster(("etcd35", "apus", "apus")) as cluster:
+        move_leader(cluster, cluster.members[0])
+        yield cluster
+
+
 def test_timeouts(api):
     """The leader dies under requests: whoever succeeds it knows why they were lost, the other does not."""
     plain, cause = "etcdserver: request timed out", "etcdserver: request timed out, possibly due to previous leader failure"
@@ -288,8 +298,8 @@ def test_timeouts(api):
 def lose_leader(api):
     """Puts at both followers of a leader that stands still; how they end."""
     put = api.rpc.PutRequest(key=b"k")
-    with Cluster() as cluster:
-        leader, followers = cluster.leader(), cluster.followers()
+    with led_by_etcd() as cluster:
+        leader, *followers = cluster.members
         with Stubs(api, followers[0]) as one, Stubs(api, followers[1]) as two:
             for each in (one, two):
                 each.KV.Put(put)
@@ -301,8 +311,8 @@ def lose_leader(api):
 def test_lost_connection(api):
     """The leader loses a request with its life, and leads again when its time is over."""
     rpc = api.rpc
-    with Cluster(flags=["--election-timeout", "1000"]) as cluster:
-        leader, (one, _) = cluster.leader(), cluster.followers()
+    with led_by_etcd() as cluster:
+        leader, one, _ = cluster.members
         leader_id = cluster.listed()[leader.name]["ID"]
         with Stubs(api, one) as at_one:
             at_one.KV.Put(rpc.PutRequest(key=b"warm"))
