@@ -11,8 +11,8 @@ public final class Listener: LoopResource, @unchecked Sendable {
   public struct Options: Sendable {
     /// Lets several sockets, of this process or others, listen on one TCP port.
     public var reusePort = false
-    /// Connections that wait to be accepted; the system may allow fewer (`net.core.somaxconn`). All
-    /// clients come at once when a member is back.
+    /// The listen backlog, which `net.core.somaxconn` may cap. It is large because all clients
+    /// reconnect at once after a restart.
     var backlog: Int32 = 65_535
     /// A connection is closed at once if it would leave the process fewer descriptors than this.
     var reservedDescriptors: Int
@@ -45,8 +45,7 @@ public final class Listener: LoopResource, @unchecked Sendable {
   private let isTCP: Bool
   private let unlinkPath: String?
   private let poll: UnsafeMutablePointer<uv_poll_t>
-  /// Who takes the next connection. Nil once closed, so that a closure that refers to the listener
-  /// keeps nothing alive.
+  /// Chooses the receiver of the next connection. Nil once closed, to break any reference cycle.
   private var receiver: (() -> StreamReceiver)?
   private var resourceID: UInt64 = 0
   private var isOpen = true
@@ -268,7 +267,7 @@ public final class Listener: LoopResource, @unchecked Sendable {
     if status != 0 {
       let number = errno
       Glibc.close(descriptor)
-      // Linux may find out that a port is taken as late as here; users know one text for it.
+      // Linux may report a port in use only at `listen`. Use the familiar `bind` message for both.
       throw failure(address, number == EADDRINUSE ? "bind" : call, number)
     }
     return descriptor

@@ -2,16 +2,17 @@
 public enum TxnReads: Sendable {
   /// In the step that applies it.
   case atOnce
-  /// Never: nobody wants the answer.
+  /// Never, because no client at this member waits for the response.
   case skipped
-  /// Those of more keys than this, or of large values, later, in slices, at the revision that they see.
+  /// Ranges with more than `keys` keys, or with large values, are read later in time slices, at the
+  /// revision that they would have seen.
   case later(keys: Int)
 }
 
-/// A transaction that was applied, and the ranges of its answer that are still to be read.
+/// An applied transaction, and the ranges of its response that are still to be read.
 ///
-/// They are pinned to their revisions: whatever is written meanwhile does not show. A compaction of those
-/// revisions has to wait until they are read, as what was written cannot be taken back for an error.
+/// The ranges are pinned to their revisions, so later writes do not affect them. A compaction must
+/// wait for them rather than fail them, because the transaction's writes cannot be undone.
 public struct DeferredTxn: Sendable {
   private let result: TxnResult
   /// Where the answers of `reads` belong, in order: positions from the outermost transaction inwards.

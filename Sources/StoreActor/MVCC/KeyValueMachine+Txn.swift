@@ -56,7 +56,7 @@ extension KeyValueMachine {
 
   /// - Parameter decidesEntry: see ``RecordStore/record(at:)``.
   func holds(_ compares: [Txn.Comparison], decidesEntry: Bool) -> Bool {
-    // Not a closure: that would copy the machine, with a reference count for each of its parts.
+    // A loop, because a closure would copy the machine and retain each of its parts.
     for compare in compares where !holds(compare, decidesEntry) { return false }
     return true
   }
@@ -243,7 +243,7 @@ extension KeyValueMachine {
     return bytes > Limits.sliceBytes
   }
 
-  /// About how many keys reading a range looks at: the index knows how many there are now.
+  /// Estimates how many keys a range will visit, from the index's current count.
   private func looksAt(
     _ range: RangeOperation, at revision: Int64, newest: Int64
   ) -> Int {

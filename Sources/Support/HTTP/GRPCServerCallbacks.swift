@@ -25,8 +25,8 @@ enum GRPCServerCallbacks {
 
   private static let failure = Int32(NGHTTP2_ERR_CALLBACK_FAILURE.rawValue)
 
-  /// Hands over the session without counting a reference: whoever runs nghttp2 holds it. Once it is
-  /// closed every callback makes nghttp2 stop.
+  /// Calls `body` without retaining the session, which is safe because nghttp2's caller holds it.
+  /// Once the session is closed, every callback makes nghttp2 stop.
   @inline(__always)
   private static func with(
     _ context: UnsafeMutableRawPointer?, _ body: (GRPCServerSession) -> Int32
@@ -162,7 +162,7 @@ enum GRPCServerCallbacks {
     _, _, head, length, source, context in
     with(context) { session in
       guard let head, let pointer = source?.pointee.ptr else { return failure }
-      // Full for this turn: nghttp2 comes back with the same frame.
+      // The output limit is reached. nghttp2 retries the same frame later.
       guard session.output.count < session.outputBound else {
         return Int32(NGHTTP2_ERR_WOULDBLOCK.rawValue)
       }

@@ -13,7 +13,8 @@ extension GRPCServerSession: MessageReceiving {
       return noteHeld(call)
     }
     guard call.phase == .open else {
-      // Answered already: what the stream's window holds may still come, and no more.
+      // The call is finished, so its stream's window is not refilled. That bounds the remaining
+      // data.
       nghttp2_session_consume_connection(connection.raw, bytes.count)
       return
     }
@@ -49,7 +50,7 @@ extension GRPCServerSession: MessageReceiving {
     nghttp2_session_consume_stream(connection.raw, call.id, exchange(&call.withheldBytes, with: 0))
   }
 
-  /// Tells the budget what a call holds; a call for which there is no room ends.
+  /// Charges a call's buffered bytes to the budget, and fails the call if they do not fit.
   func noteHeld(_ call: ServerCall) {
     guard !call.partialPermit.tryResize(to: call.inbox.partial.count) else { return }
     refuse(
@@ -156,7 +157,7 @@ extension GRPCServerSession {
   /// Whether answers wait for ``compressSlice()``.
   public var isCompressing: Bool { compressing.count > 0 }
 
-  /// Compresses for about half a millisecond. Calls take turns.
+  /// Compresses for about half a millisecond, serving the calls round-robin.
   public func compressSlice() {
     var budget = 32 << 10
     while budget > 0, let call = compressing.popFirst() {
@@ -197,7 +198,7 @@ extension GRPCServerSession {
     PackedFields(fields).withFields { submitResponse(call, $0) }
   }
 
-  /// Lets queued bytes go: sends the headers first, or wakes the stream.
+  /// Starts sending a call's queued bytes, by submitting its headers or resuming its stream.
   private func pump(_ call: ServerCall) {
     recount(call)
     if !call.hasSubmittedHeaders {

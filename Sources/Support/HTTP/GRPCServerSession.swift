@@ -14,7 +14,7 @@ public final class GRPCServerSession: HTTP2Session {
   private(set) var delegate: (any GRPCServerDelegate)?
   /// Calls whose stream is open. Removal reorders them.
   @exclusivity(unchecked) private var calls: [ServerCall] = []
-  /// What the owner counts for them: see ``ServerCall/weigh(_:)``.
+  /// The sum of the open calls' weights. See ``ServerCall/weigh(_:)``.
   @exclusivity(unchecked) public internal(set) var weightOfCalls = 0
   /// The bytes of all calls' responses that wait for the peer.
   @exclusivity(unchecked) public private(set) var queuedBytes = 0
@@ -36,8 +36,8 @@ public final class GRPCServerSession: HTTP2Session {
   private var keepalive: Keepalive?
   private var writable: [ServerCall] = []
   var compressing = FirstInFirstOut<ServerCall>()
-  /// Streams of plain requests that were answered before they had ended, and when they are reset:
-  /// clients that read nothing behind a reset, curl among them, would not see the answer.
+  /// Plain HTTP streams that were answered before their request ended, and when to reset them. The
+  /// reset is delayed, because clients such as curl would otherwise miss the response.
   private var unread: [(stream: Int32, until: Instant)] = []
   private var drain = Drain.none
   private var isTerminating = false
@@ -146,7 +146,8 @@ public final class GRPCServerSession: HTTP2Session {
     }
   }
 
-  /// ``shutdown(now:)`` has come to its end: the peer knows which calls were not looked at.
+  /// Whether ``shutdown(now:)`` has issued its final GOAWAY, which identifies the unprocessed
+  /// calls.
   public var isDrained: Bool {
     if case .announced = drain { !hasFailed && !isTerminating } else { false }
   }

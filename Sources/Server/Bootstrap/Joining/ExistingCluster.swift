@@ -12,7 +12,7 @@ struct ExistingCluster: Equatable {
   let local: MemberID
   /// Ascending by id, with this member.
   let members: [MemberRecord]
-  /// Of those that said it.
+  /// The oldest release among the members that reported theirs.
   var oldestRelease: Release?
 }
 

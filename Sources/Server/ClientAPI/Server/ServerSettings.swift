@@ -74,7 +74,7 @@ public struct ServerSettings: Sendable {
 
 extension ServerSettings {
   var electionTimeout: Duration { tickInterval * electionTicks }
-  /// Below this no call is worth a line.
+  /// Calls that are faster than this are never logged as slow.
   var slowCallMin: Duration { min(slowRequest, slowApply) }
 }
 

@@ -7,9 +7,9 @@ import RaftActor
 import StoreActor
 import SwiftProtobuf
 
-/// etcd's services, and a call's way to the one of its method.
+/// Holds etcd's services, and routes each call to the service of its method.
 ///
-/// Belongs to a ``ClientServer``, or to whoever else hands calls in: nothing here knows of sockets or threads.
+/// It usually belongs to a ``ClientServer``, but does not depend on sockets or threads.
 final class Services {
   let turn: Turn
   let kv: KVService
@@ -37,7 +37,7 @@ final class Services {
 
   /// Which of the member's servers this is (``ServerInboxes``).
   let number: Int
-  /// By which workers on other threads answer.
+  /// The inbox to which workers on other threads send their results.
   let inbox: Inbox<ServerInput>
   private(set) var isShuttingDown = false
   private var ticks = 0
@@ -77,7 +77,7 @@ final class Services {
     guard let method = APIMethod(rawValue: rpc.route) else {
       return rpc.finish(APIMethod.unknown(path: rpc.path))
     }
-    // A client that has not heard the GOAWAY yet takes this to another member.
+    // A client that has not received the GOAWAY yet retries the call at another member.
     if isShuttingDown, method.mayLast, rpc.handBack() { return }
     let call = Call(rpc, method, on: connection, turn)
     rpc.userData = call
@@ -139,7 +139,8 @@ final class Services {
       if turn.storeStatus.auth.isEnabled {
         try admit(call)
       } else if call.showsToken, !call.hasCaughtUp {
-        // Whoever shows one knows that users are switched on, which this member may have yet to hear of.
+        // A token suggests that authentication was enabled by an entry that is not applied here
+        // yet.
         throw TokenPending()
       }
       try dispatch(call, message)
@@ -289,7 +290,7 @@ final class Services {
     ticks += 1
     let now = turn.now
     turn.tick()
-    // Clients watch their deadlines themselves; this is for those that do not.
+    // Most clients enforce their own deadlines. This handles the others.
     if ticks % 5 == 0 {
       turn.endOverdue()
       turn.releaseWindowOfLostWrites()

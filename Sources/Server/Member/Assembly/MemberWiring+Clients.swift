@@ -65,7 +65,7 @@ extension MemberWiring {
     return settings
   }
 
-  /// What the process may open, less some for files and peers, as in etcd.
+  /// The descriptor limit minus a reserve for files and peers, as in etcd.
   private static var connectionsMax: Int {
     guard let limit = DescriptorLimit.current else { return 1024 }
     let reserved = MemberProgram.descriptorsReserved + DescriptorLimit.reservedForLeases
@@ -88,7 +88,7 @@ final class ServersWithConnections: Sendable {
 
   init(_ count: Int) { numbers = Mutex(Set(0..<count)) }
 
-  /// This server has none left. Whether that makes it the last; true once.
+  /// Records that a server has no connections left. Returns true once, for the last server.
   func isLast(_ number: Int) -> Bool {
     numbers.withLock { $0.remove(number) != nil && $0.isEmpty }
   }

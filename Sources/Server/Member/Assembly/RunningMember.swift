@@ -64,7 +64,7 @@ final class RunningMember: SupervisedMember {
       wiring.storage, wiring.configuration, metrics: metrics.setup, log: log)
   }
 
-  /// The signal that ended the member, 0 if the cluster did.
+  /// The signal that stopped the member, or 0 if it was removed from the cluster.
   var signal: Int32 { endedBy.load(ordering: .relaxed) }
 
   func startSupervisor(_ wiring: MemberWiring) {

@@ -10,7 +10,7 @@ import StoreActor
 ///
 /// Belongs to the server's thread.
 final class ClientConnection: GRPCServerDelegate {
-  /// Output of a connection that ends, at its end.
+  /// The most output that is still sent when a connection closes.
   private static let lastOutputBytesMax = 1 << 20
   /// How long a client may take over the head of a request, or its first bytes once it has begun.
   private static let headTime: Duration = .seconds(30)
@@ -36,15 +36,15 @@ final class ClientConnection: GRPCServerDelegate {
   private var sniffedBytes = 0
   // Unchecked exclusivity: the marked properties are only ever read or changed in one step.
   @exclusivity(unchecked) var account: ConnectionAccount
-  /// Of the last call.
+  /// The profile of the last call.
   private var client: ClientProfile?
-  /// How often it was told of output since it was flushed; above 0 it waits for that.
+  /// How often output was added since the last flush. If it is above 0, a flush is scheduled.
   private(set) var touchCount = 0
-  /// About what is left to send of answers that came in pieces.
+  /// The approximate unsent bytes of large responses.
   var longAnswerBytes = 0
   private var isClosed = false
-  /// Everything is answered, and the client has been asked to go: it may still be sending, and would lose what it has
-  /// not read yet if the socket were closed on that (RFC 9293, 3.6.1).
+  /// The connection has drained after a GOAWAY, but stays open. The client may still be sending,
+  /// and closing would then reset the connection and discard unread responses (RFC 9293, 3.6.1).
   private var isLingering = false
 
   init(id: UInt64, stream: StreamConnection, endpoint: ClientEndpoint, now: Instant) {
@@ -58,8 +58,8 @@ final class ClientConnection: GRPCServerDelegate {
     stream.readBytesPerTurn = account.input.bytesPerTurn
   }
 
-  /// What a call says of its client. Calls of one connection nearly always say the same, and share the
-  /// memory of it: nothing is looked up then.
+  /// Returns a call's client profile. It is cached, because the calls of a connection nearly always
+  /// have the same headers.
   func profile(of call: ServerCall, _ requests: Labelled<Counter>) -> ClientProfile {
     if let client, client.fields == call.fields { return client }
     let new = ClientProfile(call.fields, requests)
@@ -77,7 +77,7 @@ final class ClientConnection: GRPCServerDelegate {
     if let session {
       if !session.receive(bytes, now: now) { return sessionEnded(session) }
       endpoint.services.turn.admission.slowDownBurst(of: session)
-      // Most requests are answered later, and then tell of themselves.
+      // Most requests are answered later, and their responses schedule the flush.
       if session.wantsWrite { touch() }
       serveQueuedReads()
     } else {
@@ -100,8 +100,8 @@ final class ClientConnection: GRPCServerDelegate {
     first.withUnsafeBytes { receive($0, now: now) }
   }
 
-  /// The client has ended its half of the connection. Only HTTP/1.1 knows such clients: behind the end of an
-  /// HTTP/2 connection nobody waits, in Go's servers as here.
+  /// Handles a client's half-close. Only HTTP/1.1 clients still expect responses after it, so an
+  /// HTTP/2 connection is closed, as in Go's servers.
   func receivedEnd() {
     guard let http1 else { return close() }
     http1.receivedEnd()
@@ -119,7 +119,7 @@ final class ClientConnection: GRPCServerDelegate {
     if touchCount == 1 { endpoint.connections.touched(self) }
   }
 
-  /// Sends everything that has collected in this turn with one system call.
+  /// Writes the output of this event loop iteration, normally with one system call.
   func flush() {
     touchCount = 0
     guard !isClosed else { return }
@@ -148,7 +148,7 @@ final class ClientConnection: GRPCServerDelegate {
     account.setUnread(bytes: isClosed ? 0 : (session?.queuedBytes ?? 0) + stream.queuedBytes)
   }
 
-  /// Streams may have ended.
+  /// Admits queued reads, because finished streams may have freed part of the in-flight limit.
   private func serveQueuedReads() {
     guard account.queuedBytes > 0 else { return }
     let services = endpoint.services
@@ -157,7 +157,8 @@ final class ClientConnection: GRPCServerDelegate {
     }
   }
 
-  /// Events do not wait in line with long answers: watchers that fall behind are read from history, which costs more.
+  /// Schedules the remaining output. Only connections with large responses queue in the backlog.
+  /// Watch events skip it, because a watcher that falls behind needs a more expensive history scan.
   private func goOnLater() {
     guard longAnswerBytes > 0, touchCount == 0 else { return touch() }
     touchCount = 1
@@ -211,7 +212,7 @@ final class ClientConnection: GRPCServerDelegate {
     }
   }
 
-  /// Since when the client has owed the rest of what it began; nil while it owes nothing.
+  /// When an incomplete preface or request head began to arrive. Nil if there is none.
   private var owingSince: Instant? {
     sniffer != nil ? (sniffedBytes > 0 ? acceptedAt : nil) : http1?.owingSince
   }
@@ -297,7 +298,7 @@ final class ClientConnection: GRPCServerDelegate {
     (request.userData as? HTTP2Request)?.exchange.ended()
   }
 
-  /// Whether what is said here is encrypted.
+  /// Whether the connection uses TLS.
   var isSecure: Bool { stream.filter != nil }
 
   /// A request has arrived.
