@@ -228,19 +228,4 @@ public struct KeyIndex: Sendable {
     }
     return sum
   }
-
-  /// Bytes of heap the index takes, unused capacity included.
-  public var footprintBytes: Int {
-    let entryBytes = MemoryLayout<KeyEntry>.stride
-    let leafBytes = leaves.reduce(leaves.capacity * MemoryLayout<Leaf>.stride) {
-      $0 + $1.keys.footprint + $1.entries.capacity * entryBytes
-    }
-    let branchBytes = branches.reduce(branches.capacity * MemoryLayout<Branch>.stride) {
-      $0 + $1.separators.footprint + $1.children.capacity * 4 + $1.live.capacity * 8
-    }
-    let markBytes = histories.reduce((histories.capacity + historyBytes.capacity) * 8) {
-      $0 + ($1.isEmpty ? 0 : 32 + $1.capacity * MemoryLayout<OlderMark>.stride)
-    }
-    return leafBytes + branchBytes + markBytes
-  }
 }

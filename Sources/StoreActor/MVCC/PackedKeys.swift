@@ -21,9 +21,6 @@ struct PackedKeys: Sendable {
 
   var count: Int { slots.count }
 
-  /// Bytes of heap behind these keys, unused capacity included.
-  var footprint: Int { bytes.capacity + slots.capacity * MemoryLayout<Slot>.stride }
-
   subscript(slot: Int) -> Bytes { Bytes(bytes[start(of: slot)..<Int(slots[slot].end)]) }
 
   private func start(of slot: Int) -> Int { slot == 0 ? 0 : Int(slots[slot - 1].end) }
