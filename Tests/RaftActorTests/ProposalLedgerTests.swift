@@ -41,7 +41,9 @@ import Testing
     for id: UInt64 in [1, 3] {
       ledger.add(.init(term: 2, number: id, tick: 0, ids: [id], payloads: [payload(id)]))
     }
-    ledger.fenced(number: 2, at: 10)
+    // The leader of another term knows nothing about these batches.
+    ledger.fenced(number: 4, at: 9, term: 3)
+    ledger.fenced(number: 2, at: 10, term: 2)
     let lost = [9, 10, 11].map { ledger.reached($0).map(\.id) }
     #expect(lost == [[], [1], []])
   }

@@ -93,7 +93,7 @@ public struct Message: Equatable, Sendable {
     /// An extension of Apus: a proposal that counts only once, and only in the message's term. The
     /// number leaves room for further kinds of etcd.
     case numberedProposal = 100
-    /// The response to a numbered proposal without entries; see ``ProposalLedger/fenced(number:at:)``.
+    /// The response to a numbered proposal without entries; see ``ProposalLedger/fenced(number:at:term:)``.
     case proposalFence
   }
 

@@ -67,7 +67,9 @@ struct ProposalLedger {
 
   /// The leader's log ended at `index` when it began to refuse all batches below `number`. This
   /// reveals a loss when no later batch follows, like TCP's tail loss probe (RFC 8985).
-  mutating func fenced(number: UInt64, at index: LogIndex) {
+  mutating func fenced(number: UInt64, at index: LogIndex, term: Term) {
+    // A batch of an earlier term may lie beyond this index in a log that a later leader commits.
+    guard oldest?.term == term else { return }
     // A fence that moved on with every response might never be reached.
     if fence == nil, oldest?.number ?? .max < number { fence = (number, index) }
   }

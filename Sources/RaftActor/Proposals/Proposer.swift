@@ -55,7 +55,7 @@ struct Proposer {
   /// Called after the core has seen the message.
   mutating func heard(_ message: Message, _ core: inout RaftCore) {
     if message.kind == .proposalFence, message.logTerm == core.configuration.session {
-      ledger.fenced(number: message.index, at: message.commit)
+      ledger.fenced(number: message.index, at: message.commit, term: message.term)
     }
     guard message.from == silentLeader, message.isFromLeader else { return }
     silentLeader = 0

@@ -155,12 +155,14 @@ import Testing
     #expect(machine.isFinished)
   }
 
-  @Test func keyCreatedAfterTheCancellationIsDeleted() throws {
+  @Test func keyCreatedAfterTheCancellationIsDeletedUnlessItIsFirst() throws {
     var machine = lock()
     _ = machine.handle(.started)
     #expect(machine.handle(.cancelled).isEmpty)
     let actions = machine.handle(.answered(.entered(at: 7, oldest: ("q/2a", 7))))
-    #expect(actions.onlyWrite?.success.first?.requestDeleteRange.key == key)
+    let write = try #require(actions.onlyWrite)
+    #expect(write.success.isEmpty)
+    #expect(write.failure.first?.requestTxn.success.first?.requestDeleteRange.key == key)
   }
 
   @Test func cancelledCallLeavesAnEarlierCallsKeyAlone() {

@@ -213,7 +213,7 @@ struct AcquireMachine {
   private mutating func leave(_ error: EtcdError?) -> [ConcurrencyAction] {
     guard ownsLease || revision != 0 else { return end(error) }
     state = .leaving(isAbandoned ? nil : error)
-    return [release]
+    return [isAbandoned ? lateRelease : release]
   }
 
   private var release: ConcurrencyAction {

@@ -30,6 +30,8 @@ extension Turn {
     _ kind: InternalRequestEnvelope.Kind, _ message: UnsafeRawBufferPointer, for call: Call,
     takesSpace: Bool = false, operations: Int = 1
   ) throws {
+    // The client may have left while an earlier step of the call waited for a leader.
+    guard !call.isOver else { return }
     let caller = try caller(of: call)
     if takesSpace, isUnderSpaceAlarm { return proposeUnderAlarm(kind, Bytes(message), for: call) }
     let id = ids.next()
