@@ -177,7 +177,16 @@ extension WALReader {
         throw .corrupt(file: path(name), offset: record.offset, reason: "conflicting metadata")
       }
       summary.metadata = metadata
-    case .state: summary.hardState = try decode(record, in: name) as HardState
+    case .state:
+      // No checksum covers the type, and an entry's differs from a hard state's in one bit. An entry
+      // gives itself away by its data, or else reads as a vote in term 0.
+      let state: HardState = try decode(record, in: name)
+      let hasData = (try? Entry(decoding: record.data))?.data.isEmpty == false
+      guard !hasData, state.term != 0 || state.vote == 0 else {
+        throw .corrupt(
+          file: path(name), offset: record.offset, reason: "an entry has the type of a hard state")
+      }
+      summary.hardState = state
     case .snapshot:
       summary.snapshots.append((try decode(record, in: name) as WALSnapshotRecord).metadata)
     case .entry, .crc: break

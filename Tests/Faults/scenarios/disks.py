@@ -277,7 +277,8 @@ def flipped_store(ctx):
     ctx.wait(0.3)  # committed to the file by then
     member.kill()
     store = member.store_tree
-    value = ctx.random.choice(list(rows)).value if rows else b""
+    # Only short values have a length of one byte.
+    value = ctx.random.choice([row.value for row in rows if len(row.value) < 128] or [b""])
     # The value's field in a stored record. Values are ASCII, so no other value looks like the damaged one.
     good = b"*" + bytes([len(value)]) + value
     bad = good[:-1] + bytes([good[-1] ^ 0x80])

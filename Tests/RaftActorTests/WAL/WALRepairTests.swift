@@ -102,6 +102,23 @@ import Testing
     }
   }
 
+  /// The last entry would otherwise vanish, because it leaves no hole.
+  @Test(arguments: [
+    Entry(term: 1, index: 1), Entry(term: 1, index: 1, kind: .configurationChange, data: [1]),
+  ])
+  func anEntryWithTheTypeOfAHardStateIsRefused(entry: Entry) throws {
+    let fixture = try LogFixture(segmentBytes: 4096, slackBytes: 512)
+    let log = try fixture.create()
+    let start = log.position
+    log.append(hardState: HardState(term: 1, vote: 1, commit: 0), entries: [entry])
+    try log.close()
+    fixture.disk.edit(fixture.path()) { $0[start + 9] ^= 1 }
+    #expect(
+      walError { try fixture.open().log.close() }
+        == .corrupt(
+          file: fixture.path(), offset: start, reason: "an entry has the type of a hard state"))
+  }
+
   /// The worst kind: what is missing looks exactly like a clean end or a torn tail.
   @Test func syncedRecordsNeverVanishSilently() throws {
     let (fixture, batch) = try unsynced()
