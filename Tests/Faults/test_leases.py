@@ -47,6 +47,8 @@ def members():
         leading = until(cluster.leader_now)
         leader, follower = Calls(leading, stack), Calls(next(each for each in cluster.members if each is not leading), stack)
         follower.grant(1)
+        # Within a tick of the cluster's first lease, a renewal is a linearizable read, which waits for puts.
+        leader.renew(1)
         leading.disk(("sync", "/wal/", "delay", 2000, -1))
         yield leader, follower
 
