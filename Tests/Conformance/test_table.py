@@ -13,7 +13,7 @@ RELEASES = {"etcd34": "3.4", "etcd35": "3.5"}
 
 def row(entry):
     releases = ", ".join(RELEASES[kind] for kind in entry.kinds)
-    return f"| `{entry.id}` | {releases} | {entry.reason} | {entry.text} |"
+    return f"| `{entry.id}` | {releases} | {entry.text} |"
 
 
 def test_ids_are_unique():
@@ -23,7 +23,8 @@ def test_ids_are_unique():
 
 def test_document_mirrors_the_table():
     documented = [line for line in DOCUMENT.read_text().splitlines() if re.match(r"\| `[a-z0-9-]+` \|", line)]
-    expected = [row(entry) for entry in DIFFERENCES]
+    # The document has one table for each origin, with Apus's own differences first.
+    expected = [row(entry) for entry in sorted(DIFFERENCES, key=lambda entry: entry.reason != "Apus")]
     assert documented == expected, "rows expected in docs/compatibility.md:\n" + "\n".join(expected)
 
 

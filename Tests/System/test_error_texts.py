@@ -14,8 +14,6 @@ from harness import ROOT, Cluster
 from relay import move_leader
 
 HERE = pathlib.Path(__file__).parent
-COMPATIBILITY = ROOT / "docs" / "compatibility.md"
-EXPLAINED_SECTION = "## Error texts that do not occur"
 
 # Text -> where it is provoked: here (the test's name), or in the test file that is about it.
 TEXTS = {
@@ -62,11 +60,31 @@ TEXTS = {
     "mutex: session is expired": "test_concurrency.py",
     '"leader" field must be provided': "test_concurrency.py",
 }
+# Texts that are impossible or rare in Apus, and that no test here provokes.
 EXPLAINED = {
-    "etcdserver: member ID already exist", "etcdserver: cluster ID mismatch", "etcdserver: not capable",
-    "etcdserver: leader changed", "etcdserver: request timed out, waiting for the applied index took too long",
-    "etcdserver: watch canceled", "etcdserver: request canceled", "etcdserver: context deadline exceeded",
-    "etcdserver: too many requests", "raft proposal dropped", "not a primary lessor",
+    # A new member's ID is derived from its URLs and the time. Equal IDs would need equal URLs, which are refused first.
+    "etcdserver: member ID already exist",
+    # etcd defines it, but no client RPC returns it.
+    "etcdserver: cluster ID mismatch",
+    # It reports an unknown cluster version, and Apus knows every version that it can join.
+    "etcdserver: not capable",
+    # Linearizable reads and `LeaseTimeToLive` are retried under the new leader.
+    "etcdserver: leader changed",
+    # It requires a leader that takes more than a second to apply committed entries during a lease request.
+    # Applying does not wait for disk writes.
+    "etcdserver: request timed out, waiting for the applied index took too long",
+    # It is sent to a client that has cancelled its stream and no longer reads it.
+    "etcdserver: watch canceled",
+    # It is sent to a client that has cancelled its request.
+    "etcdserver: request canceled",
+    # etcd defines it, but servers send `context deadline exceeded`.
+    "etcdserver: context deadline exceeded",
+    # It is returned at the overload limits, whose defaults need more memory than a test should use.
+    "etcdserver: too many requests",
+    # Proposals wait for a leader. A proposal that cannot be held fails with `etcdserver: request timed out`.
+    "raft proposal dropped",
+    # Keepalives are retried at the next leader until they time out.
+    "not a primary lessor",
 }
 
 CODES = {
@@ -112,9 +130,7 @@ class Stubs:
 
 
 def test_nothing_is_left_out():
-    """Each text has a test that names it, or a reason in the documentation why it cannot occur."""
-    table = COMPATIBILITY.read_text().split(EXPLAINED_SECTION)[1].split("\n## ")[0]
-    assert set(re.findall(r"^\| `([^`]+)`", table, re.MULTILINE)) == EXPLAINED
+    """Each text has a test that names it, or a reason in EXPLAINED why it cannot occur."""
     assert not EXPLAINED & set(TEXTS)
     for text, place in TEXTS.items():
         if place.endswith(".py"):
