@@ -18,4 +18,5 @@ jobs:
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/prepare
       - run: .ci/run

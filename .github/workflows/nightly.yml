@@ -18,7 +18,12 @@ jobs:
           - scripts/test extended -k test_kubernetes.py
           - scripts/test extended -k test_systemd.py
           - scripts/test extended -k 'not test_kubernetes.py and not test_systemd.py'
+          - scripts/test faults -m extended
+          - APUS_IDLE=10000 scripts/test system -k test_idle_connections
           - scripts/faults
+          - scripts/sanitize address
+          - scripts/sanitize thread
+          - scripts/sanitize cluster
     runs-on: ubuntu-latest
     timeout-minutes: 240
     container:
