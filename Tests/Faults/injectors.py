@@ -5,10 +5,9 @@ import pathlib
 import signal
 import subprocess
 import tempfile
-import time
 
 import grpc
-from harness import PROGRAMS, Cluster, Member, free_ports
+from harness import PROGRAMS, Cluster, Member, free_ports, poll
 
 import protos
 
@@ -215,15 +214,11 @@ class FaultCluster(Cluster):
 
     def leader_now(self, within=3):
         """The leader if one is to be found soon, else None. Asks only members that can answer."""
-        deadline = time.monotonic() + within
-        while time.monotonic() < deadline:
-            for member in self.members:
-                if member.running and not member.paused:
-                    status = member.status()
-                    if status and status.leader == status.header.member_id:
-                        return member
-            time.sleep(0.1)
-        return None
+        def leads(member):
+            status = member.running and not member.paused and member.status()
+            return status and status.leader == status.header.member_id
+
+        return poll(lambda: next(filter(leads, self.members), None), within, interval=0.1)
 
     def note_crashes(self):
         """Members that ended though nobody ended them. Each end is noted once."""

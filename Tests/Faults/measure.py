@@ -4,6 +4,8 @@ import statistics
 import threading
 import time
 
+from harness import poll
+
 import protos
 
 from .injectors import FaultCluster
@@ -60,9 +62,7 @@ def failover(kills=KILLS):
             def first():
                 return min((done for w in writers for done, _ in w.done[-5:] if done > killed + 0.02), default=None)
 
-            while time.monotonic() < deadline and first() is None:
-                time.sleep(0.001)
-            times.append((first() or deadline) - killed)
+            times.append((poll(first, deadline - time.monotonic(), interval=0.001) or deadline) - killed)
             for each in writers:
                 each.stop()
             leader.start()

@@ -13,6 +13,7 @@ import traceback
 from collections import Counter
 
 import grpc
+from harness import poll
 
 from . import scenarios, wal
 from .checker import check
@@ -199,7 +200,7 @@ def finish(ctx, collectors, others):
     recorder, rpc = ctx.recorder, ctx.api.rpc
     calls = {m.name: Stubs(ctx.api, m.endpoint, m.cluster.guard) for m in ctx.members}
     first = calls[ctx.members[0].name]
-    if not until(lambda: not first.lease.LeaseLeases(rpc.LeaseLeasesRequest(), timeout=2).leases, 25):
+    if not retry(lambda: not first.lease.LeaseLeases(rpc.LeaseLeasesRequest(), timeout=2).leases, 25):
         ctx.problems.append("leases that should have run out are still there")
 
     def last_write():
@@ -209,12 +210,12 @@ def finish(ctx, collectors, others):
                            rpc.PutRequest(key=b"tombstone", value=b"%d:last" % client), 3)
         return op.response.header.revision if op.outcome == OK else 0
 
-    revision = until(last_write, 30)
+    revision = retry(last_write, 30)
     if not revision:
         ctx.problems.append("no write succeeds after all was healed")
         return
     for each in collectors:
-        if not until(lambda each=each: each.shown >= revision, 20):
+        if not retry(lambda each=each: each.shown >= revision, 20):
             ctx.problems.append(f"the collector at {each.member.name} stays at {each.shown} of {revision}")
     for each in others:
         opened = each.open
@@ -226,7 +227,7 @@ def finish(ctx, collectors, others):
         # A watch on the future need not be shown anything.
         if opened is None or each.watch.request.start_revision > revision:
             continue
-        if not until(reached, 8, 0.3):
+        if not retry(reached, 8, 0.3):
             ctx.problems.append(f"{each.watch} stays at {each.shown} of {revision}")
     for member in ctx.members:
         recorder.history.finals[member.name] = final(calls[member.name], rpc, revision)
@@ -237,13 +238,13 @@ def finish(ctx, collectors, others):
 def final(calls, rpc, revision):
     every = rpc.RangeRequest(key=b"\0", range_end=b"\0")
     serial = rpc.RangeRequest(key=b"\0", range_end=b"\0", serializable=True)
-    hashed = until(lambda: calls.maintenance.HashKV(rpc.HashKVRequest(revision=revision), timeout=5), 10)
-    leases = until(lambda: calls.lease.LeaseLeases(rpc.LeaseLeasesRequest(), timeout=3), 10)
-    listed = until(lambda: calls.cluster.MemberList(rpc.MemberListRequest(linearizable=True), timeout=3), 10)
+    hashed = retry(lambda: calls.maintenance.HashKV(rpc.HashKVRequest(revision=revision), timeout=5), 10)
+    leases = retry(lambda: calls.lease.LeaseLeases(rpc.LeaseLeasesRequest(), timeout=3), 10)
+    listed = retry(lambda: calls.cluster.MemberList(rpc.MemberListRequest(linearizable=True), timeout=3), 10)
     # What a member does not answer is None.
     return {
-        "linear": until(lambda: calls.kv.Range(every, timeout=3), 10),
-        "serial": until(lambda: calls.kv.Range(serial, timeout=3), 10),
+        "linear": retry(lambda: calls.kv.Range(every, timeout=3), 10),
+        "serial": retry(lambda: calls.kv.Range(serial, timeout=3), 10),
         "hash": hashed and hashed.hash,
         "leases": leases and sorted(each.ID for each in leases.leases),
         "members": listed and sorted((each.ID, each.name, *each.peerURLs, *each.clientURLs, each.isLearner)
@@ -262,18 +263,9 @@ def read_logs(ctx):
             ctx.problems.append(f"log of {member.name}: {error}")
 
 
-def until(attempt, seconds, pause=0.1):
+def retry(attempt, seconds, pause=0.1):
     """The first true answer of `attempt`, or None. Failing calls count as no."""
-    deadline = time.monotonic() + seconds
-    while True:
-        try:
-            if answer := attempt():
-                return answer
-        except grpc.RpcError:
-            pass
-        if time.monotonic() > deadline:
-            return None
-        time.sleep(pause)
+    return poll(attempt, seconds, despite=grpc.RpcError, interval=pause)
 
 
 def summarize(result, ctx, begun, healed, halted):

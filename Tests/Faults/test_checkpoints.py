@@ -1,9 +1,10 @@
 """Checkpoints of leases on real processes whose clocks run twenty times as fast: five minutes are fifteen seconds."""
 
-import os
+import re
 import time
 
 import pytest
+from harness import until
 
 from .injectors import FaultCluster
 
@@ -18,27 +19,21 @@ SLOW = ("--heartbeat-interval", "2000", "--election-timeout", "20000")
 
 def remaining(cluster, lease):
     """What the leader says is left, asked through any member."""
-    for _ in range(100):
-        shown = cluster.ctl("lease", "timetolive", lease).stdout.split()
-        # lease 694d8f0e0c1a3302 granted with TTL(2000s), remaining(1999s)
-        if len(shown) == 6:
-            return int(shown[-1].removeprefix("remaining(").removesuffix("s)"))
-        time.sleep(0.1)
-    raise AssertionError("nobody knows the lease")
+    # lease 694d8f0e0c1a3302 granted with TTL(2000s), remaining(1999s)
+    return int(until(lambda: re.search(r"remaining\((-?\d+)s\)", cluster.ctl("lease", "timetolive", lease).stdout),
+                     30, "member that knows the lease")[1])
 
 
 def lead_anew(cluster, old):
     """Kills the leader; the others find a new one."""
     old.kill()
-    deadline = time.monotonic() + 20
-    while (leader := cluster.leader_now()) is None or leader is old:
-        assert time.monotonic() < deadline
+    leader = until(cluster.leader_now, 20, "new leader")
     old.start()
     old.wait_ready()
     return leader
 
 
-@pytest.mark.skipif(not os.environ.get("APUS_CHECKPOINTS"), reason="takes a minute: APUS_CHECKPOINTS=1")
+@pytest.mark.extended
 @pytest.mark.parametrize("flags", [
     (), ("--experimental-enable-lease-checkpoint",),
     ("--experimental-enable-lease-checkpoint", "--experimental-enable-lease-checkpoint-persist"),

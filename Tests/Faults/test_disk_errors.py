@@ -1,7 +1,6 @@
 """Each error of each file call has one right reaction: go on, refuse one call, or end with a reason."""
 
 import errno
-import time
 
 import pytest
 from harness import until
@@ -50,7 +49,7 @@ def test_a_log_without_room_waits_for_it(code):
         member.disk(("write", ".wal", "errno", code, -1))
         member.kill()
         member.start()
-        time.sleep(1)
+        until(lambda: not member.running or "WAL disk is full" in member.log_since_start(), 30, "failed write")
         member.disk()
         if not member.running:  # what was not on the disk could not be put there
             assert "free disk space there" in member.log_since_start()
@@ -89,8 +88,8 @@ def test_a_copy_that_fails_does_not_replace_the_store(call, code):
         member, = cluster.members
         for number in range(5):
             cluster.ctl("put", f"key{number}", VALUE, check=True)
-        time.sleep(1)
         file = member.store_tree
+        until(lambda: b"key4" in file.read_bytes(), what="commit of the keys")
         before = file.stat().st_ino
         member.disk((call, "store.lmdb.tmp", "errno", code, 1))
         done = cluster.ctl("defrag")

@@ -1,8 +1,8 @@
 """A minute of faults on real processes. The long runs are scripts/faults."""
 
-import time
 
 import pytest
+from harness import until
 
 from . import scenarios
 from .injectors import ENOSPC, FaultCluster
@@ -38,19 +38,19 @@ def test_full_disk_of_a_follower_stops_nobody():
         follower.disk(full)
         cluster.ctl("put", "k", "1", check=True)
         follower.wait_log("data directory disk is full", 5)
-        time.sleep(1)
+        hits = follower.disk_hits()
+        until(lambda: follower.disk_hits() > hits, what="retry of the commit")
         assert cluster.ctl("alarm", "list", check=True).stdout == ""
         for member in cluster.members:
             cluster.ctl("put", "k", "2", endpoints=[member.endpoint], check=True)
         follower.disk()
         leader.disk(full)
         cluster.ctl("put", "k", "3")  # may be refused: the one before is enough to find out
-        deadline = time.monotonic() + 5
-        while "NOSPACE" not in cluster.ctl("alarm", "list", check=True).stdout:
-            assert time.monotonic() < deadline, "no alarm"
-            time.sleep(0.1)
+        until(lambda: "NOSPACE" in cluster.ctl("alarm", "list", check=True).stdout, 5, "alarm")
         assert "database space exceeded" in cluster.ctl("put", "k", "4").stderr
+        commits = "etcd_disk_backend_commit_duration_seconds_count"
+        before = leader.metric(commits)
         leader.disk()
-        time.sleep(1.2)
+        until(lambda: leader.metric(commits) > before, what="successful commit")
         cluster.ctl("alarm", "disarm", check=True)
         cluster.ctl("put", "k", "5", check=True)

@@ -10,7 +10,8 @@ import shutil
 import subprocess
 import tempfile
 import threading
-import time
+
+from harness import until
 
 PROGRAM = shutil.which("chromium")
 KEYS = {"Enter": (13, "\r"), "Tab": (9, ""), "Escape": (27, ""), "ArrowDown": (40, ""), "ArrowUp": (38, ""),
@@ -104,11 +105,7 @@ class Browser:
 
     def wait(self, condition, timeout=15):
         """Until an expression is true. Its value."""
-        deadline = time.monotonic() + timeout
-        while not (value := self.run(condition)):
-            assert time.monotonic() < deadline, f"not within {timeout} s: {condition}\n{self.text()[:2000]}"
-            time.sleep(0.05)
-        return value
+        return until(lambda: self.run(condition), timeout, condition, details=lambda: self.text()[:2000])
 
     def text(self):
         return self.run("document.body.innerText")

@@ -42,8 +42,13 @@ def fill_disk(disk):
             ballast.write(bytes(1 << 20))
 
 
-def until(condition, timeout=15, what="condition", despite=()):
-    """The first true answer of `condition`; errors of the kinds in `despite` count as no."""
+class TimedOut(AssertionError):
+    """A condition did not become true in time."""
+
+
+def until(condition, timeout=15, what="condition", despite=(), interval=0.05, details=None):
+    """Returns the first true result of `condition`. Errors of the kinds in `despite` count as false.
+    After the timeout, it fails with a message that includes the result of calling `details`."""
     deadline = time.monotonic() + timeout
     while True:
         try:
@@ -52,8 +57,16 @@ def until(condition, timeout=15, what="condition", despite=()):
         except despite:
             if time.monotonic() > deadline:
                 raise
-        assert time.monotonic() < deadline, f"no {what} within {timeout} s"
-        time.sleep(0.05)
+        if time.monotonic() > deadline:
+            raise TimedOut(f"no {what} within {timeout} s" + (f":\n{details()}" if details else ""))
+        time.sleep(interval)
+
+
+def poll(condition, timeout, despite=(), interval=0.05):
+    """Like `until`, but returns None after the timeout."""
+    with contextlib.suppress(TimedOut, despite):
+        return until(condition, timeout, despite=despite, interval=interval)
+    return None
 
 
 class Member:
@@ -147,16 +160,14 @@ class Member:
 
     def wait_log(self, text, timeout=20, needs=()):
         """Fails at once when this member has ended, or one of those that it `needs`."""
-        deadline = time.monotonic() + timeout
-        while text not in self.log_since_start():
-            for member in (self, *needs):
-                if member.process.poll() is not None:
-                    raise AssertionError(f"{member.name} ended with {member.process.returncode}:\n"
-                                         + member.log_text()[-3000:])
-            if time.monotonic() > deadline:
-                raise AssertionError(f"{self.name}: no {text!r} within {timeout} s:\n"
-                                     + self.log_text()[-3000:])
-            time.sleep(0.02)
+        def is_logged():
+            # The log is read afterwards, because a member may write the text just before it exits.
+            ended = next((member for member in (self, *needs) if member.process.poll() is not None), None)
+            found = text in self.log_since_start()
+            assert found or not ended, f"{ended.name} ended with {ended.process.returncode}:\n{ended.log_text()[-3000:]}"
+            return found
+
+        until(is_logged, timeout, f"{text!r} from {self.name}", interval=0.02, details=lambda: self.log_text()[-3000:])
 
     def metrics(self):
         """Its page of metrics. Over TLS nobody's certificate is looked at."""
@@ -232,6 +243,19 @@ class Cluster:
             raise AssertionError(f"{command}: {done.returncode}\n{done.stdout}\n{done.stderr}")
         return done
 
+    def ctl_despite(self, refusals, *arguments, timeout=20, **options):
+        """Repeats a command until it succeeds. Fails at once on an error that contains none of the `refusals`."""
+        done = None
+
+        def succeeds():
+            nonlocal done
+            done = self.ctl(*arguments, **options)
+            assert done.returncode == 0 or any(each in done.stderr for each in refusals), done
+            return done.returncode == 0
+
+        until(succeeds, timeout, "success", interval=0.3, details=lambda: done)
+        return done
+
     def new_member(self, kind, name):
         """A member that is not part of the cluster yet."""
         return Member(self, kind, name, *free_ports(2))
@@ -240,18 +264,10 @@ class Cluster:
         """Announces a new member with `member add`, and starts it as the answer says."""
         member = self.new_member(kind, name)
         flags = ["--learner"] if learner else []
-        deadline = time.monotonic() + timeout
-        while True:
-            done = self.ctl("member", "add", name, f"--peer-urls={member.peer_url}", *flags,
-                            endpoints=endpoints, version=version)
-            if done.returncode == 0:
-                break
-            # Members count as healthy once they have been connected for 5 s.
-            retries = ("unhealthy cluster" in done.stderr or "not enough started" in done.stderr
-                       or "too many learner" in done.stderr)
-            if not retries or time.monotonic() > deadline:
-                raise AssertionError(f"member add {name}: {done.stdout}{done.stderr}")
-            time.sleep(0.3)
+        # Members count as healthy once they have been connected for 5 s.
+        done = self.ctl_despite(["unhealthy cluster", "not enough started", "too many learner"],
+                                "member", "add", name, f"--peer-urls={member.peer_url}", *flags,
+                                endpoints=endpoints, version=version, timeout=timeout)
         told = dict(line.split("=", 1) for line in done.stdout.splitlines() if line.startswith("ETCD_"))
         member.state = told["ETCD_INITIAL_CLUSTER_STATE"].strip('"')
         member.initial_cluster = told["ETCD_INITIAL_CLUSTER"].strip('"')
@@ -267,14 +283,7 @@ class Cluster:
     def remove(self, name, *, endpoints=None, timeout=20):
         """Removes a member with `member remove`. Its process is not touched."""
         member_id = self.listed(endpoints)[name]["ID"]
-        deadline = time.monotonic() + timeout
-        while True:
-            done = self.ctl("member", "remove", f"{member_id:x}", endpoints=endpoints)
-            if done.returncode == 0:
-                break
-            if "unhealthy cluster" not in done.stderr or time.monotonic() > deadline:
-                raise AssertionError(f"member remove {name}: {done.stdout}{done.stderr}")
-            time.sleep(0.3)
+        self.ctl_despite(["unhealthy cluster"], "member", "remove", f"{member_id:x}", endpoints=endpoints, timeout=timeout)
         gone = next((m for m in self.members if m.name == name), None)
         self.members = [m for m in self.members if m is not gone]
         if gone:
@@ -283,15 +292,11 @@ class Cluster:
 
     def leader(self, timeout=15):
         """The member that leads, once there is one that all reachable members agree on."""
-        deadline = time.monotonic() + timeout
-        while time.monotonic() < deadline:
-            for member in self.members:
-                if member.process.poll() is None:
-                    status = member.status()
-                    if status and status.get("leader") == status["header"]["member_id"]:
-                        return member
-            time.sleep(0.1)
-        raise AssertionError("no leader")
+        def leads(member):
+            status = member.process.poll() is None and member.status()
+            return status and status.get("leader") == status["header"]["member_id"]
+
+        return until(lambda: next(filter(leads, self.members), None), timeout, "leader", interval=0.1)
 
     def followers(self):
         leader = self.leader()

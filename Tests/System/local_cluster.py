@@ -10,9 +10,8 @@ import signal
 import subprocess
 import tempfile
 import threading
-import time
 
-from harness import BUILD, free_ports
+from harness import BUILD, free_ports, poll, until
 
 LAUNCHER = BUILD / "launcher"
 MEMBER = os.environ.get("LAUNCHER_APUS")
@@ -73,13 +72,9 @@ class Local:
         return re.sub(r"\x1b\[[0-9;]*[mK]", "", self.output.decode(errors="replace"))
 
     def wait_for(self, text, timeout=30):
-        deadline = time.monotonic() + timeout
-        while text not in self.text():
-            assert time.monotonic() < deadline, f"no {text!r} in:\n{self.text()[-4000:]}"
-            if self.process.poll() is not None:
-                time.sleep(0.2)
-                assert text in self.text(), f"launcher ended before {text!r}:\n{self.text()}"
-            time.sleep(0.02)
+        poll(lambda: text in self.text() or self.process.poll() is not None, timeout, interval=0.02)
+        # The last output of a launcher that has exited may still be in the terminal.
+        assert poll(lambda: text in self.text(), 2), f"no {text!r}, exit code {self.process.poll()}:\n{self.text()[-4000:]}"
 
     def run(self, *arguments, timeout=60, environment=None):
         return subprocess.run([str(LAUNCHER), *arguments], cwd=self.folder, env=ENVIRONMENT | (environment or {}),
@@ -98,13 +93,8 @@ class Local:
         return {row["name"]: row for row in json.loads(done.stdout)["members"]}
 
     def wait_status(self, condition, timeout=15):
-        deadline = time.monotonic() + timeout
-        while True:
-            rows = self.status()
-            if condition(rows):
-                return rows
-            assert time.monotonic() < deadline, rows
-            time.sleep(0.1)
+        return until(lambda: rows if condition(rows := self.status()) else None, timeout, "such status",
+                     interval=0.1, details=self.status)
 
     def pids(self):
         return [row["pid"] for row in self.status().values() if row["pid"]]

@@ -1,9 +1,9 @@
 """Calls to one particular member, over gRPC and HTTP."""
 
 import http.client
-import time
 
 import grpc
+from harness import until
 
 
 class Client:
@@ -27,14 +27,11 @@ class Client:
 
 
 def expect_equal_hashes(api, cluster, timeout=20):
-    deadline = time.monotonic() + timeout
-    while True:
+    def hashes():
         revision = max(Client(api, m.endpoint).get(b"x").header.revision for m in cluster.members)
-        hashes = {Client(api, m.endpoint).hash_kv(revision).hash for m in cluster.members}
-        if len(hashes) == 1:
-            return
-        assert time.monotonic() < deadline, f"hashes differ: {hashes}"
-        time.sleep(0.2)
+        return {Client(api, m.endpoint).hash_kv(revision).hash for m in cluster.members}
+
+    until(lambda: len(hashes()) == 1, timeout, "equal hashes", interval=0.2, details=hashes)
 
 
 def get(port, path, method="GET", headers=None, body=None, timeout=12):

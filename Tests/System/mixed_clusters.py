@@ -1,7 +1,6 @@
 """What the tests of clusters with both etcd and Apus members share."""
 
 import json
-import time
 
 import grpc
 import harness
@@ -20,14 +19,15 @@ def expect_agreement(cluster):
 
 def lead_by(cluster, kind):
     """Gives leadership to a member of this kind."""
-    for _ in range(50):
+    def attempt():
         leader = cluster.leader()
         if leader.kind == kind:
             return leader
         target = next(m for m in cluster.members if m.kind == kind)
         cluster.ctl("move-leader", "{:x}".format(target.status()["header"]["member_id"]), endpoints=[leader.endpoint])
-        time.sleep(0.1)
-    raise AssertionError(f"no leader of kind {kind}")
+        return None
+
+    return harness.until(attempt, 60, f"leader of kind {kind}", interval=0.1)
 
 
 def until(attempt, seconds=10):

@@ -59,9 +59,10 @@ class WatchStream:
     def next(self, timeout=5):
         return self.answers.get(timeout=timeout)
 
-    def silent(self, seconds=0.3):
-        time.sleep(seconds)
-        return self.answers.empty()
+    def silent(self):
+        """Whether nothing arrives before the response to a later request, which is invalid and so has no effect."""
+        self.create(key=b"b", range_end=b"a")
+        return self.next().cancel_reason == "mvcc: watcher range is empty"
 
     def close(self):
         self.call.cancel()

@@ -7,14 +7,15 @@ kind of server (apus, etcd35).
 
 import json
 import os
+import pathlib
 import re
 import shlex
 import signal
 import subprocess
-import time
+import tempfile
 
 import pytest
-from harness import APUSCTL, ETCDCTL, Cluster
+from harness import APUSCTL, ETCDCTL, Cluster, until
 
 STOCK = ETCDCTL["3.5"]
 KIND = os.environ.get("OURS", "apus")
@@ -170,28 +171,35 @@ def test_a_value_from_standard_input_is_kept_byte_for_byte(cluster):
     assert run(STOCK, cluster.endpoints, "get", os.fsdecode(b"k\xff"))[0] == b"k\xff\nv\xfe\n"
 
 
-def follow(program, cluster, *arguments, seconds=1.0):
-    """What a watch has printed after a while."""
-    process = subprocess.Popen([str(program), "--endpoints", ",".join(cluster.endpoints), "watch", *arguments],
-                               stdout=subprocess.PIPE, stderr=subprocess.PIPE, env={"PATH": "/usr/bin:/bin"},
-                               # Whoever runs the tests in the background may have had it ignored.
-                               preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
-    time.sleep(seconds)
-    process.send_signal(signal.SIGINT)
-    out, _ = process.communicate(timeout=10)
-    return normalise(out), process.returncode
+def follow(program, cluster, *arguments, ending):
+    """What a watch has printed once its output matches the pattern `ending`, and its exit code after Ctrl-C."""
+    with tempfile.NamedTemporaryFile() as file:
+        printed = pathlib.Path(file.name).read_bytes
+        process = subprocess.Popen([str(program), "--endpoints", ",".join(cluster.endpoints), "watch", *arguments],
+                                   stdout=file, env={"PATH": "/usr/bin:/bin"},
+                                   # Whoever runs the tests in the background may have had it ignored.
+                                   preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
+        try:
+            until(lambda: re.search(ending, printed()), what="last event", details=printed)
+            process.send_signal(signal.SIGINT)
+            process.wait(10)
+        finally:
+            process.kill()
+        return normalise(printed()), process.returncode
 
 
 @pytest.mark.parametrize("output", FORMATS)
 def test_watches(cluster, output):
+    # The value of the last event is the name of the format, which JSON shows in base64.
+    ending = {"simple": rb"simple\n", "json": rb"anNvbg==.*\n", "fields": rb'"fields"\n"Lease" : 0\n'}[output]
     header = json.loads(run(STOCK, cluster.endpoints, "put", "w", "1", "-w", "json")[0])["header"]
     start = str(header["revision"])
-    for command in [("put", "w", "2"), ("del", "w"), ("put", "w/sub", "3")]:
+    for command in [("put", "w", "2"), ("del", "w"), ("put", "w/sub", "3"), ("put", "w", output)]:
         assert run(STOCK, cluster.endpoints, *command)[2] == 0
     for words in [("w", "--rev", start), ("--prefix", "w", "--rev", start, "--prev-kv"),
                   ("w", "w0", "--rev", start)]:
-        stock = follow(STOCK, cluster, *words, "-w", output)
-        ours = follow(APUSCTL, cluster, *words, "-w", output)
+        stock = follow(STOCK, cluster, *words, "-w", output, ending=ending)
+        ours = follow(APUSCTL, cluster, *words, "-w", output, ending=ending)
         assert ours == stock and ours[0], words
 
 
@@ -226,18 +234,20 @@ def test_the_life_of_a_lease(cluster):
     assert run(APUSCTL, cluster.endpoints, "get", "lk")[0] == b""
 
 
-def test_keep_alive_goes_on_until_the_lease_is_revoked(cluster):
+def test_keep_alive_goes_on_until_the_lease_is_revoked(cluster, tmp_path):
     out, _, _ = run(APUSCTL, cluster.endpoints, "lease", "grant", "3", "-w", "json")
     lease = "{:x}".format(json.loads(out)["ID"])
-    process = subprocess.Popen([str(APUSCTL), "--endpoints", cluster.endpoints[0], "lease", "keep-alive", lease],
-                               stdout=subprocess.PIPE, env={"PATH": "/usr/bin:/bin"})
+    log = tmp_path / "renewals"
+    with open(log, "wb") as file:
+        process = subprocess.Popen([str(APUSCTL), "--endpoints", cluster.endpoints[0], "lease", "keep-alive", lease],
+                                   stdout=file, env={"PATH": "/usr/bin:/bin"})
     try:
-        time.sleep(1.5)
+        until(lambda: log.read_text().count("keepalived") >= 2, what="second renewal", details=log.read_text)
         assert run(STOCK, cluster.endpoints, "lease", "revoke", lease)[2] == 0
-        out, _ = process.communicate(timeout=10)
+        process.wait(10)
     finally:
         process.kill()
-    lines = out.decode().splitlines()
+    lines = log.read_text().splitlines()
     assert process.returncode == 0 and lines[-1].endswith("expired or revoked.")
     assert len(lines) >= 3 and all("keepalived with TTL(3)" in line for line in lines[:-1])
 

@@ -42,10 +42,7 @@ class Running:
         return self.path.read_text()
 
     def wait_for(self, pattern, timeout=15):
-        deadline = time.monotonic() + timeout
-        while not re.search(pattern, self.text):
-            assert time.monotonic() < deadline, f"no {pattern!r} in {self.text!r}"
-            time.sleep(0.02)
+        until(lambda: re.search(pattern, self.text), timeout, repr(pattern), details=lambda: self.text)
 
     def interrupt(self, number=signal.SIGINT):
         self.process.send_signal(number)
@@ -58,10 +55,7 @@ def waiting(cluster, name):
 
 
 def wait_for_queue(cluster, name, count):
-    deadline = time.monotonic() + 15
-    while waiting(cluster, name) != count:
-        assert time.monotonic() < deadline, f"{waiting(cluster, name)} keys under {name}/, not {count}"
-        time.sleep(0.02)
+    until(lambda: waiting(cluster, name) == count, what=f"{count} keys under {name}/", details=lambda: waiting(cluster, name))
 
 
 @pytest.mark.parametrize("first, second", [(STOCK, APUSCTL), (APUSCTL, STOCK), (APUSCTL, APUSCTL)])

@@ -319,10 +319,7 @@ def test_a_promotion_takes_its_token_along():
             assert "permission denied" in ask("--user", "app:pw").stderr
             said = forwarders[cluster.members.index(leader)].said
             assert b"/members/promote/" not in said
-            deadline = time.monotonic() + 15
-            while (done := ask(*ROOT)).returncode:
-                assert "in sync with leader" in done.stderr and time.monotonic() < deadline, done.stderr
-                time.sleep(0.3)
+            cluster.ctl_despite(["in sync with leader"], *ROOT, "member", "promote", number, endpoints=[follower.endpoint], timeout=15)
             head = bytes(said).rpartition(b"POST /members/promote/")[2].partition(b"\r\n\r\n")[0]
             assert re.search(rb"\r\nAuthorization: [a-zA-Z]{16}\.\d+(\r\n|$)", head), head
     finally:

@@ -9,7 +9,7 @@ import time
 
 import pytest
 from certificates import Authority
-from harness import Cluster
+from harness import Cluster, until
 from load import BENCH, bench
 
 
@@ -55,8 +55,10 @@ def test_certificates_and_users(kind, tmp_path):
 @pytest.mark.alone
 def test_a_stall_is_seen_by_every_call_that_was_due(member):
     """A fixed rate: the server stands still for half a second, and two slots could hide that from a hundred calls."""
+    before = member.metric("etcd_mvcc_put_total")
+
     def stall():
-        time.sleep(1)
+        until(lambda: member.metric("etcd_mvcc_put_total") >= before + 100, what="load")
         member.process.send_signal(signal.SIGSTOP)
         time.sleep(0.5)
         member.process.send_signal(signal.SIGCONT)

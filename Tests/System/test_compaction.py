@@ -48,14 +48,8 @@ def test_automatic_compaction(mode, retention):
             time.sleep(2)
             assert not compacted(cluster, leader, 2)
             return
-        deadline = time.monotonic() + 15
-        while not compacted(cluster, leader, 10):
-            assert time.monotonic() < deadline
-            time.sleep(0.2)
+        until(lambda: all(compacted(cluster, member, 10) for member in cluster.members), what="compaction", interval=0.2)
         for member in cluster.members:
-            while not compacted(cluster, member, 10):  # A follower may be a moment behind.
-                assert time.monotonic() < deadline
-                time.sleep(0.05)
             logged = "starting auto periodic compaction" in member.log_text()
             assert logged == (member is leader)
         # A new leader goes on with it.
@@ -65,10 +59,7 @@ def test_automatic_compaction(mode, retention):
         before = revision(new)
         for index in range(5):
             cluster.ctl("put", "key", str(index), endpoints=[new.endpoint], check=True)
-        deadline = time.monotonic() + 15
-        while not compacted(cluster, new, before):
-            assert time.monotonic() < deadline
-            time.sleep(0.2)
+        until(lambda: compacted(cluster, new, before), what="compaction by the new leader", interval=0.2)
 
 
 def test_physical_compaction_waits_for_the_file(api):

@@ -3,13 +3,12 @@
 import signal
 import socket
 import threading
-import time
 import urllib.error
 import urllib.request
 
 import grpc
 import pytest
-from harness import Cluster
+from harness import Cluster, until
 
 
 def post(path, body):
@@ -71,8 +70,7 @@ def test_a_removed_member_of_etcd_learns_of_it():
         for member in others:
             member.wait_ready()
         endpoints = [member.endpoint for member in others]
-        while cluster.ctl("member", "remove", number, endpoints=endpoints).returncode:
-            time.sleep(0.5)
+        until(lambda: cluster.ctl("member", "remove", number, endpoints=endpoints).returncode == 0, 60, "removal", interval=0.5)
         removed.signal(signal.SIGCONT)
         assert removed.process.wait(15) == 0
         assert "the member has been permanently removed from the cluster" in removed.log_text()
@@ -98,15 +96,16 @@ def test_calls_to_a_member_that_stops_go_elsewhere(api):
         workers = [threading.Thread(target=work) for _ in range(12)]
         for worker in workers:
             worker.start()
-        time.sleep(1)
-        assert done[0]
-        assert stopping.stop() == -signal.SIGTERM
-        before = done[0]
-        time.sleep(1)
-        is_over.set()
+        try:
+            until(lambda: done[0] >= 200, 30, "writes")
+            assert stopping.stop() == -signal.SIGTERM
+            before = done[0]
+            until(lambda: done[0] >= before + 200, 30, "writes after the stop")
+        finally:
+            is_over.set()
         for worker in workers:
             worker.join()
-        assert done[0] > before and failures == []
+        assert failures == []
 
 
 def test_a_promoted_learner_serves_at_once(api):
@@ -120,11 +119,11 @@ def test_a_promoted_learner_serves_at_once(api):
             kv, members = api.grpc.KVStub(other), api.grpc.ClusterStub(one)
             with pytest.raises(grpc.RpcError, match="rpc not supported for learner"):
                 kv.Put(put, timeout=5)
-            while True:
-                try:
-                    members.MemberPromote(api.rpc.MemberPromoteRequest(ID=number), timeout=5)
-                    break
-                except grpc.RpcError as error:
-                    assert "in sync with leader" in error.details()
-                    time.sleep(0.2)
+
+            def is_promoted():
+                error = members.MemberPromote.future(api.rpc.MemberPromoteRequest(ID=number), timeout=5).exception()
+                assert error is None or "in sync with leader" in error.details()
+                return error is None
+
+            until(is_promoted, 30, "promotion")
             assert kv.Put(put, timeout=5).header.revision == 2

@@ -2,10 +2,9 @@
 
 import json
 import re
-import time
 
 import pytest
-from harness import Cluster
+from harness import Cluster, until
 from store_files import damage
 
 CORRUPT = "etcdserver: corrupt cluster"
@@ -23,13 +22,9 @@ def restart_damaged(cluster, member):
 
 
 def wait_alarm(cluster, seconds=20):
-    deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
-        lines = cluster.ctl("alarm", "list", check=True).stdout
-        if "CORRUPT" in lines:
-            return sorted(int(each) for each in re.findall(r"memberID:(\d+)", lines))
-        time.sleep(0.1)
-    raise AssertionError("no alarm")
+    lines = until(lambda: text if "CORRUPT" in (text := cluster.ctl("alarm", "list", check=True).stdout) else None,
+                  seconds, "alarm", interval=0.1)
+    return sorted(int(each) for each in re.findall(r"memberID:(\d+)", lines))
 
 
 def member_id(member):
@@ -168,7 +163,9 @@ def test_etcd_compares_with_apus():
         etcd = cluster.members[0]
         if cluster.leader() is not etcd:
             cluster.ctl("move-leader", f"{member_id(etcd):x}", check=True)
-        etcd.wait_log("finished peer corruption check")
-        time.sleep(2)
+        # The first check may have begun before the compaction, and the second raises its alarm in the background.
+        checked = "finished peer corruption check"
+        before = etcd.log_text().count(checked)
+        until(lambda: etcd.log_text().count(checked) >= before + 3, 30, "three checks")
         assert cluster.ctl("alarm", "list", check=True).stdout == ""
         assert '"number-of-peers-checked":2' in etcd.log_text()

@@ -1,13 +1,12 @@
 """Defragmentation while the member serves: what it gives back, whom it keeps waiting, and kills."""
 
-import contextlib
 import os
 import threading
 import time
 
 import grpc
 import pytest
-from harness import Cluster
+from harness import Cluster, until
 
 KEYS = 400
 VALUE = 64 << 10
@@ -44,14 +43,10 @@ class Load(threading.Thread):
 
 def wait_until_store_is_below(member, size):
     """What its files take on the disk."""
-    deadline = time.monotonic() + 20
-    while True:
-        with contextlib.suppress(FileNotFoundError):
-            sizes = {each.name: each.stat().st_blocks * 512 for each in member.store_tree.parent.iterdir()}
-            if sum(sizes.values()) < size:
-                return
-            assert time.monotonic() < deadline, sizes
-        time.sleep(0.1)
+    def sizes():
+        return {each.name: each.stat().st_blocks * 512 for each in member.store_tree.parent.iterdir()}
+
+    until(lambda: sum(sizes().values()) < size, 20, f"store below {size} bytes", despite=FileNotFoundError, details=sizes)
 
 
 def test_a_compaction_alone_gives_back_the_room_of_long_values(api):

@@ -8,7 +8,7 @@ import sys
 import time
 
 import pytest
-from harness import Cluster, fill_disk
+from harness import Cluster, fill_disk, until
 from load import bench
 
 MEBIBYTE = "v" * (1 << 20)
@@ -31,12 +31,11 @@ def log_bytes(member):
 
 
 def disarmed_put(cluster, key):
-    deadline = time.monotonic() + 15
-    while time.monotonic() < deadline:
+    def works():
         cluster.ctl("alarm", "disarm")
-        if cluster.ctl("put", key, "1").returncode == 0:
-            return
-    raise AssertionError(cluster.members[0].log_text()[-2000:])
+        return cluster.ctl("put", key, "1").returncode == 0
+
+    until(works, what="write", details=lambda: cluster.members[0].log_text()[-2000:])
 
 
 def test_a_full_disk_stops_writes_and_nothing_else(disk, tmp_path):
@@ -131,6 +130,7 @@ def test_a_copy_of_a_running_member_makes_a_cluster(order, tmp_path):
                 cluster.ctl("put", f"k{count:03}", "1", check=True)
 
         write(10)
+        # The pauses are longer than the commit interval, so that the copied folders are of different ages.
         time.sleep(0.8)
         copy = tmp_path / "copy"
         for folder in order:

@@ -10,10 +10,9 @@ import socket
 import struct
 import subprocess
 import tempfile
-import time
 
 import pytest
-from harness import PROGRAMS, Cluster, free_ports
+from harness import PROGRAMS, Cluster, free_ports, until
 from member_client import get
 
 
@@ -77,9 +76,10 @@ def test_without_quorum():
         survivor = cluster.members[0]
         for member in cluster.members[1:]:
             member.kill()
-        deadline = time.monotonic() + 15
-        while get(survivor.client_port, "/health")[1] != '{"health":"false","reason":"RAFT NO LEADER"}\n':
-            assert time.monotonic() < deadline, get(survivor.client_port, "/health")
+        # While the member still believes in a leader, /health would wait for the whole request timeout.
+        until(lambda: survivor.metric("etcd_server_has_leader") == 0, what="loss of the leader")
+        until(lambda: get(survivor.client_port, "/health")[1] == '{"health":"false","reason":"RAFT NO LEADER"}\n',
+              what="such reason", details=lambda: get(survivor.client_port, "/health"))
         assert get(survivor.client_port, "/health?serializable=true")[0] == 200
         assert get(survivor.client_port, "/livez")[0] == 200
         assert get(survivor.client_port, "/readyz?exclude=linearizable_read")[0] == 200

@@ -10,7 +10,7 @@ import time
 
 import grpc
 import pytest
-from harness import ROOT, Cluster
+from harness import ROOT, Cluster, until
 from relay import move_leader
 
 HERE = pathlib.Path(__file__).parent
@@ -275,10 +275,7 @@ def test_roles(api):
             stream = at_one.Lease.LeaseKeepAlive(endless(rpc.LeaseKeepAliveRequest(ID=1)))
             next(stream)
             leader.kill()
-            deadline = time.monotonic() + 10
-            while one.status().get("leader"):
-                assert time.monotonic() < deadline
-                time.sleep(0.1)
+            until(lambda: not one.status().get("leader"), 10, "loss of the leader")
             expect(failed(lambda: at_one.KV.Range(
                 rpc.RangeRequest(key=b"k", serializable=True), metadata=[("hasleader", "true")])),
                 "etcdserver: no leader")

@@ -38,10 +38,8 @@ class Writers(threading.Thread):
 
     def wait_for(self, count, timeout=20):
         """Until so many more are acknowledged."""
-        wanted, deadline = len(self.acknowledged) + count, time.monotonic() + timeout
-        while len(self.acknowledged) < wanted:
-            assert time.monotonic() < deadline, "writes do not succeed"
-            time.sleep(0.02)
+        wanted = len(self.acknowledged) + count
+        until(lambda: len(self.acknowledged) >= wanted, timeout, "successful writes", interval=0.02)
 
 
 def expect_all(api, cluster, acknowledged):
@@ -87,7 +85,8 @@ def test_puts_to_followers_wait_for_the_next_leader(api):
         for client in followers:
             client.put(b"warm", b"up")
         leader.kill()
-        time.sleep(0.05)
+        until(lambda: all(m.metric("etcd_network_active_peers") == 1 for m in cluster.members if m is not leader),
+              what="lost peer", interval=0.01)
         puts = []
         for number in range(20):
             key = b"load/%d" % number
@@ -143,18 +142,12 @@ def test_paused_leader_serves_nothing_stale(api):
         readers = [threading.Thread(target=read, daemon=True) for _ in range(4)]
         for each in readers:
             each.start()
-        time.sleep(0.3)
+        until(lambda: len(waiting) >= 100, what="reads")
         old.signal(signal.SIGSTOP)
         time.sleep(3)
         others = [m for m in cluster.members if m is not old]
-        written = None
-        deadline = time.monotonic() + 5
-        while written is None:
-            try:
-                Client(api, others[0].endpoint).put(b"k", b"new", timeout=2)
-                written = time.monotonic()
-            except grpc.RpcError:
-                assert time.monotonic() < deadline, "no new leader"
+        until(lambda: Client(api, others[0].endpoint).put(b"k", b"new", timeout=2), 5, "new leader", despite=grpc.RpcError)
+        written = time.monotonic()
         time.sleep(2)
         woken = time.monotonic()
         old.signal(signal.SIGCONT)

@@ -10,7 +10,7 @@ import time
 import grpc
 import vandals
 from certificates import Authority
-from harness import Cluster, free_ports
+from harness import Cluster, free_ports, poll, until
 from load import resident
 
 SECONDS = float(os.environ.get("APUS_GARBAGE", "4"))
@@ -91,9 +91,7 @@ class Load:
         self.is_over.set()
         for each in self.threads:
             each.join()
-        deadline = time.monotonic() + 5
-        while not self.seen >= self.put and time.monotonic() < deadline:
-            time.sleep(0.05)
+        poll(lambda: self.seen >= self.put, 5)
         self.watching.cancel()
         self.watcher.join()
         for channel in self.channels:
@@ -105,12 +103,13 @@ def test_garbage_at_every_port(api, tmp_path):
     context = multiprocessing.get_context("spawn")
     counters = [context.Value("q", 0) for _ in range(VANDALS)]
     with cluster, Load(api, cluster) as load:
+        # This second is the baseline for memory and latency.
         time.sleep(1)
         before = [(resident(m.process), descriptors(m)) for m in cluster.members]
         quiet = sorted(load.times)
         load.times.clear()
-        until = time.time() + SECONDS + 0.5
-        scanners = [context.Process(target=vandals.run, args=(ports, seed, until, counters[seed]))
+        end = time.time() + SECONDS + 0.5
+        scanners = [context.Process(target=vandals.run, args=(ports, seed, end, counters[seed]))
                     for seed in range(VANDALS)]
         for each in scanners:
             each.start()
@@ -120,11 +119,9 @@ def test_garbage_at_every_port(api, tmp_path):
             assert all(m.process.poll() is None for m in cluster.members)
             most = max(most, *(resident(m.process) for m in cluster.members))
         times = sorted(load.times)
-        deadline = time.monotonic() + 20
         # Members may open some more connections to each other.
-        while any(descriptors(m) > files + 10 for m, (_, files) in zip(cluster.members, before)):
-            assert time.monotonic() < deadline, [descriptors(m) for m in cluster.members]
-            time.sleep(0.2)
+        until(lambda: all(descriptors(m) <= files + 10 for m, (_, files) in zip(cluster.members, before)), 20,
+              "release of the descriptors", details=lambda: [descriptors(m) for m in cluster.members])
         after = [(resident(m.process), descriptors(m)) for m in cluster.members]
         connections = sum(counter.value for counter in counters)
         mib = lambda sizes: "/".join(f"{size / (1 << 20):.0f}" for size in sizes)

@@ -6,8 +6,17 @@ import subprocess
 import sys
 
 import pytest
-from harness import Cluster
+from harness import Cluster, poll, until
 from ports import BLOCKS, free_ports
+
+
+def test_a_timeout_fails_until_but_not_poll():
+    with pytest.raises(AssertionError, match="no leader within 0.01 s:\nthe log"):
+        until(lambda: False, 0.01, "leader", details=lambda: "the log")
+    assert poll(lambda: False, 0.01) is None
+    assert poll(lambda: {}["key"], 0.01, despite=(KeyError,)) is None
+    with pytest.raises(KeyError):
+        poll(lambda: {}["key"], 0.01)
 
 
 def test_another_process_never_gets_the_ports_of_this_one():

@@ -10,7 +10,7 @@ import time
 
 import grpc
 import pytest
-from harness import PROGRAMS, Cluster
+from harness import PROGRAMS, Cluster, until
 from load import resident
 from member_client import get
 
@@ -141,7 +141,7 @@ def test_a_watcher_that_does_not_read(single, api, member):
     with connected(member) as (connection,):
         body = b'{"create_request":{"key":"c2xvdw=="}}'
         connection.sendall(b"POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
-        time.sleep(0.3)
+        until(lambda: b'"created":true' in connection.recv(4096, socket.MSG_PEEK), what="watch")
         watched = puts(api, member, b"slow")
         assert watched < unwatched + (32 << 20), f"{watched >> 20} MiB against {unwatched >> 20}"
         # Everything is there once it reads. A window that was closed by full buffers opens only by crumbs otherwise.
@@ -169,16 +169,12 @@ def test_no_room(tmp_path, monkeypatch):
         held = []
         for _ in range(190):
             held.append(stack.enter_context(socket.create_connection(("127.0.0.1", member.client_port), timeout=5)))
+        # A connection counts as idle after 5 s.
         time.sleep(5.5)
         for _ in range(60):
             held.append(stack.enter_context(socket.create_connection(("127.0.0.1", member.client_port), timeout=5)))
             time.sleep(0.02)
-        deadline = time.monotonic() + 5
-        while True:
-            with contextlib.suppress(OSError):
-                if get(member.client_port, "/health")[0] == 200:
-                    break
-            assert time.monotonic() < deadline
+        until(lambda: get(member.client_port, "/health")[0] == 200, 5, "healthy member", despite=OSError)
         assert "too many client connections" in member.log_text()
 
 

@@ -9,11 +9,11 @@ import json
 import os
 import shutil
 import subprocess
-import time
 import uuid
 
 import pytest
 from certificates import Authority
+from harness import until
 
 # What both leave to a container unless it is told otherwise, and hand to none but root.
 RIGHTS = """CAP_AUDIT_WRITE CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_FSETID CAP_KILL CAP_MKNOD CAP_NET_BIND_SERVICE
@@ -58,13 +58,11 @@ class Container:
 
     def running(self):
         """Its state, once the runtime has started it."""
-        deadline = time.monotonic() + 30
-        while time.monotonic() < deadline:
+        def started():
             done = subprocess.run(["runc", "state", self.name], capture_output=True, check=False)
-            if done.returncode == 0 and (state := json.loads(done.stdout))["status"] == "running":
-                return state
-            time.sleep(0.05)
-        raise AssertionError(f"{self.name} does not run: {(self.bundle / 'log').read_text()}")
+            return done.returncode == 0 and (state := json.loads(done.stdout))["status"] == "running" and state
+
+        return until(started, 30, f"start of {self.name}", details=(self.bundle / "log").read_text)
 
     def __enter__(self):
         (self.bundle / "config.json").write_text(json.dumps(self.settings))
@@ -86,11 +84,12 @@ class Container:
 
     def eventually(self, *command):
         """What a command prints as soon as it succeeds."""
-        deadline = time.monotonic() + 60
-        while (done := self.run(*command)).returncode != 0:
-            assert time.monotonic() < deadline and self.process.poll() is None, done.stderr + self.told()
-            time.sleep(0.2)
-        return done.stdout
+        def success():
+            done = self.run(*command)
+            assert done.returncode == 0 or self.process.poll() is None, done.stderr + self.told()
+            return done.returncode == 0 and done
+
+        return until(success, 60, f"success of {command}", interval=0.2, details=lambda: self.run(*command).stderr + self.told()).stdout
 
     def told(self):
         return (self.bundle / "log").read_text()

@@ -11,15 +11,12 @@ import subprocess
 import time
 
 import pytest
-from harness import free_ports
+from harness import free_ports, until
 from local_cluster import ENVIRONMENT, LAUNCHER, Local, alive, apusctl
 
 
 def wait_gone(pids, timeout=10):
-    deadline = time.monotonic() + timeout
-    while any(alive(pid) for pid in pids):
-        assert time.monotonic() < deadline, [pid for pid in pids if alive(pid)]
-        time.sleep(0.02)
+    until(lambda: not any(map(alive, pids)), timeout, "exit", details=lambda: list(filter(alive, pids)))
 
 
 @pytest.fixture
@@ -113,14 +110,17 @@ def test_logs(running):
     follower = subprocess.Popen([str(LAUNCHER), "logs", "-f", "-n", "0", "--log", "raw", "m1"],
                                 cwd=running.folder, stdout=subprocess.PIPE, env=ENVIRONMENT)
     try:
-        time.sleep(0.5)
-        with open(running.folder / "data" / "m1.log", "a") as log:
-            log.write("a line of its own\n")
-        seen = ""
-        # The member may have something to say at the same time.
-        while "a line of its own" not in seen:
-            assert select.select([follower.stdout], [], [], 5)[0], seen
-            seen += os.read(follower.stdout.fileno(), 65536).decode()
+        seen = bytearray()
+
+        # Nothing shows when it has found the end of the log, so the line is repeated.
+        def is_followed():
+            with open(running.folder / "data" / "m1.log", "a") as log:
+                log.write("a line of its own\n")
+            if select.select([follower.stdout], [], [], 0.2)[0]:
+                seen.extend(os.read(follower.stdout.fileno(), 65536))
+            return b"a line of its own" in seen
+
+        until(is_followed, 6, "new line", details=seen.decode)
     finally:
         follower.kill()
         follower.wait()

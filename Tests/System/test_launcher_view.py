@@ -6,9 +6,9 @@ import re
 import signal
 import struct
 import termios
-import time
 
 import pytest
+from harness import until
 from local_cluster import ENVIRONMENT, Local, apusctl
 
 # What opens the view and what closes it.
@@ -36,17 +36,11 @@ class Window(Local):
         return [re.sub(r"\x1b\[[0-9;]*[mK]", "", line) for line in re.split("\r*\n", whole[-1])] if whole else []
 
     def wait_frame(self, condition, timeout=20):
-        deadline = time.monotonic() + timeout
-        while not (self.frame() and condition("\n".join(self.frame()))):
-            assert time.monotonic() < deadline, "\n".join(self.frame()) or self.text()
-            time.sleep(0.02)
-        return self.frame()
+        return until(lambda: (frame := self.frame()) and condition("\n".join(frame)) and frame, timeout, "such frame",
+                     interval=0.02, details=lambda: "\n".join(self.frame()) or self.text())
 
     def wait_raw(self, text, timeout=20):
-        deadline = time.monotonic() + timeout
-        while text not in self.output.decode(errors="replace"):
-            assert time.monotonic() < deadline, self.text()[-2000:]
-            time.sleep(0.02)
+        until(lambda: text in self.output.decode(errors="replace"), timeout, repr(text), details=lambda: self.text()[-2000:])
 
     def echoes(self):
         return bool(termios.tcgetattr(self.terminal)[3] & termios.ECHO)
@@ -86,17 +80,11 @@ def test_the_terminal_is_given_back(window):
     # Ctrl-Z, and what a shell does at `fg`.
     os.write(window.terminal, b"\x1a")
     window.wait_raw(CLOSED)
-    deadline = time.monotonic() + 5
-    while open(f"/proc/{window.process.pid}/stat").read().rpartition(")")[2].split()[0] != "T":
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
+    until(lambda: open(f"/proc/{window.process.pid}/stat").read().rpartition(")")[2].split()[0] == "T", 5, "suspension")
     assert window.echoes()
     before = len(window.output)
     window.process.send_signal(signal.SIGCONT)
-    deadline = time.monotonic() + 5
-    while OPENED.encode() not in window.output[before:]:
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
+    until(lambda: OPENED.encode() in window.output[before:], 5, "reopened view")
     os.write(window.terminal, b"\x03")
     assert window.process.wait(40) == 0
     window.wait_for("All members have stopped.")

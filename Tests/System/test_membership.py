@@ -57,6 +57,11 @@ class Load:
         self.halt.set()
         self.thread.join(10)
 
+    def advance(self):
+        """Waits for 100 more acknowledged writes."""
+        wanted = len(self.acknowledged) + 100
+        until(lambda: len(self.acknowledged) >= wanted, 60, "writes")
+
     def expect_kept(self):
         assert len(self.acknowledged) > 100
         for member in self.cluster.members:
@@ -69,6 +74,14 @@ class Load:
 
 def id_of(cluster, name, endpoints=None):
     return f"{cluster.listed(endpoints)[name]['ID']:x}"
+
+
+def wait_until_changes_are_allowed(member):
+    """A member refuses changes until it has been connected for 5 s. Only then does it notice that a URL is in use."""
+    def refusal():
+        return member.cluster.ctl("member", "add", "x", f"--peer-urls={member.peer_url}", endpoints=[member.endpoint]).stderr
+
+    until(lambda: "Peer URLs already exists" in refusal(), 30, "healthy cluster", interval=0.3, details=refusal)
 
 
 def expect_removed(member, timeout=6):
@@ -192,13 +205,13 @@ def test_leader_removes_itself(api, asked):
     with Cluster() as cluster:
         leader = cluster.leader()
         others = [m for m in cluster.members if m is not leader]
-        time.sleep(5)
+        asked_member = leader if asked == "leader" else others[0]
+        wait_until_changes_are_allowed(asked_member)
         with Load(api, cluster) as load:
-            time.sleep(1)
-            asked_member = leader if asked == "leader" else others[0]
+            load.advance()
             cluster.remove(leader.name, endpoints=[asked_member.endpoint])
             expect_removed(leader)
-            time.sleep(1)
+            load.advance()
         load.expect_kept()
         assert load.longest < 2.5
         assert cluster.leader() in others
@@ -217,7 +230,7 @@ def test_removed_while_down():
 
 def test_refusals():
     with Cluster(("apus", "apus", "apus")) as cluster:
-        time.sleep(5.5)
+        wait_until_changes_are_allowed(cluster.leader())
         # The checks read the view of the member that is asked: always the same one.
         asked = [cluster.leader().endpoint]
 
@@ -262,11 +275,12 @@ def test_unhealthy_cluster_is_not_changed():
     with Cluster() as cluster:
         done = cluster.ctl("member", "add", "x", "--peer-urls=http://127.0.0.1:1")
         assert "etcdserver: unhealthy cluster" in done.stderr
-        time.sleep(5.5)
+        wait_until_changes_are_allowed(cluster.leader())
         victim, other = cluster.followers()
         victim.kill()
-        time.sleep(0.5)
-        asked = [cluster.leader().endpoint]
+        leader = cluster.leader()
+        until(lambda: leader.metric("etcd_network_active_peers") == 1, what="lost peer")
+        asked = [leader.endpoint]
         done = cluster.ctl("member", "remove", id_of(cluster, other.name, asked), endpoints=asked)
         assert "etcdserver: unhealthy cluster" in done.stderr
         done = cluster.ctl("member", "add", "x", "--peer-urls=http://127.0.0.1:1", endpoints=asked)
@@ -382,7 +396,7 @@ def test_promotion_page():
 
 def test_dead_member_is_replaced(api):
     with Cluster() as cluster, Load(api, cluster) as load:
-        time.sleep(1)
+        load.advance()
         dead = cluster.followers()[0]
         dead.kill()
         rest = [m.endpoint for m in cluster.members if m is not dead]
@@ -420,7 +434,7 @@ def test_wiped_member_gives_no_vote_when_all_start_at_once():
         # Nobody is there yet who could tell it.
         wiped.start()
         wiped.wait_log("bootstrapping cluster")
-        time.sleep(1)
+        until(lambda: answers_members(wiped), what="end of the bootstrap")
         stale.start()
         assert wiped.process.wait(15) == 1
         assert "has already been bootstrapped" in wiped.log_since_start()
@@ -510,7 +524,7 @@ def test_etcd_joins_a_mixed_cluster(api, leader_kind):
         count = 12_000 if leader_kind == "etcd35" else 3000
         report = bench(target.endpoint, "put", "--key-space=100", "--value-size=8", f"--total={count}", "--streams=64")
         assert report["results"]["put"]["count"] == count, report
-        time.sleep(2)
+        target.wait_log("saved snapshot")
         cluster.add("etcd35", "e4", endpoints=[target.endpoint]).wait_ready(40)
         cluster.add("apus", "a5", endpoints=[target.endpoint]).wait_ready(40)
         assert cluster.leader() is target
@@ -556,7 +570,6 @@ def test_members_of_either_kind_are_removed(leads):
         if cluster.leader() is not target:
             cluster.ctl("move-leader", id_of(cluster, target.name), endpoints=[cluster.leader().endpoint],
                         check=True)
-        time.sleep(5.5)
         for kind in ("apus", "etcd35"):
             victim = next(m for m in cluster.members if m.kind == kind and m is not target)
             expect_removed(cluster.remove(victim.name, endpoints=[target.endpoint]), 10)
@@ -565,14 +578,8 @@ def test_members_of_either_kind_are_removed(leads):
 
 def promote(cluster, name, timeout=20):
     """As soon as the learner is in sync."""
-    deadline = time.monotonic() + timeout
     endpoints = [m.endpoint for m in cluster.members if m.name != name]
-    while True:
-        done = cluster.ctl("member", "promote", id_of(cluster, name, endpoints), endpoints=endpoints)
-        if done.returncode == 0:
-            break
-        assert "in sync" in done.stderr and time.monotonic() < deadline, done.stderr
-        time.sleep(0.2)
+    cluster.ctl_despite(["in sync"], "member", "promote", id_of(cluster, name, endpoints), endpoints=endpoints, timeout=timeout)
     # It refuses calls until it has heard of its promotion.
     own = next(m.endpoint for m in cluster.members if m.name == name)
     until(lambda: cluster.ctl("member", "list", endpoints=[own]).returncode == 0, what="promotion")
@@ -592,7 +599,7 @@ def lead_elsewhere(cluster, member):
 def test_rolling_migration_from_etcd(api, way, kind):
     """Three members of etcd become three of Apus, one at a time, under load (docs/deploy/migration.md)."""
     with Cluster((kind, kind, kind)) as cluster, Load(api, cluster) as load:
-        time.sleep(5.5)
+        load.advance()
         last = cluster.leader()
         order = [m for m in cluster.members if m is not last] + [last]
         for number, old in enumerate(order, 1):

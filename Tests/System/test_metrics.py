@@ -1,18 +1,17 @@
 """Metrics: names, types, labels, buckets and true values; the official dashboard's and alerts' expressions.
 
-What Prometheus itself has to say needs Debian's package `prometheus`; those tests are skipped without it."""
+What Prometheus itself has to say needs Debian's package `prometheus`, which `scripts/test extended` installs."""
 
 import json
 import math
 import re
 import shutil
 import subprocess
-import time
 import urllib.parse
 import urllib.request
 
 import pytest
-from harness import Cluster, free_ports
+from harness import Cluster, free_ports, poll, until
 
 PROMETHEUS, PROMTOOL = shutil.which("prometheus"), shutil.which("promtool")
 
@@ -156,7 +155,7 @@ def busy():
         try:
             short = ctl("lease", "grant", "2").stdout.split()[1]
             long = ctl("lease", "grant", "600").stdout.split()[1]
-            time.sleep(0.3)
+            until(lambda: leader.metric("etcd_debugging_mvcc_watcher_total") == 1, what="watcher")
             for index in range(40):
                 ctl("put", f"k{index % 7}", "value")
             ctl("get", "--prefix", "k")
@@ -170,12 +169,9 @@ def busy():
             ctl("endpoint", "hashkv")
             for path in ("health", "livez", "readyz"):
                 urllib.request.urlopen(f"http://{leader.endpoint}/{path}", timeout=5).read()
-            deadline = time.monotonic() + 20
-            while "etcd_debugging_server_lease_expired_total 1" not in leader.metrics():
-                assert time.monotonic() < deadline, f"lease {short} did not expire"
-                time.sleep(0.2)
-            # Peers are probed every few seconds.
-            time.sleep(4.5)
+            until(lambda: leader.metric("etcd_debugging_server_lease_expired_total") == 1, 20, f"expiry of lease {short}")
+            # Some values take a few seconds, such as those from probing the peers. A test names any that stay zero.
+            poll(lambda: set(FED) <= {name for name, _, value in samples(leader.metrics()) if value}, 15, interval=0.2)
             yield cluster, leader
         finally:
             watch.kill()
@@ -241,15 +237,12 @@ def test_a_lost_peer_shows():
     with Cluster() as cluster:
         leader = cluster.leader()
         cluster.followers()[0].kill()
-        deadline = time.monotonic() + 10
-        while True:
-            text = leader.metrics()
-            active = [value for name, _, value in samples(text) if name == "etcd_network_active_peers"]
-            lost = [value for name, _, value in samples(text) if name == "etcd_network_disconnected_peers_total"]
-            if sorted(active) == [0, 1] and sum(lost) >= 1:
-                break
-            assert time.monotonic() < deadline, (active, lost)
-            time.sleep(0.1)
+
+        def peers(series):
+            return sorted(value for name, _, value in samples(leader.metrics()) if name == f"etcd_network_{series}")
+
+        until(lambda: peers("active_peers") == [0, 1] and sum(peers("disconnected_peers_total")) >= 1, 10, "lost peer",
+              details=lambda: (peers("active_peers"), peers("disconnected_peers_total")))
 
 
 # Names that are etcd's, and that promtool has its own opinion of.
@@ -257,6 +250,7 @@ ODD_NAMES = re.compile("counter metrics should have|non-counter metrics should n
                        "metric names should not contain|camelCase|should not include|non-histogram")
 
 
+@pytest.mark.extended
 @pytest.mark.skipif(not PROMTOOL, reason="promtool is not installed (Debian: prometheus)")
 def test_promtool_reads_them(busy):
     _, leader = busy
@@ -319,6 +313,7 @@ ALERTS = [
 ]
 
 
+@pytest.mark.extended
 @pytest.mark.skipif(not PROMETHEUS, reason="Debian's prometheus is not installed")
 def test_dashboard_and_alerts_evaluate(busy):
     """Every panel and every alert of the official mixin finds data, and no alert fires."""
@@ -337,18 +332,12 @@ def test_dashboard_and_alerts_evaluate(busy):
         with urllib.request.urlopen(url, timeout=5) as answer:
             return json.load(answer)["data"]["result"]
 
+    def has_samples():
+        cluster.ctl("put", "more", "load", endpoints=[leader.endpoint], check=True)
+        return [each["value"][1] for each in query(f"count(count_over_time(up{{{S}}}[10s]) > 8)")] == ["3"]
+
     try:
-        deadline = time.monotonic() + 30
-        ready = f"count(count_over_time(up{{{S}}}[10s]) > 8)"
-        while True:
-            cluster.ctl("put", "more", "load", endpoints=[leader.endpoint], check=True)
-            try:
-                if [each["value"][1] for each in query(ready)] == ["3"]:
-                    break
-            except OSError:
-                pass
-            assert time.monotonic() < deadline, (cluster.folder / "prometheus.log").read_text()[-2000:]
-            time.sleep(0.2)
+        assert poll(has_samples, 30, despite=OSError, interval=0.2), (cluster.folder / "prometheus.log").read_text()[-2000:]
         assert [panel for panel in PANELS if not query(panel)] == []
         for expression, sign, limit in ALERTS:
             values = query(expression)

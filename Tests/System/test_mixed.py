@@ -2,10 +2,9 @@
 
 import json
 import signal
-import time
 
 import pytest
-from harness import Cluster
+from harness import Cluster, until
 from mixed_clusters import expect_agreement, lead_by
 
 
@@ -135,10 +134,7 @@ def test_leases_under_either_leader(leads):
         for lease, member in zip(leases, reversed(cluster.members)):
             cluster.ctl("lease", "keep-alive", "--once", lease, endpoints=[member.endpoint], check=True)
         assert len(cluster.ctl("get", "leased/", "--prefix", "--keys-only", check=True).stdout.split()) == 3
-        deadline = time.monotonic() + 15
-        while cluster.ctl("get", "leased/", "--prefix", check=True).stdout:
-            assert time.monotonic() < deadline, "leases that do not end"
-            time.sleep(0.2)
+        until(lambda: not cluster.ctl("get", "leased/", "--prefix", check=True).stdout, what="expiry of the leases", interval=0.2)
         expect_agreement(cluster)
 
 
@@ -164,7 +160,8 @@ def test_full_quota_of_either_kind(full):
             assert "database space exceeded" in put_by(member, "more").stderr
         revision = json.loads(cluster.ctl("get", "x", "-w", "json", check=True).stdout)["header"]["revision"]
         cluster.ctl("compaction", str(revision), check=True)
-        time.sleep(0.5)
+        for member in cluster.members:
+            member.wait_log("finished scheduled compaction")
         cluster.ctl("defrag", check=True)
         cluster.ctl("alarm", "disarm", check=True)
         for member in cluster.members:

@@ -271,13 +271,14 @@ def test_a_downgrade_that_etcd_begins(leads):
             stub = api.grpc.KVStub(channel)
             for number in range(6000 if leads == "etcd35" else 300):  # more than etcd keeps for slow members
                 if number % 100 == 0:
-                    pending = []
+                    pending, snapshots = [], ours.log_text().count("saved snapshot")
                 pending.append(stub.Put.future(api.rpc.PutRequest(key=b"fill", value=b"%d" % number), timeout=10))
                 if number % 100 == 99:
                     for each in pending:
                         each.result()
                     # Apus lets go of its log when the store's file has what is in it.
-                    time.sleep(0.8 if leads == "apus" else 0)
+                    if leads == "apus":
+                        until(lambda: ours.log_text().count("saved snapshot") > snapshots, 30)
         # One hears of it from a snapshot, one from its own store.
         late.start().wait_ready()
         late.wait_log("applied snapshot")

@@ -12,7 +12,7 @@ import time
 import urllib.request
 
 import pytest
-from harness import PROGRAMS, Cluster, fill_disk, free_ports
+from harness import PROGRAMS, Cluster, fill_disk, free_ports, until
 
 APUS = str(PROGRAMS["apus"])
 ENVIRONMENT = {"PATH": "/usr/bin:/bin"}
@@ -138,11 +138,11 @@ def test_log_file_is_rotated(tmp_path):
     log.write_text(("x" * 79 + "\n") * ((1 << 20) // 80))
     member = subprocess.Popen([APUS, *map(str, arguments)], env=ENVIRONMENT, stderr=subprocess.PIPE, text=True)
     try:
-        deadline = time.monotonic() + 15
-        while not (packed := sorted(tmp_path.glob("member-*.log.gz"))):
-            assert time.monotonic() < deadline, list(tmp_path.iterdir())
+        def archives():
             assert member.poll() is None, member.stderr.read()
-            time.sleep(0.05)
+            return sorted(tmp_path.glob("member-*.log.gz"))
+
+        packed = until(archives, what="compressed log", details=lambda: list(tmp_path.iterdir()))
         assert gzip.decompress(packed[0].read_bytes()).startswith(b"x" * 79)
         assert log.stat().st_size < 1 << 20 and '"msg"' in log.read_text()
     finally:
@@ -153,11 +153,15 @@ def test_log_file_is_rotated(tmp_path):
 
 def test_console_format_levels_and_outputs(tmp_path):
     log = tmp_path / "second.log"
+    arguments = flags(tmp_path)
+    url = arguments[arguments.index("--listen-client-urls") + 1]
     done = subprocess.Popen(
-        [APUS, *flags(tmp_path), "--log-format=console", "--log-outputs", f"stdout,{log}", "--log-level=warn"],
+        [APUS, *arguments, "--log-format=console", "--log-outputs", f"stdout,{log}", "--log-level=warn"],
         env=ENVIRONMENT, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-    time.sleep(1)
-    done.terminate()
+    try:
+        until(lambda: urllib.request.urlopen(f"{url}/health", timeout=10).read(), 40, "healthy member", despite=OSError)
+    finally:
+        done.terminate()
     out, err = done.communicate(timeout=10)
     assert err == "" and out == log.read_text()
     for line in out.splitlines():
@@ -174,7 +178,8 @@ def test_a_quiet_life_is_told_without_errors(scheme, more):
             cluster.ctl_flags = ["--insecure-skip-tls-verify", "--insecure-transport=false"]
         cluster.ctl("put", "k", "v", check=True)
         cluster.ctl("compact", "2", check=True)
-        time.sleep(1)
+        for member in cluster.members:
+            member.wait_log("finished scheduled compaction")
         for member in cluster.members:
             member.stop()
         for member in cluster.members:

@@ -1,7 +1,4 @@
-"""Debian's Patroni keeps a pair of PostgreSQL servers on an Apus cluster, over the JSON gateway, and fails over.
-
-Not part of every run: `APUS_PATRONI=1 scripts/test system -k patroni`, with Debian's packages `patroni`,
-`postgresql` and `runuser` installed."""
+"""Debian's Patroni keeps a pair of PostgreSQL servers on an Apus cluster, over the JSON gateway, and fails over."""
 
 import glob
 import json
@@ -14,14 +11,11 @@ import subprocess
 import tempfile
 import time
 
+import programs
 import pytest
-from harness import Cluster, free_ports
+from harness import Cluster, free_ports, until
 
-TOOLS = sorted(glob.glob("/usr/lib/postgresql/*/bin"))
-pytestmark = [
-    pytest.mark.skipif("APUS_PATRONI" not in os.environ, reason="on demand: APUS_PATRONI=1"),
-    pytest.mark.skipif(not shutil.which("patroni") or not TOOLS, reason="needs patroni and postgresql"),
-]
+pytestmark = pytest.mark.extended
 
 CONFIGURATION = """
 scope: pair
@@ -50,10 +44,11 @@ class Node:
 
     def __init__(self, folder, name, hosts):
         self.folder, self.name = folder, name
+        self.tools = max(glob.glob("/usr/lib/postgresql/*/bin"))
         self.port, self.rest = free_ports(2)
         self.file = folder / f"{name}.yml"
         self.file.write_text(CONFIGURATION.format(
-            name=name, rest=self.rest, port=self.port, hosts=hosts, folder=folder, tools=TOOLS[-1]))
+            name=name, rest=self.rest, port=self.port, hosts=hosts, folder=folder, tools=self.tools))
         self.process = None
 
     def start(self):
@@ -84,22 +79,17 @@ class Node:
 
     def sql(self, text):
         done = subprocess.run(
-            [f"{TOOLS[-1]}/psql", "-h", "127.0.0.1", "-p", str(self.port), "-U", "postgres", "-At", "-c", text],
+            [f"{self.tools}/psql", "-h", "127.0.0.1", "-p", str(self.port), "-U", "postgres", "-At", "-c", text],
             capture_output=True, text=True, timeout=15, check=False)
         return done.stdout.strip() if done.returncode == 0 else None
 
 
 def wait(what, seconds, condition):
-    deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
-        found = condition()
-        if found:
-            return found
-        time.sleep(0.3)
-    raise AssertionError(f"not within {seconds} s: {what}")
+    return until(condition, seconds, what, interval=0.3)
 
 
 def test_patroni_fails_over():
+    programs.install_packages("patroni", "postgresql", "python3-etcd")
     folder = pathlib.Path(tempfile.mkdtemp(prefix="apus-patroni-"))
     folder.chmod(0o755)
     if os.geteuid() == 0:
@@ -110,10 +100,10 @@ def test_patroni_fails_over():
         try:
             primary = lambda: next((node for node in nodes if node.sql("select not pg_is_in_recovery()") == "t"), None)
             nodes[0].start()
-            first = wait("a primary", 60, primary)
+            first = wait("primary", 60, primary)
             nodes[1].start()
             second = nodes[1] if first is nodes[0] else nodes[0]
-            wait("a replica", 60, lambda: second.sql("select pg_is_in_recovery()") == "t")
+            wait("replica", 60, lambda: second.sql("select pg_is_in_recovery()") == "t")
             first.sql("create table kept (n int)")
             assert first.sql("insert into kept values (1)") is not None
             wait("replication", 20, lambda: second.sql("select n from kept") == "1")
@@ -124,13 +114,13 @@ def test_patroni_fails_over():
             cluster.leader().kill()
             first.kill()
             killed = time.monotonic()
-            wait("the other to be primary", 60, lambda: primary() is second)
+            wait("failover", 60, lambda: primary() is second)
             print(f"failover took {time.monotonic() - killed:.1f} s")
             assert second.sql("insert into kept values (2)") is not None
 
             # What died comes back as a replica of the new primary.
             first.start()
-            wait("the old primary to follow", 90, lambda: first.sql("select count(*) from kept") == "2"
+            wait("return of the old primary", 90, lambda: first.sql("select count(*) from kept") == "2"
                  and first.sql("select pg_is_in_recovery()") == "t")
         except BaseException:
             for node in nodes:

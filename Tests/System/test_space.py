@@ -52,12 +52,7 @@ def alarms(cluster, version="3.5"):
 
 def settle(cluster):
     """Waits until all members have applied the same entry."""
-    deadline = time.monotonic() + 10
-    while time.monotonic() < deadline:
-        if len({status["raftAppliedIndex"] for status in statuses(cluster).values()}) == 1:
-            return
-        time.sleep(0.05)
-    raise AssertionError("the members do not agree")
+    until(lambda: len({status["raftAppliedIndex"] for status in statuses(cluster).values()}) == 1, 10, "agreement")
 
 
 def make_room(cluster, version="3.5"):
@@ -219,10 +214,7 @@ def test_too_much_live_data_raises_the_alarm_and_deletes_clear_it():
         assert alarms(cluster) != []
         assert FULL in put(cluster, "other", "small").stderr
         cluster.ctl("del", "key", "--prefix", check=True)
-        deadline = time.monotonic() + 20
-        while alarms(cluster):
-            assert time.monotonic() < deadline
-            time.sleep(0.2)
+        until(lambda: not alarms(cluster), 20, "end of the alarm", interval=0.2)
         assert put(cluster).returncode == 0
         assert any("space is available again" in member.log_text() for member in cluster.members)
 
@@ -270,7 +262,6 @@ def test_memory_of_a_peak_is_given_back():
         assert all(len(call.result(60)) > 50_000_000 for call in calls)
         for channel in channels:
             channel.close()
-        deadline = time.monotonic() + 60  # a calm second is rare on a busy machine
-        while memory_mib(cluster, "RssAnon") > before + 40:
-            assert time.monotonic() < deadline, (before, memory_mib(cluster, "RssAnon"))
-            time.sleep(0.5)
+        # A calm second is rare on a busy machine.
+        until(lambda: memory_mib(cluster, "RssAnon") <= before + 40, 60, f"return to about {before} MiB", interval=0.5,
+              details=lambda: memory_mib(cluster, "RssAnon"))

@@ -6,7 +6,7 @@ import threading
 import time
 
 import grpc
-from harness import Cluster
+from harness import Cluster, until
 from load import field
 
 PUTS, CLIENTS = 300, 4
@@ -43,11 +43,13 @@ def durable_at(record):
 
 def wait_until_segments_are_ready(cluster):
     """A new segment is filled and synced bit by bit, without any entry asking for it."""
-    sizes, deadline = None, time.monotonic() + 20
-    while (now := [member.record.stat().st_size for member in cluster.members]) != sizes:
-        assert time.monotonic() < deadline, "the logs are synced without end"
-        sizes = now
-        time.sleep(0.5)
+    sizes = [None]
+
+    def is_unchanged():
+        sizes.append([member.record.stat().st_size for member in cluster.members])
+        return sizes[-1] == sizes[-2]
+
+    until(is_unchanged, 20, "end of the syncs", interval=0.5)
 
 
 def test_a_quorum_syncs_before_the_answer():

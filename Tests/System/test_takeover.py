@@ -3,10 +3,9 @@
 import json
 import shutil
 import subprocess
-import time
 
 import pytest
-from harness import ETCDCTL, ETCDUTL, RELEASES, Cluster
+from harness import ETCDCTL, ETCDUTL, RELEASES, Cluster, until
 from snapshots import fill
 
 TOOLS = {
@@ -90,9 +89,7 @@ def test_members_go_on_under_another_program(old, new, snapshots):
             told = contents(cluster, member.endpoint)
             member.kill() if index % 2 else member.stop()
             others = [m.endpoint for m in cluster.members if m is not member]
-            deadline = time.monotonic() + 20
-            while cluster.ctl("put", "while", member.name, endpoints=others).returncode:
-                assert time.monotonic() < deadline
+            until(lambda: cluster.ctl("put", "while", member.name, endpoints=others).returncode == 0, 20, "write")
             member.kind = new
             member.start().wait_ready()
             assert "took over a data directory of etcd" in member.log_since_start()

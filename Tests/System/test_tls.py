@@ -82,13 +82,14 @@ def test_stock_clients_over_mutual_tls(secure, authority, version):
 def test_a_watch_and_a_snapshot(secure, authority, tmp_path):
     endpoint = secure.endpoints[0]
     flags = authority.ctl_flags("alice")
-    watch = subprocess.Popen([str(ETCDCTL["3.5"]), "--endpoints", endpoint, *flags, "watch", "w"],
+    # With a start revision, the first put is seen even if it comes before the watch.
+    start = secure.members[0].status()["header"]["revision"] + 1
+    watch = subprocess.Popen([str(ETCDCTL["3.5"]), "--endpoints", endpoint, *flags, "watch", "w", f"--rev={start}"],
                              stdout=subprocess.PIPE, text=True, env=ENVIRONMENT)
     try:
-        time.sleep(0.3)
         for value in "123":
             secure.ctl("put", "w", value, check=True)
-        assert [watch.stdout.readline() for _ in range(9)][2::3] == ["1\n", "2\n", "3\n"]
+            assert [watch.stdout.readline() for _ in range(3)] == ["PUT\n", "w\n", f"{value}\n"]
     finally:
         watch.kill()
         watch.wait()

@@ -7,7 +7,7 @@ import time
 
 import grpc
 from certificates import Authority
-from harness import Cluster, free_ports
+from harness import Cluster, free_ports, until
 
 
 class Writer:
@@ -45,6 +45,11 @@ class Writer:
     def __exit__(self, *_):
         self.is_over.set()
         self.thread.join()
+
+    def advance(self):
+        """Waits for 50 more acknowledged writes."""
+        wanted = len(self.acknowledged) + 50
+        until(lambda: len(self.acknowledged) >= wanted, 60, "writes")
 
     def lost(self, channel):
         """What was acknowledged and is not there as it was written."""
@@ -92,18 +97,13 @@ def test_plain_to_tls_without_an_outage(api, tmp_path):
         restart_all(cluster)
         # 2. Members reach each other by TLS.
         for member in cluster.members:
-            deadline = time.monotonic() + 20
-            while True:
-                done = cluster.ctl("member", "update", ids[member.name], f"--peer-urls=https://127.0.0.1:{member.secure[1]}")
-                if done.returncode == 0:
-                    break
-                # Members count as healthy once they have been connected for five seconds.
-                assert "unhealthy cluster" in done.stderr and time.monotonic() < deadline, done.stderr
-                time.sleep(0.3)
+            # Members count as healthy once they have been connected for five seconds.
+            cluster.ctl_despite(["unhealthy cluster"], "member", "update", ids[member.name],
+                                f"--peer-urls=https://127.0.0.1:{member.secure[1]}")
         # 3. Clients, too.
         before = list(writer.channels)
         writer.channels[:] = [grpc.secure_channel(f"127.0.0.1:{m.secure[0]}", credentials) for m in cluster.members]
-        time.sleep(1.5)
+        writer.advance()
         for channel in before:
             channel.close()
         written = len(writer.acknowledged)
@@ -121,7 +121,7 @@ def test_plain_to_tls_without_an_outage(api, tmp_path):
         for name, each in cluster.listed().items():
             member = next(m for m in cluster.members if m.name == name)
             assert each["peerURLs"] == [member.peer_url] and each["clientURLs"] == [member.client_url]
-        time.sleep(0.5)
+        writer.advance()
         writer.__exit__()
         assert [writer.lost(channel) for channel in writer.channels] == [[], [], []]
         assert len(writer.acknowledged) > written > 20

@@ -3,7 +3,7 @@
 import asyncio
 import sys
 
-from etcd_client import Client, Compare, CompareOp, EtcdLockOption, Txn, TxnOp
+from etcd_client import Client, Compare, CompareOp, CondVar, EtcdLockOption, Txn, TxnOp
 
 
 async def main():
@@ -26,14 +26,16 @@ async def main():
             assert answer.succeeded() == expected
         assert bytes(await etcd.get(b"testkey")) == b"no"
 
+        watching = CondVar()
+
         async def write():
-            await asyncio.sleep(0.3)
+            await watching.wait()
             await etcd.put(b"watched/1", b"1")
             await etcd.delete(b"watched/1")
 
         writer = asyncio.create_task(write())
         seen = []
-        async for event in etcd.watch_prefix(b"watched/"):
+        async for event in etcd.watch_prefix(b"watched/", ready_event=watching):
             seen.append(bytes(event.key))
             if len(seen) == 2:
                 break

@@ -5,6 +5,7 @@ import time
 from collections import Counter
 
 import grpc
+from harness import poll
 
 import protos
 
@@ -113,10 +114,7 @@ class Context:
 
     def ended(self, member, within):
         """Waits for the end of a process that has been given a reason to end."""
-        deadline = time.monotonic() + within
-        while member.running and time.monotonic() < deadline:
-            time.sleep(0.01)
-        if member.running:
+        if not poll(lambda: not member.running, within, interval=0.01):
             return False
         member.stopped_on_purpose = True
         return True

@@ -3,6 +3,8 @@
 import shutil
 import time
 
+from harness import poll
+
 from .. import wal
 from ..injectors import EIO, ENOSPC
 from .base import SMALL_LOG, answered, scenario
@@ -16,9 +18,7 @@ def disk_fault(ctx, member, rule, must_end):
     ctx.fault(f"disk of {member.name}: {rule}")
     member.stopped_on_purpose = must_end  # it may end from here on
     member.disk(rule)
-    deadline = time.monotonic() + 4
-    while member.running and time.monotonic() < deadline and (must_end or member.disk_hits() == hits):
-        time.sleep(0.02)
+    poll(lambda: not member.running or (not must_end and member.disk_hits() > hits), 4, interval=0.02)
     if must_end and member.disk_hits() > hits and member.running:
         ctx.problems.append(f"{member.name} goes on after {rule}: {member.log_text()[-1000:]}")
     # A fault of the links that goes on beside this one may kill it.
@@ -185,9 +185,7 @@ def torn_tail(ctx):
 def must_refuse(ctx, member, text, within=8):
     """Starts a member on data that it must not use; then gives the copy back that `spoil` has made."""
     member.start()
-    deadline = time.monotonic() + within
-    while member.running and "ready to serve" not in member.log_since_start() and time.monotonic() < deadline:
-        time.sleep(0.05)
+    poll(lambda: not member.running or "ready to serve" in member.log_since_start(), within)
     if member.running:
         ctx.problems.append(f"{member.name} starts {text}: {member.log_since_start()[-1500:]}")
     elif member.process.returncode < 0:

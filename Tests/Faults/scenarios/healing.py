@@ -7,6 +7,7 @@ import shutil
 import time
 
 import grpc
+from harness import until
 
 from .. import wal
 from .base import SMALL_LOG, scenario
@@ -45,14 +46,20 @@ def is_healthy(ctx, member, since):
 
 def wait_until_healed(ctx, member, since, what):
     """Returns how it was healed. A process that exits is started again, as a supervisor would."""
-    deadline, exits = time.monotonic() + HEALING_SECONDS, 0
-    while not is_healthy(ctx, member, since):
+    exits = 0
+
+    def is_healed():
+        nonlocal exits
+        if is_healthy(ctx, member, since):
+            return True
         if not member.running and not member.stopped_on_purpose:
             exits += 1
             member.start()
-        if time.monotonic() > deadline or exits > 3:
-            raise AssertionError(f"{member.name} is not healed after {what}: {member.log_text()[-2000:]}")
-        time.sleep(0.2)
+        assert exits <= 3, f"{member.name} keeps exiting after {what}: {member.log_text()[-2000:]}"
+        return False
+
+    until(is_healed, HEALING_SECONDS, f"healing of {member.name} after {what}", interval=0.2,
+          details=lambda: member.log_text()[-2000:])
     ctx.cluster.learn_ids()
     explain(ctx)
     log = member.log_text()[since:]

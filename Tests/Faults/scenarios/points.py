@@ -7,6 +7,8 @@ has a part, after letting some such calls pass. What makes the call happen is th
 import threading
 import time
 
+from harness import poll
+
 import protos
 
 from ..recorder import Stubs
@@ -131,9 +133,7 @@ def crash_points(ctx):
     member.disk((call, part, action, ctx.random.randint(0, most), 1))
     work = threading.Thread(target=trigger, args=(ctx, member))
     work.start()
-    deadline = time.monotonic() + (6 if trigger in (nothing, compact, defragment) else 15)
-    while member.disk_hits() == hits and time.monotonic() < deadline:
-        time.sleep(0.005)
+    poll(lambda: member.disk_hits() > hits, 6 if trigger in (nothing, compact, defragment) else 15, interval=0.005)
     is_hit = member.disk_hits() > hits
     if is_hit and not ctx.ended(member, 2):
         ctx.problems.append(f"{member.name} goes on after {name}")
@@ -160,9 +160,7 @@ def interrupted_starts(cluster, random):
             member.disk((random.choice(FIRST), ".disk/", random.choice(["kill", "killed"]), random.randrange(25), 1))
             hits = member.disk_hits()
             member.start()
-            deadline = time.monotonic() + 1
-            while member.running and member.disk_hits() == hits and time.monotonic() < deadline:
-                time.sleep(0.01)
+            poll(lambda: not member.running or member.disk_hits() > hits, 1, interval=0.01)
             member.kill()
             if random.random() < 0.6:
                 member.disk_image.cut(random)
