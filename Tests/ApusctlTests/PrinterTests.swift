@@ -57,11 +57,11 @@ private let fieldHeader =
     #expect(
       simple({ $0.range(range) }, isHex: true) == "\\x66\\x6f\\x6f\n\\x62\\x61\\x72\\x32\n")
     #expect(
-      JSONPrinter.range(range) == #"{"header":\#(jsonHeader),"kvs":[{"key":"Zm9v","#
+      JSONPrinter.range(range).goText == #"{"header":\#(jsonHeader),"kvs":[{"key":"Zm9v","#
         + #""create_revision":2,"mod_revision":3,"version":2,"value":"YmFyMg=="}],"count":1}"#)
     var none = Etcdserverpb_RangeResponse()
     none.header = header(3)
-    #expect(JSONPrinter.range(none) == #"{"header":\#(jsonHeader)}"#)
+    #expect(JSONPrinter.range(none).goText == #"{"header":\#(jsonHeader)}"#)
     #expect(
       fields { $0.range(range) } == fieldHeader
         + "\"Key\" : \"foo\"\n\"CreateRevision\" : 2\n\"ModRevision\" : 3\n\"Version\" : 2\n"
@@ -92,7 +92,8 @@ private let fieldHeader =
     deletion.prevKvs = [pair("b", "2")]
     #expect(simple { $0.deleteRange(deletion) } == "1\nb\n2\n")
     #expect(
-      JSONPrinter.deleteRange(deletion) == #"{"header":\#(jsonHeader),"deleted":1,"prev_kvs":["#
+      JSONPrinter.deleteRange(deletion).goText
+        == #"{"header":\#(jsonHeader),"deleted":1,"prev_kvs":["#
         + #"{"key":"Yg==","create_revision":2,"mod_revision":3,"version":2,"value":"Mg=="}]}"#)
   }
 
@@ -113,7 +114,8 @@ private let fieldHeader =
     response.responses = [first, second]
     #expect(simple { $0.txn(response) } == "SUCCESS\n\nOK\n\n0\n")
     #expect(
-      JSONPrinter.txn(response) == #"{"header":\#(jsonHeader),"succeeded":true,"responses":["#
+      JSONPrinter.txn(response).goText
+        == #"{"header":\#(jsonHeader),"succeeded":true,"responses":["#
         + #"{"Response":{"response_put":{"header":{"revision":36}}}},"#
         + #"{"Response":{"response_delete_range":{"header":{"revision":36}}}}]}"#)
     let innerFields = "\"ClusterID\" : 0\n\"MemberID\" : 0\n\"Revision\" : 36\n\"RaftTerm\" : 0\n"
@@ -135,7 +137,7 @@ private let fieldHeader =
     response.events = [put, deletion]
     #expect(simple { $0.watch(response) } == "PUT\nwk\n2\nwk\n3\nDELETE\nwk\n\n")
     #expect(
-      JSONPrinter.watch(response).hasSuffix(
+      JSONPrinter.watch(response).goText.hasSuffix(
         #"{"type":1,"kv":{"key":"d2s=","mod_revision":52}}],"CompactRevision":0,"#
           + #""Canceled":false,"Created":false,"CancelReason":""}"#))
     #expect(fields { $0.watch(response) }.contains("\"Type\" : PUT\n\"PrevKey\" : \"wk\"\n"))
@@ -148,16 +150,24 @@ private let fieldHeader =
     cancelled.canceled = true
     cancelled.compactRevision = 13
     #expect(
-      JSONPrinter.watch(cancelled) == #"{"Header":{},"Events":null,"CompactRevision":13,"#
+      JSONPrinter.watch(cancelled).goText == #"{"Header":{},"Events":null,"CompactRevision":13,"#
         + #""Canceled":true,"Created":false,"CancelReason":""}"#)
   }
 
   @Test func jsonEscapesAsGoDoes() {
     #expect(
-      JSON.string("a<b>&\"\\\n\u{1}\u{2028}é") == #""a\u003cb\u003e\u0026\"\\\n\u0001\u2028é""#)
-    #expect(JSON.base64([UInt8]()) == "\"\"")
-    #expect(JSON.base64([255]) == "\"/w==\"")
-    #expect(JSON.base64([1, 2, 3, 4, 5]) == "\"AQIDBAU=\"")
+      JSONValue.string("a<b>&\"\\\n\u{1}\u{2028}é").goText
+        == #""a\u003cb\u003e\u0026\"\\\n\u0001\u2028é""#)
+    #expect(JSONValue.base64([UInt8]()).goText == "\"\"")
+    for count in 250...256 {
+      let bytes = Bytes((0...UInt8.max).suffix(count))
+      #expect(bytes.base64 == Data(bytes).base64EncodedString())
+    }
+    for special in ["<", ">", "&", "\"", "\\", "\u{1f}"] {
+      #expect(JSONValue.string(special).goText.hasPrefix("\"\\"))
+    }
+    #expect(JSONValue.base64([255]).goText == "\"/w==\"")
+    #expect(JSONValue.base64([1, 2, 3, 4, 5]).goText == "\"AQIDBAU=\"")
   }
 }
 
@@ -169,7 +179,7 @@ private let fieldHeader =
     grant.ttl = 60
     #expect(simple { $0.leaseGrant(grant) } == "lease 3ceea2046011569b granted with TTL(60s)\n")
     #expect(
-      JSONPrinter.leaseGrant(grant) == jsonHeader.dropLast()
+      JSONPrinter.leaseGrant(grant).goText == jsonHeader.dropLast()
         + #","ID":\#(grant.id),"TTL":60,"Error":""}"#)
     #expect(
       fields { $0.lease(grant.header, id: grant.id, ttl: 60) } == fieldHeader
@@ -184,7 +194,7 @@ private let fieldHeader =
       simple { $0.timeToLive(left, showsKeys: true) }
         == "lease 0000000000000123 already expired\n")
     #expect(
-      JSONPrinter.timeToLive(left) == #"{"id":291,"ttl":-1,"granted-ttl":0,"keys":null}"#)
+      JSONPrinter.timeToLive(left).goText == #"{"id":291,"ttl":-1,"granted-ttl":0,"keys":null}"#)
     left.ttl = 59
     left.grantedTtl = 60
     left.keys = [Data("lk".utf8), Data("lk2".utf8)]
@@ -194,7 +204,7 @@ private let fieldHeader =
     )
     #expect(
       simple { $0.leases(Etcdserverpb_LeaseLeasesResponse()) } == "found 0 leases\n")
-    #expect(JSONPrinter.leases(Etcdserverpb_LeaseLeasesResponse()) == #"{"leases":[]}"#)
+    #expect(JSONPrinter.leases(Etcdserverpb_LeaseLeasesResponse()).goText == #"{"leases":[]}"#)
   }
 
   private var member: Etcdserverpb_Member {
@@ -216,7 +226,7 @@ private let fieldHeader =
         == "628170c800dbcee, started, default, http://127.0.0.1:32380, http://127.0.0.1:32379, "
         + "false\nfa68e7728304756a, unstarted, , http://127.0.0.1:33380, , true\n")
     #expect(
-      JSONPrinter.members(header(0), [member], hexIDs: true)
+      JSONPrinter.members(header(0), [member], hexIDs: true).goText
         == #"{"header":{"cluster_id":"babc9795b64f03e3","member_id":"628170c800dbcee","#
         + #""raft_term":2},"members":[{"ID":"628170c800dbcee","name":"default","peerURLs":"#
         + #"["http://127.0.0.1:32380"],"clientURLs":["http://127.0.0.1:32379"]}]}"#)
@@ -248,7 +258,7 @@ private let fieldHeader =
       SimplePrinter.health(rows[1])
         == "127.0.0.1:32999 is unhealthy: failed to commit proposal: context deadline exceeded")
     #expect(
-      JSONPrinter.health(rows)
+      JSONPrinter.health(rows).goText
         == #"[{"endpoint":"127.0.0.1:32379","health":true,"took":"2.886672ms"},"#
         + #"{"endpoint":"127.0.0.1:32999","health":false,"took":"700.610495ms","#
         + #""error":"context deadline exceeded"}]"#)
@@ -286,10 +296,10 @@ private let fieldHeader =
         == "127.0.0.1:2379, 628170c800dbcee, 3.7.1, 3.7.0, 25 kB, 25 kB, 0%, 2.1 GB, true, false, "
         + "2, 8, 8, , , false\n")
     #expect(
-      JSONPrinter.status([row]).hasSuffix(
+      JSONPrinter.status([row]).goText.hasSuffix(
         #""dbSizeInUse":24576,"storageVersion":"3.7.0","dbSizeQuota":2147483648,"#
           + #""downgradeInfo":{}}}]"#))
-    #expect(JSONPrinter.status([]) == "null")
+    #expect(JSONPrinter.status([]).goText == "null")
     #expect(
       fields { $0.status(row) }.hasSuffix(
         "\"Errors\" : []\n\"Endpoint\" : \"127.0.0.1:2379\"\n\"DowngradeTargetVersion\" : \"\"\n"
@@ -305,7 +315,7 @@ private let fieldHeader =
     let row = EndpointHash(endpoint: "e:1", response: response)
     #expect(simple { $0.rows(Table.hashKV([row])) } == "e:1, 4294133041, 3\n")
     #expect(
-      JSONPrinter.hashKV([row])
+      JSONPrinter.hashKV([row]).goText
         == #"[{"Endpoint":"e:1","HashKV":{"header":\#(jsonHeader),"hash":4294133041,"#
         + #""compact_revision":-1,"hash_revision":3}}]"#)
   }
@@ -315,11 +325,11 @@ private let fieldHeader =
     alarm.memberID = 3_982_666_145_420_501_407
     alarm.alarm = .nospace
     var response = Etcdserverpb_AlarmResponse()
-    #expect(JSONPrinter.alarms(response) == "{}")
+    #expect(JSONPrinter.alarms(response).goText == "{}")
     response.alarms = [alarm]
     #expect(simple { $0.alarms(response) } == "memberID:3982666145420501407 alarm:NOSPACE \n")
     #expect(
-      JSONPrinter.alarms(response)
+      JSONPrinter.alarms(response).goText
         == #"{"alarms":[{"memberID":3982666145420501407,"alarm":1}]}"#)
   }
 

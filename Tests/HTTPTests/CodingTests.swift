@@ -41,21 +41,6 @@ import Testing
     #expect(GRPCTimeout.format(nanoseconds: 7_000_000_001) == "7000001u")
   }
 
-  @Test func base64() {
-    var generator = SeededGenerator(seed: 3)
-    for count in 0..<50 {
-      let data = (0..<count).map { _ in UInt8.random(in: 0...255, using: &generator) }
-      let text = Base64.encode(data)
-      #expect(Base64.decode(text.utf8) == data)
-      let padding = String(repeating: "=", count: (4 - text.utf8.count % 4) % 4)
-      #expect(Base64.decode((text + padding).utf8) == data)
-    }
-    #expect(Base64.encode(bytes("any carnal pleas")) == "YW55IGNhcm5hbCBwbGVhcw")
-    for broken in ["A", "AB=", "A=B=", "A*BC", "====", "AAAAA"] {
-      #expect(Base64.decode(broken.utf8) == nil, "\(broken)")
-    }
-  }
-
   @Test func gzipRoundTripAndLimits() throws {
     for data in [[], [1], pattern(70_000)] as [[UInt8]] {
       let packed = data.withUnsafeBytes { Gzip.compress($0) }

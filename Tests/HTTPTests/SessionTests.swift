@@ -25,7 +25,7 @@ import Testing
     #expect(served.metadata("token") == "abc.1")
     #expect(served.metadata("hasleader") == "true")
     #expect(served.metadata("authorization") == nil)
-    #expect(served.binaryMetadata("x-bin") == [0, 1, 2, 255])
+    #expect(served.metadata("x-bin") == "AAEC/w")
     #expect(served.deadline == .at(wire.now + 3_000_000_000))
     #expect(served.fields.all.map(\.name).contains(":authority"))
     #expect(wire.server.openCallCount == 0)

@@ -122,10 +122,6 @@ extension UsageRequest.View {
 }
 
 extension JSONValue {
-  fileprivate static func base64(_ bytes: Bytes) -> JSONValue {
-    .string(Data(bytes).base64EncodedString())
-  }
-
   fileprivate var decodedBase64: Bytes? {
     text.flatMap { Data(base64Encoded: $0) }.map { Bytes($0) }
   }

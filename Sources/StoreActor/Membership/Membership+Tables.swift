@@ -32,7 +32,7 @@ extension Membership {
       writes.append(
         TableWrite(
           bucket: .cluster, key: BackendKey.barredNames,
-          value: Bytes(JSONText.array(barredNames).utf8)))
+          value: JSONValue.strings(barredNames).encoded))
     }
     return writes
   }

@@ -72,16 +72,27 @@ extension MemberRecord {
     id: MemberID, peerURLs: [String]?, name: String, clientURLs: [String], isLearner: Bool,
     isPromote: Bool
   ) -> Bytes {
-    var text = "{\"id\":\(id),\"peerURLs\":\(peerURLs.map(JSONText.array) ?? "null")"
-    if isLearner { text += ",\"isLearner\":true" }
-    if !name.isEmpty { text += ",\"name\":\(JSONText.string(name))" }
-    if !clientURLs.isEmpty { text += ",\"clientURLs\":\(JSONText.array(clientURLs))" }
-    if isPromote { text += ",\"isPromote\":true" }
-    return Bytes((text + "}").utf8)
+    let json: JSONValue = [
+      "id": .int(id), "peerURLs": peerURLs.map(JSONValue.strings) ?? .null,
+      "isLearner": .bool(isLearner).unlessEmpty, "name": .string(name).unlessEmpty,
+      "clientURLs": .strings(clientURLs).unlessEmpty, "isPromote": .bool(isPromote).unlessEmpty,
+    ]
+    return json.encoded
   }
 }
 
 extension Membership {
+  /// The page `/version`, which is the same on the client and the peer port.
+  public var versionJSON: String {
+    // A store has a version since 3.6, which is that of its cluster.
+    let json: JSONValue = [
+      "etcdserver": .string(ProductVersion.etcd),
+      "etcdcluster": .string(clusterVersion ?? "not_decided"),
+      "storage": .string(clusterVersion == nil ? "unknown" : ProductVersion.etcdMinor),
+    ]
+    return json.line()
+  }
+
   static func names(decodingJSON json: Bytes) throws -> [String] {
     try JSONDecoder().decode([String].self, from: Data(json))
   }
@@ -90,8 +101,8 @@ extension Membership {
 extension DowngradeInfo {
   /// etcd's JSON.
   public func encodedJSON() -> Bytes {
-    Bytes(
-      "{\"target-version\":\(JSONText.string(targetVersion)),\"enabled\":\(isEnabled)}".utf8)
+    let json: JSONValue = ["target-version": .string(targetVersion), "enabled": .bool(isEnabled)]
+    return json.encoded
   }
 
   public init(decodingJSON json: Bytes) throws {
@@ -115,14 +126,15 @@ extension Membership {
   public func v2StoreJSON() -> Bytes {
     var children = members.map { member in
       let id = member.id.hex
-      var raft = "{\"peerURLs\":\(JSONText.array(member.peerURLs))"
-      raft += member.isLearner ? ",\"isLearner\":true}" : "}"
-      var leaves = [V2Node.leaf("/0/members/\(id)/raftAttributes", raft)]
+      let raft: JSONValue = [
+        "peerURLs": .strings(member.peerURLs), "isLearner": .bool(member.isLearner).unlessEmpty,
+      ]
+      var leaves = [V2Node.leaf("/0/members/\(id)/raftAttributes", raft.line())]
       if !member.name.isEmpty {
-        let attributes =
-          "{\"name\":\(JSONText.string(member.name)),"
-          + "\"clientURLs\":\(JSONText.array(member.clientURLs))}"
-        leaves.append(.leaf("/0/members/\(id)/attributes", attributes))
+        let attributes: JSONValue = [
+          "name": .string(member.name), "clientURLs": .strings(member.clientURLs),
+        ]
+        leaves.append(.leaf("/0/members/\(id)/attributes", attributes.line()))
       }
       return V2Node.directory("/0/members/\(id)", leaves)
     }
@@ -134,7 +146,8 @@ extension Membership {
     if let clusterVersion { children.append(.leaf("/0/version", clusterVersion)) }
     let root = V2Node.directory(
       "/", [.directory("/0", children), .directory("/1", [])])
-    return Bytes("{\"Root\":\(root.json),\"CurrentIndex\":1,\"CurrentVersion\":2}".utf8)
+    let store: JSONValue = ["Root": root.json, "CurrentIndex": .int(1), "CurrentVersion": .int(2)]
+    return store.encoded
   }
 
   /// Reads the membership out of a v2 store. Nodes of other kinds are ignored.
@@ -188,22 +201,23 @@ public struct V2Attributes: Decodable, Sendable {
 }
 
 private struct V2Node {
-  let json: String
+  let json: JSONValue
   let name: String
 
   static func leaf(_ path: String, _ value: String) -> V2Node {
-    V2Node(json: node(path, value: value, children: "null"), name: lastComponent(path))
+    V2Node(json: node(path, value: value, children: .null), name: lastComponent(path))
   }
 
   static func directory(_ path: String, _ children: [V2Node]) -> V2Node {
-    let inner = children.map { "\(JSONText.string($0.name)):\($0.json)" }.joined(separator: ",")
-    return V2Node(json: node(path, value: "", children: "{\(inner)}"), name: lastComponent(path))
+    let inner = JSONValue.object(children.map { .init($0.name, $0.json) })
+    return V2Node(json: node(path, value: "", children: inner), name: lastComponent(path))
   }
 
-  private static func node(_ path: String, value: String, children: String) -> String {
-    "{\"Path\":\(JSONText.string(path)),\"CreatedIndex\":1,\"ModifiedIndex\":1,"
-      + "\"ExpireTime\":\"0001-01-01T00:00:00Z\",\"Value\":\(JSONText.string(value)),"
-      + "\"Children\":\(children)}"
+  private static func node(_ path: String, value: String, children: JSONValue) -> JSONValue {
+    [
+      "Path": .string(path), "CreatedIndex": .int(1), "ModifiedIndex": .int(1),
+      "ExpireTime": .string("0001-01-01T00:00:00Z"), "Value": .string(value), "Children": children,
+    ]
   }
 
   private static func lastComponent(_ path: String) -> String {

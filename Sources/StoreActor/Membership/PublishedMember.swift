@@ -53,9 +53,11 @@ public struct PublishedMember: Equatable, Sendable {
 
   /// The older form: JSON in a request of the v2 store.
   public var attributesJSON: String {
-    var text = "{\"name\":\(JSONText.string(name)),\"clientURLs\":\(JSONText.array(clientURLs))"
-    if let oldestRelease { text += ",\"oldestRelease\":\"\(oldestRelease)\"" }
-    return text + "}"
+    let json: JSONValue = [
+      "name": .string(name), "clientURLs": .strings(clientURLs),
+      "oldestRelease": oldestRelease.map { .string("\($0)") },
+    ]
+    return json.line()
   }
 
   public var encoded: Bytes {

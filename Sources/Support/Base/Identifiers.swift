@@ -1,6 +1,3 @@
-/// Raw bytes: keys, values, encoded messages.
-public typealias Bytes = [UInt8]
-
 /// A member's identity, by etcd's recipe (SHA-1 of peer URLs and cluster token). Never 0.
 public typealias MemberID = UInt64
 

@@ -17,8 +17,8 @@ public enum JSONValue: Equatable, Sendable {
   case string(String)
   case array([JSONValue])
   case object([Member])
-
-  public static func int(_ value: some BinaryInteger) -> JSONValue { .number(String(value)) }
+  /// JSON that was encoded elsewhere and is written unchanged. The parser never produces it.
+  case verbatim(String)
 
   /// The value of an object's first member of that name.
   public subscript(key: String) -> JSONValue? {
@@ -41,45 +41,37 @@ public enum JSONValue: Equatable, Sendable {
   public func integer<Number: FixedWidthInteger>(as type: Number.Type = Number.self) -> Number? {
     if case .number(let digits) = self { Number(digits) } else { nil }
   }
+}
 
-  /// The value on one line, without spaces; control characters are escaped.
-  public var compactText: String { line(",", ":") }
+// MARK: - Building
 
-  /// The same with a space behind each comma and colon.
-  public var spacedText: String { line(", ", ": ") }
-
-  private func line(_ comma: String, _ colon: String) -> String {
-    switch self {
-    case .null: "null"
-    case .bool(let flag): flag ? "true" : "false"
-    case .number(let digits): digits
-    case .string(let text): Self.quoted(text)
-    case .array(let elements):
-      "[" + elements.map { $0.line(comma, colon) }.joined(separator: comma) + "]"
-    case .object(let members):
-      "{"
-        + members.map { Self.quoted($0.key) + colon + $0.value.line(comma, colon) }
-        .joined(separator: comma) + "}"
-    }
+extension JSONValue: ExpressibleByDictionaryLiteral {
+  /// An object whose members keep their order. Those that are nil are left out.
+  public init(dictionaryLiteral members: (String, JSONValue?)...) {
+    self = .object(members.compactMap { key, value in value.map { Member(key, $0) } })
   }
 
-  /// The value over several lines, two spaces per level; empty and scalar lists stay on one line.
-  public func prettyText(indent: Int = 0) -> String {
-    let outer = String(repeating: " ", count: indent)
-    let inner = outer + "  "
-    switch self {
-    case .array(let elements) where !elements.isEmpty:
-      let lines = elements.map { inner + $0.prettyText(indent: indent + 2) }
-      return "[\n" + lines.joined(separator: ",\n") + "\n" + outer + "]"
-    case .object(let members) where !members.isEmpty:
-      let lines = members.map {
-        inner + Self.quoted($0.key) + ": " + $0.value.prettyText(indent: indent + 2)
-      }
-      return "{\n" + lines.joined(separator: ",\n") + "\n" + outer + "}"
-    default:
-      return compactText
+  /// The members of this object, followed by those of another.
+  public func appending(_ other: JSONValue) -> JSONValue {
+    guard case .object(let first) = self, case .object(let second) = other else {
+      preconditionFailure("only objects have members")
     }
+    return .object(first + second)
   }
 
-  private static func quoted(_ text: String) -> String { JSONText.string(text, .terminal) }
+  public static func int(_ value: some BinaryInteger) -> JSONValue { .number(String(value)) }
+
+  public static func strings(_ texts: [String]) -> JSONValue { .array(texts.map(string)) }
+
+  public static func base64(_ bytes: some Sequence<UInt8>) -> JSONValue {
+    .string(Bytes(bytes).base64)
+  }
+
+  /// Nil for false, zero, an empty string and an empty array, like Go's `omitempty`.
+  public var unlessEmpty: JSONValue? {
+    switch self {
+    case .bool(false), .number("0"), .string(""), .array([]): nil
+    default: self
+    }
+  }
 }

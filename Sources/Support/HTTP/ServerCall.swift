@@ -130,13 +130,6 @@ public final class ServerCall: ReceivingCall {
   /// The first value of a metadata key (lower case).
   public func metadata(_ name: String) -> String? { fields.first(name) }
 
-  /// The first value of a `-bin` key, decoded; nil if absent or not base64.
-  public func binaryMetadata(_ name: String) -> [UInt8]? {
-    fields.firstBytes(name).flatMap {
-      Base64.decode($0.prefix { $0 != UInt8(ascii: ",") })
-    }
-  }
-
   /// Whether the owner has finished the call (the bytes may still be queued).
   public var isFinished: Bool { phase == .finished }
 

@@ -1,5 +1,6 @@
 // Log lines in the form that etcdutl has for people.
 
+import ApusBase
 public import ApusCommandKit
 import FoundationEssentials
 
@@ -10,8 +11,8 @@ public struct ConsoleLog: Sendable {
   public init(console: Console) { self.console = console }
 
   public func info(_ message: String, _ fields: (String, String)...) {
-    let shown = fields.map { "\(JSON.string($0.0)): \(JSON.string($0.1))" }
+    let shown = JSONValue.object(fields.map { .init($0.0, .string($0.1)) })
     console.printError(
-      "\(Date.now.formatted(.iso8601))\tinfo\t\(message)\t{\(shown.joined(separator: ", "))}")
+      "\(Date.now.formatted(.iso8601))\tinfo\t\(message)\t\(shown.line(.html, isSpaced: true))")
   }
 }

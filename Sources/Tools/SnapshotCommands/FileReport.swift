@@ -1,5 +1,6 @@
 // What an offline command has found out, in every form of output.
 
+import ApusBase
 public import ApusCommandKit
 
 /// One row of values.
@@ -8,7 +9,7 @@ public struct FileReport: Sendable {
   public struct Value: Sendable {
     let column: String
     let field: String
-    let json: String
+    let json: JSONValue.Member
     let shown: String
     let plain: String
 
@@ -32,7 +33,7 @@ public struct FileReport: Sendable {
     ) {
       self.column = column
       self.field = field
-      self.json = "\(JSON.string(json)):\(isText ? JSON.string(plain) : plain)"
+      self.json = .init(json, isText ? .string(plain) : .number(plain))
       self.plain = plain
       self.shown = shown ?? plain
     }
@@ -45,7 +46,7 @@ public struct FileReport: Sendable {
   public func print(_ format: OutputFormat, to console: Console) throws(CommandFailure) {
     switch format {
     case .simple: console.print(values.map(\.shown).joined(separator: ", "))
-    case .json: console.print("{" + values.map(\.json).joined(separator: ",") + "}")
+    case .json: console.print(JSONValue.object(values.map(\.json)).goText)
     case .fields: for value in values { console.print("\"\(value.field)\" : \(value.plain)") }
     case .table:
       console.print(Table(header: values.map(\.column), rows: [values.map(\.shown)]))

@@ -1,5 +1,6 @@
 // From the error of a call to the failure of a command.
 
+import ApusBase
 import ApusCommandKit
 import EtcdClient
 
@@ -14,8 +15,11 @@ extension CommandFailure {
     let text =
       "rpc error: code = DeadlineExceeded desc = latest balancer error: last connection error: "
       + reason
-    return "{\"level\":\"warn\",\"logger\":\"etcd-client\","
-      + "\"msg\":\"retrying of unary invoker failed\",\"error\":\(JSON.string(text))}"
+    let line: JSONValue = [
+      "level": .string("warn"), "logger": .string("etcd-client"),
+      "msg": .string("retrying of unary invoker failed"), "error": .string(text),
+    ]
+    return line.goText
   }
 }
 

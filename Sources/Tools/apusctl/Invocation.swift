@@ -1,5 +1,6 @@
 // The way from a command to the cluster.
 
+import ApusBase
 import ApusCommandKit
 import EtcdClient
 
@@ -15,21 +16,23 @@ extension Invocation {
     knownVariables known: [String] = [], trimsEndpoints: Bool = true, toleratesOutage: Bool = false
   ) async throws(CommandFailure) -> Session {
     var flags = self.flags
+    func report(_ level: String, _ message: String, variable: String) {
+      let line: JSONValue = [
+        "level": .string(level), "msg": .string(message), "environment-variable": .string(variable),
+      ]
+      console.printError(line.goText)
+    }
     let remarks: [EnvironmentRemark]
     do throws(EnvironmentConflict) {
       remarks = try GlobalFlags.apply(environment, to: &flags, known: known)
     } catch {
-      console.printError(
-        "{\"level\":\"fatal\",\"msg\":\"conflicting environment variable is shadowed by "
-          + "corresponding command-line flag (either unset environment variable or disable "
-          + "flag))\",\"environment-variable\":\(JSON.string(error.variable))}")
+      report(
+        "fatal",
+        "conflicting environment variable is shadowed by corresponding command-line flag "
+          + "(either unset environment variable or disable flag))", variable: error.variable)
       throw CommandFailure(CommandFailure.Code.error, nil)
     }
-    for remark in remarks {
-      console.printError(
-        "{\"level\":\"warn\",\"msg\":\(JSON.string(remark.message)),"
-          + "\"environment-variable\":\(JSON.string(remark.variable))}")
-    }
+    for remark in remarks { report("warn", remark.message, variable: remark.variable) }
     if flags.bool("debug") { printSettings(flags) }
     try refuseEmptyPaths(flags)
     let identity = try identity(flags)

@@ -1,5 +1,6 @@
 // A client with the settings of the command line, and the form of the output.
 
+import ApusBase
 import ApusCommandKit
 import ApusTLS
 import EtcdAPI
@@ -119,7 +120,7 @@ struct Session: Sendable {
   ///
   /// - Parameter protobuf: the message whose bytes stand for the response; nil if there is none.
   func show(
-    simple: (inout SimplePrinter) -> Void, json: () -> String,
+    simple: (inout SimplePrinter) -> Void, json: () -> JSONValue,
     fields: ((inout FieldsPrinter) -> Void)?, protobuf: (any Message)?
   ) throws(CommandFailure) {
     switch format {
@@ -127,7 +128,7 @@ struct Session: Sendable {
       var printer = SimplePrinter(isHex: isHex)
       simple(&printer)
       console.write(printer.bytes)
-    case .json: console.print(json())
+    case .json: console.print(json().goText)
     case .fields:
       guard let fields else { throw unsupported }
       var printer = FieldsPrinter(hexIDs: isHex)

@@ -71,7 +71,7 @@ struct LogRecord: Equatable, Sendable {
     let isPlain =
       !text.isEmpty && text.unicodeScalars.allSatisfy { $0 != " " && $0 != "\"" && !isControl($0) }
     let isStructure = value.text == nil
-    let whole = isPlain || isStructure ? text : JSONText.string(text, .terminal)
+    let whole = isPlain || isStructure ? text : JSONValue.quoted(text, .terminal)
     return whole.count > valueCharactersMax ? whole.prefix(valueCharactersMax - 1) + "…" : whole
   }
 

@@ -69,7 +69,7 @@ private struct SecretRequest {
       // Whether a longer password is cut or refused depends on the members' versions.
       guard password.count <= Bcrypt.passwordBytesMax else { return entry.data }
       let hash = Bcrypt.hash(logged: password, index: entry.index, term: entry.term)
-      fields[hashField] = Bytes(Digest.base64(hash).utf8)
+      fields[hashField] = Bytes(hash.base64.utf8)
     }
     return data(with: fields)
   }

@@ -30,12 +30,6 @@ enum Digest {
     return digest
   }
 
-  static func base64(_ bytes: Bytes) -> String {
-    var text = Bytes(repeating: 0, count: (bytes.count + 2) / 3 * 4 + 1)
-    let count = EVP_EncodeBlock(&text, bytes, Int32(bytes.count))
-    return String(decoding: text.prefix(Int(count)), as: UTF8.self)
-  }
-
   static func hex(_ bytes: some Sequence<UInt8>) -> String {
     bytes.map { NumberText.padded($0, 2, radix: 16) }.joined()
   }

@@ -75,10 +75,11 @@ public struct JSONWebTokens: Sendable {
   /// - Parameter now: seconds since 1970.
   func sign(user: String, revision: UInt64, now: Int64) throws(EtcdError) -> String {
     if case .pair(let key) = key, !key.canSign { throw .tokenVerifyOnly }
-    let header = "{\"alg\":\"\(method.rawValue)\",\"typ\":\"JWT\"}"
-    let claims =
-      "{\"exp\":\(now + ttl),\"revision\":\(revision),\"username\":\(JSONText.string(user))}"
-    let text = Self.encode(Bytes(header.utf8)) + "." + Self.encode(Bytes(claims.utf8))
+    let header: JSONValue = ["alg": .string(method.rawValue), "typ": .string("JWT")]
+    let claims: JSONValue = [
+      "exp": .int(now + ttl), "revision": .int(revision), "username": .string(user),
+    ]
+    let text = Self.encode(header.encoded) + "." + Self.encode(claims.encoded)
     let message = Bytes(text.utf8)
     switch key {
     case .secret(let secret):

@@ -58,7 +58,7 @@ struct HealthPages {
     turn.metrics.health.failures.increment()
     turn.log.warn("serving /health false", ("reason", reason))
     return PageResponse(
-      error: 503, "{\"health\":\"false\",\"reason\":\(JSONText.string(reason))}")
+      error: 503, "{\"health\":\"false\",\"reason\":\(JSONValue.quoted(reason))}")
   }
 
   private func readOnce(serializable: Bool, _ done: @escaping (EtcdError?) -> Void) {

@@ -22,19 +22,22 @@ enum JSONStatus {
   }
 
   static func response(_ status: GRPCStatus) -> PageResponse {
-    let text = JSONText.string(status.message)
-    let body = "{\"error\":\(text),\"code\":\(status.code.rawValue),\"message\":\(text)}"
-    return PageResponse(status: http(status.code), headers: errorHeaders(status), body: body)
+    let text = JSONValue.string(status.message)
+    let body: JSONValue = ["error": text, "code": .int(status.code.rawValue), "message": text]
+    return PageResponse(status: http(status.code), headers: errorHeaders(status), body: body.line())
   }
 
   /// An error in a stream: its last line.
   static func streamBody(_ status: GRPCStatus) -> Bytes {
     let code = http(status.code)
-    return Bytes(
-      ("{\"error\":{\"grpc_code\":\(status.code.rawValue),\"http_code\":\(code),"
-        + "\"message\":\(JSONText.string(status.message)),"
-        + "\"http_status\":\(JSONText.string(reason(code))),"
-        + "\"code\":\(status.code.rawValue)}}\n").utf8)
+    let body: JSONValue = [
+      "error": [
+        "grpc_code": .int(status.code.rawValue), "http_code": .int(code),
+        "message": .string(status.message), "http_status": .string(reason(code)),
+        "code": .int(status.code.rawValue),
+      ]
+    ]
+    return body.encoded + [UInt8(ascii: "\n")]
   }
 
   static func http(_ code: StatusCode) -> Int {

@@ -13,7 +13,7 @@ struct DebugVariables {
     turn.refreshStatus()
     let text = """
       {
-      "cmdline": \(JSONText.array(turn.settings.http.commandLine)),
+      "cmdline": \(JSONValue.strings(turn.settings.http.commandLine).line()),
       "file_descriptor_limit": \(DescriptorLimit.current ?? 0),
       "memstats": \(ProfilePages.memoryStatistics),
       "raft.status": \(raftVariables)

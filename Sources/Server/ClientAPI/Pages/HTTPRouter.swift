@@ -50,7 +50,7 @@ struct HTTPRouter {
         exchange.respond(
           PageResponse(
             status: 200, contentType: "application/json",
-            body: VersionPage.body(turn.storeStatus.membership)))
+            body: turn.storeStatus.membership.versionJSON))
       }
     case "/metrics": metrics.serve(exchange)
     case "/debug/vars":

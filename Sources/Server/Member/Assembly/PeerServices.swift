@@ -53,7 +53,7 @@ actor PeerServices: InboxActor {
     case ("/members", "GET"):
       respond(request.id, json: membersPage)
     case ("/version", "GET"):
-      respond(request.id, json: VersionPage.body(store.status.membership))
+      respond(request.id, json: store.status.membership.versionJSON)
     case ("/downgrade/enabled", "GET"):
       pending[request.id] = .downgrade
       read(

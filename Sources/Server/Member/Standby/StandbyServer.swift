@@ -62,7 +62,7 @@ struct StandbyServer {
   }
 
   private static func response(_ path: String, _ condition: Condition) -> Response {
-    let reason = JSONText.string(condition.reason)
+    let reason = JSONValue.quoted(condition.reason)
     let (status, text): (Int, String) =
       switch (path, condition.failedCheck) {
       // A restart would not help.

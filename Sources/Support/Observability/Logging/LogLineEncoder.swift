@@ -67,7 +67,7 @@ public struct LogLineEncoder: Sendable {
 
   /// A JSON string: only quotes, backslashes and control characters are escaped.
   public mutating func string(_ text: some StringProtocol) {
-    JSONText.append(text, to: &bytes)
+    JSONValue.append(quoting: text, to: &bytes)
     needsComma = true
   }
 

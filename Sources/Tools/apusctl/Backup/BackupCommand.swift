@@ -62,15 +62,14 @@ enum BackupCommand {
     let report = try await operation.check(
       through: marker.index, toleratesConflict: action == .snapshot)
 
-    var object = JSONObject()
-    object.string("history", report.history)
-    object.number("revision", marker.revision)
-    object.number("raftIndex", marker.index)
-    object.number("snapshotRaftIndex", report.snapshotIndex)
+    let json: JSONValue = [
+      "history": .string(report.history), "revision": .int(marker.revision),
+      "raftIndex": .int(marker.index), "snapshotRaftIndex": .int(report.snapshotIndex),
+    ]
     let text =
       (action == .check ? "" : "Archived a full snapshot. ")
       + "Revision \(marker.revision) was read back from history \(report.history) (\(report.settings))."
-    call.console.print(session.format == .json ? object.closed : Shown.printable(text))
+    call.console.print(session.format == .json ? json.goText : Shown.printable(text))
   }
 
   /// Listing the alarms adds an entry to the Raft log. It changes no key, and works without space.

@@ -76,7 +76,7 @@ enum EndpointCommand {
           call.console.printError(line, .boldRed)
         }
       }
-    case .json: call.console.print(JSONPrinter.health(rows))
+    case .json: call.console.print(JSONPrinter.health(rows).goText)
     case .fields:
       var printer = FieldsPrinter(hexIDs: session.isHex)
       for row in rows { printer.health(row) }
@@ -171,7 +171,7 @@ enum EndpointCommand {
   }
 
   private static func show(
-    _ table: Table, json: () -> String, fields: @escaping (inout FieldsPrinter) -> Void,
+    _ table: Table, json: () -> JSONValue, fields: @escaping (inout FieldsPrinter) -> Void,
     _ session: Session
   ) throws(CommandFailure) {
     if session.format == .table { return session.console.print(table) }

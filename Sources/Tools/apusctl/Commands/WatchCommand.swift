@@ -107,7 +107,7 @@ enum WatchCommand {
     while let response = await next(stream, console) {
       if response.canceled {
         console.printError("watch was canceled (\(reason(response)))")
-        if session.format == .json { console.print(JSONPrinter.watch(response)) }
+        if session.format == .json { console.print(JSONPrinter.watch(response).goText) }
         return
       }
       if response.events.isEmpty { console.print("progress notify: \(response.header.revision)") }

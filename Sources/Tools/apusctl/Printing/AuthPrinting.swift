@@ -81,49 +81,48 @@ extension SimplePrinter {
 }
 
 extension JSONPrinter {
-  private static func object(_ header: Etcdserverpb_ResponseHeader) -> JSONObject {
-    var object = JSONObject()
-    object.raw("header", Self.header(header))
-    return object
+  static func authStatus(_ response: Etcdserverpb_AuthStatusResponse) -> JSONValue {
+    [
+      "header": header(response.header),
+      "enabled": .bool(response.enabled).unlessEmpty,
+      "authRevision": .int(response.authRevision).unlessEmpty,
+    ]
   }
 
-  static func authStatus(_ response: Etcdserverpb_AuthStatusResponse) -> String {
-    var object = object(response.header)
-    object.nonZero("enabled", response.enabled)
-    object.nonZero("authRevision", response.authRevision)
-    return object.closed
+  static func user(_ response: Etcdserverpb_AuthUserGetResponse) -> JSONValue {
+    [
+      "header": header(response.header),
+      "roles": .strings(response.roles).unlessEmpty,
+    ]
   }
 
-  static func user(_ response: Etcdserverpb_AuthUserGetResponse) -> String {
-    var object = object(response.header)
-    object.nonZero("roles", array: response.roles.map(JSON.string))
-    return object.closed
+  static func users(_ response: Etcdserverpb_AuthUserListResponse) -> JSONValue {
+    [
+      "header": header(response.header),
+      "users": .strings(response.users).unlessEmpty,
+    ]
   }
 
-  static func users(_ response: Etcdserverpb_AuthUserListResponse) -> String {
-    var object = object(response.header)
-    object.nonZero("users", array: response.users.map(JSON.string))
-    return object.closed
+  static func roles(_ response: Etcdserverpb_AuthRoleListResponse) -> JSONValue {
+    [
+      "header": header(response.header),
+      "roles": .strings(response.roles).unlessEmpty,
+    ]
   }
 
-  static func roles(_ response: Etcdserverpb_AuthRoleListResponse) -> String {
-    var object = object(response.header)
-    object.nonZero("roles", array: response.roles.map(JSON.string))
-    return object.closed
+  static func role(_ response: Etcdserverpb_AuthRoleGetResponse) -> JSONValue {
+    [
+      "header": header(response.header),
+      "perm": .array(response.perm.map(permission)).unlessEmpty,
+    ]
   }
 
-  static func role(_ response: Etcdserverpb_AuthRoleGetResponse) -> String {
-    var object = object(response.header)
-    object.nonZero(
-      "perm",
-      array: response.perm.map { permission in
-        var object = JSONObject()
-        object.nonZero("permType", permission.permType.rawValue)
-        object.nonZero("key", bytes: permission.key)
-        object.nonZero("range_end", bytes: permission.rangeEnd)
-        return object.closed
-      })
-    return object.closed
+  private static func permission(_ permission: Authpb_Permission) -> JSONValue {
+    [
+      "permType": .int(permission.permType.rawValue).unlessEmpty,
+      "key": .base64(permission.key).unlessEmpty,
+      "range_end": .base64(permission.rangeEnd).unlessEmpty,
+    ]
   }
 }
 

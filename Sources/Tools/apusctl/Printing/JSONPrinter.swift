@@ -1,262 +1,233 @@
 // Responses as JSON: the member names and orders of etcd's Go structs.
 
+import ApusBase
 import ApusCommandKit
 import EtcdAPI
 import FoundationEssentials
 
-/// All functions give one JSON value without a line end.
 enum JSONPrinter {
-  static func header(_ header: Etcdserverpb_ResponseHeader, hexIDs: Bool = false) -> String {
-    var object = JSONObject()
-    addHeader(header, to: &object, hexIDs: hexIDs)
-    return object.closed
+  static func header(_ header: Etcdserverpb_ResponseHeader, hexIDs: Bool = false) -> JSONValue {
+    [
+      "cluster_id": id(header.clusterID, isHex: hexIDs),
+      "member_id": id(header.memberID, isHex: hexIDs),
+      "revision": .int(header.revision).unlessEmpty,
+      "raft_term": .int(header.raftTerm).unlessEmpty,
+    ]
   }
 
-  private static func addHeader(
-    _ header: Etcdserverpb_ResponseHeader, to object: inout JSONObject, hexIDs: Bool = false
-  ) {
-    if hexIDs {
-      object.string("cluster_id", Shown.hex(header.clusterID))
-      object.string("member_id", Shown.hex(header.memberID))
-    } else {
-      object.nonZero("cluster_id", header.clusterID)
-      object.nonZero("member_id", header.memberID)
-    }
-    object.nonZero("revision", header.revision)
-    object.nonZero("raft_term", header.raftTerm)
+  private static func id(_ id: UInt64, isHex: Bool) -> JSONValue? {
+    isHex ? .string(Shown.hex(id)) : .int(id).unlessEmpty
   }
 
-  static func keyValue(_ keyValue: Mvccpb_KeyValue) -> String {
-    var object = JSONObject()
-    object.nonZero("key", bytes: keyValue.key)
-    object.nonZero("create_revision", keyValue.createRevision)
-    object.nonZero("mod_revision", keyValue.modRevision)
-    object.nonZero("version", keyValue.version)
-    object.nonZero("value", bytes: keyValue.value)
-    object.nonZero("lease", keyValue.lease)
-    return object.closed
+  static func keyValue(_ keyValue: Mvccpb_KeyValue) -> JSONValue {
+    [
+      "key": .base64(keyValue.key).unlessEmpty,
+      "create_revision": .int(keyValue.createRevision).unlessEmpty,
+      "mod_revision": .int(keyValue.modRevision).unlessEmpty,
+      "version": .int(keyValue.version).unlessEmpty,
+      "value": .base64(keyValue.value).unlessEmpty,
+      "lease": .int(keyValue.lease).unlessEmpty,
+    ]
   }
 
   // MARK: Keys
 
-  static func range(_ response: Etcdserverpb_RangeResponse) -> String {
-    var object = JSONObject()
-    if response.hasHeader { object.raw("header", header(response.header)) }
-    object.nonZero("kvs", array: response.kvs.map(keyValue))
-    object.nonZero("more", response.more)
-    object.nonZero("count", response.count)
-    return object.closed
+  static func range(_ response: Etcdserverpb_RangeResponse) -> JSONValue {
+    [
+      "header": response.hasHeader ? header(response.header) : nil,
+      "kvs": .array(response.kvs.map(keyValue)).unlessEmpty,
+      "more": .bool(response.more).unlessEmpty,
+      "count": .int(response.count).unlessEmpty,
+    ]
   }
 
-  static func put(_ response: Etcdserverpb_PutResponse) -> String {
-    var object = JSONObject()
-    if response.hasHeader { object.raw("header", header(response.header)) }
-    if response.hasPrevKv { object.raw("prev_kv", keyValue(response.prevKv)) }
-    return object.closed
+  static func put(_ response: Etcdserverpb_PutResponse) -> JSONValue {
+    [
+      "header": response.hasHeader ? header(response.header) : nil,
+      "prev_kv": response.hasPrevKv ? keyValue(response.prevKv) : nil,
+    ]
   }
 
-  static func deleteRange(_ response: Etcdserverpb_DeleteRangeResponse) -> String {
-    var object = JSONObject()
-    if response.hasHeader { object.raw("header", header(response.header)) }
-    object.nonZero("deleted", response.deleted)
-    object.nonZero("prev_kvs", array: response.prevKvs.map(keyValue))
-    return object.closed
+  static func deleteRange(_ response: Etcdserverpb_DeleteRangeResponse) -> JSONValue {
+    [
+      "header": response.hasHeader ? header(response.header) : nil,
+      "deleted": .int(response.deleted).unlessEmpty,
+      "prev_kvs": .array(response.prevKvs.map(keyValue)).unlessEmpty,
+    ]
   }
 
-  static func txn(_ response: Etcdserverpb_TxnResponse) -> String {
-    var object = JSONObject()
-    if response.hasHeader { object.raw("header", header(response.header)) }
-    object.nonZero("succeeded", response.succeeded)
-    object.nonZero("responses", array: response.responses.map(operation))
-    return object.closed
+  static func txn(_ response: Etcdserverpb_TxnResponse) -> JSONValue {
+    [
+      "header": response.hasHeader ? header(response.header) : nil,
+      "succeeded": .bool(response.succeeded).unlessEmpty,
+      "responses": .array(response.responses.map(operation)).unlessEmpty,
+    ]
   }
 
-  private static func operation(_ operation: Etcdserverpb_ResponseOp) -> String {
-    var inner = JSONObject()
-    switch operation.response {
-    case .responseRange(let response): inner.raw("response_range", range(response))
-    case .responsePut(let response): inner.raw("response_put", put(response))
-    case .responseDeleteRange(let response):
-      inner.raw("response_delete_range", deleteRange(response))
-    case .responseTxn(let response): inner.raw("response_txn", txn(response))
-    case nil: return "{\"Response\":null}"
-    }
-    return "{\"Response\":\(inner.closed)}"
+  private static func operation(_ operation: Etcdserverpb_ResponseOp) -> JSONValue {
+    let inner: JSONValue =
+      switch operation.response {
+      case .responseRange(let response): ["response_range": range(response)]
+      case .responsePut(let response): ["response_put": put(response)]
+      case .responseDeleteRange(let response): ["response_delete_range": deleteRange(response)]
+      case .responseTxn(let response): ["response_txn": txn(response)]
+      case nil: .null
+      }
+    return ["Response": inner]
   }
 
-  static func watch(_ response: Etcdserverpb_WatchResponse) -> String {
-    var object = JSONObject()
-    object.raw("Header", header(response.header))
-    // Go's nil slice, as a cancelled watch has it.
-    object.raw(
-      "Events",
-      response.events.isEmpty && response.canceled
-        ? "null" : JSON.array(response.events.map(event)))
-    object.number("CompactRevision", response.compactRevision)
-    object.bool("Canceled", response.canceled)
-    object.bool("Created", response.created)
-    object.string("CancelReason", response.cancelReason)
-    return object.closed
+  static func watch(_ response: Etcdserverpb_WatchResponse) -> JSONValue {
+    [
+      "Header": header(response.header),
+      // Go's nil slice, as a cancelled watch has it.
+      "Events": response.events.isEmpty && response.canceled
+        ? .null : .array(response.events.map(event)),
+      "CompactRevision": .int(response.compactRevision),
+      "Canceled": .bool(response.canceled),
+      "Created": .bool(response.created),
+      "CancelReason": .string(response.cancelReason),
+    ]
   }
 
-  private static func event(_ event: Mvccpb_Event) -> String {
-    var object = JSONObject()
-    object.nonZero("type", event.type.rawValue)
-    if event.hasKv { object.raw("kv", keyValue(event.kv)) }
-    if event.hasPrevKv { object.raw("prev_kv", keyValue(event.prevKv)) }
-    return object.closed
+  private static func event(_ event: Mvccpb_Event) -> JSONValue {
+    [
+      "type": .int(event.type.rawValue).unlessEmpty,
+      "kv": event.hasKv ? keyValue(event.kv) : nil,
+      "prev_kv": event.hasPrevKv ? keyValue(event.prevKv) : nil,
+    ]
   }
 
   /// For responses that have nothing but a header.
-  static func headerOnly(_ header: Etcdserverpb_ResponseHeader, isPresent: Bool) -> String {
-    var object = JSONObject()
-    if isPresent { object.raw("header", Self.header(header)) }
-    return object.closed
+  static func headerOnly(_ header: Etcdserverpb_ResponseHeader, isPresent: Bool) -> JSONValue {
+    ["header": isPresent ? Self.header(header) : nil]
   }
 
   // MARK: Leases
 
-  static func leaseGrant(_ response: Etcdserverpb_LeaseGrantResponse) -> String {
-    var object = JSONObject()
-    addHeader(response.header, to: &object)
-    object.number("ID", response.id)
-    object.number("TTL", response.ttl)
-    object.string("Error", response.error)
-    return object.closed
+  static func leaseGrant(_ response: Etcdserverpb_LeaseGrantResponse) -> JSONValue {
+    header(response.header).appending([
+      "ID": .int(response.id),
+      "TTL": .int(response.ttl),
+      "Error": .string(response.error),
+    ])
   }
 
-  static func keepAlive(_ response: Etcdserverpb_LeaseKeepAliveResponse) -> String {
-    var object = JSONObject()
-    addHeader(response.header, to: &object)
-    object.number("ID", response.id)
-    object.number("TTL", response.ttl)
-    return object.closed
+  static func keepAlive(_ response: Etcdserverpb_LeaseKeepAliveResponse) -> JSONValue {
+    header(response.header).appending(["ID": .int(response.id), "TTL": .int(response.ttl)])
   }
 
-  static func timeToLive(_ response: Etcdserverpb_LeaseTimeToLiveResponse) -> String {
-    var object = JSONObject()
-    addHeader(response.header, to: &object)
-    object.number("id", response.id)
-    object.number("ttl", response.ttl)
-    object.number("granted-ttl", response.grantedTtl)
-    object.raw(
-      "keys", response.keys.isEmpty ? "null" : JSON.array(response.keys.map { JSON.base64($0) }))
-    return object.closed
+  static func timeToLive(_ response: Etcdserverpb_LeaseTimeToLiveResponse) -> JSONValue {
+    header(response.header).appending([
+      "id": .int(response.id),
+      "ttl": .int(response.ttl),
+      "granted-ttl": .int(response.grantedTtl),
+      "keys": response.keys.isEmpty ? .null : .array(response.keys.map { .base64($0) }),
+    ])
   }
 
-  static func leases(_ response: Etcdserverpb_LeaseLeasesResponse) -> String {
-    var object = JSONObject()
-    addHeader(response.header, to: &object)
-    object.raw("leases", JSON.array(response.leases.map { "{\"id\":\($0.id)}" }))
-    return object.closed
+  static func leases(_ response: Etcdserverpb_LeaseLeasesResponse) -> JSONValue {
+    header(response.header).appending([
+      "leases": .array(response.leases.map { ["id": .int($0.id)] })
+    ])
   }
 
   // MARK: Members
 
-  private static func member(_ member: Etcdserverpb_Member, hexIDs: Bool) -> String {
-    var object = JSONObject()
-    if hexIDs {
-      object.string("ID", Shown.hex(member.id))
-    } else {
-      object.nonZero("ID", member.id)
-    }
-    object.nonZero("name", member.name)
-    object.nonZero("peerURLs", array: member.peerUrls.map(JSON.string))
-    object.nonZero("clientURLs", array: member.clientUrls.map(JSON.string))
-    object.nonZero("isLearner", member.isLearner)
-    return object.closed
+  private static func member(_ member: Etcdserverpb_Member, hexIDs: Bool) -> JSONValue {
+    [
+      "ID": id(member.id, isHex: hexIDs),
+      "name": .string(member.name).unlessEmpty,
+      "peerURLs": .strings(member.peerUrls).unlessEmpty,
+      "clientURLs": .strings(member.clientUrls).unlessEmpty,
+      "isLearner": .bool(member.isLearner).unlessEmpty,
+    ]
   }
 
   /// - Parameter added: the new member, in the answer to `member add`.
   static func members(
     _ header: Etcdserverpb_ResponseHeader, added: Etcdserverpb_Member? = nil,
     _ members: [Etcdserverpb_Member], hexIDs: Bool
-  ) -> String {
-    var object = JSONObject()
-    object.raw("header", Self.header(header, hexIDs: hexIDs))
-    if let added { object.raw("member", member(added, hexIDs: hexIDs)) }
-    object.nonZero("members", array: members.map { member($0, hexIDs: hexIDs) })
-    return object.closed
+  ) -> JSONValue {
+    [
+      "header": Self.header(header, hexIDs: hexIDs),
+      "member": added.map { member($0, hexIDs: hexIDs) },
+      "members": .array(members.map { member($0, hexIDs: hexIDs) }).unlessEmpty,
+    ]
   }
 
   // MARK: Maintenance
 
-  static func alarms(_ response: Etcdserverpb_AlarmResponse) -> String {
-    var object = JSONObject()
-    if response.hasHeader { object.raw("header", header(response.header)) }
-    object.nonZero(
-      "alarms",
-      array: response.alarms.map { alarm in
-        var object = JSONObject()
-        object.nonZero("memberID", alarm.memberID)
-        object.nonZero("alarm", alarm.alarm.rawValue)
-        return object.closed
-      })
-    return object.closed
+  static func alarms(_ response: Etcdserverpb_AlarmResponse) -> JSONValue {
+    [
+      "header": response.hasHeader ? header(response.header) : nil,
+      "alarms": .array(response.alarms.map(alarm)).unlessEmpty,
+    ]
   }
 
-  static func downgrade(_ response: Etcdserverpb_DowngradeResponse) -> String {
-    var object = JSONObject()
-    if response.hasHeader { object.raw("header", header(response.header)) }
-    object.nonZero("version", response.version)
-    return object.closed
+  private static func alarm(_ alarm: Etcdserverpb_AlarmMember) -> JSONValue {
+    ["memberID": .int(alarm.memberID).unlessEmpty, "alarm": .int(alarm.alarm.rawValue).unlessEmpty]
   }
 
-  static func health(_ rows: [EndpointHealth]) -> String {
-    JSON.array(
+  static func downgrade(_ response: Etcdserverpb_DowngradeResponse) -> JSONValue {
+    [
+      "header": response.hasHeader ? header(response.header) : nil,
+      "version": .string(response.version).unlessEmpty,
+    ]
+  }
+
+  static func health(_ rows: [EndpointHealth]) -> JSONValue {
+    .array(
       rows.map { row in
-        var object = JSONObject()
-        object.string("endpoint", row.endpoint)
-        object.bool("health", row.isHealthy)
-        object.string("took", row.took)
-        object.nonZero("error", row.error)
-        return object.closed
+        [
+          "endpoint": .string(row.endpoint),
+          "health": .bool(row.isHealthy),
+          "took": .string(row.took),
+          "error": .string(row.error).unlessEmpty,
+        ]
       })
   }
 
-  static func status(_ rows: [EndpointStatus]) -> String {
-    rows.isEmpty
-      ? "null"
-      : JSON.array(
-        rows.map {
-          "{\"Endpoint\":\(JSON.string($0.endpoint)),\"Status\":\(status($0.response))}"
-        })
+  static func status(_ rows: [EndpointStatus]) -> JSONValue {
+    guard !rows.isEmpty else { return .null }
+    return .array(rows.map { ["Endpoint": .string($0.endpoint), "Status": status($0.response)] })
   }
 
-  private static func status(_ response: Etcdserverpb_StatusResponse) -> String {
-    var object = JSONObject()
-    if response.hasHeader { object.raw("header", header(response.header)) }
-    object.nonZero("version", response.version)
-    object.nonZero("dbSize", response.dbSize)
-    object.nonZero("leader", response.leader)
-    object.nonZero("raftIndex", response.raftIndex)
-    object.nonZero("raftTerm", response.raftTerm)
-    object.nonZero("raftAppliedIndex", response.raftAppliedIndex)
-    object.nonZero("errors", array: response.errors.map(JSON.string))
-    object.nonZero("dbSizeInUse", response.dbSizeInUse)
-    object.nonZero("isLearner", response.isLearner)
-    object.nonZero("storageVersion", response.storageVersion)
-    object.nonZero("dbSizeQuota", response.dbSizeQuota)
-    if response.hasDowngradeInfo {
-      var info = JSONObject()
-      info.nonZero("enabled", response.downgradeInfo.enabled)
-      info.nonZero("targetVersion", response.downgradeInfo.targetVersion)
-      object.raw("downgradeInfo", info.closed)
-    }
-    return object.closed
+  private static func status(_ response: Etcdserverpb_StatusResponse) -> JSONValue {
+    [
+      "header": response.hasHeader ? header(response.header) : nil,
+      "version": .string(response.version).unlessEmpty,
+      "dbSize": .int(response.dbSize).unlessEmpty,
+      "leader": .int(response.leader).unlessEmpty,
+      "raftIndex": .int(response.raftIndex).unlessEmpty,
+      "raftTerm": .int(response.raftTerm).unlessEmpty,
+      "raftAppliedIndex": .int(response.raftAppliedIndex).unlessEmpty,
+      "errors": .strings(response.errors).unlessEmpty,
+      "dbSizeInUse": .int(response.dbSizeInUse).unlessEmpty,
+      "isLearner": .bool(response.isLearner).unlessEmpty,
+      "storageVersion": .string(response.storageVersion).unlessEmpty,
+      "dbSizeQuota": .int(response.dbSizeQuota).unlessEmpty,
+      "downgradeInfo": response.hasDowngradeInfo ? downgradeInfo(response.downgradeInfo) : nil,
+    ]
   }
 
-  static func hashKV(_ rows: [EndpointHash]) -> String {
-    rows.isEmpty
-      ? "null"
-      : JSON.array(
-        rows.map { row in
-          var object = JSONObject()
-          if row.response.hasHeader { object.raw("header", header(row.response.header)) }
-          object.nonZero("hash", row.response.hash)
-          object.nonZero("compact_revision", row.response.compactRevision)
-          object.nonZero("hash_revision", row.response.hashRevision)
-          return "{\"Endpoint\":\(JSON.string(row.endpoint)),\"HashKV\":\(object.closed)}"
-        })
+  private static func downgradeInfo(_ info: Etcdserverpb_DowngradeInfo) -> JSONValue {
+    [
+      "enabled": .bool(info.enabled).unlessEmpty,
+      "targetVersion": .string(info.targetVersion).unlessEmpty,
+    ]
+  }
+
+  static func hashKV(_ rows: [EndpointHash]) -> JSONValue {
+    guard !rows.isEmpty else { return .null }
+    return .array(rows.map { ["Endpoint": .string($0.endpoint), "HashKV": hashKV($0.response)] })
+  }
+
+  private static func hashKV(_ response: Etcdserverpb_HashKVResponse) -> JSONValue {
+    [
+      "header": response.hasHeader ? header(response.header) : nil,
+      "hash": .int(response.hash).unlessEmpty,
+      "compact_revision": .int(response.compactRevision).unlessEmpty,
+      "hash_revision": .int(response.hashRevision).unlessEmpty,
+    ]
   }
 }

@@ -33,11 +33,11 @@ extension UndoPlan {
   }
 
   var json: String {
-    var object = JSONObject()
-    object.number("to_revision", revision)
-    object.number("start_revision", startRevision)
-    object.raw("changes", JSON.array(changes.map(\.json)))
-    return object.closed
+    let json: JSONValue = [
+      "to_revision": .int(revision), "start_revision": .int(startRevision),
+      "changes": .array(changes.map(\.json)),
+    ]
+    return json.goText
   }
 
   private func counts(in state: KeyChange.State) -> String {
@@ -61,12 +61,12 @@ extension KeyChange {
     }
   }
 
-  fileprivate var json: String {
-    var object = JSONObject()
-    object.nonZero("key", bytes: key)
-    object.string("action", action.rawValue)
-    object.nonZero("lease", lease)
-    object.string("state", state.rawValue)
-    return object.closed
+  fileprivate var json: JSONValue {
+    [
+      "key": .base64(key).unlessEmpty,
+      "action": .string(action.rawValue),
+      "lease": .int(lease).unlessEmpty,
+      "state": .string(state.rawValue),
+    ]
   }
 }

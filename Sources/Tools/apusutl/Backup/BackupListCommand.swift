@@ -18,9 +18,8 @@ enum BackupListCommand {
       try files.map { ($0, try archive.target.settingsFiles(of: $0.id).last?.settings) }
     }
     guard isJSON else { return call.console.print(histories.map(text).joined(separator: "\n\n")) }
-    var object = JSONObject()
-    object.raw("histories", JSON.array(histories.map(json)))
-    call.console.print(object.closed)
+    let listing: JSONValue = ["histories": .array(histories.map(json))]
+    call.console.print(listing.goText)
   }
 
   private static func text(_ history: HistoryFiles, _ settings: HistorySettings?) -> String {
@@ -41,38 +40,36 @@ enum BackupListCommand {
     return lines.joined(separator: "\n")
   }
 
-  private static func json(_ history: HistoryFiles, _ settings: HistorySettings?) -> String {
-    var object = JSONObject()
-    object.string("history", history.id.fullName)
-    object.number("snapshots", history.snapshotCount)
-    object.number("logFiles", history.segmentCount)
-    object.number("bytes", history.byteCount)
-    object.raw("ranges", JSON.array(history.ranges.map(\.json.closed)))
-    object.raw("gaps", JSON.array(history.ranges.compactMap(history.gap(after:)).map(json)))
-    object.raw("uncertainTimes", JSON.array(history.uncertainTimes.map(json)))
-    if let settings {
-      object.string("keyID", settings.keyID)
-      object.string("retention", GoDuration.format(settings.retention))
-    }
-    return object.closed
+  private static func json(_ history: HistoryFiles, _ settings: HistorySettings?) -> JSONValue {
+    [
+      "history": .string(history.id.fullName),
+      "snapshots": .int(history.snapshotCount),
+      "logFiles": .int(history.segmentCount),
+      "bytes": .int(history.byteCount),
+      "ranges": .array(history.ranges.map(\.json)),
+      "gaps": .array(history.ranges.compactMap(history.gap(after:)).map(json)),
+      "uncertainTimes": .array(history.uncertainTimes.map(json)),
+      "keyID": settings.map { .string($0.keyID) },
+      "retention": settings.map { .string(GoDuration.format($0.retention)) },
+    ]
   }
 
-  private static func json(_ doubt: Timeline.Doubt) -> String {
-    var object = JSONObject()
-    if let time = doubt.from { object.string("after", TimeText.precise(time)) }
-    if let time = doubt.to { object.string("before", TimeText.precise(time)) }
-    if let revision = doubt.firstRevision { object.number("firstRevision", revision) }
-    if let revision = doubt.lastRevision { object.number("lastRevision", revision) }
-    object.string("cause", doubt.cause.rawValue)
-    return object.closed
+  private static func json(_ doubt: Timeline.Doubt) -> JSONValue {
+    [
+      "after": doubt.from.map { .string(TimeText.precise($0)) },
+      "before": doubt.to.map { .string(TimeText.precise($0)) },
+      "firstRevision": doubt.firstRevision.map { .int($0) },
+      "lastRevision": doubt.lastRevision.map { .int($0) },
+      "cause": .string(doubt.cause.rawValue),
+    ]
   }
 
-  private static func json(_ gap: HistoryFiles.Gap) -> String {
-    var object = JSONObject()
-    object.raw("after", gap.after.json.closed)
-    object.raw("before", gap.before?.json.closed ?? "null")
-    object.bool("lostFiles", gap.isLoss)
-    object.string("cause", gap.cause)
-    return object.closed
+  private static func json(_ gap: HistoryFiles.Gap) -> JSONValue {
+    [
+      "after": gap.after.json,
+      "before": gap.before?.json ?? .null,
+      "lostFiles": .bool(gap.isLoss),
+      "cause": .string(gap.cause),
+    ]
   }
 }

@@ -30,11 +30,10 @@ enum BackupRestoreCommand {
         OfflineSnapshot(backend: store.backend, walDirectory: nil, console: call.console))
       return store.position
     }
-    var object = position.json
-    object.string("history", history.id.fullName)
+    let object = position.json.appending(["history": .string(history.id.fullName)])
     call.console.print(
       isJSON
-        ? object.closed
+        ? object.goText
         : "Restored \(position.text) of history \(history.id.fullName) to \(output.path)")
   }
 }

@@ -1,4 +1,5 @@
 import ApusBackup
+import ApusBase
 import ApusCommandKit
 import ApusSnapshotCommands
 
@@ -16,7 +17,7 @@ enum BackupVerifyCommand {
     var isIntact = true
     for history in try source.histories() {
       let (result, usable) = try source.replay(history) { (try $0.verify(), $0.files) }
-      call.console.print(isJSON ? json(result, usable) : text(result, usable))
+      call.console.print(isJSON ? json(result, usable).goText : text(result, usable))
       if !result.problems.isEmpty { isIntact = false }
     }
     guard isIntact else {
@@ -35,14 +36,14 @@ enum BackupVerifyCommand {
     return ([head] + problems + ranges).joined(separator: "\n")
   }
 
-  private static func json(_ result: Verification, _ usable: HistoryFiles) -> String {
-    var object = JSONObject()
-    object.string("history", usable.id.fullName)
-    object.number("files", result.fileCount)
-    object.number("entries", result.entryCount)
-    object.number("hashes", result.hashCount)
-    object.raw("problems", JSON.array(result.problems.map(JSON.string)))
-    object.raw("ranges", JSON.array(usable.ranges.map(\.json.closed)))
-    return object.closed
+  private static func json(_ result: Verification, _ usable: HistoryFiles) -> JSONValue {
+    [
+      "history": .string(usable.id.fullName),
+      "files": .int(result.fileCount),
+      "entries": .int(result.entryCount),
+      "hashes": .int(result.hashCount),
+      "problems": .strings(result.problems),
+      "ranges": .array(usable.ranges.map(\.json)),
+    ]
   }
 }

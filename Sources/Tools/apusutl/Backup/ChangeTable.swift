@@ -26,18 +26,14 @@ struct ChangeTable {
 extension KeyChange {
   /// Keys are bytes. One that is not UTF-8 would be changed in a JSON string, so it is in Base64.
   var json: String {
-    var object = JSONObject()
-    object.string("time", TimeText.seconds(time))
-    object.number("revision", revision)
-    object.string("user", String(decoding: user, as: UTF8.self))
-    object.string("operation", operationName)
-    if let text = String(validating: key, as: UTF8.self) {
-      object.string("key", text)
-    } else {
-      object.nonZero("keyBase64", bytes: key)
-    }
-    if case .leaseEnd(let lease) = operation { object.string("lease", Shown.lease(lease)) }
-    return object.closed
+    let text = String(validating: key, as: UTF8.self)
+    let json: JSONValue = [
+      "time": .string(TimeText.seconds(time)), "revision": .int(revision),
+      "user": .string(String(decoding: user, as: UTF8.self)), "operation": .string(operationName),
+      "key": text.map(JSONValue.string), "keyBase64": text == nil ? .base64(key) : nil,
+    ]
+    guard case .leaseEnd(let lease) = operation else { return json.goText }
+    return json.appending(["lease": .string(Shown.lease(lease))]).goText
   }
 
   fileprivate var cells: [String] {

@@ -1,21 +1,18 @@
 import ApusBackup
-import ApusCommandKit
+import ApusBase
 
 extension LogPosition {
-  var json: JSONObject {
-    var object = JSONObject()
-    object.number("revision", revision)
-    object.string("time", TimeText.precise(time))
-    object.number("raftIndex", index)
-    return object
+  var json: JSONValue {
+    [
+      "revision": .int(revision),
+      "time": .string(TimeText.precise(time)),
+      "raftIndex": .int(index),
+    ]
   }
 }
 
 extension RestorableRange {
-  var json: JSONObject {
-    var object = JSONObject()
-    object.raw("first", first.json.closed)
-    object.raw("last", last.json.closed)
-    return object
+  var json: JSONValue {
+    ["first": first.json, "last": last.json]
   }
 }

@@ -1,7 +1,6 @@
 // Entries of the log, for people and as JSON.
 
 import ApusBase
-import ApusCommandKit
 import EtcdAPI
 import RaftActor
 import StoreActor
@@ -32,43 +31,39 @@ struct EntryLine {
   }
 
   var json: String {
-    var object = JSONObject()
-    object.number("index", entry.index)
-    object.number("term", entry.term)
-    switch entry.kind {
-    case .configurationChange:
-      if let change = try? ConfChange(decoding: entry.data) {
-        object.string("type", "\(change.kind)")
-        object.string("member", change.nodeID.hex)
-        if !change.context.isEmpty {
-          object.raw("context", String(decoding: change.context, as: UTF8.self))
-        }
-      }
-    case .configurationChangeV2: object.string("type", "configurationChangeV2")
-    case .normal:
-      switch try? EntryPayload(entry.data) {
-      case .empty: object.string("type", "empty")
-      case .request(let envelope): add(envelope, to: &object)
-      case .legacy(let request):
-        object.string("type", "legacy")
-        object.string("path", request.path)
-        object.string("value", request.value)
-      case nil: object.string("type", "unreadable")
-      }
-    }
-    return object.closed
+    let position: JSONValue = ["index": .int(entry.index), "term": .int(entry.term)]
+    return position.appending(content).goText
   }
 
-  private func add(_ envelope: InternalRequestEnvelope, to object: inout JSONObject) {
-    guard let kind = envelope.kind else {
-      return object.string("type", "field \(envelope.field)")
+  private var content: JSONValue {
+    switch entry.kind {
+    case .configurationChange:
+      guard let change = try? ConfChange(decoding: entry.data) else { return [:] }
+      let context = String(decoding: change.context, as: UTF8.self)
+      return [
+        "type": .string("\(change.kind)"), "member": .string(change.nodeID.hex),
+        "context": context.isEmpty ? nil : .verbatim(context),
+      ]
+    case .configurationChangeV2: return ["type": .string("configurationChangeV2")]
+    case .normal:
+      switch try? EntryPayload(entry.data) {
+      case .empty: return ["type": .string("empty")]
+      case .request(let envelope): return content(of: envelope)
+      case .legacy(let request):
+        return [
+          "type": .string("legacy"), "path": .string(request.path), "value": .string(request.value),
+        ]
+      case nil: return ["type": .string("unreadable")]
+      }
     }
-    object.string("type", "\(kind)")
+  }
+
+  private func content(of envelope: InternalRequestEnvelope) -> JSONValue {
+    guard let kind = envelope.kind else { return ["type": .string("field \(envelope.field)")] }
     let isAboutUsers = (1000..<1300).contains(kind.rawValue)
-    guard !isAboutUsers,
-      let message = try? Etcdserverpb_InternalRaftRequest(serializedBytes: entry.data),
-      let json = try? message.jsonString()
-    else { return }
-    object.raw("request", json)
+    let request =
+      isAboutUsers
+      ? nil : try? Etcdserverpb_InternalRaftRequest(serializedBytes: entry.data).jsonString()
+    return ["type": .string("\(kind)"), "request": request.map(JSONValue.verbatim)]
   }
 }

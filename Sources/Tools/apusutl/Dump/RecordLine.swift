@@ -41,27 +41,26 @@ struct RecordLine {
 
   /// Bytes are in base64.
   var json: String {
-    var object = JSONObject()
-    object.string("table", "\(table.name)")
+    let name: JSONValue = ["table": .string("\(table.name)")]
+    return name.appending(content).goText
+  }
+
+  private var content: JSONValue {
     if table == .key, let (revision, isTombstone) = RevisionKey.parse(key),
       let fields = try? StoredKeyValue(parsing: value)
     {
-      object.number("revision", revision.main)
-      object.number("sub", revision.sub)
-      object.nonZero("deleted", isTombstone)
-      object.raw("key", JSON.base64(value[fields.key]))
-      object.nonZero("create_revision", fields.createRevision)
-      object.nonZero("version", fields.version)
-      object.nonZero("value", bytes: value[fields.value])
-      object.nonZero("lease", fields.lease)
-    } else {
-      object.raw("key", JSON.base64(key))
-      if table == .authUsers, let user {
-        object.string("roles", user.roles)
-      } else {
-        object.nonZero("value", bytes: value)
-      }
+      return [
+        "revision": .int(revision.main),
+        "sub": .int(revision.sub),
+        "deleted": .bool(isTombstone).unlessEmpty,
+        "key": .base64(value[fields.key]),
+        "create_revision": .int(fields.createRevision).unlessEmpty,
+        "version": .int(fields.version).unlessEmpty,
+        "value": .base64(value[fields.value]).unlessEmpty,
+        "lease": .int(fields.lease).unlessEmpty,
+      ]
     }
-    return object.closed
+    if table == .authUsers, let user { return ["key": .base64(key), "roles": .string(user.roles)] }
+    return ["key": .base64(key), "value": .base64(value).unlessEmpty]
   }
 }

@@ -119,7 +119,7 @@ final class S3Client: Sendable {
     // A bucket with an Object Lock period refuses objects and parts without a checksum header
     // (Amazon S3 API Reference, PutObject). Unlike `x-amz-checksum-*`, all servers know this one.
     if request.method == "PUT" {
-      signed.headers["content-md5"] = Digest.md5(request.body ?? []).map(Digest.base64)
+      signed.headers["content-md5"] = Digest.md5(request.body ?? [])?.base64
     }
     SignatureV4(credentials: credentials, region: location.region)
       .sign(&signed, path: path, query: query, at: WallClock.seconds)

@@ -50,7 +50,7 @@ public struct HTTPSettings: Sendable {
     To fix this, choose one of the following options:
     - Enable TLS, then any HTTPS request will be allowed.
     - Add the hostname you want to use to the whitelist in settings.
-      - e.g. etcd --host-whitelist \(JSONText.string(host))
+      - e.g. etcd --host-whitelist \(JSONValue.quoted(host))
 
     This requirement has been added to help prevent "DNS Rebinding" attacks (CVE-2018-5702).
 

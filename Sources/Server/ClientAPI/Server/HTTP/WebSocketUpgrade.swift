@@ -50,7 +50,7 @@ enum WebSocketUpgrade {
     var digest = Bytes(repeating: 0, count: Int(SHA_DIGEST_LENGTH))
     var count: UInt32 = 0
     EVP_Digest(text, text.count, &digest, &count, EVP_sha1(), nil)
-    return Base64.encode(digest) + "="
+    return digest.base64
   }
 
   private static func tokens(_ name: String, _ head: HTTP1RequestHead) -> [String] {
