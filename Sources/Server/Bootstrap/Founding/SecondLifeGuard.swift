@@ -145,9 +145,9 @@ package final class SecondLifeGuard: Sendable {
 
   private func askHash(_ other: MemberID, _ url: String) {
     guard let transport = transport.withLock({ $0 }) else { return conclude(other, .noAnswer) }
-    let question = PeerHashAnswer.question(data.hash.revision, isComputed: true)
-    transport.get(url, path: "/members/hashkv", body: question) { [self] result in
-      switch data.compare(with: PeerHashAnswer(result, cluster: cluster)) {
+    transport.askHash(url, at: data.hash.revision, isComputed: true, cluster: cluster) {
+      [self] hash in
+      switch data.compare(with: hash) {
       case .differs: conclude(other, .otherData(isGuarded: false))
       case .noEvidence:
         // A peer that has just restarted may have replayed this member's earlier run since it sent its list.

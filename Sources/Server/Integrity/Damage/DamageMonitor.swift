@@ -59,8 +59,7 @@ package actor DamageMonitor: InboxActor {
   private var isShuttingDown = false
   private var pollDue = Instant.zero
   private var appliedAtPoll: LogIndex = 0
-  private var unanswered: Set<MemberID> = []
-  private var answers: [MemberID: PeerCondition] = [:]
+  private var poll = PeerPoll<PeerCondition>()
 
   package init(inbox: Inbox<DamageInput>, host: any IntegrityHost) {
     executor = host.loop
@@ -100,8 +99,7 @@ package actor DamageMonitor: InboxActor {
     case .tick: tick()
     case .request(let request): serve(request)
     case .polled(let peer, let condition):
-      answers[peer] = condition
-      if unanswered.remove(peer) != nil, unanswered.isEmpty { pollFinished() }
+      if poll.record(condition, from: peer), poll.isComplete { pollFinished() }
     case .hashed(let hash): exchange.computed(hash)
     case .scrubbed(let damage):
       scrubDue = .now + configuration.repair.scrubInterval
@@ -136,7 +134,7 @@ package actor DamageMonitor: InboxActor {
         inbox.send(.hashed(MemberHash($0)?.hash))
       }
     }
-    if exchange.isOpen || isDamaged, unanswered.isEmpty, now >= pollDue { poll(status) }
+    if exchange.isOpen || isDamaged, poll.isComplete, now >= pollDue { beginPoll(status) }
   }
 
   // MARK: - Finding damage
@@ -209,22 +207,21 @@ package actor DamageMonitor: InboxActor {
 
   // MARK: - Peers
 
-  private func poll(_ status: StoreStatus) {
+  private func beginPoll(_ status: StoreStatus) {
     let request = RepairRequest(
       cluster: owner.clusterID, member: owner.nodeID,
       round: exchange.isOpen ? exchange.round : nil)
-    (answers, appliedAtPoll) = ([:], status.applied)
-    for peer in status.membership.members where peer.id != owner.nodeID {
-      guard let url = peer.peerURLs.randomElement() else { continue }
-      unanswered.insert(peer.id)
-      peers.get(url, path: RepairEndpoint.condition, body: request.encoded) { [inbox] result in
+    (poll, appliedAtPoll) = (PeerPoll(), status.applied)
+    let others = status.membership.members.filter { $0.id != owner.nodeID }
+    let anyURL = { (urls: [String]) in urls.randomElement() }
+    poll.ask(others, choosingURL: anyURL) { [peers, inbox] peer, url in
+      peers.get(url, path: RepairEndpoint.condition, body: request.encoded) { result in
         let condition = PeerCondition(try? result.get())
         // The URL may have passed to another member.
-        inbox.send(
-          .polled(peer.id, condition.report?.id ?? peer.id == peer.id ? condition : .unknown))
+        inbox.send(.polled(peer, condition.report?.id ?? peer == peer ? condition : .unknown))
       }
     }
-    if unanswered.isEmpty { pollFinished() }
+    if poll.isComplete { pollFinished() }
   }
 
   private func pollFinished() {
@@ -232,12 +229,13 @@ package actor DamageMonitor: InboxActor {
     pollDue = .now + Self.pollInterval
     let voters = store.status.membership.confState.voters
     if let verdict = exchange.polled(
-      answers.values.compactMap(\.report), voters: voters.filter { $0 != owner.nodeID }, now: .now)
+      poll.answers.values.compactMap(\.report), voters: voters.filter { $0 != owner.nodeID },
+      now: .now)
     {
       act(on: verdict)
     }
     host.backend.damagedValues.note(
-      hasIntactPeer: voters.contains { answers[$0]?.servesAllKeys == true })
+      hasIntactPeer: voters.contains { poll.answers[$0]?.servesAllKeys == true })
     if policy.needsRepair { considerRepair(voters: voters) }
   }
 
@@ -330,13 +328,13 @@ package actor DamageMonitor: InboxActor {
       let kept = KeptFiles(configuration.directory)
       if kept.redundant(beside: store.status.lineage, of: owner.clusterID).isEmpty { return error }
     }
-    return answers.values.contains { $0.report?.canDonate == true } ? nil : .noDonor
+    return poll.answers.values.contains { $0.report?.canDonate == true } ? nil : .noDonor
   }
 
   private func considerRepair(voters: [MemberID]) {
     let obstacle =
       localObstacle
-      ?? .toLeaving(owner.nodeID, applied: appliedAtPoll, voters: voters, peers: answers)
+      ?? .toLeaving(owner.nodeID, applied: appliedAtPoll, voters: voters, peers: poll.answers)
     obstacles.update(obstacle)
     guard obstacle == nil, !isCheckingWAL else { return }
     switch policy.departure(successors: successors, now: .now) {

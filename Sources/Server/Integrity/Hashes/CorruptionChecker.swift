@@ -39,7 +39,8 @@ package actor CorruptionChecker: InboxActor {
     var id: UInt64
     var step: Step
     var revision: Int64 = 0
-    var waitingFor: [MemberID: Int] = [:]
+    var poll = PeerPoll<PeerHashAnswer>()
+    /// Members that were behind, and are asked again at the next tick.
     var again: [MemberID] = []
   }
 
@@ -115,14 +116,15 @@ package actor CorruptionChecker: InboxActor {
     }
   }
 
-  private func ask(_ record: MemberRecord, _ revision: Int64) {
-    guard let url = record.peerURLs.first, let check else { return }
-    peers.get(
-      url, path: "/members/hashkv",
-      body: PeerHashAnswer.question(revision, isComputed: !check.step.isOfCompaction)
-    ) { [inbox, checks, cluster] result in
-      inbox.send(.peer(checks, record.id, PeerHashAnswer(result, cluster: cluster)))
+  private func ask(_ members: [MemberRecord]) {
+    guard let revision = check?.revision else { return }
+    let isComputed = check?.step.isOfCompaction == false
+    check?.poll.ask(members, choosingURL: \.first) { [peers, inbox, checks, cluster] peer, url in
+      peers.askHash(url, at: revision, isComputed: isComputed, cluster: cluster) {
+        inbox.send(.peer(checks, peer, $0))
+      }
     }
+    continueIfAllAnswered()
   }
 
   private var others: [MemberRecord] {
@@ -131,35 +133,27 @@ package actor CorruptionChecker: InboxActor {
 
   private func askEverybody(at revision: Int64) {
     check?.revision = revision
-    let others = others
-    for record in others { check?.waitingFor[record.id] = Self.triesMax }
-    for record in others { ask(record, revision) }
-    if others.isEmpty { everybodyAnswered() }
+    ask(others)
   }
 
   private func askAgain() {
-    guard let again = check?.again, !again.isEmpty, let revision = check?.revision else { return }
+    guard let again = check?.again, !again.isEmpty else { return }
     check?.again = []
-    for record in others where again.contains(record.id) {
-      ask(record, revision)
-    }
+    ask(others.filter { again.contains($0.id) })
   }
 
   private func answered(_ peer: MemberID, _ answer: PeerHashAnswer) {
-    guard let tries = check?.waitingFor[peer] else { return }
+    guard check?.poll.record(answer, from: peer) == true, let tries = check?.poll.timesAsked(peer)
+    else { return }
     switch answer {
-    case .behind where tries > 1:
-      check?.waitingFor[peer] = tries - 1
-      check?.again.append(peer)
-      return
+    case .behind where tries < Self.triesMax: check?.again.append(peer)
     case .hash(let hash): add(peer, hash)
     case .behind, .compacted: break
     case .unreachable(let reason):
       log.warn(
         "failed hash kv request", ("remote-peer-id", peer.hex), ("error", reason))
     }
-    check?.waitingFor[peer] = nil
-    if check?.waitingFor.isEmpty == true { everybodyAnswered() }
+    continueIfAllAnswered()
   }
 
   private func add(_ peer: MemberID, _ answer: MemberHash) {
@@ -174,7 +168,8 @@ package actor CorruptionChecker: InboxActor {
     }
   }
 
-  private func everybodyAnswered() {
+  private func continueIfAllAnswered() {
+    guard check?.poll.isComplete == true, check?.again.isEmpty == true else { return }
     switch check?.step {
     case .answers(let comparison):
       check?.step = .second(comparison)

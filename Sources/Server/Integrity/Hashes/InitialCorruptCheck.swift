@@ -40,7 +40,7 @@ package struct InitialCorruptCheck {
       asked.append(peer.id)
       pages.append(
         PeerPages.Page(
-          url: url, target: "/members/hashkv",
+          url: url, target: PeerHashAnswer.path,
           headers: [HTTPField("X-Etcd-Cluster-ID", cluster.hex)], body: question))
     }
     let answers = try PeerPages.get(

@@ -4,8 +4,23 @@ package import ApusPeerTransport
 import FoundationEssentials
 import StoreActor
 
+extension PeerTransport {
+  /// Asks a member of Apus or etcd for its hash at a revision.
+  package nonisolated func askHash(
+    _ url: String, at revision: Int64, isComputed: Bool, cluster: ClusterID,
+    completion: @escaping @Sendable (PeerHashAnswer) -> Void
+  ) {
+    let question = PeerHashAnswer.question(revision, isComputed: isComputed)
+    get(url, path: PeerHashAnswer.path, body: question) {
+      completion(PeerHashAnswer($0, cluster: cluster))
+    }
+  }
+}
+
 extension PeerHashAnswer {
-  /// The page `/members/hashkv` as etcd writes it. Zeros may be left out.
+  static let path = "/members/hashkv"
+
+  /// The page as etcd writes it. Zeros may be left out.
   private struct Page: Decodable {
     struct Header: Decodable { var revision: Int64? }
 
@@ -23,7 +38,7 @@ extension PeerHashAnswer {
 
   /// What the page is asked, as etcd writes it, and whether the answer is to come from the data that the member
   /// holds now: what a compaction left says nothing about them. Members of etcd pass over that.
-  package static func question(_ revision: Int64, isComputed: Bool) -> Bytes {
+  static func question(_ revision: Int64, isComputed: Bool) -> Bytes {
     Bytes("{\"revision\":\(revision)\(isComputed ? ",\"computed\":true" : "")}".utf8)
   }
 
