@@ -9,8 +9,8 @@ public struct MemberDirectory: Sendable {
 
   /// - Parameter walDirectory: nil or empty for the default.
   public init(_ path: String, walDirectory: String? = nil) {
-    self.path = Self.withoutTrailingSlashes(path)
-    self.walDirectory = walDirectory.flatMap { $0.isEmpty ? nil : Self.withoutTrailingSlashes($0) }
+    self.path = Path.withoutTrailingSlashes(path)
+    self.walDirectory = walDirectory.flatMap { $0.isEmpty ? nil : Path.withoutTrailingSlashes($0) }
   }
 
   /// Holds everything except a WAL that has its own directory.
@@ -20,6 +20,8 @@ public struct MemberDirectory: Sendable {
   public var snapshots: String { member + "/snap" }
   /// The store of a member of etcd.
   public var etcdStore: String { snapshots + "/db" }
+  /// Exists once it is proved that the member must not use its ID again.
+  public var retirementMark: String { member + "/retired" }
   /// Where a restore builds ``member`` before it renames it.
   public var unfinished: String { path + "/restore.tmp" }
 
@@ -30,11 +32,5 @@ public struct MemberDirectory: Sendable {
 
   public static func receivedSnapshot(_ index: LogIndex, in snapshots: String) -> String {
     "\(snapshots)/\(index.paddedHex).snap.db"
-  }
-
-  private static func withoutTrailingSlashes(_ path: String) -> String {
-    var trimmed = path[...]
-    while trimmed.count > 1, trimmed.hasSuffix("/") { trimmed.removeLast() }
-    return String(trimmed)
   }
 }

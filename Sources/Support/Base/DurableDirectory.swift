@@ -8,11 +8,11 @@ public enum DurableDirectory {
   /// One that is there is no error, be it by a link or a mount: its name is synced all the same, as the
   /// process that gave it may have ended before that.
   public static func make(_ path: String) throws(SystemCallError) {
-    let path = trimmed(path)
-    if !isDirectory(path), mkdir(path, 0o700) != 0 {
+    let path = Path.withoutTrailingSlashes(path)
+    if !Path.isDirectory(path), mkdir(path, 0o700) != 0 {
       let code = Glibc.errno
       let above = parent(of: path)
-      guard code == ENOENT, above != path, !isDirectory(above) else {
+      guard code == ENOENT, above != path, !Path.isDirectory(above) else {
         throw SystemCallError("mkdir", path, errno: code)
       }
       try make(above)
@@ -36,7 +36,7 @@ public enum DurableDirectory {
   /// Makes the name of a file or directory durable, unless it stands in a directory of somebody else who
   /// has seen to that: one that we may not read, or that cannot change.
   public static func syncName(of path: String) throws(SystemCallError) {
-    do throws(SystemCallError) { try sync(parent(of: trimmed(path))) } catch {
+    do throws(SystemCallError) { try sync(parent(of: Path.withoutTrailingSlashes(path))) } catch {
       // fsync(2): EROFS and EINVAL where a file system has nothing to sync.
       if ![EACCES, EPERM, EROFS, EINVAL].contains(error.errno) { throw error }
     }
@@ -48,16 +48,7 @@ public enum DurableDirectory {
     try syncName(of: target)
   }
 
-  private static func isDirectory(_ path: String) -> Bool {
-    var status = stat()
-    return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
+  private static func parent(of path: String) -> String {
+    Path.withoutTrailingSlashes(Path.directory(of: path))
   }
-
-  private static func trimmed(_ path: String) -> String {
-    var end = path[...]
-    while end.count > 1, end.hasSuffix("/") { end.removeLast() }
-    return String(end)
-  }
-
-  private static func parent(of path: String) -> String { trimmed(Path.directory(of: path)) }
 }

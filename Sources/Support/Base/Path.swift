@@ -18,5 +18,17 @@ public enum Path {
     return directory.hasSuffix("/") ? directory + path : directory + "/" + path
   }
 
+  public static func withoutTrailingSlashes(_ path: String) -> String {
+    var trimmed = path[...]
+    while trimmed.count > 1, trimmed.hasSuffix("/") { trimmed.removeLast() }
+    return String(trimmed)
+  }
+
   public static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
+
+  /// Follows symbolic links.
+  public static func isDirectory(_ path: String) -> Bool {
+    var status = stat()
+    return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
+  }
 }

@@ -11,8 +11,8 @@ public struct TextColumns {
   }
 
   /// The cells of a row, each at its column's width.
-  public func align(_ row: [String], _ alignment: (_ column: Int) -> Alignment) -> [String] {
-    row.indices.map { row[$0].padded(to: widths[$0], alignment($0)) }
+  public func align(_ row: [String], _ alignment: Alignment) -> [String] {
+    row.indices.map { row[$0].padded(to: widths[$0], alignment) }
   }
 }
 

@@ -38,11 +38,11 @@ public struct Table: Sendable, Equatable {
     }
     var text = TextBuffer()
     text.line(rule("┌", "┬", "┐"))
-    let heads = columns.align(titles) { _ in .centre }
+    let heads = columns.align(titles, .centre)
     text.line(line(heads.map { palette.paint($0, .bold) }))
     text.line(rule("├", "┼", "┤"))
     for row in cells {
-      text.line(line(columns.align(row) { _ in .right }))
+      text.line(line(columns.align(row, .right)))
     }
     text.line(rule("└", "┴", "┘"))
     return text.bytes

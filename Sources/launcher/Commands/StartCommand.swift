@@ -99,10 +99,10 @@ struct StartCommand: ParsableCommand {
 
   private func supervise(_ cluster: ClusterFile, _ program: String) throws -> Int32 {
     let loop: EventLoop
-    let console: Console
+    let console: SupervisorOutput
     do {
       loop = try EventLoop()
-      console = try Console()
+      console = try SupervisorOutput()
     } catch {
       throw failure("\(error)")
     }

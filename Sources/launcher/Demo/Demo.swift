@@ -196,7 +196,7 @@ actor Demo {
     let lost = acknowledged.filter { stored[SteadyWriter.key($0)] != SteadyWriter.value($0) }
     let total = NumberText.grouped(acknowledged.count)
     if !lost.isEmpty {
-      throw .broken("\(lost.count) of \(total) acknowledged writes are lost")
+      throw .broken("\(NumberText.grouped(lost.count)) of \(total) acknowledged writes are lost")
     }
     shell.say("All \(total) acknowledged writes are present with the correct values.", .green)
     let failed = writer.sent - acknowledged.count

@@ -31,7 +31,7 @@ actor Supervisor {
   nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
 
   let options: SupervisorOptions
-  let console: Console
+  let console: SupervisorOutput
   var formatter: LogFormatter
   let startedAt: Instant
   /// In order of their coming; positions stay. Those that have left are in `departed`.
@@ -67,7 +67,7 @@ actor Supervisor {
     let timer: LoopTimer?
   }
 
-  init(_ options: SupervisorOptions, console: Console, loop: EventLoop) {
+  init(_ options: SupervisorOptions, console: SupervisorOutput, loop: EventLoop) {
     self.options = options
     cluster = options.cluster
     self.console = console
@@ -292,5 +292,5 @@ actor Supervisor {
 
 /// `1 member`, `3 members`.
 func count(_ number: Int, _ noun: String) -> String {
-  number == 1 ? "1 \(noun)" : "\(number) \(noun)s"
+  number == 1 ? "1 \(noun)" : "\(NumberText.grouped(number)) \(noun)s"
 }

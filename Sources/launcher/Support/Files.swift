@@ -35,20 +35,17 @@ enum Files {
     return target
   }
 
-  static func isDirectory(_ path: String) -> Bool {
-    var status = stat()
-    return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
-  }
-
   /// Makes a folder, and those above it, for the owner only. A folder that exists is left as it is.
   static func makeDirectory(_ path: String) throws(SystemCallError) {
-    if isDirectory(path) { return }
+    if Path.isDirectory(path) { return }
     let parent = Path.directory(of: path)
     if parent != path && !Path.exists(parent) { try makeDirectory(parent) }
     if mkdir(path, 0o700) != 0 && errno != EEXIST {
       throw SystemCallError("create directory", path)
     }
-    guard isDirectory(path) else { throw SystemCallError("create directory", path, errno: ENOTDIR) }
+    guard Path.isDirectory(path) else {
+      throw SystemCallError("create directory", path, errno: ENOTDIR)
+    }
   }
 
   /// The target of a symbolic link.

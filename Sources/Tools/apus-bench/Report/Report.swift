@@ -95,10 +95,8 @@ struct Report {
   }
 
   static func columns(_ lines: [[String]]) -> String {
-    let columns = TextColumns(lines)
-    return lines.map { line in
-      columns.align(line) { $0 == 0 ? .left : .right }.joined(separator: "  ") + "\n"
-    }.joined()
+    let table = TextTable(lines.first ?? [], rows: Array(lines.dropFirst()), hasFigures: true)
+    return table.lines().map { $0 + "\n" }.joined()
   }
 
   /// Nanoseconds with three or four digits and a unit.

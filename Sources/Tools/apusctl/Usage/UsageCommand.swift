@@ -115,11 +115,8 @@ extension Session {
     case .json: console.print(report.json.compactText)
     case .table: console.print(table)
     case .simple:
-      let lines = [table.header.map(Table.title)] + table.rows
-      let columns = TextColumns(lines)
-      for line in lines {
-        console.print(columns.align(line) { $0 == 0 ? .left : .right }.joined(separator: "  "))
-      }
+      let plain = TextTable(table.header.map(Table.title), rows: table.rows, hasFigures: true)
+      for line in plain.lines() { console.print(line) }
     case .fields, .protobuf: throw unsupported
     }
   }

@@ -40,12 +40,8 @@ struct CertificateListing {
     case .json: call.console.print(json.compactText)
     case .table: call.console.print(table)
     case .simple:
-      let lines = [table.header.map { $0.uppercased() }] + table.rows
-      let columns = TextColumns(lines)
-      for line in lines {
-        let aligned = columns.align(line) { _ in .left }
-        call.console.print((aligned.dropLast() + line.suffix(1)).joined(separator: "  "))
-      }
+      let plain = TextTable(table.header.map(Table.title), rows: table.rows)
+      for line in plain.lines() { call.console.print(line) }
     case .fields, .protobuf:
       throw CommandFailure(CommandFailure.Code.badFeature, "use -w simple, table or json")
     }

@@ -9,7 +9,7 @@ import Synchronization
 /// that does not read, must not stop the supervisor.
 ///
 /// Any thread.
-final class Console: Sendable {
+final class SupervisorOutput: Sendable {
   private struct State {
     var text = ""
     var isDrainDue = false
