@@ -35,7 +35,7 @@ private final class Body: SnapshotBody {
   init(_ bytes: Bytes?) { self.bytes = bytes }
 
   func next() throws -> Bytes? {
-    guard let bytes else { throw SystemError(code: EIO) }
+    guard let bytes else { throw SystemCallError("read", "snapshot", errno: EIO) }
     return offset.withLock { offset in
       let piece = Bytes(bytes[offset...].prefix(300_000))
       offset = piece.isEmpty ? 0 : offset + piece.count

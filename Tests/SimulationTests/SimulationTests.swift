@@ -124,7 +124,7 @@ import Testing
   ) throws {
     var done = 0
     while done < bytes.count {
-      done += try bytes.withUnsafeBytes { (all) throws(SystemError) in
+      done += try bytes.withUnsafeBytes { (all) throws(SystemCallError) in
         try files.write(
           file, UnsafeRawBufferPointer(rebasing: all[done...]), at: offset + done)
       }
@@ -134,7 +134,7 @@ import Testing
   private func read(_ files: SimulatedFileSystem) throws -> Bytes {
     let file = try files.openForReading(Self.path)
     var bytes = Bytes(repeating: 0, count: try files.size(file))
-    let count = try bytes.withUnsafeMutableBytes { (buffer) throws(SystemError) in
+    let count = try bytes.withUnsafeMutableBytes { (buffer) throws(SystemCallError) in
       try files.read(file, into: buffer, at: 0)
     }
     #expect(count == bytes.count)
@@ -167,8 +167,8 @@ import Testing
     let (files, file) = try files(seed: 3)
     files.cutPower(afterCalls: 1)
     try files.sync(file)
-    #expect(throws: SystemError(code: EIO)) { try files.sync(file) }
-    #expect(throws: SystemError(code: EIO)) { try files.remove(Self.path) }
+    #expect(throws: SystemCallError(simulating: EIO)) { try files.sync(file) }
+    #expect(throws: SystemCallError(simulating: EIO)) { try files.remove(Self.path) }
     files.restart(power: true)
     #expect(try read(files).count == 2048)
   }

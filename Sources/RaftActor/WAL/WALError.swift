@@ -46,7 +46,7 @@ extension WALError: CustomStringConvertible {
       "\(operation) failed: \(FileFailure.shortage(of: file, errno: errno)) (errno \(errno)); "
         + "free disk space there, then restart the member if it has exited"
     case .io(let operation, let file, let errno):
-      "\(operation) of \(file) failed: \(SystemError(code: errno))"
+      "\(operation) of \(file) failed: \(SystemText.numberedError(errno))"
     case .corrupt(let file, let offset, let reason):
       "log corrupt: \(file) at offset \(offset): \(reason); \(Self.remedy)"
     case .inUse(let directory, let process?):

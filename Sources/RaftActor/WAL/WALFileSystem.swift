@@ -1,19 +1,7 @@
 import ApusActors
-import ApusBase
+public import ApusBase
 import CApusIntrinsics
 import Glibc
-
-/// An errno value.
-public struct SystemError: Error, Equatable, Sendable, CustomStringConvertible {
-  public var code: Int32
-
-  public init(code: Int32) { self.code = code }
-
-  public var description: String {
-    guard let text = strerror(code) else { return "errno \(code)" }
-    return "\(String(cString: text)) (errno \(code))"
-  }
-}
 
 /// The file operations that the log needs: the seam for fault injection and simulated disks.
 ///
@@ -22,31 +10,31 @@ public struct SystemError: Error, Equatable, Sendable, CustomStringConvertible {
 /// log retries both. Paths are absolute or relative to the working directory.
 public protocol WALFileSystem {
   /// Opens for reading and writing; with `create`, makes the file (mode 0600) if it is not there.
-  func open(_ path: String, create: Bool) throws(SystemError) -> Int32
-  func openForReading(_ path: String) throws(SystemError) -> Int32
+  func open(_ path: String, create: Bool) throws(SystemCallError) -> Int32
+  func openForReading(_ path: String) throws(SystemCallError) -> Int32
   /// Opens an existing file with `O_DIRECT`, or returns nil if that is not possible. Writes must
   /// consist of whole blocks, in block-aligned memory.
   func openDirect(_ path: String) -> Int32?
   func close(_ file: Int32)
   func read(
     _ file: Int32, into buffer: UnsafeMutableRawBufferPointer, at offset: Int
-  ) throws(SystemError) -> Int
+  ) throws(SystemCallError) -> Int
   func write(
     _ file: Int32, _ bytes: UnsafeRawBufferPointer, at offset: Int
-  ) throws(SystemError) -> Int
+  ) throws(SystemCallError) -> Int
   /// Preallocates `range` so that it reads as zeros, without writing them. The range may extend the
   /// file, and its old content is lost. The change is durable after the next sync.
   /// - Returns: false if the file system does not support it.
-  func reserveZeros(_ file: Int32, _ range: Range<Int>) throws(SystemError) -> Bool
+  func reserveZeros(_ file: Int32, _ range: Range<Int>) throws(SystemCallError) -> Bool
   /// Makes written bytes and the size durable (`fdatasync`).
-  func sync(_ file: Int32) throws(SystemError)
-  func truncate(_ file: Int32, to count: Int) throws(SystemError)
-  func size(_ file: Int32) throws(SystemError) -> Int
+  func sync(_ file: Int32) throws(SystemCallError)
+  func truncate(_ file: Int32, to count: Int) throws(SystemCallError)
+  func size(_ file: Int32) throws(SystemCallError) -> Int
   /// The offset from which the rest of the file is a hole and reads as zeros. Nil if the file
   /// system does not report holes.
   func endOfData(_ file: Int32) -> Int?
   /// Takes an exclusive lock that lives as long as the open file; false if another has it.
-  func lock(_ file: Int32) throws(SystemError) -> Bool
+  func lock(_ file: Int32) throws(SystemCallError) -> Bool
 
   func exists(_ path: String) -> Bool
   /// Whether the link count shows a hard link to the file. Some file systems always report 1, so
@@ -55,14 +43,14 @@ public protocol WALFileSystem {
   /// How much this process may still write to the disk of `directory`; nil if that is unknown.
   func freeBytes(_ directory: String) -> Int?
   /// Names in a directory, in any order.
-  func list(_ directory: String) throws(SystemError) -> [String]
+  func list(_ directory: String) throws(SystemCallError) -> [String]
   /// Makes a directory and all above it, durably; one that exists is no error, and its name is made
   /// durable all the same.
-  func makeDirectory(_ path: String) throws(SystemError)
-  func rename(_ from: String, to: String) throws(SystemError)
-  func remove(_ path: String) throws(SystemError)
+  func makeDirectory(_ path: String) throws(SystemCallError)
+  func rename(_ from: String, to: String) throws(SystemCallError)
+  func remove(_ path: String) throws(SystemCallError)
   /// Makes names created, renamed and removed in a directory durable.
-  func syncDirectory(_ path: String) throws(SystemError)
+  func syncDirectory(_ path: String) throws(SystemCallError)
 }
 
 extension WALFileSystem {
@@ -85,12 +73,12 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
 
   public init() {}
 
-  public func open(_ path: String, create: Bool) throws(SystemError) -> Int32 {
-    try check(Glibc.open(path, O_RDWR | O_CLOEXEC | (create ? O_CREAT : 0), 0o600))
+  public func open(_ path: String, create: Bool) throws(SystemCallError) -> Int32 {
+    try check("open", path, Glibc.open(path, O_RDWR | O_CLOEXEC | (create ? O_CREAT : 0), 0o600))
   }
 
-  public func openForReading(_ path: String) throws(SystemError) -> Int32 {
-    try check(Glibc.open(path, O_RDONLY | O_CLOEXEC))
+  public func openForReading(_ path: String) throws(SystemCallError) -> Int32 {
+    try check("open", path, Glibc.open(path, O_RDONLY | O_CLOEXEC))
   }
 
   public func openDirect(_ path: String) -> Int32? {
@@ -102,32 +90,34 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
 
   public func read(
     _ file: Int32, into buffer: UnsafeMutableRawBufferPointer, at offset: Int
-  ) throws(SystemError) -> Int {
-    try check(pread(file, buffer.baseAddress, buffer.count, offset))
+  ) throws(SystemCallError) -> Int {
+    try check("read", file, pread(file, buffer.baseAddress, buffer.count, offset))
   }
 
   public func write(
     _ file: Int32, _ bytes: UnsafeRawBufferPointer, at offset: Int
-  ) throws(SystemError) -> Int {
-    try check(pwrite(file, bytes.baseAddress, bytes.count, offset))
+  ) throws(SystemCallError) -> Int {
+    try check("write", file, pwrite(file, bytes.baseAddress, bytes.count, offset))
   }
 
-  public func reserveZeros(_ file: Int32, _ range: Range<Int>) throws(SystemError) -> Bool {
+  public func reserveZeros(_ file: Int32, _ range: Range<Int>) throws(SystemCallError) -> Bool {
     let code = apus_reserve_zeros(file, Int64(range.lowerBound), Int64(range.count))
     if code == EOPNOTSUPP || code == ENOSYS || code == EINVAL { return false }
-    if code != 0 { throw SystemError(code: code) }
+    if code != 0 { throw failure("fallocate", file, code) }
     return true
   }
 
-  public func sync(_ file: Int32) throws(SystemError) { _ = try check(fdatasync(file)) }
-
-  public func truncate(_ file: Int32, to count: Int) throws(SystemError) {
-    _ = try check(ftruncate(file, count))
+  public func sync(_ file: Int32) throws(SystemCallError) {
+    _ = try check("sync", file, fdatasync(file))
   }
 
-  public func size(_ file: Int32) throws(SystemError) -> Int {
+  public func truncate(_ file: Int32, to count: Int) throws(SystemCallError) {
+    _ = try check("truncate", file, ftruncate(file, count))
+  }
+
+  public func size(_ file: Int32) throws(SystemCallError) -> Int {
     var information = stat()
-    _ = try check(fstat(file, &information))
+    _ = try check("stat", file, fstat(file, &information))
     return Int(information.st_size)
   }
 
@@ -142,7 +132,7 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
     return errno == ENXIO ? end : nil
   }
 
-  public func lock(_ file: Int32) throws(SystemError) -> Bool {
+  public func lock(_ file: Int32) throws(SystemCallError) -> Bool {
     var request = flock()
     request.l_type = Int16(F_WRLCK)
     request.l_whence = Int16(SEEK_SET)
@@ -151,7 +141,7 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
     }
     if result == 0 { return true }
     if errno == EAGAIN || errno == EACCES { return false }
-    throw SystemError(code: errno)
+    throw failure("lock", file, errno)
   }
 
   public func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
@@ -165,37 +155,46 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
     Directory.freeBytes(at: directory, includingReserved: geteuid() == 0).map { Int($0) }
   }
 
-  public func list(_ directory: String) throws(SystemError) -> [String] {
-    do throws(SystemCallError) { return try Directory.names(directory) } catch {
-      throw SystemError(code: error.errno)
-    }
+  public func list(_ directory: String) throws(SystemCallError) -> [String] {
+    try Directory.names(directory)
   }
 
-  public func makeDirectory(_ path: String) throws(SystemError) {
-    do throws(SystemCallError) { try DurableDirectory.make(path) } catch {
-      throw SystemError(code: error.errno)
-    }
+  public func makeDirectory(_ path: String) throws(SystemCallError) {
+    try DurableDirectory.make(path)
   }
 
-  public func rename(_ from: String, to: String) throws(SystemError) {
-    _ = try check(Glibc.rename(from, to))
+  public func rename(_ from: String, to: String) throws(SystemCallError) {
+    _ = try check("rename", from, Glibc.rename(from, to))
   }
 
-  public func remove(_ path: String) throws(SystemError) {
+  public func remove(_ path: String) throws(SystemCallError) {
     let directory = Path.directory(of: path)
     if UnlinkedFile.unlink(path, syncing: directory) == 0 { return }
     if errno == EISDIR || errno == EPERM, rmdir(path) == 0 { return }
-    throw SystemError(code: errno)
+    throw SystemCallError("remove", path)
   }
 
-  public func syncDirectory(_ path: String) throws(SystemError) {
-    do throws(SystemCallError) { try DurableDirectory.sync(path) } catch {
-      throw SystemError(code: error.errno)
-    }
+  public func syncDirectory(_ path: String) throws(SystemCallError) {
+    try DurableDirectory.sync(path)
   }
 
-  private func check<Value: SignedInteger>(_ result: Value) throws(SystemError) -> Value {
-    if result < 0 { throw SystemError(code: errno) }
+  private func check(_ call: String, _ path: String, _ result: Int32) throws(SystemCallError)
+    -> Int32
+  {
+    if result < 0 { throw SystemCallError(call, path) }
     return result
+  }
+
+  private func check<Value: SignedInteger>(
+    _ call: StaticString, _ file: Int32, _ result: Value
+  ) throws(SystemCallError) -> Value {
+    if result < 0 { throw failure(call, file, errno) }
+    return result
+  }
+
+  /// Only the caller knows the path of an open file, and puts it into its own error.
+  @inline(never)
+  private func failure(_ call: StaticString, _ file: Int32, _ code: Int32) -> SystemCallError {
+    SystemCallError("\(call)", "descriptor \(file)", errno: code)
   }
 }

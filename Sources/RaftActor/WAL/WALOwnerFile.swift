@@ -34,7 +34,7 @@ struct WALOwnerFile {
     let path = directory + "/" + name
     let file = try storage.open(path, create: true)
     do throws(WALError) {
-      let locked = try storage.attempt("lock", path) { () throws(SystemError) in
+      let locked = try storage.attempt("lock", path) { () throws(SystemCallError) in
         try storage.files.lock(file)
       }
       let old = try content(of: file, path, storage)

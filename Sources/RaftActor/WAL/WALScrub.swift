@@ -114,7 +114,7 @@ public struct WALScrub {
   private func forEachSlice(
     of path: String, upTo limit: Int, _ body: (UnsafeRawBufferPointer) -> Bool
   ) throws(WALError) {
-    let file = try storage.attempt("open", path) { () throws(SystemError) in
+    let file = try storage.attempt("open", path) { () throws(SystemCallError) in
       if let direct = storage.files.openDirect(path) { return direct }
       return try storage.files.openForReading(path)
     }
@@ -124,7 +124,7 @@ public struct WALScrub {
     defer { buffer.deallocate() }
     var offset = 0
     while offset < limit {
-      let count = try storage.attempt("read", path) { () throws(SystemError) in
+      let count = try storage.attempt("read", path) { () throws(SystemCallError) in
         try storage.files.read(file, into: buffer, at: offset)
       }
       let slice = UnsafeRawBufferPointer(rebasing: buffer[..<min(count, limit - offset)])
@@ -133,7 +133,7 @@ public struct WALScrub {
       offset += count
       // Stop at the end of the file. It may lie within a block, and O_DIRECT refuses to read at
       // such an offset (open(2), "NOTES").
-      let size = try storage.attempt("stat", path) { () throws(SystemError) in
+      let size = try storage.attempt("stat", path) { () throws(SystemCallError) in
         try storage.files.size(file)
       }
       if offset >= size { return }

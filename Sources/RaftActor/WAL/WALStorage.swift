@@ -9,12 +9,12 @@ struct WALStorage {
   private static let zeroBlockBytes = 1 << 20
 
   func attempt<Value>(
-    _ operation: String, _ path: String, _ body: () throws(SystemError) -> Value
+    _ operation: String, _ path: String, _ body: () throws(SystemCallError) -> Value
   ) throws(WALError) -> Value {
     while true {
-      do throws(SystemError) { return try body() } catch {
-        if error.code == EINTR { continue }
-        throw .io(operation: operation, file: path, errno: error.code)
+      do throws(SystemCallError) { return try body() } catch {
+        if error.errno == EINTR { continue }
+        throw .io(operation: operation, file: path, errno: error.errno)
       }
     }
   }
@@ -25,7 +25,7 @@ struct WALStorage {
     var done = 0
     while done < bytes.count {
       let rest = UnsafeRawBufferPointer(rebasing: bytes[done...])
-      let count = try attempt("write", path) { () throws(SystemError) in
+      let count = try attempt("write", path) { () throws(SystemCallError) in
         try files.write(file, rest, at: offset + done)
       }
       // Retrying a zero-length write could loop for ever. It does not mean a full disk, which the
@@ -40,10 +40,10 @@ struct WALStorage {
   func writeBlocks(
     _ file: Int32, _ path: String, _ blocks: UnsafeRawBufferPointer, at offset: Int
   ) throws(WALError) -> Bool {
-    let count = try attempt("write", path) { () throws(SystemError) in
-      do throws(SystemError) { return try files.write(file, blocks, at: offset) } catch {
+    let count = try attempt("write", path) { () throws(SystemCallError) in
+      do throws(SystemCallError) { return try files.write(file, blocks, at: offset) } catch {
         // The file system does not support this direct write.
-        if error.code == EINVAL { return 0 }
+        if error.errno == EINVAL { return 0 }
         throw error
       }
     }
@@ -66,7 +66,7 @@ struct WALStorage {
   func reserveZeros(
     _ file: Int32, _ path: String, _ range: Range<Int>
   ) throws(WALError) -> Bool {
-    try attempt("reserve room", path) { () throws(SystemError) in
+    try attempt("reserve room", path) { () throws(SystemCallError) in
       try files.reserveZeros(file, range)
     }
   }
@@ -96,7 +96,7 @@ struct WALStorage {
     var done = 0
     while done < buffer.count {
       let rest = UnsafeMutableRawBufferPointer(rebasing: buffer[done...])
-      let count = try attempt("read", path) { () throws(SystemError) in
+      let count = try attempt("read", path) { () throws(SystemCallError) in
         try files.read(file, into: rest, at: offset + done)
       }
       if count == 0 { break }
@@ -106,31 +106,31 @@ struct WALStorage {
   }
 
   func sync(_ file: Int32, _ path: String) throws(WALError) {
-    try attempt("sync", path) { () throws(SystemError) in try files.sync(file) }
+    try attempt("sync", path) { () throws(SystemCallError) in try files.sync(file) }
   }
 
   func makeDirectory(_ path: String) throws(WALError) {
-    try attempt("create", path) { () throws(SystemError) in try files.makeDirectory(path) }
+    try attempt("create", path) { () throws(SystemCallError) in try files.makeDirectory(path) }
   }
 
   func syncDirectory(_ path: String) throws(WALError) {
-    try attempt("sync", path) { () throws(SystemError) in try files.syncDirectory(path) }
+    try attempt("sync", path) { () throws(SystemCallError) in try files.syncDirectory(path) }
   }
 
   func rename(_ from: String, to: String) throws(WALError) {
-    try attempt("rename", from) { () throws(SystemError) in try files.rename(from, to: to) }
+    try attempt("rename", from) { () throws(SystemCallError) in try files.rename(from, to: to) }
   }
 
   func remove(_ path: String) throws(WALError) {
-    try attempt("remove", path) { () throws(SystemError) in try files.remove(path) }
+    try attempt("remove", path) { () throws(SystemCallError) in try files.remove(path) }
   }
 
   func open(_ path: String, create: Bool) throws(WALError) -> Int32 {
-    try attempt("open", path) { () throws(SystemError) in try files.open(path, create: create) }
+    try attempt("open", path) { () throws(SystemCallError) in try files.open(path, create: create) }
   }
 
   func list(_ directory: String) throws(WALError) -> [String] {
-    try attempt("list", directory) { () throws(SystemError) in try files.list(directory) }
+    try attempt("list", directory) { () throws(SystemCallError) in try files.list(directory) }
   }
 
   /// Reads a whole file, or up to `limit`; the bytes are valid inside `body`.
@@ -140,11 +140,11 @@ struct WALStorage {
     of path: String, upTo limit: Int = .max,
     _ body: (UnsafeRawBufferPointer) throws(WALError) -> Value
   ) throws(WALError) -> Value {
-    let file = try attempt("open", path) { () throws(SystemError) in
+    let file = try attempt("open", path) { () throws(SystemCallError) in
       try files.openForReading(path)
     }
     defer { files.close(file) }
-    let whole = try attempt("stat", path) { () throws(SystemError) in try files.size(file) }
+    let whole = try attempt("stat", path) { () throws(SystemCallError) in try files.size(file) }
     let size = min(whole, limit)
     return try withZeros(size, for: path) { (buffer) throws(WALError) in
       // Most of a segment may be preallocated space, which is slow to read because the kernel

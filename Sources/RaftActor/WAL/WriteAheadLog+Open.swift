@@ -153,7 +153,7 @@ extension WriteAheadLog {
     do throws(WALError) {
       let target = try storage.open(copy, create: true)
       defer { storage.files.close(target) }
-      try storage.attempt("truncate", copy) { () throws(SystemError) in
+      try storage.attempt("truncate", copy) { () throws(SystemCallError) in
         try storage.files.truncate(target, to: 0)
       }
       try storage.withContent(of: path, upTo: tail.dirtyEnd) { (bytes) throws(WALError) in
@@ -186,7 +186,7 @@ extension WriteAheadLog {
     let file = try storage.open(path, create: create)
     let locked: Bool
     do throws(WALError) {
-      locked = try storage.attempt("lock", path) { () throws(SystemError) in
+      locked = try storage.attempt("lock", path) { () throws(SystemCallError) in
         try storage.files.lock(file)
       }
     } catch {

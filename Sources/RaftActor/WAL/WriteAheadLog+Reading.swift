@@ -39,11 +39,11 @@ extension WriteAheadLog {
       return nil
     }
     let (path, isTail) = (segment.path, segment.name == tail.name)
-    let file = try storage.attempt("open", path) { () throws(SystemError) in
+    let file = try storage.attempt("open", path) { () throws(SystemCallError) in
       try storage.files.openForReading(path)
     }
     defer { storage.files.close(file) }
-    let size = try storage.attempt("stat", path) { () throws(SystemError) in
+    let size = try storage.attempt("stat", path) { () throws(SystemCallError) in
       try storage.files.size(file)
     }
     let start = cursor.offset

@@ -50,7 +50,7 @@ extension WriteAheadLog {
     guard let next else { return }
     let old = tail
     let end = position
-    try storage.attempt("truncate", old.path) { () throws(SystemError) in
+    try storage.attempt("truncate", old.path) { () throws(SystemCallError) in
       try storage.files.truncate(old.file, to: end)
     }
     try syncTail()
@@ -83,12 +83,12 @@ extension WriteAheadLog {
     if storage.files.exists(path), storage.files.hasOtherName(path) { try storage.remove(path) }
     let file = try Self.lockedFile(path, storage, create: true, directory: directory)
     next = NextSegment(path: path, file: file)
-    let size = try storage.attempt("stat", path) { () throws(SystemError) in
+    let size = try storage.attempt("stat", path) { () throws(SystemCallError) in
       try storage.files.size(file)
     }
     let limit = options.fileBytes
     if size > limit {
-      try storage.attempt("truncate", path) { () throws(SystemError) in
+      try storage.attempt("truncate", path) { () throws(SystemCallError) in
         try storage.files.truncate(file, to: limit)
       }
     }

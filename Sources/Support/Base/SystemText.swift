@@ -13,6 +13,12 @@ public enum SystemText {
     return lowered(text)
   }
 
+  /// `No such file or directory (errno 2)` for ENOENT, in messages that do not imitate Go's.
+  public static func numberedError(_ number: Int32) -> String {
+    guard let text = strerror(number) else { return "errno \(number)" }
+    return "\(String(cString: text)) (errno \(number))"
+  }
+
   /// `killed` for SIGKILL.
   public static func signal(_ number: Int32) -> String {
     lowered(strsignal(number).map { String(cString: $0) } ?? "signal \(number)")

@@ -69,11 +69,11 @@ public struct DirectoryBuilder {
   ) throws(CommandFailure) {
     let isNew = !files.exists(target.path)
     do throws(CommandFailure) {
-      try attempt("mkdir", target.path) { () throws(SystemError) in
+      try attempt("mkdir", target.path) { () throws(SystemCallError) in
         try files.makeDirectory(target.path)
       }
       try removeUnfinished()
-      try attempt("mkdir", unfinished.member) { () throws(SystemError) in
+      try attempt("mkdir", unfinished.member) { () throws(SystemCallError) in
         try files.makeDirectory(unfinished.member)
       }
       try body(unfinished)
@@ -88,12 +88,12 @@ public struct DirectoryBuilder {
   /// The log goes first if it has a place of its own: without a store beside it no member starts.
   private func putInPlace() throws(CommandFailure) {
     if let wal = separateWAL {
-      try attempt("mkdir", wal) { () throws(SystemError) in
+      try attempt("mkdir", wal) { () throws(SystemCallError) in
         try files.makeDirectory(Path.directory(of: wal))
       }
       try move(unfinished.wal, to: wal)
     }
-    try attempt("sync", unfinished.member) { () throws(SystemError) in
+    try attempt("sync", unfinished.member) { () throws(SystemCallError) in
       try files.syncDirectory(unfinished.member)
     }
     try move(unfinished.member, to: target.member)
@@ -102,7 +102,7 @@ public struct DirectoryBuilder {
   }
 
   private func move(_ path: String, to place: String) throws(CommandFailure) {
-    try attempt("rename", path) { () throws(SystemError) in try files.move(path, to: place) }
+    try attempt("rename", path) { () throws(SystemCallError) in try files.move(path, to: place) }
   }
 
   private func removeUnfinished() throws(CommandFailure) {
@@ -114,8 +114,8 @@ public struct DirectoryBuilder {
   }
 
   private func attempt(
-    _ operation: String, _ path: String, _ body: () throws(SystemError) -> Void
+    _ operation: String, _ path: String, _ body: () throws(SystemCallError) -> Void
   ) throws(CommandFailure) {
-    do throws(SystemError) { try body() } catch { throw .system(operation, path, error.code) }
+    do throws(SystemCallError) { try body() } catch { throw .system(operation, path, error.errno) }
   }
 }

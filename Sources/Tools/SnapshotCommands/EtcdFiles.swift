@@ -15,11 +15,11 @@ extension MemberDirectory {
     try CommandFailure.translating { try writeStore(etcdStore) }
     let path = snapshots + "/" + RaftSnapshotFile.name(snapshot.metadata)
     let files = PosixFileSystem()
-    do throws(SystemError) {
+    do throws(SystemCallError) {
       try files.write(RaftSnapshotFile(snapshot).encoded(), to: path)
       try files.syncDirectory(snapshots)
     } catch {
-      throw .system("write", path, error.code)
+      throw .system("write", path, error.errno)
     }
   }
 }

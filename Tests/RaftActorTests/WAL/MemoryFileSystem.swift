@@ -144,13 +144,15 @@ final class MemoryFileSystem: WALFileSystem {
 
   // MARK: WALFileSystem
 
-  func open(_ path: String, create: Bool) throws(SystemError) -> Int32 {
+  func open(_ path: String, create: Bool) throws(SystemCallError) -> Int32 {
     let (directory, name) = try split(path)
     if directory.live[name] == nil, create { directory.live[name] = .file(File()) }
     return handle(for: try file(path))
   }
 
-  func openForReading(_ path: String) throws(SystemError) -> Int32 { handle(for: try file(path)) }
+  func openForReading(_ path: String) throws(SystemCallError) -> Int32 {
+    handle(for: try file(path))
+  }
 
   func openDirect(_ path: String) -> Int32? {
     guard !refusesDirect, let file = try? file(path) else { return nil }
@@ -167,7 +169,7 @@ final class MemoryFileSystem: WALFileSystem {
 
   func read(
     _ file: Int32, into buffer: UnsafeMutableRawBufferPointer, at offset: Int
-  ) throws(SystemError) -> Int {
+  ) throws(SystemCallError) -> Int {
     try fault(.read)
     let bytes = try target(file).live
     let count = max(0, min(buffer.count, bytes.count - offset, transferBytesMax))
@@ -180,12 +182,14 @@ final class MemoryFileSystem: WALFileSystem {
 
   func write(
     _ file: Int32, _ bytes: UnsafeRawBufferPointer, at offset: Int
-  ) throws(SystemError) -> Int {
+  ) throws(SystemCallError) -> Int {
     try interrupt()
     try fault(.write)
     if directHandles.contains(file) {
       let alignments = [offset, bytes.count, Int(bitPattern: bytes.baseAddress)]
-      guard alignments.allSatisfy({ $0 % 4096 == 0 }) else { throw SystemError(code: EINVAL) }
+      guard alignments.allSatisfy({ $0 % 4096 == 0 }) else {
+        throw SystemCallError(simulating: EINVAL)
+      }
       directWriteCount += 1
     }
     writeCount += 1
@@ -203,7 +207,7 @@ final class MemoryFileSystem: WALFileSystem {
     return count
   }
 
-  func reserveZeros(_ file: Int32, _ range: Range<Int>) throws(SystemError) -> Bool {
+  func reserveZeros(_ file: Int32, _ range: Range<Int>) throws(SystemCallError) -> Bool {
     if refusesReserve { return false }
     try interrupt()
     try fault(.reserve)
@@ -214,10 +218,10 @@ final class MemoryFileSystem: WALFileSystem {
     return true
   }
 
-  func sync(_ file: Int32) throws(SystemError) {
+  func sync(_ file: Int32) throws(SystemCallError) {
     try interrupt()
     let file = try target(file)
-    do throws(SystemError) { try fault(.sync) } catch {
+    do throws(SystemCallError) { try fault(.sync) } catch {
       file.dirty = []
       throw error
     }
@@ -225,16 +229,16 @@ final class MemoryFileSystem: WALFileSystem {
     file.writeBack()
   }
 
-  func truncate(_ file: Int32, to count: Int) throws(SystemError) {
+  func truncate(_ file: Int32, to count: Int) throws(SystemCallError) {
     try fault(.truncate)
     let file = try target(file)
     file.touch(min(count, file.live.count)..<file.live.count)
     file.live.removeLast(max(0, file.live.count - count))
   }
 
-  func size(_ file: Int32) throws(SystemError) -> Int { try target(file).live.count }
+  func size(_ file: Int32) throws(SystemCallError) -> Int { try target(file).live.count }
 
-  func lock(_ file: Int32) throws(SystemError) -> Bool {
+  func lock(_ file: Int32) throws(SystemCallError) -> Bool {
     let target = try target(file)
     if let holder = target.lockHolder { return holder == file }
     target.lockHolder = file
@@ -250,11 +254,11 @@ final class MemoryFileSystem: WALFileSystem {
     return directory.live[name] != nil
   }
 
-  func list(_ directory: String) throws(SystemError) -> [String] {
+  func list(_ directory: String) throws(SystemCallError) -> [String] {
     try self.directory(directory).live.keys.sorted()
   }
 
-  func makeDirectory(_ path: String) throws(SystemError) {
+  func makeDirectory(_ path: String) throws(SystemCallError) {
     var current = root
     for part in path.split(separator: "/").map(String.init) {
       if case .directory(let inner) = current.live[part] {
@@ -268,22 +272,22 @@ final class MemoryFileSystem: WALFileSystem {
     }
   }
 
-  func rename(_ from: String, to: String) throws(SystemError) {
+  func rename(_ from: String, to: String) throws(SystemCallError) {
     try fault(.rename)
     let (source, oldName) = try split(from)
     let (target, newName) = try split(to)
     guard let item = source.live.removeValue(forKey: oldName) else {
-      throw SystemError(code: ENOENT)
+      throw SystemCallError(simulating: ENOENT)
     }
     target.live[newName] = item
   }
 
-  func remove(_ path: String) throws(SystemError) {
+  func remove(_ path: String) throws(SystemCallError) {
     let (directory, name) = try split(path)
-    if directory.live.removeValue(forKey: name) == nil { throw SystemError(code: ENOENT) }
+    if directory.live.removeValue(forKey: name) == nil { throw SystemCallError(simulating: ENOENT) }
   }
 
-  func syncDirectory(_ path: String) throws(SystemError) {
+  func syncDirectory(_ path: String) throws(SystemCallError) {
     try fault(.syncDirectory)
     let directory = try directory(path)
     directory.durable = directory.live
@@ -291,15 +295,15 @@ final class MemoryFileSystem: WALFileSystem {
 
   // MARK: Inside
 
-  private func fault(_ operation: Operation) throws(SystemError) {
+  private func fault(_ operation: Operation) throws(SystemCallError) {
     guard let (call, code) = faults[operation] else { return }
     faults[operation] = call > 1 ? (call - 1, code) : nil
-    if call <= 1 { throw SystemError(code: code) }
+    if call <= 1 { throw SystemCallError(simulating: code) }
   }
 
-  private func interrupt() throws(SystemError) {
+  private func interrupt() throws(SystemCallError) {
     interruptedLast = interrupts && !interruptedLast
-    if interruptedLast { throw SystemError(code: EINTR) }
+    if interruptedLast { throw SystemCallError(simulating: EINTR) }
   }
 
   private func handle(for file: File) -> Int32 {
@@ -308,29 +312,31 @@ final class MemoryFileSystem: WALFileSystem {
     return nextHandle
   }
 
-  private func target(_ file: Int32) throws(SystemError) -> File {
-    guard let target = handles[file] else { throw SystemError(code: EBADF) }
+  private func target(_ file: Int32) throws(SystemCallError) -> File {
+    guard let target = handles[file] else { throw SystemCallError(simulating: EBADF) }
     return target
   }
 
-  private func file(_ path: String) throws(SystemError) -> File {
+  private func file(_ path: String) throws(SystemCallError) -> File {
     let (directory, name) = try split(path)
-    guard case .file(let file) = directory.live[name] else { throw SystemError(code: ENOENT) }
+    guard case .file(let file) = directory.live[name] else {
+      throw SystemCallError(simulating: ENOENT)
+    }
     return file
   }
 
-  private func directory(_ path: String) throws(SystemError) -> Directory {
+  private func directory(_ path: String) throws(SystemCallError) -> Directory {
     var current = root
     for part in path.split(separator: "/").map(String.init) {
       guard case .directory(let inner) = current.live[part] else {
-        throw SystemError(code: ENOENT)
+        throw SystemCallError(simulating: ENOENT)
       }
       current = inner
     }
     return current
   }
 
-  private func split(_ path: String) throws(SystemError) -> (Directory, String) {
+  private func split(_ path: String) throws(SystemCallError) -> (Directory, String) {
     let parts = path.split(separator: "/").map(String.init)
     let parent = "/" + parts.dropLast().joined(separator: "/")
     return (try directory(parent), parts.last ?? "")
@@ -384,4 +390,8 @@ func walError(_ body: () throws -> Void) -> WALError? {
   } catch {
     return error as? WALError
   }
+}
+
+extension SystemCallError {
+  fileprivate init(simulating code: Int32) { self.init("access", "simulated disk", errno: code) }
 }

@@ -107,8 +107,8 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
 
   // MARK: - WALFileSystem
 
-  public func open(_ path: String, create: Bool) throws(SystemError) -> Int32 {
-    try locked { (state) throws(SystemError) in
+  public func open(_ path: String, create: Bool) throws(SystemCallError) -> Int32 {
+    try locked { (state) throws(SystemCallError) in
       if state.live[path] == nil, create {
         try state.spend()
         state.nextFile += 1
@@ -119,8 +119,8 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
     }
   }
 
-  public func openForReading(_ path: String) throws(SystemError) -> Int32 {
-    try locked { (state) throws(SystemError) in try state.handle(path) }
+  public func openForReading(_ path: String) throws(SystemCallError) -> Int32 {
+    try locked { (state) throws(SystemCallError) in try state.handle(path) }
   }
 
   public func openDirect(_ path: String) -> Int32? { try? openForReading(path) }
@@ -134,8 +134,8 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
 
   public func read(
     _ file: Int32, into buffer: UnsafeMutableRawBufferPointer, at offset: Int
-  ) throws(SystemError) -> Int {
-    let bytes = try locked { (state) throws(SystemError) in
+  ) throws(SystemCallError) -> Int {
+    let bytes = try locked { (state) throws(SystemCallError) in
       state.files[try state.number(file)]?.live ?? []
     }
     let count = max(0, min(buffer.count, bytes.count - offset))
@@ -145,12 +145,12 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
 
   public func write(
     _ file: Int32, _ bytes: UnsafeRawBufferPointer, at offset: Int
-  ) throws(SystemError) -> Int {
+  ) throws(SystemCallError) -> Int {
     let bytes = Bytes(bytes)
-    return try locked { (state) throws(SystemError) in
+    return try locked { (state) throws(SystemCallError) in
       let number = try state.number(file)
       let size = state.files[number]?.live.count ?? 0
-      if state.isFull, offset + bytes.count > size { throw SystemError(code: ENOSPC) }
+      if state.isFull, offset + bytes.count > size { throw SystemCallError(simulating: ENOSPC) }
       // A write may stop anywhere; the power may fail in its midst.
       var count = bytes.count
       if Int.random(in: 0..<20, using: &state.random) == 0 {
@@ -162,19 +162,19 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
     }
   }
 
-  public func reserveZeros(_ file: Int32, _ range: Range<Int>) throws(SystemError) -> Bool {
-    try locked { (state) throws(SystemError) in
+  public func reserveZeros(_ file: Int32, _ range: Range<Int>) throws(SystemCallError) -> Bool {
+    try locked { (state) throws(SystemCallError) in
       let number = try state.number(file)
       let size = state.files[number]?.live.count ?? 0
-      if state.isFull, range.upperBound > size { throw SystemError(code: ENOSPC) }
+      if state.isFull, range.upperBound > size { throw SystemCallError(simulating: ENOSPC) }
       try state.spend()
       state.write(number, Bytes(repeating: 0, count: range.count)[...], at: range.lowerBound)
       return true
     }
   }
 
-  public func sync(_ file: Int32) throws(SystemError) {
-    try locked { (state) throws(SystemError) in
+  public func sync(_ file: Int32) throws(SystemCallError) {
+    try locked { (state) throws(SystemCallError) in
       let number = try state.number(file)
       try state.spend()
       state.syncs += 1
@@ -183,8 +183,8 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
     }
   }
 
-  public func truncate(_ file: Int32, to count: Int) throws(SystemError) {
-    try locked { (state) throws(SystemError) in
+  public func truncate(_ file: Int32, to count: Int) throws(SystemCallError) {
+    try locked { (state) throws(SystemCallError) in
       let number = try state.number(file)
       try state.spend()
       let size = state.files[number]?.live.count ?? 0
@@ -192,14 +192,14 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
     }
   }
 
-  public func size(_ file: Int32) throws(SystemError) -> Int {
-    try locked { (state) throws(SystemError) in
+  public func size(_ file: Int32) throws(SystemCallError) -> Int {
+    try locked { (state) throws(SystemCallError) in
       state.files[try state.number(file)]?.live.count ?? 0
     }
   }
 
-  public func lock(_ file: Int32) throws(SystemError) -> Bool {
-    try locked { (state) throws(SystemError) in
+  public func lock(_ file: Int32) throws(SystemCallError) -> Bool {
+    try locked { (state) throws(SystemCallError) in
       let number = try state.number(file)
       if let holder = state.files[number]?.lockHolder { return holder == file }
       state.files[number]?.lockHolder = file
@@ -218,22 +218,22 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
     state.withLock { $0.live[path] != nil || $0.directories.contains(path) }
   }
 
-  public func list(_ directory: String) throws(SystemError) -> [String] {
-    try locked { (state) throws(SystemError) in
-      guard state.directories.contains(directory) else { throw SystemError(code: ENOENT) }
+  public func list(_ directory: String) throws(SystemCallError) -> [String] {
+    try locked { (state) throws(SystemCallError) in
+      guard state.directories.contains(directory) else { throw SystemCallError(simulating: ENOENT) }
       return state.live.keys.sorted().compactMap { Self.name(of: $0, in: directory) }
     }
   }
 
-  public func makeDirectory(_ path: String) throws(SystemError) {
-    try locked { (state) throws(SystemError) in
+  public func makeDirectory(_ path: String) throws(SystemCallError) {
+    try locked { (state) throws(SystemCallError) in
       try state.spend()
       state.directories.insert(path)
     }
   }
 
-  public func rename(_ from: String, to: String) throws(SystemError) {
-    try locked { (state) throws(SystemError) in
+  public func rename(_ from: String, to: String) throws(SystemCallError) {
+    try locked { (state) throws(SystemCallError) in
       try state.spend()
       if state.directories.contains(from) {
         state.directories.remove(from)
@@ -249,22 +249,24 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
         return
       }
       guard let number = state.live.removeValue(forKey: from) else {
-        throw SystemError(code: ENOENT)
+        throw SystemCallError(simulating: ENOENT)
       }
       state.live[to] = number
     }
   }
 
-  public func remove(_ path: String) throws(SystemError) {
-    try locked { (state) throws(SystemError) in
+  public func remove(_ path: String) throws(SystemCallError) {
+    try locked { (state) throws(SystemCallError) in
       try state.spend()
       if state.directories.remove(path) != nil { return }
-      guard state.live.removeValue(forKey: path) != nil else { throw SystemError(code: ENOENT) }
+      guard state.live.removeValue(forKey: path) != nil else {
+        throw SystemCallError(simulating: ENOENT)
+      }
     }
   }
 
-  public func syncDirectory(_ path: String) throws(SystemError) {
-    try locked { (state) throws(SystemError) in
+  public func syncDirectory(_ path: String) throws(SystemCallError) {
+    try locked { (state) throws(SystemCallError) in
       try state.spend()
       for known in Set(state.live.keys).union(state.durable.keys)
       where Self.name(of: known, in: path) != nil {
@@ -283,10 +285,12 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
   }
 
   private func locked<Value: Sendable>(
-    _ body: (inout State) throws(SystemError) -> Value
-  ) throws(SystemError) -> Value {
-    let result = state.withLock { state -> Result<Value, SystemError> in
-      do throws(SystemError) { return .success(try body(&state)) } catch { return .failure(error) }
+    _ body: (inout State) throws(SystemCallError) -> Value
+  ) throws(SystemCallError) -> Value {
+    let result = state.withLock { state -> Result<Value, SystemCallError> in
+      do throws(SystemCallError) { return .success(try body(&state)) } catch {
+        return .failure(error)
+      }
     }
     return try result.get()
   }
@@ -294,25 +298,25 @@ public final class SimulatedFileSystem: WALFileSystem, Sendable {
 
 extension SimulatedFileSystem.State {
   /// A call that changes the disk: it may be the one that fails.
-  fileprivate mutating func spend() throws(SystemError) {
+  fileprivate mutating func spend() throws(SystemCallError) {
     if let left = callsLeft {
-      guard left > 0 else { throw SystemError(code: EIO) }
+      guard left > 0 else { throw SystemCallError(simulating: EIO) }
       callsLeft = left - 1
     }
     if let code = failsNext {
       failsNext = nil
-      throw SystemError(code: code)
+      throw SystemCallError(simulating: code)
     }
     hasChanged = true
   }
 
-  fileprivate func number(_ handle: Int32) throws(SystemError) -> Int {
-    guard let number = handles[handle] else { throw SystemError(code: EBADF) }
+  fileprivate func number(_ handle: Int32) throws(SystemCallError) -> Int {
+    guard let number = handles[handle] else { throw SystemCallError(simulating: EBADF) }
     return number
   }
 
-  fileprivate mutating func handle(_ path: String) throws(SystemError) -> Int32 {
-    guard let number = live[path] else { throw SystemError(code: ENOENT) }
+  fileprivate mutating func handle(_ path: String) throws(SystemCallError) -> Int32 {
+    guard let number = live[path] else { throw SystemCallError(simulating: ENOENT) }
     nextHandle += 1
     handles[nextHandle] = number
     return nextHandle
@@ -359,4 +363,8 @@ extension SimulatedFileSystem.State {
     file.durable = image
     files[number] = file
   }
+}
+
+extension SystemCallError {
+  package init(simulating code: Int32) { self.init("access", "simulated disk", errno: code) }
 }

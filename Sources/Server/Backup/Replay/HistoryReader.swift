@@ -183,9 +183,9 @@ public final class HistoryReader {
         }
         observer.advance(piece.count)
       }
-    } catch let error as SystemError {
-      if error.code == ENOSPC { throw BackendError.diskFull(file: path, errno: error.code) }
-      throw ReplayError("write \(path): \(error)")
+    } catch let error as SystemCallError {
+      if error.errno == ENOSPC { throw BackendError.diskFull(file: path, errno: error.errno) }
+      throw ReplayError("write \(path): \(SystemText.numberedError(error.errno))")
     }
     try decoder.finish()
     return offset

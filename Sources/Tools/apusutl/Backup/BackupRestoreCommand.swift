@@ -57,8 +57,8 @@ private struct SnapshotOutput {
     let complete = Path.join(scratch.path, "snapshot.db")
     try snapshot.save(to: complete)
     try requireAbsence()
-    do throws(SystemError) { try PosixFileSystem().move(complete, to: path) } catch {
-      throw .system("rename to", path, error.code)
+    do throws(SystemCallError) { try PosixFileSystem().move(complete, to: path) } catch {
+      throw .system("rename to", path, error.errno)
     }
   }
 

@@ -1,3 +1,4 @@
+import ApusBase
 import ApusCommandKit
 import ApusSnapshotCommands
 import ApusStorage
@@ -20,7 +21,7 @@ func rewriteEtcdStore(
   // The tool often runs as root, and the member does not.
   var status = stat()
   if stat(file, &status) == 0 { _ = chown(copy, status.st_uid, status.st_gid) }
-  do throws(SystemError) { try PosixFileSystem().move(copy, to: file) } catch {
-    throw .system("rename", copy, error.code)
+  do throws(SystemCallError) { try PosixFileSystem().move(copy, to: file) } catch {
+    throw .system("rename", copy, error.errno)
   }
 }

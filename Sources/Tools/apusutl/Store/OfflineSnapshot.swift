@@ -26,8 +26,8 @@ struct OfflineSnapshot {
       _ = try SnapshotFile.export(from: try backend.makeReadView(), to: part, overrides: overrides)
       try SnapshotFile.appendHash(to: part)
     }
-    do throws(SystemError) { try PosixFileSystem().move(part, to: path) } catch {
-      throw .system("rename", part, error.code)
+    do throws(SystemCallError) { try PosixFileSystem().move(part, to: path) } catch {
+      throw .system("rename", part, error.errno)
     }
   }
 
