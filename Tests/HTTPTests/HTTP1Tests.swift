@@ -111,10 +111,9 @@ import Testing
   }
 
   private func readResponses(
-    _ input: [UInt8], piece: Int = .max, ends: Bool = false, head: Bool = false
+    _ input: [UInt8], piece: Int = .max, ends: Bool = false
   ) throws(HTTP1Error) -> [String] {
     let codec = HTTP1ClientCodec()
-    if head { codec.expectNoBody() }
     var log: [String] = []
     var body: [UInt8] = []
     let handler: (HTTP1ClientEvent) -> Void = { event in
@@ -153,13 +152,11 @@ import Testing
   @Test func responsesToHEADAndCutOffOnes() throws {
     var input: [UInt8] = []
     HTTP1Encoder.response(status: 200, body: bytes("xyz"), omitsBody: true, to: &input)
-    HTTP1Encoder.response(status: 503, body: bytes("abc"), to: &input)
-    #expect(
-      try readResponses(input, head: true) == [
-        "200 OK true", "end ", "503 Service Unavailable true", "end abc",
-      ])
+    var whole: [UInt8] = []
+    HTTP1Encoder.response(status: 200, body: bytes("xyz"), to: &whole)
+    #expect(input + bytes("xyz") == whole)
     #expect(throws: HTTP1Error.unexpectedEnd) {
-      try readResponses(input.dropLast(), ends: true, head: true)
+      try readResponses(whole.dropLast(), ends: true)
     }
   }
 

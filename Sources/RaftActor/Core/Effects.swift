@@ -27,9 +27,7 @@ extension RaftCore {
     public var committed: [Entry] = []
     /// Reads that may be served once the state machine has applied `index`.
     public var readStates: [ReadState] = []
-    /// Reads that a leader accepted and could not confirm before it stepped down.
-    public var droppedReads: [Bytes] = []
-    /// Role, leader or term changed.
+    /// Role, leader or term changed. A former leader never confirms the reads that it still had.
     public var softState: SoftState?
     /// Members that need a snapshot: answer with ``RaftCore/snapshotReadyToSend(to:_:)``, or with
     /// ``RaftCore/reportSnapshot(_:succeeded:)`` (false) if none can be made.

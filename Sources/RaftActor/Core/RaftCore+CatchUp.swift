@@ -66,13 +66,9 @@ extension RaftCore {
 
   /// Removes as many entries as one message takes.
   func takeMessage(from entries: inout ArraySlice<Entry>) -> [Entry] {
-    var bytes = 0
-    let taken = entries.prefix { entry in
-      defer { bytes += RaftLog.bytes(of: entry) }
-      return bytes < configuration.maxMessageBytes
-    }
-    entries = entries[taken.endIndex...]
-    return Array(taken)
+    let end = configuration.endOfMessage(entries.indices) { entries[$0].data.count }
+    defer { entries = entries[end...] }
+    return Array(entries[..<end])
   }
 
   private mutating func sendDropped(_ entries: [Entry], to slot: Int) {
@@ -80,5 +76,19 @@ extension RaftCore {
       preconditionFailure("an append behind an entry whose term is unknown")
     }
     sendAppend(entries, previousTerm: previousTerm, to: slot)
+  }
+}
+
+extension RaftCore.Configuration {
+  /// Where the first message ends when the entries at `positions` are split into messages. The
+  /// entry that reaches the limit is still part of it, so that one of any size can be sent.
+  @inline(__always)
+  func endOfMessage(_ positions: Range<Int>, payloadBytes: (Int) -> Int) -> Int {
+    var bytes = 0
+    for position in positions {
+      bytes += payloadBytes(position) + RaftLog.entryOverhead
+      if bytes >= maxMessageBytes { return position + 1 }
+    }
+    return positions.upperBound
   }
 }

@@ -152,10 +152,6 @@ extension RaftCore {
 
   /// The leadership is over: nothing waiting can be confirmed.
   mutating func dropReads() {
-    var lost = reads.rounds.flatMap(\.requests)
-    lost += reads.arrived
-    lost += reads.parked
-    for request in lost where request.from == id { outDroppedReads.append(request.context) }
     reads.rounds.removeAll()
     reads.arrived.removeAll()
     reads.parked.removeAll()

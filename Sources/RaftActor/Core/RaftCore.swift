@@ -130,7 +130,6 @@ public struct RaftCore: Sendable {
   var outAfterSync: [Message] = []
   var outSnapshot: Snapshot?
   var outReadStates: [ReadState] = []
-  var outDroppedReads: [Bytes] = []
   var outSnapshotWanted: [MemberID] = []
   var outEntriesWanted: [EntryRequest] = []
   var lastHardState: HardState
@@ -291,7 +290,6 @@ public struct RaftCore: Sendable {
     swap(&effects.sendNow, &outNow)
     swap(&effects.sendAfterSync, &outAfterSync)
     swap(&effects.readStates, &outReadStates)
-    swap(&effects.droppedReads, &outDroppedReads)
     swap(&effects.snapshotWanted, &outSnapshotWanted)
     swap(&effects.entriesWanted, &outEntriesWanted)
     if soft != lastSoftState {
@@ -305,7 +303,7 @@ public struct RaftCore: Sendable {
     if written < log.lastIndex || hard != lastHardState || soft != lastSoftState { return true }
     if hasCommitted || outSnapshot != nil || !outSnapshotWanted.isEmpty { return true }
     return !outNow.isEmpty || !outAfterSync.isEmpty || !outReadStates.isEmpty
-      || !outDroppedReads.isEmpty || !outEntriesWanted.isEmpty
+      || !outEntriesWanted.isEmpty
   }
 
   private mutating func takeWrites(_ hard: HardState, into effects: inout Effects) {

@@ -92,15 +92,12 @@ struct Proposer {
   private mutating func forwardNumbered(
     _ ids: [UInt64], _ payloads: [Bytes], _ core: inout RaftCore
   ) {
-    var (start, bytes) = (0, 0)
-    for last in payloads.indices {
-      bytes += payloads[last].count + RaftLog.entryOverhead
-      guard bytes >= core.configuration.maxMessageBytes || last == payloads.count - 1 else {
-        continue
-      }
-      record(ids[start...last], payloads[start...last], term: core.term)
-      core.forward(payloads[start...last], number: lastNumber)
-      (start, bytes) = (last + 1, 0)
+    var start = 0
+    while start < payloads.count {
+      let end = core.configuration.endOfMessage(start..<payloads.count) { payloads[$0].count }
+      record(ids[start..<end], payloads[start..<end], term: core.term)
+      core.forward(payloads[start..<end], number: lastNumber)
+      start = end
     }
   }
 

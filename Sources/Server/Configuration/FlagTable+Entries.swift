@@ -406,7 +406,8 @@ extension FlagTable {
   static let unsafe: [FlagSpec] = [
     FlagSpec(
       "force-new-cluster", .bool,
-      "Force a new cluster with this member as its only member, keeping its data."),
+      "Force a new cluster with this member as its only member, keeping its data. It acts once: "
+        + "if the flag stays set, later starts keep the members that have joined since."),
     FlagSpec(
       "unsafe-no-fsync", .bool,
       "Disable fsync. Unsafe: a crash of the machine loses acknowledged writes."),

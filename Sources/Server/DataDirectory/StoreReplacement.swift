@@ -99,3 +99,13 @@ public struct StoreReplacement: Sendable {
     try DurableDirectory.syncName(of: divergenceMark)
   }
 }
+
+extension StoreReplacement {
+  /// Whether a peer's store can be copied to the disk of `path`; true if its free space is unknown.
+  /// The snapshot and the store that is built from it exist at the same time.
+  package static func hasSpace(
+    forStoreOf bytes: Int64, at path: String, reserving reserved: Int64 = 0
+  ) -> Bool {
+    Directory.freeBytes(at: path).map { ($0 - reserved) / 2 >= bytes } ?? true
+  }
+}

@@ -72,13 +72,7 @@ final class Applier {
     if entry.data.count >= EntryPlaces.longBytes {
       store.buffers.noteOrigin(entry, ofLast: result.effects.changes.count)
     }
-    for write in result.writes {
-      if let value = write.value {
-        store.buffers.put(write.bucket, write.key, value)
-      } else {
-        store.buffers.delete(write.bucket, write.key)
-      }
-    }
+    for write in result.writes { store.buffers.apply(write) }
     if !result.writes.isEmpty {
       let changesAuth = result.writes.contains {
         $0.bucket == .auth || $0.bucket == .authUsers || $0.bucket == .authRoles

@@ -62,8 +62,8 @@ final class SnapshotInstaller {
     store.backendInbox.send(.reclaim)
     committer.storeReplaced()
     // The file's own membership tables may be older than what the message told.
-    for write in store.machine.membership.tableWrites {
-      if let value = write.value { store.buffers.put(write.bucket, write.key, value) }
+    for write in store.machine.membership.tableWrites where write.value != nil {
+      store.buffers.apply(write)
     }
     committer.seal()
     compaction.storeReplaced()

@@ -151,3 +151,8 @@ public enum QuotaCost {
     return max(sum(request.success), sum(request.failure))
   }
 }
+
+extension Bytes {
+  /// The same as the general initialiser, which goes through an iterator, in one copy.
+  init(_ data: Data) { self = data.withUnsafeBytes { Bytes($0) } }
+}

@@ -99,3 +99,14 @@ public struct DiskRecords: RecordStore {
     buffers.remove(revision)
   }
 }
+
+extension BufferedRecordStore {
+  @inline(__always)
+  func apply(_ write: TableWrite) {
+    if let value = write.value {
+      put(write.bucket, write.key, value)
+    } else {
+      delete(write.bucket, write.key)
+    }
+  }
+}

@@ -34,13 +34,7 @@ public final class OfflineStore {
   public func apply(_ entry: Entry) throws {
     output.removeAll()
     try machine.apply(entry, now: .zero, hasSpace: { _ in true }, output: &output)
-    for write in output.writes {
-      if let value = write.value {
-        buffers.put(write.bucket, write.key, value)
-      } else {
-        buffers.delete(write.bucket, write.key)
-      }
-    }
+    for write in output.writes { buffers.apply(write) }
     // Nobody reads the counts, and they grow with every lease that is granted.
     if !output.changedLeases.isEmpty { _ = machine.takeCounts() }
   }

@@ -45,3 +45,8 @@ public struct Instant: Comparable, Hashable, Sendable {
     return overflow ? .never : Instant(nanoseconds: sum)
   }
 }
+
+/// Sleeps. It is only for threads that serve no actor that others wait for.
+public func blockThread(for time: Duration) {
+  usleep(UInt32(clamping: time.wholeNanoseconds / 1000))
+}

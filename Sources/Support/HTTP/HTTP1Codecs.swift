@@ -50,11 +50,6 @@ public final class HTTP1ClientCodec {
   /// Whether a response has begun and not ended.
   public var isInMessage: Bool { parser.isInMessage }
 
-  /// Announces that the next response answers a HEAD request: it has no body.
-  public func expectNoBody() {
-    parser.skipsBody = true
-  }
-
   /// Parses the next bytes of the connection. `handler` must not enter the codec again.
   public func receive(
     _ bytes: UnsafeRawBufferPointer, _ handler: (HTTP1ClientEvent) -> Void

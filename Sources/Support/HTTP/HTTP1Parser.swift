@@ -14,8 +14,6 @@ final class HTTP1Parser {
   private(set) var reason: [UInt8] = []
   private(set) var headers: [HTTPField] = []
   private(set) var keepAlive = true
-  /// Set by the owner: the next response has no body whatever its headers say.
-  var skipsBody = false
   private(set) var isInMessage = false
 
   private let parser: UnsafeMutablePointer<http_parser>
@@ -153,8 +151,7 @@ final class HTTP1Parser {
     isInformational = !isServer && (100..<200).contains(status)
     if isInformational { return 0 }
     handler?(.head)
-    defer { skipsBody = false }
-    return !isServer && skipsBody ? 1 : 0
+    return 0
   }
 
   func onBody(_ bytes: UnsafeRawBufferPointer) {

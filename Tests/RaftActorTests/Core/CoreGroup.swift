@@ -13,7 +13,6 @@ struct CoreGroup {
   var queue: [Message] = []
   var committed: [MemberID: [Entry]] = [:]
   var readStates: [MemberID: [RaftCore.ReadState]] = [:]
-  var droppedReads: [MemberID: [Bytes]] = [:]
   var snapshotsWanted: [MemberID] = []
   var entriesWanted: [EntryRequest] = []
 
@@ -74,7 +73,6 @@ struct CoreGroup {
         cores[id]?.applied(through: entry.index)
       }
       readStates[id, default: []] += effects.readStates
-      droppedReads[id, default: []] += effects.droppedReads
       snapshotsWanted += effects.snapshotWanted
       entriesWanted += effects.entriesWanted
     }

@@ -49,7 +49,7 @@ import Testing
     group.drops = { _ in false }
     group.tick(2)
     #expect(group.core(1).leader == 2)
-    #expect(group.droppedReads[1] == [[1]] && group.readStates[1, default: []].isEmpty)
+    #expect(group.readStates[1, default: []].isEmpty)
   }
 
   @Test func lateEchoOfAnEarlierRoundDoesNotConfirm() {

@@ -23,6 +23,7 @@ struct PendingRead {
   var client: Int
   var operation: UInt64
   var index: LogIndex
+  let beganOnLeader: Bool
 }
 
 /// One simulated member: a Raft core, a state machine, a watch hub, a disk and a clock.

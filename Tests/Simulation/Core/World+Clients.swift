@@ -129,7 +129,8 @@ extension World {
     }
     let id = node.makeRequestID()
     oracle.reads[id] = committed ?? oracle.ruledCommit
-    node.reads[id] = PendingRead(client: client, operation: operation, index: 0)
+    node.reads[id] = PendingRead(
+      client: client, operation: operation, index: 0, beganOnLeader: node.core?.role == .leader)
     trace.note(now, "client \(client) reads at \(node.id)")
     if plant == .readWithoutQuorum, let core = node.core, core.role == .leader {
       try confirm(.init(context: id.bigEndianBytes, index: core.commit), on: node)
@@ -160,9 +161,11 @@ extension World {
       .store(node.slot, incarnation: node.incarnation), at: now + delay(options.applyDelay))
   }
 
-  func dropRead(_ context: Bytes, on node: Node) {
-    let id = context.reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
-    if let read = node.reads.removeValue(forKey: id) { finish(read.client, read.operation) }
+  /// Fails the reads that a member accepted while it led, so that their clients try again.
+  func dropReadsOfLeader(_ node: Node) {
+    for id in node.reads.filter(\.value.beganOnLeader).keys.sorted() {
+      if let read = node.reads.removeValue(forKey: id) { finish(read.client, read.operation) }
+    }
   }
 
   func serveReads(_ node: Node) throws(Violation) {
@@ -223,7 +226,8 @@ extension World {
     if node.mustProve {
       let id = node.makeRequestID()
       oracle.reads[id] = oracle.ruledCommit
-      node.reads[id] = PendingRead(client: client, operation: operation, index: 0)
+      node.reads[id] = PendingRead(
+        client: client, operation: operation, index: 0, beganOnLeader: node.core?.role == .leader)
       keepAlivesToProve[operation << 8 | UInt64(client)] = lease
       if node.core?.readIndex(context: id.bigEndianBytes) != true {
         node.reads[id] = nil

@@ -46,8 +46,8 @@ extension World {
       enqueue(.entry(entry), on: node)
     }
     for state in effects.readStates { try confirm(state, on: node) }
-    for context in effects.droppedReads { dropRead(context, on: node) }
     if let soft = effects.softState {
+      dropReadsOfLeader(node)
       trace.note(now, "\(node.id) \(soft.role), leader \(soft.leader), term \(soft.term)")
       trace.mix(soft.term << 8 ^ soft.leader)
       if soft.role == .leader { for slot in node.silence.indices { node.silence[slot] = 0 } }

@@ -81,10 +81,9 @@ package final class MemberDisk: BootstrapHost {
     RepairJournal(layout).hasAttemptsLeft(of: loader.configuration.repairAttemptsPerHour)
   }
 
-  /// The leader's snapshot and the store that is built from it exist at the same time.
   package func hasSpace(forStoreOf bytes: Int64) -> Bool {
     let wal = layout.walDirectory == nil ? Int64(WriteAheadLog.Options().segmentBytes) : 0
-    return Directory.freeBytes(at: layout.path).map { ($0 - wal) / 2 >= bytes } ?? true
+    return StoreReplacement.hasSpace(forStoreOf: bytes, at: layout.path, reserving: wal)
   }
 
   package func deleteKeptFiles(heldBy witness: HistoryReport) throws {

@@ -162,14 +162,12 @@ package struct StandbyRepair {
       ("path", installed.kept))
   }
 
-  /// The snapshot and the store that is built from it exist at the same time.
   static func requireSpace(
     forStoreOf bytes: Int64, in layout: MemberDirectory
   ) throws(RepairObstacle) {
-    let needed = bytes.multipliedReportingOverflow(by: 2).partialValue
-    if let free = Directory.freeBytes(at: layout.member), free < needed {
+    guard StoreReplacement.hasSpace(forStoreOf: bytes, at: layout.member) else {
       // Rounded up, so that the reason does not change with every write to the cluster.
-      throw .noSpace(neededBytes: (needed | (64 << 20 - 1)) &+ 1)
+      throw .noSpace(neededBytes: ((bytes &* 2) | (64 << 20 - 1)) &+ 1)
     }
   }
 

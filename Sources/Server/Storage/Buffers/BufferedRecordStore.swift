@@ -100,8 +100,6 @@ public final class BufferedRecordStore {
   /// Moves to the newest file after a defragmentation, so that the old one can go.
   public func renew() throws(BackendError) { try view.renew() }
 
-  public var isStale: Bool { view.isStale }
-
   // MARK: Reads
 
   /// The record at `revision`, tombstone or not; nil if there is none or it was removed.

@@ -40,8 +40,6 @@ public struct GRPCMetrics: Sendable {
     public func handled(code: Int) {
       handledByCode[handledByCode.indices.contains(code) ? code : 2].increment()
     }
-
-    public func handledCount(code: Int) -> UInt64 { handledByCode[code].value }
   }
 
   /// In the order of ``table``.
