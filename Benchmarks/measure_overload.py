@@ -1,6 +1,7 @@
 """Offers three members more Kubernetes traffic than the machine can carry, and shows whether they stay level and recover."""
 
 import argparse
+import contextlib
 import dataclasses
 import json
 import signal
@@ -37,6 +38,15 @@ def scrape_all(cluster: Cluster) -> list[Scrape]:
         return list(pool.map(scrape, cluster.members))
 
 
+def store_files_mib(member: Member) -> float:
+    """Unlike the size that the member reports, this includes what garbage collection has yet to free."""
+    total = 0
+    for file in (member.data / "member" / "store").glob("*"):
+        with contextlib.suppress(FileNotFoundError):
+            total += file.stat().st_size
+    return total / 2**20
+
+
 def columns(before: list[Scrape], after: list[Scrape]) -> dict[str, float]:
     def rate(series: str) -> float:
         return sum((new[series] - old[series]) / (new.time - old.time) for old, new in zip(before, after, strict=True))
@@ -47,14 +57,16 @@ def columns(before: list[Scrape], after: list[Scrape]) -> dict[str, float]:
     return {"acknowledged/s": rate(ACKNOWLEDGED), "applied/s": rate("etcd_server_proposals_applied_total") / len(after),
             "refused/s": rate("apus_client_refused_writes_total"), "pending": sum(each["etcd_server_proposals_pending"] for each in after),
             "members' CPU %": 100 * rate("process_cpu_seconds_total"), "elections": most("etcd_server_leader_changes_seen_total") - 1,
-            "database MiB": most("etcd_mvcc_db_total_size_in_bytes") / 2**20}
+            "database MiB": most("etcd_mvcc_db_total_size_in_bytes") / 2**20, "in use MiB": most("etcd_mvcc_db_total_size_in_use_in_bytes") / 2**20,
+            "keys": most("etcd_debugging_mvcc_keys_total"),
+            "revisions": most("etcd_debugging_mvcc_current_revision") - most("etcd_debugging_mvcc_compact_revision")}
 
 
-def measure(kind: str, nodes: int, seconds: float) -> None:
+def measure(kind: str, nodes: int, rate: int, seconds: float) -> None:
     with Cluster((kind,) * 3, flags=LARGE_QUOTA) as cluster:
         cluster.leader()
         command = [str(BENCH), "kubernetes", f"--nodes={nodes}", f"--duration={seconds}", f"--compaction-interval={seconds / SAMPLES}",
-                   "-e", ",".join(cluster.endpoints), "--json", "--quiet"]
+                   f"--node-interval={nodes / rate}", "-e", ",".join(cluster.endpoints), "--json", "--quiet"]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
             try:
                 until(lambda: any(each[ACKNOWLEDGED] for each in scrape_all(cluster)), 60)
@@ -62,7 +74,8 @@ def measure(kind: str, nodes: int, seconds: float) -> None:
                 for sample in range(1, SAMPLES + 1):
                     time.sleep(max(0, started + sample / SAMPLES * seconds - time.monotonic()))
                     after = scrape_all(cluster)
-                    row = {"second": time.monotonic() - started, **columns(before, after), "RssAnon MiB": memory_mib(cluster, "RssAnon") / 3}
+                    row = {"second": time.monotonic() - started, **columns(before, after),
+                           "files MiB": max(map(store_files_mib, cluster.members)), "RssAnon MiB": memory_mib(cluster, "RssAnon") / 3}
                     if sample == 1:
                         print("  ".join(row))
                     print("  ".join(f"{value:{len(name)},.0f}" for name, value in row.items()), flush=True)
@@ -83,7 +96,9 @@ def measure(kind: str, nodes: int, seconds: float) -> None:
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--kind", default="apus", help="apus, etcd34 or etcd35")
-    parser.add_argument("--nodes", type=int, default=200_000, help="ten nodes cause one write per second")
+    # The database grows until every node has written its status a few times. With 200,000 nodes, that takes longer than the run.
+    parser.add_argument("--nodes", type=int, default=20_000)
+    parser.add_argument("--rate", type=int, default=20_000, help="offered writes per second")
     parser.add_argument("--seconds", type=float, default=300)
     options = parser.parse_args()
-    measure(options.kind, options.nodes, options.seconds)
+    measure(options.kind, options.nodes, options.rate, options.seconds)

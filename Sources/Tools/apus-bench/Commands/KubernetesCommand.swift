@@ -8,7 +8,7 @@ struct KubernetesCommand: AsyncParsableCommand {
     commandName: "kubernetes",
     abstract: "Generate the traffic of a Kubernetes control plane.",
     discussion: """
-      Each node causes one write every ten seconds: nine in ten renew its lease (0.5 KB), the others \
+      Each node causes one write per --node-interval: nine in ten renew its lease (0.5 KB), the others \
       update its status (3 KB). A write is a transaction that compares the key's revision and puts, \
       or else gets. 7 % of the requests are linearizable gets. The load is open-loop.
       Each API server has 186 connections and 57 watches, two of which get an event, with the \
@@ -27,6 +27,9 @@ struct KubernetesCommand: AsyncParsableCommand {
   @Option(help: "Number of Kubernetes nodes.")
   var nodes: Int
 
+  @Option(help: "Seconds between the writes of one node, on average.")
+  var nodeInterval = 10.0
+
   @Option(help: "Number of API servers.")
   var apiServers = 3
 
@@ -42,6 +45,9 @@ struct KubernetesCommand: AsyncParsableCommand {
   func validate() throws {
     guard (1...1 << 30).contains(nodes), (1...100).contains(apiServers) else {
       throw ValidationError("--nodes must be at least 1, and --api-servers between 1 and 100")
+    }
+    guard (0.001...1e6).contains(nodeInterval) else {
+      throw ValidationError("--node-interval must be between 0.001 and 1000000")
     }
     guard duration > 0, duration < 1e6, (0..<1e6).contains(compactionInterval) else {
       throw ValidationError("--duration must be positive, and --compaction-interval not negative")
@@ -62,7 +68,8 @@ struct KubernetesCommand: AsyncParsableCommand {
 
     let plan = LoadPlan(
       target: try await server.resolve(), connections: apiServers * Self.connectionsPerServer,
-      streams: 32, workers: 1, rate: Double(nodes) / 10 / Self.transactionShare, warmUp: .zero,
+      streams: 32, workers: 1, rate: Double(nodes) / nodeInterval / Self.transactionShare,
+      warmUp: .zero,
       duration: .seconds(duration), total: 0)
     let before = processorSeconds()
     let result = try await LoadRunner.run(workload, plan, progress: output.progress)

@@ -45,6 +45,8 @@ struct LoadAccess {
   /// For what comes before and after a load. The caller closes it.
   func client() throws -> EtcdClient {
     var options = EtcdClient.Configuration()
+    // Like etcd's Go client, it stays with a slow member. Moving watches would change the load.
+    options.healthCheckInterval = nil
     options.tls = tls.map { EtcdClient.TLS($0) }
     if let user { options.credentials = .password(user: user.name, password: user.password) }
     return try EtcdClient(endpoints: endpoints, configuration: options)
