@@ -62,6 +62,8 @@ extension Turn {
     }
   }
 
+  /// Proposes a request of a service or of the member. It bypasses the clients' admission queues.
+  ///
   /// - Parameter caller: the user on whose behalf it is proposed. By default, the member itself.
   func propose(
     _ kind: InternalRequestEnvelope.Kind, _ payload: Bytes, caller: AuthCaller = .anonymous,
@@ -73,11 +75,8 @@ extension Turn {
       authRevision: caller.revisionInLog(under: storeStatus.rules))
     guard entry.count <= settings.maxRequestBytes else { throw .requestTooLarge }
     guard admission.allowsAtOnce(kind, bytes: entry.count) else { throw .tooManyRequests }
-    callsOfSteps[id] = call
-    add(entry, id, bytes: entry.count) { outcome in
-      self.callsOfSteps[id] = nil
-      step(outcome)
-    }
+    expect(id, .detachedStep(call, step), bytes: entry.count, isLimited: true)
+    propose(entry, id)
   }
 
   /// Proposes a v2 request, which etcd before 3.6 uses for member attributes and the cluster
@@ -85,15 +84,8 @@ extension Turn {
   func propose(_ request: LegacyRequest, then step: @escaping (StoreReply.Outcome) -> Void) {
     var request = request
     request.id = ids.next()
-    add(request.encoded(), request.id, bytes: 0, then: step)
-  }
-
-  /// Proposes a request of a service or of the member. It bypasses the clients' admission queues.
-  private func add(
-    _ entry: Bytes, _ id: UInt64, bytes: Int, then step: @escaping (StoreReply.Outcome) -> Void
-  ) {
-    expect(id, bytes: bytes, then: step)
-    propose(entry, id)
+    expect(request.id, then: step)
+    propose(request.encoded(), request.id)
   }
 
   private func propose(_ entry: Bytes, _ id: UInt64) {
@@ -105,9 +97,7 @@ extension Turn {
   /// that has given up may have sent a newer write, which the old one should not overwrite.
   func proposeAgain(_ lost: LostProposal) {
     guard let waiter = waiting[lost.id] else { return }
-    if let call = waiter.call ?? callsOfSteps[lost.id],
-      call.isOver || call.deadline ?? .never <= now
-    {
+    if let call = waiter.origin, call.isOver || call.deadline ?? .never <= now {
       return timeOut(lost.id)
     }
     propose(lost.payload, lost.id)
@@ -263,8 +253,12 @@ extension Turn {
     _ id: UInt64, for call: Call? = nil, bytes: Int = 0, isLimited: Bool = true,
     then step: @escaping (StoreReply.Outcome) -> Void
   ) {
+    expect(id, .step(call, step), bytes: bytes, isLimited: isLimited)
+  }
+
+  private func expect(_ id: UInt64, _ waiter: Waiter, bytes: Int, isLimited: Bool) {
     waiting.add(
-      id, .step(call, step), bytes: bytes,
+      id, waiter, bytes: bytes,
       write: admission.admitAtOnce(id: id, bytes: bytes, deadline: deadline, now: now), now: now,
       deadline: isLimited ? deadline : nil)
   }

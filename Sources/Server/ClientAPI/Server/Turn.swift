@@ -55,8 +55,6 @@ final class Turn {
   var servedBatches: [ServedBatch] = []
   /// When the last confirmed ReadIndex round was asked for. No newer leader existed at that time.
   var leaderConfirmedAt: Instant?
-  /// The calls that proposals are steps of. Unlike a ``Waiter``'s call, such a step outlives its call.
-  var callsOfSteps: [UInt64: Call] = [:]
   let admission: AdmissionController
   let quotas: QuotaGate
   let load: LoadRecorder

@@ -8,11 +8,24 @@ enum Waiter {
   case call(Call)
   /// The result is passed to a continuation, which may belong to a call.
   case step(Call?, (StoreReply.Outcome) -> Void)
+  /// The same, but the continuation also runs after the call has ended, for example to remove the
+  /// key of a lock that nobody waits for.
+  case detachedStep(Call?, (StoreReply.Outcome) -> Void)
 
+  /// The call whose deadline ends the wait.
   var call: Call? {
     switch self {
     case .call(let call): call
     case .step(let call, _): call
+    case .detachedStep: nil
+    }
+  }
+
+  /// The call on whose behalf the request was made.
+  var origin: Call? {
+    switch self {
+    case .call(let call): call
+    case .step(let call, _), .detachedStep(let call, _): call
     }
   }
 
@@ -20,7 +33,7 @@ enum Waiter {
     switch (self, outcome) {
     case (.call(let call), .message(let message)): call.reply(message)
     case (.call(let call), .failure(let error)): call.fail(error)
-    case (.step(_, let step), _): step(outcome)
+    case (.step(_, let step), _), (.detachedStep(_, let step), _): step(outcome)
     }
   }
 }
