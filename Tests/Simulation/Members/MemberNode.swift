@@ -92,6 +92,7 @@ final class MemberNode {
   var membership = Membership()
   /// Writes that its server has not proposed yet.
   var unproposed: [SimulatedCall] = []
+  var uploads: [Upload] = []
   /// A power cut is under way inside a write.
   var losesPower = false
   /// The same inside the next commit of its store.
@@ -124,6 +125,7 @@ final class MemberNode {
     _ = outbox.take()
     isScheduled = [Bool](repeating: false, count: 5)
     unproposed = []
+    uploads = []
     soft = RaftCore.SoftState(role: .follower, leader: 0, term: 0)
   }
 

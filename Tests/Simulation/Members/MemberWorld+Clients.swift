@@ -42,13 +42,15 @@ extension MemberWorld {
     } else {
       let command = Workload(options: options).makeCommand(
         &random, oracle.model, leases: &clients[number].leases)
-      write(command, on: node, number)
+      write(command, on: node, number, isLarge: !isHealing && chance(1, of: 5))
     }
     collect(node)
   }
 
   @discardableResult
-  func write(_ command: Command, on node: MemberNode, _ client: Int) -> SimulatedCall {
+  func write(_ command: Command, on node: MemberNode, _ client: Int, isLarge: Bool = false)
+    -> SimulatedCall
+  {
     trace.note(now, "client \(client) at \(node.id): \(command)")
     let (kind, request) = Workload.encode(command)
     // Admission reorders the writes of different clients. An unknown field makes equal commands
@@ -59,7 +61,8 @@ extension MemberWorld {
     let call = makeCall(.write(command, kind, body), on: node, client: client)
     calls[client] = call
     node.unproposed.append(call)
-    send(call, Workload.path(of: command), body, to: node)
+    let path = Workload.path(of: command)
+    if isLarge { announce(call, path, to: node) } else { send(call, path, body, to: node) }
     return call
   }
 
@@ -119,9 +122,17 @@ extension MemberWorld {
     }
   }
 
-  private func send(
+  func send(
     _ call: SimulatedCall, _ path: String, _ message: Bytes, to node: MemberNode,
     isLast: Bool = true
+  ) {
+    reach(call, path, at: node) { server, rpc in server.receive(message, on: rpc, isLast: isLast) }
+  }
+
+  /// Runs `body` on the server's executor, after beginning the call there if it is new.
+  func reach(
+    _ call: SimulatedCall, _ path: String, at node: MemberNode,
+    _ body: @escaping @Sendable (isolated ClientServer, ServerCall) -> Void
   ) {
     let connection = connection(of: call.client)
     let deadline = plant == .deadlinesIgnored ? nil : call.deadline.map { Instant(nanoseconds: $0) }
@@ -129,14 +140,16 @@ extension MemberWorld {
       let rpc =
         call.rpc ?? server.begin(path, deadline: deadline, connection: connection, owner: call)
       call.rpc = rpc
-      server.receive(message, on: rpc, isLast: isLast)
+      body(server, rpc)
     }
   }
 
   /// The client has waited long enough. Some tell the server, some only look away.
   func giveUp(_ client: Int, _ operation: UInt64) {
     guard waits(client, operation) else { return }
-    if let call = calls.removeValue(forKey: client), chance(1, of: 2) { cancel(call) }
+    if let call = calls.removeValue(forKey: client), call.isUnsent || chance(1, of: 2) {
+      cancel(call)
+    }
     finish(client, operation)
   }
 

@@ -28,6 +28,7 @@ public final class MemberWorld: SimulatedWorld {
     case remove(Int, incarnation: Int)
     case client(Int)
     case arrival
+    case uploaded(SimulatedCall)
     case timeout(Int, operation: UInt64)
     case watcher(Int)
     case faults
@@ -171,6 +172,7 @@ public final class MemberWorld: SimulatedWorld {
       forgetClients(of: node)
     case .client(let client): if client < options.clients { act(client) }
     case .arrival: arrive()
+    case .uploaded(let call): finishUpload(of: call)
     case .timeout(let client, let operation): giveUp(client, operation)
     case .watcher(let watcher): act(watcher: watcher)
     case .faults: injectFaults()
@@ -223,6 +225,7 @@ public final class MemberWorld: SimulatedWorld {
       return
     }
     try checkBudgets(of: node)
+    try continueUploads(at: node)
     if let status = node.actors?.store.status {
       try require(
         Int(status.applied) < oracle.revisions.count

@@ -31,6 +31,8 @@ final class SimulatedCall: LocalCallOwner, @unchecked Sendable {
   var request: UInt64?
   /// The deadline that the client sends, if it sends one.
   var deadline: UInt64?
+  /// Whether only the length of its request has been sent.
+  var isUnsent = false
   var end: (status: GRPCStatus, at: UInt64)?
   /// Bytes that the client has not taken, as it tells the server.
   var queuedBytes = 0

@@ -22,6 +22,13 @@ extension ClientServer {
     return call
   }
 
+  /// Announces a request that may be sent only once the call ``ServerCall/hasReservation``.
+  public func announce(bytes: Int, on rpc: ServerCall) {
+    turn.refreshTime()
+    guard let call = rpc.userData as? Call else { return }
+    turn.admission.admitUpload(of: call, bytes: bytes, now: turn.now)
+  }
+
   /// - Parameter isLast: whether the client sends no more.
   public func receive(_ message: [UInt8], on call: ServerCall, isLast: Bool) {
     turn.refreshTime()
@@ -40,4 +47,9 @@ extension ClientServer {
     turn.refreshTime()
     services.becameWritable(call)
   }
+}
+
+extension ServerCall {
+  /// Whether memory has been reserved for the request. An HTTP/2 client sees a wider window instead.
+  public var hasReservation: Bool { (userData as? Call)?.hasUpload ?? false }
 }
