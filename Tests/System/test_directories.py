@@ -97,6 +97,23 @@ def test_restored_files_copied_over_a_member(backups, tmp_path):
         assert keys(cluster) == ["a"]
 
 
+def test_the_old_wal_is_not_replayed_over_a_restore(tmp_path):
+    wal = tmp_path / "wal"
+    with Cluster(("apus",), flags=[f"--wal-dir={wal}"]) as cluster:
+        member, = cluster.members
+        put(cluster, "a", "b")
+        cluster.ctl("snapshot", "save", str(tmp_path / "backup"), check=True)
+        cluster.ctl("del", "b", check=True)
+        member.stop()
+        member.data.rename(tmp_path / "old-data")
+        restore(tmp_path / "backup", member)
+        assert "holds a WAL of its own" in last_words(member.start())
+        wal.rename(tmp_path / "old-wal")
+        shutil.copytree(member.data / "member" / "wal", wal)
+        member.start().wait_ready()
+        assert keys(cluster) == ["a", "b"]
+
+
 def test_a_store_from_another_history_is_refused(tmp_path):
     """Both histories have the same IDs, and the same term at every index."""
     with Cluster(("apus",)) as cluster:

@@ -19,6 +19,10 @@ extension DirectoryFacts {
       store = Store()
     }
     guard WriteAheadLog.exists(directory: layout.wal) else { return }
+    let plain = MemberDirectory(layout.path)
+    if etcd != nil, layout.wal != plain.wal, WriteAheadLog.exists(directory: plain.wal) {
+      defaultWALEnd = try? WAL(reading: plain, storeIndex: nil).lastIndex
+    }
     do throws(WALError) {
       wal = try WAL(reading: layout, storeIndex: store?.index)
       if store != nil, etcd != nil {

@@ -50,6 +50,8 @@ struct DirectoryFacts: Sendable {
   var wal: WAL?
   /// Why a WAL that exists cannot be read.
   var walError: WALError?
+  /// The last entry in `member/wal`. Only examined beside etcd's store, if `--wal-dir` is given.
+  var defaultWALEnd: LogIndex?
   var etcd: Etcd?
   var hasUnfinishedRestore = false
 }

@@ -63,6 +63,11 @@ private struct Texts {
         + "was changed. Put back a store and a WAL from the same directory, or \(replaceMember). "
         + "\"apusutl snapshot save FILE --data-dir \(layout.path)\" saves what the store holds"
     case .twoStores: twoStores
+    case .twoWALs:
+      "\(layout.path) holds a WAL of its own, and --wal-dir names a different one. Nothing was "
+        + "changed. If a snapshot was restored without --wal-dir, move \(layout.path) and "
+        + "\(layout.wal) aside, and restore it again with that flag. If nothing was restored, move "
+        + "\(MemberDirectory(layout.path).wal) aside"
     }
   }
 

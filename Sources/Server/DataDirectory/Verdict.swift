@@ -27,6 +27,8 @@ enum Verdict: Equatable, Sendable {
     case foreignWAL(reason: String)
     /// Nothing proves which of the two stores holds the data that the operator wants.
     case twoStores
+    /// A restore has written `member/wal`, and `--wal-dir` names another WAL.
+    case twoWALs
   }
 
   init(_ facts: DirectoryFacts) {
@@ -35,6 +37,8 @@ enum Verdict: Equatable, Sendable {
       self = .refused(.interruptedRestore)
     } else if facts.walError != nil {
       self = .refused(facts.store != nil && facts.etcd != nil ? .twoStores : .walUnreadable)
+    } else if facts.hasRivalWAL {
+      self = .refused(.twoWALs)
     } else if let wal = facts.wal {
       self = Self.judge(facts.store, facts.etcd, wal)
     } else {
@@ -77,6 +81,15 @@ enum Verdict: Equatable, Sendable {
     case .gap: return .refused(.gap)
     case .foreign(let reason): return .refused(.foreignWAL(reason: reason))
     }
+  }
+}
+
+extension DirectoryFacts {
+  /// A restored store has no tie, and its index is so low that the member's old WAL seems to continue
+  /// it. A mere copy in `member/wal` either ends with the other WAL, or the store has passed its end.
+  fileprivate var hasRivalWAL: Bool {
+    guard store == nil, let end = defaultWALEnd else { return false }
+    return end == etcd?.index && end != wal?.lastIndex
   }
 }
 
