@@ -60,6 +60,9 @@ package actor DamageMonitor: InboxActor {
   private var pollDue = Instant.zero
   private var appliedAtPoll: LogIndex = 0
   private var poll = PeerPoll<PeerCondition>()
+  /// The result of the last complete poll. A peer that asks during the next one must still hear that
+  /// this member wants a repair, or both could leave together.
+  private var hasDonor = true
 
   package init(inbox: Inbox<DamageInput>, host: any IntegrityHost) {
     executor = host.loop
@@ -236,7 +239,10 @@ package actor DamageMonitor: InboxActor {
     }
     host.backend.damagedValues.note(
       hasIntactPeer: voters.contains { poll.answers[$0]?.servesAllKeys == true })
-    if policy.needsRepair { considerRepair(voters: voters) }
+    let hadDonor = hasDonor
+    hasDonor = poll.answers.values.contains { $0.report?.canDonate == true }
+    // With a new donor it polls once more, because it has so far told its peers that it stays.
+    if policy.needsRepair, hadDonor || !hasDonor { considerRepair(voters: voters) }
   }
 
   private func serve(_ request: PeerRequest) {
@@ -328,7 +334,7 @@ package actor DamageMonitor: InboxActor {
       let kept = KeptFiles(configuration.directory)
       if kept.redundant(beside: store.status.lineage, of: owner.clusterID).isEmpty { return error }
     }
-    return poll.answers.values.contains { $0.report?.canDonate == true } ? nil : .noDonor
+    return hasDonor ? nil : .noDonor
   }
 
   private func considerRepair(voters: [MemberID]) {
