@@ -2,8 +2,8 @@ import ApusConfiguration
 
 /// What a member finds in its environment.
 enum MemberEnvironment {
-  /// A thread has only seven freed blocks of each size at hand by glibc's own measure; a member's calls come and
-  /// go in hundreds. Read when a process begins, so nothing within can set it (docs/performance.md).
+  /// By default glibc caches seven freed blocks of each size per thread, but a member frees hundreds
+  /// at once. glibc reads this variable when a process starts, so the member cannot set it itself.
   private static let heapSettings = "GLIBC_TUNABLES=glibc.malloc.tcache_count=1000"
 
   private static let spacePolicy = FlagTable.environmentName(of: "space-policy") + "=auto"

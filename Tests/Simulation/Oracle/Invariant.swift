@@ -1,4 +1,4 @@
-/// What must hold after every step, by the numbers under which `docs/testing.md` lists them.
+/// What must hold after every step.
 public enum Invariant: Int, CaseIterable, Sendable {
   /// A term has at most one leader.
   case electionSafety = 1

@@ -20,7 +20,7 @@ struct HashTests {
     return machine
   }
 
-  /// The hash as server.md defines it, over the bytes of the whole bucket.
+  /// The hash as etcd computes it, over the bytes of the whole bucket.
   @Test func isTheChecksumOfTheBucket() throws {
     var machine = Machine.fresh
     try machine.put("k", "v")
