@@ -195,7 +195,7 @@ sys.stdin.read()
 @pytest.mark.skipif("APUS_IDLE" not in os.environ, reason="a measurement: APUS_IDLE=10000 runs it")
 @pytest.mark.parametrize("kind", ["silent", "http1", "http2"])
 def test_idle_connections(kind):
-    """Memory of connections that say nothing, or have said what they had to. Figures: docs/security.md."""
+    """Memory of connections that say nothing, or have said what they had to. Figures: docs/benchmarks.md."""
     count = int(os.environ["APUS_IDLE"])
     first = {"silent": b"", "http1": b"GET /version HTTP/1.1\r\nHost: x\r\n\r\n", "http2": PREFACE + SETTINGS}[kind]
     with Cluster(("apus",)) as cluster:

@@ -67,6 +67,8 @@ final class Node {
   // What the client server keeps.
   var waiters: [UInt64: (client: Int, operation: UInt64)] = [:]
   var reads: [UInt64: PendingRead] = [:]
+  /// Nobody waits for these any more, but the core must still not confirm them at a stale index.
+  var droppedReads: Set<UInt64> = []
   var confirmedReads: [PendingRead] = []
   var nextRequest: UInt64
   var lastTick: UInt64 = 0
@@ -129,6 +131,7 @@ final class Node {
     catchUpIsDue = false
     waiters = [:]
     reads = [:]
+    droppedReads = []
     confirmedReads = []
   }
 }

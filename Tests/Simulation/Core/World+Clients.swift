@@ -146,6 +146,9 @@ extension World {
 
   func confirm(_ state: RaftCore.ReadState, on node: Node) throws(Violation) {
     let id = state.context.reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+    if node.droppedReads.remove(id) != nil {
+      return try oracle.checkRead(id: id, index: state.index, node: node)
+    }
     // A message that the network repeated is not the core's doing.
     guard var read = node.reads.removeValue(forKey: id) else { return }
     try oracle.checkRead(id: id, index: state.index, node: node)
@@ -164,6 +167,7 @@ extension World {
   /// Fails the reads that a member accepted while it led, so that their clients try again.
   func dropReadsOfLeader(_ node: Node) {
     for id in node.reads.filter(\.value.beganOnLeader).keys.sorted() {
+      node.droppedReads.insert(id)
       if let read = node.reads.removeValue(forKey: id) { finish(read.client, read.operation) }
     }
   }
