@@ -117,6 +117,28 @@ import Testing
       } == .etcd)
   }
 
+  @Test func aRestoredStoreIsContinuedOnlyByTheWALOfItsRestore() {
+    func restored(_ change: (inout DirectoryFacts) -> Void) -> Verdict {
+      verdict {
+        ($0.store, $0.etcd) = (nil, .init(index: 3, hasFoundingSnapshot: true))
+        $0.wal?.runs = []
+        change(&$0)
+      }
+    }
+    #expect(restored { $0.etcd?.index = 5 } == .refused(.walPredatesRestore))
+    #expect(restored { $0.etcd = .init(index: 3) } == .refused(.walPredatesRestore))
+    #expect(restored { $0.etcd = .init(index: 3, hasKeys: false) } == .etcd)
+    #expect(restored { $0.store = .init() } == .refused(.twoStores))
+    for runs: Set<RunID> in [[], [77]] {
+      let continued = restored {
+        Self.restoreWAL(&$0)
+        $0.wal?.terms = [2, 2]
+        $0.wal?.runs = runs
+      }
+      #expect(continued == (runs.isEmpty ? .etcd : .refused(.walPredatesRestore)))
+    }
+  }
+
   @Test func aFrozenStoreOfEtcdIsALeftover() {
     #expect(
       verdict {

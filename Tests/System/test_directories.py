@@ -97,19 +97,31 @@ def test_restored_files_copied_over_a_member(backups, tmp_path):
         assert keys(cluster) == ["a"]
 
 
-def test_the_old_wal_is_not_replayed_over_a_restore(tmp_path):
+@pytest.mark.parametrize("was_restored", [False, True])
+@pytest.mark.parametrize(("kind", "tool"), [("apus", APUSUTL), ("etcd35", ETCDUTL)], ids=["apus", "etcd"])
+def test_the_old_wal_is_not_replayed_over_a_restore(backups, tmp_path, kind, tool, was_restored):
     wal = tmp_path / "wal"
-    with Cluster(("apus",), flags=[f"--wal-dir={wal}"]) as cluster:
-        member, = cluster.members
-        put(cluster, "a", "b")
-        cluster.ctl("snapshot", "save", str(tmp_path / "backup"), check=True)
-        cluster.ctl("del", "b", check=True)
+    cluster = Cluster((kind,), flags=[f"--wal-dir={wal}"])
+    member, = cluster.members
+    if was_restored:
+        restore(backups / "a", member, f"--wal-dir={wal}", tool=tool)
+    with cluster:
+        cluster.ctl("del", "a", check=True)
         member.stop()
+        member.kind = "apus"
         member.data.rename(tmp_path / "old-data")
-        restore(tmp_path / "backup", member)
+        restore(backups / "b", member, tool=tool)
+        own = member.data / "member" / "wal"
+        assert "holds a WAL of its own" in last_words(member.start())
+        own.rename(tmp_path / "new-wal")
+        # In the other case the files are those of an etcd that was killed before its first commit.
+        if kind == "apus" or not was_restored:
+            assert "from before that restore" in last_words(member.start())
+        shutil.copytree(tmp_path / "new-wal", own)
+        next(own.glob("*.wal")).write_bytes(b"unreadable" * 100)
         assert "holds a WAL of its own" in last_words(member.start())
         wal.rename(tmp_path / "old-wal")
-        shutil.copytree(member.data / "member" / "wal", wal)
+        (tmp_path / "new-wal").rename(wal)
         member.start().wait_ready()
         assert keys(cluster) == ["a", "b"]
 

@@ -19,10 +19,6 @@ extension DirectoryFacts {
       store = Store()
     }
     guard WriteAheadLog.exists(directory: layout.wal) else { return }
-    let plain = MemberDirectory(layout.path)
-    if etcd != nil, layout.wal != plain.wal, WriteAheadLog.exists(directory: plain.wal) {
-      defaultWALEnd = try? WAL(reading: plain, storeIndex: nil).lastIndex
-    }
     do throws(WALError) {
       wal = try WAL(reading: layout, storeIndex: store?.index)
       if store != nil, etcd != nil {
@@ -30,6 +26,12 @@ extension DirectoryFacts {
       }
     } catch {
       (wal, walError) = (nil, error)
+    }
+    let plain = MemberDirectory(layout.path)
+    if store == nil, let etcd, layout.wal != plain.wal, WriteAheadLog.exists(directory: plain.wal) {
+      // If it is unreadable, it is still known where a restore has ended it.
+      let restoredEnd = etcd.hasFoundingSnapshot ? etcd.index : nil
+      defaultWALEnd = (try? WAL(reading: plain, storeIndex: nil).lastIndex) ?? restoredEnd
     }
   }
 }

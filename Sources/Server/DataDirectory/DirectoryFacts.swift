@@ -42,6 +42,8 @@ struct DirectoryFacts: Sendable {
     /// The last entry applied. Nil if the file cannot be read.
     var index: LogIndex?
     var hasKeys = true
+    /// There is a `.snap` file for `index` in the founding term, as a restore writes it.
+    var hasFoundingSnapshot = false
     /// Apus's store continues this store's history. Only examined if that store has no tie.
     var precedesStore = false
   }
@@ -50,7 +52,7 @@ struct DirectoryFacts: Sendable {
   var wal: WAL?
   /// Why a WAL that exists cannot be read.
   var walError: WALError?
-  /// The last entry in `member/wal`. Only examined beside etcd's store, if `--wal-dir` is given.
+  /// The last entry in `member/wal`. Only examined before a takeover, if `--wal-dir` is given.
   var defaultWALEnd: LogIndex?
   var etcd: Etcd?
   var hasUnfinishedRestore = false

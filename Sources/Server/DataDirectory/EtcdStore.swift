@@ -24,8 +24,10 @@ struct EtcdStore {
       if case .io = problem { throw error }
       return DirectoryFacts.Etcd(index: nil)
     }
+    let founding = SnapshotMetadata(index: contents.consistentIndex, term: Term.founding)
     return DirectoryFacts.Etcd(
       index: contents.consistentIndex, hasKeys: contents.recordCount > 0,
+      hasFoundingSnapshot: Path.exists(layout.snapshots + "/" + RaftSnapshotFile.name(founding)),
       precedesStore: backend.map { (try? precedes($0, contents)) ?? false } ?? false)
   }
 

@@ -68,6 +68,10 @@ private struct Texts {
         + "changed. If a snapshot was restored without --wal-dir, move \(layout.path) and "
         + "\(layout.wal) aside, and restore it again with that flag. If nothing was restored, move "
         + "\(MemberDirectory(layout.path).wal) aside"
+    case .walPredatesRestore:
+      "\(layout.etcdStore) was restored from a snapshot, but the WAL \(layout.wal) is from before "
+        + "that restore. Nothing was changed. Move the WAL and \(layout.path) aside, and restore the "
+        + "snapshot again, with the member's --wal-dir if it has one"
     }
   }
 

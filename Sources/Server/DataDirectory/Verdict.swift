@@ -29,6 +29,7 @@ enum Verdict: Equatable, Sendable {
     case twoStores
     /// A restore has written `member/wal`, and `--wal-dir` names another WAL.
     case twoWALs
+    case walPredatesRestore
   }
 
   init(_ facts: DirectoryFacts) {
@@ -66,6 +67,7 @@ enum Verdict: Equatable, Sendable {
     guard let store else {
       guard let etcd else { return .refused(.storeMissing) }
       guard etcd.index != nil else { return .refused(.etcdStoreUnreadable) }
+      if etcd.wasRestored(after: wal) { return .refused(.walPredatesRestore) }
       return etcd.isContinued(by: wal) ? .etcd : .refused(.etcdStoreMismatch)
     }
     let pairing = Pairing(store, wal)
@@ -88,15 +90,27 @@ extension DirectoryFacts {
   /// A restored store has no tie, and its index is so low that the member's old WAL seems to continue
   /// it. A mere copy in `member/wal` either ends with the other WAL, or the store has passed its end.
   fileprivate var hasRivalWAL: Bool {
-    guard store == nil, let end = defaultWALEnd else { return false }
+    guard let end = defaultWALEnd else { return false }
     return end == etcd?.index && end != wal?.lastIndex
   }
 }
 
 extension DirectoryFacts.Etcd {
   fileprivate func isContinued(by wal: DirectoryFacts.WAL) -> Bool {
-    guard let index else { return false }
+    guard let index, !wasRestored(after: wal) else { return false }
     return index < wal.newestSnapshot ? wal.hasReceivedSnapshot : index <= wal.lastIndex
+  }
+
+  /// Whether a restore wrote this file, and the entries that would be replayed over it are older.
+  fileprivate func wasRestored(after wal: DirectoryFacts.WAL) -> Bool {
+    guard let index, index > 0, index < wal.lastIndex else { return false }
+    // The founding entries only add members, so they cannot have written keys.
+    let isFounding =
+      index > wal.base.index && wal.terms[Int(index - wal.base.index) - 1] == Term.founding
+    guard hasFoundingSnapshot || hasKeys && isFounding else { return false }
+    // A restore records its snapshot in its own WAL, and a takeover retires this file before it
+    // marks that WAL with a run.
+    return wal.newestSnapshot < index || !wal.runs.isEmpty
   }
 
   /// Whether Apus's store and the WAL hold everything that this file holds.
