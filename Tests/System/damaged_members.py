@@ -1,10 +1,13 @@
 """What the tests of damage and repair share."""
 
 import base64
+import contextlib
 import http.client
+import http.server
 import json
 import os
 import subprocess
+import threading
 import urllib.error
 import urllib.request
 
@@ -38,6 +41,31 @@ def apusutl(*arguments):
 PATIENCE = 90
 # A member replaces its process twice during a repair, possibly in the middle of a response.
 RESTARTING = (OSError, http.client.HTTPException)
+
+
+@contextlib.contextmanager
+def stand_in(member, path, answer):
+    """Kills `member` and serves `path` on its peer port. `answer` maps a request to a status and a JSON value."""
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            status, value = answer(json.loads(body)) if self.path == path else (503, None)
+            page = json.dumps(value).encode()
+            self.send_response(status)
+            self.send_header("Content-Length", str(len(page)))
+            self.end_headers()
+            self.wfile.write(page)
+
+        def log_message(self, *_):
+            pass
+
+    member.kill()
+    with http.server.ThreadingHTTPServer((member.peer_address, member.peer_port), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.02,)).start()
+        try:
+            yield
+        finally:
+            server.shutdown()
 
 
 def flip_in_wal(member, text):

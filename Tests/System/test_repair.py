@@ -3,9 +3,10 @@
 import json
 import signal
 import time
+import urllib.request
 
 import pytest
-from damaged_members import LONG, PATIENCE, RESTARTING, SHORT, encoded, flip_in_wal, get, request
+from damaged_members import LONG, PATIENCE, RESTARTING, SHORT, encoded, flip_in_wal, get, request, stand_in
 from harness import Cluster, until
 from store_files import damage as change_with_checksums
 from store_files import flip_beyond_mending
@@ -131,6 +132,36 @@ def test_two_damaged_members_are_repaired_one_after_the_other():
             flip_beyond_mending(member, SHORT)
         for member in cluster.members[:2]:
             wait_repaired(member)
+
+
+def test_a_member_announces_its_departure_and_waits_for_one_that_is_leaving():
+    """The only donor asks back before it answers, so it sees the member in the middle of each poll."""
+    cluster = Cluster(("apus", "apus", "etcd35"))
+    damaged, donor, _ = cluster.members
+    damaged.flags = ["--scrub-interval=300ms"]
+    with cluster:
+        cluster.ctl("put", "short", SHORT, check=True)
+        until(lambda: SHORT.encode() in damaged.store_tree.read_bytes(), PATIENCE)
+        heard, told = [], {"id": ids(cluster)[donor.name], "canDonate": True, "wantsRepair": False, "isLeaving": True}
+
+        def answer(question):
+            body = json.dumps(question | {"member": told["id"]}).encode()
+            asked = urllib.request.Request(f"{damaged.peer_url}/repair/condition", body, method="GET")
+            with urllib.request.urlopen(asked, timeout=10) as page:
+                condition = json.load(page)
+            heard.append(condition)
+            return 200, condition | told
+
+        with stand_in(donor, "/repair/condition", answer):
+            flip_beyond_mending(damaged, SHORT)
+            damaged.wait_log("is repaired first", PATIENCE)
+            heard.clear()
+            until(lambda: len(heard) >= 2, PATIENCE)
+            assert all(each["wantsRepair"] and not each["isLeaving"] for each in heard)
+            told["isLeaving"] = False
+            until(lambda: heard[-1]["isLeaving"], PATIENCE)
+        donor.start()
+        damaged.wait_log("repaired the store", PATIENCE)
 
 
 def test_a_large_store_without_its_value_files_is_fetched_in_pieces():

@@ -61,8 +61,11 @@ package actor DamageMonitor: InboxActor {
   private var appliedAtPoll: LogIndex = 0
   private var poll = PeerPoll<PeerCondition>()
   /// The result of the last complete poll. A peer that asks during the next one must still hear that
-  /// this member wants a repair, or both could leave together.
+  /// this member wants a repair.
   private var hasDonor = true
+  /// The last poll found no obstacle. The member announces that during one more poll before it
+  /// leaves, so of two such members at least one hears of the other, however late answers arrive.
+  private var isLeaving = false
 
   package init(inbox: Inbox<DamageInput>, host: any IntegrityHost) {
     executor = host.loop
@@ -126,6 +129,7 @@ package actor DamageMonitor: InboxActor {
     let (status, now) = (store.status, Instant.now)
     if status.valueDamage != values { report(values: status.valueDamage) }
     if policy.beginsMending(now: now) { mender.inbox.send(.begin) }
+    if !policy.needsRepair { isLeaving = false }
     avoidLeading()
     if now >= scrubDue { scrub() }
     if now >= walCheckDue { checkWAL() }
@@ -239,10 +243,8 @@ package actor DamageMonitor: InboxActor {
     }
     host.backend.damagedValues.note(
       hasIntactPeer: voters.contains { poll.answers[$0]?.servesAllKeys == true })
-    let hadDonor = hasDonor
     hasDonor = poll.answers.values.contains { $0.report?.canDonate == true }
-    // With a new donor it polls once more, because it has so far told its peers that it stays.
-    if policy.needsRepair, hadDonor || !hasDonor { considerRepair(voters: voters) }
+    if policy.needsRepair { considerRepair(voters: voters) }
   }
 
   private func serve(_ request: PeerRequest) {
@@ -281,7 +283,7 @@ package actor DamageMonitor: InboxActor {
       id: owner.nodeID, members: status.membership.members, position: status.position,
       sizeBytes: status.sizeInUseBytes, hasLeader: raft.status.leader != 0, canDonate: canDonate,
       wantsRepair: policy.needsRepair && localObstacle == nil, round: exchange.round,
-      hash: exchange.own, tables: exchange.tables)
+      hash: exchange.own, tables: exchange.tables, isLeaving: isLeaving)
   }
 
   // MARK: - Repair
@@ -342,11 +344,14 @@ package actor DamageMonitor: InboxActor {
       localObstacle
       ?? .toLeaving(owner.nodeID, applied: appliedAtPoll, voters: voters, peers: poll.answers)
     obstacles.update(obstacle)
-    guard obstacle == nil, !isCheckingWAL else { return }
+    let wasAnnounced = isLeaving
+    isLeaving = obstacle == nil
+    guard isLeaving, !isCheckingWAL else { return }
     switch policy.departure(successors: successors, now: .now) {
     case .wait: break
     case .checkWAL: checkWAL()
     case .leave(let kind):
+      guard wasAnnounced else { return }
       let reason = walDamage?.description ?? values?.newest.description
       host.stop(for: Damage(kind: kind, reason: reason ?? ""))
     }

@@ -24,7 +24,7 @@ enum RepairObstacle: Error, Equatable, CustomStringConvertible {
   static func toLeaving(
     _ member: MemberID, applied: LogIndex, voters: [MemberID], peers: [MemberID: PeerCondition]
   ) -> RepairObstacle? {
-    let reports = peers.values.compactMap(\.report)
+    let reports = peers.values.compactMap(\.report).filter { voters.contains($0.id) }
     let serving = voters.count { voter in
       switch peers[voter] {
       case .reported(let report): report.hasLeader && applied <= report.position.index &+ lagMax
@@ -34,9 +34,10 @@ enum RepairObstacle: Error, Equatable, CustomStringConvertible {
     }
     if serving <= voters.count / 2 { return .noQuorumWithoutMember }
     // Two members that left at once could cost the quorum, so the lower ID goes first.
-    let first = reports.filter { $0.wantsRepair && voters.contains($0.id) }.map(\.id).min()
+    let first = reports.filter(\.wantsRepair).map(\.id).min()
     if let first, first < member { return .waitsFor(first) }
-    return nil
+    // A higher ID may have asked before this member wanted a repair.
+    return reports.filter { $0.isLeaving == true }.map(\.id).min().map { .waitsFor($0) }
   }
 
   /// Whether it prevents only the copy of a whole store.

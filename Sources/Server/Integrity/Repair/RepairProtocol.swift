@@ -60,6 +60,8 @@ package struct MemberCondition: Codable, Sendable {
   var hash: RoundHash
   /// The digest of its leases, users and roles in that round, if it has one.
   var tables: UInt32?
+  /// It may leave service without asking again. Earlier releases do not report this.
+  var isLeaving: Bool?
 
   var encoded: Bytes { Bytes((try? JSONEncoder().encode(self)) ?? Data()) }
 }
