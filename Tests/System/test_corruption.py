@@ -4,6 +4,7 @@ import json
 import re
 
 import pytest
+from damaged_members import stand_in
 from harness import Cluster, until
 from store_files import damage
 
@@ -66,6 +67,26 @@ def test_the_periodic_check_finds_it(victim):
         assert any(writes_after_disarming(cluster, damaged_id) for _ in range(5))
         # It is still there, so it is found again.
         assert wait_alarm(cluster) == [damaged_id]
+
+
+@pytest.mark.parametrize("last_answer", [(400, "future revision"), (200, {"hash": 1, "compact_revision": -1})],
+                         ids=["behind", "different"])
+def test_checks_and_writes_continue_if_a_member_is_removed_during_a_check(last_answer):
+    with Cluster(flags=["--corrupt-check-time=300ms", "--strict-reconfig-check=false"]) as cluster:
+        gone, other = cluster.followers()
+
+        def answer(_):
+            cluster.remove(gone.name, endpoints=[cluster.leader().endpoint])
+            return last_answer
+
+        def checks():
+            return sum(each.log_text().count("finished peer corruption check") for each in cluster.members)
+
+        with stand_in(gone, "/members/hashkv", answer):
+            until(lambda: cluster.former, 30, "removal")
+            before = checks()
+            until(lambda: checks() >= before + 2, 30, "further checks")
+        cluster.ctl("put", "k", "v", endpoints=[other.endpoint], check=True)
 
 
 def test_old_spelling_and_no_false_alarm_under_load():

@@ -235,7 +235,8 @@ package actor CorruptionChecker: InboxActor {
   private func raise(_ suspects: [MemberID], at revision: Int64) {
     guard isLeader else { return }
     let raised = store.status.alarms.filter { $0.kind == .corrupt }.map(\.member)
-    for suspect in suspects {
+    // An alarm for a member that was removed during the check would stop an intact cluster.
+    for suspect in suspects where !store.status.membership.removed.contains(suspect) {
       log.error(
         "found data inconsistency with peers", ("member-id", suspect.hex), ("revision", revision))
       if !raised.contains(suspect) { raiseAlarm(for: suspect) }
