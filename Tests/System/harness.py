@@ -133,7 +133,12 @@ class Member:
         return self
 
     def signal(self, number):
+        """Waits for SIGSTOP to take effect, because on a busy machine some threads run on for a while."""
         self.process.send_signal(number)
+        if number == signal.SIGSTOP and self.process.returncode is None:
+            states = os.WSTOPPED | os.WEXITED | os.WNOHANG | os.WNOWAIT
+            # A thread that waits for a hanging disk cannot stop, so a timeout is not an error.
+            poll(lambda: os.waitid(os.P_PID, self.process.pid, states), 10, interval=0.001)
 
     def kill(self):
         if self.process and self.process.poll() is None:

@@ -262,13 +262,13 @@ def test_roles(api):
         with Stubs(api, leader) as at_leader, Stubs(api, one) as at_one:
             expect(failed(lambda: at_one.Maintenance.MoveLeader(
                 rpc.MoveLeaderRequest(targetID=listed[two.name]["ID"]))), "etcdserver: not leader")
-            two.signal(19)
+            two.signal(signal.SIGSTOP)
             try:
                 expect(failed(lambda: at_leader.Maintenance.MoveLeader(
                     rpc.MoveLeaderRequest(targetID=listed[two.name]["ID"]), timeout=20)),
                     "etcdserver: request timed out, leader transfer took too long")
             finally:
-                two.signal(18)
+                two.signal(signal.SIGCONT)
             cluster.leader()
         two.kill()
         with Stubs(api, one) as at_one:
@@ -297,13 +297,6 @@ def led_by_etcd():
         yield cluster
 
 
-def pause(member):
-    """On a busy machine, some threads run on for a while after the signal has been sent."""
-    member.signal(signal.SIGSTOP)
-    threads = pathlib.Path(f"/proc/{member.process.pid}/task")
-    until(lambda: all("(stopped)" in status.read_text() for status in threads.glob("*/status")), 10, "a paused process")
-
-
 def test_timeouts(api):
     """The leader dies under requests: whoever succeeds it knows why they were lost, the other does not."""
     plain, cause = "etcdserver: request timed out", "etcdserver: request timed out, possibly due to previous leader failure"
@@ -324,7 +317,7 @@ def lose_leader(api):
         with Stubs(api, followers[0]) as one, Stubs(api, followers[1]) as two:
             for each in (one, two):
                 each.KV.Put(put)
-            pause(leader)
+            leader.signal(signal.SIGSTOP)
             with concurrent.futures.ThreadPoolExecutor(2) as pool:
                 return sorted(pool.map(lambda at: failed(lambda: at.KV.Put(put, timeout=15)), (one, two)))
 
@@ -337,7 +330,7 @@ def test_lost_connection(api):
         leader_id = cluster.listed()[leader.name]["ID"]
         with Stubs(api, one) as at_one:
             at_one.KV.Put(rpc.PutRequest(key=b"warm"))
-            pause(leader)
+            leader.signal(signal.SIGSTOP)
             lost = at_one.KV.Put.future(rpc.PutRequest(key=b"k"), timeout=20)
             time.sleep(0.3)
             leader.kill()
