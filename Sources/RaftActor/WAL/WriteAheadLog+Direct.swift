@@ -1,6 +1,6 @@
 // Small batches that are synced immediately are written with `O_DIRECT`. Going through the page
-// cache takes up to 25% longer, and 25% more CPU time (docs/performance.md). A direct write still
-// needs a sync to become durable.
+// cache takes up to 25% longer, and 25% more CPU time. A direct write still needs a sync to
+// become durable.
 extension WriteAheadLog {
   /// A second descriptor of the tail segment, opened with `O_DIRECT`.
   enum DirectTail {

@@ -61,7 +61,8 @@ final class SnapshotInstaller {
     ReceivedStore.remove(path)
     store.backendInbox.send(.reclaim)
     committer.storeReplaced()
-    // The file's own membership tables may be older than what the message told.
+    // A file without members gets those of the message. There is nothing to delete, because
+    // `ReceivedStore.install` has replaced the tables if they could be stale.
     for write in store.machine.membership.tableWrites where write.value != nil {
       store.buffers.apply(write)
     }
