@@ -57,6 +57,28 @@ public final class SignalSource: LoopResource, @unchecked Sendable {
   }
 }
 
+extension SignalSource {
+  /// Watches `signals` on a new thread, from before this returns until the process ends.
+  ///
+  /// The handlers are installed by the caller's thread, so that this cannot race with its `exit`.
+  /// That closes libuv's signal lock, and a thread that then takes the lock aborts the process
+  /// (`uv__signal_cleanup` and `uv__signal_block_and_lock` in libuv's src/unix/signal.c).
+  public static func watchInBackground(
+    _ signals: [Int32], onSignal: @escaping @Sendable (Int32) -> Void
+  ) throws(SystemCallError) {
+    let loop = try EventLoop()
+    do throws(SystemCallError) {
+      for signal in signals { _ = try SignalSource(signal, loop: loop) { onSignal(signal) } }
+      try loop.start(name: "signals")
+    } catch {
+      // Closing the sources restores the default actions. Otherwise the signals would be lost.
+      loop.stop()
+      loop.run()
+      throw error
+    }
+  }
+}
+
 private func signalArrives(_ handle: UnsafeMutablePointer<uv_signal_t>?, _ signal: Int32) {
   guard let data = handle?.pointee.data else { return }
   Unmanaged<SignalSource>.fromOpaque(data).takeUnretainedValue().arrive()

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import Dispatch
 import Glibc
 import Testing
 
@@ -62,6 +63,14 @@ extension ActorsSuite {
       run(loop)
       #expect(seen == 2)
       #expect(source.signal == SIGUSR1)
+    }
+
+    /// By default SIGURG is ignored, so one that came before the handler would be lost.
+    @Test func aBackgroundWatchBeginsBeforeItReturns() throws {
+      let seen = DispatchSemaphore(value: 0)
+      try SignalSource.watchInBackground([SIGURG]) { _ in seen.signal() }
+      kill(getpid(), SIGURG)
+      #expect(seen.wait(timeout: .now() + 30) == .success)
     }
   }
 }

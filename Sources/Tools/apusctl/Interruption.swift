@@ -17,14 +17,7 @@ final class Interruption: Sendable {
   /// From here on the signals do not end the process by themselves.
   init() throws(CommandFailure) {
     do {
-      let loop = try EventLoop()
-      try loop.start(name: "signals")
-      loop.execute { [self] in
-        // Without a source the signal does what it does to any process.
-        for signal in [SIGINT, SIGTERM] {
-          _ = try? SignalSource(signal, loop: loop) { self.raise() }
-        }
-      }
+      try SignalSource.watchInBackground([SIGINT, SIGTERM]) { _ in self.raise() }
     } catch {
       throw CommandFailure(CommandFailure.Code.error, "watch for signals: \(error)")
     }

@@ -28,15 +28,11 @@ public final class ScratchDirectory: Sendable {
 
   private static let cleanup: Void = {
     atexit { ScratchDirectory.removeAll(then: {}) }
-    guard let loop = try? EventLoop(), (try? loop.start(name: "signals")) != nil else { return }
-    loop.execute {
-      for number in [SIGINT, SIGTERM, SIGHUP] where !isIgnored(number) {
-        _ = try? SignalSource(number, loop: loop) {
-          removeAll {
-            signal(number, SIG_DFL)
-            kill(getpid(), number)
-          }
-        }
+    let signals = [SIGINT, SIGTERM, SIGHUP].filter { !isIgnored($0) }
+    try? SignalSource.watchInBackground(signals) { number in
+      removeAll {
+        signal(number, SIG_DFL)
+        kill(getpid(), number)
       }
     }
   }()
