@@ -41,6 +41,16 @@ import Testing
       ])
   }
 
+  /// Single bytes are never skipped, so they show what the result must be.
+  @Test func skippingPlainTextMissesNoCharacter() {
+    for code in UInt8.min...UInt8.max {
+      for offset in 0..<10 {
+        let text = "\"\(String(repeating: "a", count: offset))\(Unicode.Scalar(code))qqqqqqqqqq\""
+        #expect(scan(text) == scan(text, piece: 1))
+      }
+    }
+  }
+
   /// The words of Go's decoder, as real members say them.
   @Test(arguments: [
     ("x", "invalid character 'x' looking for beginning of value"),

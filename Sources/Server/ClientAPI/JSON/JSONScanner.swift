@@ -45,7 +45,7 @@ struct JSONScanner {
     while at < bytes.count {
       if case .string = state {
         // Most of a request is long strings.
-        while at < bytes.count, Self.isPlainText(bytes[at]) { at += 1 }
+        at = Self.skipPlainText(in: bytes, from: at)
         if at == bytes.count { break }
       }
       switch step(bytes[at]) {
@@ -58,8 +58,27 @@ struct JSONScanner {
     return .needMore
   }
 
-  private static func isPlainText(_ byte: UInt8) -> Bool {
-    byte >= 0x20 && byte != UInt8(ascii: "\"") && byte != UInt8(ascii: "\\")
+  /// Skips text without quotes, backslashes and control characters, eight bytes at a time, because
+  /// this thread also serves all other clients.
+  ///
+  /// - Returns: an offset less than eight bytes before the next such character, or before the end.
+  private static func skipPlainText(in bytes: UnsafeRawBufferPointer, from start: Int) -> Int {
+    let ones: UInt64 = 0x0101_0101_0101_0101
+    // The subtraction sets a top bit that was clear only if some byte is below the bound.
+    func hasByte(_ word: UInt64, below bound: UInt64) -> Bool {
+      (word &- ones &* bound) & ~word & (ones << 7) != 0
+    }
+    var at = start
+    while at + 8 <= bytes.count {
+      let word = bytes.loadUnaligned(fromByteOffset: at, as: UInt64.self)
+      if hasByte(word, below: 0x20) || hasByte(word ^ ones &* UInt64(UInt8(ascii: "\"")), below: 1)
+        || hasByte(word ^ ones &* UInt64(UInt8(ascii: "\\")), below: 1)
+      {
+        break
+      }
+      at += 8
+    }
+    return at
   }
 
   /// Takes the next byte.
