@@ -113,6 +113,17 @@ import Testing
     #expect(try test.nextKeys() == ["queued"])
   }
 
+  @Test func smallWritesThatHadToWaitStillPassAFullWindow() throws {
+    let test = try Self(windowBytes: nil)
+    for key in ["large", "queued"] { _ = try test.put(key, of: "root", byteCount: 3 << 20) }
+    #expect(try test.server.takeProposals().count == 1)
+    try test.puts(130, of: "ann")
+    #expect(try test.nextKeys().count == 128)
+    test.server.receive(.tick)
+    _ = try test.put("later", of: "ann")
+    #expect(try test.nextKeys() == ["ann128", "ann129", "later"])
+  }
+
   @Test func theRoundTripIsMeasuredOnlyWhileWritesAreQueued() throws {
     let test = try Self(windowBytes: nil)
     try test.puts(1, of: "ann")

@@ -113,7 +113,7 @@ extension AdmissionController {
       admitToWindow(write, now: now)
       return true
     }
-    guard writes.window.adapts, write.cost <= Limits.writeQuantum, !writes.reserve.isExhausted,
+    guard writes.window.adapts, write.isSmall, !writes.reserve.isExhausted,
       writes.window.reducedBytes == nil || account.inFlight.used == 0
     else { return false }
     write.admit(to: writes.reserve, charging: write.cost, now: now)
@@ -164,12 +164,23 @@ extension AdmissionController {
 
   /// Takes out the next write for which there is room, or no time left.
   ///
-  /// - Parameter evenIfFull: look for late writes although the window is full. That visits every client.
+  /// - Parameter evenIfFull: look for late writes, and for small ones that fit into the reserve,
+  ///   although the window is full. That visits every client.
   func dequeueWrite(now: Instant, evenIfFull: Bool) -> Dequeued? {
     let (room, serviceTime, lastMissedAt) = (
       room(now: now), writes.window.serviceTime, writes.lastMissedAt
     )
     let hasRoom = writes.inFlight.used < room.total
+    let mayPass = evenIfFull && writes.window.adapts && writes.window.reducedBytes == nil
+    let reserveLeft = mayPass ? writes.reserve.available : 0
+    func isReady(_ write: PendingWrite) -> Bool {
+      guard let account = write.account, account.inFlight.used < room.perClient else {
+        return false
+      }
+      // New writes queue behind their client's earlier ones. So a steady client that had to wait
+      // once would never use the reserve again, unless its whole queue is moved there.
+      return hasRoom || write.isSmall && account.queuedBytes.used <= reserveLeft
+    }
     func isLate(_ write: PendingWrite) -> Bool {
       // Under proven overload a quarter of the time stays spare, because the estimate knows neither
       // jitter nor the way to the client. Clients with one write each can prove it only together.
@@ -183,7 +194,7 @@ extension AdmissionController {
     }
     while hasRoom || evenIfFull,
       let write = writes.queue.popFirst(
-        where: { hasRoom && $0.account?.inFlight.used ?? 0 < room.perClient },
+        where: isReady,
         orVoid: { $0.stage == .ended || isLate($0) })?.element
     {
       guard write.stage == .queued else { continue }
@@ -194,7 +205,11 @@ extension AdmissionController {
       }
       let entry = write.entry
       write.account?.served(write, now: now)
-      admitToWindow(write, now: now)
+      if hasRoom {
+        admitToWindow(write, now: now)
+      } else {
+        write.admit(to: writes.reserve, charging: write.cost, now: now)
+      }
       return .admitted(id: write.id, entry: entry)
     }
     return nil

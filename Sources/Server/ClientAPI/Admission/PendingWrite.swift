@@ -45,6 +45,8 @@ final class PendingWrite {
   var timeout: Duration { max(deadline, arrivedAt) - arrivedAt }
   /// Between clients, even the smallest write counts as one operation.
   var fairCost: Int { max(cost, Limits.operationCost) }
+  /// Whether it may pass a full window.
+  var isSmall: Bool { cost <= Limits.writeQuantum }
 
   /// Whether so many quarters of its timeout have passed by `time`.
   func hasUsed(quarters: UInt64, by time: Instant) -> Bool {
