@@ -24,6 +24,8 @@ final class CompactionJob: StoreJob {
   /// The replies to physical compactions.
   private var waiters: [(revision: Int64, reply: StoreReply)] = []
   private var waitingDefragments: [UInt64] = []
+  /// The store's revision after the last batch of inputs, and how many revisions that batch wrote.
+  private var lastBatch: (revision: Int64, written: Int) = (0, 0)
 
   init(
     _ store: StoreState, _ committer: Committer, _ hashes: CompactionHashes, _ longReads: LongReads,
@@ -81,6 +83,11 @@ final class CompactionJob: StoreJob {
 
   // MARK: - Slices
 
+  func finishBatch() {
+    let revision = store.machine.kv.currentRevision
+    lastBatch = (revision, Int(revision - lastBatch.revision))
+  }
+
   var hasWork: Bool {
     isUnderWay && (!isPaused || isUrgent) && !longReads.delayCompaction
       && (awaitedCommit == nil || !fillsTransaction)
@@ -89,7 +96,8 @@ final class CompactionJob: StoreJob {
   func step() {
     guard hasWork else { return }
     let start = Instant.now
-    let isDone = advance()
+    var isDone = false
+    for _ in 0..<slicesPerRound where !isDone && !longReads.delayCompaction { isDone = advance() }
     store.host.measured(.compactionStep(took: Instant.now - start))
     isPaused = false
     if isDone { return finish() }
@@ -102,6 +110,13 @@ final class CompactionJob: StoreJob {
       isPaused = true
       store.host.pauseCompaction(for: pause)
     }
+  }
+
+  /// A busy store has few rounds with many writes between them, which one slice would not keep up
+  /// with. An operator who has asked for pauses gets one after every slice.
+  private var slicesPerRound: Int {
+    guard store.settings.compactionPause == nil else { return 1 }
+    return max(1, lastBatch.written / Limits.revisionsPerCompactionSlice)
   }
 
   private var batchSize: Int { max(1, store.settings.compactionBatch) }
@@ -157,6 +172,7 @@ final class CompactionJob: StoreJob {
   /// Resumes the unfinished compaction of a newly loaded store, if there is one.
   private func resume() {
     awaitedCommit = nil
+    lastBatch = (store.machine.kv.currentRevision, 0)
     removedAtCommit = store.machine.kv.removedRecords
     began = (Instant.now, removedAtCommit)
     reportedRevision = store.machine.kv.finishedCompactRevision

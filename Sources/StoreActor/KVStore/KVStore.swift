@@ -93,6 +93,7 @@ public actor KVStore {
     reads.finishBatch()
     output.finishBatch(hasApplied: store.machine.applied != appliedBefore)
     committer.finishBatch()
+    compaction.finishBatch()
     scheduler.finishBatch()
   }
 

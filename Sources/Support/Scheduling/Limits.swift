@@ -150,6 +150,9 @@ public enum Limits {
   public static let compactionKeysPerSlice = 4_000
   public static let compactionMarksPerSlice = 8_000
   public static let compactionHashRecordsPerSlice = 1_000
+  /// Compaction gets a slice for this many new revisions. It visits each record once to hash it and
+  /// once to remove it, so it then works twice as fast as the history grows.
+  public static let revisionsPerCompactionSlice = compactionHashRecordsPerSlice / 4
   /// The first replies of a batch leave after this time, so that another thread sends them while
   /// the rest is applied.
   public static let replyDelayMax: Duration = .microseconds(250)

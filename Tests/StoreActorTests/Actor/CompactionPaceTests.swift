@@ -1,5 +1,6 @@
 import ApusBase
 import ApusStorage
+import ApusTestSupport
 import EtcdAPI
 import RaftActor
 import SwiftProtobuf
@@ -86,5 +87,27 @@ struct CompactionPaceTests {
     harness.settle()
     #expect(harness.reply(to: id) != nil)
     #expect(harness.record.compactionPauses == 0)
+  }
+
+  /// The store is never idle, so its jobs get one round per batch of writes.
+  @Test func aCompactionEndsBeforeAsMuchHistoryIsWrittenAgain() throws {
+    let harness = try StoreHarness(compactionPause: nil)
+    func writeBatches() throws {
+      for _ in 0..<5 {
+        for key in 0..<2_000 { try harness.put("k\(key % 100)") }
+        harness.step()
+        while harness.backendExecutor.step() {}
+      }
+    }
+    try writeBatches()
+    let request = Etcdserverpb_CompactionRequest.with {
+      ($0.revision, $0.physical) = (harness.store.status.revision, true)
+    }
+    let id = try harness.apply(.compaction, request)
+    harness.step()
+    try writeBatches()
+    harness.step()
+    #expect(request.revision == 10_001)
+    #expect(try harness.message(Etcdserverpb_CompactionResponse.self, id) != nil)
   }
 }
