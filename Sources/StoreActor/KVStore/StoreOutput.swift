@@ -47,7 +47,7 @@ final class StoreOutput {
   func tick() { isReportDue = true }
 
   func finishBatch(hasApplied: Bool) {
-    flush()
+    flush(withEvents: true)
     if hasApplied { hasUnreportedEntries = true }
     // A follower reports the applied index only once per tick, because waking Raft for each batch
     // is costly. Nothing is reported while the write buffer is full. That is backpressure: Raft
@@ -61,9 +61,9 @@ final class StoreOutput {
     isReportDue = false
   }
 
-  /// Sends the replies and events that there are so far.
-  func flush() {
-    let events = watches.takeDeliveries()
+  /// Sends the results that there are so far.
+  func flush(withEvents: Bool) {
+    let events = withEvents ? watches.takeDeliveries() : []
     // The status goes first, so that it is never older than a reply that a client has received.
     var current = Self.status(store, watches, hashes, space)
     current.valueDamage = damage.values

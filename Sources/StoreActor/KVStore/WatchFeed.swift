@@ -142,8 +142,7 @@ final class WatchFeed: StoreJob {
         hold(output)
       }
     }
-    if !deliveries.isEmpty { store.host.deliver(deliveries) }
-    mayCatchUp = true
+    deliver(deliveries)
   }
 
   /// Queues each response separately, because a stream with many watchers may need a lot of memory
@@ -174,6 +173,18 @@ final class WatchFeed: StoreJob {
       deliveries.append(encode(next))
       bytes += next.eventBytes
       hub.setHeld(held.contains(next.stream), next.stream)
+    }
+    deliver(deliveries)
+  }
+
+  /// Small deliveries share one permit, which is cheaper than one for each.
+  private func deliver(_ deliveries: consuming [StreamDelivery]) {
+    var (smallBytes, last) = (0, 0)
+    for index in deliveries.indices where deliveries[index].permit == nil {
+      (smallBytes, last) = (smallBytes + deliveries[index].messages.messageBytes, index)
+    }
+    if smallBytes > Limits.smallResponseBytes {
+      deliveries[last].permit = SharedPermit(of: store.settings.memory.responses, bytes: smallBytes)
     }
     if !deliveries.isEmpty { store.host.deliver(deliveries) }
     mayCatchUp = true

@@ -108,6 +108,28 @@ struct ResponseMemoryTests {
     unread.resize(to: 0)
   }
 
+  /// Every reply causes a flush, whose events are too few to be held back one by one.
+  @Test func smallEventsOfALongBatchStayWithinTheBudget() throws {
+    let create = WatchCreate(key: Bytes("w".utf8))
+    harness.store.inbox.send(.watch((0..<50).flatMap { [.open($0), .create($0, create)] }))
+    let put: Bytes = try Etcdserverpb_PutRequest.with("w", String(repeating: "v", count: 10_000))
+      .serializedBytes()
+    harness.apply(
+      together: (0..<100).map { _ in
+        InternalRequestEnvelope.wrap(.put, payload: put, requestID: harness.nextID())
+      })
+    harness.settle(whileEachLookAtTheClockTakes: Limits.replyDelayMax.nanoseconds)
+    #expect(harness.record.replies.count == 100)
+    var events = 0
+    for _ in 0..<8 {
+      #expect(harness.record.deliveries.reduce(0) { $0 + $1.messages.messageBytes } < 16 << 20)
+      events += harness.record.deliveries.reduce(0) { $0 + $1.events }
+      harness.forget()
+      harness.halfASecond()
+    }
+    #expect(events == 50 * 100 && memory.responses.used == 0)
+  }
+
   /// Together they need more than there is, and each has begun.
   @Test func longResponsesDoNotWaitForEachOther() {
     let reads = (0..<5).map { _ in read("k", to: "l") }
