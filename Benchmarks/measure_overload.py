@@ -14,6 +14,7 @@ from harness import Cluster, Member, until
 from load import BENCH, LARGE_QUOTA, memory_mib
 
 SAMPLES = 10
+API_SERVERS = 3
 ACKNOWLEDGED = 'grpc_server_handled_total{grpc_code="OK",grpc_method="Txn"'
 
 
@@ -58,7 +59,7 @@ def columns(before: list[Scrape], after: list[Scrape]) -> dict[str, float]:
             "refused/s": rate("apus_client_refused_writes_total"), "pending": sum(each["etcd_server_proposals_pending"] for each in after),
             "members' CPU %": 100 * rate("process_cpu_seconds_total"), "elections": most("etcd_server_leader_changes_seen_total") - 1,
             "database MiB": most("etcd_mvcc_db_total_size_in_bytes") / 2**20, "in use MiB": most("etcd_mvcc_db_total_size_in_use_in_bytes") / 2**20,
-            "keys": most("etcd_debugging_mvcc_keys_total"),
+            "keys": most("etcd_debugging_mvcc_keys_total"), "events/s per API server": rate("etcd_debugging_mvcc_events_total") / API_SERVERS,
             "revisions": most("etcd_debugging_mvcc_current_revision") - most("etcd_debugging_mvcc_compact_revision")}
 
 
@@ -66,7 +67,7 @@ def measure(kind: str, nodes: int, rate: int, seconds: float) -> None:
     with Cluster((kind,) * 3, flags=LARGE_QUOTA) as cluster:
         cluster.leader()
         command = [str(BENCH), "kubernetes", f"--nodes={nodes}", f"--duration={seconds}", f"--compaction-interval={seconds / SAMPLES}",
-                   f"--node-interval={nodes / rate}", "-e", ",".join(cluster.endpoints), "--json", "--quiet"]
+                   f"--node-interval={nodes / rate}", f"--api-servers={API_SERVERS}", "-e", ",".join(cluster.endpoints), "--json", "--quiet"]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
             try:
                 until(lambda: any(each[ACKNOWLEDGED] for each in scrape_all(cluster)), 60)
@@ -98,7 +99,7 @@ if __name__ == "__main__":
     parser.add_argument("--kind", default="apus", help="apus, etcd34 or etcd35")
     # The database grows until every node has written its status a few times. With 200,000 nodes, that takes longer than the run.
     parser.add_argument("--nodes", type=int, default=20_000)
-    parser.add_argument("--rate", type=int, default=20_000, help="offered writes per second")
+    parser.add_argument("--rate", type=int, default=30_000, help="offered writes per second")
     parser.add_argument("--seconds", type=float, default=300)
     options = parser.parse_args()
     measure(options.kind, options.nodes, options.rate, options.seconds)
