@@ -96,27 +96,37 @@ final class CompactionJob: StoreJob {
   func step() {
     guard hasWork else { return }
     let start = Instant.now
-    var isDone = false
-    for _ in 0..<slicesPerRound where !isDone && !longReads.delayCompaction { isDone = advance() }
+    let isDone = runSlices()
     store.host.measured(.compactionStep(took: Instant.now - start))
     isPaused = false
     if isDone { return finish() }
-    if fillsTransaction, awaitedCommit == nil {
-      committer.seal()
-      awaitedCommit = committer.pending.last?.id
-      removedAtCommit = store.machine.kv.removedRecords
-    }
     if let pause = store.settings.compactionPause, !isUrgent {
       isPaused = true
       store.host.pauseCompaction(for: pause)
     }
   }
 
+  /// - Returns: whether the compaction is complete.
+  private func runSlices() -> Bool {
+    // Only one round's transactions may wait for the disk.
+    let mayCommit = awaitedCommit == nil
+    for _ in 0..<slicesPerRound where !longReads.delayCompaction {
+      if advance() { return true }
+      guard fillsTransaction else { continue }
+      guard mayCommit else { break }
+      committer.seal()
+      awaitedCommit = committer.pending.last?.id
+      removedAtCommit = store.machine.kv.removedRecords
+    }
+    return false
+  }
+
   /// A busy store has few rounds with many writes between them, which one slice would not keep up
   /// with. An operator who has asked for pauses gets one after every slice.
   private var slicesPerRound: Int {
     guard store.settings.compactionPause == nil else { return 1 }
-    return max(1, lastBatch.written / Limits.revisionsPerCompactionSlice)
+    let slices = lastBatch.written / Limits.revisionsPerCompactionSlice
+    return min(max(1, slices), Limits.compactionSlicesPerRoundMax)
   }
 
   private var batchSize: Int { max(1, store.settings.compactionBatch) }

@@ -4,11 +4,11 @@ import ApusActors
 protocol StoreJob: AnyObject {
   /// Whether ``step()`` would make progress now.
   var hasWork: Bool { get }
-  /// Does one slice of work, if there is any. `Limits` has the sizes of the slices.
+  /// Does one slice of work, or several to keep up with the writes. `Limits` has their sizes.
   func step()
 }
 
-/// Gives each job one slice per round.
+/// Gives each job one step per round.
 ///
 /// The next round queues up behind the inputs that have arrived meanwhile. Jobs therefore yield to
 /// requests that are waiting, and never sleep in case one comes.

@@ -151,8 +151,10 @@ public enum Limits {
   public static let compactionMarksPerSlice = 8_000
   public static let compactionHashRecordsPerSlice = 1_000
   /// Compaction gets a slice for this many new revisions. It visits each record once to hash it and
-  /// once to remove it, so it then works twice as fast as the history grows.
+  /// once to remove it, so it then works twice as fast as single puts of small values.
   public static let revisionsPerCompactionSlice = compactionHashRecordsPerSlice / 4
+  /// Requests wait during a round, so even the batch of a follower that catches up earns no more.
+  public static let compactionSlicesPerRoundMax = 64
   /// The first replies of a batch leave after this time, so that another thread sends them while
   /// the rest is applied.
   public static let replyDelayMax: Duration = .microseconds(250)
