@@ -207,6 +207,6 @@ public struct StreamDelivery: Sendable {
   /// Answers to requests of the client.
   public var control = 0
   public var progress = 0
-  /// Accounts for large messages until the receiver has passed them to their connection.
+  /// Accounts for the messages until the receiver has passed them to their connection.
   var permit: SharedPermit?
 }

@@ -179,12 +179,15 @@ final class WatchFeed: StoreJob {
 
   /// Small deliveries share one permit, which is cheaper than one for each.
   private func deliver(_ deliveries: consuming [StreamDelivery]) {
-    var (smallBytes, last) = (0, 0)
+    var smallBytes = 0
     for index in deliveries.indices where deliveries[index].permit == nil {
-      (smallBytes, last) = (smallBytes + deliveries[index].messages.messageBytes, index)
+      smallBytes += deliveries[index].messages.messageBytes
     }
     if smallBytes > Limits.smallResponseBytes {
-      deliveries[last].permit = SharedPermit(of: store.settings.memory.responses, bytes: smallBytes)
+      let permit = SharedPermit(of: store.settings.memory.responses, bytes: smallBytes)
+      for index in deliveries.indices where deliveries[index].permit == nil {
+        deliveries[index].permit = permit
+      }
     }
     if !deliveries.isEmpty { store.host.deliver(deliveries) }
     mayCatchUp = true
