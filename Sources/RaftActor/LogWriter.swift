@@ -1,5 +1,5 @@
 public import ApusActors
-import ApusBase
+public import ApusBase
 import ApusScheduling
 
 /// The actor that owns the WAL. It does group commit: all batches that queue up during one sync are
@@ -34,6 +34,8 @@ public actor LogWriter {
   public nonisolated let inbox = Inbox<LogBatch>(name: "log")
   private let log: WriteAheadLog
   private let host: any LogHost
+  /// Decides when intervals are over. A simulation replaces it, so that its runs repeat.
+  private let clock: @Sendable () -> Instant
   private let segmentsKept: Int
   /// False with `--unsafe-no-fsync`: a power cut may then lose what was acknowledged.
   private let syncs: Bool
@@ -49,8 +51,10 @@ public actor LogWriter {
   /// - Parameter segmentsKept: released segments beyond this number are removed; 0 keeps all.
   public init(
     log: sending WriteAheadLog, segmentsKept: Int, syncs: Bool = true,
-    executor: any ActorExecutor, host: any LogHost
+    executor: any ActorExecutor, host: any LogHost,
+    clock: @escaping @Sendable () -> Instant = { Instant.now }
   ) {
+    self.clock = clock
     self.log = log
     self.syncs = syncs
     self.segmentsKept = segmentsKept
@@ -168,7 +172,7 @@ public actor LogWriter {
   /// Updates the synced mark, after Raft has been notified of the sync. Under load it does so once
   /// per `markInterval`. It also does so with the hard state that Raft writes when it becomes idle.
   private func markSynced(isIdle: Bool) throws(WALError) {
-    let now = Instant.now
+    let now = clock()
     guard isIdle || now - markedAt >= Self.markInterval else { return }
     markedAt = now
     try log.writeMark()
@@ -203,7 +207,7 @@ public actor LogWriter {
 
   /// The store cannot free the space of compacted values while the WAL has a link to their files.
   private func freeNearlyFullDisk() {
-    let now = Instant.now
+    let now = clock()
     guard now - diskCheckedAt >= Self.diskCheckInterval else { return }
     diskCheckedAt = now
     if log.isDiskNearlyFull { _ = removeReleasedSegments() }

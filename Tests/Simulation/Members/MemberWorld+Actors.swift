@@ -35,7 +35,8 @@ extension MemberWorld {
       executor: loop)
     let logWriter = LogWriter(
       log: log, segmentsKept: options.hasLongValues ? 1 : 5, executor: logThread,
-      host: SimulatedLogHost(raft.inbox, outbox, retainsLog: plant != .logDroppedDuringSnapshot))
+      host: SimulatedLogHost(raft.inbox, outbox, retainsLog: plant != .logDroppedDuringSnapshot),
+      clock: { clock.now })
     let writer = BackendWriter(
       backend: backend, inbox: backendInbox, executor: backendThread,
       host: SimulatedBackendHost(writer: backendInbox, store: storeInbox, outbox: outbox))
