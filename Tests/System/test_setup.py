@@ -32,6 +32,11 @@ def test_an_ordinary_user_learns_what_to_install(tmp_path, manager, advice):
     assert done.returncode == 1 and done.stderr.endswith(f"{advice}\n") and "called" not in done.stdout
 
 
+def test_debian_uses_apt_although_it_has_dnf(tmp_path):
+    done = install_libraries(tmp_path, {"cc": WITHOUT_LMDB, "id": "echo 1000", "dnf": "", "dpkg": "", "apt-get": ""})
+    assert done.stderr.endswith("apt-get install liblmdb-dev\n")
+
+
 def test_apt_installs_only_what_is_missing_and_may_remove_nothing(tmp_path):
     done = install_libraries(tmp_path, {"cc": WITHOUT_LMDB, "id": "echo 0", "apt-get": 'echo "$*" >&2'})
     assert "liblmdb-dev" in done.stdout and re.search(r"^install .*--no-remove liblmdb-dev$", done.stderr, re.MULTILINE)
