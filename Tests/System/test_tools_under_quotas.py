@@ -95,6 +95,39 @@ def test_undo_leaves_one_whole_state_if_unreadable_keys_fill_the_quota(api, limi
         assert store.run(*APP, "get", "--prefix", "app/", "--keys-only").split() == [f"{remaining}{n:03}" for n in range(130)]
 
 
+def test_undo_deletes_no_key_for_a_value_that_does_not_fit(api):
+    with Cluster(("apus",), flags=["--bcrypt-cost=4"]) as cluster:
+        store = Store(api, cluster)
+        store.fill("app/a", 200, 10)
+        undo = ["undo", "--prefix=app/", "--yes", "--to-revision", store.fill("app/z", 2, 200_000)]
+        store.run("del", "--prefix", "app/")
+        store.fill("app/new", 100)
+        store.fill("other/", 9, 100_000)
+        store.run("quota", "set", "", "--bytes=1MB")
+        users.enable(cluster)
+        assert "To write the rest" in store.run(*APP, *undo, fails=True)
+        assert len(store.run(*APP, "get", "--prefix", "app/new", "--keys-only").split()) == 100
+
+
+def test_undo_has_deleted_nothing_when_it_fills_the_store(api):
+    with Cluster(("apus",), flags=["--quota-backend-bytes=16MiB"]) as cluster:
+        store = Store(api, cluster)
+        revision = store.fill("app/old", 1000, 10_000)
+        store.run("del", "--prefix", "app/")
+        store.fill("app/new", 200)
+        assert "database space exceeded" in store.run("undo", "--prefix=app/", "--yes", "--to-revision", revision, fails=True)
+        assert len(store.sizes("app/new")) == 200
+
+
+def test_undo_frees_more_than_one_transaction_holds_for_a_large_value(store):
+    revision = store.fill("/large/old", 1, 100_000)
+    store.run("del", "--prefix", "/large/")
+    store.fill("/large/new", 800)
+    store.run("quota", "set", "/large/", "--bytes=110kB")
+    store.run("undo", "--prefix=/large/", "--yes", "--to-revision", revision)
+    assert store.sizes("/large/") == {b"old000": 100_000}
+
+
 def test_a_mirror_shrinks_before_it_adds(store):
     store.fill("/from/a", 40, 2000)
     store.fill("/from/b", 40, 10)

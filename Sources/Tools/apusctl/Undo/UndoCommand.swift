@@ -44,27 +44,18 @@ enum UndoCommand {
 
     let planned = plan.indices(in: .planned)
     if !planned.isEmpty {
-      var quotas = try await QuotaForecast(session.client, prefixes: prefixes(call))
-      var paced = quotas
-      var order = plan.schedule(under: &paced, deletesFirst: false)
-      let tightOrder = plan.schedule(under: &quotas, deletesFirst: true)
-      try quotas.check(on: call.console)
-      // A run that deletes first and then stops leaves neither state, so the rest must be known to fit.
-      let deletesFirst = paced.isExceeded && !quotas.isUncertain
-      if deletesFirst { order = tightOrder }
-      let changes = planned.map { plan.changes[$0] }
-      try await checkSpace(for: changes, deletesFirst: deletesFirst, session)
+      var writer = try await checkedWriter(for: plan, call, session)
       if !call.flags.bool("yes") {
         guard !isJSON, isConfirmed(call.console) else {
           call.console.printError("Nothing was written. Add --yes to write these changes.")
           return
         }
         // The operator may have taken minutes to answer.
-        try await checkSpace(for: changes, deletesFirst: deletesFirst, session)
+        writer = try await checkedWriter(for: plan, call, session)
       }
       defer { if !isJSON { plan.summarise(planned, on: call.console) } }
       do {
-        try await UndoWriter(session.client, rate: quotas.lowestRate).write(order: order, of: &plan)
+        try await writer.write(&plan)
       } catch {
         // A relative time would mean another revision in the next run.
         var failure = CommandFailure(error)
@@ -85,23 +76,31 @@ enum UndoCommand {
     }
   }
 
-  /// A full store accepts the deletions and refuses the puts. A member may still make room by
-  /// compacting, so a mere shortage stops only a run that deletes first.
-  private static func checkSpace(for changes: [KeyChange], deletesFirst: Bool, _ session: Session)
+  /// Throws if the result is known not to fit.
+  private static func checkedWriter(for plan: UndoPlan, _ call: Invocation, _ session: Session)
+    async throws(CommandFailure) -> UndoWriter
+  {
+    var quotas = try await QuotaForecast(session.client, prefixes: prefixes(call))
+    let schedule = plan.schedule(under: &quotas)
+    try quotas.check(on: call.console)
+    try await checkSpace(
+      for: plan.changes.filter { $0.state == .planned },
+      mayDeleteEarly: quotas.limitsSpace && !schedule.deletions.isEmpty, session)
+    return UndoWriter(session.client, schedule, under: quotas)
+  }
+
+  /// A member may still make room by compacting, so a mere shortage stops only a run that could
+  /// have deleted keys by the time the store is full.
+  private static func checkSpace(for changes: [KeyChange], mayDeleteEarly: Bool, _ session: Session)
     async throws(CommandFailure)
   {
     let bytes = changes.reduce(0) {
       $0 + ($1.action == .delete ? 0 : $1.key.count + $1.value.count)
     }
-    guard bytes > 0 else { return }
-    let status: Etcdserverpb_StatusResponse
-    do { status = try await session.client.status(endpoint: nil) } catch {
-      // Some etcd releases show the status only to root.
-      guard deletesFirst else { return }
-      throw CommandFailure(error)
-    }
+    // Some etcd releases show the status only to root.
+    guard bytes > 0, let status = try? await session.client.status(endpoint: nil) else { return }
     let isShort = status.dbSizeQuota > 0 && status.dbSizeInUse + Int64(bytes) > status.dbSizeQuota
-    guard status.errors.contains(where: { $0.contains("NOSPACE") }) || deletesFirst && isShort
+    guard status.errors.contains(where: { $0.contains("NOSPACE") }) || mayDeleteEarly && isShort
     else { return }
     throw CommandFailure(
       CommandFailure.Code.error,

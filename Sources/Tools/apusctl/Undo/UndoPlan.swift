@@ -51,23 +51,20 @@ struct UndoPlan {
     if dropsExpiredLeases { changes[index].lease = 0 } else { changes[index].state = .leaseExpired }
   }
 
-  /// Returns the planned changes in the order of writing, and enters them in the forecast.
-  ///
-  /// - Parameter deletesFirst: otherwise the deletions keep pace with the puts that need space. A
-  ///   transaction then frees about as much as it takes, and a run that stops has not emptied the prefix.
-  func schedule(under quotas: inout QuotaForecast, deletesFirst: Bool) -> [Int] {
+  /// The planned changes, in the order of writing.
+  struct Schedule {
+    var puts: [Int] = []
+    var deletions: [Int] = []
+    var tightenedQuotas: [Int] = []
+  }
+
+  /// Enters the planned changes in the forecast, as if all deletions came first: the writer brings
+  /// them forward as far as a quota requires.
+  func schedule(under quotas: inout QuotaForecast) -> Schedule {
     let phases = changes.map {
       quotas.phase(of: $0.key, value: $0.newValue, replacing: $0.replaced)
     }
-    var order = indices(in: .planned).sorted { (phases[$0], $0) < (phases[$1], $1) }
-    if !deletesFirst {
-      let isDeletion = { (index: Int) in phases[index] == .frees && changes[index].action == .delete
-      }
-      let first = order.filter { phases[$0] < .adds && !isDeletion($0) }
-      let puts = order.filter { [.adds, .grows].contains(phases[$0]) }
-      let last = order.filter { phases[$0] == .tightensQuota }
-      order = first + Self.spread(order.filter(isDeletion), behind: puts) + last
-    }
+    let order = indices(in: .planned).sorted { (phases[$0], $0) < (phases[$1], $1) }
     for index in order where !quotas.isEmpty {
       let change = changes[index]
       if phases[index] == .loosensQuota { quotas.redefine(change.key, value: change.newValue) }
@@ -78,13 +75,13 @@ struct UndoPlan {
       }
       quotas.write(change.key, record, replacing: change.replaced)
     }
-    return order
-  }
-
-  private static func spread(_ deletions: [Int], behind puts: [Int]) -> [Int] {
-    guard !puts.isEmpty else { return deletions }
-    let due = { (putCount: Int) in putCount * deletions.count / puts.count }
-    return puts.indices.flatMap { [puts[$0]] + deletions[due($0)..<due($0 + 1)] }
+    return order.reduce(into: Schedule()) { schedule, index in
+      switch (phases[index], changes[index].action) {
+      case (.tightensQuota, _): schedule.tightenedQuotas.append(index)
+      case (.frees, .delete): schedule.deletions.append(index)
+      default: schedule.puts.append(index)
+      }
+    }
   }
 
   func indices(in state: KeyChange.State) -> [Int] {

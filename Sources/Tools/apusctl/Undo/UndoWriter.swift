@@ -1,3 +1,4 @@
+import ApusBase
 import ApusCommandKit
 import EtcdAPI
 import EtcdClient
@@ -7,6 +8,9 @@ import FoundationEssentials
 ///
 /// A transaction that fails is split in halves, until the keys that cause the failure are alone. The
 /// same splitting adapts to a cluster with lower limits than the defaults.
+///
+/// Deletions come last, so that a run that stops has removed nothing. Only if a quota refuses a
+/// transaction is it sent again with some of them, which then happen together with its puts or not at all.
 final class UndoWriter {
   /// etcd's default for `--max-txn-ops`.
   static let keysMax = 128
@@ -16,22 +20,37 @@ final class UndoWriter {
   private static let firstPatience = Duration.seconds(60)
 
   private let client: EtcdClient
+  private let schedule: UndoPlan.Schedule
+  private let quotas: QuotaForecast
+  /// Those that are still to be written.
+  private var deletions: ArraySlice<Int>
+  /// The prefixes in which the first of ``deletions`` free the most.
+  private var sortedFor: [Bytes] = []
   private let batchBytes: Int
   /// How long a transaction may wait for a write rate; nil unless one is known to apply.
   private var patience: Duration?
 
-  /// - Parameter rate: the lowest write rate of the keys, in bytes per second.
-  init(_ client: EtcdClient, rate: Int?) {
-    self.client = client
-    batchBytes = min(Self.bytesMax, rate.map { 5 * $0 } ?? .max)
-    patience = rate == nil ? nil : Self.firstPatience
+  init(_ client: EtcdClient, _ schedule: UndoPlan.Schedule, under quotas: QuotaForecast) {
+    (self.client, self.schedule, self.quotas) = (client, schedule, quotas)
+    deletions = schedule.deletions[...]
+    batchBytes = min(Self.bytesMax, quotas.lowestRate.map { 5 * $0 } ?? .max)
+    patience = quotas.lowestRate == nil ? nil : Self.firstPatience
   }
 
   /// Records the outcome for each key in the plan, also if it throws.
-  func write(order: [Int], of plan: inout UndoPlan) async throws(EtcdClientError) {
-    var rest = order[...]
-    let progress = ProgressBar("writing", total: rest.count)
+  func write(_ plan: inout UndoPlan) async throws(EtcdClientError) {
+    let progress = ProgressBar("writing", total: plan.indices(in: .planned).count)
     defer { progress.clear() }
+    try await writeBatches(schedule.puts[...], of: &plan, progress)
+    progress.advance(schedule.deletions.count - deletions.count)
+    let rest = exchange(&deletions, with: []) + schedule.tightenedQuotas
+    try await writeBatches(rest[...], of: &plan, progress)
+  }
+
+  private func writeBatches(
+    _ order: ArraySlice<Int>, of plan: inout UndoPlan, _ progress: ProgressBar
+  ) async throws(EtcdClientError) {
+    var rest = order
     while !rest.isEmpty {
       var byteCount = 0
       let fitting = rest.prefix(Self.keysMax).prefix { index in
@@ -48,7 +67,19 @@ final class UndoWriter {
   private func write(
     _ batch: ArraySlice<Int>, of plan: inout UndoPlan
   ) async throws(EtcdClientError) {
-    let state = try await attempt(batch.map { plan.changes[$0] })
+    let state: KeyChange.State
+    switch try await attempt(batch, of: plan) {
+    case .ended(let result): state = result
+    case .overQuota(let refusal):
+      if try await writeWithDeletions(batch, of: &plan) { return }
+      if batch.count == 1 {
+        // Deleting on its own is safe only if the result is known to fit.
+        guard !quotas.isUncertain, !deletions.isEmpty else { throw refusal }
+        try await write(takeDeletions(Self.keysMax), of: &plan)
+        return try await write(batch, of: &plan)
+      }
+      state = .tooLarge
+    }
     if state != .written, batch.count > 1 {
       try await write(batch.prefix(batch.count / 2), of: &plan)
       try await write(batch.dropFirst(batch.count / 2), of: &plan)
@@ -60,7 +91,64 @@ final class UndoWriter {
     }
   }
 
-  private func attempt(_ changes: [KeyChange]) async throws(EtcdClientError) -> KeyChange.State {
+  // MARK: - Making room
+
+  /// Fills the rest of the transaction with deletions, and returns whether the batch is dealt with.
+  private func writeWithDeletions(
+    _ batch: ArraySlice<Int>, of plan: inout UndoPlan
+  ) async throws(EtcdClientError) -> Bool {
+    sortDeletions(for: plan.changes[batch[batch.startIndex]].key, of: plan)
+    var count = min(Self.keysMax - batch.count, deletions.count)
+    while count > 0 {
+      switch try await attempt(deletions.prefix(count) + batch, of: plan) {
+      case .overQuota: return false
+      case .ended(.written):
+        for index in takeDeletions(count) + batch { plan.changes[index].state = .written }
+        return true
+      case .ended(let state) where state != .tooLarge && batch.count + count == 2:
+        // One of the two keys cannot be written, and must not hold up the other.
+        try await write(takeDeletions(1), of: &plan)
+        try await write(batch, of: &plan)
+        return true
+      case .ended: count /= 2
+      }
+    }
+    return false
+  }
+
+  /// Prefers the keys that share the most quotas with `key`, and among them the largest.
+  private func sortDeletions(for key: Data, of plan: UndoPlan) {
+    let prefixes = quotas.prefixes(limiting: key)
+    guard exchange(&sortedFor, with: prefixes) != prefixes else { return }
+    let ranked = deletions.map { index in
+      let change = plan.changes[index]
+      return (prefixes.count { change.key.starts(with: $0) }, change.replaced?.bytes ?? 0, index)
+    }
+    deletions = ranked.sorted(by: >).map(\.2)[...]
+  }
+
+  private func takeDeletions(_ count: Int) -> ArraySlice<Int> {
+    defer { deletions = deletions.dropFirst(count) }
+    return deletions.prefix(count)
+  }
+
+  // MARK: - One transaction
+
+  private enum Outcome {
+    case ended(KeyChange.State)
+    case overQuota(EtcdClientError)
+  }
+
+  private func attempt(
+    _ batch: ArraySlice<Int>, of plan: UndoPlan
+  ) async throws(EtcdClientError) -> Outcome {
+    do { return .ended(try await apply(batch.map { plan.changes[$0] })) } catch {
+      guard error.exceedsQuota else { throw error }
+      return .overQuota(error)
+    }
+  }
+
+  private func apply(_ changes: [KeyChange]) async throws(EtcdClientError) -> KeyChange.State {
     var request = Etcdserverpb_TxnRequest()
     request.compare = changes.map(\.comparison)
     request.success = changes.map(\.write)
@@ -75,10 +163,7 @@ final class UndoWriter {
       if error.reason == .leaseNotFound { return .leaseExpired }
       // A put with a lease needs permission to write every key of that lease.
       if error.code == .permissionDenied { return .permissionDenied }
-      // Single keys may fit a quota where a batch does not, because its sizes are estimated.
-      guard error.exceedsRequestLimit || error.exceedsQuota && changes.count > 1 else {
-        throw error
-      }
+      guard error.exceedsRequestLimit else { throw error }
       return .tooLarge
     }
   }

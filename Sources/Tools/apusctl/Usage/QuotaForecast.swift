@@ -45,9 +45,8 @@ struct QuotaForecast {
     var written = 0
     var exceeded: QuotaResource?
 
-    var isUncertain: Bool {
-      isShared && written > 0 && (balance.limits.bytes ?? balance.limits.keys) != nil
-    }
+    var limitsSpace: Bool { written > 0 && (balance.limits.bytes ?? balance.limits.keys) != nil }
+    var isUncertain: Bool { isShared && limitsSpace }
   }
 
   private var quotas: [Quota]
@@ -93,11 +92,16 @@ struct QuotaForecast {
   }
 
   var isEmpty: Bool { quotas.isEmpty }
-  /// Whether one of the writes so far would be refused, in their order.
-  var isExceeded: Bool { quotas.contains { $0.exceeded != nil } }
-  /// Whether keys that the user may not read could cause such a refusal too.
+  /// Whether the writes so far count against a limit on keys or bytes.
+  var limitsSpace: Bool { quotas.contains(where: \.limitsSpace) }
+  /// Whether keys that the user may not read could cause a refusal.
   var isUncertain: Bool { quotas.contains(where: \.isUncertain) }
   var lowestRate: Int? { quotas.compactMap(\.balance.limits.writeRate).filter { $0 > 0 }.min() }
+
+  /// The prefixes whose limits on keys or bytes apply to a key.
+  func prefixes(limiting key: Data) -> [Bytes] {
+    quotas.filter { $0.limitsSpace && key.starts(with: $0.prefix) }.map(\.prefix)
+  }
 
   /// The parts of `outer` that have a quota.
   func prefixes(within outer: Data) -> [Data] {
