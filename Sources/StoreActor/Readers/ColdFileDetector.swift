@@ -5,15 +5,18 @@ import ApusScheduling
 ///
 /// Linux has no cheap way to ask whether scattered pages are in memory.
 struct ColdFileDetector {
-  /// So many rows without a page fault show that the files are warm. Cold reads take three times the
-  /// CPU time, which a busy member must not pay for long after the kernel has evicted a few pages.
-  static let warmRows = 10_000
+  /// The files count as warm again after so many rows without a page fault, for each recent fault of
+  /// the store's thread. Cold reads take three times the CPU time, which a busy member must not pay for
+  /// long after a few evicted pages. But reads of cached keys must not hide a store that is mostly cold.
+  static let warmRowsPerFault = 2500
 
   private(set) var isCold: Bool
   private var coldUntil: Instant
   /// Since the last check that found none. A very slow disk allows only a few between two checks.
   private var consecutiveFaults = 0
   private var rowsSinceFault = 0
+  /// Of the store's thread, since ``coldUntil`` last ran out.
+  private var recentFaults = 0
 
   /// - Parameter awaitsReadAhead: the files then stay cold until the detector is replaced.
   init(awaitsReadAhead: Bool = false) {
@@ -24,9 +27,11 @@ struct ColdFileDetector {
   /// Takes the page faults of the store's thread since the last check.
   mutating func check(storeFaults count: Int, now: () -> Instant) {
     consecutiveFaults = count == 0 ? 0 : consecutiveFaults + count
+    if count > 0 { recentFaults = now() < coldUntil ? recentFaults + count : consecutiveFaults }
     note(faults: consecutiveFaults, now: now)
     guard isCold, coldUntil != .never else { return }
-    isCold = rowsSinceFault < Self.warmRows && now() < coldUntil
+    let warmRows = max(recentFaults, Limits.coldPageFaults) * Self.warmRowsPerFault
+    isCold = rowsSinceFault < warmRows && now() < coldUntil
   }
 
   mutating func readerFetched(rows: Int, faults: Int, now: () -> Instant) {

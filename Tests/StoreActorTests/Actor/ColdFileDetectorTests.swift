@@ -12,11 +12,22 @@ struct ColdFileDetectorTests {
     #expect(detector.isCold == isCold)
   }
 
+  @Test(arguments: [false, true])
+  func aRelapseNeedsMoreRows(isSoon: Bool) {
+    var detector = ColdFileDetector()
+    for now in [Instant.zero, isSoon ? .zero : Instant.zero + Limits.coldTime] {
+      detector.check(storeFaults: Limits.coldPageFaults) { now }
+      detector.readerFetched(rows: 10_000, faults: 0) { now }
+      detector.check(storeFaults: 0) { now }
+    }
+    #expect(detector.isCold == isSoon)
+  }
+
   @Test(arguments: [false, true], [0, 1])
   func manyRowsWithoutAFaultEndTheColdTime(awaitsReadAhead: Bool, faults: Int) {
     var detector = ColdFileDetector(awaitsReadAhead: awaitsReadAhead)
     detector.check(storeFaults: Limits.coldPageFaults) { .zero }
-    detector.readerFetched(rows: ColdFileDetector.warmRows, faults: faults) { .zero }
+    detector.readerFetched(rows: 10_000, faults: faults) { .zero }
     detector.check(storeFaults: 0) { .zero }
     #expect(detector.isCold == (awaitsReadAhead || faults > 0))
     detector.check(storeFaults: 0) { Instant.zero + Limits.coldTime }
