@@ -90,3 +90,12 @@ def test_large_json_requests_are_answered_like_small_ones(cluster):
         post(member, "put", {"key": "aw==", "value": "?" * 100_000})
     assert refusal.value.code == 400
     until(lambda: member.metric('apus_memory_budget_used_bytes{use="incoming"}') == 0, 30)
+
+
+def test_an_applied_write_in_json_does_not_look_refused(cluster):
+    (member,) = cluster.members
+    with pytest.raises(urllib.error.HTTPError) as failure:
+        post(member, "txn", {"success": [{"request_put": {"key": "YQ=="}}, {"request_range": LIST}]})
+    assert b"the transaction has run" in failure.value.read()
+    assert post(member, "range", {"key": "YQ=="})["count"] == "1"
+    assert len(post(member, "deleterange", LIST | {"prev_kv": True})["prev_kvs"]) == KEYS

@@ -226,6 +226,11 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
 
   // MARK: - The answer
 
+  private static let txnExceedsMemory = EtcdError(
+    .resourceExhausted,
+    "apus: the transaction has run, but the response is too large for this member's memory: read "
+      + "the range separately with a limit, or raise --memory-budget")
+
   var queuedBytes: Int { exchange.queuedBytes + aside.bytes }
   var carrier: ServerCall? { exchange.stream }
 
@@ -243,8 +248,10 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     guard !isOver else { return }
     let byteCount = pieces.reduce(0) { $0 + $1.count }
     let limit = services.pipeline.member.settings.memory.responseBytesMax / Limits.jsonExpansion
-    guard route.isStreaming || isPaced || byteCount <= limit else {
-      return fail(GRPCStatus(.responseExceedsMemory))
+    // As over gRPC, the previous values of an applied write are returned whatever their size.
+    let isWrite = route.method == .put || route.method == .deleteRange
+    guard route.isStreaming || isPaced || isWrite || byteCount <= limit else {
+      return fail(GRPCStatus(route.method == .txn ? Self.txnExceedsMemory : .responseExceedsMemory))
     }
     // Those that follow one on the other thread must not overtake it.
     guard aside.count > 0 || byteCount > Self.inlineBytesMax else {
