@@ -66,7 +66,7 @@ def columns(before: list[Scrape], after: list[Scrape]) -> dict[str, float]:
 def measure(kind: str, nodes: int, rate: int, seconds: float) -> None:
     with Cluster((kind,) * 3, flags=LARGE_QUOTA) as cluster:
         cluster.leader()
-        command = [str(BENCH), "kubernetes", f"--nodes={nodes}", f"--duration={seconds}", f"--compaction-interval={seconds / SAMPLES}",
+        command = [str(BENCH), "kubernetes", f"--nodes={nodes}", f"--duration={seconds}", f"--compaction-interval={min(30, seconds / SAMPLES)}",
                    f"--node-interval={nodes / rate}", f"--api-servers={API_SERVERS}", "-e", ",".join(cluster.endpoints), "--json", "--quiet"]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
             try:
