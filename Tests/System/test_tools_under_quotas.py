@@ -109,6 +109,22 @@ def test_undo_deletes_no_key_for_a_value_that_does_not_fit(api):
         assert len(store.run(*APP, "get", "--prefix", "app/new", "--keys-only").split()) == 100
 
 
+def test_undo_makes_room_only_under_the_quota_that_refuses(api):
+    with Cluster(("apus",), flags=["--bcrypt-cost=4"]) as cluster:
+        store = Store(api, cluster)
+        store.fill("app/a/old", 1)
+        undo = ["undo", "--prefix=app/", "--yes", "--to-revision", store.fill("app/z", 1, 200_000)]
+        store.run("del", "--prefix", "app/")
+        store.fill("app/a/new", 5)
+        store.fill("app/b/", 100)
+        store.fill("other/", 9, 100_000)
+        store.run("quota", "set", "app/a/", "--keys=1")
+        store.run("quota", "set", "", "--bytes=1MB")
+        users.enable(cluster)
+        assert "To write the rest" in store.run(*APP, *undo, fails=True)
+        assert store.run(*APP, "get", "--prefix", "app/", "--keys-only").split() == ["app/a/old000", *(f"app/b/{n:03}" for n in range(100))]
+
+
 def test_undo_has_deleted_nothing_when_it_fills_the_store(api):
     with Cluster(("apus",), flags=["--quota-backend-bytes=16MiB"]) as cluster:
         store = Store(api, cluster)

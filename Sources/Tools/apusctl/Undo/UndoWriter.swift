@@ -10,7 +10,7 @@ import FoundationEssentials
 /// same splitting adapts to a cluster with lower limits than the defaults.
 ///
 /// Deletions come last, so that a run that stops has removed nothing. Only if a quota refuses a
-/// transaction is it sent again with some of them, which then happen together with its puts or not at all.
+/// transaction is it sent again with deletions under that quota, so that both happen or neither does.
 final class UndoWriter {
   /// etcd's default for `--max-txn-ops`.
   static let keysMax = 128
@@ -24,8 +24,10 @@ final class UndoWriter {
   private let quotas: QuotaForecast
   /// Those that are still to be written.
   private var deletions: ArraySlice<Int>
-  /// The prefixes in which the first of ``deletions`` free the most.
-  private var sortedFor: [Bytes] = []
+  /// The prefix whose keys come first in ``deletions``, the largest in front.
+  private var sortedFor: Bytes?
+  /// The forecast has counted on the space that each deletion frees.
+  private var hasSkippedDeletion = false
   private let batchBytes: Int
   /// How long a transaction may wait for a write rate; nil unless one is known to apply.
   private var patience: Duration?
@@ -71,13 +73,8 @@ final class UndoWriter {
     switch try await attempt(batch, of: plan) {
     case .ended(let result): state = result
     case .overQuota(let refusal):
-      if try await writeWithDeletions(batch, of: &plan) { return }
-      if batch.count == 1 {
-        // Deleting on its own is safe only if the result is known to fit.
-        guard !quotas.isUncertain, !deletions.isEmpty else { throw refusal }
-        try await write(takeDeletions(Self.keysMax), of: &plan)
-        return try await write(batch, of: &plan)
-      }
+      if try await makeRoomAndWrite(batch, after: refusal, of: &plan) { return }
+      guard batch.count > 1 else { throw refusal }
       state = .tooLarge
     }
     if state != .written, batch.count > 1 {
@@ -93,43 +90,48 @@ final class UndoWriter {
 
   // MARK: - Making room
 
-  /// Fills the rest of the transaction with deletions, and returns whether the batch is dealt with.
-  private func writeWithDeletions(
-    _ batch: ArraySlice<Int>, of plan: inout UndoPlan
+  /// Uses deletions under the quota that has refused the batch. Returns false if they do not help.
+  private func makeRoomAndWrite(
+    _ batch: ArraySlice<Int>, after refusal: EtcdClientError, of plan: inout UndoPlan
   ) async throws(EtcdClientError) -> Bool {
-    sortDeletions(for: plan.changes[batch[batch.startIndex]].key, of: plan)
-    var count = min(Self.keysMax - batch.count, deletions.count)
-    while count > 0 {
-      switch try await attempt(deletions.prefix(count) + batch, of: plan) {
-      case .overQuota: return false
-      case .ended(.written):
-        for index in takeDeletions(count) + batch { plan.changes[index].state = .written }
-        return true
-      case .ended(let state) where state != .tooLarge && batch.count + count == 2:
-        // One of the two keys cannot be written, and must not hold up the other.
-        try await write(takeDeletions(1), of: &plan)
-        try await write(batch, of: &plan)
-        return true
-      case .ended: count /= 2
-      }
+    guard let quota = quotas.quota(behind: refusal) else { return false }
+    var room = nextDeletions(Self.keysMax - batch.count, under: quota.prefix, of: plan)
+    guard !room.isEmpty else { return false }
+    var outcome = try await attempt(room + batch, of: plan)
+    while case .ended(.tooLarge) = outcome, room.count > 1 {
+      room = room.prefix(room.count / 2)
+      outcome = try await attempt(room + batch, of: plan)
     }
-    return false
+    switch outcome {
+    case .ended(.written):
+      deletions.removeFirst(room.count)
+      for index in room + batch { plan.changes[index].state = .written }
+      return true
+    case .overQuota, .ended(.tooLarge):
+      // One transaction cannot free enough. Deleting ahead is safe only if the result is known to fit.
+      guard batch.count == 1, !quota.isShared, !hasSkippedDeletion else { return false }
+    case .ended:
+      // One of these keys cannot be written, and must not hold up the others.
+      guard batch.count == 1 else { return false }
+    }
+    deletions.removeFirst(room.count)
+    try await write(room, of: &plan)
+    if room.contains(where: { plan.changes[$0].state != .written }) { hasSkippedDeletion = true }
+    try await write(batch, of: &plan)
+    return true
   }
 
-  /// Prefers the keys that share the most quotas with `key`, and among them the largest.
-  private func sortDeletions(for key: Data, of plan: UndoPlan) {
-    let prefixes = quotas.prefixes(limiting: key)
-    guard exchange(&sortedFor, with: prefixes) != prefixes else { return }
-    let ranked = deletions.map { index in
-      let change = plan.changes[index]
-      return (prefixes.count { change.key.starts(with: $0) }, change.replaced?.bytes ?? 0, index)
+  /// Moves up to `count` deletions with the prefix to the front of ``deletions``, and returns them.
+  private func nextDeletions(_ count: Int, under prefix: Bytes, of plan: UndoPlan) -> ArraySlice<
+    Int
+  > {
+    func freed(by index: Int) -> Int {
+      plan.changes[index].key.starts(with: prefix) ? plan.changes[index].replaced?.bytes ?? 0 : 0
     }
-    deletions = ranked.sorted(by: >).map(\.2)[...]
-  }
-
-  private func takeDeletions(_ count: Int) -> ArraySlice<Int> {
-    defer { deletions = deletions.dropFirst(count) }
-    return deletions.prefix(count)
+    if exchange(&sortedFor, with: prefix) != prefix {
+      deletions.sort { freed(by: $0) > freed(by: $1) }
+    }
+    return deletions.prefix(count).prefix { freed(by: $0) > 0 }
   }
 
   // MARK: - One transaction

@@ -94,13 +94,14 @@ struct QuotaForecast {
   var isEmpty: Bool { quotas.isEmpty }
   /// Whether the writes so far count against a limit on keys or bytes.
   var limitsSpace: Bool { quotas.contains(where: \.limitsSpace) }
-  /// Whether keys that the user may not read could cause a refusal.
-  var isUncertain: Bool { quotas.contains(where: \.isUncertain) }
   var lowestRate: Int? { quotas.compactMap(\.balance.limits.writeRate).filter { $0 > 0 }.min() }
 
-  /// The prefixes whose limits on keys or bytes apply to a key.
-  func prefixes(limiting key: Data) -> [Bytes] {
-    quotas.filter { $0.limitsSpace && key.starts(with: $0.prefix) }.map(\.prefix)
+  /// The quota that a refusal names; nil if the forecast did not know it.
+  func quota(behind refusal: EtcdClientError) -> (prefix: Bytes, isShared: Bool)? {
+    quotas.first {
+      refusal.message.hasPrefix("\(QuotaMessage.refused) \(GoText.quote($0.prefix)):")
+    }
+    .map { ($0.prefix, $0.isShared) }
   }
 
   /// The parts of `outer` that have a quota.
