@@ -30,6 +30,14 @@ import Testing
     Comparison(own, isDiskFull: isFull, leader, others: others)
   }
 
+  @Test func aBusyEventLoopIsNotTakenForASlowNetwork() {
+    var busy = history([1, 600, 600, 600], .network)
+    busy.noteLoopLag(.milliseconds(250))
+    #expect(busy.noticeable.isEmpty && busy.reported == [.network: 600])
+    for second in 4...20 { busy.endPeriod(now: .zero + .seconds(second)) }
+    #expect(busy.noticeable == [.network: 600])
+  }
+
   @Test func onlyARecurringDelayIsNoticed() {
     #expect(history([2, 2, 900, 900, 2, 2]).noticeable.isEmpty)
     #expect(history([800, 2, 800, 2, 800, 2]).noticeable == [.disk: 800])

@@ -18,7 +18,14 @@ struct DelayHistory: Sendable {
   private static let periodsMax = 6
   /// An idle member does not sync, and so would never find that its disk has recovered.
   private static let ageMax: Duration = .seconds(60)
+  /// A round trip in the history can stem from a probe that was sent so many periods ago.
+  private static let probePeriodsMax = 16
+  /// A probe waits for the event loop when it is sent, and again when its response has arrived, which
+  /// may just miss an iteration.
+  private static let loopWaitsPerProbe = 3
 
+  /// How late the event loop has run a timer at most, in the recent periods and in the current one.
+  private var loopLags = [0]
   private var current: Delays = [:]
   private var periods: [DelayCause: [(milliseconds: Int, at: Instant)]] = [:]
   /// Distance is the operator's choice, so only a rise above this counts as a fault.
@@ -32,7 +39,12 @@ struct DelayHistory: Sendable {
     if cause == .network { usualRoundTrip = min(usualRoundTrip, delay) }
   }
 
+  mutating func noteLoopLag(_ lag: Duration) {
+    loopLags.append(max(loopLags.removeLast(), Self.milliseconds(lag)))
+  }
+
   mutating func endPeriod(now: Instant) {
+    loopLags = loopLags.suffix(Self.probePeriodsMax) + [0]
     for (cause, delay) in current { periods[cause, default: []].append((delay, now)) }
     current = [:]
     periods = periods.mapValues { $0.suffix(Self.periodsMax).filter { now - $0.at < Self.ageMax } }
@@ -47,7 +59,12 @@ struct DelayHistory: Sendable {
 
   /// The recurring delays that are worth a comparison. A healthy member has none, and asks nobody.
   var noticeable: Delays {
-    recurring.filter { $1 - ($0 == .network ? usualRoundTrip : 0) >= Self.noticeableMilliseconds }
+    // A busy member sees responses late. That is no fault of the network, and the next leader would
+    // inherit it.
+    let ownWait = Self.loopWaitsPerProbe * (loopLags.max() ?? 0)
+    return recurring.filter {
+      ($0 == .network ? $1 - usualRoundTrip - ownWait : $1) >= Self.noticeableMilliseconds
+    }
   }
 
   private var descending: [DelayCause: [Int]] {

@@ -51,9 +51,13 @@ actor SlownessMonitor: ProtocolActor {
   /// Called after each sleep of `interval`. Returns whether a comparison is due.
   func measure(after interval: Duration, isDiskFull: Bool) -> Bool {
     let (now, used) = (runtime.now, host.processorTime)
-    // The thread's own work is no reason for a handover, because the next leader would inherit it.
-    // On a busy machine, that work also takes several times its CPU time.
-    history.note(.cpu, last.map { now - $0.at - interval - (used - $0.processorTime) * 3 })
+    if let last {
+      let lag = now - last.at - interval
+      history.noteLoopLag(lag)
+      // The thread's own work is no reason for a handover, because the next leader would inherit it.
+      // On a busy machine, that work also takes several times its CPU time.
+      history.note(.cpu, lag - (used - last.processorTime) * 3)
+    }
     history.note(.disk, host.takeSyncTime())
     last = (now, used)
     guard now >= periodEnd else { return false }
