@@ -10,7 +10,7 @@ import FoundationEssentials
 /// same splitting adapts to a cluster with lower limits than the defaults.
 ///
 /// Deletions come last, so that a run that stops has removed nothing. Only if a quota refuses a
-/// transaction is it sent again with deletions under that quota, so that both happen or neither does.
+/// transaction is it sent again with deletions under that quota.
 final class UndoWriter {
   /// etcd's default for `--max-txn-ops`.
   static let keysMax = 128
@@ -107,7 +107,15 @@ final class UndoWriter {
       deletions.removeFirst(room.count)
       for index in room + batch { plan.changes[index].state = .written }
       return true
-    case .overQuota, .ended(.tooLarge):
+    case .overQuota(let second):
+      // Quotas can be nested, and deletions under the inner one help with both.
+      guard let next = quotas.quota(behind: second) else { return false }
+      if next.prefix.count > quota.prefix.count {
+        return try await makeRoomAndWrite(batch, after: second, of: &plan)
+      }
+      if next.isShared { return false }
+      fallthrough
+    case .ended(.tooLarge):
       // One transaction cannot free enough. Deleting ahead is safe only if the result is known to fit.
       guard batch.count == 1, !quota.isShared, !hasSkippedDeletion else { return false }
     case .ended:
