@@ -33,8 +33,11 @@ import Testing
   @Test func aBusyEventLoopIsNotTakenForASlowNetwork() {
     var busy = history([1, 600, 600, 600], .network)
     busy.noteLoopLag(.milliseconds(250))
+    #expect(busy.noticeable == [.network: 600])
+    busy.endPeriod(now: .zero + .seconds(4))
+    busy.noteLoopLag(.milliseconds(250))
     #expect(busy.noticeable.isEmpty && busy.reported == [.network: 600])
-    for second in 4...20 { busy.endPeriod(now: .zero + .seconds(second)) }
+    for second in 5...21 { busy.endPeriod(now: .zero + .seconds(second)) }
     #expect(busy.noticeable == [.network: 600])
   }
 

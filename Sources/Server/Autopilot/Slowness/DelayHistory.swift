@@ -60,10 +60,12 @@ struct DelayHistory: Sendable {
   /// The recurring delays that are worth a comparison. A healthy member has none, and asks nobody.
   var noticeable: Delays {
     // A busy member sees responses late. That is no fault of the network, and the next leader would
-    // inherit it.
-    let ownWait = Self.loopWaitsPerProbe * (loopLags.max() ?? 0)
-    return recurring.filter {
-      ($0 == .network ? $1 - usualRoundTrip - ownWait : $1) >= Self.noticeableMilliseconds
+    // inherit it. A single stall does not count, because a round trip is the shorter of two probes.
+    let ownWait = Self.loopWaitsPerProbe * (loopLags.sorted(by: >).dropFirst().first ?? 0)
+    var delays = recurring
+    delays[.network]? -= ownWait
+    return delays.filter {
+      $1 - ($0 == .network ? usualRoundTrip : 0) >= Self.noticeableMilliseconds
     }
   }
 
