@@ -2,6 +2,7 @@
 
 import pathlib
 import subprocess
+import time
 
 CURVE = ("ec", "-pkeyopt", "ec_paramgen_curve:prime256v1")
 
@@ -13,7 +14,8 @@ class Authority:
         self.folder, self.name = pathlib.Path(folder), name
         self.folder.mkdir(parents=True, exist_ok=True)
         self.serial = 16
-        self._run("req", "-x509", "-newkey", *key, "-nodes",
+        # Since 3.13, Python's default context demands the key usage (VERIFY_X509_STRICT).
+        self._run("req", "-x509", "-newkey", *key, "-nodes", "-addext", "keyUsage=critical,digitalSignature,keyCertSign,cRLSign",
                   "-days", "30", "-keyout", f"{name}.key", "-out", f"{name}.pem", "-subj", f"/CN={common_name or name}")
         self.path("index.txt").touch()
         self.path("ca.cnf").write_text("[ca]\ndefault_ca=a\n[a]\ndatabase=index.txt\ndefault_md=sha256\n")
@@ -31,7 +33,7 @@ class Authority:
     def sign(self, name, *, common_name=None, names="DNS:localhost,IP:127.0.0.1", days=30,
              extensions=("extendedKeyUsage=serverAuth,clientAuth",), key=CURVE, digest="sha256"):
         """Makes a key and a certificate, and returns their paths. An earlier one of that name is replaced.
-        A common name of "" leaves it without one."""
+        A common name of "" leaves it without one. With 0 days, it has expired when this returns."""
         self.serial += 1
         self._run("req", "-newkey", *key, "-nodes", "-keyout",
                   f"{name}.new.key", "-out", f"{name}.csr", "-subj", f"/CN={common_name or name}" if common_name != "" else f"/O={name}")
@@ -42,6 +44,8 @@ class Authority:
                   f"{name}.new.pem")
         self.path(f"{name}.new.key").rename(self.path(f"{name}.key"))
         self.path(f"{name}.new.pem").rename(self.path(f"{name}.pem"))
+        if days == 0:
+            time.sleep(1)
         return self.pair(name)
 
     def pair(self, name):

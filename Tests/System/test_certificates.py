@@ -128,8 +128,8 @@ def test_expired_certificates_and_authorities_can_be_renewed():
     cert("init")
     subprocess.run("""
         ca=pki/ca/client-ca client=pki/clients/root/client
-        openssl req -new -key $client.key -subj /CN=root | openssl x509 -req -days -1 -CA $ca.pem -CAkey $ca.key -out $client.pem
-        openssl x509 -in $ca.pem -key $ca.key -days -1 -out expired.pem && mv expired.pem $ca.pem
+        openssl req -new -key $client.key -subj /CN=root | openssl x509 -req -days 0 -CA $ca.pem -CAkey $ca.key -out $client.pem
+        openssl x509 -in $ca.pem -key $ca.key -days 0 -out expired.pem && mv expired.pem $ca.pem && sleep 1
         """, shell=True, check=True)
     client = "pki/clients/root/client.pem"
     assert [row["status"] for row in shown(client, "pki/ca/client-ca.pem")] == ["has expired"] * 2

@@ -13,6 +13,8 @@ def test_a_member_with_a_full_disk_is_not_given_the_leadership(disk):
     cluster = Cluster(flags=QUICK)
     preferred, second, third = cluster.members
     preferred.data, preferred.flags, second.flags = disk / "data", ["--leader-priority=3"], ["--leader-priority=2"]
+    # Otherwise it could hand over by itself, before the test moves the leadership.
+    preferred.flags.append("--leader-handover=false")
     with cluster:
         until(lambda: cluster.leader() is preferred, 60)
         fill_disk(disk)

@@ -221,7 +221,7 @@ def test_automatic_certificates(tmp_path):
         made = (fixtures / "cert.pem").read_text()
         text = subprocess.run(["openssl", "x509", "-noout", "-text"], input=made, capture_output=True,
                               text=True, check=False).stdout
-        assert "O = etcd" in text and "IP Address:127.0.0.1" in text and "secp521r1" in text
+        assert "O=etcd" in text.replace(" = ", "=") and "IP Address:127.0.0.1" in text and "secp521r1" in text
         # Who trusts just this certificate is served as well.
         done = attempt(cluster.endpoints[0], ["--cacert", str(fixtures / "cert.pem")], timeout="5s")
         assert done.returncode == 0, done.stderr

@@ -1,6 +1,7 @@
 """Certificates of the forms that users of etcd have: whom etcd serves, Apus serves."""
 
 import json
+import os
 import pathlib
 import subprocess
 
@@ -25,7 +26,7 @@ FORMS = {
     "with-a-short-key": ({"key": ("rsa:1024",)}, True),
     "with-a-key-for-agreement-alone": ({"extensions": ("keyUsage=keyAgreement",)}, True),
     "with-an-unknown-critical-part": ({"extensions": ("1.2.3.4=critical,ASN1:NULL",)}, False),
-    "expired": ({"days": -1}, False),
+    "expired": ({"days": 0}, False),
 }
 
 
@@ -56,7 +57,7 @@ def is_served(member, authorities, pair, version="1.3"):
     done = subprocess.run(
         ["curl", "-sS", "--max-time", "5", "--cacert", authorities["old"].root, "--cert", certificate, "--key", key,
          "--tls-max", version, f"https://{member.endpoint}/health"],
-        capture_output=True, text=True, check=False, env={"PATH": "/usr/bin:/bin", "OPENSSL_CONF": str(lenient)})
+        capture_output=True, text=True, check=False, env={"PATH": os.environ["PATH"], "OPENSSL_CONF": str(lenient)})
     return done.returncode == 0 and json.loads(done.stdout)["health"] == "true"
 
 

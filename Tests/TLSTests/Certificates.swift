@@ -33,7 +33,7 @@ struct Certificates {
       leaf server DNS:localhost,DNS:*.example.org,IP:127.0.0.1,IP:::1 17 30
       leaf alice DNS:alice 18 30
       leaf mallory DNS:mallory 19 30
-      leaf expired DNS:localhost 20 -1
+      leaf expired DNS:localhost 20 0; sleep 1
       touch index.txt
       printf '[ca]\\ndefault_ca=a\\n[a]\\ndatabase=index.txt\\ndefault_md=sha256\\n' > ca.cnf
       openssl ca -config ca.cnf -cert ca.pem -keyfile ca.key -revoke mallory.pem
