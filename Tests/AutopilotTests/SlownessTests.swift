@@ -41,6 +41,17 @@ import Testing
     #expect(busy.noticeable == [.network: 600])
   }
 
+  @Test func aBusyMemberDoesNotReportSpareCPUTime() {
+    var busy = history([0, 0, 0], .cpu)
+    for second in 4...5 {
+      busy.noteLoopLag(.milliseconds(250))
+      busy.endPeriod(now: .zero + .seconds(second))
+    }
+    #expect(busy.noticeable.isEmpty && busy.reported == [.cpu: 250])
+    for second in 6...11 { busy.endPeriod(now: .zero + .seconds(second)) }
+    #expect(busy.reported == [.cpu: 0])
+  }
+
   @Test func onlyARecurringDelayIsNoticed() {
     #expect(history([2, 2, 900, 900, 2, 2]).noticeable.isEmpty)
     #expect(history([800, 2, 800, 2, 800, 2]).noticeable == [.disk: 800])

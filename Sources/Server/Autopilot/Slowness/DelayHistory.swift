@@ -55,18 +55,29 @@ struct DelayHistory: Sendable {
 
   /// What the others compare themselves with. It rises a period earlier than ``recurring`` and falls
   /// later, so no member stands out while all become slow or recover together.
-  var reported: Delays { descending.compactMapValues { $0.prefix(2).last } }
+  ///
+  /// The wait for the CPU includes this member's own work here, because a busy member is no better off.
+  var reported: Delays {
+    var delays = descending.compactMapValues { $0.prefix(2).last }
+    delays[.cpu] = delays[.cpu].map { max($0, repeatedLoopLag(periods: Self.periodsMax)) }
+    return delays
+  }
 
   /// The recurring delays that are worth a comparison. A healthy member has none, and asks nobody.
   var noticeable: Delays {
     // A busy member sees responses late. That is no fault of the network, and the next leader would
     // inherit it. A single stall does not count, because a round trip is the shorter of two probes.
-    let ownWait = Self.loopWaitsPerProbe * (loopLags.sorted(by: >).dropFirst().first ?? 0)
+    let ownWait = Self.loopWaitsPerProbe * repeatedLoopLag(periods: Self.probePeriodsMax)
     var delays = recurring
     delays[.network]? -= ownWait
     return delays.filter {
       $1 - ($0 == .network ? usualRoundTrip : 0) >= Self.noticeableMilliseconds
     }
+  }
+
+  /// The second longest lag in the current period and in so many before it.
+  private func repeatedLoopLag(periods: Int) -> Int {
+    loopLags.suffix(periods + 1).sorted(by: >).dropFirst().first ?? 0
   }
 
   private var descending: [DelayCause: [Int]] {
