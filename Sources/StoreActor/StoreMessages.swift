@@ -96,6 +96,8 @@ public enum WatchCommand: Sendable {
   /// Flow control: the client has stopped reading (`blocked`), or has resumed (`ready`).
   case blocked(UInt64)
   case ready(UInt64)
+  /// Writes must yield for a moment to the watchers of another member.
+  case yieldToPeer
 }
 
 /// What reaches the store's actor.
@@ -169,6 +171,8 @@ public struct StoreStatus: Sendable {
   public var isWriteBufferFull = false
   /// Whether writes must wait for a moment, so that watchers can get past a compaction.
   public var yieldsToWatchers = false
+  /// Whether this member's watchers need the other members to do the same.
+  public var watchersNeedPeers = false
   /// For how many ticks the oldest unfinished commit has been running.
   public var commitWaitTicks = 0
   /// Whether the last commit has failed because the disk or the map is full.

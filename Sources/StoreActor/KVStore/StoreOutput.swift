@@ -70,7 +70,8 @@ final class StoreOutput {
     current.isBackendBacklogged = store.gate.isBacklogged
     current.lacksDiskSpace = store.lacksDiskSpace
     current.isWriteBufferFull = committer.isBufferFull
-    current.yieldsToWatchers = watches.reprieve?.holdsWrites == true
+    current.yieldsToWatchers = watches.holdsWrites
+    current.watchersNeedPeers = watches.reprieve?.needsPeers == true
     current.commitWaitTicks = committer.waitTicks
     status.value = current
     if !store.replies.isEmpty {

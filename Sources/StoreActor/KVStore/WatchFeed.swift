@@ -24,6 +24,7 @@ final class WatchFeed: StoreJob {
   /// When the client of a blocked stream last read what was waiting for it.
   private var drainedAt: [WatchHub.StreamID: Instant] = [:]
   private(set) var reprieve: Reprieve?
+  private var yieldsToPeerUntil: Instant?
 
   init(_ store: StoreState, _ readers: ReaderPool) {
     self.store = store
@@ -38,6 +39,7 @@ final class WatchFeed: StoreJob {
   }
 
   var statistics: WatchStatistics { hub.statistics }
+  var holdsWrites: Bool { reprieve?.holdsWrites == true || yieldsToPeerUntil != nil }
 
   func handle(_ command: WatchCommand) {
     switch command {
@@ -59,6 +61,7 @@ final class WatchFeed: StoreJob {
       if hub.isBlocked(stream) { drainedAt[stream] = store.clock() }
       hub.streamReady(id: stream)
       maySendHeld = !held.isEmpty
+    case .yieldToPeer: yieldsToPeerUntil = store.clock() + Limits.watcherPatience
     }
     mayCatchUp = true
   }
@@ -67,6 +70,7 @@ final class WatchFeed: StoreJob {
     overdraftBytes = min(overdraftBytes, 0) + Limits.sliceBytes
     mayCatchUp = true
     if reprieve != nil { compacted(to: hub.compactRevision) }
+    if let end = yieldsToPeerUntil, store.clock() >= end { yieldsToPeerUntil = nil }
     let interval = store.settings.progressTicks
     if interval > 0, store.ticks % interval == 0 { hub.progressTick() }
   }
@@ -81,12 +85,23 @@ final class WatchFeed: StoreJob {
   /// Cancels the watchers that need older revisions, unless they get a ``Reprieve``.
   func compacted(to revision: Int64) {
     let (kept, current, now) = (hub.compactRevision, hub.currentRevision, store.clock())
-    let needed = hub.compacted(to: revision) { stream, isBlocked in
-      !isBlocked || drainedAt[stream].map { now - $0 < Limits.watcherPatience } ?? false
+    // Keeping history delays nobody, and an overloaded member is itself slow to send, so a client
+    // gets much time. If ground is being lost, the slow clients go first, and then all.
+    for patience in [.seconds(Limits.slowClientSeconds), Limits.watcherPatience] {
+      var isReading = false
+      let needed = hub.compacted(to: revision) { stream, isBlocked in
+        guard let lastRead = isBlocked ? drainedAt[stream] : now else { return false }
+        if now - lastRead < Limits.watcherPatience { isReading = true }
+        return now - lastRead < patience
+      }
+      guard let needed else { break }
+      var next =
+        reprieve ?? Reprieve(keptRevision: kept, needed: needed, current: current, now: now)
+      if next.update(needed: needed, current: current, isReading: isReading, now: now) {
+        return reprieve = next
+      }
     }
-    guard let needed else { return reprieve = nil }
-    reprieve = reprieve ?? Reprieve(keptRevision: kept, needed: needed, current: current, now: now)
-    if reprieve?.update(needed: needed, current: current, now: now) == false { endReprieve() }
+    endReprieve()
   }
 
   func endReprieve() {

@@ -66,7 +66,7 @@ public enum Limits {
   /// While memory for responses is short, a client that has been slow for this many seconds is
   /// disconnected. A garbage collection or a retransmission timeout is over sooner.
   public static let slowClientPatienceSeconds = 5
-  /// A compaction waits for a watcher only while its client reads a full queue within this time.
+  /// Writes yield to a watcher only while its client reads a full queue within this time.
   public static let watcherPatience: Duration = .seconds(2)
   /// The longest time for which writes are held back at once, so that such a watcher catches up.
   public static let watcherHoldMax: Duration = .milliseconds(400)

@@ -124,6 +124,21 @@ import Testing
     #expect(try areServed(clients))
   }
 
+  @Test func onlyAFewWritesPassBetweenHoldsForWatchers() throws {
+    let server = try TestServer { $0.writeWindowBytes = 20_000 }
+    server.receive(.tick)
+    server.member.storeStatus.yieldsToWatchers = true
+    let put = Etcdserverpb_PutRequest.with { ($0.key, $0.value) = (Data([1]), Data(count: 1000)) }
+    for _ in 0..<10 { _ = try server.call(.put, put) }
+    let admitted = try (1...6).map { tick in
+      server.member.storeStatus.yieldsToWatchers = tick < 6
+      server.member.now = server.member.now + .milliseconds(100)
+      server.receive(.tick)
+      return try server.takeProposals().count
+    }
+    #expect(admitted == [0, 0, 0, 3, 0, 7])
+  }
+
   @Test func writesWaitOnlyForAnApplyLagThatLasts() throws {
     server.member.raftStatus.commit = 20_000
     #expect(try areServed(put(1)), "it may be one large batch")

@@ -31,6 +31,7 @@ import Testing
       case .cancel(_, let watch): "cancel \(watch)"
       case .progress: "progress"
       case .blocked: "blocked"
+      case .yieldToPeer: "yield"
       case .ready: "ready"
       }
     }

@@ -44,15 +44,36 @@ struct ReprieveTests {
   @Test func itEndsIfTheWatcherKeepsLosingGround() {
     var reprieve = Reprieve(keptRevision: 1, needed: 10, current: 110, now: .zero)
     let lasts = [(59, 10), (61, 200), (61, 10)].map { seconds, needed in
-      reprieve.update(needed: Int64(needed), current: 300, now: .zero + .seconds(seconds))
+      reprieve.update(
+        needed: Int64(needed), current: 300, isReading: true, now: .zero + .seconds(seconds))
     }
     #expect(lasts == [true, true, false])
   }
 
   @Test func itEndsIfTheClientStopsReading() throws {
     try overtake()
-    #expect(status.watch.watchers == 1)
+    try harness.put("k")
     for _ in 0..<4 { harness.halfASecond() }
-    #expect(status.watch.watchers == 0 && !status.yieldsToWatchers && !status.space.isCompacting)
+    #expect(status.watch.watchers == 1 && !status.yieldsToWatchers && !status.watchersNeedPeers)
+    for _ in 0..<56 { harness.halfASecond() }
+    #expect(status.watch.watchers == 0 && !status.space.isCompacting)
+  }
+
+  @Test func peersAreNeededOnlyAfterALongHold() {
+    var reprieve = Reprieve(keptRevision: 1, needed: 10, current: 110, now: .zero)
+    let needs = [(0, 10), (3, 10), (4, 10), (5, 30)].map { second, needed in
+      _ = reprieve.update(
+        needed: Int64(needed), current: 120, isReading: true, now: .zero + .seconds(second))
+      return reprieve.needsPeers
+    }
+    #expect(needs == [false, false, true, false])
+  }
+
+  @Test func yieldingToAPeerEndsByItselfAndIsNotPassedOn() {
+    harness.store.inbox.send(.watch([.yieldToPeer]))
+    harness.halfASecond()
+    #expect(status.yieldsToWatchers && !status.watchersNeedPeers)
+    for _ in 0..<4 { harness.halfASecond() }
+    #expect(!status.yieldsToWatchers)
   }
 }

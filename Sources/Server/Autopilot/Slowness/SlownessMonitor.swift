@@ -44,7 +44,8 @@ actor SlownessMonitor: ProtocolActor {
   }
 
   var delays: Delays { history.reported }
-  var isOrWasSlow: Bool { cause != nil || runtime.now < probation.end }
+  var isSlow: Bool { cause != nil }
+  var isOrWasSlow: Bool { isSlow || runtime.now < probation.end }
 
   func gaveWay() { probation.begin(now: runtime.now) }
 
@@ -104,15 +105,7 @@ actor SlownessMonitor: ProtocolActor {
     let observation = host.observation
     let others = observation.view.voters.filter { $0.id != observation.id }
     return try await others.concurrentCompactMap { [runtime, settings] voter in
-      for url in voter.peerURLs {
-        let report = try await runtime.exchange(request, with: url, timeout: settings.pollTimeout)
-        if let member = report?.member, member.view.cluster == observation.view.cluster,
-          member.pilot?.id == voter.id
-        {
-          return member.pilot
-        }
-      }
-      return nil
+      try await runtime.ask(voter.id, in: observation.view, request, timeout: settings.pollTimeout)
     }
   }
 

@@ -150,11 +150,14 @@ extension AdmissionController {
   /// A write is admitted while less than this is in flight, so the first one fits whatever it costs.
   /// One client may fill the window only while no other is active.
   private func room(now: Instant) -> (total: Int, perClient: Int) {
-    guard !isApplyLagging, !isStoreFull else { return (0, 0) }
+    guard !isApplyLagging, !isStoreFull, !throttle.holdsWrites else { return (0, 0) }
     let (queue, network) = (writes.window.queueBytes, writes.window.networkBytes(now: now))
+    let share = max(1, queue / Limits.sharesPerQueue)
+    // Between two holds, a whole window would undo what the watchers have gained.
+    let window = throttle.isOn ? share : queue + network
     return (
-      min(min(queue + network, max(1, spaceLeft)), writes.window.reducedBytes ?? .max),
-      now < writes.contestedUntil ? max(1, queue / Limits.sharesPerQueue + network) : .max
+      min(min(window, max(1, spaceLeft)), writes.window.reducedBytes ?? .max),
+      now < writes.contestedUntil ? share + network : .max
     )
   }
 

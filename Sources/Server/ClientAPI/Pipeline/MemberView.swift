@@ -79,9 +79,10 @@ final class MemberView {
     wasLearner = storeStatus.membership.isLearner(settings.member)
     admission.observe(
       commit: raftStatus.commit, applied: storeStatus.applied,
-      isStoreFull: storeStatus.isWriteBufferFull || storeStatus.yieldsToWatchers,
+      isStoreFull: storeStatus.isWriteBufferFull,
       isBacklogged: host.store.isBacklogged || host.streamer.isBacklogged
         || storeStatus.isBackendBacklogged)
+    admission.throttle.isOn = storeStatus.yieldsToWatchers
     // Under the alarm nothing is stored, and deletions should not be slowed down.
     admission.spaceLeft = isUnderSpaceAlarm ? .max : Int(storeStatus.space.leftBytes ?? .max)
   }
