@@ -60,6 +60,7 @@ def columns(before: list[Scrape], after: list[Scrape]) -> dict[str, float]:
             "members' CPU %": 100 * rate("process_cpu_seconds_total"), "elections": most("etcd_server_leader_changes_seen_total") - 1,
             "database MiB": most("etcd_mvcc_db_total_size_in_bytes") / 2**20, "in use MiB": most("etcd_mvcc_db_total_size_in_use_in_bytes") / 2**20,
             "keys": most("etcd_debugging_mvcc_keys_total"), "events/s per API server": rate("etcd_debugging_mvcc_events_total") / API_SERVERS,
+            "watchers": sum(each["etcd_debugging_mvcc_watcher_total"] for each in after),
             "revisions": most("etcd_debugging_mvcc_current_revision") - most("etcd_debugging_mvcc_compact_revision")}
 
 
@@ -87,6 +88,7 @@ def measure(kind: str, nodes: int, rate: int, seconds: float) -> None:
                 until(lambda: not any(each["etcd_server_proposals_pending"] for each in scrape_all(cluster)), 180)
                 cluster.ctl("put", "after", "the load", check=True)
                 print(f"No write is pending {time.monotonic() - stopped:.1f} s after the load.")
+                process.send_signal(signal.SIGINT)
                 process.send_signal(signal.SIGCONT)
                 for error, count in json.loads(process.communicate(timeout=180)[0])["errors"].items():
                     print(f"{count:9,}  {error}")
