@@ -169,9 +169,8 @@ public struct StoreStatus: Sendable {
   public var isBackendBacklogged = false
   /// Whether so many changes wait for the store's disk that further writes must wait.
   public var isWriteBufferFull = false
-  /// Whether writes must wait for a moment, so that watchers can get past a compaction.
-  public var yieldsToWatchers = false
-  /// Whether this member's watchers need the other members to do the same.
+  public var writeYield = WriteYield.no
+  /// Whether this member's watchers need the writes at the other members to yield too.
   public var watchersNeedPeers = false
   /// For how many ticks the oldest unfinished commit has been running.
   public var commitWaitTicks = 0

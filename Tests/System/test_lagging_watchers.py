@@ -9,17 +9,17 @@ from harness import Cluster
 from load import BENCH, LARGE_QUOTA
 
 VALUE_BYTES = 100_000
-READ_BYTES_PER_SECOND = 8e6
+READ_BYTES_PER_SECOND = 4e6
 YIELDS = "slowing writes down for lagging watchers"
 
 
-def test_writes_at_another_member_yield_to_it(api):
+def test_it_gets_every_event_and_slows_down_no_other_member(api):
     with Cluster(("apus", "apus"), flags=LARGE_QUOTA) as cluster, contextlib.ExitStack() as stack:
         written, watched = cluster.leader(), cluster.followers()[0]
         # Without the option, gRPC would buffer many megabytes for a client that reads slowly.
         channel = stack.enter_context(grpc.insecure_channel(watched.endpoint, options=[("grpc.http2.bdp_probe", 0)]))
         kv = api.grpc.KVStub(stack.enter_context(grpc.insecure_channel(written.endpoint)))
-        for _ in range(1000):
+        for _ in range(600):
             compacted = kv.Put(api.rpc.PutRequest(key=b"big", value=bytes(VALUE_BYTES)), timeout=30).header.revision
         writer = stack.enter_context(subprocess.Popen([BENCH, "put", "-e", written.endpoint, "--rate=300", "--duration=120", "--quiet"]))
         stack.callback(writer.kill)
@@ -36,4 +36,4 @@ def test_writes_at_another_member_yield_to_it(api):
                 is_overtaken = True
             time.sleep(len(response.events) * VALUE_BYTES / READ_BYTES_PER_SECOND)
         assert revisions == list(range(2, compacted + 1))
-        written.wait_log(YIELDS)
+        assert YIELDS not in written.log_since_start()

@@ -60,6 +60,7 @@ package actor AutopilotRunner: ProtocolActor {
         checkFitness()
         if isComparisonDue(after: interval) { tasks.addTask { _ = try await self.compare() } }
         if host.watchersNeedPeers || !relief.isDormant {
+          if host.watchersNeedPeers { logYielding(to: host.raft.id) }
           for member in relief.takeDue(observe(), now: runtime.now) {
             tasks.addTask { try await self.askAboutWatchers(member) }
           }
@@ -123,6 +124,10 @@ package actor AutopilotRunner: ProtocolActor {
       timeout: host.configuration.requestTimeout)
     guard relief.heard(report, observation.view) else { return }
     host.yieldToPeer()
+    logYielding(to: member)
+  }
+
+  private func logYielding(to member: MemberID) {
     guard relief.isLogDue(now: runtime.now) else { return }
     log.warn("slowing writes down for lagging watchers", ("at-member-id", member.hex))
   }

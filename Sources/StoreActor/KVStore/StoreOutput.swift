@@ -70,8 +70,8 @@ final class StoreOutput {
     current.isBackendBacklogged = store.gate.isBacklogged
     current.lacksDiskSpace = store.lacksDiskSpace
     current.isWriteBufferFull = committer.isBufferFull
-    current.yieldsToWatchers = watches.holdsWrites
-    current.watchersNeedPeers = watches.reprieve?.needsPeers == true
+    current.writeYield = watches.writeYield
+    current.watchersNeedPeers = watches.reprieve?.writeYield == .trickles
     current.commitWaitTicks = committer.waitTicks
     status.value = current
     if !store.replies.isEmpty {

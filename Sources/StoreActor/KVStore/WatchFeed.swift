@@ -21,8 +21,8 @@ final class WatchFeed: StoreJob {
   /// clients leave unread therefore slow a watch down, but never stop it.
   private var overdraftBytes = 0
   private var isAtReader = false
-  /// When the client of a blocked stream last read what was waiting for it.
-  private var drainedAt: [WatchHub.StreamID: Instant] = [:]
+  /// Of the streams that have ever been blocked.
+  private var paces: [WatchHub.StreamID: ReadingPace] = [:]
   private(set) var reprieve: Reprieve?
   private var yieldsToPeerUntil: Instant?
 
@@ -39,14 +39,14 @@ final class WatchFeed: StoreJob {
   }
 
   var statistics: WatchStatistics { hub.statistics }
-  var holdsWrites: Bool { reprieve?.holdsWrites == true || yieldsToPeerUntil != nil }
+  var writeYield: WriteYield { yieldsToPeerUntil != nil ? .trickles : reprieve?.writeYield ?? .no }
 
   func handle(_ command: WatchCommand) {
     switch command {
     case .open(let stream): hub.openStream(id: stream)
     case .close(let stream):
       hub.closeStream(id: stream)
-      drainedAt[stream] = nil
+      paces[stream] = nil
       if held.contains(stream) { held.update { $0.stream == stream ? nil : $0 } }
     case .create(let stream, let request, let caller):
       // etcd gives the reason in the form of a Go gRPC error.
@@ -56,9 +56,13 @@ final class WatchFeed: StoreJob {
       hub.create(stream: stream, request: request, refusal: refusal)
     case .cancel(let stream, let watchID): hub.cancel(stream: stream, watchID: watchID)
     case .progress(let stream): hub.requestProgress(stream: stream)
-    case .blocked(let stream): hub.streamBlocked(id: stream)
+    case .blocked(let stream):
+      hub.streamBlocked(id: stream)
+      guard hub.isBlocked(stream) else { break }
+      let now = store.clock()
+      paces[stream, default: ReadingPace(blockedAt: now)].set(isBlocked: true, now: now)
     case .ready(let stream):
-      if hub.isBlocked(stream) { drainedAt[stream] = store.clock() }
+      paces[stream]?.set(isBlocked: false, now: store.clock())
       hub.streamReady(id: stream)
       maySendHeld = !held.isEmpty
     case .yieldToPeer: yieldsToPeerUntil = store.clock() + Limits.watcherPatience
@@ -85,19 +89,18 @@ final class WatchFeed: StoreJob {
   /// Cancels the watchers that need older revisions, unless they get a ``Reprieve``.
   func compacted(to revision: Int64) {
     let (kept, current, now) = (hub.compactRevision, hub.currentRevision, store.clock())
-    // Keeping history delays nobody, and an overloaded member is itself slow to send, so a client
-    // gets much time. If ground is being lost, the slow clients go first, and then all.
-    for patience in [.seconds(Limits.slowClientSeconds), Limits.watcherPatience] {
-      var isReading = false
-      let needed = hub.compacted(to: revision) { stream, isBlocked in
-        guard let lastRead = isBlocked ? drainedAt[stream] : now else { return false }
-        if now - lastRead < Limits.watcherPatience { isReading = true }
-        return now - lastRead < patience
+    // If ground is being lost, the slow clients go first, and then all.
+    for slowest in [ReadingPace.Kind.slow, .brisk] {
+      var fastest = ReadingPace.Kind.stopped
+      let needed = hub.compacted(to: revision) { stream in
+        let pace = paces[stream]?.kind(now: now) ?? .starved
+        fastest = max(fastest, pace)
+        return pace >= slowest
       }
       guard let needed else { break }
       var next =
         reprieve ?? Reprieve(keptRevision: kept, needed: needed, current: current, now: now)
-      if next.update(needed: needed, current: current, isReading: isReading, now: now) {
+      if next.update(needed: needed, current: current, pace: fastest, now: now) {
         return reprieve = next
       }
     }

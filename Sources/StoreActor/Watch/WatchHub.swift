@@ -215,7 +215,7 @@ public struct WatchHub: Sendable {
   /// - Returns: the oldest revision that a watcher of such a stream needs, if that is compacted.
   @discardableResult
   public mutating func compacted(
-    to revision: Int64, isSpared: (StreamID, _ isBlocked: Bool) -> Bool = { _, _ in false }
+    to revision: Int64, isSpared: (StreamID) -> Bool = { _ in false }
   ) -> Int64? {
     compactRevision = max(compactRevision, revision)
     guard laggingCount > 0 else { return nil }
@@ -223,7 +223,7 @@ public struct WatchHub: Sendable {
     for reference in lagging + streams.flatMap(\.parked)
     where isLive(reference) && watchers[reference.slot].next < compactRevision {
       let stream = watchers[reference.slot].stream
-      if isSpared(streams[stream].id, streams[stream].isBlocked) {
+      if isSpared(streams[stream].id) {
         oldest = min(oldest ?? .max, watchers[reference.slot].next)
       } else {
         endByCompaction(reference.slot)

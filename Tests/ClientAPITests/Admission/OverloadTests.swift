@@ -124,19 +124,21 @@ import Testing
     #expect(try areServed(clients))
   }
 
-  @Test func onlyAFewWritesPassBetweenHoldsForWatchers() throws {
+  @Test(arguments: [(WriteYield.pauses, 10), (.trickles, 3)])
+  func writesPassBetweenHoldsForWatchers(level: WriteYield, passing: Int) throws {
     let server = try TestServer { $0.writeWindowBytes = 20_000 }
     server.receive(.tick)
-    server.member.storeStatus.yieldsToWatchers = true
-    let put = Etcdserverpb_PutRequest.with { ($0.key, $0.value) = (Data([1]), Data(count: 1000)) }
-    for _ in 0..<10 { _ = try server.call(.put, put) }
+    server.member.storeStatus.writeYield = level
+    let put = Etcdserverpb_PutRequest.with { ($0.key, $0.value) = (Data([1]), Data(count: 900)) }
+    let clients = try (0..<10).map { _ in try server.call(.put, put).client }
     let admitted = try (1...6).map { tick in
-      server.member.storeStatus.yieldsToWatchers = tick < 6
+      server.member.storeStatus.writeYield = tick < 6 ? level : .no
       server.member.now = server.member.now + .milliseconds(100)
       server.receive(.tick)
       return try server.takeProposals().count
     }
-    #expect(admitted == [0, 0, 0, 3, 0, 7])
+    #expect(admitted == [0, 0, 0, passing, 0, 10 - passing])
+    #expect(clients.allSatisfy { $0.error == nil })
   }
 
   @Test func writesWaitOnlyForAnApplyLagThatLasts() throws {

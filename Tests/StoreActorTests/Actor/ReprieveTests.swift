@@ -29,11 +29,11 @@ struct ReprieveTests {
     try overtake()
     try harness.put("k")
     harness.halfASecond()
-    #expect(status.yieldsToWatchers && status.space.isCompacting)
+    #expect(status.writeYield == .pauses && status.space.isCompacting)
     harness.store.inbox.send(.watch([.ready(1)]))
     for _ in 0..<2 { harness.halfASecond() }
     #expect(status.watch.watchers == 1 && status.watch.eventsDelivered == 101)
-    #expect(!status.yieldsToWatchers && !status.space.isCompacting)
+    #expect(status.writeYield == .no && !status.space.isCompacting)
   }
 
   @Test(arguments: [false, true]) func someCompactionsDoNotWait(isPhysical: Bool) throws {
@@ -45,7 +45,7 @@ struct ReprieveTests {
     var reprieve = Reprieve(keptRevision: 1, needed: 10, current: 110, now: .zero)
     let lasts = [(59, 10), (61, 200), (61, 10)].map { seconds, needed in
       reprieve.update(
-        needed: Int64(needed), current: 300, isReading: true, now: .zero + .seconds(seconds))
+        needed: Int64(needed), current: 300, pace: .brisk, now: .zero + .seconds(seconds))
     }
     #expect(lasts == [true, true, false])
   }
@@ -54,26 +54,49 @@ struct ReprieveTests {
     try overtake()
     try harness.put("k")
     for _ in 0..<4 { harness.halfASecond() }
-    #expect(status.watch.watchers == 1 && !status.yieldsToWatchers && !status.watchersNeedPeers)
+    #expect(status.watch.watchers == 1 && status.writeYield == .no && !status.watchersNeedPeers)
     for _ in 0..<56 { harness.halfASecond() }
     #expect(status.watch.watchers == 0 && !status.space.isCompacting)
   }
 
-  @Test func peersAreNeededOnlyAfterALongHold() {
+  @Test(arguments: [
+    (ReadingPace.Kind.slow, [WriteYield.no, .no, .no]), (.brisk, [.pauses, .pauses, .no]),
+    (.starved, [.pauses, .trickles, .no]),
+  ])
+  func writesTrickleOnlyIfTheMemberIsTheBottleneck(pace: ReadingPace.Kind, expected: [WriteYield]) {
     var reprieve = Reprieve(keptRevision: 1, needed: 10, current: 110, now: .zero)
-    let needs = [(0, 10), (3, 10), (4, 10), (5, 30)].map { second, needed in
+    let levels = [(3, 10), (4, 10), (5, 30)].map { second, needed in
       _ = reprieve.update(
-        needed: Int64(needed), current: 120, isReading: true, now: .zero + .seconds(second))
-      return reprieve.needsPeers
+        needed: Int64(needed), current: 120, pace: pace, now: .zero + .seconds(second))
+      return reprieve.writeYield
     }
-    #expect(needs == [false, false, true, false])
+    #expect(levels == expected)
+  }
+
+  @Test func itEndsIfTheWatcherOnlyKeepsItsDistance() {
+    var reprieve = Reprieve(keptRevision: 1, needed: 10, current: 110, now: .zero)
+    let lasts = [Int64(400), 500].map {
+      reprieve.update(needed: $0, current: $0 + 100, pace: .brisk, now: .zero + .seconds(61))
+    }
+    #expect(lasts == [true, false])
+  }
+
+  @Test(arguments: [(8000, 20, ReadingPace.Kind.slow), (1000, 20, .brisk), (1000, 500, .starved)])
+  func thePaceFollowsFromTheBlocks(blocked: Int, ready: Int, expected: ReadingPace.Kind) {
+    var (pace, now) = (ReadingPace(blockedAt: .zero), Instant.zero)
+    for _ in 0..<5 {
+      pace.set(isBlocked: false, now: now + .milliseconds(blocked))
+      now = now + .milliseconds(blocked + ready)
+      pace.set(isBlocked: true, now: now)
+    }
+    #expect(pace.kind(now: now) == expected)
   }
 
   @Test func yieldingToAPeerEndsByItselfAndIsNotPassedOn() {
     harness.store.inbox.send(.watch([.yieldToPeer]))
     harness.halfASecond()
-    #expect(status.yieldsToWatchers && !status.watchersNeedPeers)
+    #expect(status.writeYield == .trickles && !status.watchersNeedPeers)
     for _ in 0..<4 { harness.halfASecond() }
-    #expect(!status.yieldsToWatchers)
+    #expect(status.writeYield == .no)
   }
 }

@@ -154,7 +154,7 @@ extension AdmissionController {
     let (queue, network) = (writes.window.queueBytes, writes.window.networkBytes(now: now))
     let share = max(1, queue / Limits.sharesPerQueue)
     // Between two holds, a whole window would undo what the watchers have gained.
-    let window = throttle.isOn ? share : queue + network
+    let window = throttle.level == .trickles ? share : queue + network
     return (
       min(min(window, max(1, spaceLeft)), writes.window.reducedBytes ?? .max),
       now < writes.contestedUntil ? share + network : .max
