@@ -24,6 +24,9 @@ final class WatchFeed: StoreJob {
   /// Of the streams that have ever been blocked.
   private var paces: [WatchHub.StreamID: ReadingPace] = [:]
   private(set) var reprieve: Reprieve?
+  /// While unread responses use up the memory, any client seems to wait for the member, and fewer
+  /// writes would not help it.
+  private var lacksMemoryUntil = Instant.zero
   private var yieldsToPeerUntil: Instant?
 
   init(_ store: StoreState, _ readers: ReaderPool) {
@@ -89,6 +92,9 @@ final class WatchFeed: StoreJob {
   /// Cancels the watchers that need older revisions, unless they get a ``Reprieve``.
   func compacted(to revision: Int64) {
     let (kept, current, now) = (hub.compactRevision, hub.currentRevision, store.clock())
+    if !held.isEmpty || store.settings.memory.responses.isExhausted {
+      lacksMemoryUntil = now + Limits.watcherPatience
+    }
     // If ground is being lost, the slow clients go first, and then all.
     for slowest in [ReadingPace.Kind.slow, .brisk] {
       var fastest = ReadingPace.Kind.stopped
@@ -98,6 +104,7 @@ final class WatchFeed: StoreJob {
         return pace >= slowest
       }
       guard let needed else { break }
+      if now < lacksMemoryUntil { fastest = .slow }
       var next =
         reprieve ?? Reprieve(keptRevision: kept, needed: needed, current: current, now: now)
       if next.update(needed: needed, current: current, pace: fastest, now: now) {

@@ -29,7 +29,8 @@ struct ReadingPace {
 
   func kind(now: Instant) -> Kind {
     let block = isBlocked ? now - changedAt : .zero
-    guard let lastBlock, block < .seconds(Limits.slowClientSeconds) else { return .stopped }
+    guard let lastBlock else { return block < Limits.watcherPatience ? .slow : .stopped }
+    guard block < .seconds(Limits.slowClientSeconds) else { return .stopped }
     if balance(now: now) > .zero { return .starved }
     return max(block, lastBlock) < Limits.watcherPatience ? .brisk : .slow
   }

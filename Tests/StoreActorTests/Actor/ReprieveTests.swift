@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusScheduling
 import EtcdAPI
 import RaftActor
 import SwiftProtobuf
@@ -36,8 +37,12 @@ struct ReprieveTests {
     #expect(status.writeYield == .no && !status.space.isCompacting)
   }
 
-  @Test(arguments: [false, true]) func someCompactionsDoNotWait(isPhysical: Bool) throws {
+  @Test(arguments: [false, true]) func someCompactionsDoNotWaitLong(isPhysical: Bool) throws {
     try overtake(hasRead: isPhysical, isPhysical: isPhysical)
+    if !isPhysical {
+      #expect(status.watch.watchers == 1, "a fast client is blocked for a moment too")
+      for _ in 0..<4 { harness.halfASecond() }
+    }
     #expect(status.watch.watchers == 0 && !status.space.isCompacting)
   }
 
@@ -90,6 +95,16 @@ struct ReprieveTests {
       pace.set(isBlocked: true, now: now)
     }
     #expect(pace.kind(now: now) == expected)
+  }
+
+  @Test func writesDoNotYieldWhileMemoryIsShort() throws {
+    try overtake()
+    try harness.put("k")
+    let responses = harness.store.settings.memory.responses
+    withExtendedLifetime(SharedPermit(of: responses, bytes: responses.limit)) {
+      harness.halfASecond()
+    }
+    #expect(status.watch.watchers == 1 && status.writeYield == .no)
   }
 
   @Test func yieldingToAPeerEndsByItselfAndIsNotPassedOn() {
