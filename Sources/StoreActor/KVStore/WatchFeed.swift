@@ -92,7 +92,7 @@ final class WatchFeed: StoreJob {
   /// Cancels the watchers that need older revisions, unless they get a ``Reprieve``.
   func compacted(to revision: Int64) {
     let (kept, current, now) = (hub.compactRevision, hub.currentRevision, store.clock())
-    if !held.isEmpty || store.settings.memory.responses.isExhausted {
+    if maySendHeld || store.settings.memory.responses.isExhausted {
       lacksMemoryUntil = now + Limits.watcherPatience
     }
     // If ground is being lost, the slow clients go first, and then all.
