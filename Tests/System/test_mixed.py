@@ -188,3 +188,15 @@ def test_leader_of_either_kind_is_paused(leads):
         shown = cluster.ctl("get", "paused/", "--prefix", "--keys-only", endpoints=[leader.endpoint], check=True).stdout
         assert set(acknowledged) <= set(shown.split())
         expect_agreement(cluster)
+
+
+def test_leadership_moves_to_a_member_that_has_yet_to_apply_its_promotion():
+    with Cluster(("etcd35",), flags=["--election-timeout=4000"]) as cluster:
+        old = [cluster.leader().endpoint]
+        cluster.flags.append("--unsafe-sync-delay=400ms")
+        new = cluster.add("apus", "new", learner=True)
+        new.wait_ready()
+        number = f"{new.status()['header']['member_id']:x}"
+        cluster.ctl_despite(["in sync with leader"], "member", "promote", number, endpoints=old, timeout=20)
+        cluster.ctl("move-leader", number, "--command-timeout=15s", endpoints=old, check=True)
+        assert cluster.leader() is new

@@ -22,8 +22,15 @@ extension RaftCore {
     role != .leader && isPromotable && !log.hasConfiguration(after: applied, through: commit)
   }
 
+  /// Right after a membership change, such as its own promotion, a member cannot campaign yet. The
+  /// leader may not ask again, so the request is kept for part of the time that the leader waits.
   mutating func onTimeoutNow() {
-    guard role == .follower, canCampaign else { return }
+    takeoverTicksLeft = max(1, configuration.electionTicks / 2)
+    takeOverIfAsked()
+  }
+
+  mutating func takeOverIfAsked() {
+    guard takeoverTicksLeft > 0, role == .follower, canCampaign else { return }
     becomeCandidate(isTransfer: true)
   }
 
@@ -98,6 +105,7 @@ extension RaftCore {
     electionElapsed = 0
     heartbeatElapsed = 0
     transferee = 0
+    takeoverTicksLeft = 0
     pendingConfIndex = 0
     succession = Succession()
     proposalNumbers.removeAll()

@@ -112,6 +112,8 @@ public struct RaftCore: Sendable {
   /// The last term whose leader has offered the failover extensions to this member.
   var extendedTerm: Term?
   var succession = Succession()
+  /// How much longer the leader's request to take over the leadership holds.
+  var takeoverTicksLeft = 0
   /// On a leader, the number of the last proposal that it has taken from each session.
   var proposalNumbers: [UInt64: UInt64] = [:]
 
@@ -201,6 +203,7 @@ public struct RaftCore: Sendable {
   public mutating func tick(unlikely: [MemberID] = []) {
     electionElapsed += 1
     observedTicks = max(0, observedTicks - 1)
+    takeoverTicksLeft = max(0, takeoverTicksLeft - 1)
     if !pendingWrites.isEmpty { stalledTicks += 1 }
     if role == .leader {
       tickLeader()
@@ -245,6 +248,7 @@ public struct RaftCore: Sendable {
     // Without lazy announcements, the commit index is sent as soon as it is applied here.
     if !configuration.announcesCommitLazily { announcesCommit = true }
     applied = index
+    takeOverIfAsked()
   }
 
   /// Whether some follower could be sent the commit of `index`, and has not been yet.

@@ -343,6 +343,21 @@ import Testing
     #expect(group.with(1) { $0.propose([[2]]) } == .appended(first: 3, last: 3))
   }
 
+  @Test(arguments: [(4, true), (5, false)])
+  func transfereeWaitsBrieflyForItsPromotion(ticks: Int, campaigns: Bool) {
+    var entries = log(1)
+    entries[0].kind = .configurationChange
+    var core = makeCore(
+      2, members: [1], learners: [2], hardState: HardState(term: 1, commit: 1), entries: entries)
+    #expect(take(&core)?.committed.count == 1)
+    core.step(Message(kind: .timeoutNow, to: 2, from: 1, term: 1))
+    for _ in 0..<ticks { core.tick() }
+    #expect(core.role == .follower)
+    core.applyConfChange(ConfChange(kind: .addNode, nodeID: 2))
+    core.applied(through: 1)
+    #expect(core.role == (campaigns ? .candidate : .follower))
+  }
+
   @Test func laggingTransfereeCatchesUpFirst() {
     var group = CoreGroup([1, 2, 3])
     group.elect(1)
