@@ -11,6 +11,7 @@ from load import BENCH, LARGE_QUOTA
 VALUE_BYTES = 100_000
 READ_BYTES_PER_SECOND = 4e6
 YIELDS = "slowing writes down for lagging watchers"
+THROTTLES = "apus_watch_throttles_writes"
 
 
 def test_it_gets_every_event_and_slows_down_no_other_member(api):
@@ -26,7 +27,7 @@ def test_it_gets_every_event_and_slows_down_no_other_member(api):
 
         create = api.rpc.WatchCreateRequest(key=b"big", start_revision=2)
         stream = api.grpc.WatchStub(channel).Watch(iter([api.rpc.WatchRequest(create_request=create)]), timeout=120)
-        revisions, is_overtaken = [], False
+        revisions, is_overtaken, has_throttled = [], False, False
         while compacted not in revisions:
             response = next(stream)
             assert not response.canceled
@@ -34,6 +35,8 @@ def test_it_gets_every_event_and_slows_down_no_other_member(api):
             if len(revisions) > 150 and not is_overtaken:
                 kv.Compact(api.rpc.CompactionRequest(revision=compacted), timeout=30)
                 is_overtaken = True
+            has_throttled = has_throttled or watched.metric(THROTTLES) == 1
             time.sleep(len(response.events) * VALUE_BYTES / READ_BYTES_PER_SECOND)
         assert revisions == list(range(2, compacted + 1))
+        assert writer.poll() is None and has_throttled
         assert YIELDS not in written.log_since_start()

@@ -28,8 +28,9 @@ struct WatcherRelief: Sendable {
   }
 
   /// The members to ask now. Call ``finishedAsking(_:)`` for each.
-  mutating func takeDue(_ observation: Observation, now: Instant) -> [MemberID] {
+  mutating func takeDue(_ observe: @autoclosure () -> Observation, now: Instant) -> [MemberID] {
     guard now >= nextRoundAt else { return [] }
+    let observation = observe()
     let due = observation.view.members.map(\.id).filter {
       $0 != observation.id && !asked.contains($0)
         && (observation.hasLaggingWatchers || inNeed.contains($0))

@@ -103,7 +103,7 @@ final class WatchFeed: StoreJob {
         fastest = max(fastest, pace)
         return pace >= slowest
       }
-      guard let needed else { break }
+      guard let needed else { return reprieve = nil }
       if now < lacksMemoryUntil { fastest = .slow }
       var next =
         reprieve ?? Reprieve(keptRevision: kept, needed: needed, current: current, now: now)

@@ -137,8 +137,26 @@ import Testing
       server.receive(.tick)
       return try server.takeProposals().count
     }
-    #expect(admitted == [0, 0, 0, passing, 0, 10 - passing])
+    #expect(admitted == [1, 0, 0, passing - 1, 0, 10 - passing], "the first write is exempt")
     #expect(clients.allSatisfy { $0.error == nil })
+  }
+
+  @Test func aClientThatWritesLittlePassesAHoldForWatchers() throws {
+    server.receive(.tick)
+    server.member.storeStatus.writeYield = .trickles
+    let put = Etcdserverpb_PutRequest.with { $0.key = Data([1]) }
+    func isServed() throws -> Bool {
+      let client = try server.call(.put, put).client
+      for id in try server.takeProposals().map(\.id) {
+        try server.answer(id, Etcdserverpb_PutResponse())
+      }
+      return client.status?.isOK == true
+    }
+    for _ in 0..<2 {
+      server.receive(.tick)
+      for _ in 0..<Limits.watcherHoldExemptions { #expect(try isServed()) }
+    }
+    #expect(try !isServed())
   }
 
   @Test func writesWaitOnlyForAnApplyLagThatLasts() throws {

@@ -355,6 +355,7 @@ public struct WatchMetrics: Sendable {
   public let streams: Gauge
   public let watchers: Gauge
   public let slowWatchers: Gauge
+  public let throttlesWrites: Gauge
 
   public init(_ registry: MetricsRegistry) {
     func loop(_ name: String, _ help: String) -> Histogram {
@@ -376,6 +377,8 @@ public struct WatchMetrics: Sendable {
     watchers = registry.gauge(p + "watcher_total", "Open watchers.")
     slowWatchers = registry.gauge(
       p + "slow_watcher_total", "Watchers behind the current revision.")
+    throttlesWrites = registry.gauge(
+      "apus_watch_throttles_writes", "1 while this member slows writes down for lagging watchers.")
   }
 }
 
