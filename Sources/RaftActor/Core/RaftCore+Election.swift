@@ -25,12 +25,13 @@ extension RaftCore {
   /// Right after a membership change, such as its own promotion, a member cannot campaign yet. The
   /// leader may not ask again, so the request is kept for part of the time that the leader waits.
   mutating func onTimeoutNow() {
-    takeoverTicksLeft = max(1, configuration.electionTicks / 2)
+    takeover = (log.lastIndex, ticksLeft: max(1, configuration.electionTicks / 2))
     takeOverIfAsked()
   }
 
   mutating func takeOverIfAsked() {
-    guard takeoverTicksLeft > 0, role == .follower, canCampaign else { return }
+    // A new entry shows that the leader has given the transfer up.
+    guard takeover?.lastIndex == log.lastIndex, role == .follower, canCampaign else { return }
     becomeCandidate(isTransfer: true)
   }
 
@@ -105,7 +106,7 @@ extension RaftCore {
     electionElapsed = 0
     heartbeatElapsed = 0
     transferee = 0
-    takeoverTicksLeft = 0
+    takeover = nil
     pendingConfIndex = 0
     succession = Succession()
     proposalNumbers.removeAll()

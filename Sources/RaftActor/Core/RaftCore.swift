@@ -112,8 +112,8 @@ public struct RaftCore: Sendable {
   /// The last term whose leader has offered the failover extensions to this member.
   var extendedTerm: Term?
   var succession = Succession()
-  /// How much longer the leader's request to take over the leadership holds.
-  var takeoverTicksLeft = 0
+  /// The leader's request to take over the leadership, until this member can follow it.
+  var takeover: (lastIndex: LogIndex, ticksLeft: Int)?
   /// On a leader, the number of the last proposal that it has taken from each session.
   var proposalNumbers: [UInt64: UInt64] = [:]
 
@@ -203,7 +203,8 @@ public struct RaftCore: Sendable {
   public mutating func tick(unlikely: [MemberID] = []) {
     electionElapsed += 1
     observedTicks = max(0, observedTicks - 1)
-    takeoverTicksLeft = max(0, takeoverTicksLeft - 1)
+    takeover?.ticksLeft -= 1
+    if takeover?.ticksLeft == 0 { takeover = nil }
     if !pendingWrites.isEmpty { stalledTicks += 1 }
     if role == .leader {
       tickLeader()

@@ -343,8 +343,8 @@ import Testing
     #expect(group.with(1) { $0.propose([[2]]) } == .appended(first: 3, last: 3))
   }
 
-  @Test(arguments: [(4, true), (5, false)])
-  func transfereeWaitsBrieflyForItsPromotion(ticks: Int, campaigns: Bool) {
+  @Test(arguments: [(4, false, true), (5, false, false), (0, true, false)])
+  func transfereeWaitsBrieflyForItsPromotion(ticks: Int, leaderGoesOn: Bool, campaigns: Bool) {
     var entries = log(1)
     entries[0].kind = .configurationChange
     var core = makeCore(
@@ -352,6 +352,11 @@ import Testing
     #expect(take(&core)?.committed.count == 1)
     core.step(Message(kind: .timeoutNow, to: 2, from: 1, term: 1))
     for _ in 0..<ticks { core.tick() }
+    if leaderGoesOn {
+      let next = [log(1, 1)[1]]
+      core.step(
+        Message(kind: .append, to: 2, from: 1, term: 1, logTerm: 1, index: 1, entries: next))
+    }
     #expect(core.role == .follower)
     core.applyConfChange(ConfChange(kind: .addNode, nodeID: 2))
     core.applied(through: 1)
