@@ -70,7 +70,7 @@ public enum Limits {
   public static let watcherPatience: Duration = .seconds(2)
   /// The longest time for which writes are held back at once, so that such a watcher catches up.
   public static let watcherHoldMax: Duration = .milliseconds(400)
-  /// The small writes that may pass such a hold in each tick.
+  /// The clients that may each pass such a hold with one small write in a tick.
   public static let watcherHoldExemptions = 10
   /// For this long it may even lose ground, because revisions differ in size.
   public static let watcherGrace: Duration = .seconds(60)

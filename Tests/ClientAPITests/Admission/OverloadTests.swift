@@ -154,7 +154,7 @@ import Testing
     }
     for _ in 0..<2 {
       server.receive(.tick)
-      for _ in 0..<Limits.watcherHoldExemptions { #expect(try isServed()) }
+      #expect(try isServed())
     }
     #expect(try !isServed())
   }

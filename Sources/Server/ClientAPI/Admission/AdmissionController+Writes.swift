@@ -78,7 +78,7 @@ extension AdmissionController {
       memory: settings.memory.queued, now: now, deadline: deadline)
     if let urgent {
       write.admit(to: urgent, charging: write.fairCost, now: now)
-    } else if account.hasQueued || !admitIfThereIsRoom(write, account, now: now) {
+    } else if account.hasQueued || !admitIfThereIsRoom(write, of: client, account, now: now) {
       if let refusal = refusalToQueue(write, account) { return .refused(refusal) }
       write.enqueue(bytes: bytes)
       writes.queue.append(write, cost: write.fairCost, of: client)
@@ -104,12 +104,12 @@ extension AdmissionController {
     return write
   }
 
-  private func admitIfThereIsRoom(_ write: PendingWrite, _ account: WriteAccount, now: Instant)
-    -> Bool
-  {
+  private func admitIfThereIsRoom(
+    _ write: PendingWrite, of client: ClientIdentity, _ account: WriteAccount, now: Instant
+  ) -> Bool {
     let isExempt =
       throttle.holdsWrites && write.isSmall && account.inFlight.used == 0
-      && throttle.takeExemption()
+      && throttle.takeExemption(for: client)
     let room = room(now: now, ignoringHold: isExempt)
     guard account.inFlight.used < room.perClient else { return false }
     if writes.inFlight.used < room.total {

@@ -8,20 +8,19 @@ struct WatcherThrottle {
   var level = WriteYield.no
   private var isBetweenHolds = false
   private var holdEnd = Instant.zero
-  private var exemptionsLeft = Limits.watcherHoldExemptions
+  private var exemptedSinceTick: Set<ClientIdentity> = []
 
   var holdsWrites: Bool { level != .no && !isBetweenHolds }
 
   /// Whether the only write of a client, a small one, may pass the hold. Busy clients soon have a
   /// write in the queue, which leaves the exemptions to those that write little.
-  mutating func takeExemption() -> Bool {
-    guard exemptionsLeft > 0 else { return false }
-    exemptionsLeft -= 1
-    return true
+  mutating func takeExemption(for client: ClientIdentity) -> Bool {
+    exemptedSinceTick.count < Limits.watcherHoldExemptions
+      && exemptedSinceTick.insert(client).inserted
   }
 
   mutating func tick(now: Instant) {
-    exemptionsLeft = Limits.watcherHoldExemptions
+    exemptedSinceTick.removeAll()
     if !holdsWrites { holdEnd = now + Limits.watcherHoldMax }
     isBetweenHolds = now >= holdEnd
   }
