@@ -35,7 +35,7 @@ def test_it_gets_every_event_and_slows_down_no_other_member(api):
             if len(revisions) > 150 and not is_overtaken:
                 kv.Compact(api.rpc.CompactionRequest(revision=compacted), timeout=30)
                 is_overtaken = True
-            has_throttled = has_throttled or watched.metric(THROTTLES) == 1
+            has_throttled = has_throttled or (is_overtaken and watched.metric(THROTTLES) == 1)
             time.sleep(len(response.events) * VALUE_BYTES / READ_BYTES_PER_SECOND)
         assert revisions == list(range(2, compacted + 1))
         assert writer.poll() is None and has_throttled

@@ -159,6 +159,12 @@ import Testing
     #expect(try !isServed())
   }
 
+  @Test func manyConnectionsDoNotUndoAHoldForWatchers() {
+    var throttle = WatcherThrottle()
+    let exempt = (UInt64(0)..<100).filter { throttle.takeExemption(for: .connection($0)) }
+    #expect(exempt.count == 10)
+  }
+
   @Test func writesWaitOnlyForAnApplyLagThatLasts() throws {
     server.member.raftStatus.commit = 20_000
     #expect(try areServed(put(1)), "it may be one large batch")
