@@ -6,6 +6,7 @@ import signal
 import subprocess
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from certificates import Authority
@@ -144,3 +145,16 @@ def test_the_traffic_of_kubernetes(kind):
         assert 0.85 < counts["txn"] / counts["all"] < 0.98
         rows = json.loads(cluster.ctl("get", "--prefix", "bench/registry/", "-w", "json", check=True).stdout)["kvs"]
         assert {len(row["value"]) for row in rows} == {668, 4000}, "500 and 3,000 bytes in base64"
+
+
+@pytest.mark.extended
+def test_kubernetes_traffic_is_reported_although_the_cluster_is_gone():
+    with Cluster(("apus",)) as cluster, ThreadPoolExecutor() as pool:
+        member = cluster.leader()
+        running = pool.submit(run, "kubernetes", "--nodes=3000", "--api-servers=1", "--duration=10", "--json", "-e", member.endpoint)
+        until(lambda: member.status()["header"]["revision"] > 200, 20)
+        member.kill()
+        result = running.result()
+        report = json.loads(result.stdout)
+        assert result.returncode == 1 and report["results"]["txn"]["count"] > 0 and "revisions" not in report
+        assert any("could not check" in error for error in report["errors"])

@@ -68,7 +68,7 @@ struct KubernetesCommand: AsyncParsableCommand {
     let caches = try (0..<apiServers).map { _ in
       WatchCache(try access.client(), prefix: prefix, from: first)
     }
-    let compactor = Task { try await compact(client) }
+    let compactor = Task { try await compact(client, from: first - 1) }
     defer { compactor.cancel() }
 
     let plan = LoadPlan(
@@ -81,7 +81,13 @@ struct KubernetesCommand: AsyncParsableCommand {
     var report = Report(command: "kubernetes", result, generatorCPU: processorSeconds() - before)
 
     var events = Latencies()
-    let last = try await revision(client)
+    // The measurement is worth reporting even if the cluster no longer answers.
+    var last: Int64?
+    do {
+      last = try await revision(client)
+    } catch {
+      report.errors["could not check that all events arrived: \(error)"] = 1
+    }
     for cache in caches {
       let (latencies, problems) = await cache.finish(at: last)
       events.add(latencies)
@@ -91,10 +97,10 @@ struct KubernetesCommand: AsyncParsableCommand {
     if events.count > 0 {
       report.rows.append(ReportRow(name: "event", latencies: events, perSecond: perSecond))
     }
-    report.facts += [
-      ("offered_per_second", .rounded(plan.rate)), ("revisions", .int(Int(last - first + 1))),
-    ]
+    report.facts.append(("offered_per_second", .rounded(plan.rate)))
+    if let last { report.facts.append(("revisions", .int(Int(last - first + 1)))) }
     try output.show(report)
+    if last == nil { throw ExitCode(1) }
   }
 
   private var workload: Workload {
@@ -115,9 +121,9 @@ struct KubernetesCommand: AsyncParsableCommand {
   }
 
   /// Keeps one interval of history, as the API server does. A failed attempt waits for the next.
-  private func compact(_ client: EtcdClient) async throws {
+  private func compact(_ client: EtcdClient, from start: Int64) async throws {
     guard compactionInterval > 0 else { return }
-    var previous = try await revision(client)
+    var previous = start
     while true {
       try await Task.sleep(for: .seconds(compactionInterval))
       do {

@@ -54,10 +54,11 @@ final class WatchCache: Sendable {
       }
   }
 
-  /// Waits until every revision up to `last` has produced its event, then ends the watches.
-  func finish(at last: Int64) async -> (latencies: Latencies, problems: [String]) {
+  /// Waits until every revision up to `last`, if known, has produced its event, then ends the watches.
+  func finish(at last: Int64?) async -> (latencies: Latencies, problems: [String]) {
     let deadline = Instant.now + Self.patience
-    var missing: Int { Int(last - first + 1) - received.state.withLock { $0.latencies.count } }
+    let expected = last.map { Int($0 - first + 1) } ?? 0
+    var missing: Int { expected - received.state.withLock { $0.latencies.count } }
     while missing > 0, Instant.now < deadline { try? await Task.sleep(for: .milliseconds(50)) }
     for watch in watches { watch.cancel() }
     client.close()
