@@ -184,7 +184,8 @@ def kubernetes(kind: str, scale: float, seconds: int = 600) -> str:
             finally:
                 process.kill()
         writes, events = report["results"]["txn"], report["results"]["event"]
+        missing = f"{3 * report['revisions'] - events['count']} events missing" if "revisions" in report else "events not checked"
         return (f"{writes['per_second']:,.0f} writes/s, p50 {writes['p50'] / 1000:,.1f} ms, p99 {writes['p99'] / 1000:,.0f} ms; "
-                f"{sum(report['errors'].values()):,} failed; {3 * report['revisions'] - events['count']} events missing; "
+                f"{sum(report['errors'].values()):,} failed; {missing}; "
                 f"anonymous RSS per member: {', '.join(memory)} MiB; database: {', '.join(sizes)} MiB; "
                 f"written to the device: {(written_mib(cluster.folder) - written) / 1024:.1f} GiB")

@@ -67,7 +67,8 @@ def columns(before: list[Scrape], after: list[Scrape]) -> dict[str, float]:
 def measure(kind: str, nodes: int, rate: int, seconds: float) -> None:
     with Cluster((kind,) * 3, flags=LARGE_QUOTA) as cluster:
         cluster.leader()
-        command = [str(BENCH), "kubernetes", f"--nodes={nodes}", f"--duration={seconds}", f"--compaction-interval={min(30, seconds / SAMPLES)}",
+        # The load must outlast the samples, because the generator handles SIGINT only while it sends.
+        command = [str(BENCH), "kubernetes", f"--nodes={nodes}", f"--duration={seconds + 600}", f"--compaction-interval={min(30, seconds / SAMPLES)}",
                    f"--node-interval={nodes / rate}", f"--api-servers={API_SERVERS}", "-e", ",".join(cluster.endpoints), "--json", "--quiet"]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
             try:
@@ -86,12 +87,16 @@ def measure(kind: str, nodes: int, rate: int, seconds: float) -> None:
                 process.send_signal(signal.SIGSTOP)
                 stopped = time.monotonic()
                 until(lambda: not any(each["etcd_server_proposals_pending"] for each in scrape_all(cluster)), 180)
-                cluster.ctl("put", "after", "the load", check=True)
+                # Unlike a put, this write adds no revision, whose event the generator would miss.
+                cluster.ctl("del", "absent", check=True)
                 print(f"No write is pending {time.monotonic() - stopped:.1f} s after the load.")
                 process.send_signal(signal.SIGINT)
                 process.send_signal(signal.SIGCONT)
-                for error, count in json.loads(process.communicate(timeout=180)[0])["errors"].items():
+                report = json.loads(process.communicate(timeout=180)[0])
+                for error, count in {**report["errors"], "not sent or not answered": report["unanswered"]}.items():
                     print(f"{count:9,}  {error}")
+                if process.returncode:
+                    raise SystemExit("apus-bench failed, so this list is incomplete.")
             finally:
                 process.kill()
 
