@@ -53,7 +53,7 @@ public struct Autopilot: Sendable {
           id: observation.id, leader: observation.leader, isAutomatic: settings.isAutomatic,
           isLeaving: settings.isLeaving, priority: settings.priority, canLead: observation.canLead,
           listed: settings.listed, refusals: refusals, delays: observation.delays,
-          hasSpace: observation.hasSpace, hasLaggingWatchers: observation.hasLaggingWatchers)))
+          hasSpace: observation.hasSpace)))
   }
 
   /// The report for requests, without the lists that grow over a cluster's life.

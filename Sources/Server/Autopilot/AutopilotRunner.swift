@@ -14,10 +14,6 @@ package protocol AutopilotHost: DelayMeter {
   var lacksDiskSpace: Bool { get }
   /// See ``LeaderFitness/freeBytes``. It does not return while a file system hangs.
   func measureFreeBytes() async -> Int64?
-  /// Whether lagging watchers of this member need fewer writes at the other members.
-  var watchersNeedPeers: Bool { get }
-  /// Slows this member's writes down for a moment.
-  func yieldToPeer()
   func send(_ input: RaftInput)
   func propose(_ change: MembershipChange)
 }
@@ -33,7 +29,6 @@ package actor AutopilotRunner: ProtocolActor {
   private var autopilot: Autopilot
   private var obstacles: ObstacleLog
   private var fitness = LeaderFitness()
-  private var relief = WatcherRelief()
   private var objection: String?
   private var measurementDeadline = Instant.never
   private var lacksSpaceUntil = Instant.zero
@@ -59,12 +54,6 @@ package actor AutopilotRunner: ProtocolActor {
         try await runtime.sleep(for: interval)
         checkFitness()
         if isComparisonDue(after: interval) { tasks.addTask { _ = try await self.compare() } }
-        if host.watchersNeedPeers || !relief.isDormant {
-          if host.watchersNeedPeers { logYielding(to: host.raft.id) }
-          for member in relief.takeDue(observe(), now: runtime.now) {
-            tasks.addTask { try await self.askAboutWatchers(member) }
-          }
-        }
         if autopilot.isDormant, objection == nil { continue }
         let observation = observe()
         let output = autopilot.step(observation, now: runtime.now)
@@ -87,7 +76,6 @@ package actor AutopilotRunner: ProtocolActor {
     let observation = observe()
     if let report = Report(json: body) {
       autopilot.received(report, now: runtime.now)
-      relief.heard(report.member?.pilot, observation.view)
     }
     return PeerResponse(json: autopilot.report(observation))
   }
@@ -116,22 +104,6 @@ package actor AutopilotRunner: ProtocolActor {
       isDiskFull: fitness.isDiskFull, sending: autopilot.request(observe()))
   }
 
-  private func askAboutWatchers(_ member: MemberID) async throws {
-    defer { relief.finishedAsking(member) }
-    let observation = observe()
-    let report = try await runtime.ask(
-      member, in: observation.view, autopilot.request(observation),
-      timeout: host.configuration.requestTimeout)
-    guard relief.heard(report, observation.view) else { return }
-    host.yieldToPeer()
-    logYielding(to: member)
-  }
-
-  private func logYielding(to member: MemberID) {
-    guard relief.isLogDue(now: runtime.now) else { return }
-    log.warn("slowing writes down for lagging watchers", ("at-member-id", member.hex))
-  }
-
   private func measureDisks() async throws {
     while true {
       measurementDeadline = runtime.now + electionTimeout * 10
@@ -158,9 +130,6 @@ package actor AutopilotRunner: ProtocolActor {
     observation.canLead = fitness.objection == nil
     observation.hasSpace = !fitness.isDiskFull
     observation.delays = slowness.assumeIsolated { $0.delays }
-    // One slow member must not slow the others down.
-    observation.hasLaggingWatchers =
-      host.watchersNeedPeers && !slowness.assumeIsolated { $0.isSlow }
     return observation
   }
 

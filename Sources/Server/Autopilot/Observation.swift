@@ -23,7 +23,6 @@ public struct Observation: Sendable {
   /// See ``LeaderFitness``.
   public var canLead = true
   var hasSpace = true
-  var hasLaggingWatchers = false
   var delays: Delays = [:]
   /// Empty unless this member leads.
   var progress: [MemberID: Progress] = [:]

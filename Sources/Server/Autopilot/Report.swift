@@ -84,6 +84,4 @@ public struct PilotReport: Codable, Equatable, Sendable {
   /// See ``DelayHistory/reported``. Nil in earlier releases, like `hasSpace`.
   public var delays: Delays?
   public var hasSpace: Bool?
-  /// See ``WatcherRelief``.
-  public var hasLaggingWatchers: Bool?
 }

@@ -91,8 +91,6 @@ struct SimulatedMemberHost: PeerGuardHost, AutopilotHost, AppliedState, @uncheck
 
   var isDamaged: Bool { valueDamage != nil }
   var lacksDiskSpace: Bool { false }
-  var watchersNeedPeers: Bool { false }
-  func yieldToPeer() {}
   func measureFreeBytes() -> Int64? { nil }
   var processorTime: Duration { .zero }
   var quorumRoundTrip: Duration? { nil }

@@ -44,8 +44,7 @@ actor SlownessMonitor: ProtocolActor {
   }
 
   var delays: Delays { history.reported }
-  var isSlow: Bool { cause != nil }
-  var isOrWasSlow: Bool { isSlow || runtime.now < probation.end }
+  var isOrWasSlow: Bool { cause != nil || runtime.now < probation.end }
 
   func gaveWay() { probation.begin(now: runtime.now) }
 

@@ -142,9 +142,6 @@ extension MemberProtocolHost: AutopilotHost {
 
   var isDamaged: Bool { metrics.isDamaged.value != 0 || metrics.isWALDamaged.value != 0 }
   var lacksDiskSpace: Bool { keyValueStore.status.lacksDiskSpace }
-  var watchersNeedPeers: Bool { keyValueStore.status.watchersNeedPeers }
-
-  func yieldToPeer() { keyValueStore.inbox.send(.watch([.yieldToPeer])) }
 
   func measureFreeBytes() async -> Int64? {
     let paths = [configuration.directory.wal, configuration.directory.store]
