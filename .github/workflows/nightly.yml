@@ -23,6 +23,7 @@ jobs:
           - scripts/faults
           - scripts/procedures
           - scripts/procedures --seeds 1..300
+          - scripts/places --seeds "${GITHUB_RUN_NUMBER}00..${GITHUB_RUN_NUMBER}99"
           - scripts/sanitize address
           - scripts/sanitize thread
           - scripts/sanitize cluster

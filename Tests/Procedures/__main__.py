@@ -2,25 +2,17 @@
 Without plans or seeds, it runs all named plans."""
 
 import argparse
-import collections
 import inspect
 import sys
 import textwrap
 import time
-from concurrent.futures import ThreadPoolExecutor, as_completed
 
+from contest import seeds, tally
 from harness import PROGRAMS
 
-from .comparison import BOTH, ONLY_ETCD, VERDICTS, report, run, verdict
+from .comparison import ONLY_ETCD, VERDICTS, judge, run
 from .deployment import TIMEOUT
 from .plans import NAMED, PROCEDURES, draw, parse, variants
-
-
-def seeds(text: str) -> range:
-    first, _, last = text.partition("..")
-    if not (numbers := range(int(first), int(last or first) + 1)):
-        raise ValueError(text)
-    return numbers
 
 
 def print_catalogue() -> None:
@@ -34,15 +26,8 @@ def print_catalogue() -> None:
 def compare(name: str, plan: str, reference: str, timeout: float) -> tuple[str, str]:
     """Returns the verdict and the text to print."""
     began = time.monotonic()
-    with ThreadPoolExecutor() as pair:
-        etcd, apus = pair.map(lambda kind: run(plan, kind, timeout), [reference, "apus"])
-    # Some plans are races, such as a restore under the IDs of a running cluster. etcd must not win by luck.
-    for _ in range(2):
-        if verdict(etcd, apus) == ONLY_ETCD:
-            etcd = run(plan, reference, timeout)
-    result = verdict(etcd, apus)
-    heading = f"{name}: {result} ({time.monotonic() - began:.0f} s)\n"
-    return result, heading + ("" if result == BOTH else report(plan, etcd, apus))
+    result, text = judge(plan, lambda kind: run(plan, kind, timeout), reference)
+    return result, f"{name}: {result} ({time.monotonic() - began:.0f} s)\n{text}"
 
 
 def main() -> int:
@@ -67,19 +52,9 @@ def main() -> int:
     except ValueError as error:
         parser.error(str(error))
 
-    tally: collections.Counter[str] = collections.Counter()
-    pool = ThreadPoolExecutor(arguments.jobs)
-    try:
-        jobs = [pool.submit(compare, name, plan, arguments.etcd, arguments.timeout)
-                for name, plan in (plans or NAMED).items()]
-        for job in as_completed(jobs):
-            result, text = job.result()
-            tally[result] += 1
-            print(text, end="", flush=True)
-    finally:
-        pool.shutdown(cancel_futures=True)
-    print(", ".join(f"{each}: {tally[each]}" for each in VERDICTS))
-    return 1 if tally[ONLY_ETCD] else 0
+    counts = tally(lambda case: compare(*case, arguments.etcd, arguments.timeout), (plans or NAMED).items(), arguments.jobs)
+    print(", ".join(f"{each}: {counts[each]}" for each in VERDICTS))
+    return 1 if counts[ONLY_ETCD] else 0
 
 
 sys.exit(main())

@@ -2,8 +2,10 @@
 
 import os
 import re
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from contest import Contest
 from harness import Member
 
 from .deployment import TIMEOUT, Deployment, Failure
@@ -52,6 +54,20 @@ def verdict(etcd: Outcome, apus: Outcome) -> str:
     if apus.lost - etcd.lost:
         return ONLY_ETCD
     return NEITHER if apus.failure else BOTH
+
+
+def judge(plan: str, run: Callable[[str], Outcome], reference: str = "etcd35") -> tuple[str, str]:
+    """Returns the verdict and its report. Some plans are races, such as a restore under the IDs of a running cluster,
+    so the server that fails in more rounds loses."""
+    def failures(etcd: Outcome, apus: Outcome) -> list[list[str]]:
+        return [[] if verdict(etcd, apus) in (BOTH, winner) else [plan] for winner in (ONLY_ETCD, ONLY_APUS)]
+
+    contest = Contest(run, failures, reference)
+    if not contest.etcd and not contest.apus:
+        return BOTH, ""
+    result = ONLY_ETCD if contest.lost else ONLY_APUS if contest.etcd[plan] > contest.apus[plan] else NEITHER
+    example = max(contest.outcomes, key=lambda pair: verdict(*pair) == result)
+    return result, f"  {contest.score(plan)}\n{report(plan, *example)}"
 
 
 def report(plan: str, etcd: Outcome, apus: Outcome) -> str:

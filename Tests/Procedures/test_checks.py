@@ -2,7 +2,7 @@
 
 import pytest
 
-from .comparison import BOTH, NEITHER, ONLY_APUS, ONLY_ETCD, Outcome, verdict
+from .comparison import BOTH, NEITHER, ONLY_APUS, ONLY_ETCD, Outcome, judge, verdict
 from .deployment import Deployment, Failure
 from .plans import PROCEDURES, draw, parse, variants
 
@@ -13,6 +13,15 @@ def test_verdicts():
     assert verdict(well, late) == verdict(late, early) == verdict(late, lossy) == ONLY_ETCD
     assert verdict(late, well) == verdict(early, late) == ONLY_APUS
     assert verdict(lossy, late) == verdict(lossy, lossy) == NEITHER
+
+
+@pytest.mark.parametrize(("etcd", "apus", "expected"), [
+    (".", ".", BOTH), ("x", ".", ONLY_APUS), ("..", "xx", ONLY_ETCD), ("x..", "xxx", ONLY_ETCD), (".x.", "xxx", ONLY_ETCD),
+    ("...", "x..", ONLY_ETCD), ("..x", "x..", NEITHER), ("xxx", "xxx", NEITHER)])
+def test_both_servers_are_repeated_and_their_failures_counted(etcd, apus, expected):
+    rounds = {"etcd35": list(etcd), "apus": list(apus)}
+    assert judge("plan", lambda kind: Outcome(2, "down") if rounds[kind].pop(0) == "x" else Outcome(3))[0] == expected
+    assert not any(rounds.values())
 
 
 def test_the_nightly_seeds_reach_every_variant():

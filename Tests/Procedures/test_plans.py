@@ -2,7 +2,7 @@
 
 import pytest
 
-from .comparison import ONLY_ETCD, report, run, verdict
+from .comparison import ONLY_ETCD, judge, report, run
 from .plans import NAMED, draw
 
 
@@ -17,5 +17,6 @@ def test_named_plan(name):
 def test_random_plan(seed):
     plan = draw(seed)
     if (apus := run(plan, "apus")).failure:
-        etcd = run(plan, "etcd35")
-        assert verdict(etcd, apus) != ONLY_ETCD, report(plan, etcd, apus)
+        first = {"apus": apus}  # This failure counts as the first round.
+        result, text = judge(plan, lambda kind: first.pop(kind, None) or run(plan, kind))
+        assert result != ONLY_ETCD, text

@@ -1,0 +1,157 @@
+"""Builds a place for one kind of server, and runs its clients and its event."""
+
+import asyncio
+import contextlib
+import random
+from collections import defaultdict
+from time import monotonic
+
+from slow_syncs import SlowSyncs
+
+from . import events
+from .channel import CallError
+from .clients import RPC, Session, insist
+from .link import open_link
+from .place import Client
+from .verdict import Record, Records, p90
+
+LISTED_VALUE = 10_000
+
+
+class Disk:
+    """Is fast until it is given a host, which keeps the setup short."""
+
+    def __init__(self, name):
+        self.host, self.extra, self.stalled_until = None, 0, 0
+        self.random = random.Random(name)
+
+    def start(self, member):
+        SlowSyncs(member.start).delay = self.sync_time
+
+    def stall(self, seconds):
+        self.stalled_until = monotonic() + seconds
+
+    def sync_time(self):
+        if not self.host:
+            return 0
+        spike = self.host.spike if self.random.random() < 0.2 else 0
+        return max(self.host.sync + spike + self.extra, self.stalled_until - monotonic())
+
+
+class Site:
+    def __init__(self, place, cluster):
+        self.place, self.cluster = place, cluster
+        self.disks = [Disk(member.name) for member in cluster.members]
+        self.running = list(cluster.members)
+        self.records = defaultdict(Record)
+        # The key and the start time of each acknowledged put, by its revision.
+        self.writes = {}
+        self.closed = asyncio.Event()
+        # How late the timers of this process fire, which shows how busy the machine is.
+        self.lags = []
+
+    async def run(self, rendezvous):
+        """Returns the record of each client. `rendezvous` waits until the other server is set up too."""
+        try:
+            await self.start_members()
+            await self.fill()
+            await asyncio.to_thread(rendezvous)
+            await self.move_leader(0, 40)
+            for disk, host in zip(self.disks, self.place.hosts, strict=True):
+                disk.host = host
+            async with asyncio.TaskGroup() as self.tasks:
+                await self.play()
+            for member in self.running:
+                if member.process.poll() is not None:
+                    self.records["supervisor"].failures[f"{member.name} exited with {member.process.returncode}"] += 1
+            return Records(self.records, lag=p90(self.lags))
+        finally:
+            for member in self.cluster.members:
+                member.kill()
+            await asyncio.sleep(0.1)  # The links finish accepting, or else asyncio warns of them.
+
+    async def play(self):
+        await self.start_clients(self.place.clients)
+        await asyncio.sleep(2 + 2 * self.place.slowest_sync)
+        await getattr(events, self.place.event)(self, self.place.strength)
+        # The event dominates the p90 of the others. This client shows the harm that lasts.
+        await self.start_clients([Client("latecomer", ("put",), self.place.clients[0].member, rate=5)])
+        await asyncio.sleep(4)
+        self.closed.set()
+
+    # Setup
+
+    async def start_members(self):
+        place, members = self.place, self.cluster.members
+        urls = [member.peer_url for member in members]
+
+        def distance_of_caller(head):
+            # A member names itself in the header X-PeerURLs.
+            return sum(host.distance for host, url in zip(place.hosts, urls, strict=True) if url.encode() in head)
+
+        if any(host.distance for host in place.hosts):
+            ports = [await open_link(member.peer_port, lambda head, host=host: host.distance + distance_of_caller(head))
+                     for member, host in zip(members, place.hosts, strict=True)]
+            urls = [f"http://127.0.0.1:{port}" for port in ports]
+        self.cluster.initial_cluster = ",".join(f"{member.name}={url}" for member, url in zip(members, urls, strict=True))
+        for member, disk, url in zip(members, self.disks, urls, strict=True):
+            member.environment["GOMAXPROCS"] = str(place.cpus)
+            member.flags = [f"--initial-advertise-peer-urls={url}", f"--election-timeout={place.election_timeout * 1000:.0f}",
+                            f"--heartbeat-interval={max(50, place.election_timeout * 100):.0f}"]
+            if member.kind == "apus":
+                # This is the budget that Apus derives from a cgroup's limit. etcd does not read that limit.
+                member.flags.append(f"--memory-budget={place.memory // 4}")
+            disk.start(member)
+        self.supervisors = [await self.connect(Client("supervisor", (), number)) for number in range(len(members))]
+
+    async def fill(self):
+        sizes = {f"settings/{client.name}": client.size for client in self.place.clients}
+        if any("list" in client.habits for client in self.place.clients):
+            sizes |= {f"list/{number}": LISTED_VALUE for number in range(self.place.list_size // LISTED_VALUE)}
+        puts = [{"request_put": {"key": key.encode(), "value": b"v" * size}} for key, size in sizes.items()]
+        for first in range(0, len(puts), 100):
+            await insist(self.supervisors[0].kv.Txn, RPC.TxnRequest(success=puts[first:first + 100]))
+        self.ids = [(await insist(each.kv.Range, RPC.RangeRequest(key=b"none"))).header.member_id for each in self.supervisors]
+
+    # For clients and events
+
+    async def leads(self, number):
+        with contextlib.suppress(CallError):
+            return (await self.supervisors[number].maintenance.Status(RPC.StatusRequest(), timeout=15)).leader == self.ids[number]
+        return False
+
+    async def move_leader(self, number, timeout):
+        async with asyncio.timeout(timeout):
+            while not await self.leads(number):
+                for session in self.supervisors:
+                    with contextlib.suppress(CallError):  # All but the leader refuse.
+                        await session.maintenance.MoveLeader(RPC.MoveLeaderRequest(targetID=self.ids[number]), timeout=5)
+                await asyncio.sleep(0.1)
+
+    async def connect(self, client):
+        return await Session.open(self, client)
+
+    async def start_watch(self, session, directory):
+        self.spawn(session.watch(directory))
+        try:
+            await asyncio.wait_for(session.is_watching.wait(), 20)
+        except TimeoutError:
+            session.fail("watch", "was not created")
+
+    async def start_clients(self, clients):
+        sessions = [await self.connect(client) for client in clients]
+        # The watches come first, so that they are owed every write.
+        await asyncio.gather(*(self.start_watch(each, "live") for each in sessions if "watch" in each.client.habits))
+        for session in sessions:
+            for habit in session.client.habits:
+                if habit != "watch":
+                    self.spawn(getattr(session, habit)())
+
+    def spawn(self, work):
+        return self.tasks.create_task(work)
+
+    async def is_open_after(self, seconds):
+        due = monotonic() + seconds
+        await asyncio.sleep(seconds)
+        self.lags.append(monotonic() - due)
+        return not self.closed.is_set()

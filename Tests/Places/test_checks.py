@@ -1,0 +1,62 @@
+"""The suite's own checks can fail, and its places are as slow as they claim."""
+
+from collections import Counter
+
+import pytest
+
+from .comparison import PROCESSES, judge, report, run
+from .place import EVENTS, Client, Host, Place, draw
+from .verdict import Record, Records, payers
+
+
+def record(*puts, failures=0, **others):
+    return Record(Counter(["put: refused"] * failures), {"put": puts, **others})
+
+
+@pytest.mark.parametrize(("etcd", "apus", "pays"), [
+    (record(0.1), record(0.219), False),
+    (record(0.1), record(0.221), True),
+    (record(0.1), record(9, *[0.1] * 9), False),
+    (record(0.1), record(9, 9, *[0.1] * 8), True),
+    (record(0.1), record(0.1, failures=1), True),
+    (record(0.1, failures=1), record(9, failures=5), False),
+    (record(0.1, list=[1]), record(*[0.1] * 99, list=[3]), True),
+    (record(0.1), Record(), True)])
+def test_the_rule(etcd, apus, pays):
+    assert apus.is_worse_than(etcd) == pays
+
+
+def test_one_client_neither_excuses_nor_hides_another():
+    etcd = {"a": record(1, failures=1), "b": record(*[9] * 99), "c": record(0.01)}
+    assert payers({"a": record(1), "b": record(*[0.01] * 99), "c": record(1)}, etcd) == {"c"}
+
+
+# Each character is a round, and names the client that fails in it.
+@pytest.mark.parametrize(("etcd", "apus", "lost"), [
+    (".", ".", []), ("a", "a", []), ("..", "aa", ["a"]), ("...", "a.a", ["a"]), ("...", "a..", []), ("...", "ab.", []),
+    (".a", "a.", []), (".a.", "aaa", ["a"])])
+def test_the_same_client_must_pay_again(etcd, apus, lost):
+    rounds = {"etcd35": list(etcd), "apus": list(apus)}
+
+    def scripted(kind):
+        failing = rounds[kind].pop(0)
+        return Records({name: record(1, failures=name == failing) for name in "ab"})
+
+    contest = judge(scripted)
+    assert contest.lost == lost
+    assert ("a PAYS" in report(contest, is_verbose=False)) == bool(lost)
+    assert not any(rounds.values())
+
+
+def test_a_hundred_seeds_reach_every_event():
+    assert {draw(seed).event for seed in range(1, 101)} == EVENTS.keys()
+
+
+def test_clients_notice_disks_distances_links_and_a_dead_member(tmp_path):
+    clients = (Client("writer", ("put",), 1), Client("lister", ("list",), 1, bandwidth=100_000),
+               Client("stranded", ("watch", "lease"), 0))
+    place = Place((Host(sync=0.2, distance=0.05, spike=0),) * 3, clients, "dead_leader", list_size=100_000)
+    records = run(place, "apus", PROCESSES.Barrier(1), tmp_path)
+    assert min(records["writer"].latencies["put"]) >= 0.3
+    assert min(records["lister"].latencies["list"]) >= 0.9
+    assert {text.partition(":")[0] for text in records["stranded"].failures} == {"watch", "lease"}

@@ -1,0 +1,44 @@
+"""The rule, for each client on its own: if etcd fails none of its calls, leases and watches, neither does Apus,
+and its p90 is at most twice etcd's plus 20 ms."""
+
+import math
+from collections import Counter, defaultdict
+from dataclasses import dataclass, field
+
+FACTOR, ALLOWANCE = 2, 0.02
+
+
+@dataclass
+class Record:
+    """How one client has fared."""
+
+    failures: Counter = field(default_factory=Counter)
+    # By the kind of call, so that many quick renewals do not hide a slow list.
+    latencies: dict = field(default_factory=lambda: defaultdict(list))
+
+    def __str__(self):
+        return "; ".join([f"{count} x {text}" for text, count in self.failures.most_common(3)] + [
+            f"{kind}: p90 of {p90(times) * 1000:.0f} ms in {len(times)}" for kind, times in sorted(self.latencies.items())
+        ]) or "no failure"
+
+    def is_worse_than(self, other):
+        return not other.failures and (bool(self.failures) or any(
+            kind not in self.latencies or p90(self.latencies[kind]) > FACTOR * p90(times) + ALLOWANCE
+            for kind, times in other.latencies.items()))
+
+
+class Records(dict):
+    """The records of a run by the client's name, and the p90 of the delay that the machine added to the clients' timers."""
+
+    def __init__(self, records, lag=0):
+        super().__init__(records)
+        self.lag = lag
+
+
+def p90(times):
+    return sorted(times)[math.ceil(len(times) * 0.9) - 1]
+
+
+def payers(records, reference):
+    """Returns the names of the clients that fare worse than in the reference."""
+    return {name for name, record in reference.items() if records.get(name, Record()).is_worse_than(record)}
