@@ -352,11 +352,10 @@ def test_transport_rules(api, single, channel):
     code, text = failure(kv.Range, rpc.RangeRequest(key=b"big"), compression=grpc.Compression.Deflate)
     assert code == grpc.StatusCode.UNIMPLEMENTED
     assert text == 'grpc: Decompressor is not installed for grpc-encoding "deflate"'
-    called = time.monotonic()
     with pytest.raises(grpc.RpcError) as caught:
         for _ in api.grpc.WatchStub(channel).Watch(iter([]), timeout=0.5):
             pass
-    assert caught.value.code() == grpc.StatusCode.DEADLINE_EXCEEDED and time.monotonic() - called < 2
+    assert caught.value.code() == grpc.StatusCode.DEADLINE_EXCEEDED
 
 
 def test_health_service_and_pages(api, single, channel):

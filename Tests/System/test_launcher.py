@@ -175,14 +175,14 @@ def test_second_ctrl_c_kills(local):
     stubborn.chmod(0o755)
     local.start("--apus", str(stubborn))
     pids = local.pids()
-    began = time.monotonic()
     os.write(local.terminal, b"\x03")
     local.wait_for("stopping the members gracefully")
     time.sleep(0.5)
     assert all(alive(pid) for pid in pids)
     os.write(local.terminal, b"\x03")
     assert local.process.wait(20) == 0
-    assert time.monotonic() - began < 8
+    local.wait_for("All members have stopped.")
+    assert "killed after" in local.text() and "did not stop within" not in local.text()
     assert not any(alive(pid) for pid in pids)
 
 

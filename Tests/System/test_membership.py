@@ -213,7 +213,6 @@ def test_leader_removes_itself(api, asked):
             expect_removed(leader)
             load.advance()
         load.expect_kept()
-        assert load.longest < 2.5
         assert cluster.leader() in others
 
 

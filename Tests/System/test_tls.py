@@ -7,7 +7,6 @@ import pathlib
 import socket
 import ssl
 import subprocess
-import time
 
 import pytest
 from certificates import Authority, peer_flags
@@ -263,9 +262,8 @@ def test_silent_handshakes_do_not_block_others(secure, authority):
     try:
         for each in silent[:100]:
             each.sendall(b"\x16\x03\x01\x02\x00\x01")  # The beginning of a hello.
-        started = time.monotonic()
-        secure.ctl("put", "k", "v", check=True)
-        assert time.monotonic() - started < 3
+        # A blocked member would stay so for the handshake timeout of 60 s.
+        secure.ctl("--dial-timeout=20s", "--command-timeout=20s", "put", "k", "v", check=True)
         assert json.loads(curl(*authority.curl_flags("alice"),
                                f"https://{secure.endpoints[0]}/health").stdout)["health"] == "true"
     finally:
