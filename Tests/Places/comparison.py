@@ -15,7 +15,7 @@ from contest import Contest
 from harness import Cluster
 
 from .site import Site
-from .verdict import ALLOWANCE, payers
+from .verdict import payers
 
 VERDICTS = PASSED, FAILED, NOT_RUN = "passed", "failed", "not run"
 # Each run has its own process, so that the clients of one do not wait for the interpreter lock of another.
@@ -79,8 +79,8 @@ def report(contest, is_verbose):
                     text += f"    etcd: {etcd.get(name)}\n    Apus: {apus.get(name)}\n"
     if excused := [name for name in contest.outcomes[0][0] if all(etcd[name].failures for etcd, _ in contest.outcomes)]:
         text += f"  not judged, because etcd fails them: {', '.join(excused)}\n"
-    if (lag := max(records.lag for pair in contest.outcomes for records in pair)) > ALLOWANCE:
-        text += f"  busy machine: the clients ran {lag * 1000:.0f} ms late; use fewer jobs to judge differences of that order\n"
+    if noise := max(min(records.noise for records in pair) for pair in contest.outcomes):
+        text += f"  busy machine: a p90 was allowed up to {noise * 1000:.0f} ms more\n"
     return text
 
 

@@ -28,7 +28,15 @@ def test_the_rule(etcd, apus, pays):
 
 def test_one_client_neither_excuses_nor_hides_another():
     etcd = {"a": record(1, failures=1), "b": record(*[9] * 99), "c": record(0.01)}
-    assert payers({"a": record(1), "b": record(*[0.01] * 99), "c": record(1)}, etcd) == {"c"}
+    apus = {"a": record(1), "b": record(*[0.01] * 99), "c": record(1)}
+    assert payers(Records(apus), Records(etcd)) == {"c"}
+
+
+def test_a_busy_machine_excuses_only_small_delays():
+    apus = Records({"small": record(0.1), "large": record(1), "failed": record(0.01, failures=1)}, lag=0.02)
+    etcd = {name: record(0.01) for name in apus}
+    assert payers(apus, Records(etcd, lag=0.02)) == {"large", "failed"}
+    assert payers(apus, Records(etcd, lag=0.002)) == {"small", "large", "failed"}
 
 
 # Each character is a round, and names the client that fails in it.

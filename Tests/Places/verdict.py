@@ -6,6 +6,10 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 
 FACTOR, ALLOWANCE = 2, 0.02
+# A put wakes about this many threads in a row, and on a busy machine each of them waits for a CPU.
+WAKEUPS = 10
+# Timers fire this late even on an idle machine, because epoll counts in milliseconds.
+IDLE_LAG = 0.002
 
 
 @dataclass
@@ -21,18 +25,19 @@ class Record:
             f"{kind}: p90 of {p90(times) * 1000:.0f} ms in {len(times)}" for kind, times in sorted(self.latencies.items())
         ]) or "no failure"
 
-    def is_worse_than(self, other):
+    def is_worse_than(self, other, noise=0):
         return not other.failures and (bool(self.failures) or any(
-            kind not in self.latencies or p90(self.latencies[kind]) > FACTOR * p90(times) + ALLOWANCE
+            kind not in self.latencies or p90(self.latencies[kind]) > FACTOR * p90(times) + ALLOWANCE + noise
             for kind, times in other.latencies.items()))
 
 
 class Records(dict):
-    """The records of a run by the client's name, and the p90 of the delay that the machine added to the clients' timers."""
+    """The records of a run by the client's name. `lag` is the p90 of how late the clients' timers fired,
+    and `noise` is the latency that such a busy machine can add to a call."""
 
     def __init__(self, records, lag=0):
         super().__init__(records)
-        self.lag = lag
+        self.noise = WAKEUPS * max(0, lag - IDLE_LAG)
 
 
 def p90(times):
@@ -41,4 +46,6 @@ def p90(times):
 
 def payers(records, reference):
     """Returns the names of the clients that fare worse than in the reference."""
-    return {name for name, record in reference.items() if records.get(name, Record()).is_worse_than(record)}
+    # Only what both runs saw is due to the machine, and not to one server.
+    noise = min(records.noise, reference.noise)
+    return {name for name, record in reference.items() if records.get(name, Record()).is_worse_than(record, noise)}
