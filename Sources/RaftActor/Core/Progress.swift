@@ -35,8 +35,9 @@ struct Progress: Sendable {
   var sentCommit: LogIndex = 0
   /// The newest read round the member confirmed.
   var readRound: UInt64 = 0
-  /// The answer in the present election.
-  var granted: Bool?
+  /// The member's answers to the requests for its vote in this term, and for its pre-vote.
+  var vote: Bool?
+  var preVote: Bool?
   var inflight: Inflight
 
   init(
@@ -65,7 +66,7 @@ struct Progress: Sendable {
     appendDue = false
     sentCommit = 0
     readRound = 0
-    granted = nil
+    (vote, preVote) = (nil, nil)
   }
 
   private mutating func enter(_ state: RaftCore.PeerState) {

@@ -6,6 +6,15 @@ extension RaftCore {
     pendingSnapshot == 0 && isVoter(id)
   }
 
+  /// Whether this member takes part in an election, and its term or its vote is not durable yet.
+  var isSyncingVote: Bool { leader == 0 && (term != durableTerm || vote != durableVote) }
+
+  /// Whether this member can still win its term. A candidate that times out asks for pre-votes, but
+  /// neither its term nor its log changes until it has won those. So the votes of slow members count.
+  private var awaitsVotes: Bool {
+    role == .candidate || role == .preCandidate && members.contains { $0.vote == true }
+  }
+
   /// Starts an election now, as when the election timeout passes.
   public mutating func campaign() {
     guard canCampaign else { return }
@@ -36,7 +45,7 @@ extension RaftCore {
   }
 
   mutating func drawElectionTimeout() {
-    let ticks = configuration.electionTicks
+    let ticks = configuration.electionTicks * backoff.factor
     electionTimeout = ticks + Int(generator.next() % UInt64(ticks))
   }
 
@@ -55,6 +64,7 @@ extension RaftCore {
   // MARK: - Roles
 
   mutating func becomeFollower(term: Term, leader: MemberID) {
+    if leader != 0 { backoff = ElectionBackoff() }
     reset(term: term)
     role = .follower
     self.leader = leader
@@ -66,13 +76,14 @@ extension RaftCore {
     leader = 0
     electionElapsed = 0
     drawElectionTimeout()
-    for slot in members.indices { members[slot].granted = nil }
+    for slot in members.indices { members[slot].preVote = nil }
     requestVotes(kind: .preVote, term: term + 1, context: [])
-    countVote(from: id, granted: true)
+    countPreVote(from: id, granted: true)
   }
 
   /// The own vote counts when `persisted(_:)` covers it.
   private mutating func becomeCandidate(isTransfer: Bool) {
+    backoff.beginRound(voters: confState.voters.count)
     reset(term: term + 1)
     role = .candidate
     vote = id
@@ -81,7 +92,8 @@ extension RaftCore {
   }
 
   private mutating func becomeLeader() {
-    precondition(role == .candidate && vote == id, "a leader must have voted for itself")
+    precondition(awaitsVotes && vote == id, "a leader must have voted for itself")
+    backoff = ElectionBackoff()
     reset(term: term)
     role = .leader
     leader = id
@@ -128,7 +140,7 @@ extension RaftCore {
     kind: Message.Kind, term: Term, context: Bytes, of voter: MemberID? = nil
   ) {
     for member in members where member.id != id && !member.isLearner {
-      guard voter == nil || member.id == voter && member.granted == nil else { continue }
+      guard voter == nil || member.id == voter && member.preVote == nil else { continue }
       send(
         Message(
           kind: kind, to: member.id, term: term, logTerm: log.lastTerm, index: log.lastIndex,
@@ -153,6 +165,8 @@ extension RaftCore {
       }
       return
     }
+    // The present election may only be waiting for this member's disk, and a new one would wait too.
+    if isPreVote, isSyncingVote { return }
     // This candidate may win, and a second one could split the vote.
     succession.ticksUntilTurn? += configuration.electionTicks / 2
     if !isPreVote {
@@ -167,39 +181,48 @@ extension RaftCore {
   ///
   /// Members that lose the leader at the same moment also start their pre-votes together. If both
   /// continued, they would split the vote and lose another election timeout. Withdrawing is always
-  /// safe, because a pre-candidate has cast no vote.
+  /// safe, because a pre-candidate has cast no vote in that term.
   private func yields(to message: Message) -> Bool {
-    role == .preCandidate && message.term == term + 1 && message.from > id && isVoter(message.from)
+    role == .preCandidate && !awaitsVotes && message.term == term + 1 && message.from > id
+      && isVoter(message.from)
   }
 
   mutating func onVoteResponse(_ message: Message) {
-    switch (role, message.kind) {
-    case (.candidate, .voteResponse): break
-    case (.preCandidate, .preVoteResponse):
-      // A late grant of an earlier round proves nothing about this one.
-      guard message.reject || message.term == term + 1 else { return }
-      if message.reject, succession.isOwnTurn { return nominate(message.from) }
-    default: return
+    if message.kind == .voteResponse {
+      if awaitsVotes { countVote(from: message.from, granted: !message.reject) }
+      return
     }
-    countVote(from: message.from, granted: !message.reject)
+    // A late grant of an earlier round proves nothing about this one.
+    guard role == .preCandidate, message.reject || message.term == term + 1 else { return }
+    if message.reject, succession.isOwnTurn { return nominate(message.from) }
+    countPreVote(from: message.from, granted: !message.reject)
   }
 
   mutating func countVote(from voter: MemberID, granted: Bool) {
-    guard let slot = memberSlot(voter), !members[slot].isLearner else { return }
-    if members[slot].granted == nil { members[slot].granted = granted }
-    var yes = 0
-    var no = 0
-    var voters = 0
-    for member in members where !member.isLearner {
-      voters += 1
-      if member.granted == true { yes += 1 }
-      if member.granted == false { no += 1 }
-    }
-    switch Quorum.tally(voters: voters, granted: yes, refused: no) {
+    switch tally(\.vote, from: voter, granted: granted) {
     case .pending: break
     case .lost: becomeFollower(term: term, leader: 0)
-    case .won where role == .preCandidate: becomeCandidate(isTransfer: false)
     case .won: becomeLeader()
     }
+  }
+
+  private mutating func countPreVote(from voter: MemberID, granted: Bool) {
+    switch tally(\.preVote, from: voter, granted: granted) {
+    case .pending: break
+    case .lost: becomeFollower(term: term, leader: 0)
+    case .won: becomeCandidate(isTransfer: false)
+    }
+  }
+
+  /// Records a voter's first answer, and counts all answers of that kind.
+  private mutating func tally(
+    _ answer: WritableKeyPath<Progress, Bool?>, from voter: MemberID, granted: Bool
+  ) -> Quorum.Result {
+    guard let slot = memberSlot(voter), !members[slot].isLearner else { return .pending }
+    if members[slot][keyPath: answer] == nil { members[slot][keyPath: answer] = granted }
+    let answers = members.filter { !$0.isLearner }.map { $0[keyPath: answer] }
+    return Quorum.tally(
+      voters: answers.count, granted: answers.count { $0 == true },
+      refused: answers.count { $0 == false })
   }
 }

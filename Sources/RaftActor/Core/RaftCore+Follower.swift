@@ -10,7 +10,7 @@ extension RaftCore {
   mutating func onLeaderMessage(_ message: Message) {
     // Nobody else can lead this term.
     guard role != .leader else { return }
-    if role != .follower { becomeFollower(term: term, leader: message.from) }
+    if role != .follower || leader == 0 { becomeFollower(term: term, leader: message.from) }
     electionElapsed = 0
     leader = message.from
     if succession.isLeaderGone { succession = Succession() }

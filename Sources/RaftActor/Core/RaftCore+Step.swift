@@ -15,6 +15,9 @@ extension RaftCore {
     case .hup, .beat, .unreachable, .snapshotStatus, .checkQuorum, .storageAppend,
       .storageAppendResponse, .storageApply, .storageApplyResponse, .forgetLeader:
       break
+    case .vote, .voteResponse:
+      if passesTermRules(message) { dispatch(message) }
+      if leader == 0, isVoter(message.from) { backoff.heard(message.from) }
     default:
       if passesTermRules(message) { dispatch(message) }
     }

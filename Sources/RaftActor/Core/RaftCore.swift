@@ -99,6 +99,7 @@ public struct RaftCore: Sendable {
   var written: LogIndex
   public internal(set) var durable: LogIndex
   var durableTerm: Term
+  var durableVote: MemberID
   /// For how long writes have been pending without any of them becoming durable.
   var stalledTicks = 0
 
@@ -108,6 +109,7 @@ public struct RaftCore: Sendable {
   public internal(set) var electionElapsed = 0
   var heartbeatElapsed = 0
   var electionTimeout = 0
+  var backoff = ElectionBackoff()
   var generator: SeededGenerator
   /// The last term whose leader has offered the failover extensions to this member.
   var extendedTerm: Term?
@@ -176,7 +178,7 @@ public struct RaftCore: Sendable {
     applying = applied
     written = log.lastIndex
     durable = log.lastIndex
-    durableTerm = hardState.term
+    (durableTerm, durableVote) = (hardState.term, hardState.vote)
     lastHardState = hardState
     lastSoftState = SoftState(role: .follower, leader: 0, term: hardState.term)
     if log.lastTerm > term {
@@ -201,11 +203,13 @@ public struct RaftCore: Sendable {
   ///
   /// - Parameter unlikely: see ``reportGone(_:unlikely:)``.
   public mutating func tick(unlikely: [MemberID] = []) {
-    electionElapsed += 1
     observedTicks = max(0, observedTicks - 1)
     takeover?.ticksLeft -= 1
     if takeover?.ticksLeft == 0 { takeover = nil }
     if !pendingWrites.isEmpty { stalledTicks += 1 }
+    // Nobody can respond to a vote that has not been sent yet, so this time is not their silence.
+    if isSyncingVote { return }
+    electionElapsed += 1
     if role == .leader {
       tickLeader()
     } else if electionElapsed >= configuration.electionTicks && canBeginSuccession {
@@ -232,7 +236,7 @@ public struct RaftCore: Sendable {
     precondition(last <= log.lastIndex, "durable beyond the log")
     durable = last
     stalledTicks = 0
-    durableTerm = newest.term
+    (durableTerm, durableVote) = (newest.term, newest.vote)
     if role == .candidate && newest.term == term && newest.vote == id {
       countVote(from: id, granted: true)
     }

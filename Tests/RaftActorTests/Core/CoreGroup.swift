@@ -2,7 +2,7 @@ import ApusBase
 
 @testable import RaftActor
 
-/// A few cores with an instant disk and a network under the test's hand.
+/// A few cores with disks and a network under the test's hand.
 struct CoreGroup {
   var cores: [MemberID: RaftCore] = [:]
   var ids: [MemberID] = []
@@ -15,6 +15,9 @@ struct CoreGroup {
   var readStates: [MemberID: [RaftCore.ReadState]] = [:]
   var snapshotsWanted: [MemberID] = []
   var entriesWanted: [EntryRequest] = []
+  /// How many of its own ticks a member's sync takes. The other members have instant disks.
+  var syncTicks: [MemberID: Int] = [:]
+  private var unsynced: [MemberID: [(ticksLeft: Int, effects: RaftCore.Effects)]] = [:]
 
   init(_ ids: [MemberID], configure: (inout RaftCore.Configuration) -> Void = { _ in }) {
     for id in ids { add(id, members: ids, configure: configure) }
@@ -57,12 +60,8 @@ struct CoreGroup {
     while let effects = cores[id]?.takeEffects() {
       sent += effects.sendNow
       queue += effects.sendNow
-      cores[id]?.persisted(effects.sequence)
-      if let snapshot = effects.snapshot {
-        cores[id]?.snapshotInstalled(snapshot.metadata.index)
-      }
-      sent += effects.sendAfterSync
-      queue += effects.sendAfterSync
+      unsynced[id, default: []].append((effects.mustSync ? syncTicks[id] ?? 0 : 0, effects))
+      finishSyncs(id)
       for entry in effects.committed {
         committed[id, default: []].append(entry)
         if entry.kind == .configurationChange {
@@ -78,6 +77,18 @@ struct CoreGroup {
     }
   }
 
+  private mutating func finishSyncs(_ id: MemberID) {
+    while let (ticksLeft, effects) = unsynced[id]?.first, ticksLeft <= 0 {
+      unsynced[id]?.removeFirst()
+      cores[id]?.persisted(effects.sequence)
+      if let snapshot = effects.snapshot {
+        cores[id]?.snapshotInstalled(snapshot.metadata.index)
+      }
+      sent += effects.sendAfterSync
+      queue += effects.sendAfterSync
+    }
+  }
+
   mutating func elect(_ id: MemberID) {
     _ = with(id) { $0.campaign() }
     settle()
@@ -86,6 +97,8 @@ struct CoreGroup {
   mutating func tick(_ id: MemberID, times: Int = 1) {
     for _ in 0..<times {
       _ = with(id) { $0.tick() }
+      unsynced[id] = unsynced[id]?.map { ($0.ticksLeft - 1, $0.effects) }
+      finishSyncs(id)
       settle()
     }
   }
