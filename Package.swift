@@ -369,7 +369,8 @@ let package = Package(
       dependencies: ["ApusDataDirectory", "ApusConfiguration", "ApusBase", "RaftActor"],
       swiftSettings: settings),
     .testTarget(
-      name: "AutopilotTests", dependencies: ["ApusAutopilot", "ApusBase", "StoreActor"],
+      name: "AutopilotTests",
+      dependencies: ["ApusAutopilot", "ApusBase", "ApusPeerTransport", "RaftActor", "StoreActor"],
       swiftSettings: settings),
     .testTarget(
       name: "PeerTransportTests",

@@ -28,8 +28,8 @@ public protocol RaftHost: AnyObject, Sendable {
   func makeSnapshot(for member: MemberID)
   /// Answered by ``RaftInput/snapshotInstalled(_:)``.
   func installSnapshot(_ snapshot: Snapshot)
-  /// This leader transfers leadership, because its WAL has stalled (``LogStall``).
-  func givesWay(to successor: MemberID)
+  /// Choose a successor for the leader, if there is one. Answered by ``RaftInput/handOverNow(to:)``.
+  func replaceLeader()
   /// Propose what the next leader should know. Answered by ``RaftInput/handoverPrepared``.
   func prepareHandover()
   /// Send ``RaftInput/announcementDue`` in two milliseconds or so.

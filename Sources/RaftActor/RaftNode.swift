@@ -36,11 +36,16 @@ public enum RaftInput: Sendable {
   case configurationApplied(ConfChange, index: LogIndex)
   /// The store's file contains everything up to this entry, durably.
   case stored(LogIndex)
+  /// An operator's choice of the leader, which may be the present one.
   case transferLeader(to: MemberID)
   /// A transfer that no operator has asked for. It may recur, so it must not keep leases alive.
   case handOver(to: MemberID)
   case handoverPrepared
-  /// The members to avoid when a successor is chosen. Elections do not depend on it.
+  /// Like `handOver`, but it does not wait for the store. A follower passes it on to the leader.
+  case handOverNow(to: MemberID)
+  /// The leader is about to be removed from the cluster.
+  case replaceLeader
+  /// The members that stand last when the leader is gone.
   case unfitToLead([MemberID])
   case unreachable(MemberID)
   /// There is evidence that this member's process has ended. `inactive` lists all unconnected peers.
@@ -131,8 +136,6 @@ public actor RaftNode {
   private var persisted: UInt64 = 0
   /// The last entry that the store may write, as far as it was told.
   @exclusivity(unchecked) private var synced: LogIndex
-  /// Nil if a leader with a stalled WAL is to stay the leader.
-  private var stall: LogStall?
   private var handover: (successor: MemberID, term: Term, ticksLeft: Int)?
   private var trimmedThrough: LogIndex
   private var bytesAtTrim: UInt64 = 0
@@ -147,10 +150,7 @@ public actor RaftNode {
   private var unfitToLead: [MemberID] = []
   private var hasUnportableEntry: Bool
 
-  public init(
-    core: RaftCore, policy: LogPolicy, givesWay: Bool = true, executor: any ActorExecutor
-  ) {
-    stall = givesWay ? LogStall() : nil
+  public init(core: RaftCore, policy: LogPolicy, executor: any ActorExecutor) {
     synced = core.applied
     self.core = core
     self.policy = policy
@@ -194,7 +194,6 @@ public actor RaftNode {
       core.tick(unlikely: unfitToLead)
       handover?.ticksLeft -= 1
       if handover?.ticksLeft == 0 { finishHandover() }
-      giveWayIfStalled()
       proposer.tick(&core)
       releaseRetainedSegments()
     case .advance(let ticks): for _ in 0..<ticks where core.role == .follower { core.tick() }
@@ -226,7 +225,13 @@ public actor RaftNode {
       configurationChangedAt = index
       core.applyConfChange(change)
     case .stored(let index): trimLog(stored: index)
-    case .transferLeader(let target): core.transferLeader(to: target)
+    case .transferLeader(let target):
+      handover = nil
+      core.transferLeader(to: target, byOperator: true)
+    case .handOverNow(let successor):
+      handover = nil
+      core.transferLeader(to: successor)
+    case .replaceLeader: host?.replaceLeader()
     case .handOver(let successor): handOver(to: successor)
     case .handoverPrepared: finishHandover()
     case .unfitToLead(let members): unfitToLead = members
@@ -250,16 +255,6 @@ public actor RaftNode {
       bytesAtTrim = 0
       core.snapshotInstalled(index)
     }
-  }
-
-  private func giveWayIfStalled() {
-    var status = Self.status(of: &core)
-    status.unfitToLead = unfitToLead
-    guard handover == nil,
-      let successor = stall?.tick(status, ticksMax: core.configuration.electionTicks)
-    else { return }
-    host?.givesWay(to: successor)
-    handOver(to: successor)
   }
 
   private func handOver(to successor: MemberID) {

@@ -28,7 +28,6 @@ import Testing
       scene.start(settings("c"))
       #expect(scene.run(seconds: 10).isEmpty)
     }
-    #expect(Autopilot(settings: manual).isDormant)
   }
 
   @Test func aNamesakeAtAnotherURLWaitsLongerThanARestartTakes() {
@@ -106,53 +105,5 @@ import Testing
     #expect(scene.run(seconds: 10).isEmpty)
     scene.stalled = []
     #expect(scene.run(seconds: 5).first == (asksForVote ? .change(.promote(learner)) : nil))
-  }
-}
-
-@Suite struct LeadershipTests {
-  private func flags(_ name: String, priority: Int) -> AutopilotSettings {
-    var flags = settings(name)
-    (flags.priority, flags.isAutomatic) = (priority, false)
-    return flags
-  }
-
-  @Test func theHighestPriorityThatKeepsUpGetsTheLeadership() {
-    var scene = Scene(flags("a", priority: 1))
-    scene.followers = [2: flags("b", priority: 2), 3: flags("c", priority: 3)]
-    var withStalledDisk = scene
-    withStalledDisk.stalled = [3]
-    #expect(scene.run(seconds: 5).first == .transferLeadership(to: 3))
-    #expect(withStalledDisk.run(seconds: 5).first == .transferLeadership(to: 2))
-  }
-
-  @Test func anUnfitMemberIsPassedOverUntilItHasRecovered() {
-    var scene = Scene(flags("a", priority: 1))
-    scene.followers = [2: flags("b", priority: 1)]
-    scene.unfit = [2, 3]
-    #expect(scene.run(seconds: 1).isEmpty && scene.leader.unfitToLead == [2])
-    scene.followers[3] = flags("c", priority: 3)
-    #expect(scene.run(seconds: 20).isEmpty && scene.leader.unfitToLead == [2, 3])
-    scene.unfit = []
-    #expect(scene.run(seconds: 5).first == .transferLeadership(to: 3))
-    #expect(scene.leader.unfitToLead.isEmpty)
-  }
-
-  @Test func equalPrioritiesMoveNothing() {
-    var scene = Scene(flags("a", priority: 0))
-    scene.followers = [2: flags("b", priority: 0), 3: flags("c", priority: 0)]
-    #expect(scene.run(seconds: 20).isEmpty)
-  }
-
-  @Test func priorityZeroYieldsAtOnce() {
-    var scene = Scene(flags("a", priority: 0))
-    scene.followers = [2: flags("b", priority: 1)]
-    #expect(scene.run(seconds: 1) == [.transferLeadership(to: 2)])
-  }
-
-  @Test func failingTransfersBackOff() {
-    var scene = Scene(flags("a", priority: 1))
-    scene.followers = [2: flags("b", priority: 2)]
-    // After about 2, 6, 14, 30 and 62 seconds.
-    #expect(scene.run(seconds: 100).count == 5)
   }
 }

@@ -34,7 +34,10 @@ struct Scene {
   /// The flags of the followers that respond to requests, by ID.
   var followers: [MemberID: AutopilotSettings] = [:]
   var unfit: Set<MemberID> = []
-  private var now = Instant.zero
+  var full: Set<MemberID> = []
+  var delays: [MemberID: Delays] = [:]
+  var lagTicks = 0
+  private(set) var now = Instant.zero
 
   init(_ flags: AutopilotSettings = settings("a"), _ view: ClusterView = view()) {
     leader = Autopilot(settings: flags)
@@ -54,12 +57,15 @@ struct Scene {
     observation.commit += 1
     for id in observation.view.members.map(\.id) {
       let match = silent.contains(id) || stalled.contains(id) ? 0 : observation.commit
-      observation.progress[id] = .init(match: match, isActive: !silent.contains(id))
+      observation.progress[id] = .init(
+        match: match, isActive: !silent.contains(id), lagTicks: lagTicks)
     }
     var reports: [String: Report] = [:]
     for (id, flags) in followers {
       let report = Autopilot(settings: flags).report(
-        Observation(id: id, view: observation.view, leader: 1, canLead: !unfit.contains(id)))
+        Observation(
+          id: id, view: observation.view, leader: 1, canLead: !unfit.contains(id),
+          hasSpace: !full.contains(id), delays: delays[id] ?? [:]))
       leader.received(report, now: now)
       reports[flags.address.peerURLs[0]] = report
     }

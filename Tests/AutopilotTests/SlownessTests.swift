@@ -26,8 +26,8 @@ import Testing
     }
   }
 
-  private func compare(_ own: Delays, _ others: [PilotReport], isFull: Bool = false) -> Comparison {
-    Comparison(own, isDiskFull: isFull, leader, others: others)
+  private func compare(_ own: Delays, _ others: [PilotReport]) -> Comparison {
+    Comparison(own, leader, others: others)
   }
 
   @Test func aBusyEventLoopIsNotTakenForASlowNetwork() {
@@ -77,26 +77,13 @@ import Testing
     let (slow, fast): (Delays, Delays) = ([.cpu: 300, .disk: 300], [.cpu: 1, .disk: 2])
     let comparison = compare(slow, reports([fast, fast]))
     #expect(comparison.cause == .cpu && comparison.lacksReserve)
-    for others in [[fast], [fast, slow], [fast, [:]]] {
-      #expect(compare(slow, reports(others)).successor(leader) == nil)
+    for others in [[fast, slow], [fast, [:]]] {
+      #expect(compare(slow, reports(others)).cause == nil)
     }
     #expect(compare(slow, reports([fast])).lacksReserve && compare(slow, []).cause == nil)
     let ofFive = Observation(id: 1, view: view(["a", "b", "c", "d", "e"]), leader: 1)
     let others = reports([fast, fast, fast, fast])
-    #expect(!Comparison(slow, isDiskFull: false, ofFive, others: others).lacksReserve)
-  }
-
-  @Test func theSuccessorIsFitAndHasTheHighestPriority() {
-    var others = reports([[:], [:]])
-    others[1].priority = 2
-    #expect(compare([:], others).successor(leader) == nil)
-    #expect(compare([:], others, isFull: true).successor(leader) == 3)
-    others[1].canLead = false
-    #expect(compare([:], others, isFull: true).successor(leader) == 2)
-    others[0].priority = 0
-    #expect(compare([:], others, isFull: true).successor(leader) == nil)
-    (others[0].priority, others[1].hasSpace) = (1, false)
-    #expect(compare([:], others, isFull: true).successor(leader) == nil)
+    #expect(!Comparison(slow, ofFive, others: others).lacksReserve)
   }
 
   @Test func probationGrowsWithEachRelapse() {

@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 
 import grpc
-from harness import PROGRAMS, Cluster, Member, free_ports, poll
+from harness import PROGRAMS, Cluster, Member, free_ports, poll, until
 
 import protos
 
@@ -221,6 +221,9 @@ class FaultCluster(Cluster):
             return status and status.leader == status.header.member_id
 
         return poll(lambda: next(filter(leads, self.members), None), within, interval=0.1)
+
+    def leader(self, timeout=15):
+        return until(self.leader_now, timeout, "leader")
 
     def note_crashes(self):
         """Members that ended though nobody ended them. Each end is noted once."""

@@ -44,8 +44,8 @@ def test_a_key_that_a_follower_has_attached_is_listed(members):
 
 
 @contextlib.contextmanager
-def stalling(is_leader):
-    """Calls at a member whose next sync takes six seconds, and at another one. Both know lease 1."""
+def stalling(is_leader, milliseconds=6000):
+    """Calls at a member whose next sync takes very long, and at another one. Both know lease 1."""
     with FaultCluster(3, shimmed=True) as cluster, contextlib.ExitStack() as stack:
         leading = until(cluster.leader_now)
         members = [leading, next(each for each in cluster.members if each is not leading)]
@@ -54,7 +54,7 @@ def stalling(is_leader):
         # A disk that has proved to be quick is synced by the loop itself.
         for _ in range(200):
             stalled.put()
-        stalled.member.disk(("sync", "/wal/", "delay", 6000, 1))
+        stalled.member.disk(("sync", "/wal/", "delay", milliseconds, 1))
         yield stalled, other
 
 
@@ -66,11 +66,11 @@ def test_a_member_whose_disk_stalls_renews_leases(is_leader):
 
 
 def test_a_leader_whose_disk_stalls_gives_way():
-    with stalling(is_leader=True) as (stalled, other):
+    with stalling(is_leader=True, milliseconds=10_000) as (stalled, other):
         old = stalled.member.status(5).header.member_id
         revision = other.put()
         other.grant(2)
-        until(lambda: other.member.status(5).leader not in (0, old))
+        until(lambda: other.member.status(5).leader not in (0, old), 30)
         assert other.renew(2) == 600
         assert "handing over the leadership" in stalled.member.log_text()
         until(lambda: stalled.revision() == revision)

@@ -3,10 +3,11 @@
 import contextlib
 import json
 import subprocess
+import threading
 import time
 
 import pytest
-from harness import APUSCTL, until
+from harness import APUSCTL, poll, until
 
 from .calls import Calls
 from .injectors import ENOSPC, FaultCluster
@@ -29,6 +30,26 @@ def write_until(calls, condition):
     until(lambda: calls.put() and condition(), 60, interval=0.05)
 
 
+@contextlib.contextmanager
+def starved(member):
+    """The member gets the CPU for 50 ms in every 350."""
+    done = threading.Event()
+
+    def starve():
+        while not done.wait(0.05):
+            member.pause()
+            done.wait(0.3)
+            member.resume()
+
+    thread = threading.Thread(target=starve)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
+
+
 def test_a_member_serves_while_its_wal_hangs_and_then_survives_a_crash():
     with led_by_first(["--backend-batch-interval=100ms"]) as (cluster, leader, slow, _):
         slow.member.disk(("write", ".wal", "delay", 600_000, -1))
@@ -46,15 +67,23 @@ def test_a_member_serves_while_its_wal_hangs_and_then_survives_a_crash():
         assert slow.revision() == revisions[-1]
 
 
-def test_a_slow_leader_hands_over_without_renewing_abandoned_leases_and_is_reported():
+def test_a_starved_leader_hands_over_without_renewing_abandoned_leases():
     with led_by_first() as (cluster, slow, other, _):
         other.grant(1)
         granted_at = time.monotonic()
         until(lambda: other.look_up(1).TTL < 598)
-        slow.member.disk(SLOW_WAL)
-        write_until(other, lambda: cluster.leader_now() in cluster.members[1:])
+        with starved(slow.member):
+            write_until(other, lambda: cluster.leader_now() in cluster.members[1:])
+        assert HANDOVER in slow.member.log_text()
         assert time.monotonic() - granted_at + other.look_up(1).TTL < 604
         assert other.renew(1) == 600
+        assert not poll(lambda: cluster.leader_now() is slow.member, 3), "its priority does not bring the leadership back"
+
+
+def test_a_slow_disk_is_reported_and_does_not_undo_move_leader():
+    with FaultCluster(3, shimmed=True) as cluster, contextlib.ExitStack() as stack:
+        slow, other = (Calls(member, stack) for member in cluster.followers())
+        slow.member.disk(SLOW_WAL)
 
         def reserve():
             doctor = subprocess.run([APUSCTL, "--endpoints", other.member.endpoint, "doctor", "-w", "json"], capture_output=True, timeout=60, check=False)
@@ -62,17 +91,21 @@ def test_a_slow_leader_hands_over_without_renewing_abandoned_leases_and_is_repor
             return next(str(check["findings"]) for check in checks if check["check"] == "reserve")
 
         write_until(other, lambda: 'apus_member_slow{cause="disk"} 1' in slow.member.metrics())
-        finding = until(lambda: "m1 waits" in (found := reserve()) and found, 30)
+        finding = until(lambda: f"{slow.member.name} waits" in (found := reserve()) and found, 30)
         assert "its disk" in finding and "no reserve left" in finding
-        assert cluster.leader_now() is not slow.member, "its priority does not bring the leadership back"
-
-
-def test_a_slow_leader_stays_if_the_flag_says_so():
-    with led_by_first(["--leader-handover=false"]) as (cluster, slow, other, _):
+        # The member that is to lead finishes its syncs first, so that the transfer cannot time out.
+        slow.member.disk()
+        until(lambda: not cluster.ctl("move-leader", f"{slow.member.status(5).header.member_id:x}").returncode, 30)
         slow.member.disk(SLOW_WAL)
-        write_until(other, lambda: "much slower than the others" in slow.member.log_text())
-        slow.put()
-        assert cluster.leader_now() is slow.member and "handing over" not in slow.member.log_text()
+        assert not poll(lambda: other.put() and cluster.leader_now() is not slow.member, 3)
+
+
+def test_a_starved_leader_stays_if_the_flag_says_so():
+    with led_by_first(["--leader-handover=false"]) as (cluster, slow, other, _):
+        with starved(slow.member):
+            write_until(other, lambda: "much slower than the others" in slow.member.log_text())
+            assert not poll(lambda: "handing over" in slow.member.log_text(), 1.5)
+        assert cluster.leader_now() is slow.member
 
 
 @pytest.mark.parametrize("path", ["store.lmdb", ".wal"])

@@ -23,17 +23,18 @@ import Testing
   }
 
   @Test func aMemberLeavesOnlyAfterMendingHasFailed() {
-    var policy = DamagePolicy(mayMend: true, electionTicks: 10)
+    var policy = DamagePolicy(mayMend: true, electionTimeout: .seconds(1))
     policy.hasDamagedValues = true
     let begins = [policy.beginsMending(now: .zero), policy.beginsMending(now: .zero)]
     #expect(begins == [true, false])
-    #expect(policy.successor(among: [2]) == nil)
-    #expect(policy.departure(successors: [], now: .zero) == .wait)
+    #expect(!policy.needsRepair)
+    #expect(policy.departure(isLeader: false, now: .zero) == .wait)
     policy.mendingEnded(left: 1, now: .zero)
-    #expect(policy.successor(among: [2]) == 2)
-    #expect(policy.departure(successors: [2], now: .zero) == .wait)
-    #expect(policy.departure(successors: [], now: .zero) == .checkWAL)
+    policy.tick(now: .zero)
+    #expect(policy.departure(isLeader: true, now: .zero) == .wait)
+    #expect(policy.departure(isLeader: true, now: .zero + .seconds(8)) == .checkWAL)
+    #expect(policy.departure(isLeader: false, now: .zero) == .checkWAL)
     policy.walCheckedAt = .zero
-    #expect(policy.departure(successors: [], now: .zero) == .leave(.values))
+    #expect(policy.departure(isLeader: false, now: .zero) == .leave(.values))
   }
 }

@@ -38,7 +38,7 @@ private final class NodeHarness {
     func prepareHandover() { inbox.send(.handoverPrepared) }
     func confirmReads(_ reads: [RaftCore.ReadState]) {}
     func softStateChanged(_ state: RaftCore.SoftState) {}
-    func givesWay(to successor: MemberID) {}
+    func replaceLeader() {}
     func readEntries(_ request: EntryRequest) {}
     func makeSnapshot(for member: MemberID) {}
     func installSnapshot(_ snapshot: Snapshot) {}
@@ -101,14 +101,6 @@ private final class NodeHarness {
 
   func receivers(of kind: Message.Kind) -> [MemberID] {
     record.sent.withLock { sent in sent.filter { $0.kind == kind }.map(\.to) }
-  }
-
-  /// Time passes for a leader whose followers answer.
-  func beat(_ count: Int) {
-    for _ in 0..<count {
-      send(.tick)
-      for member: MemberID in [2, 3] { hear(.heartbeatResponse, from: member, term: 1) }
-    }
   }
 
   func send(_ inputs: RaftInput...) {
@@ -188,50 +180,6 @@ private final class NodeHarness {
     #expect(harness.announcements == 1 && harness.toldCommits.last == 0)
     harness.send(.announcementDue)
     #expect(harness.toldCommits.last == 1)
-  }
-
-  @Test func aLeaderWhoseLogStandsStillGivesWayAfterAnElectionTimeout() {
-    let harness = NodeHarness()
-    harness.lead()
-    harness.beat(1)
-    harness.send(.propose(ids: [1], payloads: [[1]]))
-    for member: MemberID in [2, 3] { harness.acknowledge(2, by: member) }
-    harness.beat(10)
-    #expect(harness.receivers(of: .timeoutNow).isEmpty)
-    harness.beat(2)
-    #expect(harness.receivers(of: .timeoutNow) == [3])
-  }
-
-  @Test(arguments: [([3], 2), ([2, 3], 3)] as [([MemberID], MemberID)])
-  func anUnfitSuccessorIsTheLastResort(unfit: [MemberID], successor: MemberID) {
-    let harness = NodeHarness()
-    harness.lead()
-    harness.beat(1)
-    harness.send(.unfitToLead(unfit), .propose(ids: [1], payloads: [[1]]))
-    for member: MemberID in [2, 3] { harness.acknowledge(2, by: member) }
-    harness.beat(12)
-    #expect(harness.receivers(of: .timeoutNow) == [successor])
-  }
-
-  @Test func aLeaderThatIsBehindButWritesGoesOn() {
-    let harness = NodeHarness()
-    harness.lead()
-    for index: LogIndex in 2...6 {
-      harness.persist()
-      harness.send(.propose(ids: [index], payloads: [[1]]))
-      for member: MemberID in [2, 3] { harness.acknowledge(index, by: member) }
-      harness.beat(9)
-    }
-    #expect(harness.receivers(of: .timeoutNow).isEmpty)
-  }
-
-  @Test func aLeaderWithoutWhichNothingIsCommittedGoesOn() {
-    let harness = NodeHarness()
-    harness.lead()
-    harness.send(.propose(ids: [1], payloads: [[1]]))
-    harness.acknowledge(2)
-    harness.beat(30)
-    #expect(harness.receivers(of: .timeoutNow).isEmpty)
   }
 
   @Test func entriesTellOfACommitInPlaceOfAnAnnouncement() {

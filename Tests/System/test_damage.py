@@ -132,7 +132,7 @@ def test_a_leader_that_cannot_make_a_snapshot_hands_over():
         flip(leader, "long-secret")
         away.start().wait_log("applied snapshot", timeout=40)
         assert get(away, "long") == LONG
-        assert "transferring leadership because the store is damaged" in leader.log_text()
+        assert "damaged data" in leader.log_text()
         until(lambda: request(leader, "/readyz")[0] == 503, what="unreadiness beside an intact member")
 
 

@@ -80,5 +80,5 @@ def test_a_slow_disk_is_shown(tmp_path):
     process = demo(tmp_path, flags=["--slow-disk"])
     text = process.communicate(timeout=90)[0]
     assert process.returncode == 0, text
-    assert "acknowledged writes are present" in text and "m3 has handed the leadership over" in text
+    assert "acknowledged writes are present" in text and "Make m3 the leader" in text
     assert not list(tmp_path.iterdir()) and not members_in(tmp_path)

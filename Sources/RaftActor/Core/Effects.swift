@@ -90,6 +90,17 @@ extension RaftCore {
     public var state: PeerState
     public var recentActive: Bool
     public var inflightMessages: Int
+    /// See ``AcknowledgementLag``.
+    public var lagTicks = 0
+  }
+
+  /// Whether a member can still hide its slow WAL by applying entries that only others have synced.
+  public enum Reserve: Equatable, Sendable {
+    case available
+    /// It is `maxApplyAheadBytes` ahead. It drains if a sync has ended within an election timeout.
+    case full(isDraining: Bool)
+    /// No sync has ended for `maxApplyAheadTicks`.
+    case timedOut
   }
 
   public struct Status: Equatable, Sendable {
@@ -110,27 +121,10 @@ extension RaftCore {
     public var transferee: MemberID
     /// All members ascending by id, this one included; the numbers mean something on a leader only.
     public var peers: [PeerStatus]
+    /// Whether an operator has chosen this member as the leader of this term.
+    public var isChosen = false
+    public var reserve = Reserve.available
     /// The members that are known to be unfit to lead; filled in by ``RaftNode``.
     public var unfitToLead: [MemberID] = []
-  }
-}
-
-extension RaftCore.Status {
-  /// The best member to transfer leadership to: the active voter with the longest log. A voter that
-  /// is unfit to lead is chosen only if there is no other.
-  ///
-  /// A quorum check clears every `recentActive` flag for a round trip. During that time, voters in
-  /// the `replicate` state qualify.
-  public var successor: MemberID? {
-    let voters = peers.filter { $0.id != id && !$0.isLearner }
-    return Self.best(of: voters.filter { !unfitToLead.contains($0.id) }) ?? Self.best(of: voters)
-  }
-
-  private static func best(of voters: [RaftCore.PeerStatus]) -> MemberID? {
-    // A member that has just stopped is still `recentActive`, but no longer replicates.
-    let flowing = voters.filter { $0.state == .replicate }
-    let groups = [flowing.filter(\.recentActive), voters.filter(\.recentActive), flowing]
-    let able = groups.first { !$0.isEmpty } ?? []
-    return able.max { ($0.match, $0.id) < ($1.match, $1.id) }?.id
   }
 }

@@ -39,6 +39,7 @@ struct Progress: Sendable {
   var vote: Bool?
   var preVote: Bool?
   var inflight: Inflight
+  var lag = AcknowledgementLag()
 
   init(
     id: MemberID, isLearner: Bool, next: LogIndex, recentActive: Bool,
@@ -66,6 +67,7 @@ struct Progress: Sendable {
     appendDue = false
     sentCommit = 0
     readRound = 0
+    lag = AcknowledgementLag()
     (vote, preVote) = (nil, nil)
   }
 

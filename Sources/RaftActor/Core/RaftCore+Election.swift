@@ -31,19 +31,6 @@ extension RaftCore {
     role != .leader && isPromotable && !log.hasConfiguration(after: applied, through: commit)
   }
 
-  /// Right after a membership change, such as its own promotion, a member cannot campaign yet. The
-  /// leader may not ask again, so the request is kept for part of the time that the leader waits.
-  mutating func onTimeoutNow() {
-    takeover = (log.lastIndex, ticksLeft: max(1, configuration.electionTicks / 2))
-    takeOverIfAsked()
-  }
-
-  mutating func takeOverIfAsked() {
-    // A new entry shows that the leader has given the transfer up.
-    guard takeover?.lastIndex == log.lastIndex, role == .follower, canCampaign else { return }
-    becomeCandidate(isTransfer: true)
-  }
-
   mutating func drawElectionTimeout() {
     let ticks = configuration.electionTicks * backoff.factor
     electionTimeout = ticks + Int(generator.next() % UInt64(ticks))
@@ -82,7 +69,7 @@ extension RaftCore {
   }
 
   /// The own vote counts when `persisted(_:)` covers it.
-  private mutating func becomeCandidate(isTransfer: Bool) {
+  mutating func becomeCandidate(isTransfer: Bool) {
     backoff.beginRound(voters: confState.voters.count)
     reset(term: term + 1)
     role = .candidate
@@ -117,7 +104,7 @@ extension RaftCore {
     leader = 0
     electionElapsed = 0
     heartbeatElapsed = 0
-    transferee = 0
+    transfer = nil
     takeover = nil
     pendingConfIndex = 0
     succession = Succession()

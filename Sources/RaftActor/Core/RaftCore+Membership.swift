@@ -22,7 +22,7 @@ extension RaftCore {
     case .removeNode: removeMember(change.nodeID)
     case .updateNode: break
     }
-    if transferee != 0, !isVoter(transferee) { transferee = 0 }
+    if transferee != 0, !isVoter(transferee) { transfer = nil }
     if role == .leader {
       // A smaller quorum may already have what a larger one was waiting for.
       advanceCommit()

@@ -22,9 +22,9 @@ extension RaftCore {
   mutating func tickLeader() {
     announcesCommit = true
     heartbeatElapsed += 1
+    tickTransfer()
     if electionElapsed >= configuration.electionTicks {
       electionElapsed = 0
-      transferee = 0
       guard hasActiveQuorum() else {
         becomeFollower(term: term, leader: 0)
         return
@@ -210,32 +210,5 @@ extension RaftCore {
     members[slot].snapshotRequested = false
     // Wait for a sign of life before the next attempt.
     members[slot].paused = true
-  }
-
-  // MARK: - Transfer
-
-  /// Hands leadership to `member` once it has the whole log; given up after one election timeout.
-  /// Until then proposals are dropped. A follower passes the request on to the leader.
-  public mutating func transferLeader(to member: MemberID) {
-    guard role == .leader else {
-      if role == .follower && leader != 0 {
-        send(Message(kind: .transferLeader, to: leader, from: member, term: term))
-      }
-      return
-    }
-    guard isVoter(member), transferee != member else { return }
-    transferee = 0
-    guard member != id, let slot = memberSlot(member) else { return }
-    electionElapsed = 0
-    transferee = member
-    if members[slot].match == log.lastIndex {
-      sendTimeoutNow()
-    } else {
-      members[slot].appendDue = true
-    }
-  }
-
-  private mutating func sendTimeoutNow() {
-    send(Message(kind: .timeoutNow, to: transferee, term: term))
   }
 }

@@ -89,7 +89,7 @@ extension RaftCore {
     case .heartbeatResponse: if role == .leader { onHeartbeatResponse(message) }
     case .readIndexResponse: onReadIndexResponse(message)
     case .transferLeader: transferLeader(to: message.from)
-    case .timeoutNow: onTimeoutNow()
+    case .timeoutNow: onTimeoutNow(message)
     default: break
     }
   }

@@ -115,7 +115,9 @@ public struct RaftCore: Sendable {
   var extendedTerm: Term?
   var succession = Succession()
   /// The leader's request to take over the leadership, until this member can follow it.
-  var takeover: (lastIndex: LogIndex, ticksLeft: Int)?
+  var takeover: (lastIndex: LogIndex, byOperator: Bool, ticksLeft: Int)?
+  /// The last term for which an operator has chosen this member as the leader.
+  var chosenTerm: Term?
   /// On a leader, the number of the last proposal that it has taken from each session.
   var proposalNumbers: [UInt64: UInt64] = [:]
 
@@ -123,7 +125,7 @@ public struct RaftCore: Sendable {
   var members: [Progress] = []
   /// The position of the last configuration entry that may be unapplied.
   var pendingConfIndex: LogIndex = 0
-  public internal(set) var transferee: MemberID = 0
+  var transfer: (to: MemberID, byOperator: Bool, ticksLeft: Int)?
   /// The next flush may send appends that say nothing but the commit index.
   var announcesCommit = false
   /// Like `announcesCommit`, but only for followers that forward requests, whose clients are
@@ -351,6 +353,14 @@ public struct RaftCore: Sendable {
 
   var isWALStalled: Bool { stalledTicks >= configuration.maxApplyAheadTicks }
 
+  private var reserve: Reserve {
+    guard commit > durable, pendingSnapshot == 0 else { return .available }
+    if isWALStalled { return .timedOut }
+    let aheadBytes = log.bytes(after: durable) - log.bytes(after: commit)
+    guard aheadBytes >= configuration.maxApplyAheadBytes else { return .available }
+    return .full(isDraining: stalledTicks <= configuration.electionTicks)
+  }
+
   private var hasCommitted: Bool {
     pendingSnapshot == 0 && commit > applying && applicable > applying
   }
@@ -454,7 +464,8 @@ public struct RaftCore: Sendable {
       peers: members.map {
         PeerStatus(
           id: $0.id, isLearner: $0.isLearner, match: $0.match, next: $0.next, state: $0.state,
-          recentActive: $0.recentActive, inflightMessages: $0.inflight.count)
-      })
+          recentActive: $0.recentActive, inflightMessages: $0.inflight.count, lagTicks: $0.lag.ticks
+        )
+      }, isChosen: chosenTerm == term, reserve: reserve)
   }
 }

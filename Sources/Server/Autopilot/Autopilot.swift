@@ -7,7 +7,7 @@ public import ApusBase
 public struct Autopilot: Sendable {
   public enum Action: Equatable, Sendable {
     case change(MembershipChange)
-    case transferLeadership(to: MemberID)
+    case move(LeadershipMove)
   }
 
   /// What the caller has to do after one step.
@@ -27,7 +27,7 @@ public struct Autopilot: Sendable {
   private let settings: AutopilotSettings
   /// The processes that have asked to join or leave, by name.
   private var applicants: [String: (report: ApplicantReport, since: Instant, at: Instant)] = [:]
-  /// When a member last reported that it wants to leave or to lead, or is unfit to lead.
+  /// When a member last reported that it wants to leave, has a priority, or is unfit to lead.
   private var memberAskedAt: Instant?
   private var responses: [String: (report: Report, at: Instant)] = [:]
   private var pendingPolls: Set<String> = []
@@ -38,7 +38,7 @@ public struct Autopilot: Sendable {
   private var epoch: (term: Term, leader: MemberID, since: Instant) = (0, 0, .zero)
   private var health: FollowerHealth?
   private var refusals: [String: Obstacle] = [:]
-  private var leadership: LeadershipPolicy
+  private(set) var leadership: LeadershipPolicy
 
   public init(settings: AutopilotSettings) {
     self.settings = settings
@@ -63,13 +63,6 @@ public struct Autopilot: Sendable {
     return report(observation)
   }
 
-  /// Whether ``step(_:now:)`` has nothing to do for a member that is fit to lead: no flag asks for
-  /// anything, and no member has.
-  public var isDormant: Bool {
-    !settings.isAutomatic && settings.priority == AutopilotSettings.defaultPriority
-      && memberAskedAt == nil && unfitToLead.isEmpty
-  }
-
   public mutating func received(_ request: Report, now: Instant) {
     switch request {
     case .applicant(let report):
@@ -80,7 +73,7 @@ public struct Autopilot: Sendable {
       applicants[report.address.name] = (report, known?.since ?? now, now)
     case .member(let report):
       if report.pilot?.isLeaving == true || report.pilot?.canLead == false
-        || report.priority > settings.priority
+        || report.priority != AutopilotSettings.defaultPriority
       {
         memberAskedAt = now
       }
@@ -97,7 +90,7 @@ public struct Autopilot: Sendable {
   public mutating func step(_ observation: Observation, now: Instant) -> Output {
     forget(observation, now)
     var output = Output()
-    let reports = Reports(responses.mapValues(\.report), cluster: observation.view.cluster)
+    let reports = reports(observation)
     unfitToLead = observation.view.voters.filter {
       $0.id == observation.id ? !observation.canLead : reports.member($0)?.pilot?.canLead == false
     }.map(\.id)
@@ -114,6 +107,24 @@ public struct Autopilot: Sendable {
       output.polls = urls.filter { pendingPolls.insert($0).inserted }
     }
     return output
+  }
+
+  /// Asks the ``LeadershipPolicy`` without waiting for the next step.
+  mutating func reviewLeadership(_ observation: Observation, now: Instant) -> LeadershipMove? {
+    guard observation.isLeader else { return nil }
+    let health =
+      health ?? FollowerHealth(observation, electionTimeout: settings.electionTimeout, now: now)
+    return leadership.step(observation, health, reports(observation), now: now)
+  }
+
+  /// The leader is about to stop or to be removed.
+  mutating func replaceLeader(_ observation: Observation, now: Instant) -> LeadershipMove? {
+    forget(observation, now)
+    return leadership.replaceLeader(observation, health, reports(observation), now: now)
+  }
+
+  func reports(_ observation: Observation) -> Reports {
+    Reports(responses.mapValues(\.report), cluster: observation.view.cluster)
   }
 
   /// Longer than an applicant's round, even if a member hangs.
@@ -146,13 +157,13 @@ public struct Autopilot: Sendable {
     let plan = MembershipPlan(settings, observation, health, reports, requests)
     refusals = plan.refusals
     waiting = plan.waiting
-    let asksMembers = plan.needsMemberReports || memberAskedAt != nil || leadership.wantsToYield
+    let asksMembers =
+      plan.needsMemberReports || memberAskedAt != nil || leadership.needsReports(observation)
     let others = asksMembers ? observation.view.members.filter { $0.id != observation.id } : []
     let urls = others.flatMap(\.peerURLs) + plan.applicantURLs
-    guard observation.isSettled, now >= nextAction else { return (nil, urls) }
-    if let change = plan.change { return (.change(change), urls) }
-    let successor = leadership.chooseSuccessor(observation, health, reports, now: now)
-    return (successor.map(Action.transferLeadership), urls)
+    guard now >= nextAction else { return (nil, urls) }
+    if observation.isSettled, let change = plan.change { return (.change(change), urls) }
+    return (reviewLeadership(observation, now: now).map(Action.move), urls)
   }
 
   private mutating func follow(
@@ -164,8 +175,10 @@ public struct Autopilot: Sendable {
     let wantsToLead =
       observation.canLead
       && settings.priority > max(leaderPriority ?? 0, AutopilotSettings.defaultPriority)
-    // The leader must know who is unfit before it has to choose a successor.
-    guard settings.isLeaving || wantsToLead || !observation.canLead,
+    // The leader must know the priorities, and who is unfit, before it has to choose a successor.
+    let hasUntoldPriority =
+      leaderPriority == nil && settings.priority != AutopilotSettings.defaultPriority
+    guard settings.isLeaving || wantsToLead || hasUntoldPriority || !observation.canLead,
       let leader = observation.view[id: observation.leader]
     else { return (nil, []) }
     let report = reports.member(leader)
@@ -176,9 +189,8 @@ public struct Autopilot: Sendable {
         ? report.pilot?.refusals[settings.address.name] ?? .admission : .manualLeader
       waiting = (settings.address.name, obstacle)
     }
-    let claims = leadership.claimsLeadership(
-      observation, from: report, since: epoch.since, now: now)
-    return (claims ? .transferLeadership(to: observation.id) : nil, leader.peerURLs)
+    let claim = leadership.claim(observation, from: report, since: epoch.since, now: now)
+    return (claim.map(Action.move), leader.peerURLs)
   }
 }
 

@@ -12,6 +12,8 @@ package protocol AutopilotHost: DelayMeter {
   var isDamaged: Bool { get }
   /// Whether the store's last commit has failed for lack of space.
   var lacksDiskSpace: Bool { get }
+  /// Whether the store takes no more writes, because its disk has hung for a request timeout.
+  var isStoreStalled: Bool { get }
   /// See ``LeaderFitness/freeBytes``. It does not return while a file system hangs.
   func measureFreeBytes() async -> Int64?
   func send(_ input: RaftInput)
@@ -25,7 +27,10 @@ package actor AutopilotRunner: ProtocolActor {
   private let host: any AutopilotHost
   private let metrics: AutopilotMetrics
   private let electionTimeout: Duration
-  private let slowness: SlownessMonitor
+  private let pollTimeout: Duration
+  private let needsRepair: @Sendable () -> Bool
+  private var slowness: SlownessMonitor
+  private var isComparing = false
   private var autopilot: Autopilot
   private var obstacles: ObstacleLog
   private var fitness = LeaderFitness()
@@ -33,16 +38,18 @@ package actor AutopilotRunner: ProtocolActor {
   private var measurementDeadline = Instant.never
   private var lacksSpaceUntil = Instant.zero
 
+  /// - Parameter needsRepair: whether the member has damage that it cannot mend while it serves.
   package init(
     _ settings: AutopilotSettings, host: any AutopilotHost, metrics: AutopilotMetrics,
-    runtime: any ProtocolRuntime
+    runtime: any ProtocolRuntime, needsRepair: @escaping @Sendable () -> Bool
   ) {
     self.runtime = runtime
     self.host = host
     self.metrics = metrics
-    electionTimeout = settings.electionTimeout
+    self.needsRepair = needsRepair
+    (electionTimeout, pollTimeout) = (settings.electionTimeout, settings.pollTimeout)
     autopilot = Autopilot(settings: settings)
-    slowness = SlownessMonitor(settings, host: host, metrics: metrics, runtime: runtime)
+    slowness = SlownessMonitor(settings, host: host, metrics: metrics, log: runtime.log)
     obstacles = ObstacleLog(metrics: metrics, log: runtime.log)
   }
 
@@ -53,18 +60,23 @@ package actor AutopilotRunner: ProtocolActor {
       while true {
         try await runtime.sleep(for: interval)
         checkFitness()
-        if isComparisonDue(after: interval) { tasks.addTask { _ = try await self.compare() } }
-        if autopilot.isDormant, objection == nil { continue }
+        if slowness.measure(after: interval, now: runtime.now), !isComparing {
+          tasks.addTask { try await self.compare() }
+        }
         let observation = observe()
         let output = autopilot.step(observation, now: runtime.now)
         if autopilot.unfitToLead != host.raft.unfitToLead {
           host.send(.unfitToLead(autopilot.unfitToLead))
         }
         obstacles.note(autopilot.waiting)
-        for url in output.polls { tasks.addTask { try await self.poll(url, observation) } }
+        for url in output.polls {
+          tasks.addTask {
+            try await self.poll(url, observation, timeout: self.host.configuration.requestTimeout)
+          }
+        }
         switch output.action {
         case .change(let change): propose(change)
-        case .transferLeadership(let successor): transferLeadership(to: successor)
+        case .move(let move): begin(move)
         case nil: break
         }
       }
@@ -82,8 +94,12 @@ package actor AutopilotRunner: ProtocolActor {
 
   package func shutdownBegan() { fitness.isShuttingDown = true }
 
-  /// Raft has handed the leadership over by itself, because the WAL has stalled.
-  package func gaveWay() { slowness.assumeIsolated { $0.gaveWay() } }
+  /// The leader is about to stop or to be removed. Returns false if there is no successor.
+  package func replaceLeader() -> Bool {
+    guard let move = autopilot.replaceLeader(observe(), now: runtime.now) else { return false }
+    begin(move)
+    return true
+  }
 
   package func writeLacksSpace() { lacksSpaceUntil = runtime.now + electionTimeout * 10 }
 
@@ -91,17 +107,20 @@ package actor AutopilotRunner: ProtocolActor {
   /// must stop the cluster's writes.
   package func escapeFullDisk() async throws -> Bool {
     checkFitness()
-    return try await compare() || host.raft.role != .leader
+    try await pollVoters()
+    if let move = autopilot.reviewLeadership(observe(), now: runtime.now) { begin(move) }
+    return autopilot.leadership.isHandingOver(now: runtime.now) || host.raft.role != .leader
   }
 
-  private func isComparisonDue(after interval: Duration) -> Bool {
-    let isDiskFull = fitness.isDiskFull
-    return slowness.assumeIsolated { $0.measure(after: interval, isDiskFull: isDiskFull) }
-  }
-
-  private func compare() async throws -> Bool {
-    try await slowness.compare(
-      isDiskFull: fitness.isDiskFull, sending: autopilot.request(observe()))
+  private func compare() async throws {
+    isComparing = true
+    defer { isComparing = false }
+    let own = slowness.noticeable
+    try await pollVoters()
+    let observation = host.observation
+    let reports = autopilot.reports(observation)
+    let others = observation.view.voters.compactMap { reports.member($0)?.pilot }
+    slowness.show(Comparison(own, observation, others: others))
   }
 
   private func measureDisks() async throws {
@@ -115,7 +134,9 @@ package actor AutopilotRunner: ProtocolActor {
 
   private func checkFitness() {
     fitness.isDamaged = host.isDamaged
-    fitness.isOrWasSlow = slowness.assumeIsolated { $0.isOrWasSlow }
+    fitness.isOrWasSlow =
+      slowness.cause != nil || autopilot.leadership.isOnProbation(now: runtime.now)
+    fitness.isStoreStalled = host.isStoreStalled
     fitness.isDiskUnresponsive = runtime.now > measurementDeadline
     fitness.hasRefusedWrite = host.lacksDiskSpace || runtime.now < lacksSpaceUntil
     metrics.isDiskFull.set(fitness.hasRefusedWrite)
@@ -129,21 +150,43 @@ package actor AutopilotRunner: ProtocolActor {
     var observation = host.observation
     observation.canLead = fitness.objection == nil
     observation.hasSpace = !fitness.isDiskFull
-    observation.delays = slowness.assumeIsolated { $0.delays }
+    observation.isStoreStalled = fitness.isStoreStalled
+    observation.needsRepair = needsRepair()
+    slowness.addMeasurements(to: &observation)
     return observation
   }
 
-  private func poll(_ url: String, _ observation: Observation) async throws {
+  private func pollVoters() async throws {
+    let observation = observe()
+    let urls = observation.view.voters.filter { $0.id != observation.id }.flatMap(\.peerURLs)
+    try await withThrowingDiscardingTaskGroup { tasks in
+      for url in urls {
+        tasks.addTask { try await self.poll(url, observation, timeout: self.pollTimeout) }
+      }
+    }
+  }
+
+  private func poll(_ url: String, _ observation: Observation, timeout: Duration) async throws {
     let report = try await runtime.exchange(
-      autopilot.request(observation), with: url, timeout: host.configuration.requestTimeout)
+      autopilot.request(observation), with: url, timeout: timeout)
     autopilot.responded(report, at: url, now: runtime.now)
   }
 
-  private func transferLeadership(to successor: MemberID) {
-    log.info("moving the leadership to a preferred member", ("to", successor.hex))
+  private func begin(_ move: LeadershipMove) {
+    let (successor, cause) = (move.successor, move.reason.rawValue)
+    switch move.reason {
+    case .departure: return host.send(.handOverNow(to: successor))
+    case .leaving, .priority, .distance:
+      log.info(
+        "moving the leadership to a preferred member", ("to", successor.hex), ("cause", cause))
+    case .stalledWAL, .stalledStore, .damage, .fullDisk, .slowWAL, .slowness:
+      log.warn(
+        "handing over the leadership to a healthier member", ("to", successor.hex), ("cause", cause)
+      )
+    }
     metrics.changes.series("transfer").increment()
     // A follower asks an etcd leader for the leadership.
-    host.send(successor == host.raft.id ? .transferLeader(to: successor) : .handOver(to: successor))
+    host.send(successor == host.raft.id ? .handOverNow(to: successor) : .handOver(to: successor))
   }
 
   private func propose(_ change: MembershipChange) {

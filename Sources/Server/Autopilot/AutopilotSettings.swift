@@ -29,6 +29,10 @@ public struct AutopilotSettings: Sendable {
   public var verifiesPeers = false
   public var maxLearners = 1
   public var priority = defaultPriority
+  /// `--leader-handover`.
+  public var handsOver = true
+  /// The heartbeat intervals in an election timeout.
+  public var electionTicks = 10
   /// All waiting times are multiples of it, so they grow with the latency of the network.
   public var electionTimeout: Duration = .seconds(1)
 

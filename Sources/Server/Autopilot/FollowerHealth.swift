@@ -61,6 +61,11 @@ struct FollowerHealth: Sendable {
       || records[id]?.keptUp.map { $0.upperBound - $0.lowerBound >= timeout * 2 } ?? false
   }
 
+  /// A quorum check makes every member inactive for a round trip, which this bridges.
+  func wasJustHeard(_ id: MemberID) -> Bool {
+    records[id]?.keptUp.map { now - $0.upperBound <= timeout / 2 } ?? false
+  }
+
   func isSilent(_ id: MemberID) -> Bool { silence(of: id) >= timeout * 2 }
 
   /// Silent for longer than a restart usually takes.

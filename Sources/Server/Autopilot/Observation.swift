@@ -9,6 +9,9 @@ public struct Observation: Sendable {
     var match: LogIndex
     /// Whether it has responded since the leader's last quorum check.
     var isActive: Bool
+    var isReplicating = false
+    /// How long it has recently needed to acknowledge entries.
+    var lagTicks = 0
   }
 
   var id: MemberID
@@ -23,11 +26,25 @@ public struct Observation: Sendable {
   /// See ``LeaderFitness``.
   public var canLead = true
   var hasSpace = true
+  /// Whether it has damage that it cannot mend while it serves.
+  var needsRepair = false
+  var isStoreStalled = false
+  var reserve = RaftCore.Reserve.available
+  /// Whether an operator has made this member the leader.
+  var isChosen = false
+  /// 0 unless a leadership transfer is in progress.
+  var transferee: MemberID = 0
   var delays: Delays = [:]
+  /// Why this member is much slower than the others, if it is.
+  var slowness: DelayCause?
+  /// On the leader: its own ``Candidate/leadingDelay``, and its round trips, in milliseconds.
+  var leadingDelay = 0
+  var roundTrips: [MemberID: Int] = [:]
   /// Empty unless this member leads.
   var progress: [MemberID: Progress] = [:]
 
   var isLeader: Bool { leader == id }
+  var quorum: Int { view.voters.count / 2 + 1 }
 }
 
 extension Observation {
@@ -43,8 +60,11 @@ extension Observation {
     isSettled =
       applied.term == raft.term && raft.pendingConfIndex <= min(applied.index, raft.applied)
       && raft.transferee == 0
+    (reserve, isChosen, transferee) = (raft.reserve, raft.isChosen, raft.transferee)
     for peer in raft.peers {
-      progress[peer.id] = Progress(match: peer.match, isActive: peer.recentActive)
+      progress[peer.id] = Progress(
+        match: peer.match, isActive: peer.recentActive, isReplicating: peer.state == .replicate,
+        lagTicks: peer.lagTicks)
       if peer.match > 0, let slot = view.members.firstIndex(where: { $0.id == peer.id }) {
         view.members[slot].hasRun = true
       }

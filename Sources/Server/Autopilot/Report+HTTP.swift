@@ -28,19 +28,6 @@ extension ProtocolRuntime {
     let membership = Membership(members: records, removed: [], clusterVersion: nil)
     return .member(MemberReport(view: ClusterView(cluster: cluster, membership)))
   }
-
-  /// Exchanges reports with a member, at the first of its URLs where that member responds.
-  func ask(_ id: MemberID, in view: ClusterView, _ own: Report, timeout: Duration) async throws
-    -> PilotReport?
-  {
-    for url in view[id: id]?.peerURLs ?? [] {
-      let member = try await exchange(own, with: url, timeout: timeout)?.member
-      if let member, member.view.cluster == view.cluster, member.pilot?.id == id {
-        return member.pilot
-      }
-    }
-    return nil
-  }
 }
 
 extension ApplicantReport {

@@ -156,8 +156,8 @@ extension FlagTable {
         + "connections and refuses new ones. Needs --pre-vote."),
     FlagSpec(
       "leader-handover", .bool, default: "true",
-      "Hand the leadership over if this member is much slower than a quorum of the others, or if "
-        + "its disk is full and theirs are not."),
+      "Hand the leadership over if another member would commit much faster, or if only this "
+        + "member's disk hangs or is full."),
     FlagSpec(
       "auto-compaction-retention", .text, default: "0",
       "History that auto compaction keeps: hours, a duration, or a number of revisions. 0 "

@@ -19,6 +19,11 @@ extension Demo {
     let probe = DemoProbe(client: client, endpoints: folder.endpoints)
     try await startCluster(probe)
 
+    title("Make \(name) the leader")
+    guard let status = try? await client.status(endpoint: Endpoint(folder.endpoints[slow]))
+    else { throw .broken("\(name) does not respond") }
+    try await type(["apusctl", "move-leader", status.header.memberID.hex])
+
     title("A client writes a key to \(name) every 5 ms")
     try await type(["apusctl", "put", "greeting", "hello, swift"])
     let writer = SteadyWriter(client)
@@ -33,23 +38,6 @@ extension Demo {
       // Its findings make the command fail.
       shell.say(try await perform(["apusctl", "doctor"]).output)
     }
-    try await makeLeader(slow, probe)
     try await verify(writer, client)
-  }
-
-  private func makeLeader(_ slow: Int, _ probe: DemoProbe) async throws(DemoEnd) {
-    let name = DemoFolder.members[slow]
-    title("Make \(name) the leader")
-    guard let status = try? await probe.client.status(endpoint: Endpoint(folder.endpoints[slow]))
-    else { throw .broken("\(name) does not respond") }
-    try await type(["apusctl", "move-leader", status.header.memberID.hex])
-    let start = ContinuousClock.now
-    while await probe.answer(of: slow)?.role != .follower {
-      guard .now - start < Self.failoverTimeout else { throw .broken("\(name) stays the leader") }
-      try await rest(.milliseconds(20))
-    }
-    shell.say(
-      "\(name) has handed the leadership over by itself after \(Self.milliseconds(.now - start)).",
-      .green)
   }
 }

@@ -96,7 +96,7 @@ import Testing
   @Test func aLeaderThatIsToGoStepsDownFirst() throws {
     server.join(2, 3)
     try server.call(.memberRemove, Etcdserverpb_MemberRemoveRequest.with { $0.id = TestMember.id })
-    #expect(server.takeRaftRequests() == [.transfer(3)])
+    #expect(server.takeRaftRequests() == [.replaceLeader])
     server.receive(.tick)
     #expect(server.takeRaftRequests().isEmpty)
     server.follow(3)

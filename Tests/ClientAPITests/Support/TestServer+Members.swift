@@ -47,6 +47,7 @@ extension TestServer {
       case .changeConfiguration(let id, let payload):
         (try? ConfChange(decoding: payload)).map { .change(id, $0.kind, $0.nodeID) }
       case .transferLeader(let member): .transfer(member)
+      case .replaceLeader: .replaceLeader
       case .announceCommit: .announceCommit
       default: nil
       }
@@ -56,6 +57,7 @@ extension TestServer {
   enum RaftRequest: Equatable {
     case change(UInt64, ConfChange.Kind, MemberID)
     case transfer(MemberID)
+    case replaceLeader
     case announceCommit
 
     var id: UInt64? { if case .change(let id, _, _) = self { id } else { nil } }

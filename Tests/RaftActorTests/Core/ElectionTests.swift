@@ -170,16 +170,6 @@ import Testing
     }
   }
 
-  @Test func aLeaderKnowsItsSuccessorInEveryTick() {
-    var group = CoreGroup([1, 2, 3])
-    group.elect(1)
-    for _ in 0..<25 {
-      _ = group.with(1) { $0.tick() }
-      #expect(group.core(1).status.successor != nil)
-      group.settle()
-    }
-  }
-
   @Test func aPreCandidateStepsBackForNobodyElse() {
     // A lower id, an older log, another round, and one that may not lead.
     let asked: [(MemberID, Term, LogIndex, Term)] = [
@@ -326,6 +316,15 @@ import Testing
     #expect(group.core(3).role == .leader && group.core(3).term == 2)
     #expect(group.core(1).leader == 3)
     #expect(!group.sent.contains { $0.kind == .preVote && $0.from == 3 })
+  }
+
+  @Test(arguments: [1, 3] as [MemberID], [true, false])
+  func aLeaderKnowsWhetherAnOperatorHasChosenIt(member: MemberID, byOperator: Bool) {
+    var group = CoreGroup([1, 2, 3])
+    group.elect(1)
+    _ = group.with(1) { $0.transferLeader(to: member, byOperator: byOperator) }
+    group.settle()
+    #expect(group.core(member).status.isChosen == byOperator)
   }
 
   @Test func transferWaitsForTheLogAndIsAbandonedAfterAnElectionTimeout() {

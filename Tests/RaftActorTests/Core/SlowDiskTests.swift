@@ -5,7 +5,9 @@ import Testing
 
 /// Syncs take longer than the election timeout of ten ticks.
 @Suite struct SlowDiskTests {
-  private static let disks = [[21], [11, 11], [0, 21], [30, 0], [100, 100], [0, 0, 30], [0, 9, 30]]
+  private static let disks = [
+    [21], [11, 11], [0, 21], [30, 0], [100, 100], [0, 0, 30], [0, 9, 30],
+  ]
 
   /// The smallest quorum of a cluster whose other members are dead.
   private func survivors(_ syncTicks: [Int], preVote: Bool) -> CoreGroup {
@@ -33,6 +35,33 @@ import Testing
     run(&group, ticks: 30 * (syncTicks.max() ?? 0))
     #expect(group.core(1).commit > 0)
     #expect(group.cores.values.allSatisfy { $0.electionTimeout < 20 })
+  }
+
+  @Test func aTransferWaitsForSlowDisksUnderLoad() {
+    var group = CoreGroup([1, 2, 3])
+    group.elect(1)
+    group.syncTicks = [1: 30, 2: 30, 3: 30]
+    for tick in 0..<160 {
+      _ = group.with(1) { $0.propose([[1]]) }
+      if tick == 60 { _ = group.with(1) { $0.transferLeader(to: 3) } }
+      run(&group, ticks: 1)
+    }
+    #expect(group.core(3).role == .leader && group.core(3).term == 2)
+  }
+
+  @Test(arguments: [true, false]) func theReserveRunsOutOnlyIfOthersCommit(othersCommit: Bool) {
+    var group = CoreGroup([1, 2, 3]) { ($0.maxApplyAheadBytes, $0.maxApplyAheadTicks) = (500, 20) }
+    group.elect(1)
+    group.syncTicks = [1: 100, 2: othersCommit ? 0 : 100]
+    let reserves = [(1, 2), (500, 2), (1, 10), (1, 10)].map { bytes, ticks in
+      _ = group.with(1) { $0.propose([Bytes(repeating: 1, count: bytes)]) }
+      run(&group, ticks: ticks)
+      return group.core(1).status.reserve
+    }
+    let course: [RaftCore.Reserve] = [
+      .available, .full(isDraining: true), .full(isDraining: false), .timedOut,
+    ]
+    #expect(reserves == course.map { othersCommit ? $0 : .available })
   }
 
   @Test func aMinorityDoesNotBackOff() {

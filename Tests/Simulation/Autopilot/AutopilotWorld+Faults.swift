@@ -88,6 +88,7 @@ extension AutopilotWorld {
     (flags.address, flags.leaving) = (address, [])
     flags.priority = [0, 1, 1, 1, 2, 3][draw(0...5)]
     flags.electionTimeout = .nanoseconds(options.electionTimeout)
+    flags.electionTicks = options.electionTicks
     let machine = Machine(flags)
     machines.append(machine)
     for each in machines { each.flags.listed.append(address) }

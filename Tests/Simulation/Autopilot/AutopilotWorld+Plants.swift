@@ -36,6 +36,17 @@ extension AutopilotWorld {
     return observation
   }
 
+  func planted(_ message: Message, at member: Machine.Member) -> Message? {
+    var message = message
+    switch (plant, message.kind) {
+    case (.lateVotesDiscarded, .voteResponse):
+      if now - member.stoodAt > 2 * options.electionTimeout { return nil }
+    case (.operatorChoiceForgotten, .timeoutNow): message.context = [1]
+    default: break
+    }
+    return message
+  }
+
   func plantedChange(by member: Machine.Member) -> MembershipChange? {
     guard plant != nil, member.core.role == .leader, member.ticks % 10 == 0 else { return nil }
     let others = ClusterView(cluster: 0, member.membership).members.filter {

@@ -17,9 +17,13 @@ extension AutopilotWorld {
     note(machine, "runs as \(data.id.hex)")
     (machine.data, machine.ticket, machine.start) = (data, nil, nil)
     machine.data?.retirement = nil
+    var settings = RaftCore.Configuration(
+      id: data.id, electionTicks: options.electionTicks, preVote: options.preVote)
+    settings.session = random.next()
+    settings.maxApplyAheadBytes = .max
+    settings.maxApplyAheadTicks = Int(options.requestTimeout) / 1000 / options.tick
     let core = RaftCore(
-      configuration: .init(
-        id: data.id, electionTicks: options.electionTicks, preVote: options.preVote),
+      configuration: settings,
       hardState: data.hardState, snapshot: SnapshotMetadata(), entries: data.entries,
       applied: data.stored.lineage.index, confState: data.stored.membership.confState,
       generator: SeededGenerator(seed: random.next()))
@@ -33,12 +37,14 @@ extension AutopilotWorld {
       let empty = KeyValueHash(hash: 0, revision: 1, compactRevision: 0)
       start.founding = FoundingData(hash: empty, hasLeases: false, fingerprint: 0)
     }
-    let member = Machine.Member(core: core, data, peers: start.peers)
+    let member = Machine.Member(
+      core: core, data, peers: start.peers, syncTimer: SyncTimer { process.now })
     let host = SimulatedMemberHost(process: process, member: member, owner: data.owner)
     let peerGuard = PeerGuard(start, host: host, runtime: process)
     let damage = DamageMonitor(host: host, disk: host, kin: peerGuard, runtime: process)
     let autopilot = AutopilotRunner(
-      process.settings, host: host, metrics: machine.metrics.autopilot, runtime: process)
+      process.settings, host: host, metrics: machine.metrics.autopilot, runtime: process,
+      needsRepair: { damage.assumeIsolated { $0.needsRepair } })
     (machine.member, machine.actors) = (member, (peerGuard, damage, autopilot))
     process.spawn { try await peerGuard.run() }
     process.spawn { try await damage.run() }
@@ -49,7 +55,8 @@ extension AutopilotWorld {
   private func tick(_ machine: Machine, _ member: Machine.Member) throws {
     after(UInt64(options.tick) * 1000, in: machine) { [self] in try tick(machine, member) }
     member.ticks += 1
-    member.core.tick()
+    member.core.tick(unlikely: member.unfitToLead)
+    if member.ticks % 40 == 0 { probePeers(machine, member) }
     if member.core.role == .leader, chance(1, of: 3) {
       _ = member.core.propose([[0] + random.next().bigEndianBytes])
     }
@@ -97,6 +104,20 @@ extension AutopilotWorld {
     }
   }
 
+  private func probePeers(_ machine: Machine, _ member: Machine.Member) {
+    for id in member.membership.members.map(\.id) where id != member.core.id {
+      guard let peer = homes[id], peer.member != nil, peer.side == machine.side else {
+        member.roundTrips[id] = nil
+        continue
+      }
+      send(from: machine, to: peer) { [self, start = instant] in
+        send(from: peer, to: machine) { [self] in
+          member.roundTrips[id] = (member.roundTrips[id] ?? []).suffix(1) + [instant - start]
+        }
+      }
+    }
+  }
+
   private func peerGuard(of machine: Machine) -> PeerGuard? {
     plant == .strangerObeyed ? nil : machine.actors?.peerGuard
   }
@@ -121,14 +142,37 @@ extension AutopilotWorld {
         machine.data?.entries.replaceSubrange(Int(first.index - 1)..., with: effects.entries)
       }
       if let state = effects.hardState { machine.data?.hardState = state }
-      member.core.persisted(effects.sequence)
+      if effects.softState?.role == .candidate { member.stoodAt = now }
       if let state = effects.softState, state.role == .leader {
         note(machine, "leads term \(state.term)")
         counts.elections += 1
         try oracle.elected(member.core.id, in: state.term, log: machine.data?.entries ?? [])
       }
       for entry in effects.committed { try apply(entry, machine, member) }
-      for message in effects.sendNow + effects.sendAfterSync { send(message, from: machine) }
+      for message in effects.sendNow { send(message, from: machine) }
+      if effects.mustSync { member.syncTimer.asked(effects.sequence) }
+      member.unsynced.append((effects.sequence, effects.mustSync, effects.sendAfterSync))
+      if member.unsynced.count == 1 { sync(machine, member) }
+    }
+  }
+
+  /// One sync covers all waiting batches. This layer has no power cuts, so the files have them already.
+  private func sync(_ machine: Machine, _ member: Machine.Member) {
+    func release(_ count: Int) {
+      for message in member.unsynced.prefix(count).flatMap(\.messages) {
+        send(message, from: machine)
+      }
+      member.unsynced.removeFirst(count)
+    }
+    release(member.unsynced.prefix { !$0.mustSync }.count)
+    guard let last = member.unsynced.last?.sequence else { return }
+    let count = member.unsynced.count
+    after(machine.syncTime + delay(options.syncDelay), in: machine) { [self] in
+      member.syncTimer.persisted(last)
+      member.core.persisted(last)
+      release(count)
+      sync(machine, member)
+      try deliverEffects(machine, member)
     }
   }
 
@@ -150,7 +194,7 @@ extension AutopilotWorld {
   }
 
   func step(_ messages: [Message], _ machine: Machine, _ member: Machine.Member) throws {
-    for message in messages {
+    for message in messages.compactMap({ planted($0, at: member) }) {
       member.heardAt[message.from] = now
       member.core.step(message)
       switch member.core.failure {

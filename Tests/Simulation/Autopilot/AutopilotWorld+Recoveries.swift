@@ -34,14 +34,14 @@ extension AutopilotWorld {
     try awaitWrites(on: others)
   }
 
-  private func switchOff(_ machines: [Machine]) {
+  func switchOff(_ machines: [Machine]) {
     for machine in machines {
       machine.stop()
       machine.isSwitchedOff = true
     }
   }
 
-  private func boot(_ booted: [Machine], expecting serving: [Machine]) throws {
+  func boot(_ booted: [Machine], expecting serving: [Machine]) throws {
     let before = serving.map { $0.data?.committed ?? [] }
     for machine in booted {
       machine.isSwitchedOff = false
@@ -81,8 +81,10 @@ extension AutopilotWorld {
     }
   }
 
-  private func wait(_ failure: String, until isDone: () -> Bool) throws {
-    let deadline = now + 60 * World.second
+  func wait(_ failure: String, within time: UInt64 = 60 * World.second, until isDone: () -> Bool)
+    throws
+  {
+    let deadline = now + time
     while !isDone() {
       try require(now < deadline, .liveness, failure)
       try run(until: now + World.second / 10)

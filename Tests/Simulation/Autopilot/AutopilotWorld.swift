@@ -58,6 +58,12 @@ final class AutopilotWorld: RandomWorld {
     if plant == .strangerObeyed || plant == nil && seed.isMultiple(of: 8) {
       return try runRecoveries()
     }
+    if plant == .lateVotesDiscarded || plant == nil && seed % 8 == 4 {
+      return try runSlowElections()
+    }
+    if plant == .operatorChoiceForgotten || plant == nil && seed % 16 == 6 {
+      return try runRegions()
+    }
     hazards = drawHazards()
     // Hazards need data to act on.
     if !hazards.isEmpty { options.lostDisk /= 10 }
@@ -136,6 +142,7 @@ final class AutopilotWorld: RandomWorld {
     else {
       return
     }
-    after(100_000 + delay(options.messageDelay), in: receiver, arrival)
+    let distance = 100_000 + sender.distance + receiver.distance
+    after(distance + delay(options.messageDelay), in: receiver, arrival)
   }
 }

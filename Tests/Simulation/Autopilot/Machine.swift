@@ -22,8 +22,16 @@ final class Machine {
     /// The process of each peer that has last dialled it.
     var connections: [MemberID: Int] = [:]
     var ticks = 0
+    /// The batches that wait for a sync, oldest first. One is under way unless this is empty.
+    var unsynced: [(sequence: UInt64, mustSync: Bool, messages: [Message])] = []
+    let syncTimer: SyncTimer
+    /// The last two probes of each peer.
+    var roundTrips: [MemberID: [Duration]] = [:]
+    var unfitToLead: [MemberID] = []
+    var stoodAt: UInt64 = 0
 
-    init(core: RaftCore, _ data: MemberFiles, peers: JoiningPeers) {
+    init(core: RaftCore, _ data: MemberFiles, peers: JoiningPeers, syncTimer: SyncTimer) {
+      self.syncTimer = syncTimer
       self.core = core
       self.peers = peers
       (lineage, membership) = data.stored
@@ -61,6 +69,9 @@ final class Machine {
   var pausedUntil: UInt64 = 0
   /// Machines on different sides of a partition do not reach each other.
   var side = 0
+  /// The nanoseconds that are added to each of its syncs, and to each message from or to it.
+  var syncTime: UInt64 = 0
+  var distance: UInt64 = 0
 
   init(_ flags: AutopilotSettings) { self.flags = flags }
 

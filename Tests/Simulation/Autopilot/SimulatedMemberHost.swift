@@ -23,8 +23,13 @@ struct SimulatedMemberHost: PeerGuardHost, AutopilotHost, AppliedState, @uncheck
 
   var configuration: MemberConfiguration { process.configuration }
   var metrics: DamageMetrics { machine.metrics.damage }
-  var raft: RaftCore.Status { member.core.status }
   var store: any AppliedState { self }
+
+  var raft: RaftCore.Status {
+    var status = member.core.status
+    status.unfitToLead = member.unfitToLead
+    return status
+  }
 
   var applied: LogIndex { lineage.index }
   var revision: Int64 { Int64(applied) }
@@ -42,7 +47,8 @@ struct SimulatedMemberHost: PeerGuardHost, AutopilotHost, AppliedState, @uncheck
     process.later {
       switch input {
       case .messages(let messages): try world.step(messages, machine, member)
-      case .transferLeader(let successor), .handOver(let successor):
+      case .unfitToLead(let members): member.unfitToLead = members
+      case .handOverNow(let successor), .handOver(let successor):
         world.note(machine, "transfers the leadership to \(successor.hex)")
         member.core.transferLeader(to: successor)
         try world.deliverEffects(machine, member)
@@ -91,10 +97,11 @@ struct SimulatedMemberHost: PeerGuardHost, AutopilotHost, AppliedState, @uncheck
 
   var isDamaged: Bool { valueDamage != nil }
   var lacksDiskSpace: Bool { false }
+  var isStoreStalled: Bool { false }
   func measureFreeBytes() -> Int64? { nil }
   var processorTime: Duration { .zero }
-  var quorumRoundTrip: Duration? { nil }
-  func takeSyncTime() -> Duration? { nil }
+  func takeSyncTime() -> Duration? { member.syncTimer.take() }
+  func roundTrip(to peer: MemberID) -> Duration? { member.roundTrips[peer]?.min() }
 
   func propose(_ change: MembershipChange) {
     process.later { try world.propose(change, machine, member) }

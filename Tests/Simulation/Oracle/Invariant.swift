@@ -60,6 +60,8 @@ public enum Invariant: Int, CaseIterable, Sendable {
   case singleCluster
   /// Removed members stay out, learners stay learners, and no voter with data is removed unasked.
   case operatorIntent
+  /// The leadership stays where it is unless a move helps, and where an operator has put it.
+  case stableLeadership
   /// A healthy cluster overcomes each ``Drill`` within its bound.
   case recoveryTime
   /// A connection's writes to one key are committed in the order of their arrival.

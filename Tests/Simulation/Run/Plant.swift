@@ -110,6 +110,12 @@ public enum Plant: String, CaseIterable, Sendable {
   /// A member takes every peer with its cluster ID for one of its own history.
   case strangerObeyed
 
+  // Of leadership.
+  /// A candidate waits for votes no longer than its first timeout, however slow the disks are.
+  case lateVotesDiscarded
+  /// A leader does not know that an operator has chosen it.
+  case operatorChoiceForgotten
+
   /// Where the plant grows.
   public var layer: Layer {
     switch self {
@@ -123,7 +129,7 @@ public enum Plant: String, CaseIterable, Sendable {
     case .snapshotAheadOfItsName, .lateEntriesKeepTheirTime, .lostBackupIsForgotten: .backup
     case .foundingOnSilence, .emptiedMemberKeepsID, .removedMemberReturns, .silentMemberRemoved,
       .deadMemberKept, .everyLearnerPromoted, .outvotedMemberRepaired, .removedOnOnesWord,
-      .lateMountRemembered, .strangerObeyed:
+      .lateMountRemembered, .strangerObeyed, .lateVotesDiscarded, .operatorChoiceForgotten:
       .autopilot
     default: .core
     }

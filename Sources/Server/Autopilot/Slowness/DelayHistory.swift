@@ -63,14 +63,19 @@ struct DelayHistory: Sendable {
     return delays
   }
 
-  /// The recurring delays that are worth a comparison. A healthy member has none, and asks nobody.
-  var noticeable: Delays {
+  /// The recurring delays without the part that is due to this member's own work.
+  var imposed: Delays {
     // A busy member sees responses late. That is no fault of the network, and the next leader would
     // inherit it. A single stall does not count, because a round trip is the shorter of two probes.
     let ownWait = Self.loopWaitsPerProbe * repeatedLoopLag(periods: Self.probePeriodsMax)
     var delays = recurring
     delays[.network]? -= ownWait
-    return delays.filter {
+    return delays
+  }
+
+  /// The delays that are worth a comparison. A healthy member has none, and asks nobody.
+  var noticeable: Delays {
+    imposed.filter {
       $1 - ($0 == .network ? usualRoundTrip : 0) >= Self.noticeableMilliseconds
     }
   }
@@ -84,5 +89,5 @@ struct DelayHistory: Sendable {
     periods.mapValues { $0.map(\.milliseconds).sorted(by: >) }
   }
 
-  private static func milliseconds(_ time: Duration) -> Int { Int(time / .milliseconds(1)) }
+  static func milliseconds(_ time: Duration) -> Int { Int(time / .milliseconds(1)) }
 }

@@ -1,7 +1,6 @@
-import ApusBase
+package import ApusBase
 import ApusConfiguration
 import ApusObservability
-import ApusPeerTransport
 import RaftActor
 
 /// The measurements of a running member for its ``SlownessMonitor``. Called on Raft's thread.
@@ -10,47 +9,46 @@ package protocol DelayMeter: Sendable {
   var processorTime: Duration { get }
   /// The longest wait for the WAL since the last call, finished or not; nil if there was none.
   func takeSyncTime() -> Duration?
-  /// The round trip to the nearest voters that make a quorum with this member, if that is known.
-  var quorumRoundTrip: Duration? { get }
+  /// Nil while it is not known.
+  func roundTrip(to member: MemberID) -> Duration?
 }
 
-/// Finds out whether this member is much slower than the others, and tells the operator. As the
-/// leader it then hands over, as it does if only its own disk is full.
-actor SlownessMonitor: ProtocolActor {
-  nonisolated let runtime: any ProtocolRuntime
+/// Finds out whether this member is much slower than the others, and tells the operator.
+struct SlownessMonitor {
   private let host: any AutopilotHost
   private let metrics: AutopilotMetrics
-  private let settings: AutopilotSettings
+  private let log: EtcdLogger
   private var history: DelayHistory
   private var last: (at: Instant, processorTime: Duration)?
   private var periodEnd = Instant.zero
-  private var isComparing = false
-  private var cause: DelayCause?
-  private var probation = Probation()
-  /// The last attempt in the current term. Each suspends writes, so they back off.
-  private var attempt: (term: Term, at: Instant, pause: Duration)?
+  private(set) var cause: DelayCause?
 
   init(
     _ settings: AutopilotSettings, host: any AutopilotHost, metrics: AutopilotMetrics,
-    runtime: any ProtocolRuntime
+    log: EtcdLogger
   ) {
-    self.runtime = runtime
     self.host = host
     self.metrics = metrics
-    self.settings = settings
+    self.log = log
     // The heartbeat interval is meant to cover a round trip. A preferred leader may be anywhere.
     let isPreferred = settings.priority > AutopilotSettings.defaultPriority
     history = DelayHistory(roundTripMax: isPreferred ? nil : host.configuration.heartbeatInterval)
   }
 
-  var delays: Delays { history.reported }
-  var isOrWasSlow: Bool { cause != nil || runtime.now < probation.end }
-
-  func gaveWay() { probation.begin(now: runtime.now) }
+  func addMeasurements(to observation: inout Observation) {
+    (observation.delays, observation.slowness) = (history.reported, cause)
+    guard observation.isLeader else { return }
+    // Unless this member stands out, its wait for the CPU is the price of leading.
+    let own = history.imposed
+    observation.leadingDelay = max(0, own[.network] ?? 0) + (cause == .cpu ? own[.cpu] ?? 0 : 0)
+    for voter in observation.view.voters {
+      observation.roundTrips[voter.id] = host.roundTrip(to: voter.id).map(DelayHistory.milliseconds)
+    }
+  }
 
   /// Called after each sleep of `interval`. Returns whether a comparison is due.
-  func measure(after interval: Duration, isDiskFull: Bool) -> Bool {
-    let (now, used) = (runtime.now, host.processorTime)
+  mutating func measure(after interval: Duration, now: Instant) -> Bool {
+    let used = host.processorTime
     if let last {
       let lag = now - last.at - interval
       history.noteLoopLag(lag)
@@ -62,53 +60,27 @@ actor SlownessMonitor: ProtocolActor {
     last = (now, used)
     guard now >= periodEnd else { return false }
     periodEnd = now + DelayHistory.period
-    history.note(.network, host.quorumRoundTrip)
+    history.note(.network, quorumRoundTrip)
     history.endPeriod(now: now)
     let delays = history.recurring
     for each in DelayCause.allCases {
       metrics.delayMilliseconds.series(each.rawValue).set(Int64(delays[each] ?? 0))
     }
     if history.noticeable.isEmpty { show(nil) }
-    return !isComparing && (!history.noticeable.isEmpty || isDiskFull && host.raft.role == .leader)
+    return !noticeable.isEmpty
   }
 
-  /// - Returns: whether a handover is under way.
-  func compare(isDiskFull: Bool, sending request: Report) async throws -> Bool {
-    isComparing = true
-    defer { isComparing = false }
-    let own = history.noticeable
-    let others = try await askVoters(request)
-    let observation = host.observation
-    let comparison = Comparison(own, isDiskFull: isDiskFull, observation, others: others)
-    show(comparison)
-    guard observation.isLeader, host.configuration.leaderHandover,
-      let successor = comparison.successor(observation)
-    else { return false }
-    let now = runtime.now
-    if attempt?.term != observation.term { attempt = nil }
-    if let attempt, now - attempt.at < attempt.pause {
-      return now - attempt.at < settings.electionTimeout * 2
-    }
-    let pause = attempt.map { $0.pause * 2 } ?? settings.electionTimeout * 4
-    attempt = (observation.term, now, min(pause, settings.electionTimeout * 256))
-    if comparison.cause != nil { gaveWay() }
-    log.warn(
-      "handing over the leadership to a healthier member", ("to", successor.hex),
-      ("cause", comparison.cause?.rawValue ?? "full disk"))
-    metrics.changes.series("transfer").increment()
-    host.send(.handOver(to: successor))
-    return true
+  var noticeable: Delays { history.noticeable }
+
+  /// The round trip to the nearest voters that make a quorum with this member, if that is known.
+  private var quorumRoundTrip: Duration? {
+    let raft = host.raft
+    let voters = raft.peers.filter { !$0.isLearner }.map(\.id)
+    return voters.compactMap { $0 == raft.id ? .zero : host.roundTrip(to: $0) }
+      .sorted().dropFirst(voters.count / 2).first
   }
 
-  private func askVoters(_ request: Report) async throws -> [PilotReport] {
-    let observation = host.observation
-    let others = observation.view.voters.filter { $0.id != observation.id }
-    return try await others.concurrentCompactMap { [runtime, settings] voter in
-      try await runtime.ask(voter.id, in: observation.view, request, timeout: settings.pollTimeout)
-    }
-  }
-
-  private func show(_ comparison: Comparison?) {
+  mutating func show(_ comparison: Comparison?) {
     for each in DelayCause.allCases {
       metrics.isSlow.series(each.rawValue).set(each == comparison?.cause)
     }

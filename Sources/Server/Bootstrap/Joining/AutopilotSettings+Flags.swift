@@ -19,6 +19,8 @@ extension AutopilotSettings {
       && configuration.listenPeerURLs.allSatisfy(\.usesTLS)
     maxLearners = configuration.maxLearners
     priority = configuration.leaderPriority
+    handsOver = configuration.leaderHandover
+    electionTicks = configuration.electionTicks
     electionTimeout = configuration.electionTimeout
   }
 }

@@ -56,17 +56,11 @@ final class ClusterService {
     let change = ConfChange(
       id: pipeline.member.ids.next(), kind: .removeNode, nodeID: id,
       context: pipeline.member.settings.barsRemovedMembers ? Membership.barringContext : [])
-    guard id == pipeline.member.leader, let successor else { return submit(change, for: call) }
+    let hasOtherVoter = pipeline.member.raftStatus.peers.contains { $0.id != id && !$0.isLearner }
+    guard id == pipeline.member.leader, hasOtherVoter else { return submit(change, for: call) }
     // A leader that leaves would take a whole election with it.
-    pipeline.member.host.raft.send(.transferLeader(to: successor))
+    pipeline.member.host.raft.send(.replaceLeader)
     submit(change, for: call, leaving: id)
-  }
-
-  /// Who shall lead instead of the present leader: whoever is known to be at work.
-  private var successor: MemberID? {
-    if pipeline.member.isLeader { return pipeline.member.raftStatus.successor }
-    return pipeline.member.raftStatus.unfitToLead.contains(pipeline.member.settings.member)
-      ? nil : pipeline.member.settings.member
   }
 
   func update(_ call: Call, _ message: UnsafeRawBufferPointer) throws {

@@ -115,10 +115,11 @@ final class MaintenanceService {
     guard let member = pipeline.member.storeStatus.membership[id: target], !member.isLearner else {
       throw EtcdError.badLeaderTransferee
     }
+    // Raft also notes the choice of a member that leads already.
+    pipeline.member.host.raft.send(.transferLeader(to: target))
     guard target != pipeline.member.settings.member else { return call.reply([]) }
     let timeout = pipeline.member.now + pipeline.member.settings.requestTimeout
     transfers.add(call, to: target, deadline: min(call.deadline ?? .never, timeout))
-    pipeline.member.host.raft.send(.transferLeader(to: target))
   }
 
   /// Another member leads, or a heartbeat interval has passed.

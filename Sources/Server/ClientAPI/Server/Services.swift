@@ -46,7 +46,6 @@ final class Services {
   private var awaitingLeader: [Call] = []
   /// The last term in which this member has known a leader.
   private var ledTerm: Term = 0
-  private var nextTransferAt = Instant.zero
 
   let auth: ServerAuth
 
@@ -310,7 +309,6 @@ final class Services {
       pipeline.pending.endOverdue()
       pipeline.outbox.releaseWindowOfLostWrites()
     }
-    if number == 0 { giveWayIfStoreIsStalled() }
     watch.endOverdue()
     leaderlessTicks = pipeline.member.leader == 0 ? leaderlessTicks + 1 : 0
     if !isElectionYoung { endWaitForLeader() }
@@ -328,20 +326,6 @@ final class Services {
     guard ticks % 10 == 0 else { return }
     auth.tokens.change { $0.expire(now: now) }
     metricsPage.update()
-  }
-
-  /// A leader whose store cannot write must refuse the proposals of all members, which a follower
-  /// need not. The pause keeps leadership from circling quickly if all disks hang.
-  private func giveWayIfStoreIsStalled() {
-    guard pipeline.member.isLeader, pipeline.member.isStoreStalled,
-      pipeline.member.storeStatus.isWriteBufferFull,
-      pipeline.member.now >= nextTransferAt, let successor = pipeline.member.raftStatus.successor
-    else { return }
-    nextTransferAt = pipeline.member.now + pipeline.member.settings.requestTimeout
-    pipeline.member.log.warn(
-      "transferring leadership, because the disk of the store completes no write",
-      ("transferee-member-id", String(successor, radix: 16)))
-    pipeline.member.host.raft.send(.handOver(to: successor))
   }
 
   /// Takes no more calls; those that are running may finish, streams are ended.

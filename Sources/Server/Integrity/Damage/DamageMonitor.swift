@@ -49,7 +49,8 @@ package actor DamageMonitor: ProtocolActor {
     exchange = HashExchange(
       member: owner.nodeID, interval: configuration.repair.hashCheckInterval, now: runtime.now)
     policy = DamagePolicy(
-      mayMend: configuration.repairAttemptsPerHour > 0, electionTicks: configuration.electionTicks)
+      mayMend: configuration.repairAttemptsPerHour > 0,
+      electionTimeout: configuration.electionTimeout)
     obstacles = ObstacleReport(metrics, runtime.log)
   }
 
@@ -64,7 +65,7 @@ package actor DamageMonitor: ProtocolActor {
         if store.valueDamage != values { report(values: store.valueDamage) }
         if policy.beginsMending(now: now) { tasks.addTask { try await self.mend() } }
         if !policy.needsRepair { isLeaving = false }
-        avoidLeading()
+        policy.tick(now: now)
         if now >= walCheckDue { tasks.addTask { await self.checkWAL() } }
         if let revision = exchange.tick(
           now: now, position: store.position, storeBytes: store.sizeInUseBytes)
@@ -137,22 +138,8 @@ package actor DamageMonitor: ProtocolActor {
     if !policy.isDamaged { obstacles.update(nil) }
   }
 
-  /// The voters that could take over from a damaged leader.
-  private var successors: [MemberID] {
-    let status = host.raft
-    guard policy.isDamaged, status.role == .leader else { return [] }
-    return status.peers.filter { $0.id != status.id && !$0.isLearner && $0.state == .replicate }
-      .map(\.id).filter { !status.unfitToLead.contains($0) }
-  }
-
-  /// A damaged member could not send a snapshot or old entries to a follower that needs them.
-  private func avoidLeading() {
-    guard let successor = policy.successor(among: successors) else { return }
-    log.warn(
-      "transferring leadership because the \(values == nil ? "WAL" : "store") is damaged",
-      ("to", successor.hex))
-    host.send(.transferLeader(to: successor))
-  }
+  /// Such a member should not lead, because it could not send a snapshot or old entries to a follower.
+  package var needsRepair: Bool { policy.needsRepair }
 
   // MARK: - Peers
 
@@ -289,7 +276,7 @@ package actor DamageMonitor: ProtocolActor {
     let wasAnnounced = isLeaving
     isLeaving = obstacle == nil
     guard isLeaving, !isCheckingWAL, runtime.now < walCheckDue else { return }
-    switch policy.departure(successors: successors, now: runtime.now) {
+    switch policy.departure(isLeader: host.raft.role == .leader, now: runtime.now) {
     case .wait: break
     case .checkWAL: walCheckDue = .zero
     case .leave(let kind):

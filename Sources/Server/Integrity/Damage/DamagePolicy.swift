@@ -25,11 +25,13 @@ struct DamagePolicy {
   private let mayMend: Bool
   private var mendDue = Instant.zero
   private var hasMendingFailed = false
-  private var transfers: TransferSchedule
+  /// How long a leader waits for a handover, which is enough to try several successors.
+  private let handoverTime: Duration
+  private var handoverDeadline: Instant?
 
-  init(mayMend: Bool, electionTicks: Int) {
+  init(mayMend: Bool, electionTimeout: Duration) {
     self.mayMend = mayMend
-    transfers = TransferSchedule(electionTicks: electionTicks)
+    handoverTime = electionTimeout * 8
   }
 
   var isDamaged: Bool { hasDamagedValues || hasDamagedWAL }
@@ -49,18 +51,14 @@ struct DamagePolicy {
     mendDue = now + Self.mendInterval
   }
 
-  /// The member to transfer the leadership to, if any. Call it once per heartbeat interval.
-  ///
-  /// - Parameter voters: those that are fit to take over; none if this member does not lead.
-  mutating func successor(among voters: [MemberID]) -> MemberID? {
-    if !isDamaged { transfers.reset() }
-    return needsRepair ? transfers.tick(among: voters) : nil
+  /// Call it once per heartbeat interval.
+  mutating func tick(now: Instant) {
+    handoverDeadline = needsRepair ? handoverDeadline ?? now + handoverTime : nil
   }
 
-  /// - Parameter voters: as for ``successor(among:)``.
-  func departure(successors voters: [MemberID], now: Instant) -> Departure {
+  func departure(isLeader: Bool, now: Instant) -> Departure {
     // A leader that left would interrupt writes for an election timeout.
-    guard needsRepair, voters.isEmpty || transfers.attempts > voters.count else { return .wait }
+    guard needsRepair, !isLeader || now >= handoverDeadline ?? .never else { return .wait }
     if hasDamagedWAL { return .leave(.wal) }
     // A value may lie in a WAL segment, and a member cannot return from the standby without its WAL.
     guard let walCheckedAt, now - walCheckedAt < Self.walRecheckInterval else { return .checkWAL }

@@ -33,7 +33,7 @@ extension MemberWiring {
         limitsCatchUp: configuration.limitsCatchUp,
         proposalTicksMax: requestTicks,
         isPortable: { $0.isPortable }),
-      givesWay: configuration.leaderHandover, executor: loop)
+      executor: loop)
   }
 
   func makeLogWriter(_ raft: RaftNode) -> LogWriter {

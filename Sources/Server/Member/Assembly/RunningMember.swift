@@ -1,4 +1,5 @@
 import ApusActors
+import ApusAutopilot
 import ApusBase
 import ApusBootstrap
 import ApusClientAPI
@@ -107,11 +108,7 @@ final class RunningMember: SupervisedMember {
 
   // MARK: - The end
 
-  func transferLeadership() -> Bool {
-    guard let successor = raft.status.successor else { return false }
-    raft.inbox.send(.transferLeader(to: successor))
-    return true
-  }
+  func transferLeadership() -> Bool { protocols.autopilot.assumeIsolated { $0.replaceLeader() } }
 
   func stopServing() {
     protocols.cancel()

@@ -31,7 +31,8 @@ final class SlowProtocols: Sendable {
       kin: peerGuard, runtime: main)
     autopilot = AutopilotRunner(
       AutopilotSettings(wiring.configuration), host: host, metrics: wiring.metrics.autopilot,
-      runtime: runtime(wiring.log.named("autopilot")))
+      runtime: runtime(wiring.log.named("autopilot")),
+      needsRepair: { [damage] in damage.assumeIsolated { $0.needsRepair } })
     let corruption = CorruptionChecker(
       host: host, kin: peerGuard, runtime: runtime(wiring.log.named("corruption")))
     main.spawn { [peerGuard] in try await peerGuard.run() }

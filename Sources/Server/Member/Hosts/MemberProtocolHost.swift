@@ -125,11 +125,7 @@ extension MemberProtocolHost: DelayMeter {
 
   func takeSyncTime() -> Duration? { syncTimer.take() }
 
-  var quorumRoundTrip: Duration? {
-    let voters = raft.peers.filter { !$0.isLearner }.map(\.id)
-    return voters.compactMap { $0 == owner.nodeID ? .zero : peerMetrics.roundTrip(to: $0) }
-      .sorted().dropFirst(voters.count / 2).first
-  }
+  func roundTrip(to member: MemberID) -> Duration? { peerMetrics.roundTrip(to: member) }
 }
 
 extension MemberProtocolHost: AutopilotHost {
@@ -142,6 +138,12 @@ extension MemberProtocolHost: AutopilotHost {
 
   var isDamaged: Bool { metrics.isDamaged.value != 0 || metrics.isWALDamaged.value != 0 }
   var lacksDiskSpace: Bool { keyValueStore.status.lacksDiskSpace }
+
+  var isStoreStalled: Bool {
+    let store = keyValueStore.status
+    return store.isWriteBufferFull
+      && configuration.heartbeatInterval * store.commitWaitTicks >= configuration.requestTimeout
+  }
 
   func measureFreeBytes() async -> Int64? {
     let paths = [configuration.directory.wal, configuration.directory.store]

@@ -106,12 +106,7 @@ final class MemberRaftHost: RaftHost {
     store.inbox.send(.install(snapshot, path: path))
   }
 
-  func givesWay(to successor: MemberID) {
-    log.warn(
-      "the leader's disk has taken no entry for an election timeout; handing over the leadership",
-      ("to", successor.hex))
-    protocols.autopilot.assumeIsolated { $0.gaveWay() }
-  }
+  func replaceLeader() { _ = protocols.autopilot.assumeIsolated { $0.replaceLeader() } }
 
   func prepareHandover() {
     store.inbox.send(.prepareHandover { [raft] in raft.send(.handoverPrepared) })

@@ -61,7 +61,7 @@ final class SimulatedRaftHost: RaftHost {
     store.send(.install(snapshot, path: path))
   }
 
-  func givesWay(to successor: MemberID) {}
+  func replaceLeader() {}
 
   func prepareHandover() {
     if server.bugs?.plant == .handoverRenewsLeases { return }

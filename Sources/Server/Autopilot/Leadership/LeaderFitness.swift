@@ -14,7 +14,8 @@ public struct LeaderFitness: Sendable {
   public var hasRefusedWrite = false
   /// The free space has not been reported for a long time.
   public var isDiskUnresponsive = false
-  /// See ``SlownessMonitor``.
+  var isStoreStalled = false
+  /// See ``SlownessMonitor`` and ``Probation``.
   var isOrWasSlow = false
 
   public init() {}
@@ -27,6 +28,6 @@ public struct LeaderFitness: Sendable {
     if isDamaged { return "its data is damaged" }
     if isDiskFull { return "its disk is nearly full" }
     if isOrWasSlow { return "it is, or recently was, much slower than the others" }
-    return isDiskUnresponsive ? "its disk does not respond" : nil
+    return isDiskUnresponsive || isStoreStalled ? "its disk does not respond" : nil
   }
 }

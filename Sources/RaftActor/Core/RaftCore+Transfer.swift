@@ -1,0 +1,74 @@
+public import ApusBase
+
+extension RaftCore {
+  /// The context of a `timeoutNow` that no operator has asked for. etcd neither sets nor reads that
+  /// field (`stepFollower` in raft.go), so its transfers count as an operator's.
+  private static let automaticTransfer: Bytes = [1]
+  /// The successor finishes the sync that it has begun, syncs the rest of the log, and then its vote.
+  private static let syncsPerTransfer = 3
+  /// Limits how long a transfer suspends writes, and how long a member's absence is held against it.
+  private static let lagTimeoutsMax = 3
+
+  /// The member that the leadership is being transferred to, or 0.
+  public var transferee: MemberID { transfer?.to ?? 0 }
+
+  /// Hands the leadership to `member` once it has the whole log. Until then proposals are dropped. A
+  /// follower passes the request on to the leader.
+  ///
+  /// The transfer is given up after an election timeout plus the time that its syncs would take at the
+  /// quorum's pace. The successor's own pace does not count, because its disk may hang.
+  public mutating func transferLeader(to member: MemberID, byOperator: Bool = false) {
+    guard role == .leader else {
+      if role == .follower && leader != 0 {
+        send(Message(kind: .transferLeader, to: leader, from: member, term: term))
+      }
+      return
+    }
+    guard isVoter(member), transferee != member else { return }
+    transfer = nil
+    if member == id, byOperator { chosenTerm = term }
+    guard member != id, let slot = memberSlot(member) else { return }
+    let lags = members.filter { !$0.isLearner }.map(\.lag.ticks).sorted()
+    let syncTicks = Self.syncsPerTransfer * lags[Quorum.size(voters: lags.count) - 1]
+    electionElapsed = 0
+    transfer = (member, byOperator, ticksLeft: configuration.electionTicks + syncTicks)
+    if members[slot].match == log.lastIndex {
+      sendTimeoutNow()
+    } else {
+      members[slot].appendDue = true
+    }
+  }
+
+  mutating func tickTransfer() {
+    transfer?.ticksLeft -= 1
+    if transfer?.ticksLeft == 0 { transfer = nil }
+    let (lastIndex, ticksMax) = (log.lastIndex, Self.lagTimeoutsMax * configuration.electionTicks)
+    for slot in members.indices {
+      members[slot].lag.tick(match: members[slot].match, lastIndex: lastIndex, ticksMax: ticksMax)
+    }
+  }
+
+  mutating func sendTimeoutNow() {
+    let context = transfer?.byOperator == true ? [] : Self.automaticTransfer
+    send(Message(kind: .timeoutNow, to: transferee, term: term, context: context))
+  }
+
+  /// Right after a membership change, such as its own promotion, a member cannot campaign yet. The
+  /// leader may not ask again, so the request is kept for part of the time that the leader waits.
+  mutating func onTimeoutNow(_ message: Message) {
+    takeover = (
+      log.lastIndex, byOperator: message.context != Self.automaticTransfer,
+      ticksLeft: max(1, configuration.electionTicks / 2)
+    )
+    takeOverIfAsked()
+  }
+
+  mutating func takeOverIfAsked() {
+    // A new entry shows that the leader has given the transfer up.
+    guard let takeover, takeover.lastIndex == log.lastIndex, role == .follower, canCampaign else {
+      return
+    }
+    becomeCandidate(isTransfer: true)
+    if takeover.byOperator { chosenTerm = term }
+  }
+}
