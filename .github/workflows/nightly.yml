@@ -22,8 +22,12 @@ jobs:
           - APUS_IDLE=10000 scripts/test system -k test_idle_connections
           - scripts/faults
           - scripts/procedures
-          - scripts/procedures --seeds 1..300
+          - scripts/procedures --seeds "${GITHUB_RUN_NUMBER}000..${GITHUB_RUN_NUMBER}299"
           - scripts/places --seeds "${GITHUB_RUN_NUMBER}00..${GITHUB_RUN_NUMBER}99"
+          - >-
+            scripts/build simulate &&
+            printf '%s\n' core member backup autopilot | xargs -I LAYER .build/release/simulate --layer LAYER
+            --seeds "${GITHUB_RUN_NUMBER}00000..${GITHUB_RUN_NUMBER}99999" --jobs 4 --limit 1200
           - scripts/sanitize address
           - scripts/sanitize thread
           - scripts/sanitize cluster

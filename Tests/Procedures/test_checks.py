@@ -24,7 +24,7 @@ def test_both_servers_are_repeated_and_their_failures_counted(etcd, apus, expect
     assert not any(rounds.values())
 
 
-def test_the_nightly_seeds_reach_every_variant():
+def test_three_hundred_seeds_reach_every_variant():
     steps = [step for seed in range(1, 301) for step in parse(draw(seed))]
     assert {(step.name, *option) for step in steps for option in step.options.items()} == {
         (name, option, value) for name in PROCEDURES for option, values in variants(name).items() for value in values}
