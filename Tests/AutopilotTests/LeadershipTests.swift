@@ -100,6 +100,25 @@ import Testing
     #expect(scene.run(seconds: 1) == [move(to: 3, .slowness)])
   }
 
+  @Test func slowDisksAreRememberedBetweenRareWrites() {
+    var scene = regions(priority: 0)
+    scene.delays = [2: [.disk: 3000], 3: [.disk: 3000]]
+    #expect(scene.run(seconds: 10).isEmpty)
+  }
+
+  @Test func syncsCountForTheLeaderAsForItsSuccessor() {
+    var scene = regions()
+    scene.delays = [2: [.network: 1, .disk: 45], 3: [.network: 1, .disk: 45]]
+    scene.observation.leadingDelay = 80
+    #expect(scene.run(seconds: 11).count == 1)
+  }
+
+  @Test func stalledStoresPassTheLeadershipOnEverMoreSlowly() {
+    var scene = regions()
+    scene.observation.isStoreStalled = true
+    #expect(scene.run(seconds: 20).count == 3)
+  }
+
   @Test func aFullLeaderNeedsAQuorumWithSpace() {
     var scene = regions()
     (scene.observation.hasSpace, scene.full) = (false, [2])

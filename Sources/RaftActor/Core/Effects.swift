@@ -97,7 +97,8 @@ extension RaftCore {
   /// Whether a member can still hide its slow WAL by applying entries that only others have synced.
   public enum Reserve: Equatable, Sendable {
     case available
-    /// It is `maxApplyAheadBytes` ahead. It drains if a sync has ended within an election timeout.
+    /// It is `maxApplyAheadBytes` ahead, or stuck at a membership change. It drains if a sync has
+    /// ended within an election timeout.
     case full(isDraining: Bool)
     /// No sync has ended for `maxApplyAheadTicks`.
     case timedOut

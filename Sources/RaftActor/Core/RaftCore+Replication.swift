@@ -25,6 +25,7 @@ extension RaftCore {
     tickTransfer()
     if electionElapsed >= configuration.electionTicks {
       electionElapsed = 0
+      abandonTransferToSilentMember()
       guard hasActiveQuorum() else {
         becomeFollower(term: term, leader: 0)
         return

@@ -1,13 +1,13 @@
 public import ApusBase
 
 extension RaftCore {
-  /// The context of a `timeoutNow` that no operator has asked for. etcd neither sets nor reads that
-  /// field (`stepFollower` in raft.go), so its transfers count as an operator's.
-  private static let automaticTransfer: Bytes = [1]
+  /// The context of a `timeoutNow` that an operator has asked for. etcd neither sets nor reads that
+  /// field (`stepFollower` in raft.go), so its transfers count as automatic.
+  private static let operatorTransfer: Bytes = [1]
   /// The successor finishes the sync that it has begun, syncs the rest of the log, and then its vote.
   private static let syncsPerTransfer = 3
   /// Limits how long a transfer suspends writes, and how long a member's absence is held against it.
-  private static let lagTimeoutsMax = 3
+  private static let lagTimeoutsMax = 2
 
   /// The member that the leadership is being transferred to, or 0.
   public var transferee: MemberID { transfer?.to ?? 0 }
@@ -24,6 +24,7 @@ extension RaftCore {
       }
       return
     }
+    if transferee == member, byOperator { transfer?.byOperator = true }
     guard isVoter(member), transferee != member else { return }
     transfer = nil
     if member == id, byOperator { chosenTerm = term }
@@ -48,8 +49,14 @@ extension RaftCore {
     }
   }
 
+  /// Called before a quorum check. A successor that has the whole log is silent while it syncs its vote.
+  mutating func abandonTransferToSilentMember() {
+    guard let slot = memberSlot(transferee) else { return }
+    if !members[slot].recentActive, members[slot].match < log.lastIndex { transfer = nil }
+  }
+
   mutating func sendTimeoutNow() {
-    let context = transfer?.byOperator == true ? [] : Self.automaticTransfer
+    let context = transfer?.byOperator == true ? Self.operatorTransfer : []
     send(Message(kind: .timeoutNow, to: transferee, term: term, context: context))
   }
 
@@ -57,7 +64,7 @@ extension RaftCore {
   /// leader may not ask again, so the request is kept for part of the time that the leader waits.
   mutating func onTimeoutNow(_ message: Message) {
     takeover = (
-      log.lastIndex, byOperator: message.context != Self.automaticTransfer,
+      log.lastIndex, byOperator: message.context == Self.operatorTransfer,
       ticksLeft: max(1, configuration.electionTicks / 2)
     )
     takeOverIfAsked()

@@ -357,8 +357,10 @@ public struct RaftCore: Sendable {
     guard commit > durable, pendingSnapshot == 0 else { return .available }
     if isWALStalled { return .timedOut }
     let aheadBytes = log.bytes(after: durable) - log.bytes(after: commit)
-    guard aheadBytes >= configuration.maxApplyAheadBytes else { return .available }
-    return .full(isDraining: stalledTicks <= configuration.electionTicks)
+    let isDraining = stalledTicks <= configuration.electionTicks
+    let isStuckAtChange = !isDraining && applicable < commit
+    return aheadBytes >= configuration.maxApplyAheadBytes || isStuckAtChange
+      ? .full(isDraining: isDraining) : .available
   }
 
   private var hasCommitted: Bool {

@@ -64,6 +64,28 @@ import Testing
     #expect(reserves == course.map { othersCommit ? $0 : .available })
   }
 
+  @Test func aTransferToADeadMemberDoesNotWaitForSlowDisks() {
+    var group = CoreGroup([1, 2, 3])
+    group.elect(1)
+    group.syncTicks = [1: 30, 2: 30]
+    group.drops = { $0.to == 3 || $0.from == 3 }
+    _ = group.with(1) { $0.propose([[1]]) }
+    run(&group, ticks: 25)
+    _ = group.with(1) { $0.transferLeader(to: 3) }
+    run(&group, ticks: 10)
+    #expect(group.core(1).role == .leader && group.core(1).transferee == 0)
+  }
+
+  @Test func aMembershipChangeEndsTheReserveOfAHungWAL() {
+    var group = CoreGroup([1, 2, 3]) { $0.maxApplyAheadBytes = .max }
+    group.elect(1)
+    group.syncTicks = [1: 100]
+    let change = ConfChange(kind: .addLearnerNode, nodeID: 4).encoded()
+    _ = group.with(1) { $0.proposeConfChange(change) }
+    run(&group, ticks: 15)
+    #expect(group.core(1).status.reserve == .full(isDraining: false))
+  }
+
   @Test func aMinorityDoesNotBackOff() {
     var group = survivors([0, 0, 0], preVote: false)
     group.drops = { $0.to == 3 || $0.from == 3 }

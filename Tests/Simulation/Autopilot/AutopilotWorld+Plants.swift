@@ -41,7 +41,7 @@ extension AutopilotWorld {
     switch (plant, message.kind) {
     case (.lateVotesDiscarded, .voteResponse):
       if now - member.stoodAt > 2 * options.electionTimeout { return nil }
-    case (.operatorChoiceForgotten, .timeoutNow): message.context = [1]
+    case (.operatorChoiceForgotten, .timeoutNow): message.context = []
     default: break
     }
     return message

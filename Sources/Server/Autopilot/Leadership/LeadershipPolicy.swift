@@ -145,8 +145,9 @@ struct LeadershipPolicy: Sendable {
   ) -> Bool {
     let isWilling = voter.isFit && voter.priority > 0
     let isReady = observation.isSettled && voter.report != nil && health.isHealthy(voter.id)
-    let quick = observation.view.voters.map(\.id).filter {
-      observation.progress[$0]?.lagTicks ?? .max <= lagTicksMax
+    var quick = voters.filter { isQuick($0.progress, $0.delays) }.map(\.id)
+    if let own = observation.progress[observation.id], isQuick(own, observation.delays) {
+      quick.append(observation.id)
     }
     let isCheap = isWilling && quick.contains(voter.id) && quick.count >= observation.quorum
     switch reason {
@@ -156,7 +157,7 @@ struct LeadershipPolicy: Sendable {
       let roomy = voters.filter { $0.report?.pilot?.hasSpace == true }.map(\.id)
       return isWilling && roomy.contains(voter.id) && roomy.count >= observation.quorum
     case .leaving: return isReady && voter.isFit
-    case .slowWAL: return isCheap
+    case .slowWAL: return isCheap && voter.report != nil
     case .slowness: return isReady && isCheap && commitsFaster(voter, among: voters, observation)
     case .priority: return isReady && isCheap && voter.priority > settings.priority
     case .distance:
@@ -168,12 +169,14 @@ struct LeadershipPolicy: Sendable {
   private func commitsFaster(
     _ voter: Candidate, among voters: [Candidate], _ observation: Observation
   ) -> Bool {
+    let all = (voters.map(\.delays) + [observation.delays]).filter { !$0.isEmpty }
+    guard !voter.delays.isEmpty, all.count >= observation.quorum else { return false }
     // No leader commits before a quorum has had its turn on the CPU and on the disk.
-    let waits = (voters.map(\.delays) + [observation.delays]).filter { !$0.isEmpty }
-      .map { max($0[.cpu] ?? 0, $0[.disk] ?? 0) }.sorted()
-    guard !voter.delays.isEmpty, waits.count >= observation.quorum else { return false }
-    let expected = max(voter.leadingDelay, waits[observation.quorum - 1])
-    return expected * Self.gainFactor < observation.leadingDelay
+    func quorumWait(_ cause: DelayCause) -> Int {
+      all.map { $0[cause] ?? 0 }.sorted()[observation.quorum - 1]
+    }
+    let expected = max(voter.leadingDelay, quorumWait(.cpu)) + quorumWait(.disk)
+    return expected * Self.gainFactor < observation.leadingDelay + quorumWait(.disk)
   }
 
   private func best(of voters: [Candidate]) -> Candidate? {
@@ -187,7 +190,13 @@ struct LeadershipPolicy: Sendable {
       && observation.view[id: observation.id]?.isLearner == false
   }
 
-  /// A member is quick if it acknowledges entries within half an election timeout.
+  /// A member is quick if it acknowledges entries within half an election timeout. The lag fades
+  /// between rare writes, so the syncs that the member reports count too.
+  private func isQuick(_ progress: Observation.Progress, _ delays: Delays) -> Bool {
+    progress.lagTicks <= lagTicksMax
+      && Duration.milliseconds(delays[.disk] ?? 0) < settings.electionTimeout / 2
+  }
+
   private var lagTicksMax: Int { (settings.electionTicks - 1) / 2 }
 
   // MARK: - How often
@@ -195,14 +204,17 @@ struct LeadershipPolicy: Sendable {
   private var shortestPause: Duration { settings.electionTimeout * 4 }
 
   private func isDue(_ id: MemberID, _ reason: Reason, _ now: Instant) -> Bool {
-    let move = LeadershipMove(successor: id, reason: reason)
-    return !attempts.contains { $0.move == move && now - $0.at < $0.pause }
+    // If all stores hang, each successor passes the leadership on, so trying another one is no use.
+    !attempts.contains {
+      $0.move.reason == reason && now - $0.at < $0.pause
+        && ($0.move.successor == id || reason == .stalledStore)
+    }
   }
 
   private mutating func begin(_ id: MemberID, _ reason: Reason, _ now: Instant) -> LeadershipMove {
     let move = LeadershipMove(successor: id, reason: reason)
     let isInsistent =
-      settings.priority == 0 || [.stalledWAL, .stalledStore, .leaving].contains(reason)
+      settings.priority == 0 || [.stalledWAL, .leaving].contains(reason)
     let longestPause = settings.electionTimeout * 256
     attempts.removeAll { now - $0.at >= longestPause * 2 }
     let last = attempts.firstIndex { $0.move == move }.map { attempts.remove(at: $0) }
