@@ -11,7 +11,8 @@ import Synchronization
 /// One iteration, which names in the code call a turn, has three steps:
 ///
 /// 1. Wait for I/O, without blocking if work is still queued.
-/// 2. Run the I/O, wake-up, signal, child, close and timer callbacks.
+/// 2. Run the I/O, wake-up, signal, child, close and timer callbacks. Then read the sockets of
+///    clients, for a limited time (``Intake``).
 /// 3. Run queued work in FIFO order up to a budget, and then every ``onTurnEnd(_:)`` hook.
 ///
 /// Step 3 runs up to four times while it produces new work. So the hooks run just before the loop
@@ -49,15 +50,6 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     var mustStop = false
   }
 
-  private struct Budget {
-    var items = Limits.workItemsPerTurn
-    let deadline: Instant
-
-    func mustReadClock(after item: WorkItem) -> Bool {
-      if case .drain = item { true } else { items % 64 == 0 }
-    }
-  }
-
   private let shared = Mutex(Shared())
   private let owner: Atomic<UInt>
   let uv: UnsafeMutablePointer<uv_loop_t>
@@ -66,6 +58,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   /// sender, that costs it a whole scheduler time slice.
   private let wakeSignal: Int32
   private let wake: UnsafeMutablePointer<uv_poll_t>
+  let intake: Intake
   /// Shared by all streams of the loop: valid during one read callback.
   let readBuffer: UnsafeMutableRawPointer
 
@@ -95,7 +88,8 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     wake = .allocate(capacity: 1)
     readBuffer = .allocate(byteCount: Self.readBufferBytes, alignment: 16)
     wakeSignal = eventfd(0, Int32(EFD_CLOEXEC | EFD_NONBLOCK))
-    var status = wakeSignal < 0 ? -errno : uv_loop_init(uv)
+    let sockets = epoll_create1(Int32(EPOLL_CLOEXEC))
+    var status = wakeSignal < 0 || sockets < 0 ? -errno : uv_loop_init(uv)
     if status == 0 {
       status = uv_poll_init(uv, wake, wakeSignal)
       // Without handles a loop closes at once.
@@ -103,17 +97,20 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     }
     guard status == 0 else {
       if wakeSignal >= 0 { close(wakeSignal) }
+      if sockets >= 0 { close(sockets) }
       uv.deallocate()
       wake.deallocate()
       readBuffer.deallocate()
       throw SystemCallError("create", "event loop", errno: -status)
     }
+    intake = Intake(sockets, loop: uv)
     uv_poll_start(wake, Int32(UV_READABLE.rawValue), eventLoopWoken)
   }
 
   deinit {
-    // Resources keep the loop alive, so only its own handle is left.
+    // Resources keep the loop alive, so only its own handles are left.
     precondition(resources.isEmpty)
+    intake.close()
     uv_close(asHandle(wake), nil)
     uv_run(uv, UV_RUN_DEFAULT)
     let status = uv_loop_close(uv)
@@ -137,9 +134,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     // Work that runs during shutdown may open new resources, so repeat a bounded number of times.
     for _ in 0..<Self.farewellRoundsMax {
       closeResources()
-      var budget = Budget(
-        items: .max, deadline: Instant.now + Self.farewellTimeMax)
-      _ = drain(&budget)
+      _ = drain(until: Instant.now + Self.farewellTimeMax)
       if resources.isEmpty { break }
     }
     hooks.removeAll()
@@ -164,7 +159,10 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
 
   /// `UV_RUN_ONCE` does not block if it ran pending callbacks (libuv's docs/src/loop.rst), so the
   /// work that they queued is not delayed.
-  private func poll(blocking: Bool) { uv_run(uv, blocking ? UV_RUN_ONCE : UV_RUN_NOWAIT) }
+  private func poll(blocking: Bool) {
+    uv_run(uv, blocking && intake.isIdle ? UV_RUN_ONCE : UV_RUN_NOWAIT)
+    intake.serve()
+  }
 
   /// Runs the loop on a new thread. Call instead of ``run()``.
   public func start(name: String) throws(SystemCallError) {
@@ -243,10 +241,10 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   // MARK: End of an iteration
 
   private func endTurn() -> Next {
-    var budget = Budget(deadline: Instant.now + Limits.workTimePerTurn)
+    let deadline = Instant.now + Limits.workTimePerTurn
     var next = Next()
     for _ in 0..<Self.roundsPerTurnMax {
-      let emptied = drain(&budget)
+      let emptied = drain(until: deadline)
       runHooks()
       next = shared.withLock { shared in
         shared.asleep = emptied && shared.items.isEmpty
@@ -267,24 +265,25 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     }
   }
 
-  /// Counts a socket read, and runs queued work and hooks once enough has been read. Called at the
-  /// end of libuv's read callback, after the socket's owner has processed the bytes.
+  /// Counts a socket read, and runs queued work and hooks once enough has been read. Called after
+  /// the socket's owner has processed the bytes.
   func didReadSocket(bytes: Int) {
     readsSinceHooks += 1
     bytesSinceHooks += bytes
     guard readsSinceHooks >= readsBetweenHooksMax || bytesSinceHooks >= Self.bytesBetweenHooksMax
     else { return }
-    var budget = Budget(deadline: Instant.now + Limits.workTimePerTurn)
+    let deadline = Instant.now + Limits.workTimePerTurn
     // Two rounds are needed: the hooks send messages to other actors on this loop, whose own hooks
     // then send out the results.
     for _ in 0..<2 {
-      _ = drain(&budget)
+      _ = drain(until: deadline)
       runHooks()
     }
   }
 
-  /// Runs queued work; false if the budget ended first.
-  private func drain(_ budget: inout Budget) -> Bool {
+  /// Runs queued work; false if the deadline came first.
+  private func drain(until deadline: Instant) -> Bool {
+    var isLate = false
     let executor = asUnownedSerialExecutor()
     while true {
       if batchHead == batch.count {
@@ -298,15 +297,11 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
         if batch.isEmpty { return true }
       }
       while batchHead < batch.count {
-        if budget.items <= 0 { return false }
+        if isLate { return false }
         let item = batch[batchHead]
         batchHead += 1
         item.run(on: executor)
-        budget.items -= 1
-        // A drain may be long, so the clock is read after each; other work is mostly short.
-        if budget.mustReadClock(after: item), Instant.now >= budget.deadline {
-          budget.items = 0
-        }
+        isLate = Instant.now >= deadline
       }
     }
   }

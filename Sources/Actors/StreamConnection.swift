@@ -39,9 +39,6 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   /// long.
   public var lingerTime: Duration = .seconds(30)
 
-  /// If set, the socket is read once per event loop iteration, for at most this many bytes.
-  public var readBytesPerTurn: Int?
-
   /// The layer between the socket and the owner, such as TLS. Nil for a plain connection.
   public private(set) var filter: (any StreamFilter)?
 
@@ -53,7 +50,7 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   private var reading = false
   private var isPaused = false
   private var readEnded = false
-  private var hasHadTurn = false
+  private var readsInTurn = false
   private var closesWhenFlushed = false
   private var linger: LoopTimer?
   private var finSent = false
@@ -157,7 +154,7 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
     return Glibc.poll(&request, 1, 0) > 0
   }
 
-  private var descriptor: Int32 {
+  var descriptor: Int32 {
     var descriptor: uv_os_fd_t = -1
     uv_fileno(asHandle(stream), &descriptor)
     return descriptor
@@ -184,7 +181,7 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   public func stopSocket() {
     guard isUsable, reading else { return }
     reading = false
-    uv_read_stop(stream)
+    if readsInTurn { loop.intake.remove(self) } else { uv_read_stop(stream) }
   }
 
   /// Goes on after ``pauseReading()``; no effect if the stream is being read or has ended.
@@ -199,7 +196,8 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   /// Starts reading from the socket. For filters.
   public func startSocket() {
     guard isUsable, !reading, !readEnded else { return }
-    let status = uv_read_start(stream, streamAllocates, streamReads)
+    let status =
+      readsInTurn ? loop.intake.add(self) : uv_read_start(stream, streamAllocates, streamReads)
     if status == 0 {
       reading = true
     } else {
@@ -214,20 +212,32 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   /// Gives the owner bytes, valid during the call. For filters; only while ``ownerTakesBytes``.
   public func deliver(_ bytes: UnsafeRawBufferPointer) { onBytes?(bytes) }
 
-  /// The buffer size for the next read. libuv reads a socket up to 32 times in a row while each
-  /// read fills the buffer. An empty buffer makes it report `UV_ENOBUFS` and move on to other
-  /// sockets (`uv__read` in its stream.c).
-  fileprivate func bytesToRead() -> Int {
-    defer { hasHadTurn = false }
-    return hasHadTurn ? 0 : min(readBytesPerTurn ?? .max, EventLoop.readBufferBytes)
+  /// From now on the socket is read after the others, and shares a limited time per iteration with
+  /// its like. Call before ``startReading(onBytes:onEnd:)``.
+  public func readInTurn() {
+    loop.preconditionOnLoop()
+    let wasReading = reading
+    stopSocket()
+    readsInTurn = true
+    if wasReading { startSocket() }
   }
 
-  fileprivate func didRead(_ count: Int, _ buffer: UnsafePointer<uv_buf_t>?) {
-    guard isUsable, count != 0, count != Int(UV_ENOBUFS.rawValue) else { return }
+  /// Reads once, and returns the number of bytes.
+  func read(atMost limit: Int) -> Int {
+    let count = recv(descriptor, loop.readBuffer, limit, Int32(MSG_DONTWAIT))
+    if count >= 0 {
+      didRead(count > 0 ? count : Int(UV_EOF.rawValue))
+    } else if errno != EAGAIN {
+      didRead(-Int(errno))
+    }
+    return max(count, 0)
+  }
+
+  /// - Parameter count: the bytes in the loop's read buffer, or an error of libuv.
+  fileprivate func didRead(_ count: Int) {
+    guard isUsable, count != 0 else { return }
     if count > 0 {
-      guard let base = buffer?.pointee.base else { return }
-      hasHadTurn = readBytesPerTurn != nil && count == buffer?.pointee.len
-      let bytes = UnsafeRawBufferPointer(start: base, count: count)
+      let bytes = UnsafeRawBufferPointer(start: loop.readBuffer, count: count)
       if let filter { filter.socketDidRead(bytes) } else { onBytes?(bytes) }
     } else if count == Int(UV_EOF.rawValue) {
       endSocket(nil)
@@ -263,6 +273,17 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   public var isWritable: Bool {
     loop.preconditionOnLoop()
     return phase == .open && !aboveHighWatermark
+  }
+
+  /// Has the kernel take no more while it holds this many bytes that it has not sent yet, and makes
+  /// the connection writable only while nothing waits in front of the kernel. Bytes in flight do not
+  /// count, so a long link stays full (Linux's ip-sysctl.rst, `tcp_notsent_lowat`).
+  public func limitUnsent(to bytes: Int) {
+    (lowWatermark, highWatermark) = (0, 1)
+    guard network == "tcp" else { return }
+    var value = Int32(bytes)
+    let size = socklen_t(MemoryLayout<Int32>.size)
+    setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_NOTSENT_LOWAT, &value, size)
   }
 
   /// All bytes that the kernel has taken so far.
@@ -381,8 +402,8 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
     guard isUsable else { return }
     // The filter's closing message (TLS close_notify) can be sent only if no write is pending.
     if phase == .open, !writing { filter?.ownerFinishes() }
+    stopSocket()
     phase = .closing
-    reading = false
     linger?.cancel()
     linger = nil
     uv_close(asHandle(stream), streamClosed)
@@ -446,14 +467,14 @@ private func streamAllocates(
 ) {
   guard let connection = connection(handle?.pointee.data) else { return }
   buffer?.pointee.base = connection.loop.readBuffer.assumingMemoryBound(to: CChar.self)
-  buffer?.pointee.len = connection.bytesToRead()
+  buffer?.pointee.len = EventLoop.readBufferBytes
 }
 
 private func streamReads(
   _ stream: UnsafeMutablePointer<uv_stream_t>?, _ count: Int, _ buffer: UnsafePointer<uv_buf_t>?
 ) {
   guard let connection = connection(stream?.pointee.data) else { return }
-  connection.didRead(count, buffer)
+  connection.didRead(count)
   connection.loop.didReadSocket(bytes: max(count, 0))
 }
 

@@ -10,7 +10,7 @@ public protocol StoreHost: AnyObject, Sendable {
   /// Answers, by the ids of their requests.
   func reply(_ replies: StoreReplies)
   /// Encoded watch responses of one stream, in order.
-  func deliver(_ deliveries: [StreamDelivery])
+  func deliver(_ deliveries: [WatchDelivery])
   /// One part of a streamed range; the last one is followed by a reply without message.
   func stream(_ id: UInt64, _ message: Bytes)
   /// Sends part of a large response. The store continues after ``StoreInput/continueRead(id:)``.

@@ -1,5 +1,4 @@
 public import ApusBase
-import ApusScheduling
 public import ApusStorage
 public import ApusUsage
 public import EtcdAPI
@@ -93,11 +92,8 @@ public enum WatchCommand: Sendable {
   case create(UInt64, WatchCreate, WatchCaller = .member)
   case cancel(UInt64, watchID: Int64)
   case progress(UInt64)
-  /// Flow control: the client has stopped reading (`blocked`), or has resumed (`ready`).
-  case blocked(UInt64)
-  case ready(UInt64)
-  /// Writes must yield for a moment to the watchers of another member.
-  case yieldToPeer
+  /// Returns a ``WatchDelivery/receipt``.
+  case sent(UInt64, receipt: Int)
 }
 
 /// What reaches the store's actor.
@@ -169,9 +165,6 @@ public struct StoreStatus: Sendable {
   public var isBackendBacklogged = false
   /// Whether so many changes wait for the store's disk that further writes must wait.
   public var isWriteBufferFull = false
-  public var writeYield = WriteYield.no
-  /// Whether this member's watchers need the writes at the other members to yield too.
-  public var watchersNeedPeers = false
   /// For how many ticks the oldest unfinished commit has been running.
   public var commitWaitTicks = 0
   /// Whether the last commit has failed because the disk or the map is full.
@@ -209,38 +202,4 @@ public struct FinishedCompaction: Sendable {
   public var records: UInt64
   public var sizeBytes: Int64
   public var sizeInUseBytes: Int64
-}
-
-/// Responses for one watch stream, and what they hold.
-public struct StreamDelivery: Sendable {
-  public var stream: UInt64
-  public var messages: FramedMessages
-  public var events = 0
-  /// Answers to requests of the client.
-  public var control = 0
-  public var progress = 0
-  /// Accounts for the messages until the receiver has passed them to their connection.
-  var permit: SharedPermit?
-  /// Responses that the receiver has yet to turn into `messages`.
-  var unframed: UnframedDelivery?
-
-  /// Completes `messages`. The receiver calls it first.
-  public mutating func frame() {
-    guard let unframed = unframed.take() else { return }
-    var encoder = unframed.encoder
-    messages = encoder.framed(unframed.delivery, term: unframed.term)
-  }
-}
-
-/// A class, so that a delivery without one stays small.
-final class UnframedDelivery: Sendable {
-  let delivery: WatchDelivery
-  let encoder: WatchResponseEncoder
-  let term: Term
-
-  init(_ delivery: WatchDelivery, _ encoder: WatchResponseEncoder, term: Term) {
-    self.delivery = delivery
-    self.encoder = encoder
-    self.term = term
-  }
 }

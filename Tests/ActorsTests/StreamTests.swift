@@ -5,14 +5,16 @@ import Testing
 extension ActorsSuite {
   @Suite struct StreamTests {
     /// The sender has gone by then: its end must not overtake what is left.
-    @Test(arguments: [20_000, 20_500]) func limitedConnectionIsReadOnceInATurn(total: Int) throws {
+    @Test(arguments: [100, 16_384, 60_000]) func limitedConnectionIsReadOnceInATurn(total: Int)
+      throws
+    {
       let loop = try EventLoop()
       let place = ListenAddress.unix(path: temporarySocketPath("limited"))
       var turn = 0
       var reads: [(turn: Int, count: Int)] = []
       loop.onTurnEnd { turn += 1 }
       let listener = try Listener.listen(on: place, loop: loop) { server in
-        server.readBytesPerTurn = 1000
+        server.readInTurn()
         server.startReading(
           onBytes: { reads.append((turn, $0.count)) },
           onEnd: { error in
@@ -26,7 +28,7 @@ extension ActorsSuite {
         client.close()
       }
       withExtendedLifetime(listener) { run(loop) }
-      #expect(reads.reduce(0) { $0 + $1.count } == total && reads.allSatisfy { $0.count <= 1000 })
+      #expect(reads.reduce(0) { $0 + $1.count } == total && reads[0].count <= 16_384)
       #expect(Set(reads.map(\.turn)).count == reads.count)
     }
 
@@ -138,7 +140,34 @@ extension ActorsSuite {
       for client in clients { close(client) }
     }
 
-    /// The same where few sockets bring much.
+    @Test func aLightSocketDoesNotWaitForARoundOfBusyOnes() throws {
+      let loop = try EventLoop()
+      var (clients, reads, sinceHooks, most, passedAt) = ([Int32](), 0, 0, 0, Int.max)
+      loop.onTurnEnd { sinceHooks = 0 }
+      let listener = try Listener.listen(on: .tcp(host: "127.0.0.1", port: 0), loop: loop) {
+        server in
+        server.readInTurn()
+        server.startReading(
+          onBytes: { bytes in
+            guard bytes[0] == 0 else {
+              passedAt = reads
+              return loop.stop()
+            }
+            usleep(2000)
+            (reads, sinceHooks, most) = (reads + 1, sinceHooks + 1, max(most, sinceHooks + 1))
+            if reads == 60 { #expect(write(clients[0], "x", 1) == 1) }
+          },
+          onEnd: { _ in server.close() })
+      }
+      clients = (0...20).map { _ in connected(to: listener.boundPort) }
+      let sent = [UInt8](repeating: 0, count: 40_000)
+      for client in clients.dropFirst() { #expect(write(client, sent, sent.count) == sent.count) }
+      run(loop)
+      #expect(most <= 4 && passedAt <= 62)
+      for client in clients { close(client) }
+    }
+
+    /// Hooks also run early where few sockets bring much.
     @Test func hooksRunBetweenManyBytes() throws {
       let loop = try EventLoop()
       let piece = 16 << 10

@@ -70,12 +70,9 @@ struct LimitsTests {
     #expect(Limits.renewalsPerBatch * 11 < 64 << 10)
     #expect(Limits.snapshotResumeBytes < Limits.snapshotQueueBytes)
     #expect(Limits.readTimePerTurn <= Limits.workTimePerTurn)
-    #expect(Limits.outputBytesPerTurn < Limits.socketBytesMax)
-    #expect(Limits.catchUpBytes < Limits.watchQueueBytes)
+    #expect(Limits.readerBatchBytes < Limits.watchQueueBytes)
     #expect(Limits.earlyCommitBytes < Limits.commitBytes)
     #expect(Limits.commitBytes * (Limits.commitsInFlight + 1) < Limits.unstoredBytesMax)
-    let paced = Limits.pacedQueueBytes + Limits.pacedSliceBytes + Limits.pacedRangeBytesMin
-    #expect(paced <= Limits.pacedResponseBytes)
   }
 
   @Test func aRestGrowsWithTheWorkUpToABound() {

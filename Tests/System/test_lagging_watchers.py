@@ -1,42 +1,70 @@
-"""A compaction overtakes a watcher whose client reads more slowly than others write."""
+"""Clients that read slowly get everything, and hold up nothing else."""
 
 import contextlib
-import subprocess
+import socket
+import struct
 import time
 
 import grpc
-from harness import Cluster
-from load import BENCH, LARGE_QUOTA
+import pytest
+from harness import Cluster, until
+from http2 import DATA, END_STREAM, HEADERS, SETTINGS, Connection, SlowCall, frame
 
 VALUE_BYTES = 100_000
-READ_BYTES_PER_SECOND = 4e6
-YIELDS = "slowing writes down for lagging watchers"
-THROTTLES = "apus_watch_throttles_writes"
+KEYS = 150
 
 
-def test_it_gets_every_event_and_slows_down_no_other_member(api):
-    with Cluster(("apus", "apus"), flags=LARGE_QUOTA) as cluster, contextlib.ExitStack() as stack:
-        written, watched = cluster.leader(), cluster.followers()[0]
+@pytest.fixture
+def filled(api):
+    with Cluster(("apus",), flags=[f"--memory-budget={32 << 20}"]) as cluster:
         # Without the option, gRPC would buffer many megabytes for a client that reads slowly.
-        channel = stack.enter_context(grpc.insecure_channel(watched.endpoint, options=[("grpc.http2.bdp_probe", 0)]))
-        kv = api.grpc.KVStub(stack.enter_context(grpc.insecure_channel(written.endpoint)))
-        for _ in range(600):
-            compacted = kv.Put(api.rpc.PutRequest(key=b"big", value=bytes(VALUE_BYTES)), timeout=30).header.revision
-        writer = stack.enter_context(subprocess.Popen([BENCH, "put", "-e", written.endpoint, "--rate=300", "--duration=120", "--quiet"]))
-        stack.callback(writer.kill)
+        options = [("grpc.http2.bdp_probe", 0), ("grpc.max_receive_message_length", -1)]
+        with grpc.insecure_channel(cluster.endpoints[0], options=options) as channel:
+            kv = api.grpc.KVStub(channel)
+            for number in range(KEYS):
+                kv.Put(api.rpc.PutRequest(key=b"k%03d" % number, value=bytes(VALUE_BYTES)), timeout=30)
+            yield cluster.members[0], channel, kv
 
-        create = api.rpc.WatchCreateRequest(key=b"big", start_revision=2)
-        stream = api.grpc.WatchStub(channel).Watch(iter([api.rpc.WatchRequest(create_request=create)]), timeout=120)
-        revisions, is_overtaken, has_throttled = [], False, False
-        while compacted not in revisions:
-            response = next(stream)
-            assert not response.canceled
-            revisions += [event.kv.mod_revision for event in response.events]
-            if len(revisions) > 150 and not is_overtaken:
-                kv.Compact(api.rpc.CompactionRequest(revision=compacted), timeout=30)
-                is_overtaken = True
-            has_throttled = has_throttled or (is_overtaken and watched.metric(THROTTLES) == 1)
-            time.sleep(len(response.events) * VALUE_BYTES / READ_BYTES_PER_SECOND)
-        assert revisions == list(range(2, compacted + 1))
-        assert writer.poll() is None and has_throttled
-        assert YIELDS not in written.log_since_start()
+
+def watch(api, **fields):
+    return api.rpc.WatchRequest(create_request=api.rpc.WatchCreateRequest(key=b"k", range_end=b"l", **fields))
+
+
+@pytest.mark.parametrize("compression", [None, grpc.Compression.Gzip])
+def test_an_overtaken_watcher_gets_every_event_under_true_headers(api, filled, compression):
+    _, channel, kv = filled
+    stream = api.grpc.WatchStub(channel).Watch(iter([watch(api, start_revision=2)]), timeout=60, compression=compression)
+    assert next(stream).created
+    kv.Compact(api.rpc.CompactionRequest(revision=KEYS + 1), timeout=30)
+    revisions = []
+    while len(revisions) < KEYS:
+        response = next(stream)
+        revisions += [event.kv.mod_revision for event in response.events]
+        assert not response.canceled and revisions == list(range(2, response.header.revision + 1))
+
+
+def test_watchers_that_do_not_read_share_their_events(api, filled):
+    member, _, kv = filled
+    request, held = watch(api, prev_kv=True).SerializeToString(), 'apus_memory_budget_used_bytes{use="responses"}'
+    with contextlib.ExitStack() as stack:
+        calls = [stack.enter_context(contextlib.closing(SlowCall(member.endpoint, b"/etcdserverpb.Watch/Watch", request))) for _ in range(50)]
+        kv.DeleteRange(api.rpc.DeleteRangeRequest(key=b"k", range_end=b"k030"), timeout=30)
+        assert all(call.read_frame() for call in calls)
+        assert kv.Range(api.rpc.RangeRequest(key=b"k100"), timeout=30).count == 1
+        assert 30 * VALUE_BYTES < member.metric(held) < 8 << 20
+    until(lambda: member.metric(held) == 0)
+
+
+def test_a_small_response_passes_a_list_on_its_connection(api, filled):
+    with contextlib.closing(Connection(filled[0].endpoint)) as connection:
+        connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 << 10)
+        connection.socket.sendall(frame(SETTINGS, 0, 0, struct.pack(">HI", 4, 1 << 30)))
+        for request in api.rpc.RangeRequest(key=b"k", range_end=b"l"), api.rpc.RangeRequest(key=b"none"):
+            connection.send_all(b"/etcdserverpb.KV/Range", [request.SerializeToString()])
+            time.sleep(0.5)
+        ahead = 0
+        for kind, flags in connection.frames():
+            if kind == HEADERS and flags & END_STREAM:
+                break
+            ahead += kind == DATA
+        assert ahead < 128, "frames of 16 KiB"

@@ -59,9 +59,7 @@ final class Applier {
       before = after
       if after - flushedAt >= Limits.replyDelayMax, !store.replies.isEmpty {
         flushedAt = after
-        // Each flush lets the streams take more events, and the store hears that they are blocked
-        // only after the batch. Until then, only the memory budget can stop them.
-        output.flush(withEvents: store.settings.memory.availableForEvents > 0)
+        output.flush()
       }
     }
     host.applied(entries, revision: store.machine.kv.currentRevision, began: began)

@@ -7,7 +7,6 @@ extension KVStore {
     public var spacePolicy = SpacePolicy.manual
     /// The time by which a new leader extends all leases.
     public var electionTimeout: Duration
-    public var fragmentBytes: Int
     /// The interval between watch progress notifications, in ticks.
     public var progressTicks: Int
     /// An entry that takes longer than this to apply is reported as slow.
@@ -26,14 +25,13 @@ extension KVStore {
     public var commitEntries: UInt64 = 10_000
 
     public init(
-      quotaBytes: Int64?, electionTimeout: Duration, fragmentBytes: Int,
+      quotaBytes: Int64?, electionTimeout: Duration,
       progressTicks: Int, slowApply: Duration, compactionBatch: Int
     ) {
       self.compactionBatch = compactionBatch
       self.slowApply = slowApply
       self.quotaBytes = quotaBytes
       self.electionTimeout = electionTimeout
-      self.fragmentBytes = fragmentBytes
       self.progressTicks = progressTicks
     }
   }

@@ -47,7 +47,7 @@ final class StoreOutput {
   func tick() { isReportDue = true }
 
   func finishBatch(hasApplied: Bool) {
-    flush(withEvents: true)
+    flush()
     if hasApplied { hasUnreportedEntries = true }
     // A follower reports the applied index only once per tick, because waking Raft for each batch
     // is costly. Nothing is reported while the write buffer is full. That is backpressure: Raft
@@ -62,16 +62,14 @@ final class StoreOutput {
   }
 
   /// Sends the results that there are so far.
-  func flush(withEvents: Bool) {
-    let events = withEvents ? watches.takeDeliveries() : []
+  func flush() {
+    let events = watches.takeDeliveries()
     // The status goes first, so that it is never older than a reply that a client has received.
     var current = Self.status(store, watches, hashes, space)
     current.valueDamage = damage.values
     current.isBackendBacklogged = store.gate.isBacklogged
     current.lacksDiskSpace = store.lacksDiskSpace
     current.isWriteBufferFull = committer.isBufferFull
-    current.writeYield = watches.writeYield
-    current.watchersNeedPeers = watches.reprieve?.writeYield == .trickles
     current.commitWaitTicks = committer.waitTicks
     status.value = current
     if !store.replies.isEmpty {

@@ -61,7 +61,7 @@ public final class LoadRecorder {
       guard let priority = draw(bytes: bytes), let client = shared.client(of: stream) else {
         continue
       }
-      let key = events[index].change.key.withUnsafeBytes { ShortKey(beginningOf: $0) }
+      let key = events[index].key.withUnsafeBytes { ShortKey(beginningOf: $0) }
       keep(.event, key: key, client: client, bytesIn: 0, bytesOut: bytes, priority: priority)
     }
   }

@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusScheduling
 
 extension WatchHub {
   /// Whether any watcher is behind, blocked ones included.
@@ -65,15 +66,13 @@ extension WatchHub {
   /// - Parameters:
   ///   - changes: every watched change of `request.from...through`, ordered by revision.
   ///   - through: last revision read, inclusive; at most `request.through`.
-  ///   - storeRevision: the store's revision when the slice was read: the header of its batches.
   ///   - previous: as for `notify`.
   public mutating func catchUp(
-    _ request: CatchUpRequest, changes: [Change], through: Int64, storeRevision: Int64,
-    previous: (Change) -> Bytes?
+    _ request: CatchUpRequest, changes: [Change], through: Int64, previous: (Change) -> Bytes?
   ) {
     precondition(through <= request.through, "history beyond the slice")
     revisionsRead += max(0, through + 1 - request.from)
-    var slice = MatchedChanges(changes, in: request.from..<through + 1, index)
+    var slice = MatchedChanges(changes, in: request.from..<through + 1, index, memory.events)
     var bytesLeft = limits.bytesPerStreamMax
     var lowestNext = through + 1
     let laggingBefore = laggingCount
@@ -87,9 +86,12 @@ extension WatchHub {
       } else if bytesLeft > 0 {
         let stream = watchers[slot].stream
         let bytesBefore = streams[stream].queuedBytes
-        let refused = queue(positions, of: &slice, for: slot, storeRevision, previous)
+        let refused = queue(positions, of: &slice, for: slot, previous)
         watchers[slot].next = refused ?? through + 1
         bytesLeft -= streams[stream].queuedBytes - bytesBefore
+        if refused == nil, streams[stream].queuedBytes > bytesBefore {
+          streams[stream].queue[watchers[slot].batch.position].extend(through: through)
+        }
       }
       lowestNext = min(lowestNext, watchers[slot].next)
       if watchers[slot].next > currentRevision { markSynced(slot) }
@@ -106,14 +108,14 @@ extension WatchHub {
   /// Queues the changes at `positions` that a watcher wants.
   /// - Returns: the revision at which its stream took no more; nil if it took all.
   private mutating func queue(
-    _ positions: [Int], of slice: inout MatchedChanges, for slot: Int, _ storeRevision: Int64,
+    _ positions: [Int], of slice: inout MatchedChanges, for slot: Int,
     _ previous: (Change) -> Bytes?
   ) -> Int64? {
     for position in positions where wants(slice.changes[position].change, slot) {
       let revision = slice.changes[position].change.revision.main
       guard accepts(revision, for: slot) else { return revision }
       if watchers[slot].wantsPrevious { slice.changes[position].findPrevious(previous) }
-      queue(&slice.changes[position], for: slot, headerRevision: storeRevision)
+      queue(&slice.changes[position], for: slot)
     }
     return nil
   }
@@ -125,7 +127,9 @@ private struct MatchedChanges {
   /// Ascending positions in `changes`, for each group of the watcher index that has any.
   var positions: [Int: [Int]] = [:]
 
-  init(_ all: [Change], in revisions: Range<Int64>, _ index: borrowing WatcherIndex) {
+  init(
+    _ all: [Change], in revisions: Range<Int64>, _ index: borrowing WatcherIndex, _ budget: Budget?
+  ) {
     var groups: [Int] = []
     for change in all {
       precondition(revisions.contains(change.revision.main), "change outside the slice")
@@ -133,7 +137,7 @@ private struct MatchedChanges {
       index.matchGroups(change.key, into: &groups)
       guard !groups.isEmpty else { continue }
       for group in groups { positions[group, default: []].append(changes.count) }
-      changes.append(PreparedChange(change))
+      changes.append(PreparedChange(change, budget))
     }
   }
 }

@@ -1,13 +1,15 @@
 public import ApusBase
+import ApusScheduling
 
 /// A change that is being delivered to watchers. Each encoding is created on first use and then
 /// shared. It is kept in a one-element array, which new batches share until they grow.
 struct PreparedChange {
   let change: Change
+  private let budget: Budget?
   private var plain: [WatchEvent] = []
   private var withPrevious: [WatchEvent] = []
 
-  init(_ change: Change) { self.change = change }
+  init(_ change: Change, _ budget: Budget?) { (self.change, self.budget) = (change, budget) }
 
   /// Looks up the previous key-value, once. Must precede `event(withPrevious: true)`. Call it only
   /// for watchers that want that value, because passing the closure retains and releases its
@@ -16,7 +18,7 @@ struct PreparedChange {
     guard withPrevious.isEmpty else { return }
     withPrevious =
       if let value = previous(change) {
-        [WatchEvent(change: change, previous: value)]
+        [WatchEvent(change: change, previous: value, budget: budget)]
       } else {
         event(withPrevious: false)
       }
@@ -24,7 +26,7 @@ struct PreparedChange {
 
   mutating func event(withPrevious wanted: Bool) -> [WatchEvent] {
     if wanted { return withPrevious }
-    if plain.isEmpty { plain = [WatchEvent(change: change, previous: nil)] }
+    if plain.isEmpty { plain = [WatchEvent(change: change, previous: nil, budget: budget)] }
     return plain
   }
 }
@@ -65,14 +67,14 @@ extension WatchHub {
       found.removeAll(keepingCapacity: true)
       index.match(change.key, into: &found)
       guard !found.isEmpty else { continue }
-      var prepared = PreparedChange(change)
+      var prepared = PreparedChange(change, memory.events)
       for slot in found where wants(change, slot) {
         guard accepts(revision, for: slot) else {
           markLagging(slot, next: revision)
           continue
         }
         if watchers[slot].wantsPrevious { prepared.findPrevious(previous) }
-        queue(&prepared, for: slot, headerRevision: revision)
+        queue(&prepared, for: slot)
       }
     }
     swap(&found, &matched)
@@ -107,7 +109,7 @@ extension WatchHub {
   }
 
   /// Queues a change that the watcher's stream accepts.
-  mutating func queue(_ prepared: inout PreparedChange, for slot: Int, headerRevision: Int64) {
+  mutating func queue(_ prepared: inout PreparedChange, for slot: Int) {
     let revision = prepared.change.revision.main
     let stream = watchers[slot].stream
     let continues = watchers[slot].acceptedRevision == revision
@@ -115,15 +117,14 @@ extension WatchHub {
     let bytes = event[0].encoded.count
     if continues || canMerge(slot, bytes: bytes) {
       precondition(watchers[slot].batch.epoch == streams[stream].epoch, "revision delivered twice")
-      streams[stream].queue[watchers[slot].batch.position]
-        .append(event[0], bytes: bytes, headerRevision: headerRevision)
+      streams[stream].queue[watchers[slot].batch.position].extend(through: revision, by: event[0])
     } else {
       watchers[slot].batch = OpenBatch(
         epoch: streams[stream].epoch, position: streams[stream].queue.count)
       queue(
         .events(
           WatchBatch(
-            watchID: watchers[slot].id, headerRevision: headerRevision, events: event,
+            watchID: watchers[slot].id, headerRevision: revision, events: event,
             bytes: bytes, fragment: watchers[slot].fragment)),
         on: stream)
     }
@@ -132,14 +133,15 @@ extension WatchHub {
     streams[stream].queuedBytes += bytes
     watchers[slot].acceptedRevision = revision
     watchers[slot].isQuiet = false
+    streams[stream].queuedEvents += 1
     pendingEvents += 1
     eventsDelivered += 1
   }
 
   /// Whether events of one more revision may be queued on the stream.
   func takesEvents(_ stream: Int) -> Bool {
-    !streams[stream].isBlocked && !streams[stream].isHeld
-      && streams[stream].queuedBytes < limits.bytesPerStreamMax
+    !streams[stream].isBlocked
+      && streams[stream].queuedBytes < min(limits.bytesPerStreamMax, memory.window)
   }
 
   /// Whether the watcher's last batch is still queued, open and small enough.
@@ -153,17 +155,19 @@ extension WatchHub {
 }
 
 extension WatchOutput {
-  /// Appends an event to a batch in place. The batch is moved out of the enum and back, because a
+  /// Extends a batch in place. The batch is moved out of the enum and back, because a
   /// second reference to its array would trigger copy-on-write.
-  fileprivate mutating func append(_ event: WatchEvent, bytes: Int, headerRevision: Int64) {
+  mutating func extend(through revision: Int64, by event: WatchEvent? = nil) {
     guard case .events(var batch) = consume self else {
       preconditionFailure("a watcher's last batch moved")
     }
-    // A batch that gets a second event usually gets more.
-    if batch.events.count == 1 { batch.events.reserveCapacity(16) }
-    batch.events.append(event)
-    batch.bytes += bytes
-    batch.headerRevision = max(batch.headerRevision, headerRevision)
+    if let event {
+      // A batch that gets a second event usually gets more.
+      if batch.events.count == 1 { batch.events.reserveCapacity(16) }
+      batch.events.append(event)
+      batch.bytes += event.encoded.count
+    }
+    batch.headerRevision = revision
     self = .events(batch)
   }
 }

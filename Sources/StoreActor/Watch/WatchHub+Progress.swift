@@ -4,20 +4,15 @@ extension WatchHub {
   /// Answers a WatchProgressRequest: one report for the whole stream if all its watchers are
   /// synced and have reached their start revisions; otherwise nothing, also later.
   public mutating func requestProgress(stream id: StreamID) {
-    guard let position = streamPosition(id), isCaughtUp(position) else { return }
+    guard let position = streamSlots[id], isCaughtUp(position) else { return }
     report(.progress(watchID: -1, revision: currentRevision), on: position)
   }
 
-  /// A tick of every stream's progress timer: see `progressTick(stream:)`.
-  public mutating func progressTick() {
-    for position in streams.indices where streams[position].isOpen { tick(position) }
-  }
-
-  /// A tick of one stream's progress timer. Each watcher that opted in and had no events since the
+  /// A tick of the progress timer. Each watcher that opted in and had no events since the
   /// last tick is told the current revision, if it is synced and has reached its start. A stream
   /// that takes no events gets no reports either.
-  public mutating func progressTick(stream id: StreamID) {
-    if let position = streamPosition(id) { tick(position) }
+  public mutating func progressTick() {
+    for position in streams.indices { tick(position) }
   }
 
   private mutating func tick(_ position: Int) {

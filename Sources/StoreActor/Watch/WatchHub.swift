@@ -1,4 +1,5 @@
 import ApusBase
+import ApusScheduling
 
 /// Matches changes to the member's watchers, and queues the responses of each watch stream.
 ///
@@ -16,19 +17,17 @@ public struct WatchHub: Sendable {
   /// One client stream. Index positions in `queue` are stable between two `takeOutput` calls.
   struct Stream: Sendable {
     var id: StreamID
-    var isOpen = true
     /// Slot of each watcher by its id, `reserved` for an id whose watcher a compaction ended.
     var watchers: [Int64: Int] = [:]
     var nextID: Int64 = 0
     var queue: [WatchOutput] = []
+    var queuedEvents = 0
     var queuedBytes = 0
     /// Counts `takeOutput` calls, from 1: tells whether a remembered position is still queued.
     var epoch: UInt64 = 1
     /// Batches before this position are closed: a progress report follows them.
     var mergeFrom = 0
     var isBlocked = false
-    /// Earlier output still waits for memory.
-    var isHeld = false
     var laggingCount = 0
     /// Its lagging watchers while it is blocked, where no pass has to look at them.
     var parked: [WatcherReference] = []
@@ -80,13 +79,15 @@ public struct WatchHub: Sendable {
   }
 
   public let limits: WatchLimits
+  /// Accounts for the events, and lowers ``WatchLimits/bytesPerStreamMax`` when they are many.
+  var memory: (events: Budget?, window: Int) = (nil, .max)
   /// The last revision announced.
   public internal(set) var currentRevision: Int64
   public internal(set) var compactRevision: Int64
 
   var streams: [Stream] = []
   private var freeStreams: [Int] = []
-  private var streamSlots: [StreamID: Int] = [:]
+  private(set) var streamSlots: [StreamID: Int] = [:]
   var watchers: [Watcher] = []
   private var freeSlots: [Int] = []
   var index = WatcherIndex()
@@ -138,9 +139,9 @@ public struct WatchHub: Sendable {
     for watchID in stream.watchers.keys.sorted() {
       if let slot = stream.watchers[watchID], slot != Self.reserved { removeWatcher(slot) }
     }
-    pendingEvents -= Self.eventCount(stream.queue)
+    pendingEvents -= stream.queuedEvents
     streamsWithOutput.removeAll { $0 == position }
-    streams[position] = Stream(id: id, isOpen: false)
+    streams[position] = Stream(id: id)
     freeStreams.append(position)
   }
 
@@ -154,13 +155,6 @@ public struct WatchHub: Sendable {
     guard let slot = streamSlots[id] else { return }
     streams[slot].isBlocked = false
     lagging += exchange(&streams[slot].parked, with: [])
-  }
-
-  func isBlocked(_ id: StreamID) -> Bool { streamSlots[id].map { streams[$0].isBlocked } ?? false }
-
-  /// Like blocking, for an owner that has not been able to send the stream's earlier output yet.
-  mutating func setHeld(_ isHeld: Bool, _ id: StreamID) {
-    if let slot = streamSlots[id] { streams[slot].isHeld = isHeld }
   }
 
   // MARK: Watchers
@@ -200,11 +194,30 @@ public struct WatchHub: Sendable {
 
   /// Cancels a watcher and queues the response. An unknown ID gets no response.
   public mutating func cancel(stream id: StreamID, watchID: Int64) {
-    guard let position = streamSlots[id],
-      let entry = streams[position].watchers.removeValue(forKey: watchID)
-    else { return }
-    if entry != Self.reserved { removeWatcher(entry) }
+    guard let position = streamSlots[id], remove(watchID, from: position) else { return }
     queue(.canceled(watchID: watchID, revision: currentRevision), on: position)
+  }
+
+  private mutating func remove(_ watchID: Int64, from position: Int) -> Bool {
+    guard let entry = streams[position].watchers.removeValue(forKey: watchID) else { return false }
+    if entry != Self.reserved { removeWatcher(entry) }
+    return true
+  }
+
+  /// Cancels each watcher that would get a damaged value. It gets neither a later event nor a
+  /// progress notification that covers it.
+  mutating func cancelDamaged(in delivery: inout WatchDelivery) {
+    guard let position = streamSlots[delivery.stream] else { return }
+    var damaged: Set<Int64> = []
+    delivery.outputs = delivery.outputs.filter { output in
+      if case .progress = output { return damaged.isEmpty }
+      guard case .events(let batch) = output else { return true }
+      if batch.events.contains(where: \.isDamaged) { damaged.insert(batch.watchID) }
+      return !damaged.contains(batch.watchID)
+    }
+    for id in damaged.sorted() where remove(id, from: position) {
+      delivery.outputs.append(.damaged(watchID: id))
+    }
   }
 
   /// History below `revision` is gone. Lagging watchers that still need it are cancelled.
@@ -212,24 +225,24 @@ public struct WatchHub: Sendable {
   ///
   /// - Parameter isSpared: the streams for which the owner keeps that history. It must call again
   ///   before it removes any.
-  /// - Returns: the oldest revision that a watcher of such a stream needs, if that is compacted.
+  /// - Returns: whether a watcher of such a stream needs it.
   @discardableResult
   public mutating func compacted(
     to revision: Int64, isSpared: (StreamID) -> Bool = { _ in false }
-  ) -> Int64? {
+  ) -> Bool {
     compactRevision = max(compactRevision, revision)
-    guard laggingCount > 0 else { return nil }
-    var oldest: Int64?
+    guard laggingCount > 0 else { return false }
+    var isNeeded = false
     for reference in lagging + streams.flatMap(\.parked)
     where isLive(reference) && watchers[reference.slot].next < compactRevision {
       let stream = watchers[reference.slot].stream
       if isSpared(streams[stream].id) {
-        oldest = min(oldest ?? .max, watchers[reference.slot].next)
+        isNeeded = true
       } else {
         endByCompaction(reference.slot)
       }
     }
-    return oldest
+    return isNeeded
   }
 
   // MARK: Output
@@ -241,13 +254,11 @@ public struct WatchHub: Sendable {
     var deliveries: [WatchDelivery] = []
     deliveries.reserveCapacity(streamsWithOutput.count)
     for position in streamsWithOutput {
-      var outputs: [WatchOutput] = []
-      swap(&outputs, &streams[position].queue)
       deliveries.append(
         WatchDelivery(
-          stream: streams[position].id, outputs: outputs,
-          eventBytes: streams[position].queuedBytes))
-      streams[position].queuedBytes = 0
+          stream: streams[position].id, outputs: exchange(&streams[position].queue, with: []),
+          eventCount: exchange(&streams[position].queuedEvents, with: 0),
+          eventBytes: exchange(&streams[position].queuedBytes, with: 0)))
       streams[position].mergeFrom = 0
       streams[position].epoch += 1
     }
@@ -261,16 +272,8 @@ public struct WatchHub: Sendable {
     streams[position].queue.append(output)
   }
 
-  func streamPosition(_ id: StreamID) -> Int? { streamSlots[id] }
-
   private mutating func refuse(_ position: Int, _ reason: String) {
     queue(.refused(reason: reason, revision: currentRevision), on: position)
-  }
-
-  private static func eventCount(_ outputs: [WatchOutput]) -> Int {
-    outputs.reduce(0) { sum, output in
-      if case .events(let batch) = output { sum + batch.events.count } else { sum }
-    }
   }
 
   // MARK: Slots

@@ -1,134 +1,86 @@
 public import ApusBase
+import EtcdAPI
 
 /// Turns watch outputs into encoded etcdserverpb.WatchResponse messages. Usable on any thread.
 ///
 /// Events are spliced in as they were encoded once; only the header and the watch id differ between
 /// the watchers of a key, and the header of successive outputs is mostly the same.
 public struct WatchResponseEncoder: Sendable {
-  /// etcd's limit for requests of the default size: 1.5 MiB + 512 KiB.
-  public static let fragmentBytesDefault = 2 << 20
+  /// The maximum encoded size of the header, the watch ID and the fragment flag.
+  public static let headBytesMax = 70
 
   private var encoder: ResponseEncoder
   private let fragmentBytes: Int
   /// The last header, encoded as field 1 of a response, and its revision.
   private var header: Bytes = []
-  private var headerRevision: Int64 = 0
-  /// The maximum encoded size of the header, the watch ID and the fragment flag.
-  private let headBytesMax: Int
+  private var headerRevision: Int64 = -1
 
   /// - Parameter fragmentBytes: the size from which a response is fragmented, if its watcher allows
   ///   it.
-  public init(
-    cluster: ClusterID, member: MemberID, fragmentBytes: Int = Self.fragmentBytesDefault
-  ) {
+  public init(cluster: ClusterID, member: MemberID, fragmentBytes: Int) {
     encoder = ResponseEncoder(clusterID: cluster, memberID: member, raftTerm: 0)
-    headBytesMax = FieldSize.integer(cluster) + FieldSize.integer(member) + 48
     self.fragmentBytes = fragmentBytes
-    header = encoder.headerField(revision: 0)
   }
 
-  /// All messages of a stream's outputs.
-  public mutating func framed(_ delivery: WatchDelivery, term: Term) -> FramedMessages {
-    var messages = FramedMessages(
-      expected: delivery.eventBytes + delivery.outputs.count * headBytesMax)
-    for output in delivery.outputs {
-      frame(output, term: term, cancelReason: delivery.cancelReason, into: &messages)
+  /// Writes an output as one message, with a copy of its events.
+  public mutating func write(_ output: WatchOutput, term: Term, to writer: inout ProtobufWriter) {
+    switch output {
+    case .events(let batch):
+      writeHead(batch.watchID, batch.headerRevision, term, to: &writer)
+      for event in batch.events { writer.raw(event.encoded) }
+    case .progress(let watchID, let revision): writeHead(watchID, revision, term, to: &writer)
+    case .created(let watchID, let revision):
+      writeHead(watchID, revision, term, to: &writer)
+      writer.field(3, true)
+    case .refused(let reason, let revision):
+      writeHead(-1, revision, term, to: &writer)
+      writer.field(3, true)
+      writer.field(4, true)
+      writer.field(6, reason.utf8)
+    case .canceled(let watchID, let revision):
+      writeHead(watchID, revision, term, to: &writer)
+      writer.field(4, true)
+    case .compacted(let watchID, let compactRevision):
+      writeHead(watchID, 0, term, to: &writer)
+      writer.field(4, true)
+      writer.field(5, signed: compactRevision)
+    case .damaged(let watchID):
+      writeHead(watchID, 0, term, to: &writer)
+      writer.field(4, true)
+      writer.field(6, EtcdError(KVError.damagedValue).message.utf8)
+    }
+  }
+
+  /// The message of a batch, or its fragments, without a copy of the events.
+  public mutating func messages(
+    of batch: WatchBatch, term: Term
+  ) -> [(head: Bytes, events: ArraySlice<Bytes>)] {
+    var messages: [(head: Bytes, events: ArraySlice<Bytes>)] = []
+    var rest = batch.events.map(\.encoded)[...]
+    while !rest.isEmpty {
+      var size = Self.headBytesMax
+      let fitting = rest.prefix { event in
+        size += event.count
+        return !batch.fragment || size < fragmentBytes
+      }
+      let count = max(1, fitting.count)
+      var head = ProtobufWriter()
+      writeHead(batch.watchID, batch.headerRevision, term, to: &head)
+      head.field(7, count < rest.count)
+      messages.append((head.bytes, rest.prefix(count)))
+      rest = rest.dropFirst(count)
     }
     return messages
   }
 
-  /// Appends the messages of one output: one, or several if it is a batch to be cut.
-  /// - Parameter term: the Raft term for the header.
-  public mutating func frame(
-    _ output: WatchOutput, term: Term, cancelReason: String? = nil,
-    into messages: inout FramedMessages
+  private mutating func writeHead(
+    _ watchID: Int64, _ revision: Int64, _ term: Term, to writer: inout ProtobufWriter
   ) {
-    if output.headerRevision != headerRevision || term != encoder.raftTerm {
-      headerRevision = output.headerRevision
-      encoder.raftTerm = term
-      header = encoder.headerField(revision: headerRevision)
+    if revision != headerRevision || term != encoder.raftTerm {
+      (headerRevision, encoder.raftTerm) = (revision, term)
+      header = encoder.headerField(revision: revision)
     }
-    guard case .events(let batch) = output else {
-      return messages.append { appendControl(output, cancelReason, to: &$0) }
-    }
-    guard mayBeCut(batch) else {
-      return messages.append { append(batch, batch.events.indices, to: &$0) }
-    }
-    for piece in pieces(of: batch) { messages.append { append(batch, piece, to: &$0) } }
-  }
-
-  /// The part of a batch that `piece` selects, as one message.
-  private func append(
-    _ batch: WatchBatch, _ piece: Range<Int>, to writer: inout ProtobufWriter
-  ) {
     writer.raw(header)
-    writer.field(2, signed: batch.watchID)
-    writer.field(7, piece.upperBound < batch.events.count)
-    for position in piece { writer.raw(batch.events[position].encoded) }
-  }
-
-  private func appendControl(
-    _ output: WatchOutput, _ cancelReason: String?, to writer: inout ProtobufWriter
-  ) {
-    writer.raw(header)
-    switch output {
-    case .created(let watchID, _):
-      writer.field(2, signed: watchID)
-      writer.field(3, true)
-    case .refused(let reason, _):
-      writer.field(2, signed: -1)
-      writer.field(3, true)
-      writer.field(4, true)
-      writer.field(6, reason.utf8)
-    case .canceled(let watchID, _):
-      writer.field(2, signed: watchID)
-      writer.field(4, true)
-      if let cancelReason { writer.field(6, cancelReason.utf8) }
-    case .compacted(let watchID, let compactRevision):
-      writer.field(2, signed: watchID)
-      writer.field(4, true)
-      writer.field(5, signed: compactRevision)
-    case .progress(let watchID, _):
-      writer.field(2, signed: watchID)
-    case .events: preconditionFailure("events are framed piece by piece")
-    }
-  }
-
-  /// How a batch is cut: index ranges of its events, one per message, in order.
-  private func pieces(of batch: WatchBatch) -> [Range<Int>] {
-    let overhead = headBytesMax
-    let count = batch.events.count
-    var pieces: [Range<Int>] = []
-    var start = 0
-    var size = overhead
-    for position in 0..<count {
-      let event = batch.events[position].encoded.count
-      if position > start, size + event >= fragmentBytes {
-        pieces.append(start..<position)
-        start = position
-        size = overhead
-      }
-      size += event
-    }
-    pieces.append(start..<count)
-    return pieces
-  }
-
-  /// Whether the watcher allows fragments and the response reaches the limit.
-  private func mayBeCut(_ batch: WatchBatch) -> Bool {
-    batch.fragment && batch.events.count > 1 && batch.bytes + headBytesMax >= fragmentBytes
-  }
-}
-
-extension WatchOutput {
-  /// The revision for the response header. 0 is omitted from the encoding.
-  fileprivate var headerRevision: Int64 {
-    switch self {
-    case .created(_, let revision), .refused(_, let revision), .canceled(_, let revision),
-      .progress(_, let revision):
-      revision
-    case .compacted: 0
-    case .events(let batch): batch.headerRevision
-    }
+    writer.field(2, signed: watchID)
   }
 }

@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusScheduling
 
 /// What a client asks for when it creates a watcher (etcdserverpb.WatchCreateRequest).
 public struct WatchCreate: Sendable {
@@ -45,19 +46,22 @@ public struct WatchCreate: Sendable {
 /// One change in one wire form (with or without the previous key-value), encoded once and shared
 /// by every watcher that wants this form, on any thread.
 public final class WatchEvent: Sendable {
-  public let change: Change
-  /// The encoded mvccpb.KeyValue before the change, if asked for and still known.
-  public let previous: Bytes?
+  public let key: Bytes
+  public let revision: Revision
   /// Field 11 of a WatchResponse, tag and length included: ready to splice.
   public let encoded: Bytes
+  /// Whether the store could not read its value, or the previous one.
+  let isDamaged: Bool
+  private let memory: Permit
 
-  public init(change: Change, previous: Bytes?) {
-    self.change = change
-    self.previous = previous
+  init(change: Change, previous: Bytes?, budget: Budget?) {
+    (key, revision) = (change.key, change.revision)
+    isDamaged = change.keyValue.isEmpty || previous?.isEmpty == true
     let isDelete = change.kind == .delete
     let count =
       (isDelete ? 2 : 0) + FieldSize.content(change.keyValue.count)
       + (previous.map { FieldSize.content($0.count) } ?? 0)
+    memory = Permit(of: budget, bytes: count + key.count + WatchDelivery.overheadBytes)
     encoded = FieldOutput.make(atMost: FieldSize.content(count)) { output in
       output.lengthPrefix(11, count)
       if isDelete { output.integer(1, 1) }
@@ -70,7 +74,8 @@ public final class WatchEvent: Sendable {
 /// Events of one watcher that travel in one response: whole revisions, in order.
 public struct WatchBatch: Sendable {
   public let watchID: Int64
-  /// `header.revision`: the last event's revision when live, the store's when read from history.
+  /// With this batch, the watcher has all its events up to this revision. Node's etcd3 resumes after
+  /// it (src/watch.ts), and APISIX reloads everything unless it rises (core/config_etcd.lua).
   public internal(set) var headerRevision: Int64
   public internal(set) var events: [WatchEvent]
   /// Sum of the encoded events' sizes.
@@ -89,6 +94,8 @@ public enum WatchOutput: Sendable {
   case canceled(watchID: Int64, revision: Int64)
   /// canceled, because the history it needs is gone. The header's revision is 0.
   case compacted(watchID: Int64, compactRevision: Int64)
+  /// canceled, because the value of its next event cannot be read.
+  case damaged(watchID: Int64)
   case events(WatchBatch)
   /// No events; everything up to `revision` has been sent. Watch id -1: for the whole stream.
   case progress(watchID: Int64, revision: Int64)
@@ -96,12 +103,24 @@ public enum WatchOutput: Sendable {
 
 /// The outputs of one stream since they were last taken.
 public struct WatchDelivery: Sendable {
+  /// About the memory that an event or an output needs besides its content.
+  static let overheadBytes = 160
+
   public let stream: WatchHub.StreamID
-  public let outputs: [WatchOutput]
+  public var outputs: [WatchOutput]
+  public var eventCount = 0
   /// Sum of the encoded events' sizes.
-  public let eventBytes: Int
-  /// Why the watchers in `outputs` are cancelled, unless their client asked for it.
-  var cancelReason: String?
+  public var eventBytes = 0
+  public var term: Term = 0
+  /// To be returned once the outputs are sent, which makes room for more.
+  public var receipt: Int?
+
+  public var answerCount: Int { outputs.count { if case .events = $0 { false } else { true } } }
+
+  /// The memory that it does not share with other streams.
+  public var ownBytes: Int {
+    outputs.count * Self.overheadBytes + eventCount * MemoryLayout<WatchEvent>.stride
+  }
 }
 
 /// A slice of history that lagging watchers need. The owner reads it and calls `catchUp`.
@@ -112,7 +131,6 @@ public struct CatchUpRequest: Sendable {
   public let through: Int64
   /// The owner should stop reading after the revision in which it reaches this many records.
   public let recordsMax: Int
-  public var watcherCount: Int { watchers.count }
   let watchers: [WatcherReference]
   /// Whether the pass advances the ``HistorySweep``.
   let isSweep: Bool

@@ -212,8 +212,9 @@ struct MessageQueue {
     begin(tail[tailAt].bytes, announces: tail[tailAt].announces)
     tail[tailAt].bytes = []
     tailAt += 1
-    if tailAt == tail.count {
-      tail.removeAll(keepingCapacity: true)
+    // The queue of a busy stream may never run empty.
+    if tailAt * 2 >= tail.count {
+      tail.removeFirst(tailAt)
       tailAt = 0
     }
   }

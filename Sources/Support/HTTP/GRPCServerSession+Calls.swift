@@ -115,9 +115,9 @@ extension GRPCServerSession {
     pump(call)
   }
 
-  func send(_ call: ServerCall, _ bytes: [UInt8]) {
+  func send(_ call: ServerCall, _ bytes: [UInt8], _ rest: ArraySlice<[UInt8]> = []) {
     guard call.phase == .open else { return }
-    enqueue(call, bytes)
+    enqueue(call, bytes, rest)
     noteQueued(call)
   }
 

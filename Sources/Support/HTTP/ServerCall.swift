@@ -169,9 +169,9 @@ public final class ServerCall: ReceivingCall {
   }
 
   /// Queues one message of a streaming answer.
-  public func send(message: [UInt8]) {
-    if let session { return session.send(self, message) }
-    owner?.call(self, sent: message)
+  public func send(message: [UInt8], rest: ArraySlice<[UInt8]> = []) {
+    if let session { return session.send(self, message, rest) }
+    owner?.call(self, sentPieces: [message] + rest)
   }
 
   /// Queues messages of a streaming answer.

@@ -50,7 +50,7 @@ public enum Limits {
   /// The same for the `prev_kv` of a write. A whole read window of these takes 64 MiB.
   public static let immediatePreviousBytes = 64 << 10
   /// What a range that is sent while it is read can hold in the store and on its way to the socket.
-  public static let pacedResponseBytes = 1536 << 10
+  public static let pacedResponseBytes = 3 * pacedSliceBytes
   /// Responses that are built in memory may grow to this size side by side. Beyond it they take
   /// turns, so that they finish one by one instead of all holding their rows at once.
   public static let concurrentResponseBytes = 4 << 20
@@ -66,35 +66,26 @@ public enum Limits {
   /// While memory for responses is short, a client that has been slow for this many seconds is
   /// disconnected. A garbage collection or a retransmission timeout is over sooner.
   public static let slowClientPatienceSeconds = 5
-  /// Writes yield to a watcher only while its client reads a full queue within this time.
-  public static let watcherPatience: Duration = .seconds(2)
-  /// The longest time for which writes are held back at once, so that such a watcher catches up.
-  public static let watcherHoldMax: Duration = .milliseconds(400)
-  /// The clients that may each pass such a hold with one small write in a tick.
-  public static let watcherHoldExemptions = 10
-  /// For this long it may even lose ground, because revisions differ in size.
+  /// A compaction waits this long for the watchers that it has overtaken, if their clients read.
   public static let watcherGrace: Duration = .seconds(60)
 
   // MARK: - The event loop
 
-  /// The messages between actors that the loop handles before it polls the sockets again.
-  public static let workItemsPerTurn = 4096
+  /// The time for one step of an iteration: reading from clients, handling the messages of actors, or
+  /// writing to clients. All steps together stay well below a heartbeat interval.
   public static let workTimePerTurn: Duration = .milliseconds(4)
-  /// What is read from one connection per iteration. The rest waits in the kernel and in the client,
-  /// where it delays no other connection.
-  public static let messagesPerTurn = 128
-  public static let readTimePerTurn: Duration = .milliseconds(2)
+  /// The part of it that one connection's requests may take.
+  public static let readTimePerTurn: Duration = .microseconds(500)
   /// What is written to one connection per iteration.
   public static let outputBytesPerTurn = 256 << 10
 
   // MARK: - Connections and streams
 
-  /// The output that may wait for a socket before its calls are held back.
-  public static let socketBytesMax = 4 << 20
-  /// The events that may wait for a client before its watchers stop, to catch up later.
-  public static let watchQueueBytes = 4 << 20
-  /// While less than this of a paced range waits for the client, the store reads on.
-  public static let pacedQueueBytes = 512 << 10
+  /// The output that may wait in the kernel, where no keepalive can pass it: 130 ms at 4 Mbit/s.
+  public static let socketBytesMax = 64 << 10
+  /// The events that may wait for a client before its watchers stop, to catch up later. That is two
+  /// write queues with their previous values.
+  public static let watchQueueBytes = 8 << 20
   /// When descriptors are short, a connection that has been idle for this long may be closed.
   public static let idleBeforeEviction: Duration = .seconds(5)
   /// The connections that may wait for the member to join its cluster.
@@ -144,19 +135,15 @@ public enum Limits {
   /// The keys or records that a slice of reading looks at, and the bytes that it copies.
   public static let sliceVisits = 250
   public static let sliceBytes = 256 << 10
-  /// A range that has not ended after this many bytes is sent while it is read.
-  public static let pacedRangeBytesMin = 512 << 10
-  /// Measuring such a range copies nothing, and for most keys it looks only at the index.
+  /// Measuring a paced range copies nothing, and for most keys it looks only at the index.
   public static let measuringVisits = 32 * sliceVisits
-  public static let measuringRecords = 4 * sliceVisits
   /// Each slice of a paced range costs two handoffs between threads, so it is longer than others.
+  /// A range is paced if it exceeds one slice, and is read on while less than one waits for its client.
   public static let pacedSliceVisits = 4 * sliceVisits
   public static let pacedSliceBytes = 2 * sliceBytes
   /// The largest message of a `RangeStream`.
   public static let streamPartRows = 10_000
   public static let streamPartBytes = 1 << 20
-  /// The history that one pass reads for all lagging watchers together.
-  public static let catchUpBytes = 1 << 20
   /// The keys and revisions of the index that a slice of compaction looks at, and the records that it hashes.
   public static let compactionKeysPerSlice = 4_000
   public static let compactionMarksPerSlice = 8_000
@@ -176,7 +163,7 @@ public enum Limits {
 
   /// Reading this many records from memory costs less than handing them to a reader.
   public static let inlineRowsMax = 16
-  /// The rows that a reader is given at once.
+  /// The rows, or the history for lagging watchers, that a reader is given at once.
   public static let readerBatchBytes = 1 << 20
   /// So many major page faults in a row show that the files are cold. Single ones occur on warm files too.
   public static let coldPageFaults = 4

@@ -14,6 +14,9 @@ public struct MemoryBudget: Sendable {
   /// Responses that are being built or that clients have not read yet. Beyond it large responses
   /// wait, and slow clients are disconnected.
   public let responses: Budget
+  /// The part of `responses` that is unsent watch events. Each counts once for all its watchers.
+  public let events: Budget
+  public var watchWindowMax = Limits.watchQueueBytes
   /// The largest response that may be built in memory as a whole.
   public let responseBytesMax: Int
   /// Changes that are applied but not yet in the store's file. Beyond it writes wait.
@@ -26,6 +29,7 @@ public struct MemoryBudget: Sendable {
     incoming = Budget(limit: forRequests)
     queued = Budget(limit: forRequests)
     responses = Budget(limit: bytes / 2)
+    events = Budget(within: responses)
     responseBytesMax = bytes
     uploads = Budget(limit: forRequests / 4)
     // The commits in flight and the buffer behind them must fit.
@@ -37,9 +41,13 @@ public struct MemoryBudget: Sendable {
   /// Both amounts and a connection's reservations fit into one client's queue together.
   public var burstBytes: Int { queued.limit / Limits.sharesPerQueue }
 
-  /// What is left for watch events. They may overdraw `responses` by a quarter, because reads that
-  /// take all memory as soon as it is free would otherwise starve them.
-  public var availableForEvents: Int { responses.available + responses.limit / 4 }
+  /// The events that one stream may have unsent: a quarter of what is free in their half of
+  /// `responses`, so that slow streams stop before they take the memory of reads. Whatever the others
+  /// hold, it has its equal share of another eighth.
+  public func watchWindow(streams: Int) -> Int {
+    let (free, share) = (responses.limit / 2 - events.used, responses.limit / 8 / max(1, streams))
+    return min(max(free / 4, share, Limits.socketBytesMax), watchWindowMax)
+  }
 
   /// The default leaves three quarters for the key index, the Raft log, the store's write buffer,
   /// the page cache, and one response of the largest size.

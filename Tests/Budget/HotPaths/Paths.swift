@@ -239,7 +239,7 @@ struct RangePath {
 struct WatchPath {
   func run(_ count: Int) {
     var hub = WatchHub(currentRevision: 1, compactRevision: 0)
-    var encoder = WatchResponseEncoder(cluster: 1 << 60, member: 1 << 61)
+    var encoder = WatchResponseEncoder(cluster: 1 << 60, member: 1 << 61, fragmentBytes: .max)
     for stream: UInt64 in 0..<20 {
       hub.openStream(id: stream)
       for _ in 0..<10 {
@@ -253,7 +253,11 @@ struct WatchPath {
     for revision in 2..<Int64(max(2, count / 200 + 2)) {
       hub.notify([change(key(Int(revision)), revision)], revision: revision) { _ in nil }
       for delivery in hub.takeOutput() {
-        _ = encoder.framed(delivery, term: 1)
+        let heads = delivery.outputs.count * WatchResponseEncoder.headBytesMax
+        var messages = FramedMessages(expected: delivery.eventBytes + heads)
+        for output in delivery.outputs {
+          messages.append { encoder.write(output, term: 1, to: &$0) }
+        }
       }
     }
   }

@@ -124,47 +124,6 @@ import Testing
     #expect(try areServed(clients))
   }
 
-  @Test(arguments: [(WriteYield.pauses, 10), (.trickles, 3)])
-  func writesPassBetweenHoldsForWatchers(level: WriteYield, passing: Int) throws {
-    let server = try TestServer { $0.writeWindowBytes = 20_000 }
-    server.receive(.tick)
-    server.member.storeStatus.writeYield = level
-    let put = Etcdserverpb_PutRequest.with { ($0.key, $0.value) = (Data([1]), Data(count: 900)) }
-    let clients = try (0..<10).map { _ in try server.call(.put, put).client }
-    let admitted = try (1...6).map { tick in
-      server.member.storeStatus.writeYield = tick < 6 ? level : .no
-      server.member.now = server.member.now + .milliseconds(100)
-      server.receive(.tick)
-      return try server.takeProposals().count
-    }
-    #expect(admitted == [1, 0, 0, passing - 1, 0, 10 - passing], "the first write is exempt")
-    #expect(clients.allSatisfy { $0.error == nil })
-  }
-
-  @Test func aClientThatWritesLittlePassesAHoldForWatchers() throws {
-    server.receive(.tick)
-    server.member.storeStatus.writeYield = .trickles
-    let put = Etcdserverpb_PutRequest.with { $0.key = Data([1]) }
-    func isServed() throws -> Bool {
-      let client = try server.call(.put, put).client
-      for id in try server.takeProposals().map(\.id) {
-        try server.answer(id, Etcdserverpb_PutResponse())
-      }
-      return client.status?.isOK == true
-    }
-    for _ in 0..<2 {
-      server.receive(.tick)
-      #expect(try isServed())
-    }
-    #expect(try !isServed())
-  }
-
-  @Test func manyConnectionsDoNotUndoAHoldForWatchers() {
-    var throttle = WatcherThrottle()
-    let exempt = (UInt64(0)..<100).filter { throttle.takeExemption(for: .connection($0)) }
-    #expect(exempt.count == 10)
-  }
-
   @Test func writesWaitOnlyForAnApplyLagThatLasts() throws {
     server.member.raftStatus.commit = 20_000
     #expect(try areServed(put(1)), "it may be one large batch")

@@ -115,7 +115,7 @@ import Testing
     var machine = waitingLock()
     let actions = machine.handle(.historyLost)
     #expect(actions.count == 2 && actions[0].isUnwatch && actions[1].isRead)
-    #expect(machine.isWaiting)
+    #expect(!machine.isFinished)
   }
 
   @Test func leaseIsGrantedWhenNoneIsGiven() throws {

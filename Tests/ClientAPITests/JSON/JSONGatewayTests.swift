@@ -33,12 +33,10 @@ import Testing
     let browser = server.request(
       "POST", "/v3/watch", body: #"{"create_request":{"key":"YQ=="}}"#)
     let stream = try #require(server.takeWatchStream())
-    var messages = FramedMessages()
-    let response: Bytes = try Etcdserverpb_WatchResponse.with { $0.created = true }
-      .serializedBytes()
-    messages.append { $0.raw(response) }
-    server.receive(.watch([StreamDelivery(stream: stream, messages: messages, control: 1)]))
-    #expect(browser.text == #"{"result":{"created":true}}"# + "\n")
+    let created = WatchDelivery(stream: stream, outputs: [.created(watchID: 0, revision: 1)])
+    server.receive(.watch([created]))
+    #expect(browser.text.hasPrefix(#"{"result":{"header":{"#))
+    #expect(browser.text.hasSuffix(#""revision":"1"},"created":true}}"# + "\n"))
     #expect(!browser.hasEnded)
   }
 }

@@ -63,11 +63,7 @@ import Testing
   @Test func aWaiterHasTheLockWhenTheKeyBeforeItsOwnIsGone() throws {
     let client = try lock().client
     let watch = try waitInLine()
-    let event = Etcdserverpb_WatchResponse.events([(.delete, "q/1", "", 10)])
-    let bytes: Bytes = try event.serializedBytes()
-    var messages = FramedMessages()
-    messages.append { $0.raw(bytes) }
-    server.receive(.watch([StreamDelivery(stream: watch, messages: messages)]))
+    server.receive(.watch([WatchDelivery(stream: watch, outputs: [.deletion("q/1", at: 10)])]))
     try answerRead(.line(at: 10, before: nil, own: ("q/2a", 7)))
     #expect(client.status?.isOK == true)
   }
@@ -86,11 +82,22 @@ import Testing
     }
   }
 
-  private func expectCleanUp(by user: String = "") throws {
-    let (_, envelope, data) = try #require(try server.takeProposals().first)
+  @Test func aWaiterLeavesTheLineBeforeAShutdownEndsItsCall() throws {
+    let client = try lock().client
+    _ = try waitInLine()
+    server.receive(.shutdown)
+    let id = try expectCleanUp()
+    #expect(client.status == nil)
+    try server.answer(id, Etcdserverpb_TxnResponse())
+    #expect(client.status?.code == .unavailable && server.services.concurrency.isIdle)
+  }
+
+  @discardableResult private func expectCleanUp(by user: String = "") throws -> UInt64 {
+    let (id, envelope, data) = try #require(try server.takeProposals().first)
     let transaction = try Etcdserverpb_TxnRequest(serializedBytes: Bytes(data[envelope.payload]))
     #expect(transaction == .delete(Data("q/2a".utf8), ifModifiedAt: 7))
     #expect(envelope.username == Bytes(user.utf8))
+    return id
   }
 
   @Test func besideOlderMembersALateCleanUpSparesTheFront() throws {

@@ -68,7 +68,7 @@ import Testing
               context: (0..<8).reversed().map { UInt8(truncatingIfNeeded: id >> (8 * $0)) },
               index: 1)
           }))
-      inboxes.send(.watch(mixed.map { StreamDelivery(stream: $0, messages: FramedMessages()) }))
+      inboxes.send(.watch(mixed.map { WatchDelivery(stream: $0, outputs: []) }))
       inboxes.send(.proposalsDropped([second[0]], .noLeader))
       inboxes.send(.deferred(id: first[1]))
     }

@@ -30,17 +30,9 @@ import Testing
       case .create(_, _, .member): "create for the member"
       case .cancel(_, let watch): "cancel \(watch)"
       case .progress: "progress"
-      case .blocked: "blocked"
-      case .yieldToPeer: "yield"
-      case .ready: "ready"
+      case .sent(_, let receipt): "sent \(receipt)"
       }
     }
-  }
-
-  private func messages(_ count: Int) -> FramedMessages {
-    var messages = FramedMessages()
-    for number in 0..<count { messages.append { $0.raw([UInt8(number)]) } }
-    return messages
   }
 
   @Test func requestsOfAStreamReachTheStoreInOrder() throws {
@@ -53,23 +45,49 @@ import Testing
     #expect(told(server) == ["close"])
   }
 
-  @Test func watchersOfASlowClientWait() throws {
+  @Test func eventsWaitUntilTheClientTakesThem() throws {
     let server = try TestServer()
     let (client, rpc) = try server.call(.watch, create("a"))
     let stream = try #require(server.takeWatchStream())
-    server.receive(.watch([StreamDelivery(stream: stream, messages: messages(2), events: 2)]))
-    #expect(client.messages == [[0], [1]])
-    #expect(told(server).isEmpty)
-
-    client.queuedBytes = Limits.watchQueueBytes + 1
-    server.receive(.watch([StreamDelivery(stream: stream, messages: messages(1), events: 1)]))
-    #expect(told(server) == ["blocked"])
-    #expect(rpc.isPaused)
+    let keys = ["a", String(repeating: "b", count: 20_000), "c"]
+    client.queuedBytes = 1 << 20
+    let outputs = keys.map { WatchOutput.deletion($0, at: 2) }
+    server.receive(.watch([WatchDelivery(stream: stream, outputs: outputs, receipt: 7)]))
+    #expect(client.messages.isEmpty && told(server).isEmpty && !rpc.isPaused)
 
     client.queuedBytes = 0
     server.services.becameWritable(rpc)
-    #expect(told(server) == ["ready"])
-    #expect(!rpc.isPaused)
+    let responses = try client.messages.map { try Etcdserverpb_WatchResponse(serializedBytes: $0) }
+    #expect(responses.map { String(decoding: $0.events[0].kv.key, as: UTF8.self) } == keys)
+    #expect(told(server) == ["sent 7"] && server.pipeline.member.settings.memory.events.used == 0)
+  }
+
+  @Test func requestsStopWhileManyAnswersAreUnread() throws {
+    let server = try TestServer()
+    let (client, rpc) = try server.call(.watch, create("a"))
+    let stream = try #require(server.takeWatchStream())
+    let answers = [WatchOutput](repeating: .progress(watchID: -1, revision: 1), count: 2000)
+    client.queuedBytes = 1 << 20
+    server.receive(.watch([WatchDelivery(stream: stream, outputs: answers)]))
+    #expect(rpc.isPaused)
+    client.queuedBytes = 0
+    server.services.becameWritable(rpc)
+    #expect(!rpc.isPaused && client.messages.count == 2000)
+  }
+
+  @Test func aLargeCopyWaitsForMemory() throws {
+    let memory = MemoryBudget(bytes: 32 << 20)
+    let server = try TestServer { $0.memory = memory }
+    let client = try server.call(.watch, create("a")).client
+    let stream = try #require(server.takeWatchStream())
+    var unread = Permit(of: memory.responses, bytes: 32 << 20)
+    let large = WatchOutput.deletion(String(repeating: "a", count: 300_000), at: 2)
+    server.receive(.watch([WatchDelivery(stream: stream, outputs: [large])]))
+    #expect(client.messages.isEmpty)
+    unread.resize(to: memory.responses.limit)
+    server.receive(.tick)
+    #expect(client.messages.count == 1)
+    unread.resize(to: 0)
   }
 
   @Test func streamsThatNeedALeaderEndOnceThereHasBeenNoneForLong() throws {
@@ -99,5 +117,21 @@ import Testing
     let client = try server.call(.watch, create("a"), timeout: .seconds(1)).client
     server.wait(.seconds(1))
     #expect(client.status?.code == .deadlineExceeded)
+  }
+}
+
+extension WatchOutput {
+  static func deletion(_ key: String, at revision: Int64) -> WatchOutput {
+    var keyValue = ProtobufWriter()
+    keyValue.field(1, key.utf8)
+    keyValue.field(3, signed: revision)
+    let change = Change(
+      kind: .delete, key: Bytes(key.utf8), revision: Revision(main: revision),
+      keyValue: keyValue.bytes)
+    let event = WatchEvent(change: change, previous: nil, budget: nil)
+    return .events(
+      WatchBatch(
+        watchID: 0, headerRevision: revision, events: [event], bytes: event.encoded.count,
+        fragment: false))
   }
 }

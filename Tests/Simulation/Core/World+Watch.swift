@@ -1,6 +1,8 @@
 import ApusBase
+import EtcdAPI
 import RaftActor
 import StoreActor
+import SwiftProtobuf
 
 /// A client that watches a range of keys, and comes back at another member when one is lost.
 struct Watcher {
@@ -114,6 +116,7 @@ extension World {
       watchers[number].next = revision
     case .refused(let reason, _):
       throw Violation(.watch, "watcher \(number) was refused: \(reason)")
+    case .damaged: throw Violation(.watch, "watcher \(number) was told of a damaged value")
     case .canceled: break
     }
   }
@@ -121,10 +124,10 @@ extension World {
   private func takeEvents(
     _ batch: WatchBatch, watcher number: Int, on node: Node
   ) throws(Violation) {
-    guard let last = batch.events.last?.change.revision.main else {
+    guard !batch.events.isEmpty else {
       throw Violation(.watch, "watcher \(number) got an empty batch")
     }
-    try expectEvents(batch.events, through: last, watcher: number, on: node)
+    try expectEvents(batch.events, through: batch.headerRevision, watcher: number, on: node)
     oracle.counts.events += batch.events.count
   }
 
@@ -141,13 +144,14 @@ extension World {
       from: watcher.from, to: watcher.to, first: watcher.next, last: last)
     try require(
       events.count == due.count, .watch,
-      "watcher \(number) on \(node.id) got revisions \(events.map(\.change.revision.main)), the "
+      "watcher \(number) on \(node.id) got revisions \(events.map(\.revision.main)), the "
         + "model has \(due.map(\.revision.main)) in \(watcher.next)...\(last)")
     for (event, expected) in zip(events, due) {
+      let told = try? Etcdserverpb_WatchResponse(serializedBytes: event.encoded).events.first
       try require(
-        event.change.revision == expected.revision && event.change.keyValue == expected.keyValue
-          && (event.change.kind == .delete) == expected.isDelete, .watch,
-        "watcher \(number) got \(event.change), the model has \(expected)")
+        event.revision == expected.revision && told.map { Model.row($0.kv) } == expected.keyValue
+          && (told?.type == .delete) == expected.isDelete, .watch,
+        "watcher \(number) got \(event.encoded), the model has \(expected)")
     }
     watchers[number].next = max(watcher.next, last + 1)
     watchers[number].seen = max(watcher.seen, last)
@@ -178,9 +182,7 @@ extension World {
     }
     let through = min(next - 1, request.through)
     changes.removeAll { $0.revision.main > through }
-    node.hub.catchUp(
-      request, changes: changes, through: through, storeRevision: kv.currentRevision
-    ) { change in
+    node.hub.catchUp(request, changes: changes, through: through) { change in
       kv.previousKeyValue(of: change.key, before: change.revision.main)
     }
     try deliverWatchOutput(node)

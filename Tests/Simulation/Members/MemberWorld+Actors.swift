@@ -42,10 +42,11 @@ extension MemberWorld {
     var settings = KVStore.Settings(
       quotaBytes: nil,
       electionTimeout: .nanoseconds(plant == .leasesNotExtended ? 0 : electionTimeout),
-      fragmentBytes: 2 << 20,
       progressTicks: 20, slowApply: .seconds(Int64.max), compactionBatch: 3)
     settings.compactionPause = options.flow.compactionPause
     settings.memory = MemoryBudget(bytes: options.flow.memoryBytes)
+    // Simulated events are so small that only a tiny window ever fills.
+    if options.flow.drill == nil, node.slot % 2 == 0 { settings.memory.watchWindowMax = 2_000 }
     let readerThreads = [ReplayExecutor(name: "reader 1"), ReplayExecutor(name: "reader 2")]
     settings.readers.executors = readerThreads
     settings.readers.hasSpareCores = chance(1, of: 2)

@@ -96,7 +96,7 @@ extension MemberWorld {
       watchers[number].next = response.compactRevision
       return
     }
-    let last = response.events.last?.kv.modRevision ?? response.header.revision
+    let last = response.header.revision
     let due = oracle.model.events(
       from: watcher.from, to: watcher.to, first: watcher.next, last: last)
     let told = response.events.map { Model.row($0.kv) }

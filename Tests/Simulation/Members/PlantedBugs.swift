@@ -55,7 +55,7 @@ final class PlantedBugs: @unchecked Sendable {
     switch (plant, input) {
     case (.readBeforeApplied, .read(let reads, _)): return .read(reads, atLeast: 0)
     case (.watchForgetsWhatWaited, .watch(let commands)):
-      for case .ready(let stream) in commands { forgetful.insert(stream) }
+      for case .sent(let stream, _) in commands { forgetful.insert(stream) }
       return input
     case (.abandonedReadKept, .endRead): return .watch([])
     case (.watchersScanAlone, .watch(let commands)):
@@ -93,7 +93,7 @@ final class PlantedBugs: @unchecked Sendable {
       return .replies(StoreReplies(ids.map { StoreReply(id: $0, outcome: .message([])) }))
     case (.watchForgetsWhatWaited, .watch(let deliveries)):
       return .watch(
-        deliveries.filter { $0.events == 0 || forgetful.remove($0.stream) == nil })
+        deliveries.filter { $0.eventCount == 0 || forgetful.remove($0.stream) == nil })
     default: return input
     }
   }

@@ -8,17 +8,21 @@ import Testing
 
 @testable import StoreActor
 
-/// A compaction overtakes a blocked watcher that is 100 revisions behind.
+/// A compaction overtakes a watcher whose window holds one of its 100 events.
 struct ReprieveTests {
   private let harness: StoreHarness
   private var status: StoreStatus { harness.store.status }
 
-  init() throws { harness = try StoreHarness(compactionPause: nil) }
+  init() throws {
+    var memory = MemoryBudget()
+    memory.watchWindowMax = 1
+    harness = try StoreHarness(compactionPause: nil, memory: memory)
+  }
 
-  private func overtake(hasRead: Bool = true, isPhysical: Bool = false) throws {
-    let reading: [WatchCommand] = hasRead ? [.blocked(1), .ready(1)] : []
+  private func overtake(isPhysical: Bool = false) throws {
     let create = WatchCreate(key: Bytes("k".utf8), prevKV: true)
-    harness.store.inbox.send(.watch([.open(1), .create(1, create)] + reading + [.blocked(1)]))
+    harness.store.inbox.send(.watch([.open(1), .create(1, create)]))
+    harness.settle()
     for _ in 0..<100 { try harness.put("k") }
     try harness.apply(
       .compaction,
@@ -26,92 +30,43 @@ struct ReprieveTests {
     harness.settle()
   }
 
-  @Test func writesYieldUntilAReadingClientHasEveryEvent() throws {
+  @Test func aReadingClientGetsEveryEvent() throws {
     try overtake()
-    try harness.put("k")
-    harness.halfASecond()
-    #expect(status.writeYield == .pauses && status.space.isCompacting)
-    harness.store.inbox.send(.watch([.ready(1)]))
-    for _ in 0..<2 { harness.halfASecond() }
-    #expect(status.watch.watchers == 1 && status.watch.eventsDelivered == 101)
-    #expect(status.writeYield == .no && !status.space.isCompacting)
-  }
-
-  @Test(arguments: [false, true]) func someCompactionsDoNotWaitLong(isPhysical: Bool) throws {
-    try overtake(hasRead: isPhysical, isPhysical: isPhysical)
-    if !isPhysical {
-      #expect(status.watch.watchers == 1, "a fast client is blocked for a moment too")
-      for _ in 0..<4 { harness.halfASecond() }
-    }
-    #expect(status.watch.watchers == 0 && !status.space.isCompacting)
-  }
-
-  @Test func itEndsIfTheWatcherKeepsLosingGround() {
-    var reprieve = Reprieve(keptRevision: 1, needed: 10, current: 110, now: .zero)
-    let lasts = [(59, 10), (61, 200), (61, 10)].map { seconds, needed in
-      reprieve.update(
-        needed: Int64(needed), current: 300, pace: .brisk, now: .zero + .seconds(seconds))
-    }
-    #expect(lasts == [true, true, false])
-  }
-
-  @Test func itEndsIfTheClientStopsReading() throws {
-    try overtake()
-    try harness.put("k")
-    for _ in 0..<4 { harness.halfASecond() }
-    #expect(status.watch.watchers == 1 && status.writeYield == .no && !status.watchersNeedPeers)
-    for _ in 0..<56 { harness.halfASecond() }
-    #expect(status.watch.watchers == 0 && !status.space.isCompacting)
-  }
-
-  @Test(arguments: [
-    (ReadingPace.Kind.slow, [WriteYield.no, .no, .no]), (.brisk, [.pauses, .pauses, .no]),
-    (.starved, [.pauses, .trickles, .no]),
-  ])
-  func writesTrickleOnlyIfTheMemberIsTheBottleneck(pace: ReadingPace.Kind, expected: [WriteYield]) {
-    var reprieve = Reprieve(keptRevision: 1, needed: 10, current: 110, now: .zero)
-    let levels = [(3, 10), (4, 10), (5, 30)].map { second, needed in
-      _ = reprieve.update(
-        needed: Int64(needed), current: 120, pace: pace, now: .zero + .seconds(second))
-      return reprieve.writeYield
-    }
-    #expect(levels == expected)
-  }
-
-  @Test func itEndsIfTheWatcherOnlyKeepsItsDistance() {
-    var reprieve = Reprieve(keptRevision: 1, needed: 10, current: 110, now: .zero)
-    let lasts = [Int64(400), 500].map {
-      reprieve.update(needed: $0, current: $0 + 100, pace: .brisk, now: .zero + .seconds(61))
-    }
-    #expect(lasts == [true, false])
-  }
-
-  @Test(arguments: [(8000, 20, ReadingPace.Kind.slow), (1000, 20, .brisk), (1000, 500, .starved)])
-  func thePaceFollowsFromTheBlocks(blocked: Int, ready: Int, expected: ReadingPace.Kind) {
-    var (pace, now) = (ReadingPace(blockedAt: .zero), Instant.zero)
-    for _ in 0..<5 {
-      pace.set(isBlocked: false, now: now + .milliseconds(blocked))
-      now = now + .milliseconds(blocked + ready)
-      pace.set(isBlocked: true, now: now)
-    }
-    #expect(pace.kind(now: now) == expected)
-  }
-
-  @Test func writesDoNotYieldWhileMemoryIsShort() throws {
-    try overtake()
-    try harness.put("k")
-    let responses = harness.store.settings.memory.responses
-    withExtendedLifetime(SharedPermit(of: responses, bytes: responses.limit)) {
+    for _ in 0..<100 {
+      harness.readEvents()
       harness.halfASecond()
     }
-    #expect(status.watch.watchers == 1 && status.writeYield == .no)
+    #expect(status.watch.watchers == 1 && status.watch.eventsDelivered == 100)
+    #expect(!status.space.isCompacting)
   }
 
-  @Test func yieldingToAPeerEndsByItselfAndIsNotPassedOn() {
-    harness.store.inbox.send(.watch([.yieldToPeer]))
+  @Test func aPhysicalCompactionDoesNotWait() throws {
+    try overtake(isPhysical: true)
+    #expect(status.watch.watchers == 0 && !status.space.isCompacting)
+  }
+
+  @Test(arguments: [(false, 5), (true, 60)]) func theWaitEnds(reads: Bool, seconds: Int) throws {
+    try overtake()
+    for _ in 0..<seconds {
+      #expect(status.watch.watchers == 1 && status.space.isCompacting)
+      if reads { harness.readEvents() }
+      for _ in 0..<2 { harness.halfASecond() }
+    }
     harness.halfASecond()
-    #expect(status.writeYield == .trickles && !status.watchersNeedPeers)
-    for _ in 0..<4 { harness.halfASecond() }
-    #expect(status.writeYield == .no)
+    #expect(status.watch.watchers == 0 && !status.space.isCompacting)
+  }
+}
+
+extension StoreHarness {
+  /// Takes all deliveries, as clients that read would, and returns the number of their events.
+  @discardableResult func readEvents() -> Int {
+    let count = record.deliveries.reduce(0) { $0 + $1.eventCount }
+    let receipts = record.deliveries.compactMap { delivery in
+      delivery.receipt.map { WatchCommand.sent(delivery.stream, receipt: $0) }
+    }
+    forget()
+    store.inbox.send(.watch(receipts))
+    settle()
+    return count
   }
 }

@@ -68,7 +68,7 @@ struct ResponseMemoryTests {
     #expect(areAnswered(ids) == [true, false, true, true] && memory.responses.used == 0)
   }
 
-  @Test(arguments: [1, 6] as [UInt64]) func aLargeRevisionReachesWatchersAsMemoryAllows(
+  @Test(arguments: [1, 6] as [UInt64]) func aLargeRevisionIsInMemoryOnce(
     streams: UInt64
   ) throws {
     let create = WatchCreate(key: Bytes("k".utf8), rangeEnd: Bytes("l".utf8), prevKV: true)
@@ -81,21 +81,10 @@ struct ResponseMemoryTests {
       })
     harness.settle()
     try harness.put("k")
-    var events: [[Int64]: [Int]] = [:]
-    for _ in 0..<6 {
-      harness.halfASecond()
-      let deliveries = harness.record.deliveries
-      #expect(deliveries.reduce(0) { $0 + $1.messages.messageBytes } < 20 << 20)
-      for delivery in deliveries {
-        for message in delivery.messages {
-          let response = try Etcdserverpb_WatchResponse(serializedBytes: message)
-          events[[Int64(delivery.stream), response.watchID], default: []].append(
-            response.events.count)
-        }
-      }
-      harness.forget()
-    }
-    #expect(Array(events.values) == Array(repeating: [0, 100, 1], count: 6))
+    harness.settle()
+    #expect((6_000_000..<7_000_000).contains(memory.responses.used))
+    #expect(areAnswered([read("large")]) == [true])
+    #expect([harness.readEvents(), harness.readEvents()] == [600, 6])
     #expect(memory.responses.used == 0)
   }
 
@@ -104,30 +93,21 @@ struct ResponseMemoryTests {
     harness.store.inbox.send(.watch([.open(1), .create(1, WatchCreate(key: Bytes("w".utf8)))]))
     try harness.put("w", String(repeating: "v", count: bytes))
     harness.halfASecond()
-    #expect(harness.record.deliveries.contains { $0.events == 1 })
+    #expect(harness.record.deliveries.contains { $0.eventCount == 1 })
     unread.resize(to: 0)
   }
 
-  /// Every reply causes a flush, whose events are too few to be held back one by one.
-  @Test func smallEventsOfALongBatchStayWithinTheBudget() throws {
-    let create = WatchCreate(key: Bytes("w".utf8))
-    harness.store.inbox.send(.watch((0..<50).flatMap { [.open($0), .create($0, create)] }))
-    let put: Bytes = try Etcdserverpb_PutRequest.with("w", String(repeating: "v", count: 10_000))
-      .serializedBytes()
-    harness.apply(
-      together: (0..<100).map { _ in
-        InternalRequestEnvelope.wrap(.put, payload: put, requestID: harness.nextID())
-      })
-    harness.settle(whileEachLookAtTheClockTakes: Limits.replyDelayMax.nanoseconds)
-    #expect(harness.record.replies.count == 100)
-    var events = 0
-    for _ in 0..<8 {
-      #expect(harness.record.deliveries.reduce(0) { $0 + $1.messages.messageBytes } < 16 << 20)
-      events += harness.record.deliveries.reduce(0) { $0 + $1.events }
-      harness.forget()
-      harness.halfASecond()
+  /// They begin one after the other, and so share no events.
+  @Test func slowWatchersOfTheHistoryLeaveMemoryForReads() throws {
+    for _ in 0..<100 { try harness.put("w", String(repeating: "v", count: 30_000)) }
+    let create = WatchCreate(key: Bytes("w".utf8), startRevision: 1)
+    for stream: UInt64 in 0..<20 {
+      harness.store.inbox.send(.watch([.open(stream), .create(stream, create)]))
+      harness.settle()
     }
-    #expect(events == 50 * 100 && memory.responses.used == 0)
+    #expect(areAnswered([read("large")]) == [true])
+    #expect((0..<100).reduce(0) { sum, _ in sum + harness.readEvents() } == 20 * 100)
+    #expect(memory.responses.used == 0)
   }
 
   /// Together they need more than there is, and each has begun.

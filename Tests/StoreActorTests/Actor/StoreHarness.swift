@@ -20,7 +20,7 @@ final class StoreHarness {
     var replies: [StoreReply] = []
     var parts: [Bytes] = []
     var pieces: [AnswerPieces] = []
-    var deliveries: [StreamDelivery] = []
+    var deliveries: [WatchDelivery] = []
     var compactionPauses = 0
     /// Calls that may take as long as they want.
     var deferred: [UInt64] = []
@@ -76,7 +76,7 @@ final class StoreHarness {
       backend: backend, executor: backendExecutor,
       host: WriterHost(told: told))
     var settings = KVStore.Settings(
-      quotaBytes: quotaBytes, electionTimeout: electionTimeout, fragmentBytes: 2 << 20,
+      quotaBytes: quotaBytes, electionTimeout: electionTimeout,
       progressTicks: 1000, slowApply: .seconds(Int64.max),
       compactionBatch: compactionBatch)
     settings.commitTicks = commitTicks
@@ -273,7 +273,7 @@ private final class RecordingHost: StoreHost {
   func measured(_ measure: StoreMeasure) { told.value.withLock { $0.measures.append(measure) } }
   func failed(_ reason: String) -> Never { fatalError(reason) }
 
-  func deliver(_ deliveries: [StreamDelivery]) {
+  func deliver(_ deliveries: [WatchDelivery]) {
     told.value.withLock { $0.deliveries += deliveries }
   }
   func applied(_ index: LogIndex) {}

@@ -83,12 +83,12 @@ import Testing
     #expect(store.take().lines == ["events 0 @5: +a/4 +a/5"])
   }
 
-  @Test func historyCarriesTheStoreRevisionAndGoesLiveWithoutAGap() {
+  @Test func historyPromisesNoUnsentEventAndGoesLiveWithoutAGap() {
     var store = watching(
       .init("a", from: 3), limits: tight { $0.passSize = 2 }, after: 5)
     #expect(store.hub.hasUnsynced)
     store.catchUpOnce()
-    #expect(store.take().lines == ["events 0 @6: +a/3 +a/4"])
+    #expect(store.take().lines == ["events 0 @4: +a/3 +a/4"])
     store.write(Store.put("a"))
     #expect(store.take().isEmpty, "a lagging watcher gets nothing live")
     store.catchUpFully()
@@ -101,7 +101,7 @@ import Testing
     var store = watching(.init("a", from: 2), after: 2)
     let request = store.hub.nextCatchUp()!
     store.write(Store.put("a"))
-    store.serve(request, through: request.through, storeRevision: 3)
+    store.serve(request, through: request.through)
     #expect(store.hub.hasUnsynced)
     #expect(store.take().lines == ["events 0 @3: +a/2 +a/3"])
     store.catchUpFully()
@@ -112,9 +112,9 @@ import Testing
   @Test func theOwnerMayReadLessThanAsked() {
     var store = watching(.init("a", from: 2), after: 4)
     let request = store.hub.nextCatchUp()!
-    #expect(request.from == 2 && request.through == 5 && request.watcherCount == 1)
+    #expect(request.from == 2 && request.through == 5)
     store.serve(request, through: 3)
-    #expect(store.take().lines == ["events 0 @5: +a/2 +a/3"])
+    #expect(store.take().lines == ["events 0 @3: +a/2 +a/3"])
     #expect(store.hub.nextCatchUp()?.from == 4)
   }
 
@@ -147,7 +147,7 @@ import Testing
     #expect(store.take().lines == ["events 0 @2: +a/2", "events 0 @3: +a/3 +a/3"])
     #expect(store.hub.statistics.slowWatchers == 1)
     store.catchUpOnce()
-    #expect(store.take().lines == ["events 0 @5: +a/4 +a/4", "events 0 @5: +a/5"])
+    #expect(store.take().lines == ["events 0 @4: +a/4 +a/4", "events 0 @5: +a/5"])
     #expect(!store.hub.hasUnsynced)
   }
 
@@ -192,7 +192,7 @@ import Testing
     _ = store.take()
     store.catchUpOnce()
     store.catchUpOnce()
-    #expect(store.take().lines == ["events 0 @10: +a/2 +a/3", "events 1 @10: +a/9 +a/10"])
+    #expect(store.take().lines == ["events 0 @3: +a/2 +a/3", "events 1 @10: +a/9 +a/10"])
   }
 
   @Test func aRestoreReplaysNothingAndSkipsNothing() {
@@ -248,8 +248,9 @@ import Testing
       if case .events(let batch) = output { batch } else { nil }
     }
     #expect(batches.map(\.watchID) == [0, 1, 2, 3])
-    #expect(batches[0].events[0].previous == nil)
-    #expect(batches[1].events[0].previous == Store.keyValue(.put, "a", 2, "v"))
+    #expect(batches[0].events[0].tells(store.history[1][0], previous: nil))
+    #expect(
+      batches[1].events[0].tells(store.history[1][0], previous: Store.keyValue(.put, "a", 2, "v")))
     #expect(batches[1].events[0] === batches[3].events[0], "encoded once")
     store.write(Store.put("b"))
     #expect(store.lookups == 1)

@@ -163,6 +163,7 @@ import Testing
       case .refused:
         #expect(requests[stream]?.isEmpty == false)
         requests[stream]?.removeFirst()
+      case .damaged: Issue.record("nothing is damaged")
       case .canceled(let id, _): clients[stream]?[id] = nil
       case .compacted(let id, let revision):
         compactions += 1
@@ -196,19 +197,20 @@ import Testing
         return
       }
       for event in batch.events {
-        let expected = nextChange(of: client)
-        #expect(event.change == expected)
-        guard event.change == expected else { return }
-        #expect(event.change.revision.main > client.reported)
-        let previous = WatchedStore.previous(of: event.change, in: store.history)
-        #expect(event.previous == (client.request.prevKV ? previous : nil))
-        client.position = event.change.revision
+        guard let expected = nextChange(of: client) else {
+          Issue.record("an event too many")
+          return
+        }
+        let previous = WatchedStore.previous(of: expected, in: store.history)
+        #expect(event.tells(expected, previous: client.request.prevKV ? previous : nil))
+        #expect(event.revision.main > client.reported)
+        client.position = event.revision
         events += 1
       }
       let last = client.position.main
-      if let next = nextChange(of: client) { #expect(next.revision.main > last, "split revision") }
+      if let next = nextChange(of: client) { #expect(next.revision.main > batch.headerRevision) }
       #expect(batch.headerRevision >= last && batch.headerRevision <= store.revision)
-      let revisions = Set(batch.events.map(\.change.revision.main))
+      let revisions = Set(batch.events.map(\.revision.main))
       #expect(revisions.count <= store.hub.limits.revisionsPerBatchMax)
       #expect(batch.bytes == batch.events.reduce(0) { $0 + $1.encoded.count })
       clients[stream]?[batch.watchID] = client

@@ -78,11 +78,10 @@ import Testing
     #expect(store.take().lines == ["progress 0 @1"])
     store.write(Store.put("a"))
     _ = store.take()
-    store.hub.progressTick(stream: 1)
+    store.hub.progressTick()
     #expect(store.take().isEmpty, "it had events since the last tick")
-    store.hub.progressTick(stream: 1)
+    store.hub.progressTick()
     #expect(store.take().lines == ["progress 0 @2"])
-    store.hub.progressTick(stream: 7)
   }
 
   @Test func periodicProgressIsNeverPremature() {

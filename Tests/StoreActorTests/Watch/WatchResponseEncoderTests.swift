@@ -78,10 +78,12 @@ import Testing
 
   private func messages(_ output: WatchOutput, term: Term) -> [Bytes] {
     var encoder = encoder
-    var framed = FramedMessages()
-    encoder.frame(output, term: term, into: &framed)
-    #expect(framed.count == Array(framed).count)
-    return Array(framed)
+    if case .events(let batch) = output {
+      return encoder.messages(of: batch, term: term).map { $0.head + $0.events.joined() }
+    }
+    var writer = ProtobufWriter()
+    encoder.write(output, term: term, to: &writer)
+    return [writer.bytes]
   }
 
   private func expected(_ change: (inout Response) -> Void) -> Response {
@@ -185,7 +187,7 @@ import Testing
       (.progress(watchID: 2, revision: 9), 4), (.compacted(watchID: 1, compactRevision: 8), 4),
       (batch, 4), (batch, 4),
     ]
-    for (output, term) in outputs { encoder.frame(output, term: term, into: &framed) }
+    for (output, term) in outputs { framed.append { encoder.write(output, term: term, to: &$0) } }
     #expect(Array(framed) == outputs.flatMap { messages($0, term: $1) })
     let headers = try framed.map(decode)
     #expect(headers.map(\.revision) == [3, 9, 9, 9, 0, 3, 3])

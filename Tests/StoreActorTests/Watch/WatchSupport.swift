@@ -1,5 +1,8 @@
 import ApusBase
-import StoreActor
+import EtcdAPI
+import SwiftProtobuf
+
+@testable import StoreActor
 
 /// A store's history in miniature, and the hub that watches it.
 struct WatchedStore {
@@ -76,14 +79,13 @@ struct WatchedStore {
     return true
   }
 
-  mutating func serve(_ request: CatchUpRequest, through: Int64, storeRevision: Int64? = nil) {
+  mutating func serve(_ request: CatchUpRequest, through: Int64) {
     let history = self.history
     // A compacted store no longer has what lies below.
     let from = max(request.from, compactRevision, 2)
     revisionsRead += through + 1 - from
     hub.catchUp(
-      request, changes: changes(from, through), through: through,
-      storeRevision: storeRevision ?? revision
+      request, changes: changes(from, through), through: through
     ) { Self.previous(of: $0, in: history) }
   }
 
@@ -125,15 +127,27 @@ extension WatchOutput {
     case .refused(let reason, let revision): "refused @\(revision): \(reason)"
     case .canceled(let id, let revision): "canceled \(id) @\(revision)"
     case .compacted(let id, let revision): "compacted \(id) \(revision)"
+    case .damaged(let id): "damaged \(id)"
     case .progress(let id, let revision): "progress \(id) @\(revision)"
     case .events(let batch):
       "events \(batch.watchID) @\(batch.headerRevision): "
         + batch.events.map { event in
-          let sign = event.change.kind == .put ? "+" : "-"
-          let name = String(decoding: event.change.key, as: UTF8.self)
-          return "\(sign)\(name)/\(event.change.revision.main)"
+          let sign = event.isDeletion ? "-" : "+"
+          let name = String(decoding: event.key, as: UTF8.self)
+          return "\(sign)\(name)/\(event.revision.main)"
         }.joined(separator: " ")
     }
+  }
+}
+
+extension WatchEvent {
+  var isDeletion: Bool {
+    (try? Etcdserverpb_WatchResponse(serializedBytes: encoded))?.events.first?.type == .delete
+  }
+
+  func tells(_ change: Change, previous: Bytes?) -> Bool {
+    revision == change.revision
+      && encoded == WatchEvent(change: change, previous: previous, budget: nil).encoded
   }
 }
 

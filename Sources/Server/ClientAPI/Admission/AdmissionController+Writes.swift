@@ -107,10 +107,7 @@ extension AdmissionController {
   private func admitIfThereIsRoom(
     _ write: PendingWrite, of client: ClientIdentity, _ account: WriteAccount, now: Instant
   ) -> Bool {
-    let isExempt =
-      throttle.holdsWrites && write.isSmall && account.inFlight.used == 0
-      && throttle.takeExemption(for: client)
-    let room = room(now: now, ignoringHold: isExempt)
+    let room = room(now: now)
     guard account.inFlight.used < room.perClient else { return false }
     if writes.inFlight.used < room.total {
       admitToWindow(write, now: now)
@@ -152,14 +149,11 @@ extension AdmissionController {
 
   /// A write is admitted while less than this is in flight, so the first one fits whatever it costs.
   /// One client may fill the window only while no other is active.
-  private func room(now: Instant, ignoringHold: Bool = false) -> (total: Int, perClient: Int) {
-    guard !isApplyLagging, !isStoreFull, ignoringHold || !throttle.holdsWrites else {
-      return (0, 0)
-    }
+  private func room(now: Instant) -> (total: Int, perClient: Int) {
+    guard !isApplyLagging, !isStoreFull else { return (0, 0) }
     let (queue, network) = (writes.window.queueBytes, writes.window.networkBytes(now: now))
     let share = max(1, queue / Limits.sharesPerQueue)
-    // Between two holds, a whole window would undo what the watchers have gained.
-    let window = throttle.level == .trickles ? share : queue + network
+    let window = queue + network
     return (
       min(min(window, max(1, spaceLeft)), writes.window.reducedBytes ?? .max),
       now < writes.contestedUntil ? share + network : .max

@@ -26,7 +26,6 @@ final class AdmissionController {
   private(set) var isStoreFull = false
   /// What is left of the space quota. Writes wait while those in flight could use it up.
   @exclusivity(unchecked) var spaceLeft = Int.max
-  @exclusivity(unchecked) var throttle = WatcherThrottle()
   private(set) var appliedIndex: LogIndex = 0
   private var commitIndex: LogIndex = 0
   /// An earlier commit index, and whether the store had not yet reached the one before it by then.
@@ -56,7 +55,6 @@ final class AdmissionController {
     if now >= lagSample.nextAt {
       lagSample = (now + Limits.applyLagPatience, commitIndex, appliedIndex < lagSample.commit)
     }
-    throttle.tick(now: now)
     tickUploads(now: now)
     return tickWrites(now: now)
   }

@@ -1,12 +1,13 @@
 import ApusBase
 import ApusScheduling
 
-/// What the ``AdmissionController`` knows of one connection: how fast to read from it, which of its
-/// reads wait, and whether its client takes its responses.
+/// What the ``AdmissionController`` knows of one connection: which of its reads wait, and whether
+/// its client takes its responses.
 struct ConnectionAccount: ~Copyable {
-  var input = SocketReadBudget()
   /// The connection's part of ``MemoryBudget/responses``.
   let responses: Budget
+  /// The part of its output that only refers to watch events, and so takes no memory of its own.
+  let sharedOutput = Budget()
   /// Of reads that had to wait.
   var serviceTime = ServiceTime()
   private var reads = FirstInFirstOut<(call: Call, message: Bytes)>()
@@ -43,11 +44,12 @@ struct ConnectionAccount: ~Copyable {
   var isStalled: Bool { slowSeconds >= Limits.slowClientPatienceSeconds }
 
   /// Accounts for what waits in the session and in front of the socket.
-  mutating func setUnread(bytes: Int) { unreadMemory.resize(to: bytes) }
+  mutating func setUnread(bytes: Int) { unreadMemory.resize(to: max(0, bytes - sharedOutput.used)) }
 
   /// - Parameter delivered: all bytes that the kernel has taken so far.
   mutating func secondPassed(delivered: Int) {
-    let isSlow = responses.used > (delivered - deliveredBytes) * Limits.slowClientSeconds
+    let unread = responses.used + sharedOutput.used
+    let isSlow = unread > (delivered - deliveredBytes) * Limits.slowClientSeconds
     slowSeconds = isSlow ? slowSeconds + 1 : 0
     deliveredBytes = delivered
   }

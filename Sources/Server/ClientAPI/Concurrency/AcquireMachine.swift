@@ -18,7 +18,7 @@ import SwiftProtobuf
 /// 2. A call wins only when it has seen the key at the front with its own stamp.
 /// 3. A clean-up deletes the key only if it bears the call's stamp, and never if the call found it
 ///    at the front, where an earlier call may have won with it.
-struct AcquireMachine {
+struct AcquireMachine: ConcurrencyMachine {
   enum Purpose: Equatable {
     case lock
     case candidacy(value: Data)
@@ -61,11 +61,6 @@ struct AcquireMachine {
 
   var isFinished: Bool { state == .finished }
 
-  var isWaiting: Bool { state == .waiting || state == .checking }
-
-  /// The same request finds the key of this call, and so keeps its place in the queue.
-  var isRepeatable: Bool { !ownsLease }
-
   /// While the key is being written: the machine that cleans up if that write is applied after the
   /// call has ended. A lease that was granted for the call is revoked instead.
   var heir: AcquireMachine? {
@@ -94,6 +89,7 @@ struct AcquireMachine {
     case (.waiting, .changed(let response)):
       return response.events.isEmpty ? [] : [.unwatch] + check()
     case (.waiting, .historyLost): return [.unwatch] + check()
+    case (.waiting, .stopping), (.checking, .stopping): return [.unwatch] + leave(.stopped)
     case (.leaving(let error), .cleanedUp): return end(error)
     case (.leaving(let error), .cleanUpFailed):
       // A client that still waits has waited long enough.

@@ -4,7 +4,7 @@ import FoundationEssentials
 import SwiftProtobuf
 
 /// The calls that wait for nobody: Proclaim, Resign, Leader and Unlock.
-struct BriefMachine {
+struct BriefMachine: ConcurrencyMachine {
   enum Request {
     case proclaim(V3electionpb_ProclaimRequest)
     case resign(V3electionpb_ResignRequest)

@@ -1,6 +1,5 @@
 import ApusBase
 import ApusHTTP
-import ApusScheduling
 import EtcdAPI
 import FoundationEssentials
 import RaftActor
@@ -17,17 +16,15 @@ final class ConcurrencyCall: CallObserver {
   let id: UInt64
   let call: Call
   private let calls: ConcurrencyCalls
-  private var machine: ConcurrencyMachine
-  /// The watch stream that feeds it, known to the store only.
-  private var watch: UInt64?
-  /// The client reads too slowly: its watch has to wait.
-  private var isBlocked = false
+  private var machine: any ConcurrencyMachine
+  /// The watch stream that feeds it.
+  private var watch: WatchStream?
   /// Nobody waits for the answer; what the call did is being taken back.
   private var hasLeft = false
   private var nextRetryAt = Instant.zero
   private var isRemoved = false
 
-  init(_ id: UInt64, _ call: Call, _ machine: ConcurrencyMachine, in calls: ConcurrencyCalls) {
+  init(_ id: UInt64, _ call: Call, _ machine: any ConcurrencyMachine, in calls: ConcurrencyCalls) {
     self.id = id
     self.call = call
     self.machine = machine
@@ -36,12 +33,7 @@ final class ConcurrencyCall: CallObserver {
 
   private var pipeline: RequestPipeline { calls.pipeline }
 
-  var isWaiting: Bool { machine.isWaiting }
   var isOverdue: Bool { !hasLeft && (call.deadline ?? .never) <= pipeline.member.now }
-
-  var isRepeatable: Bool {
-    if case .acquire(let machine) = machine { machine.isRepeatable } else { false }
-  }
 
   // MARK: - Events
 
@@ -73,16 +65,12 @@ final class ConcurrencyCall: CallObserver {
     ended()
   }
 
-  func becameWritable() {
-    guard isBlocked else { return }
-    isBlocked = false
-    if let watch { pipeline.store.watchCommands.append(.ready(watch)) }
-  }
+  func becameWritable() { watch?.becameWritable() }
 
-  func remove() {
+  private func remove() {
     guard !isRemoved else { return }
     isRemoved = true
-    closeWatch()
+    watch.take()?.ended()
     calls.remove(self)
   }
 
@@ -104,30 +92,28 @@ final class ConcurrencyCall: CallObserver {
       pipeline.reads.read(.txn(checked), .linearizable, caller: caller) {
         self.answered($0, Self.answer)
       }
-    case .watch(let requests):
-      watch = calls.openWatch(requests, for: self)
-      if isBlocked, let watch { pipeline.store.watchCommands.append(.blocked(watch)) }
-    case .unwatch: closeWatch()
-    case .send(let message): send(message)
+    case .watch(let requests): openWatch(requests)
+    case .unwatch: watch.take()?.ended()
+    case .send(let message): if !hasLeft { call.send(message) }
     case .reply(let message): call.reply(message)
+    case .fail(.stopped):
+      if machine is AcquireMachine { call.handBack() } else { call.fail(.stopped) }
     // These services are clients of the store: what they fail with has lost its code.
     case .fail(let error): call.finish(GRPCStatus(.unknown, error.message))
     case .retryLater: calls.retryLater(self)
     }
   }
 
-  private func closeWatch() {
-    guard let watch else { return }
-    self.watch = nil
-    calls.closeWatch(watch)
-  }
-
-  private func send(_ message: V3electionpb_LeaderResponse) {
-    guard !hasLeft else { return }
-    call.send(message)
-    guard !isBlocked, call.queuedBytes > Limits.watchQueueBytes else { return }
-    isBlocked = true
-    if let watch { pipeline.store.watchCommands.append(.blocked(watch)) }
+  /// The watch continues a read that this member's store has answered, so it can miss nothing.
+  private func openWatch(_ requests: [WatchCreate]) {
+    let stream = calls.watches.open(call) { [self] message in
+      guard let response = try? Etcdserverpb_WatchResponse(serializedBytes: message) else {
+        preconditionFailure("unreadable watch response of the member's own store")
+      }
+      advance(response.canceled ? .historyLost : .changed(response))
+    }
+    watch = stream
+    for request in requests { calls.watches.tell(.create(stream.id, request)) }
   }
 
   private func grantLease() {
@@ -192,8 +178,7 @@ final class ConcurrencyCall: CallObserver {
     _ event: @escaping (Bytes) throws -> ConcurrencyEvent
   ) {
     guard let caller = caller() else { return }
-    let heir: AcquireMachine? =
-      if case .acquire(let machine) = machine { machine.heir } else { nil }
+    let heir = (machine as? AcquireMachine)?.heir
     do {
       try pipeline.writes.propose(
         kind, try request.serializedBytes(), caller: caller, asStepOf: call
@@ -201,7 +186,7 @@ final class ConcurrencyCall: CallObserver {
         self.answered($0, event)
       } onLateResult: { [calls, call] outcome in
         // It must not keep `event`, which may hold a reservation under a quota.
-        if let heir { calls.add(call, .acquire(heir)).answered(outcome, Self.answer) }
+        if let heir { calls.add(call, heir).answered(outcome, Self.answer) }
       }
     } catch {
       advance(.failed(error as? EtcdError ?? EtcdError(.internal, "\(error)")))

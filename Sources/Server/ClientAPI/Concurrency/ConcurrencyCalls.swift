@@ -1,22 +1,23 @@
 import ApusBase
 import ApusHTTP
 import EtcdAPI
-import FoundationEssentials
-import StoreActor
-import SwiftProtobuf
 
 /// All open calls of the Lock and Election services, and what those that have left still take back.
 final class ConcurrencyCalls {
   let pipeline: RequestPipeline
+  let watches: WatchService
   /// By id.
   private var calls: [UInt64: ConcurrencyCall] = [:]
-  /// Whose watch a stream is.
-  private var callsByWatch: [UInt64: ConcurrencyCall] = [:]
   private var retries: [ConcurrencyCall] = []
 
-  init(_ pipeline: RequestPipeline) { self.pipeline = pipeline }
+  init(_ pipeline: RequestPipeline, _ watches: WatchService) {
+    self.pipeline = pipeline
+    self.watches = watches
+  }
 
-  func start(_ call: Call, _ machine: ConcurrencyMachine) throws {
+  var isIdle: Bool { calls.isEmpty }
+
+  func start(_ call: Call, _ machine: any ConcurrencyMachine) throws {
     // A token that is not known yet parks the call before it has done anything.
     _ = try pipeline.callers.caller(of: call)
     let new = add(call, machine)
@@ -24,7 +25,7 @@ final class ConcurrencyCalls {
     new.advance(.started)
   }
 
-  func add(_ call: Call, _ machine: ConcurrencyMachine) -> ConcurrencyCall {
+  func add(_ call: Call, _ machine: any ConcurrencyMachine) -> ConcurrencyCall {
     let new = ConcurrencyCall(pipeline.member.ids.next(), call, machine, in: self)
     calls[new.id] = new
     return new
@@ -35,36 +36,6 @@ final class ConcurrencyCalls {
   func remove(_ call: ConcurrencyCall) { calls[call.id] = nil }
 
   func retryLater(_ call: ConcurrencyCall) { retries.append(call) }
-
-  /// The watch continues a read that this member's store has answered, so nothing between the two can be missed.
-  func openWatch(_ requests: [WatchCreate], for call: ConcurrencyCall) -> UInt64 {
-    let stream = pipeline.member.ids.next()
-    callsByWatch[stream] = call
-    pipeline.store.watchCommands.append(.open(stream))
-    for request in requests { pipeline.store.watchCommands.append(.create(stream, request)) }
-    return stream
-  }
-
-  func closeWatch(_ stream: UInt64) {
-    callsByWatch[stream] = nil
-    pipeline.store.watchCommands.append(.close(stream))
-  }
-
-  /// Watch responses of a stream that is no client's.
-  func deliver(_ messages: FramedMessages, to stream: UInt64) {
-    for message in messages {
-      // A response may have ended this watch.
-      guard let call = callsByWatch[stream] else { return }
-      guard let response = try? Etcdserverpb_WatchResponse(serializedBytes: message) else {
-        preconditionFailure("unreadable watch response of the member's own store")
-      }
-      if response.canceled {
-        call.advance(.historyLost)
-      } else if !response.events.isEmpty {
-        call.advance(.changed(response))
-      }
-    }
-  }
 
   // MARK: - Time
 
@@ -83,12 +54,9 @@ final class ConcurrencyCalls {
     }
   }
 
-  /// Ends what waits for others. Keys stay in line: their clients may go on waiting elsewhere.
+  /// Ends what waits for others. A waiter first removes its key, since its client may not call again.
   func shutDown() {
-    for call in inOrder where call.isWaiting {
-      call.remove()
-      if call.isRepeatable { call.call.handBack() } else { call.call.fail(.stopped) }
-    }
+    for call in inOrder { call.advance(.stopping) }
   }
 
   private var inOrder: [ConcurrencyCall] { calls.values.sorted { $0.id < $1.id } }

@@ -19,6 +19,8 @@ enum ConcurrencyEvent {
   case failed(EtcdError)
   /// Nobody waits for the call's answer any more.
   case cancelled
+  /// The member is shutting down, so the call must not wait for others. It comes with every tick.
+  case stopping
   /// Follows `retryLater`. With `sparesFront`, a key that has reached the front must stay.
   case retry(sparesFront: Bool)
 }
@@ -47,42 +49,10 @@ enum ConcurrencyAction {
 }
 
 /// One call of the Election or Lock service: a value that is told events and says what to do.
-enum ConcurrencyMachine {
-  case acquire(AcquireMachine)
-  case observe(ObserveMachine)
-  case brief(BriefMachine)
-
-  mutating func handle(_ event: ConcurrencyEvent) -> [ConcurrencyAction] {
-    switch self {
-    case .acquire(var machine):
-      defer { self = .acquire(machine) }
-      return machine.handle(event)
-    case .observe(var machine):
-      defer { self = .observe(machine) }
-      return machine.handle(event)
-    case .brief(var machine):
-      defer { self = .brief(machine) }
-      return machine.handle(event)
-    }
-  }
-
+protocol ConcurrencyMachine {
+  mutating func handle(_ event: ConcurrencyEvent) -> [ConcurrencyAction]
   /// Nothing is under way and nothing more will be asked for.
-  var isFinished: Bool {
-    switch self {
-    case .acquire(let machine): machine.isFinished
-    case .observe(let machine): machine.isFinished
-    case .brief(let machine): machine.isFinished
-    }
-  }
-
-  /// The call may take as long as it likes: it waits for others.
-  var isWaiting: Bool {
-    switch self {
-    case .acquire(let machine): machine.isWaiting
-    case .observe: true
-    case .brief: false
-    }
-  }
+  var isFinished: Bool { get }
 }
 
 extension EtcdError {

@@ -5,7 +5,7 @@ import StoreActor
 import SwiftProtobuf
 
 /// Observe: tells who leads an election, every value the leader proclaims, and its successors.
-struct ObserveMachine {
+struct ObserveMachine: ConcurrencyMachine {
   private enum State {
     case idle
     case finding
@@ -38,6 +38,9 @@ struct ObserveMachine {
     case (.awaiting, .cancelled), (.following, .cancelled):
       state = .finished
       return [.unwatch]
+    case (_, .stopping):
+      state = .finished
+      return [.fail(.stopped)]
     case (_, .cancelled):
       state = .finished
       return []

@@ -29,6 +29,6 @@ extension KVService {
     }
     if answer.isLast { _ = pipeline.pending.waiting.take(answer.id) }
     call.reply(answer)
-    if call.queuedBytes < Limits.pacedQueueBytes { call.observer?.becameWritable() }
+    if call.queuedBytes < Limits.pacedSliceBytes { call.observer?.becameWritable() }
   }
 }

@@ -7,11 +7,11 @@ struct LockService {
   func lock(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let request = try V3lockpb_LockRequest(copying: message)
     let machine = AcquireMachine(name: request.name, lease: request.lease, purpose: .lock)
-    try calls.start(call, .acquire(machine))
+    try calls.start(call, machine)
   }
 
   func unlock(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let request = try V3lockpb_UnlockRequest(copying: message)
-    try calls.start(call, .brief(BriefMachine(.unlock(key: request.key))))
+    try calls.start(call, BriefMachine(.unlock(key: request.key)))
   }
 }

@@ -122,7 +122,6 @@ final class MetricsPage {
     metrics.watch.streams.set(store.watch.streams)
     metrics.watch.watchers.set(store.watch.watchers)
     metrics.watch.slowWatchers.set(store.watch.slowWatchers)
-    metrics.watch.throttlesWrites.set(store.writeYield == .no ? 0 : 1)
     metrics.watch.pendingEvents.set(store.watch.pendingEvents)
     metrics.watch.events.advance(to: store.watch.eventsDelivered)
   }

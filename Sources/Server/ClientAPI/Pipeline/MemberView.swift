@@ -82,7 +82,6 @@ final class MemberView {
       isStoreFull: storeStatus.isWriteBufferFull,
       isBacklogged: host.store.isBacklogged || host.streamer.isBacklogged
         || storeStatus.isBackendBacklogged)
-    admission.throttle.level = storeStatus.writeYield
     // Under the alarm nothing is stored, and deletions should not be slowed down.
     admission.spaceLeft = isUnderSpaceAlarm ? .max : Int(storeStatus.space.leftBytes ?? .max)
   }

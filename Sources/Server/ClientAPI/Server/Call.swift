@@ -117,7 +117,7 @@ final class Call {
   /// Bytes that wait for the client.
   var queuedBytes: Int { rpc.queuedBytes }
   /// Whether a stream may go on sending.
-  var takesMore: Bool { rpc.queuedBytes < pipeline.session.writableLowBytes }
+  var takesMore: Bool { rpc.queuedBytes <= pipeline.session.writableLowBytes }
   /// The client wants its stream ended while there is no leader.
   var needsLeader: Bool { rpc.metadata("hasleader") == "true" }
 
@@ -181,9 +181,9 @@ final class Call {
   }
 
   /// Sends one message of a stream.
-  func send(_ message: Bytes) {
-    countSent(bytes: message.count)
-    rpc.send(message: message)
+  func send(_ message: Bytes, rest: ArraySlice<Bytes> = []) {
+    countSent(bytes: rest.reduce(message.count) { $0 + $1.count })
+    rpc.send(message: message, rest: rest)
     connection?.touch()
   }
 

@@ -23,6 +23,7 @@ public actor ClientServer {
   let services: Services
   private let connections: Connections
   private var listeners: [Listener] = []
+  private var hasEnded = false
 
   /// - Parameters:
   ///   - number: which of the member's servers this is, from 0 on (``ServerInboxes``).
@@ -142,5 +143,9 @@ public actor ClientServer {
     pipeline.flush()
     // Keep the loop from blocking, so that the remaining output is sent in the next iteration.
     if connections.haveOutput { executor.execute {} }
+    // A lock's waiter whose client has left may still be removing its key.
+    if connections.haveEnded, services.concurrency.isIdle, !exchange(&hasEnded, with: true) {
+      pipeline.member.host.connectionsEnded(of: services.number)
+    }
   }
 }

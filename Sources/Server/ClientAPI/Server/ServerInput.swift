@@ -7,7 +7,7 @@ public import StoreActor
 /// What reaches the client server from the rest of the member.
 public enum ServerInput: Sendable {
   case replies(StoreReplies)
-  case watch([StreamDelivery])
+  case watch([WatchDelivery])
   case part(id: UInt64, message: Bytes)
   case pieces(AnswerPieces)
   case reads([RaftCore.ReadState])

@@ -24,7 +24,7 @@ final class Services {
   private let passwords: PasswordJobs
   let lock: LockService
   let election: ElectionService
-  private let concurrency: ConcurrencyCalls
+  let concurrency: ConcurrencyCalls
   let health = HealthService()
   let healthPages: HealthPages
   let metricsPage: MetricsPage
@@ -63,7 +63,7 @@ final class Services {
     passwords = PasswordJobs(pipeline, workers: auth.workers, inbox: inbox)
     users = AuthService(pipeline: pipeline, passwords: passwords, bcryptCost: auth.bcryptCost)
     logins = Logins(pipeline, passwords: passwords, provider: auth.provider)
-    concurrency = ConcurrencyCalls(pipeline)
+    concurrency = ConcurrencyCalls(pipeline, watch)
     lock = LockService(calls: concurrency)
     election = ElectionService(calls: concurrency)
     healthPages = HealthPages(pipeline: pipeline)
@@ -92,7 +92,7 @@ final class Services {
       awaitingLeader.append(call)
     }
     switch method {
-    case .watch: watch.open(call)
+    case .watch: call.observer = watch.open(call)
     case .leaseKeepAlive: lease.openKeepAlive(call)
     default: break
     }
@@ -192,7 +192,7 @@ final class Services {
   func handle(_ input: ServerInput) {
     switch input {
     case .replies(let replies): for reply in replies { pipeline.pending.answer(reply) }
-    case .watch(let deliveries): deliver(deliveries)
+    case .watch(let deliveries): watch.deliver(deliveries)
     case .part(let id, let message): kv.received(part: message, of: id)
     case .pieces(let answer): kv.received(answer)
     case .reads(let states): for state in states { pipeline.reads.confirmed(state) }
@@ -242,18 +242,6 @@ final class Services {
     } catch {
       done(.failure(error))
     }
-  }
-
-  private func deliver(_ deliveries: [StreamDelivery]) {
-    var times = DeliveryTimes()
-    for var delivery in deliveries {
-      delivery.frame()
-      times.add(delivery)
-      if !watch.deliver(delivery.messages, to: delivery.stream) {
-        concurrency.deliver(delivery.messages, to: delivery.stream)
-      }
-    }
-    times.observe(in: pipeline.member.metrics.watch)
   }
 
   private func answeredByPeer(_ id: UInt64, _ status: Int?, _ body: Bytes) {
@@ -309,7 +297,7 @@ final class Services {
       pipeline.pending.endOverdue()
       pipeline.outbox.releaseWindowOfLostWrites()
     }
-    watch.endOverdue()
+    watch.tick()
     leaderlessTicks = pipeline.member.leader == 0 ? leaderlessTicks + 1 : 0
     if !isElectionYoung { endWaitForLeader() }
     if leaderlessTicks >= 3 * pipeline.member.settings.electionTicks {

@@ -2,23 +2,30 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import ApusObservability
-import ApusScheduling
 import EtcdAPI
 import StoreActor
 import SwiftProtobuf
 
 /// etcd's Watch service: joins clients' streams to the watchers in the store.
 final class WatchService {
-  private let pipeline: RequestPipeline
+  let pipeline: RequestPipeline
+  // Unchecked exclusivity: no access to this value calls anything outside of it.
+  @exclusivity(unchecked) var encoder: WatchResponseEncoder
   private var streams: [UInt64: WatchStream] = [:]
 
-  init(_ pipeline: RequestPipeline) { self.pipeline = pipeline }
+  init(_ pipeline: RequestPipeline) {
+    self.pipeline = pipeline
+    encoder = WatchResponseEncoder(
+      cluster: pipeline.member.settings.cluster, member: pipeline.member.settings.member,
+      fragmentBytes: pipeline.session.receiveMessageBytesMax)
+  }
 
-  func open(_ call: Call) {
-    let stream = WatchStream(id: pipeline.member.ids.next(), call, self)
-    call.observer = stream
+  /// - Parameter consumer: takes the responses in place of the call's client.
+  func open(_ call: Call, consumer: ((Bytes) -> Void)? = nil) -> WatchStream {
+    let stream = WatchStream(id: pipeline.member.ids.next(), call, self, consumer)
     streams[stream.id] = stream
-    pipeline.store.watchCommands.append(.open(stream.id))
+    tell(.open(stream.id))
+    return stream
   }
 
   /// - Throws: ``TokenPending``, or what is wrong with the message. A watcher that is refused leaves the stream open.
@@ -30,15 +37,13 @@ final class WatchService {
       do {
         let caller = try pipeline.callers.caller(of: call)
         pipeline.member.host.load.setClient(call.clientName(caller), of: stream.id)
-        pipeline.store.watchCommands.append(
-          .create(stream.id, WatchCreate(create), .client(caller)))
+        tell(.create(stream.id, WatchCreate(create), .client(caller)))
       } catch let error as EtcdError {
-        pipeline.store.watchCommands.append(
-          .create(stream.id, WatchCreate(create), .refused(error)))
+        tell(.create(stream.id, WatchCreate(create), .refused(error)))
       }
     case .cancelRequest(let cancel):
-      pipeline.store.watchCommands.append(.cancel(stream.id, watchID: cancel.watchID))
-    case .progressRequest: pipeline.store.watchCommands.append(.progress(stream.id))
+      tell(.cancel(stream.id, watchID: cancel.watchID))
+    case .progressRequest: tell(.progress(stream.id))
     case nil: break
     }
   }
@@ -49,27 +54,43 @@ final class WatchService {
       case .createRequest(let create) =
         (try? Etcdserverpb_WatchRequest(serializedBytes: message))?.requestUnion
     else { return }
-    pipeline.store.watchCommands.append(.create(stream.id, WatchCreate(create), .refused(error)))
+    tell(.create(stream.id, WatchCreate(create), .refused(error)))
   }
 
-  /// Sends the store's watch responses. Returns false if `id` is not a client's watch stream.
-  func deliver(_ messages: FramedMessages, to id: UInt64) -> Bool {
-    guard let stream = streams[id] else { return false }
-    stream.send(messages)
-    return true
+  /// For the metrics, the time that this takes is divided evenly among the responses.
+  func deliver(_ deliveries: [WatchDelivery]) {
+    let (start, metrics) = (Instant.now, pipeline.member.metrics.watch)
+    var (batches, events, progress, control) = (0, 0, 0, 0)
+    for delivery in deliveries {
+      streams[delivery.stream]?.add(delivery)
+      events += delivery.eventCount
+      for output in delivery.outputs {
+        switch output {
+        case .events: batches += 1
+        case .progress: progress += 1
+        default: control += 1
+        }
+      }
+    }
+    let each = Instant.now.seconds(since: start) / Double(max(1, batches + progress + control))
+    metrics.sendStream.observe(each, times: batches)
+    metrics.sendPerEvent.observe(each * Double(batches) / Double(max(1, events)), times: events)
+    metrics.sendControl.observe(each, times: control)
+    metrics.sendProgress.observe(each, times: progress)
   }
 
   // MARK: - Streams
 
-  fileprivate func tell(_ command: WatchCommand) { pipeline.store.watchCommands.append(command) }
+  func tell(_ command: WatchCommand) { pipeline.store.watchCommands.append(command) }
 
-  fileprivate func ended(_ id: UInt64) {
+  func ended(_ id: UInt64) {
     streams[id] = nil
     pipeline.member.host.load.setClient(nil, of: id)
-    pipeline.store.watchCommands.append(.close(id))
+    tell(.close(id))
   }
 
-  func endOverdue() {
+  func tick() {
+    for stream in inOrder(where: \.awaitsMemory) { stream.becameWritable() }
     end(.deadlineExceeded) { ($0.deadline ?? .never) <= pipeline.member.now }
   }
 
@@ -79,46 +100,14 @@ final class WatchService {
   func shutDown() { end(.stopped) { _ in true } }
 
   private func end(_ error: EtcdError, where isMeant: (Call) -> Bool) {
-    for stream in streams.values.filter({ isMeant($0.call) }).sorted(by: { $0.id < $1.id }) {
+    for stream in inOrder(where: { $0.call.method == .watch && isMeant($0.call) }) {
       stream.call.fail(error)
     }
   }
-}
 
-/// A client's stream. One that reads too slowly makes its watchers wait in the store.
-final class WatchStream: CallObserver {
-  let id: UInt64
-  let call: Call
-  private unowned let service: WatchService
-  private var isBlocked = false
-
-  fileprivate init(id: UInt64, _ call: Call, _ service: WatchService) {
-    self.id = id
-    self.call = call
-    self.service = service
+  private func inOrder(where isMeant: (WatchStream) -> Bool) -> [WatchStream] {
+    streams.values.filter(isMeant).sorted { $0.id < $1.id }
   }
-
-  fileprivate func send(_ messages: FramedMessages) {
-    call.send(messages)
-    // The limit must not be below the low watermark, or `becameWritable` might never be called.
-    let isShortOfMemory = call.pipeline.member.settings.memory.responses.isExhausted
-    let limit = isShortOfMemory ? call.pipeline.session.writableLowBytes : Limits.watchQueueBytes
-    guard !isBlocked, call.queuedBytes > limit else { return }
-    isBlocked = true
-    // Stop reading requests, because their responses would be queued even while the stream is
-    // blocked.
-    call.pauseReceiving()
-    service.tell(.blocked(id))
-  }
-
-  func becameWritable() {
-    guard isBlocked else { return }
-    isBlocked = false
-    call.resumeReceiving()
-    service.tell(.ready(id))
-  }
-
-  func ended() { service.ended(id) }
 }
 
 extension WatchCreate {

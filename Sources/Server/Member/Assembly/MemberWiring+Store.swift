@@ -25,14 +25,13 @@ extension MemberWiring {
     let progress = configuration.watchProgressNotifyInterval.nanoseconds
     var settings = KVStore.Settings(
       quotaBytes: quotaBytes, electionTimeout: configuration.electionTimeout,
-      fragmentBytes: Int(configuration.maxRequestBytes) + (512 << 10),
       progressTicks: Int(max(1, progress / max(1, tick))),
       slowApply: configuration.warningApplyDuration,
       compactionBatch: configuration.compactionBatchLimit)
     settings.compactionPause = configuration.compactionSleepInterval
     settings.memory = MemoryBudget(
       bytes: configuration.memoryBudget ?? MemoryBudget.defaultBytes(memory: MemoryLimit.bytes),
-      requestBytesMax: settings.fragmentBytes)
+      requestBytesMax: Int(configuration.maxRequestBytes) + (512 << 10))
     settings.readers = try startReaders()
     settings.spacePolicy = configuration.makesRoom ? .auto : .manual
     settings.commitTicks = Int(

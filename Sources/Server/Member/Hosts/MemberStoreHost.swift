@@ -65,7 +65,7 @@ final class MemberStoreHost: StoreHost {
 
   func reply(_ replies: StoreReplies) { servers.send(.replies(replies)) }
 
-  func deliver(_ deliveries: [StreamDelivery]) { servers.send(.watch(deliveries)) }
+  func deliver(_ deliveries: [WatchDelivery]) { servers.send(.watch(deliveries)) }
 
   func stream(_ id: UInt64, _ message: Bytes) { servers.send(.part(id: id, message: message)) }
   func send(_ answer: AnswerPieces) { servers.send(.pieces(answer)) }

@@ -25,7 +25,7 @@ final class LongRange: LongRead {
   }
 
   override func step(in store: StoreState) throws -> LongRead? {
-    if takesPieces, !cursor.isDone, cursor.rows.byteCount >= Limits.pacedRangeBytesMin {
+    if takesPieces, !cursor.isDone, cursor.rows.byteCount >= Limits.pacedSliceBytes {
       return try measure(in: store)
     }
     guard
@@ -54,7 +54,7 @@ final class LongRange: LongRead {
     var rest = measuring.take() ?? cursor.measuring()
     guard
       try store.machine.kv.measure(
-        &rest, visits: Limits.measuringVisits, records: Limits.measuringRecords)
+        &rest, visits: Limits.measuringVisits, records: Limits.pacedSliceVisits)
     else {
       measuring = rest
       return self

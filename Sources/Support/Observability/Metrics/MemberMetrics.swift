@@ -378,7 +378,7 @@ public struct WatchMetrics: Sendable {
     slowWatchers = registry.gauge(
       p + "slow_watcher_total", "Watchers behind the current revision.")
     throttlesWrites = registry.gauge(
-      "apus_watch_throttles_writes", "1 while this member slows writes down for lagging watchers.")
+      "apus_watch_throttles_writes", "Always 0, because watchers do not slow writes down.")
   }
 }
 

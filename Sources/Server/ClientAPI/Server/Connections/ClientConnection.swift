@@ -43,6 +43,9 @@ final class ClientConnection: GRPCServerDelegate {
   private(set) var touchCount = 0
   /// The approximate unsent bytes of large responses.
   var longAnswerBytes = 0
+  /// What is framed at once. It grows while the socket takes everything, because frames that wait for
+  /// the socket cannot be passed by those of another stream.
+  private var writeBytes = Limits.smallResponseBytes
   /// How many of its JSON requests are being decoded on another thread.
   var requestsDecodedAside = 0
   /// When an HTTP/1.1 client has finished sending. It may have gone since.
@@ -60,7 +63,7 @@ final class ClientConnection: GRPCServerDelegate {
     self.stream = stream
     self.endpoint = endpoint
     account = ConnectionAccount(endpoint.services.pipeline.member.settings.memory)
-    stream.readBytesPerTurn = account.input.bytesPerTurn
+    stream.readInTurn()
   }
 
   /// Returns a call's client profile. It is cached, because the calls of a connection nearly always
@@ -76,11 +79,6 @@ final class ClientConnection: GRPCServerDelegate {
     guard !isClosed, !isLingering else { return }
     guard sniffer == nil else { return sniff(bytes, now: now) }
     backlog.receivedBytes += bytes.count
-    defer {
-      account.input.received(
-        byteCount: bytes.count, took: endpoint.services.pipeline.member.host.now - now)
-      stream.readBytesPerTurn = account.input.bytesPerTurn
-    }
     if let session {
       if !session.receive(bytes, now: now) { return sessionEnded(session) }
       endpoint.services.pipeline.admission.slowDownBurst(of: session)
@@ -101,6 +99,7 @@ final class ClientConnection: GRPCServerDelegate {
     switch (decision, endpoint.protocols) {
     case (.http2, _):
       session = GRPCServerSession(endpoint.sessions(of: stream), delegate: self)
+      stream.limitUnsent(to: Limits.socketBytesMax)
     case (_, .grpc): return close()
     default: http1 = HTTP1Connection(connection: self, stream: stream)
     }
@@ -138,10 +137,11 @@ final class ClientConnection: GRPCServerDelegate {
     if let session {
       session.compressSlice()
       var left = Limits.outputBytesPerTurn
-      while session.wantsWrite, stream.queuedBytes < Limits.socketBytesMax {
+      while session.wantsWrite, stream.queuedBytes == 0 {
         guard left > 0 else { return goOnLater() }
-        let count = send(from: session, limitBytes: left)
+        let count = send(from: session, limitBytes: min(left, writeBytes))
         if count == 0 { break }
+        writeBytes = stream.queuedBytes > 0 ? Limits.smallResponseBytes : max(writeBytes, 2 * count)
         left -= count
         longAnswerBytes = max(0, longAnswerBytes - count)
       }
@@ -152,7 +152,7 @@ final class ClientConnection: GRPCServerDelegate {
     }
   }
 
-  private func countUnread() {
+  func countUnread() {
     account.setUnread(bytes: isClosed ? 0 : (session?.queuedBytes ?? 0) + stream.queuedBytes)
   }
 
@@ -265,7 +265,6 @@ final class ClientConnection: GRPCServerDelegate {
   }
 
   func call(_ call: ServerCall, received message: UnsafeRawBufferPointer) {
-    account.input.countMessage()
     endpoint.services.received(call, message)
   }
 
@@ -313,7 +312,6 @@ final class ClientConnection: GRPCServerDelegate {
   /// A request has arrived.
   func begin(_ exchange: HTTPExchange) {
     hasNewRequest = true
-    account.input.countMessage()
     exchange.commonHeaders = commonHeaders(exchange.headers)
     if endpoint.protocols == .metrics {
       endpoint.services.http.serveMetrics(exchange)

@@ -20,7 +20,6 @@ final class Connections {
 
   private let pipeline: RequestPipeline
   private let threads: ClientThreads
-  private let number: Int
   private let usesCertificateNames: Bool
   private var open: [UInt64: ClientConnection] = [:]
   /// The next connection ID. It is unique across the member's servers.
@@ -43,7 +42,6 @@ final class Connections {
   init(_ pipeline: RequestPipeline, number: Int, usesCertificateNames: Bool) {
     self.pipeline = pipeline
     threads = pipeline.member.settings.threads
-    self.number = number
     next = UInt64(number) << 48 + 1
     self.usesCertificateNames = usesCertificateNames
   }
@@ -135,7 +133,6 @@ final class Connections {
   func closed(_ connection: ClientConnection) {
     open[connection.id] = nil
     threads.connections.subtract(1, ordering: .relaxed)
-    reportEnd()
   }
 
   // MARK: - The member
@@ -175,12 +172,9 @@ final class Connections {
     guard !isShuttingDown else { return }
     isShuttingDown = true
     for connection in open.values { connection.shutdown(now: pipeline.member.now) }
-    reportEnd()
   }
 
-  private func reportEnd() {
-    if isShuttingDown, open.isEmpty { pipeline.member.host.connectionsEnded(of: number) }
-  }
+  var haveEnded: Bool { isShuttingDown && open.isEmpty }
 
   // MARK: - Output
 
@@ -199,11 +193,15 @@ final class Connections {
 
   var haveOutput: Bool { !touched.isEmpty || backlog.count > 0 }
 
+  /// Writes for a limited time. The connections that it does not reach come first the next time.
   func flush() {
-    var flushed: [ClientConnection] = []
-    swap(&flushed, &touched)
-    let next = backlog.popFirst()
-    for connection in flushed { connection.flush() }
-    next?.flush()
+    guard haveOutput else { return }
+    var due = exchange(&touched, with: [])[...]
+    if let next = backlog.popFirst() { due.append(next) }
+    let deadline = Instant.now + Limits.workTimePerTurn
+    while let connection = due.popFirst() {
+      connection.flush()
+      if !due.isEmpty, Instant.now >= deadline { return touched.insert(contentsOf: due, at: 0) }
+    }
   }
 }

@@ -1,0 +1,107 @@
+import ApusBase
+import ApusHTTP
+import ApusScheduling
+import StoreActor
+
+/// A cursor over the outputs of one stream. Their events stay shared with other streams, and become
+/// messages only when the client has taken the earlier ones.
+final class WatchStream: CallObserver {
+  let id: UInt64
+  let call: Call
+  private unowned let service: WatchService
+  private let consumer: ((Bytes) -> Void)?
+  // Unchecked exclusivity: the marked properties are only ever read or changed in one step.
+  @exclusivity(unchecked) private var waiting = FirstInFirstOut<WatchDelivery>()
+  /// The next output of the first delivery.
+  @exclusivity(unchecked) private var position = 0
+  @exclusivity(unchecked) private var waitingMemory: Permit
+  private var waitingAnswers = 0
+  /// The large batch that the connection is sending. Keeping it keeps its events accounted for.
+  private var lent: (WatchBatch, SharedPermit)?
+  private var hasEnded = false
+  private(set) var awaitsMemory = false
+
+  init(id: UInt64, _ call: Call, _ service: WatchService, _ consumer: ((Bytes) -> Void)?) {
+    (self.id, self.call, self.service, self.consumer) = (id, call, service, consumer)
+    waitingMemory = Permit(of: call.pipeline.member.settings.memory.events)
+  }
+
+  func add(_ delivery: WatchDelivery) {
+    if waiting.count == 0, send(delivery) { return }
+    waiting.append(delivery)
+    waitingMemory.resize(to: waitingMemory.bytes + delivery.ownBytes)
+    // The store answers requests even if the window is full, so they have to stop too.
+    waitingAnswers += delivery.answerCount
+    if waitingAnswers > Limits.readWindow { call.pauseReceiving() }
+  }
+
+  func becameWritable() {
+    (lent, awaitsMemory) = (call.takesMore ? nil : lent, false)
+    while let delivery = waiting.first, send(delivery) {
+      _ = waiting.popFirst()
+      waitingMemory.resize(to: waitingMemory.bytes - delivery.ownBytes)
+      waitingAnswers -= delivery.answerCount
+    }
+    if waitingAnswers <= Limits.readWindow { call.resumeReceiving() }
+  }
+
+  func ended() {
+    hasEnded = true
+    service.ended(id)
+  }
+
+  /// Sends outputs while the call takes more, and returns whether that was all of them.
+  private func send(_ delivery: WatchDelivery) -> Bool {
+    while position < delivery.outputs.count {
+      guard call.takesMore else { return false }
+      if let batch = largeBatch(delivery.outputs[position]) {
+        guard lend(batch, term: delivery.term) else { return false }
+        position += 1
+      } else {
+        copySmallOutputs(of: delivery)
+      }
+    }
+    position = 0
+    if let receipt = delivery.receipt { service.tell(.sent(id, receipt: receipt)) }
+    return true
+  }
+
+  private func largeBatch(_ output: WatchOutput) -> WatchBatch? {
+    guard case .events(let batch) = output, batch.bytes > Limits.smallResponseBytes, consumer == nil
+    else { return nil }
+    return batch
+  }
+
+  private func copySmallOutputs(of delivery: WatchDelivery) {
+    let total = delivery.eventBytes + delivery.outputs.count * WatchResponseEncoder.headBytesMax
+    var (messages, bytes) = (FramedMessages(expected: min(total, 2 * Limits.smallResponseBytes)), 0)
+    for output in delivery.outputs[position...] {
+      guard bytes < Limits.smallResponseBytes, largeBatch(output) == nil else { break }
+      messages.append { writer in
+        service.encoder.write(output, term: delivery.term, to: &writer)
+        bytes = writer.bytes.count
+      }
+    }
+    position += messages.count
+    guard let consumer else { return call.send(messages) }
+    for message in messages where !hasEnded { consumer(message) }
+  }
+
+  /// JSON and gzip need a copy, which waits while the memory is overdrawn by a quarter. Without that
+  /// margin, reads that take all memory as soon as it is free would starve them.
+  private func lend(_ batch: WatchBatch, term: Term) -> Bool {
+    let memory = call.pipeline.member.settings.memory
+    awaitsMemory =
+      !call.rpc.takesPieces && batch.bytes > Limits.sliceBytes
+      && memory.responses.available + memory.events.used < -memory.responses.limit / 4
+    guard !awaitsMemory else { return false }
+    for message in service.encoder.messages(of: batch, term: term) {
+      call.send(message.head, rest: message.events)
+    }
+    if call.rpc.takesPieces, !call.takesMore, let shared = call.connection?.account.sharedOutput {
+      lent = (batch, SharedPermit(of: shared, bytes: batch.bytes))
+    }
+    call.connection?.countUnread()
+    return true
+  }
+}
