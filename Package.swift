@@ -257,7 +257,7 @@ let package = Package(
         "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusHTTP", "ApusObservability",
         "RaftActor", "ApusStorage", "StoreActor", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
         "ApusConfiguration", "ApusDataDirectory", "ApusPeerTransport", "ApusIntegrity",
-        "ApusBootstrap", protobuf,
+        "ApusBootstrap", "ApusUsage", protobuf,
       ],
       path: "Tests/Simulation", swiftSettings: settings),
 

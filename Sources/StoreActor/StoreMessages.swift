@@ -139,6 +139,8 @@ public enum StoreInput: Sendable {
 public struct StoreStatus: Sendable {
   public var applied: LogIndex
   public var appliedTerm: Term
+  /// The bytes of all entries that this process has applied, each at least one operation's cost.
+  public var appliedCost = 0
   public var revision: Int64
   public var compactRevision: Int64
   /// Allocated and used bytes of the file, with what waits to be written.

@@ -12,41 +12,34 @@ struct WriteWindowTests {
     fixedBytes: Int? = nil, members: Int = 1, bytesPerSecond: Double = Self.bytesPerSecond,
     sync: (_ second: Int) -> Duration = { _ in .zero }, roundTrip: (_ second: Int) -> Duration
   ) -> (rate: Double, latency: Duration) {
-    let window = WriteWindow(fixedBytes: fixedBytes, latencyMax: .milliseconds(500))
+    let window = WriteWindow(fixedBytes: fixedBytes)
     var windows = Array(repeating: (window: window, used: 0), count: members)
-    var log = FirstInFirstOut<(member: Int, admitted: Instant, applied: Instant, isAlone: Bool)>()
-    var (diskIsFree, rate, latency, index) = (Instant.zero, 0.0, Duration.zero, UInt64(0))
+    var log = FirstInFirstOut<
+      (member: Int, admitted: Instant, applied: Instant, load: Int, passed: Int)
+    >()
+    var (diskIsFree, rate, latency) = (Instant.zero, 0.0, Duration.zero)
     for millisecond in 0..<30_000 {
       let (now, second) = (Instant.zero + .milliseconds(millisecond), millisecond / 1000)
       while let write = log.first, write.applied <= now {
         _ = log.popFirst()
-        index += 1
         windows[write.member].used -= Self.writeBytes
         windows[write.member].window.applied(
-          cost: Self.writeBytes, admittedAt: write.admitted, timeout: .seconds(2),
-          wasAlone: write.isAlone, index: index, now: now)
+          cost: Self.writeBytes, load: write.load, passed: write.passed, admittedAt: write.admitted,
+          timeout: .seconds(2), now: now)
         guard second >= 20 else { continue }
         rate += Double(Self.writeBytes) / 10
         latency = max(latency, now - write.admitted)
       }
       for member in windows.indices {
-        var (window, used) = windows[member]
-        if millisecond.isMultiple(of: 100) {
-          window.measured(roundTrip: roundTrip(second), now: now)
-          window.tick(isDelayingWrites: true, index: index, now: now)
-        }
-        while used
-          < min(window.queueBytes + window.networkBytes(now: now), window.reducedBytes ?? .max)
-        {
+        let room = windows[member].window.bytes - windows[member].used
+        let count = max(0, room + Self.writeBytes - 1) / Self.writeBytes
+        windows[member].used += count * Self.writeBytes
+        for _ in 0..<count {
           diskIsFree = max(diskIsFree, now) + .seconds(Double(Self.writeBytes) / bytesPerSecond)
+          let applied = diskIsFree + roundTrip(second) + sync(second)
           log.append(
-            (
-              member, now, diskIsFree + roundTrip(second) + sync(second),
-              used == 0 && window.reducedBytes != nil
-            ))
-          used += Self.writeBytes
+            (member, now, applied, windows[member].used, (log.count + 1) * Self.writeBytes))
         }
-        windows[member] = (window, used)
       }
     }
     return (rate, latency)
@@ -56,21 +49,19 @@ struct WriteWindowTests {
   func theDiskIsKeptBusyAndLatencyIsBounded(milliseconds: Int) {
     let (rate, latency) = run { _ in .milliseconds(milliseconds) }
     #expect(rate > 0.9 * Self.bytesPerSecond)
-    // The fixed queue takes 21 ms at this speed. After a probe, a whole window arrives at once.
+    // The fixed queue takes 21 ms at this speed.
     #expect(latency < .milliseconds(3 * milliseconds + 30))
   }
 
-  @Test func itFollowsTheRouteInBothDirections() {
-    #expect(run { .milliseconds($0 < 4 ? 1 : 100) }.rate > 0.9 * Self.bytesPerSecond)
-    #expect(run { .milliseconds($0 < 4 ? 100 : 1) }.latency < .milliseconds(32))
+  @Test(arguments: [1, 3]) func itGrowsWhenCommitsBecomeSlowUnderLoad(members: Int) {
+    let slowed = run(
+      members: members, sync: { .milliseconds($0 < 4 ? 0 : 400) }, roundTrip: { _ in .zero })
+    #expect(slowed.rate > 0.7 * Self.bytesPerSecond)
   }
 
-  @Test(arguments: [1, 3]) func itFollowsTheDisksInBothDirections(members: Int) {
-    let slowed = run(
-      members: members, sync: { .milliseconds($0 < 4 ? 0 : 200) }, roundTrip: { _ in .zero })
-    #expect(slowed.rate > 0.9 * Self.bytesPerSecond)
+  @Test(arguments: [1, 3]) func itShrinksAgainAfterASlowSpell(members: Int) {
     let healed = run(
-      members: members, sync: { .milliseconds($0 < 4 ? 100 : 0) }, roundTrip: { _ in .zero })
+      members: members, sync: { .milliseconds($0 == 2 ? 400 : 0) }, roundTrip: { _ in .zero })
     #expect(healed.latency < .milliseconds(60 * members))
   }
 
@@ -88,15 +79,14 @@ struct WriteWindowTests {
   }
 
   @Test func responsesInBatchesDoNotWidenIt() {
-    var window = WriteWindow(fixedBytes: nil, latencyMax: .milliseconds(500))
-    window.measured(roundTrip: .milliseconds(1), now: .zero)
+    var window = WriteWindow(fixedBytes: nil)
     for batch in 0..<100 {
       let now = Instant.zero + .milliseconds(20 * batch + 20)
       window.applied(
-        cost: 2_000_000, admittedAt: now - .milliseconds(batch == 0 ? 1 : 20), timeout: .seconds(7),
-        wasAlone: false, index: 0, now: now)
+        cost: 2_000, load: batch == 0 ? 2_048 : 2_000_000, passed: 0,
+        admittedAt: now - .milliseconds(batch == 0 ? 1 : 20), timeout: .seconds(7), now: now)
       // 100 MB/s for 2 ms.
-      #expect(window.networkBytes(now: now) <= 200_000)
+      #expect(window.bytes <= Limits.writeQueueBytes + 200_000)
     }
   }
 

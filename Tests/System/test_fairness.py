@@ -47,7 +47,7 @@ def served(member, method, code="OK"):
 
 
 def test_a_full_queue_refuses_its_own_client_alone(api):
-    with Cluster(flags=["--write-window-bytes=1000", "--client-queue-bytes=5000", "--election-timeout=3000"]) as cluster:
+    with Cluster(flags=["--write-window-bytes=1000", "--client-queue-bytes=10000", "--election-timeout=3000"]) as cluster:
         member, followers = cluster.leader(), cluster.followers()
         greedy, modest = (api.grpc.KVStub(grpc.insecure_channel(member.endpoint, options=[("grpc.use_local_subchannel_pool", 1)]))
                           for _ in range(2))
@@ -55,7 +55,7 @@ def test_a_full_queue_refuses_its_own_client_alone(api):
         greedy.Put(request, timeout=10)
         for follower in followers:
             follower.signal(signal.SIGSTOP)
-        # One is in the log, five wait.
+        # One is in the log, and five wait, each with 1 KiB of overhead.
         calls = [greedy.Put.future(request, timeout=10) for _ in range(7)]
         until(lambda: any(call.done() for call in calls), 5)
         calls.append(modest.Put.future(request, timeout=10))

@@ -104,6 +104,7 @@ final class Applier {
     if let revoked = result.revokedLease { leases.revoked(revoked) }
     if !result.clearedCheckpoints.isEmpty { leases.checkpointsCleared(result.clearedCheckpoints) }
     if let deferred = result.deferred { longReads.answerLater(deferred) }
+    store.appliedCost += max(entry.data.count, Limits.operationCost)
     store.replies += result.replies
     leases.applied(term: entry.term)
     result.removeAll()

@@ -90,6 +90,7 @@ final class StoreOutput {
     let sizes = store.buffers.sizes
     return StoreStatus(
       applied: store.machine.applied, appliedTerm: store.machine.appliedTerm,
+      appliedCost: store.appliedCost,
       revision: store.machine.kv.currentRevision, compactRevision: store.machine.kv.compactRevision,
       sizeBytes: sizes.file, sizeInUseBytes: sizes.inUse, space: space.status,
       alarms: store.machine.alarms.alarms, membership: store.machine.membership,

@@ -20,6 +20,8 @@ final class StoreState {
   @exclusivity(unchecked) var machine: StateMachine<DiskRecords>
   /// The replies that have not been sent yet.
   @exclusivity(unchecked) var replies = StoreReplies()
+  /// See ``StoreStatus/appliedCost``.
+  @exclusivity(unchecked) var appliedCost = 0
 
   var role = RaftCore.SoftState(role: .follower, leader: 0, term: 0)
   var ticks = 0

@@ -8,7 +8,7 @@ public final class QuotaAccount: Sendable {
   public let prefix: Bytes
   private let state: Mutex<QuotaBalance>
 
-  init(prefix: Bytes, _ balance: QuotaBalance) {
+  package init(prefix: Bytes, _ balance: QuotaBalance) {
     self.prefix = prefix
     state = Mutex(balance)
   }
@@ -25,7 +25,7 @@ public struct QuotaTable: Sendable {
   /// For each account, the position of the nearest one that encloses it, or -1.
   private let parents: [Int]
 
-  init(_ unsorted: [QuotaAccount] = []) {
+  package init(_ unsorted: [QuotaAccount] = []) {
     let accounts = unsorted.sorted { $0.prefix.precedes($1.prefix) }
     var parents: [Int] = []
     for account in accounts {
@@ -96,7 +96,7 @@ public final class SharedQuotas: Sendable {
 
   public var isEmpty: Bool { !hasAny.load(ordering: .acquiring) }
 
-  public internal(set) var table: QuotaTable {
+  public package(set) var table: QuotaTable {
     get { current.withLock { $0 } }
     set {
       current.withLock { $0 = newValue }

@@ -32,6 +32,9 @@ public struct GRPCServerConfiguration: Sendable {
   public var streamRefusalsBurst: UInt64 = 15_000
   /// Limits the memory of partly received messages across sessions. Nil means no limit.
   public var receiveBudget: Budget?
+  /// While more than this of `receiveBudget` is available, even a message that waits for its wide
+  /// window gets its first window refilled.
+  public var refillReserveBytes = Int.max
   /// Hand requests that are not gRPC to `httpRequest`; otherwise they get HTTP 415.
   public var acceptsHTTP = false
   /// The known method paths. ``ServerCall/route`` is an index into them, so that a call need not

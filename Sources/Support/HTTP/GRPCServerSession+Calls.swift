@@ -23,7 +23,10 @@ extension GRPCServerSession: MessageReceiving {
     collect(call, bytes)
     noteHeld(call)
     if call.partialPermit.bytes > 0, call.window == .initial { announceLargeMessage(of: call) }
-    if call.window == .awaitingOwner {
+    if call.window == .awaitingOwner,
+      context.configuration.receiveBudget?.available ?? 0
+        <= context.configuration.refillReserveBytes
+    {
       // The connection's window stays open, or the messages that have memory could not finish.
       nghttp2_session_consume_connection(connection.raw, bytes.count)
       call.withheldBytes += bytes.count

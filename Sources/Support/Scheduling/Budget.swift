@@ -6,21 +6,15 @@ public final class Budget: Sendable {
   private let parent: Budget?
   private let count = Atomic<Int>(0)
 
-  public init(limit: Int = .max) {
+  /// - Parameter parent: a budget of which this one is a part.
+  public init(limit: Int = .max, within parent: Budget? = nil) {
     self.limit = limit
-    parent = nil
-  }
-
-  /// Creates a part of `parent`, to see how much of it one group of holders uses. The part has no
-  /// limit of its own.
-  public init(within parent: Budget) {
-    limit = .max
     self.parent = parent
   }
 
   public var used: Int { count.load(ordering: .relaxed) }
   /// Negative while the budget is overdrawn.
-  public var available: Int { limit - used }
+  public var available: Int { min(limit - used, parent?.available ?? .max) }
   public var isExhausted: Bool { available <= 0 }
 
   fileprivate func add(_ bytes: Int) {

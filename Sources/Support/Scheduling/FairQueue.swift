@@ -49,10 +49,10 @@ public struct FairQueue<Client: Hashable, Element>: ~Copyable {
   ///
   /// - Parameters:
   ///   - isReady: false for a first element that must wait. Its client is skipped.
-  ///   - isVoid: true for one that will be discarded. It does not wait, and costs its client nothing.
+  ///   - isVoid: true for one that is discarded, which costs its client nothing.
   public mutating func popFirst(
     where isReady: (Element) -> Bool = { _ in true },
-    orVoid isVoid: (Element) -> Bool = { _ in false }
+    dropping isVoid: (Element) -> Bool = { _ in false }
   ) -> (element: Element, client: Client)? {
     var skipped = 0
     while skipped < lines.count, let line = turns.popFirst() {
@@ -60,7 +60,6 @@ public struct FairQueue<Client: Hashable, Element>: ~Copyable {
       if isVoid(first.element) {
         _ = line.elements.popFirst()
         if line.elements.count == 0 { lines[line.client] = nil } else { turns.prepend(line) }
-        return (first.element, line.client)
       } else if !isReady(first.element) {
         skipped += 1
         turns.append(line)

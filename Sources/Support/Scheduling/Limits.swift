@@ -7,6 +7,8 @@ public enum Limits {
   /// crossing the network. This much keeps group commit efficient, and a small write that arrives
   /// behind it waits only a few milliseconds.
   public static let writeQueueBytes = 2 << 20
+  /// The time in which even a small host works that queue off: 10,000 operations or 20 MB a second.
+  public static let writeQueueTime: Duration = .milliseconds(100)
   /// While several clients are active, each may fill one of this many shares of that queue.
   public static let sharesPerQueue = 8
   /// A client counts as active for this long after its last request.
@@ -16,13 +18,6 @@ public enum Limits {
   /// What a client may write in one round of the fair queue: a few small writes, and far less than
   /// a share.
   public static let writeQuantum = 2 * operationCost
-  /// A full window is drained this rarely to measure the disks again. That leaves them idle for
-  /// about two unloaded latencies, and so costs about 5 % of the throughput.
-  public static let latenciesBetweenProbes = 30
-  public static let probeIntervalMin: Duration = .seconds(1)
-  /// Writes may always queue for this long inside the window, so that one client with very short
-  /// deadlines cannot shrink it for all.
-  public static let windowDelayMin: Duration = .milliseconds(500)
 
   // MARK: - Memory
 
@@ -36,11 +31,8 @@ public enum Limits {
   public static let requestMemoryBytesMax = 2 * clientQueueBytes
   /// So many large requests can wait for memory at once, each with its first HTTP/2 window, unless
   /// that would make the window smaller than the protocol's default (RFC 9113, 6.9.2).
-  public static let waitingUploads = 2048
+  public static let waitingUploads = 4096
   public static let firstWindowBytesMin = 65_535
-  /// The first window of a connection that sends a burst while memory is short. Small writes still
-  /// fit, and thousands of larger ones can wait.
-  public static let narrowWindowBytes = writeQuantum
   /// The default of `--read-window`. With 256, a client that keeps 1,024 reads in flight gets a
   /// fifth fewer responses.
   public static let readWindow = 1024

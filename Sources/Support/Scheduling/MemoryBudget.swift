@@ -4,13 +4,14 @@ public struct MemoryBudget: Sendable {
   /// Below this, the largest ordinary requests and responses would not fit.
   public static let bytesMin = 32 << 20
 
-  /// Requests that are still arriving or being decoded. Beyond it they are refused.
+  /// The one pool for requests, from their first bytes until their result. Beyond it they are refused.
+  public let requests: Budget
+  /// Its part that is still arriving or being decoded. Incomplete requests cannot take all of it.
   public let incoming: Budget
-  /// Reserved for large requests, from their first bytes to their response. Beyond it HTTP/2 makes
-  /// their senders wait. What is reserved fits into `incoming`, and later into one client's queue.
-  public let uploads: Budget
-  /// Requests that wait for their turn or their result. Beyond it they are refused.
+  /// Its part that waits for a turn or a result.
   public let queued: Budget
+  /// The requests that clients have been allowed to send in full. This counts promises, not memory.
+  public let uploads: Budget
   /// Responses that are being built or that clients have not read yet. Beyond it large responses
   /// wait, and slow clients are disconnected.
   public let responses: Budget
@@ -25,21 +26,27 @@ public struct MemoryBudget: Sendable {
   /// - Parameter requestBytesMax: the size of the largest request, several of which always fit.
   public init(bytes: Int = .max, requestBytesMax: Int = 0) {
     let forRequests = max(
-      min(bytes / 4, Limits.requestMemoryBytesMax), min(requestBytesMax, .max / 8) * 4)
-    incoming = Budget(limit: forRequests)
-    queued = Budget(limit: forRequests)
+      min(bytes / 2, Limits.requestMemoryBytesMax), min(requestBytesMax, .max / 32) * 8)
+    requests = Budget(limit: forRequests)
+    incoming = Budget(limit: forRequests / 8 * 7, within: requests)
+    queued = Budget(limit: forRequests, within: requests)
     responses = Budget(limit: bytes / 2)
     events = Budget(within: responses)
     responseBytesMax = bytes
-    uploads = Budget(limit: forRequests / 4)
+    uploads = Budget(limit: forRequests / 2)
     // The commits in flight and the buffer behind them must fit.
     unstoredBytesMax = max(
       min(bytes / 4, Limits.unstoredBytesMax), 2 * Limits.commitsInFlight * Limits.commitBytes)
   }
 
-  /// Bursts are slowed down once requests hold this much, and no connection has more on its way.
-  /// Both amounts and a connection's reservations fit into one client's queue together.
-  public var burstBytes: Int { queued.limit / Limits.sharesPerQueue }
+  /// Once requests hold this much, their senders wait for ``uploads``. Both amounts fit into the
+  /// pool together, and leave room for what is already on its way.
+  public var burstBytes: Int { requests.limit / 4 }
+
+  /// The last of the pool is kept for the writes that relieve a member.
+  public func admits(isUrgent: Bool) -> Bool {
+    requests.available > (isUrgent ? 0 : requests.limit / 16)
+  }
 
   /// The events that one stream may have unsent: a quarter of what is free in their half of
   /// `responses`, so that slow streams stop before they take the memory of reads. Whatever the others

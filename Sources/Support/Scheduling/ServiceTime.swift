@@ -9,7 +9,7 @@ public import ApusBase
 /// The estimate is the lower of the last two, so a single stall never counts.
 public struct ServiceTime: Sendable {
   private var samples = (latest: Duration.zero, previous: Duration.zero)
-  private(set) var roundStart = Instant.zero
+  private var roundStart = Instant.zero
 
   public init() {}
 

@@ -3,145 +3,80 @@ public import ApusBase
 /// How many bytes of writes may be proposed and not yet applied.
 ///
 /// The window has two parts. One is the queue in front of the disks and the store. It is small and
-/// fixed, because every other client waits behind it. The other is the bandwidth-delay product:
-/// writes that are crossing the network delay nobody, and any fixed limit on them would cap
-/// throughput at one window per round trip.
+/// fixed, because every other client waits behind it. The other holds the writes of two latencies,
+/// as in BBR (Cardwell et al., 2016): writes that wait for a sync or cross the network delay nobody.
 ///
-/// As in BBR (Cardwell et al., 2016), the second part is the delivery rate times twice the
-/// unloaded latency. The window therefore grows only while latency stays below twice that.
+/// The latency is taken from the writes themselves, because only they show the disks of the quorum.
+/// It must not include their own queue, or the window would grow without end.
 public struct WriteWindow: Sendable {
-  /// Round trips are remembered for one to two such periods. A longer route, for example after the
-  /// nearest follower has failed, takes that long to be noticed.
-  private static let period: Duration = .seconds(2)
-  /// Responses come in batches, so a shorter sample would show a batch instead of the rate.
-  private static let sampleMin: Duration = .milliseconds(100)
+  /// The room for small writes behind a full window, and for each kind of urgent write.
+  public static let reserveBytes = Limits.writeQueueBytes / Limits.sharesPerQueue
 
-  public let queueBytes: Int
+  private let queueBytes: Int
   /// False if the operator has set the size.
-  public let adapts: Bool
-  private let latencyMax: Duration
-
-  /// The shortest round trips to a quorum in the current period and in the one before.
-  private var roundTrips = (current: Duration?.none, previous: Duration?.none)
-  private var periodEnd = Instant.zero
-  /// The lower of those two, as of the last measurement.
-  private var shortestRoundTrip = Duration.zero
-  private var unloaded = UnloadedLatency()
-  /// From admission until the write is applied.
-  public private(set) var serviceTime = ServiceTime()
-  /// What was applied in the current round of `serviceTime`.
-  private var roundCost = 0
-  /// Set while a whole window would take so long that its writes would miss their deadlines.
+  private let adapts: Bool
+  /// The fastest write since the last one that had the log to itself.
+  private var fastest = Duration.zero
+  /// Stands in for `fastest` when the disks or the route have become slow under a steady load. It
+  /// rises when a write takes longer than the other entries can explain, and then fades.
+  private var slowed = Duration.zero
+  /// A round ends when a write that was admitted in it has been applied.
+  private var round = (start: Instant.zero, longestSilence: Duration.zero)
+  private var appliedAt = Instant.zero
+  private var latencyBytes = 0
+  /// A limit on the whole window, while its writes would otherwise miss their deadlines.
   private var timelyBytes: Int?
-  private var lastDelayedAt = Instant.zero
-  /// When the last probe ended, and the empty window was filled again.
-  private var probedAt = Instant.never
-  private var delivered = (current: 0, previous: 0, end: Instant.zero, validUntil: Instant.zero)
-  /// The length of one sample of `delivered`, and twice the unloaded latency as a part of it.
-  private var sample = (length: Self.sampleMin, part: 0.0)
 
-  /// - Parameters:
-  ///   - fixedBytes: the whole window, or nil to adapt it.
-  ///   - latencyMax: a longer round trip is taken to be queueing rather than distance.
-  public init(fixedBytes: Int?, latencyMax: Duration) {
+  /// - Parameter fixedBytes: the whole window, or nil to adapt it.
+  public init(fixedBytes: Int?) {
     queueBytes = fixedBytes ?? Limits.writeQueueBytes
     adapts = fixedBytes == nil
-    self.latencyMax = latencyMax
   }
 
-  /// A limit on the whole window, while it is drained for a measurement or takes too long.
-  public var reducedBytes: Int? { unloaded.isProbing ? 1 : timelyBytes }
+  public var bytes: Int { min(queueBytes + latencyBytes, timelyBytes ?? .max) }
+  /// What one of several clients may have in flight.
+  public var shareBytes: Int { max(1, queueBytes / Limits.sharesPerQueue) + latencyBytes }
+  /// What small writes may have in flight although the window is full.
+  public var smallBytes: Int { adapts ? min(Self.reserveBytes, bytes) : 0 }
 
-  /// The part of the window that is added to ``queueBytes``.
-  public func networkBytes(now: Instant) -> Int {
-    guard now < delivered.validUntil else { return 0 }
-    return Int(Double(max(delivered.current, delivered.previous)) * sample.part)
+  private var latency: Duration { max(fastest, slowed) }
+
+  /// Whether all writes in flight have arrived within two latencies. The window then holds any
+  /// amount, so that a burst shares one sync of a slow disk, as in etcd.
+  public func keepsUp(oldestWait: Duration) -> Bool {
+    timelyBytes == nil && oldestWait < latency + latency
   }
-
-  /// Records a round trip to a quorum that did not wait behind the log. The latency of the writes
-  /// themselves cannot serve: it includes their own queue, so the window would grow without end.
-  public mutating func measured(roundTrip: Duration, now: Instant) {
-    if now >= periodEnd { (roundTrips, periodEnd) = ((nil, roundTrips.current), now + Self.period) }
-    let current = min(roundTrips.current ?? roundTrip, roundTrip)
-    roundTrips.current = current
-    shortestRoundTrip = min(current, roundTrips.previous ?? current)
-    updateSample()
-  }
-
-  /// The route to a quorum has changed with the leader, so the next measurement counts alone.
-  public mutating func forgetRoundTrips() { roundTrips = (nil, nil) }
 
   /// - Parameters:
-  ///   - isDelayingWrites: whether any write has been queued since the last tick.
-  ///   - index: of the last entry that was applied.
-  public mutating func tick(isDelayingWrites: Bool, index: UInt64, now: Instant) {
-    guard adapts else { return }
-    if isDelayingWrites { lastDelayedAt = now }
-    if now >= lastDelayedAt + Self.period { timelyBytes = nil }
-    let latency = min(max(shortestRoundTrip, unloaded.confirmed), latencyMax)
-    unloaded.tick(
-      isDelayingWrites: isDelayingWrites, index: index,
-      interval: max(Limits.probeIntervalMin, latency * Limits.latenciesBetweenProbes),
-      now: now)
-  }
-
-  /// Records a write that was applied.
-  ///
-  /// - Parameters:
+  ///   - load: the fair cost of all that was in flight when the write was sent, its own included.
+  ///   - passed: the fair cost of all members' entries that have been applied since then.
   ///   - timeout: the time that its client allowed in all.
-  ///   - wasAlone: whether the window was reduced and empty when the write was admitted.
-  ///   - index: of the last entry that was applied.
   public mutating func applied(
-    cost: Int, admittedAt: Instant, timeout: @autoclosure () -> Duration, wasAlone: Bool,
-    index: UInt64, now: Instant
+    cost: Int, load: Int, passed: Int, admittedAt: Instant, timeout: @autoclosure () -> Duration,
+    now: Instant
   ) {
-    roundCost += cost
-    // A write that had the window to itself says nothing about the time that a full one takes.
-    if admittedAt >= serviceTime.roundStart, !wasAlone || !unloaded.isProbing,
-      admittedAt != probedAt || unloaded.isProbing
-    {
-      endRound(admittedAt, timeout: timeout(), now: now)
+    guard adapts, now > admittedAt else { return }
+    let (took, own) = (now - admittedAt, max(cost, Limits.operationCost))
+    if max(load, passed) == own || fastest == .zero || took < fastest { fastest = took }
+    if now > appliedAt {
+      round.longestSilence = max(round.longestSilence, now - max(appliedAt, admittedAt))
+      appliedAt = now
     }
-    guard adapts else { return }
-    let (took, wasProbing) = (now - admittedAt, unloaded.isProbing)
-    if unloaded.applied(took: took, wasAlone: wasAlone, index: index, now: now) { updateSample() }
-    guard !wasProbing else {
-      if !unloaded.isProbing { (probedAt, roundCost) = (now, 0) }
-      // A probe lowers the delivery rate, so the earlier rate stands until the window is full again.
-      let end = now + took + sample.length
-      return delivered = (0, max(delivered.current, delivered.previous), end, end + sample.length)
+    guard admittedAt >= round.start else { return }
+    let silence = exchange(&round, with: (now, .zero)).longestSilence
+
+    let queueing = Limits.writeQueueTime * (Double(max(load, passed)) / Double(queueBytes))
+    let isSlowed = took - queueing > max(latency, Limits.writeQueueTime / 2)
+    slowed = isSlowed ? took : max(took - queueing, min(slowed, took) * 0.98)
+    latencyBytes = Int(Double(2 * load) * (latency / took))
+
+    // A slow sync returns its writes together, whatever their number. If they trickle out instead,
+    // the store or a link is the limit, and nothing can refuse a write that is late in the window.
+    let allowed = max(timeout() / 4, Limits.applyLagPatience) + fastest
+    if took > allowed, silence * 16 < took {
+      timelyBytes = max(1, Int(Double(load * cost / own) * (allowed / took)))
+    } else if let bytes = timelyBytes, took < allowed / 2 || took < silence * 4 {
+      timelyBytes = bytes < queueBytes ? 2 * bytes : nil
     }
-    if now >= delivered.end {
-      let previous = now < delivered.validUntil ? delivered.current : 0
-      delivered = (0, previous, now + sample.length, now + sample.length * 2)
-    }
-    delivered.current += max(cost, Limits.operationCost)
-  }
-
-  /// Writes that are slow to apply can miss their deadlines inside the window, where nothing can
-  /// refuse them any more. The window then holds only what is applied in a quarter of their time.
-  private mutating func endRound(_ admittedAt: Instant, timeout: Duration, now: Instant) {
-    let cost = exchange(&roundCost, with: 0)
-    serviceTime.finished(begunAt: admittedAt, now: now)
-    guard timelyBytes != nil || serviceTime.estimate > Limits.windowDelayMin,
-      adapts, now > admittedAt
-    else { return }
-    let allowed = max(timeout / 4, Limits.windowDelayMin) + (unloaded.estimate ?? .zero) * 2
-    guard timelyBytes != nil || serviceTime.estimate > allowed else { return }
-    // What was applied during a round was in the window together. A quick round may not have filled
-    // the window, so it never shrinks it.
-    let factor = min(allowed / (now - admittedAt), 2)
-    timelyBytes = max(Int(Double(cost) * factor), factor < 1 ? 1 : timelyBytes ?? 1)
-    if factor < 1 { lastDelayedAt = now }
-  }
-
-  private var unloadedLatency: Duration {
-    min(max(shortestRoundTrip, unloaded.estimate ?? .zero), latencyMax)
-  }
-
-  private mutating func updateSample() {
-    let span = unloadedLatency * 2
-    let length = max(span, Self.sampleMin)
-    sample = (length, span / length)
   }
 }

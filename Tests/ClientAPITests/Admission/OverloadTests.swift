@@ -62,12 +62,11 @@ import Testing
     #expect(try areServed(patient + put(25)))
   }
 
-  @Test func theExcessIsRefusedAtOnceAndNeverApplied() throws {
+  @Test func theExcessIsRefusedAndNeverApplied() throws {
     let (clients, applied) = try overload()
     #expect(applied == 200 && clients.count { $0.status?.isOK == true } == applied)
     #expect(Set(clients.compactMap(\.error)) == [EtcdError.tooManyRequests.message])
-    #expect(try put(5).last?.error == EtcdError.tooManyRequests.message)
-    for _ in 0..<25 { try sync() }
+    for _ in 0..<30 { try sync() }
     #expect(server.pipeline.member.settings.memory.queued.used == 0)
     #expect(try areServed(put(39)))
   }
@@ -144,54 +143,10 @@ import Testing
     #expect(client.error == (isApplied ? nil : EtcdError.timeout.message))
   }
 
-  @Test(arguments: [false, true])
-  func uploadsAreRefusedEarlyOnlyAfterOneHasMissedItsDeadline(isStalled: Bool) throws {
-    let server = try TestServer { $0.memory = MemoryBudget(bytes: 64 << 20) }
-    func upload(seconds: Int) throws -> Call {
-      let call = try #require(server.open(.put, timeout: .seconds(seconds)).rpc.userData as? Call)
-      server.pipeline.admission.admitUpload(of: call, bytes: 2 << 20, now: server.member.now)
-      return call
-    }
-    let (granted, patient, first) = try (
-      upload(seconds: 60), upload(seconds: 6), upload(seconds: 2)
-    )
-    func applyWrites(tenthsOfASecond count: Int) throws {
-      for _ in 0..<count {
-        _ = try server.call(.put, request, timeout: .seconds(2))
-        for id in try server.takeProposals().map(\.id) {
-          try server.answer(id, Etcdserverpb_PutResponse())
-        }
-        server.wait(.milliseconds(100))
-      }
-    }
-    if isStalled { server.wait(.milliseconds(1_900)) } else { try applyWrites(tenthsOfASecond: 19) }
-    #expect(granted.hasUpload && !first.isOver)
-    let second = try upload(seconds: 2)
-    try applyWrites(tenthsOfASecond: 2)
-    #expect(first.isOver && !second.isOver)
-    try applyWrites(tenthsOfASecond: 4)
-    #expect(second.isOver != isStalled && !patient.isOver)
-  }
-
-  @Test func uploadsWaitForMemoryThatASilentClientCannotKeep() throws {
-    let server = try TestServer { $0.memory = MemoryBudget(bytes: 64 << 20) }
-    let calls = try (0..<6).map { _ in try #require(server.open(.put).rpc.userData as? Call) }
-    for call in calls {
-      server.pipeline.admission.admitUpload(of: call, bytes: 1 << 20, now: server.member.now)
-    }
-    func granted() -> [Int] {
-      server.pipeline.flush()
-      return calls.indices.filter { calls[$0].hasUpload }
-    }
-    #expect(granted() == [0, 1], "half of the memory is left for other connections")
-    for number in [2, 0] { server.cancel(calls[number].rpc) }
-    #expect(granted() == [0, 1, 3])
-    server.wait(.seconds(Limits.slowClientPatienceSeconds))
-    #expect(granted() == [0, 1, 3] && server.pipeline.member.settings.memory.uploads.used == 0)
-    for number in [1, 3] { server.cancel(calls[number].rpc) }
-    server.receive(.tick)
-    #expect(granted() == [0, 1, 3, 4, 5])
-    for call in calls { server.cancel(call.rpc) }
-    #expect(server.pipeline.member.settings.memory.uploads.used == 0)
+  @Test func aWriteThatFindsNoTurnGetsTheTimeoutOfEtcd() throws {
+    server.member.storeStatus.isWriteBufferFull = true
+    let clients = try put(2)
+    for _ in 0..<40 { #expect(try sync() == 0) }
+    #expect(clients.allSatisfy { $0.error == EtcdError.timeout.message })
   }
 }

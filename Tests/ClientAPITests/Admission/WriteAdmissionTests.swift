@@ -124,14 +124,17 @@ import Testing
     #expect(try test.nextKeys() == ["ann128", "ann129", "later"])
   }
 
-  @Test func theRoundTripIsMeasuredOnlyWhileWritesAreQueued() throws {
+  @Test func aBurstSharesOneSyncOfASlowDisk() throws {
     let test = try Self(windowBytes: nil)
     try test.puts(1, of: "ann")
-    test.server.receive(.tick)
-    #expect(test.server.takeReadIndexes().isEmpty)
-    try test.puts(200, of: "root")
-    test.server.receive(.tick)
-    #expect(test.server.takeReadIndexes().count == 1)
+    let first = try #require(try test.server.takeProposals().first)
+    test.server.member.now = test.server.member.now + .milliseconds(500)
+    try test.server.answer(first.id, Etcdserverpb_PutResponse())
+    for number in 0..<20 { _ = try test.put("\(number)", of: "root", byteCount: 500_000) }
+    #expect(try test.server.takeProposals().count == 20)
+    test.server.member.now = test.server.member.now + .seconds(1)
+    _ = try test.put("overdue", of: "root", byteCount: 500_000)
+    #expect(try test.server.takeProposals().isEmpty)
   }
 
   @Test func aClientsQueueLeavesMemoryForOthers() throws {
@@ -194,8 +197,7 @@ import Testing
     server.wait(.seconds(7))
     #expect(clients.allSatisfy { $0.error == EtcdError.timeout.message })
     #expect(try server.takeProposals().isEmpty)
-    let hasQueued = server.pipeline.admission.hasQueuedWrites
-    #expect(!hasQueued && server.pipeline.member.settings.memory.queued.used == 0)
+    #expect(server.openRequests == 0 && server.pipeline.member.settings.memory.queued.used == 0)
     _ = try put("next", of: "root")
     #expect(try nextKeys() == ["next"])
   }

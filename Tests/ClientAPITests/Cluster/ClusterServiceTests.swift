@@ -43,7 +43,7 @@ import Testing
     #expect(answer.header.revision == 0)
     // The new member hears of it at once.
     #expect(server.takeRaftRequests() == [.announceCommit])
-    #expect(server.pipeline.pending.waiting.count == 0)
+    #expect(server.openRequests == 0)
   }
 
   @Test func badRequestsAreRefusedInEtcdsWords() throws {
@@ -90,7 +90,7 @@ import Testing
     server.cancel(rpc)
     server.receive(.tick)
     #expect(server.takeRaftRequests().count == 1)
-    #expect(server.pipeline.pending.waiting.count == 1)
+    #expect(server.openRequests == 1)
   }
 
   @Test func aLeaderThatIsToGoStepsDownFirst() throws {

@@ -50,6 +50,6 @@ import Testing
     let client = try observe()
     server.receive(.shutdown)
     #expect(client.error == "etcdserver: server stopped")
-    #expect(server.pipeline.pending.waiting.count == 0)
+    #expect(server.openRequests == 0)
   }
 }

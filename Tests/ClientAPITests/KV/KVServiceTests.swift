@@ -45,7 +45,7 @@ import Testing
     #expect(
       try client.messages.map { try Etcdserverpb_PutResponse(serializedBytes: $0) } == [answer])
     #expect(client.status?.isOK == true)
-    #expect(server.pipeline.pending.waiting.count == 0)
+    #expect(server.openRequests == 0)
   }
 
   @Test func putsOfOneTurnAreOneBatch() throws {
@@ -118,13 +118,14 @@ import Testing
     let server = try TestServer()
     let write = try server.call(.put, put("a"), timeout: .seconds(1)).client
     let read = try server.call(.range, range("a"), timeout: .seconds(1)).client
+    #expect(try server.takeProposals().count == 1)
     server.wait(.seconds(1))
     #expect(write.error == "etcdserver: request timed out")
     #expect(read.status?.code == .deadlineExceeded)
     #expect(
-      server.pipeline.pending.waiting.count == 1, "the write is in the log, and keeps its window")
+      server.openRequests == 1, "the write is in the log, and keeps its window")
     server.wait(.seconds(6))
-    #expect(server.pipeline.pending.waiting.count == 0)
+    #expect(server.openRequests == 0)
   }
 
   @Test func droppedProposalsFail() throws {
@@ -144,7 +145,7 @@ import Testing
     server.cancel(rpc)
     try server.answer(id, Etcdserverpb_PutResponse())
     #expect(client.messages.isEmpty)
-    #expect(server.pipeline.pending.waiting.count == 0)
+    #expect(server.openRequests == 0)
   }
 
   // MARK: - Reads

@@ -57,7 +57,7 @@ import Testing
     try answerProposal(Etcdserverpb_TxnResponse.entered(at: 7, oldest: ("q/2a", 7)))
     let message = try #require(client.messages.first)
     #expect(try V3lockpb_LockResponse(serializedBytes: message).key == Data("q/2a".utf8))
-    #expect(client.status?.isOK == true && server.pipeline.pending.waiting.count == 0)
+    #expect(client.status?.isOK == true && server.openRequests == 0)
   }
 
   @Test func aWaiterHasTheLockWhenTheKeyBeforeItsOwnIsGone() throws {

@@ -113,7 +113,7 @@ import Testing
     server.receive(.chunks(id: id, [[4]], isLast: true))
     #expect(client.messages == [[1], [2], [3], [4]])
     #expect(client.status?.isOK == true)
-    #expect(streamed().isEmpty && server.pipeline.pending.waiting.count == 0)
+    #expect(streamed().isEmpty && server.openRequests == 0)
   }
 
   @Test func aSnapshotThatNobodyWaitsForIsClosed() throws {
@@ -121,7 +121,7 @@ import Testing
     server.cancel(rpc)
     #expect(streamed() == ["close"])
     server.receive(.chunks(id: id, [[1]], isLast: false))
-    #expect(streamed().isEmpty && server.pipeline.pending.waiting.count == 0)
+    #expect(streamed().isEmpty && server.openRequests == 0)
   }
 
   @Test func aSnapshotThatCannotBeReadFails() throws {

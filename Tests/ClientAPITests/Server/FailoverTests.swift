@@ -23,7 +23,7 @@ import Testing
     server.receive(.proposalsReturned(first.map(\.id)))
     server.receive(.proposalsResumed(id: 0))
     #expect(try server.takeProposals().map(\.data) == [first[0].data])
-    #expect(server.pipeline.pending.waiting.count == 1)
+    #expect(server.openRequests == 1)
   }
 
   @Test(arguments: [9, 10]) func aCallThatRequiresALeaderWaitsForAShortElection(ticks: Int) throws {

@@ -1,6 +1,5 @@
 import ApusBase
 import ApusHTTP
-import ApusScheduling
 import ApusTestSupport
 import StoreActor
 import Testing
@@ -50,12 +49,9 @@ import Testing
 @Suite struct WaitingCallsTests {
   @Test func everyCallLeavesOnce() {
     var waiters = WaitingCalls()
-    let memory = Budget()
     for id in UInt64(1)...5 {
-      let write = PendingWrite(
-        id: id, bytes: 10, account: nil, memory: memory, now: 0, deadline: .never)
       waiters.add(
-        id, .step(nil) { _ in }, write: id % 2 == 1 ? write : nil, now: 0,
+        id, .step(nil) { _ in }, isWrite: id % 2 == 1, now: 0,
         deadline: Instant(nanoseconds: 100 + id))
     }
     #expect(waiters.writes == 3)
@@ -66,7 +62,6 @@ import Testing
     #expect(waiters.expired(now: 104) == [1, 2, 4])
     #expect(waiters.expired(now: 1_000) == [5])
     for id in UInt64(1)...5 { _ = waiters.take(id) }
-    #expect(memory.used == 0)
     #expect(waiters.count == 0 && waiters.writes == 0)
   }
 }

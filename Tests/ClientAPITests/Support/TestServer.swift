@@ -39,6 +39,9 @@ final class TestServer: @unchecked Sendable {
     services.inbox.connect(to: answers) { [unowned self] in for input in $0 { receive(input) } }
   }
 
+  /// The reads and writes that wait for a result.
+  var openRequests: Int { pipeline.pending.waiting.count + pipeline.writes.queue.writes.count }
+
   /// Hands on what the workers have answered.
   func takeAnswers() { answers.run() }
 

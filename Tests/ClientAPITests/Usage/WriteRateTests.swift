@@ -103,6 +103,10 @@ import Testing
     func proposals(inSeconds seconds: Int) throws -> Int {
       try (0..<10 * seconds).reduce(0) { count, _ in
         server.wait(.milliseconds(100))
+        for id in server.takeReadIndexes() { server.confirm(id) }
+        for each in server.takeReads() {
+          try server.answer(each.read.id, Etcdserverpb_PutResponse())
+        }
         let proposals = try server.takeProposals()
         for each in proposals { try server.answer(each.id, Etcdserverpb_PutResponse()) }
         return count + proposals.count

@@ -49,7 +49,7 @@ import Testing
     server.cancel(try put("a1").rpc)
     try put("a2")
     #expect(try sent() == ["a2"])
-    #expect(server.pipeline.pending.waiting.count == 1)
+    #expect(server.openRequests == 1)
   }
 
   @Test func writesThatWaitBehindEachOtherShareAReadIndexRound() throws {

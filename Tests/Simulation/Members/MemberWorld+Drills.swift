@@ -6,7 +6,7 @@ import StoreActor
 ///
 /// Random faults overlap, so no tight bound holds while they last. A drill runs after they have ended.
 public enum Drill: String, CaseIterable, Sendable {
-  case hungLeader, slowSnapshot, resumingWatchers, abandonedReads, overload, slowedDisks
+  case hungLeader, slowSnapshot, resumingWatchers, abandonedReads, overload, slowedDisks, tenants
   case killedLeader, deposedLeader, brokenLink, impatientClients, slowMember, handovers
 }
 
@@ -23,6 +23,7 @@ extension MemberWorld {
     case .abandonedReads: try abandonReads(at: follower ?? leader, under: leader)
     case .overload: try overload(chance(1, of: 2) ? leader : follower ?? leader)
     case .slowedDisks: try slowDisks(under: leader)
+    case .tenants: try runTenants(at: follower ?? leader)
     case .resumingWatchers: try resumeWatchers(at: leader)
     case .hungLeader: if let follower, voters.count >= 3 { try hang(leader, writingTo: follower) }
     case .killedLeader: if voters.count >= 3 { try kill(leader) }

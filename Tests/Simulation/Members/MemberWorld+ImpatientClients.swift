@@ -71,7 +71,7 @@ extension MemberWorld {
     return leases.filter { oracle.model.leases[$0] != nil }
   }
 
-  private func disturb(_ node: MemberNode, until end: UInt64) {
+  func disturb(_ node: MemberNode, until end: UInt64) {
     if chance(1, of: 3) {
       trace.note(now, "\(node.id) pauses")
       node.pausedUntil = end

@@ -20,8 +20,9 @@ extension SimulationOptions {
     case .overload: flow.writeWindowBytes = 4 * operationsPerWrite * Limits.operationCost
     case .killedLeader, .deposedLeader, .brokenLink, .slowMember, .handovers:
       (preVote, flow.isMixed) = (true, false)
-    // A snapshot would hide from a member whether its write has created a lock's key.
-    case .impatientClients:
+    // A snapshot would hide from a member whether its write has created a lock's key, and
+    // would replace the quotas of the tenants.
+    case .impatientClients, .tenants:
       (flow.isMixed, flow.retainedLogBytes, entriesBetween) = (false, nil, 100_000)
     case .slowedDisks: flow.writeWindowBytes = nil
     }
@@ -57,7 +58,7 @@ extension MemberWorld {
   }
 
   /// A burst is served. Of twice the load that fits, 80 % of the capacity succeeds in every second,
-  /// the rest is refused at once, and urgent writes pass. Two seconds later nothing waits any more.
+  /// the rest is never proposed, and urgent writes pass. Two seconds later nothing waits any more.
   func overload(_ node: MemberNode) throws(Violation) {
     // The writer gets the whole window once the earlier clients no longer count as active.
     offer(costlyWrite, to: node)
@@ -83,8 +84,8 @@ extension MemberWorld {
         served * 10 >= capacity * 8, .recoveryTime,
         "\(node.id) serves \(served) writes a second under overload, and can serve \(capacity)")
       try require(
-        calls.allSatisfy { $0.isServed || $0.request == nil && $0.latency < Self.writeInterval },
-        .recoveryTime, "\(node.id) neither serves a write nor refuses it at once")
+        calls.allSatisfy { $0.isServed || $0.request == nil && $0.latency < timeout },
+        .recoveryTime, "\(node.id) neither serves a write nor refuses it in time")
     }
     try require(
       urgent.isServed, .recoveryTime, "a lease grant waits behind the overload of \(node.id)")

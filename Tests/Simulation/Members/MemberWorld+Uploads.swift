@@ -34,13 +34,14 @@ extension MemberWorld {
       queue.add(.uploaded(upload.call), at: now + transfer)
     }
     guard let budget = node.actors?.store.settings.memory.uploads else { return }
-    let granted = node.uploads.filter(\.isGranted).map(\.bytes)
+    let granted = node.uploads.filter(\.isGranted).map { $0.bytes + Limits.callOverheadBytes }
     try require(
       budget.used <= granted.reduce(0, +), .budgets,
       "\(node.id) keeps memory reserved for a call that has ended")
-    // An upload is granted while any of the budget is left, so one can overdraw it.
+    // An upload is granted while any of the budget is left, so one can overdraw it. So can small ones.
+    let small = granted.filter { $0 <= Limits.firstWindowBytesMin && $0 <= budget.limit / 128 }
     try require(
-      budget.used < budget.limit + (granted.max() ?? 0), .budgets,
+      budget.used < budget.limit + (granted.max() ?? 0) + small.reduce(0, +), .budgets,
       "\(node.id) has reserved \(budget.used) bytes, and may reserve \(budget.limit)")
   }
 

@@ -1,71 +1,103 @@
 import ApusBase
+import ApusHTTP
 import ApusObservability
 import ApusScheduling
-import RaftActor
-import StoreActor
+import EtcdAPI
 
-/// Decides whether a client's request proceeds, waits or is refused (docs/flow-control.md).
+/// Decides whether a read proceeds, waits or is refused (docs/flow-control.md).
 ///
-/// A request can wait at three stages: for memory to be received into (`+Uploads`), for its
-/// connection's read window (`+Reads`), and for the write window (`+Writes`). At each stage it holds
-/// its resources as `Permit`s, and `ServiceTime` tells whether it can still meet its deadline.
-///
-/// Each client thread has one controller. It does no I/O and reads no clock.
-final class AdmissionController {
+/// A response is in memory from when the store builds it until its last byte has left. A client that
+/// sends reads faster than it takes their responses therefore has its further reads queued.
+struct AdmissionController {
   let settings: ServerSettings
   let metrics: ClientMetrics
-  // Unchecked exclusivity: no access to this value calls anything outside of it.
-  @exclusivity(unchecked) var writes: WriteStage
-  var uploads: UploadStage
 
-  /// Whether an actor's inbox is so full that all new calls are refused.
-  private(set) var refusesCalls = false
-  /// Whether the store has been far behind the commit index for a while.
-  private(set) var isApplyLagging = false
-  /// Whether the store has no memory for more changes until its disk has taken earlier ones.
-  private(set) var isStoreFull = false
-  /// What is left of the space quota. Writes wait while those in flight could use it up.
-  @exclusivity(unchecked) var spaceLeft = Int.max
-  private(set) var appliedIndex: LogIndex = 0
-  private var commitIndex: LogIndex = 0
-  /// An earlier commit index, and whether the store had not yet reached the one before it by then.
-  private var lagSample = (nextAt: Instant.zero, commit: LogIndex(0), lasts: false)
-
-  init(settings: ServerSettings, metrics: ClientMetrics) {
-    self.settings = settings
-    self.metrics = metrics
-    writes = WriteStage(
-      window: WriteWindow(
-        fixedBytes: settings.writeWindowBytes, latencyMax: settings.electionTimeout / 2))
-    uploads = UploadStage(reserved: Budget(within: settings.memory.uploads))
-  }
-
-  /// etcd looks only at the current distance between commit and apply. Here one batch of ten
-  /// thousand clients exceeds that distance for milliseconds, so only a lag that lasts counts.
-  func observe(commit: LogIndex, applied: LogIndex, isStoreFull: Bool, isBacklogged: Bool) {
-    (commitIndex, appliedIndex) = (commit, applied)
-    (self.isStoreFull, refusesCalls) = (isStoreFull, isBacklogged)
-    isApplyLagging = lagSample.lasts && commit > applied + Limits.applyLagEntriesMax
-  }
-
-  /// One heartbeat interval has passed.
+  /// Whether a call may go on now. If not, it has been refused, or its message is served again later.
   ///
-  /// - Returns: whether the write window could grow if the round trip to a quorum were known.
-  func tick(now: Instant) -> Bool {
-    if now >= lagSample.nextAt {
-      lagSample = (now + Limits.applyLagPatience, commitIndex, appliedIndex < lagSample.commit)
+  /// - Parameter weight: an ``AnswerWeight``.
+  func admits(_ call: Call, _ message: UnsafeRawBufferPointer, weight: Int) -> Bool {
+    guard weight > 0, let connection = call.connection else { return true }
+    if call.dequeuedAt != nil || connection.account.queuedBytes == 0 && hasRoomForRead(connection) {
+      call.answerWeight = weight
+      call.rpc.weigh(weight)
+      return true
     }
-    tickUploads(now: now)
-    return tickWrites(now: now)
+    if settings.hasRoomInQueue(holding: connection.account.queuedBytes) {
+      connection.account.enqueue(call, Bytes(message))
+    } else {
+      refuseRead(call, .readQueueFull)
+    }
+    return false
   }
 
-  /// What is left for ordinary requests. One share is kept for the writes that relieve a member.
-  var queueMemoryLeft: Int {
-    settings.memory.queued.available - settings.memory.queued.limit / Limits.sharesPerQueue
+  /// The same for a large HTTP response over HTTP/2, which is refused at once. HTTP/1.1 needs no
+  /// limit, because it serves one request after the other.
+  func admits(_ exchange: HTTPExchange) -> Bool {
+    guard let stream = exchange.stream, let connection = exchange.connection else { return true }
+    guard hasRoomForRead(connection) else {
+      exchange.respond(
+        PageResponse(
+          error: 429,
+          "apus: too many responses are pending on this connection: send fewer concurrent "
+            + "requests, or raise --read-window"
+        ))
+      return false
+    }
+    stream.weigh(AnswerWeight.list)
+    return true
   }
 
-  /// However high its limit, a client's queue holds no more than it leaves for other clients.
-  func hasRoomInQueue(holding bytes: Int) -> Bool {
-    queueMemoryLeft > 0 && bytes < min(settings.clientQueueBytes, settings.memory.queued.available)
+  /// Serves as many of a connection's queued reads as there is room for.
+  func dequeueReads(
+    of connection: ClientConnection, now: Instant, serve: (Call, UnsafeRawBufferPointer) -> Void
+  ) {
+    var (count, last): (Int, Call?) = (0, nil)
+    while hasRoomForRead(connection), let (call, message) = connection.account.dequeue() {
+      (count, last) = (count + 1, call)
+      guard isStillWanted(call, now: now) else { continue }
+      if call.isTooLate(for: connection.account.serviceTime, now: now) {
+        refuseRead(call, .tooLate)
+      } else {
+        call.dequeuedAt = now
+        message.withUnsafeBytes { serve(call, $0) }
+      }
+    }
+    if let last { metrics.countHeldReads(count, of: last.clientName) }
+  }
+
+  /// Removes the queued reads that were cancelled, or whose deadline has passed.
+  func pruneReads(of connection: ClientConnection, now: Instant) {
+    for _ in 0..<connection.account.queuedReads {
+      guard let (call, message) = connection.account.dequeue() else { return }
+      if isStillWanted(call, now: now) { connection.account.enqueue(call, message) }
+    }
+  }
+
+  /// The clients to disconnect because their unread responses could block large reads for ever:
+  /// those that hold the most, until half of the memory would be free.
+  func stalledConnections(among open: some Sequence<ClientConnection>) -> [ClientConnection] {
+    let responses = settings.memory.responses
+    guard responses.isExhausted else { return [] }
+    var excess = responses.used - responses.limit / 2
+    return open.filter { $0.account.isStalled }
+      .sorted { ($0.account.responses.used, $0.id) > ($1.account.responses.used, $1.id) }
+      .filter { connection in
+        defer { excess -= connection.account.responses.used }
+        return excess > 0
+      }
+  }
+
+  private func hasRoomForRead(_ connection: ClientConnection) -> Bool {
+    connection.session?.weightOfCalls ?? 0 < settings.readWindow
+  }
+
+  private func isStillWanted(_ call: Call, now: Instant) -> Bool {
+    if call.deadline ?? .never <= now { call.fail(.deadlineExceeded) }
+    return !call.isOver
+  }
+
+  private func refuseRead(_ call: Call, _ refusal: Refusal) {
+    metrics.countRefusedRead(of: call.clientName)
+    call.finish(refusal.status)
   }
 }

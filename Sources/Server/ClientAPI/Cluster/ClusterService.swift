@@ -121,8 +121,7 @@ final class ClusterService {
     changes.add(
       change, leaving: leaving,
       patience: pipeline.member.now + pipeline.member.settings.electionTimeout * 2)
-    pipeline.pending.expect(change.id, for: call, bytes: change.encodedCount, isLimited: false) {
-      outcome in
+    pipeline.pending.expect(change.id, for: call, isLimited: false) { outcome in
       self.decided(change.id, outcome, call, added)
     }
     offerChanges()

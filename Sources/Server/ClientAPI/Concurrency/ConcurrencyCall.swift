@@ -86,7 +86,7 @@ final class ConcurrencyCall: CallObserver {
       guard let checked = checked(transaction), hasSpace(for: QuotaCost.bytes(checked)) else {
         return
       }
-      proposeWithinQuotas(.txn, transaction, writing: checked, Self.answer)
+      propose(.txn, transaction, writing: checked, Self.answer)
     case .read(let transaction):
       guard let checked = checked(transaction), let caller = caller() else { return }
       pipeline.reads.read(.txn(checked), .linearizable, caller: caller) {
@@ -122,7 +122,7 @@ final class ConcurrencyCall: CallObserver {
       $0.ttl = Self.grantedSeconds
       $0.id = pipeline.member.ids.nextLeaseID()
     }
-    proposeWithinQuotas(.leaseGrant, request, writing: nil) { _ in .granted(request.id) }
+    propose(.leaseGrant, request, writing: nil) { _ in .granted(request.id) }
   }
 
   // MARK: - Requests
@@ -154,42 +154,21 @@ final class ConcurrencyCall: CallObserver {
     return true
   }
 
-  private func proposeWithinQuotas(
+  private func propose(
     _ kind: InternalRequestEnvelope.Kind, _ request: some SwiftProtobuf.Message,
     writing checked: Txn?, _ event: @escaping (Bytes) throws -> ConcurrencyEvent
   ) {
-    guard checked.map({ pipeline.quotas.concerns($0) }) ?? pipeline.quotas.concernsLeases else {
-      return propose(kind, request, event)
-    }
-    guard let caller = caller() else { return }
-    pipeline.quotas.admit(checked, for: call, by: caller) { [self] decision in
-      switch decision {
-      case .failure(let error): advance(.failed(error))
-      case .success(let reservation):
-        propose(kind, request) { response in
-          try withExtendedLifetime(reservation) { try event(response) }
-        }
-      }
-    }
-  }
-
-  private func propose(
-    _ kind: InternalRequestEnvelope.Kind, _ request: some SwiftProtobuf.Message,
-    _ event: @escaping (Bytes) throws -> ConcurrencyEvent
-  ) {
-    guard let caller = caller() else { return }
     let heir = (machine as? AcquireMachine)?.heir
     do {
-      try pipeline.writes.propose(
-        kind, try request.serializedBytes(), caller: caller, asStepOf: call
-      ) {
-        self.answered($0, event)
-      } onLateResult: { [calls, call] outcome in
-        // It must not keep `event`, which may hold a reservation under a quota.
-        if let heir { calls.add(call, heir).answered(outcome, Self.answer) }
+      try (request.serializedBytes() as Bytes).withUnsafeBytes { message in
+        try pipeline.writes.propose(kind, message, for: call, writing: checked) {
+          self.answered($0, event)
+        } onLateResult: { [calls, call] outcome in
+          if let heir { calls.add(call, heir).answered(outcome, Self.answer) }
+        }
       }
     } catch {
-      advance(.failed(error as? EtcdError ?? EtcdError(.internal, "\(error)")))
+      advance(.failed(error as? EtcdError ?? .invalidAuthToken))
     }
   }
 

@@ -22,17 +22,10 @@ struct KVService {
       return pipeline.space.refuse(call)
     }
     try request.validate()
-    guard pipeline.quotas.concerns(putOf: key) else {
-      return try pipeline.writes.propose(.put, message, for: call, takesSpace: true)
-    }
-    let bytes = Bytes(message)
-    let write = Txn(only: .put(try PutOperation(decoding: bytes[...])))
-    try pipeline.quotas.admit(write, for: call) {
-      if write.onlySetsQuotas {
-        return try pipeline.writes.proposeDespiteAlarm(.put, bytes, for: call)
-      }
-      try pipeline.writes.propose(.put, bytes, for: call, takesSpace: true)
-    }
+    let write =
+      pipeline.member.quotas.isEmpty && !key.definesQuota
+      ? nil : Txn(only: .put(try PutOperation(decoding: Bytes(message)[...])))
+    try pipeline.writes.propose(.put, message, for: call, writing: write, takesSpace: true)
   }
 
   func range(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
@@ -64,13 +57,9 @@ struct KVService {
       try pipeline.member.storeStatus.auth.checkDelete(caller, request)
     }
     let operation = Txn.Operation.deleteRange(request)
-    guard operation.mayChangeQuotas, !pipeline.member.storeStatus.auth.isAdmin(caller) else {
-      return try pipeline.writes.propose(.deleteRange, message, for: call)
-    }
-    let bytes = Bytes(message)
-    try pipeline.quotas.admit(Txn(only: operation), for: call) {
-      try pipeline.writes.propose(.deleteRange, bytes, for: call)
-    }
+    let isChecked = operation.mayChangeQuotas && !pipeline.member.storeStatus.auth.isAdmin(caller)
+    try pipeline.writes.propose(
+      .deleteRange, message, for: call, writing: isChecked ? Txn(only: operation) : nil)
   }
 
   func txn(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
@@ -84,20 +73,10 @@ struct KVService {
     try RequestValidation.validate(request, maxOps: pipeline.member.settings.maxTxnOps)
     guard pipeline.admission.admits(call, message, weight: AnswerWeight.of(request)) else { return }
     guard TxnRules.isReadOnly(request) else {
-      guard pipeline.quotas.concerns(request) else {
-        return try propose(request, message, for: call, takesSpace: cost > 0)
-      }
-      return try pipeline.quotas.admit(request, for: call) {
-        if request.onlySetsQuotas,
-          !WrappedTxn.isNeeded(for: request, pipeline.member.storeStatus.rules)
-        {
-          return try pipeline.writes.proposeDespiteAlarm(.txn, bytes, for: call)
-        }
-        try bytes.withUnsafeBytes { try propose(request, $0, for: call, takesSpace: cost > 0) }
-      }
+      return try propose(request, message, for: call, takesSpace: cost > 0)
     }
     call.remember(bytes)
-    pipeline.outbox.arrivals.settle(call)
+    pipeline.writes.withdraw(call)
     let freshness = TxnRules.isSerializable(request) ? Freshness.local : .linearizable
     try pipeline.reads.read(.txn(request), freshness, for: call)
   }
@@ -109,15 +88,18 @@ struct KVService {
     try checkRights(request, of: caller)
     guard WrappedTxn.isNeeded(for: request, pipeline.member.storeStatus.rules) else {
       return try pipeline.writes.propose(
-        .txn, message, for: call, takesSpace: takesSpace, operations: request.operationCount)
+        .txn, message, for: call, writing: request, takesSpace: takesSpace,
+        operations: request.operationCount)
     }
-    try pipeline.writes.propose(.txn, WrappedTxn(message).request, caller: caller, asStepOf: call) {
-      outcome in
+    func unwrap(_ outcome: StoreReply.Outcome) {
       switch outcome {
       case .message(let response):
         call.attempt { call.reply(try WrappedTxn.answer(in: response)) }
       case .failure(let error): call.fail(error)
       }
+    }
+    try WrappedTxn(message).request.withUnsafeBytes {
+      try pipeline.writes.propose(.txn, $0, for: call, writing: request, then: unwrap)
     }
   }
 

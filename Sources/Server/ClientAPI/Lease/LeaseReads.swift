@@ -139,7 +139,7 @@ final class LeaseReads {
     guard let message = messageWithoutStore(for: read) else { return false }
     // This must come first, because the response starts the next keepalive of its stream.
     noteHeldUpStore()
-    pending.answer(StoreReply(id: read.id, outcome: .message(message)))
+    pending.waiting.take(read.id)?.waiter.answer(.message(message))
     return true
   }
 

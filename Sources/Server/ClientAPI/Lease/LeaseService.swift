@@ -24,11 +24,7 @@ final class LeaseService {
     try pipeline.callers.requireUser(call)
     if request.id == 0 { request.id = pipeline.member.ids.nextLeaseID() }
     let payload: Bytes = try request.serializedBytes()
-    func propose() throws {
-      try pipeline.writes.propose(.leaseGrant, payload, for: call, takesSpace: true)
-    }
-    guard pipeline.quotas.concernsLeases else { return try propose() }
-    try pipeline.quotas.admit(nil, for: call, propose: propose)
+    try pipeline.writes.propose(.leaseGrant, payload, for: call, takesSpace: true)
   }
 
   func revoke(_ call: Call, _ message: UnsafeRawBufferPointer) throws {

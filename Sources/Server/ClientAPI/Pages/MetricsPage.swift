@@ -103,8 +103,8 @@ final class MetricsPage {
     metrics.server.proposalsCommitted.set(pipeline.member.raftStatus.commit)
     metrics.server.proposalsApplied.set(store.applied)
     // Of all servers together.
-    metrics.server.proposalsPending.add(Int64(pipeline.pending.waiting.writes - reportedWrites))
-    reportedWrites = pipeline.pending.waiting.writes
+    let writes = pipeline.writes.queue.writes.count + pipeline.pending.waiting.writes
+    metrics.server.proposalsPending.add(Int64(writes - exchange(&reportedWrites, with: writes)))
     let memory = pipeline.member.settings.memory
     for (use, budget) in [
       ("incoming", memory.incoming), ("queued", memory.queued), ("responses", memory.responses),

@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusObservability
+import ApusScheduling
 import EtcdAPI
 import RaftActor
 import StoreActor
@@ -13,9 +14,9 @@ final class MemberView {
   let host: any ServerHost
   let metrics: MemberMetrics
   let log: EtcdLogger
-  private let admission: AdmissionController
+  let quotas: SharedQuotas
 
-  private(set) var now: Instant
+  @exclusivity(unchecked) private(set) var now: Instant
   /// The time at which a request that begins now times out.
   private(set) var deadline: Instant
   private(set) var raftStatus: RaftCore.Status
@@ -33,15 +34,26 @@ final class MemberView {
 
   var ids: RequestIDGenerator
 
+  // Exclusivity checks are off, because every call reads these.
+  /// Whether an actor's inbox is so full that all new calls are refused.
+  @exclusivity(unchecked) private(set) var isBacklogged = false
+  /// What the store can take: the rest of its quota, and nothing while it cannot keep up.
+  @exclusivity(unchecked) private(set) var writableBytes = Int.max
+  /// Whether the store had not reached the commit index of one sample by the time of the next.
+  private var isStoreBehind = false
+  private var commitSample = (nextAt: Instant.zero, index: LogIndex(0))
+  @exclusivity(unchecked) private var lastClient: ClientIdentity?
+  @exclusivity(unchecked) private var contestedUntil = Instant.zero
+
   init(
     settings: ServerSettings, host: any ServerHost, metrics: MemberMetrics, log: EtcdLogger,
-    admission: AdmissionController, ids: RequestIDGenerator
+    ids: RequestIDGenerator
   ) {
     self.settings = settings
     self.host = host
     self.metrics = metrics
     self.log = log
-    self.admission = admission
+    quotas = host.quotas
     self.ids = ids
     now = host.now
     deadline = now + settings.requestTimeout
@@ -77,13 +89,30 @@ final class MemberView {
     raftStatus = host.raftStatus
     storeStatus = host.storeStatus
     wasLearner = storeStatus.membership.isLearner(settings.member)
-    admission.observe(
-      commit: raftStatus.commit, applied: storeStatus.applied,
-      isStoreFull: storeStatus.isWriteBufferFull,
-      isBacklogged: host.store.isBacklogged || host.streamer.isBacklogged
-        || storeStatus.isBackendBacklogged)
+    isBacklogged =
+      host.store.isBacklogged || host.streamer.isBacklogged || storeStatus.isBackendBacklogged
+    if now >= commitSample.nextAt {
+      isStoreBehind = storeStatus.applied < commitSample.index
+      commitSample = (now + Limits.applyLagPatience, raftStatus.commit)
+    }
     // Under the alarm nothing is stored, and deletions should not be slowed down.
-    admission.spaceLeft = isUnderSpaceAlarm ? .max : Int(storeStatus.space.leftBytes ?? .max)
+    let spaceLeft = isUnderSpaceAlarm ? .max : Int(storeStatus.space.leftBytes ?? .max)
+    writableBytes = isApplyLagging || storeStatus.isWriteBufferFull ? 0 : max(1, spaceLeft)
+  }
+
+  /// etcd looks only at the current distance between commit and apply. Here one batch of ten
+  /// thousand clients exceeds that distance for milliseconds, so only a lag that lasts counts.
+  var isApplyLagging: Bool {
+    isStoreBehind && raftStatus.commit > storeStatus.applied + Limits.applyLagEntriesMax
+  }
+
+  var hasSeveralClients: Bool { now < contestedUntil }
+
+  /// Notes a request that the writes of other clients would delay.
+  func noteRequest(of client: ClientIdentity) {
+    guard client != lastClient else { return }
+    if lastClient != nil { contestedUntil = now + Limits.clientActivity }
+    lastClient = client
   }
 
   /// - Returns: whether another member leads than before, or none.
@@ -91,7 +120,6 @@ final class MemberView {
     guard leader != self.leader else { return false }
     self.leader = leader
     electedAt = isLeader ? now : nil
-    admission.leaderChanged()
     return true
   }
 

@@ -51,12 +51,10 @@ struct ReadCoordinator: Sendable {
 
   var isIdle: Bool { round == nil && waiting.isEmpty }
 
-  /// When Raft was asked under `id`, if that is the latest attempt.
-  func askedAt(id: UInt64) -> Instant? { lastID == id ? round?.askedAt : nil }
-
   /// A lower bound of the time at which request `id` was sent to Raft. Nil for an older round.
   func askedNoEarlierThan(id: UInt64) -> Instant? {
-    askedAt(id: id) ?? (round?.ids.contains(id) == true ? round?.startedAt : nil)
+    guard let round, round.ids.contains(id) else { return nil }
+    return lastID == id ? round.askedAt : round.startedAt
   }
 
   /// Raft has confirmed `id`.

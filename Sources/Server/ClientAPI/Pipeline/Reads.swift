@@ -19,7 +19,6 @@ enum Freshness {
 /// to a call (`for:`) or to a continuation (`then:`).
 final class Reads {
   private let member: MemberView
-  private let admission: AdmissionController
   private let callers: Callers
   private let store: StoreBatches
   private let pending: PendingRequests
@@ -31,11 +30,9 @@ final class Reads {
   private var caughtUpTo = Instant.zero
 
   init(
-    _ member: MemberView, _ admission: AdmissionController, _ callers: Callers,
-    _ store: StoreBatches, _ pending: PendingRequests
+    _ member: MemberView, _ callers: Callers, _ store: StoreBatches, _ pending: PendingRequests
   ) {
     self.member = member
-    self.admission = admission
     self.callers = callers
     self.store = store
     self.pending = pending
@@ -74,9 +71,7 @@ final class Reads {
   ) -> StoreRead {
     var read = StoreRead(id: member.ids.next(), kind: kind, caller: caller)
     read.connection = waiter.call?.connectionNumber ?? 0
-    if caller != nil {
-      admission.noteRequest(of: ClientIdentity(caller, read.connection), now: member.now)
-    }
+    if caller != nil { member.noteRequest(of: ClientIdentity(caller, read.connection)) }
     // `rounds` limits how long any linearizable read waits to begin. A long range may then take longer.
     let hasDeadline = freshness == .leases || isLimited
     pending.waiting.add(
@@ -126,9 +121,6 @@ final class Reads {
   func confirmed(_ state: RaftCore.ReadState) {
     let id = state.requestID
     if let time = rounds.askedNoEarlierThan(id: id) { leaderConfirmedAt = time }
-    if let askedAt = rounds.askedAt(id: id) {
-      admission.measured(roundTrip: member.now - askedAt, now: member.now)
-    }
     let ready = rounds.confirmed(id: id) { pending.waiting.contains($0) }
     guard !ready.isEmpty else { return }
     member.host.store.send(.read(ready, atLeast: state.index))
@@ -147,8 +139,7 @@ final class Reads {
     member.host.raft.send(.readIndex(id: id))
   }
 
-  /// A ReadIndex round takes the same route as a write, but waits neither behind the log nor for a
-  /// disk. The rounds of clients' reads serve as well, so this asks for one only if there is none.
+  /// Confirms the leadership. The rounds of clients' reads serve as well, so none is added to those.
   func askForRound() {
     if member.leader != 0, rounds.isIdle { read(.nothing, .linearizable) { _ in } }
   }

@@ -23,8 +23,6 @@ final class RequestPipeline {
   let pending: PendingRequests
   let reads: Reads
   let space: SpaceGate
-  let quotas: QuotaGate
-  let outbox: Outbox
   let writes: Writes
   let leaseReads: LeaseReads
   let peers: PeerRequests
@@ -44,29 +42,32 @@ final class RequestPipeline {
     load = LoadRecorder(host.load, seed: settings.member &+ UInt64(number))
     admission = AdmissionController(settings: settings, metrics: metrics.clients)
     member = MemberView(
-      settings: settings, host: host, metrics: metrics, log: log, admission: admission,
+      settings: settings, host: host, metrics: metrics, log: log,
       ids: RequestIDGenerator(member: settings.member, startedAt: startedAt, origin: number))
     callers = Callers(member, auth)
     store = StoreBatches(member)
-    pending = PendingRequests(member, admission, store)
-    reads = Reads(member, admission, callers, store, pending)
+    pending = PendingRequests(member, store)
+    reads = Reads(member, callers, store, pending)
     space = SpaceGate(member)
-    quotas = QuotaGate(member)
-    outbox = Outbox(member, admission, pending)
-    writes = Writes(member, admission, callers, pending, reads, outbox)
+    writes = Writes(member, callers, reads)
     leaseReads = LeaseReads(member, pending, reads)
     peers = PeerRequests(member, pending, reads, leaseReads)
     forwardedRenewals = ForwardedRenewals(member, pending, peers)
     servedRenewals = ServedRenewals(member, leaseReads)
   }
 
+  func answer(_ reply: StoreReply) {
+    guard let waiter = writes.applied(reply.id) ?? pending.waiting.take(reply.id)?.waiter else {
+      return
+    }
+    pending.answer(reply, to: waiter)
+  }
+
   /// Sends the requests of this event loop iteration to Raft, the store and the leader.
   func flush() {
     leaseReads.flush()
     forwardedRenewals.flush()
-    quotas.resume()
-    outbox.flush()
-    admission.dequeueUploads(now: member.now)
+    writes.flush()
     reads.flush()
     store.flush()
   }
@@ -75,11 +76,10 @@ final class RequestPipeline {
   func tick() {
     leaseReads.tick()
     servedRenewals.tick()
-    quotas.tick()
-    outbox.tick()
+    writes.tick()
     pending.tick()
     reads.tick()
-    if admission.tick(now: member.now) || leaseReads.shouldConfirmLeadership { reads.askForRound() }
+    if leaseReads.shouldConfirmLeadership { reads.askForRound() }
     store.tick()
   }
 
@@ -89,7 +89,7 @@ final class RequestPipeline {
   /// - Returns: whether another member leads than before, or none.
   func leaderChanged(to leader: MemberID) -> Bool {
     let isAnother = member.leaderChanged(to: leader)
-    if leader != 0 { pending.waiting.releaseWindow(proposedThrough: member.now) }
+    if leader != 0 { writes.queue.leaderChanged() }
     forwardedRenewals.recall()
     return isAnother
   }

@@ -44,8 +44,7 @@ struct WaitingCalls {
   struct Entry {
     var waiter: Waiter
     var startedAt: Instant
-    /// Nil for reads, and once a write is applied.
-    var write: PendingWrite?
+    /// True for a change of the membership, and for an applied write that is still reading.
     var isWrite: Bool
   }
 
@@ -60,48 +59,17 @@ struct WaitingCalls {
 
   /// - Parameter deadline: when to give up; nil = never.
   mutating func add(
-    _ id: UInt64, _ waiter: Waiter, write: PendingWrite? = nil, now: Instant,
-    deadline: Instant?
+    _ id: UInt64, _ waiter: Waiter, isWrite: Bool = false, now: Instant, deadline: Instant?
   ) {
-    let isWrite = write != nil
     if isWrite { writes += 1 }
-    entries.insert(
-      Entry(waiter: waiter, startedAt: now, write: write, isWrite: isWrite), at: id)
+    entries.insert(Entry(waiter: waiter, startedAt: now, isWrite: isWrite), at: id)
     if let deadline { order.append((id, deadline)) }
   }
 
   mutating func take(_ id: UInt64) -> Entry? {
     guard let entry = entries.remove(id) else { return nil }
-    if entry.isWrite {
-      writes -= 1
-      entry.write?.end()
-    }
+    if entry.isWrite { writes -= 1 }
     return entry
-  }
-
-  func write(_ id: UInt64) -> PendingWrite? { entries[id]?.write }
-
-  /// The writes that Raft has. Scans all waiting requests.
-  var sentWrites: [PendingWrite] {
-    entries.filter { $0.write?.isSent == true }.compactMap(\.value.write)
-  }
-
-  /// Returns the window of all writes that were proposed at or before `time`, because they may be
-  /// lost. Their callers keep waiting: such a write may still be committed.
-  func releaseWindow(proposedThrough time: Instant) {
-    for (_, entry) in entries.filter({ $0.write?.admittedAt ?? .never <= time }) {
-      entry.write?.releaseWindow()
-    }
-  }
-
-  /// Ends the write phase of an applied request, and removes its timeout, because its deferred
-  /// ranges may take arbitrarily long.
-  mutating func keepAsRead(_ id: UInt64) {
-    guard var entry = entries[id] else { return }
-    entry.write.take()?.end()
-    entries.insert(entry, at: id)
-    order.removeAll { $0.id == id }
-    head = 0
   }
 
   func contains(_ id: UInt64) -> Bool { entries.contains(id) }

@@ -39,7 +39,7 @@ final class Call {
   let counters: GRPCMetrics.Method
 
   var observer: (any CallObserver)?
-  /// The read or queued write that is given up when the call ends.
+  /// The read that is given up when the call ends.
   @exclusivity(unchecked) var pendingID: UInt64?
 
   /// The request of a call that takes one has arrived.
@@ -49,10 +49,6 @@ final class Call {
   @exclusivity(unchecked) var sentBytes = 0
   /// What the call counts for in the load report.
   @exclusivity(unchecked) var subject: (key: ShortKey, kind: LoadSample.Kind)?
-  /// It ends with this object, which outlives a cancellation while its write is in the Raft log.
-  var quotaReservation: QuotaGate.Reservation?
-  /// Set once it has had to wait for a write rate, or behind a write that does.
-  @exclusivity(unchecked) private(set) var share: TenantShare?
   /// Its ``AnswerWeight``.
   @exclusivity(unchecked) var answerWeight = 0
   /// A short request, for the log if it turns out to be slow.
@@ -67,13 +63,9 @@ final class Call {
   var behindParked: [Bytes] = []
   /// When it left its connection's queue of reads, if it had to wait there.
   @exclusivity(unchecked) var dequeuedAt: Instant?
-  /// Memory was reserved for its request; see ``UploadStage``.
-  @exclusivity(unchecked) var hasUpload = false
-  /// Its write was refused by admission control.
-  var wasShed = false
-  /// Whether no later write can overtake this call any more, and its ticket while one could.
-  @exclusivity(unchecked) var isOrderSettled = false
-  @exclusivity(unchecked) var ticket: ArrivalOrder.Ticket?
+  /// Its latest write, until that is settled.
+  @exclusivity(unchecked) var write: Write?
+  @exclusivity(unchecked) var upload: UploadPolicy.Grant?
 
   init(
     _ rpc: ServerCall, _ method: APIMethod, on connection: ClientConnection?,
@@ -111,6 +103,8 @@ final class Call {
     deadline.map { serviceTime.isTooLate(arrivedAt: startedAt, deadline: $0, now: now) } ?? false
   }
 
+  /// Whether earlier calls wait for the client to read responses. Only the client limits that time.
+  var hasQueuedReadsAhead: Bool { connection?.account.queuedReads ?? 0 > 0 }
   var deadline: Instant? { rpc.deadline }
   var isCancelled: Bool { rpc.isCancelled }
   var isOver: Bool { rpc.isFinished || rpc.isCancelled }
@@ -127,11 +121,14 @@ final class Call {
 
   /// Leaves the read window and the memory for uploads to others. The wait is intended, so it enters
   /// neither the estimates of flow control nor the log of slow requests.
-  func throttle(in share: TenantShare) {
-    (self.share, dequeuedAt, isTimeNoted) = (share, nil, true)
-    guard !isOver else { return }
-    rpc.weigh(0)
-    if hasUpload { pipeline.admission.endUpload(of: self, now: pipeline.member.now) }
+  func throttle() {
+    (upload, dequeuedAt, isTimeNoted) = (nil, nil, true)
+    if !isOver { rpc.weigh(0) }
+  }
+
+  func widenWindow() {
+    rpc.widenWindow()
+    connection?.touch()
   }
 
   // MARK: - Answers
@@ -212,7 +209,6 @@ final class Call {
 
   func refuseWrite(_ refusal: Refusal) {
     pipeline.member.metrics.clients.countRefusedWrite(of: clientName)
-    wasShed = true
     finish(refusal.status)
   }
 
@@ -250,9 +246,9 @@ final class Call {
 
   private func release() {
     rpc.userData = nil
-    if !isOrderSettled { pipeline.outbox.arrivals.settle(self) }
+    if let write { pipeline.writes.queue.callEnded(write) }
     if let pendingID { pipeline.pending.giveUp(pendingID) }
-    if hasUpload { pipeline.admission.endUpload(of: self, now: pipeline.member.now) }
+    upload = nil
     if let dequeuedAt {
       connection?.account.serviceTime.finished(begunAt: dequeuedAt, now: pipeline.member.now)
     }

@@ -22,11 +22,22 @@ extension ClientServer {
     return call
   }
 
+  /// Makes a request to the JSON gateway.
+  package func post(_ path: String, body: Bytes, responder: any HTTPResponder) {
+    pipeline.member.refreshTime()
+    let exchange = HTTPExchange(
+      method: "POST", target: path, headers: HTTP1Headers([]), connection: nil, responder: responder
+    )
+    services.http.serve(exchange)
+    body.withUnsafeBytes { exchange.received($0) }
+    exchange.ended()
+  }
+
   /// Announces a request that may be sent only once the call ``ServerCall/hasReservation``.
   public func announce(bytes: Int, on rpc: ServerCall) {
     pipeline.member.refreshTime()
     guard let call = rpc.userData as? Call else { return }
-    pipeline.admission.admitUpload(of: call, bytes: bytes, now: pipeline.member.now)
+    pipeline.writes.queue.announced(call, bytes: bytes)
   }
 
   /// - Parameter isLast: whether the client sends no more.
@@ -51,5 +62,5 @@ extension ClientServer {
 
 extension ServerCall {
   /// Whether memory has been reserved for the request. An HTTP/2 client sees a wider window instead.
-  public var hasReservation: Bool { (userData as? Call)?.hasUpload ?? false }
+  public var hasReservation: Bool { (userData as? Call)?.upload != nil }
 }

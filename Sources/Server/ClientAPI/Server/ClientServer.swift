@@ -116,7 +116,7 @@ public actor ClientServer {
       switch input {
       case .replies(let replies):
         for reply in replies {
-          pipeline.pending.answer(reply)
+          pipeline.answer(reply)
           connections.flushIfMany()
         }
       case .serve:

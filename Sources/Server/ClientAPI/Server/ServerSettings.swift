@@ -33,7 +33,7 @@ public struct ServerSettings: Sendable {
   public var clientQueueBytes = Limits.clientQueueBytes
   /// Shared by the servers and the store of this member.
   public var memory = MemoryBudget()
-  /// Feature gate `FastLeaseKeepAlive`: see ``OpenRenewals``.
+  /// Feature gate `FastLeaseKeepAlive`: see ``SharedLeases``.
   public var renewsWithoutStore = true
   /// `--membership=auto`: a member that a client removes must not join again by itself.
   public var barsRemovedMembers = false
@@ -76,6 +76,12 @@ extension ServerSettings {
   var electionTimeout: Duration { tickInterval * electionTicks }
   /// Calls that are faster than this are never logged as slow.
   var slowCallMin: Duration { min(slowRequest, slowApply) }
+
+  /// However high its limit, a client's queue leaves a quarter as much as it holds to other clients.
+  func hasRoomInQueue(holding bytes: Int) -> Bool {
+    bytes < clientQueueBytes && bytes / 4 < memory.requests.available
+      && memory.admits(isUrgent: false)
+  }
 }
 
 extension GRPCServerConfiguration {
@@ -91,13 +97,14 @@ extension GRPCServerConfiguration {
     // Within the time that a shutdown has.
     drainNoticeTime = .seconds(1)
     streamWindowBytes = min(
-      max(Limits.firstWindowBytesMin, settings.memory.incoming.limit / Limits.waitingUploads),
+      max(Limits.firstWindowBytesMin, settings.memory.requests.limit / Limits.waitingUploads),
       1 << 20)
     // Well below HTTP/2's largest window, because a late acknowledgement of our settings adds to it.
     wideWindowBytes = min(max(1 << 20, receiveMessageBytesMax + (1 << 16)), 1 << 30)
-    connectionWindowBytes = min(connectionWindowBytes, settings.memory.burstBytes)
+    connectionWindowBytes = min(connectionWindowBytes, settings.memory.burstBytes / 4)
     acceptsHTTP = true
     routes = APIMethod.routes
     receiveBudget = settings.memory.incoming
+    refillReserveBytes = settings.memory.requests.limit - settings.memory.burstBytes
   }
 }

@@ -68,6 +68,7 @@ final class Services {
     election = ElectionService(calls: concurrency)
     healthPages = HealthPages(pipeline: pipeline)
     metricsPage = MetricsPage(pipeline, inbox: inbox)
+    pipeline.writes.services = self
   }
 
   // MARK: - Events of calls
@@ -113,7 +114,7 @@ final class Services {
     default: break
     }
     if !client.hasValidVersion { return GRPCStatus(.invalidClientAPIVersion) }
-    if pipeline.admission.refusesCalls { return GRPCStatus(.tooManyRequests) }
+    if pipeline.member.isBacklogged { return GRPCStatus(.tooManyRequests) }
     if client.requiresLeader, pipeline.member.leader == 0 { return GRPCStatus(.noLeader) }
     return nil
   }
@@ -126,7 +127,7 @@ final class Services {
     call.hasRequest = true
     call.countReceived(bytes: message.count)
     if call.method.mayWriteKeys {
-      pipeline.outbox.arrivals.arrived(call, message, for: self)
+      pipeline.writes.arrived(call, message, for: self)
     } else {
       accept(call, message)
     }
@@ -191,16 +192,16 @@ final class Services {
 
   func handle(_ input: ServerInput) {
     switch input {
-    case .replies(let replies): for reply in replies { pipeline.pending.answer(reply) }
+    case .replies(let replies): for reply in replies { pipeline.answer(reply) }
     case .watch(let deliveries): watch.deliver(deliveries)
     case .part(let id, let message): kv.received(part: message, of: id)
     case .pieces(let answer): kv.received(answer)
     case .reads(let states): for state in states { pipeline.reads.confirmed(state) }
     case .softState(let state): leaderChanged(to: state.leader, term: state.term)
     case .proposalsDropped(let ids, let reason): dropped(ids, reason)
-    case .proposalsReturned(let ids): pipeline.outbox.returned(ids)
-    case .proposalsResumed: pipeline.outbox.resume()
-    case .deferred(let id): pipeline.pending.deferred(id)
+    case .proposalsReturned(let ids): pipeline.writes.returned(ids)
+    case .proposalsResumed: pipeline.writes.queue.resume()
+    case .deferred(let id): pipeline.pending.deferred(id, for: pipeline.writes.applied(id))
     case .exported(let id, let result): maintenance.exported(id, result)
     case .chunks(let id, let chunks, let isLast):
       maintenance.received(chunks: chunks, of: id, isLast: isLast)
@@ -280,10 +281,9 @@ final class Services {
   private func dropped(_ ids: [UInt64], _ reason: RaftCore.DropReason) {
     for id in ids where !cluster.dropped(id, reason) {
       pipeline.member.metrics.server.proposalsFailed.increment()
-      switch reason {
-      case .overloaded: pipeline.pending.fail(id, .tooManyRequests)
-      case .noLeader, .transferInProgress, .notMember: pipeline.pending.fail(id, .timeout)
-      }
+      let error: EtcdError = reason == .overloaded ? .tooManyRequests : .timeout
+      pipeline.writes.dropped(id, error)
+      pipeline.pending.fail(id, error)
     }
   }
 
@@ -293,10 +293,7 @@ final class Services {
     let now = pipeline.member.now
     pipeline.tick()
     // Most clients enforce their own deadlines. This handles the others.
-    if ticks % 5 == 0 {
-      pipeline.pending.endOverdue()
-      pipeline.outbox.releaseWindowOfLostWrites()
-    }
+    if ticks % 5 == 0 { pipeline.pending.endOverdue() }
     watch.tick()
     leaderlessTicks = pipeline.member.leader == 0 ? leaderlessTicks + 1 : 0
     if !isElectionYoung { endWaitForLeader() }
@@ -320,7 +317,7 @@ final class Services {
   private func shutDown() {
     guard !isShuttingDown else { return }
     isShuttingDown = true
-    pipeline.quotas.rates.shutDown()
+    pipeline.writes.queue.shutDown()
     watch.shutDown()
     lease.shutDown()
     concurrency.shutDown()

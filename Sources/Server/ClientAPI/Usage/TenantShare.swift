@@ -2,25 +2,21 @@ import ApusScheduling
 
 /// The memory and the streams that one prefix's writes hold while they wait for its write rate.
 ///
-/// They may wait for minutes. So all tenants together get half of the memory for queued requests,
+/// They may wait for minutes. So all tenants together get a quarter of the memory for requests,
 /// and each holds no more of that, or of a connection's streams, than it leaves for others.
 final class TenantShare {
   /// One waiting write. Its resources are returned when it is destroyed.
   final class Place {
-    private let share: TenantShare
+    let share: TenantShare
     private let connection: UInt64
     private let ofTenant: Permit
-    private let ofMember: Permit
 
-    /// The call gives back what it holds of resources that other tenants use too.
     init(for call: Call, in share: TenantShare) {
       let bytes = call.requestBytes + Limits.callOverheadBytes
       self.share = share
       connection = call.connectionID
       ofTenant = Permit(of: share.memory, bytes: bytes)
-      ofMember = Permit(of: call.pipeline.member.settings.memory.queued, bytes: bytes)
       share.streams[connection, default: 0] += 1
-      call.throttle(in: share)
     }
 
     deinit {
@@ -41,12 +37,12 @@ final class TenantShare {
 
   /// Small writes to quiet keys have a reserve, so that a flood does not lock them out.
   func hasRoom(for call: Call, isKeyBusy: Bool) -> Bool {
-    let admission = call.pipeline.admission
+    let settings = call.pipeline.member.settings
     let parts = isKeyBusy || call.requestBytes > Limits.writeQuantum ? 1 : 2
-    let memoryLeft = admission.settings.memory.queued.limit / 2 - allTenants.used
+    let memoryLeft = settings.memory.requests.limit / 4 - allTenants.used
     let held = streams[call.connectionID] ?? 0
-    return admission.hasRoomInQueue(holding: memory.used / parts)
+    return settings.hasRoomInQueue(holding: memory.used / parts)
       && memory.used / parts < memoryLeft
-      && held / parts < (admission.settings.maxConcurrentStreams ?? .max) - held
+      && held / parts < (settings.maxConcurrentStreams ?? .max) - held
   }
 }

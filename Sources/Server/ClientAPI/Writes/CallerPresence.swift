@@ -57,8 +57,8 @@ struct CallerPresence {
     }
   }
 
-  func check(_ write: PendingWrite, now: Instant) -> Verdict {
-    guard let call = write.call else { return now < write.sendBy ? .waits : .left }
+  func check(_ write: Write, now: Instant) -> Verdict {
+    guard let call = write.call else { return now < write.time.sendBy ? .waits : .left }
     if call.isOver || call.deadline ?? .never <= now { return .left }
     guard let connection = call.connection else { return .waits }
     let mayHaveBacklog =
@@ -83,14 +83,14 @@ struct CallerPresence {
     return .unknown
   }
 
-  private func isImmediate(_ write: PendingWrite, of call: Call, closedAt: Instant, now: Instant)
+  private func isImmediate(_ write: Write, of call: Call, closedAt: Instant, now: Instant)
     -> Bool
   {
     // Hashing a password can take longer than a tick on an idle member.
     let isHashed = call.method == .userAdd || call.method == .userChangePassword
     // A pipelined request starts only when the one before it has been answered.
     let since = min(call.startedAt, closedAt)
-    return since > resumedAt && write.admittedAt == write.arrivedAt
+    return since > resumedAt && write.seat.admittedAt == write.time.start
       && (isHashed || now < since + tickInterval)
   }
 }

@@ -1,119 +1,247 @@
+import ApusActors
 import ApusBase
+import ApusHTTP
 import ApusObservability
+import ApusScheduling
 import EtcdAPI
 import RaftActor
 import StoreActor
 import SwiftProtobuf
 
-/// Turns requests into Raft entries, and submits them to admission control and the ``Outbox``. A
-/// result goes either straight to a call (`for:`) or to a continuation (`then:`).
+/// Turns requests into Raft entries, steps the ``WriteQueue`` and performs its effects.
 final class Writes {
-  private let member: MemberView
-  private let admission: AdmissionController
-  private let callers: Callers
-  private let pending: PendingRequests
-  private let reads: Reads
-  private let outbox: Outbox
+  typealias Kind = InternalRequestEnvelope.Kind
+  typealias Step = (StoreReply.Outcome) -> Void
 
-  init(
-    _ member: MemberView, _ admission: AdmissionController, _ callers: Callers,
-    _ pending: PendingRequests, _ reads: Reads, _ outbox: Outbox
-  ) {
+  // Exclusivity checks are off, because every write uses the queue. It calls nothing back.
+  @exclusivity(unchecked) var queue: WriteQueue
+  weak var services: Services?
+  private let member: MemberView
+  private let callers: Callers
+  private let reads: Reads
+  /// Writes that timed out after they were sent, and whose result is still of interest.
+  private var timedOut: [UInt64: (since: Instant, step: Step)] = [:]
+
+  init(_ member: MemberView, _ callers: Callers, _ reads: Reads) {
     self.member = member
-    self.admission = admission
     self.callers = callers
-    self.pending = pending
     self.reads = reads
-    self.outbox = outbox
+    queue = WriteQueue(member)
   }
+
+  // MARK: - Requests
+
+  /// Has `services` accept a request that may write keys, now or after its predecessors.
+  func arrived(_ call: Call, _ message: UnsafeRawBufferPointer, for services: Services) {
+    let write = call.write ?? queue.add(for: call)
+    if queue.arrived(write, of: call, message) {
+      services.accept(call, message)
+      guard case .waiting(let obstacle) = write.state, obstacle < .window else { return }
+      let keys = WrittenKeys(call.method, Bytes(message))
+      queue.keepOrder(of: write, keys, connection: call.connectionID)
+    } else if call.hasQueuedReadsAhead {
+      member.metrics.clients.countHeldReads(1, of: call.clientName)
+    }
+  }
+
+  /// The call's request has turned out to write no keys.
+  func withdraw(_ call: Call) { if let write = call.write { queue.settle(write) } }
 
   /// Proposes a client's request on its behalf, without encoding it again.
   ///
-  /// - Parameter takesSpace: whether the request is refused under the NOSPACE alarm.
-  /// - Parameter operations: how many operations the store may have to apply.
+  /// - Parameters:
+  ///   - txn: what it writes. It is needed only if a prefix quota may concern it.
+  ///   - takesSpace: whether the request is refused under the NOSPACE alarm.
+  ///   - operations: how many operations the store may have to apply.
+  ///   - step: receives the result instead of the call, exactly once, even if the call has ended.
+  ///   - onLateResult: runs if the request is applied after `step` was told of a timeout.
   func propose(
-    _ kind: InternalRequestEnvelope.Kind, _ message: UnsafeRawBufferPointer, for call: Call,
-    takesSpace: Bool = false, operations: Int = 1
+    _ kind: Kind, _ message: UnsafeRawBufferPointer, for call: Call, writing txn: Txn? = nil,
+    takesSpace: Bool = false, operations: Int = 1, then step: Step? = nil, onLateResult: Step? = nil
   ) throws {
-    // The client may have left while an earlier step of the call waited for a leader.
-    guard !call.isOver else { return }
     let caller = try callers.caller(of: call)
-    if takesSpace, member.isUnderSpaceAlarm {
-      return proposeUnderAlarm(kind, Bytes(message), for: call)
+    let write = call.write.flatMap { $0.waiter == nil ? $0 : nil } ?? queue.add(for: call)
+    write.bytes = entry(kind, message, id: write.id, by: caller)
+    call.remember(entry: write.bytes)
+    try checkSize(of: write)
+    write.waiter = step.map { .detachedStep(call, $0) } ?? .call(call)
+    write.onLateResult = onLateResult
+    write.seat.cost = write.bytes.count + max(0, operations - 1) * Limits.operationCost
+    if kind.isUrgent, write.seat.isSmall { write.seat.urgentKind = kind }
+    guard
+      call.upload != nil || member.settings.memory.admits(isUrgent: write.seat.urgentKind != nil)
+    else { return queue.fail(write, .refused(.memoryFull)) }
+    if txn != nil || kind == .leaseGrant || member.isUnderSpaceAlarm {
+      write.quota = QuotaRequest(
+        txn, grantsLease: kind == .leaseGrant, takesSpace: takesSpace, by: caller, at: member)
     }
-    let id = member.ids.next()
-    let entry = InternalRequestEnvelope.wrap(
-      field: kind.rawValue, payload: message, requestID: id, username: caller.name.bytes,
-      authRevision: caller.revisionInLog(under: member.storeStatus.rules))
-    call.remember(entry: entry)
-    guard entry.count <= member.settings.maxRequestBytes else { throw EtcdError.requestTooLarge }
-    switch admit(kind, id, entry, operations: operations, of: call, by: caller) {
-    case .refused(let refusal): call.refuseWrite(refusal)
-    case .accepted(let write):
-      submit(write, entry, .call(call))
-      if write.stage == .queued { call.pendingID = id }
-      outbox.arrivals.settle(call)
-    }
+    let client = ClientIdentity(caller, call.connectionNumber)
+    member.noteRequest(of: client)
+    queue.submit(write, of: client)
   }
 
-  func propose(
-    _ kind: InternalRequestEnvelope.Kind, _ payload: Bytes, for call: Call, takesSpace: Bool = false
-  ) throws {
-    try payload.withUnsafeBytes {
-      try propose(kind, $0, for: call, takesSpace: takesSpace)
-    }
+  func propose(_ kind: Kind, _ payload: Bytes, for call: Call, takesSpace: Bool = false) throws {
+    try payload.withUnsafeBytes { try propose(kind, $0, for: call, takesSpace: takesSpace) }
   }
 
-  /// Proposes a request of a service or of the member. It bypasses the clients' admission queues,
-  /// unless it changes keys for a client whose earlier writes are queued.
+  /// Proposes a request of a service or of the member, which waits for no quota and no window.
   ///
   /// - Parameters:
   ///   - caller: the user on whose behalf it is proposed. By default, the member itself.
   ///   - call: the request is not sent after this call has ended.
-  ///   - sendBy: see ``PendingWrite/sendBy``.
+  ///   - sendBy: nor is it sent after this time.
   ///   - step: runs exactly once, even if the call has ended.
-  ///   - onLateResult: runs if the request is applied after `step` was told of a timeout.
   func propose(
-    _ kind: InternalRequestEnvelope.Kind, _ payload: Bytes, caller: AuthCaller = .anonymous,
-    asStepOf call: Call? = nil, sendBy: Instant = .never,
-    then step: @escaping (StoreReply.Outcome) -> Void,
-    onLateResult: ((StoreReply.Outcome) -> Void)? = nil
+    _ kind: Kind, _ payload: Bytes, caller: AuthCaller = .anonymous, asStepOf call: Call? = nil,
+    sendBy: Instant = .never, then step: @escaping Step
   ) throws(EtcdError) {
-    let id = member.ids.next()
-    let entry = InternalRequestEnvelope.wrap(
-      kind, payload: payload, requestID: id, username: caller.name.bytes,
-      authRevision: caller.revisionInLog(under: member.storeStatus.rules))
-    guard entry.count <= member.settings.maxRequestBytes else { throw .requestTooLarge }
-    let write: PendingWrite
-    if let call, kind == .txn,
-      admission.hasQueuedWrites(of: ClientIdentity(caller, call.connectionNumber))
-    {
-      guard case .accepted(let queued) = admit(kind, id, entry, operations: 1, of: call, by: caller)
-      else { throw .tooManyRequests }
-      write = queued
-    } else {
-      guard admission.allowsAtOnce(kind, bytes: entry.count) else { throw .tooManyRequests }
-      write = admission.admitAtOnce(
-        id: id, bytes: entry.count, deadline: member.deadline, now: member.now)
-    }
-    (write.sendBy, write.onLateResult) = (sendBy, onLateResult)
-    submit(write, entry, .detachedStep(call, step))
-    if let call, kind == .txn { outbox.arrivals.settle(call) }
+    let isSmall = payload.count <= Limits.writeQuantum
+    guard member.settings.memory.admits(isUrgent: kind.isUrgent),
+      kind.isUrgent || member.writableBytes > 0 || isSmall && !member.isApplyLagging
+    else { throw .tooManyRequests }
+    let write = queue.add(for: call)
+    write.bytes = payload.withUnsafeBytes { entry(kind, $0, id: write.id, by: caller) }
+    try checkSize(of: write)
+    (write.waiter, write.time.sendBy) = (.detachedStep(call, step), min(sendBy, write.time.sendBy))
+    queue.submit(write, of: nil)
   }
 
-  /// Proposes a definition of quotas, which must also be possible under the NOSPACE alarm.
-  ///
-  /// An exception in the state machine would make etcd members and older releases diverge. So one
-  /// batch of entries clears the alarms, writes, and raises them again. If a failover cuts the batch
-  /// short, the next write that does not fit raises the alarm.
-  func proposeDespiteAlarm(
-    _ kind: InternalRequestEnvelope.Kind, _ payload: Bytes, for call: Call
-  ) throws {
+  /// Proposes a v2 request, which etcd before 3.6 uses for member attributes and the cluster
+  /// version.
+  func propose(_ request: LegacyRequest, then step: @escaping Step) {
+    let write = queue.add(for: nil)
+    var request = request
+    request.id = write.id
+    (write.bytes, write.waiter) = (request.encoded(), .step(nil, step))
+    queue.submit(write, of: nil)
+  }
+
+  private func entry(
+    _ kind: Kind, _ message: UnsafeRawBufferPointer, id: UInt64, by caller: AuthCaller
+  ) -> Bytes {
+    InternalRequestEnvelope.wrap(
+      field: kind.rawValue, payload: message, requestID: id, username: caller.name.bytes,
+      authRevision: caller.revisionInLog(under: member.storeStatus.rules))
+  }
+
+  private func checkSize(of write: Write) throws(EtcdError) {
+    guard write.bytes.count > member.settings.maxRequestBytes else { return }
+    queue.settle(write)
+    throw .requestTooLarge
+  }
+
+  // MARK: - Results
+
+  /// - Returns: who waits for this result, if it is that of a write.
+  func applied(_ id: UInt64) -> Waiter? {
+    if let write = queue.writes[id] { return queue.applied(write) }
+    return timedOut.isEmpty ? nil : timedOut.removeValue(forKey: id).map { .step(nil, $0.step) }
+  }
+
+  func dropped(_ id: UInt64, _ error: EtcdError) {
+    if let write = queue.writes[id] { queue.settle(write)?.answer(.failure(error)) }
+  }
+
+  func returned(_ ids: [UInt64]) {
+    if queue.returned(ids) { member.host.raft.send(.resumeProposals(id: member.ids.next())) }
+  }
+
+  // MARK: - Effects
+
+  /// Sends all writes that may go, as one batch.
+  func flush() {
+    // The process may have been paused since the time was cached.
+    if queue.writes.count > 0 { member.refreshTime() }
+    repeat {
+      repeat { queue.poll() } while performEffects()
+      let batch = queue.takeBatch()
+      if !batch.isEmpty {
+        member.host.raft.send(.propose(ids: batch.map(\.id), payloads: batch.map(\.bytes)))
+      }
+    } while performEffects()
+  }
+
+  /// One heartbeat interval has passed.
+  func tick() {
+    queue.tick()
+    performEffects()
+    // The log keeps the order of this member's proposals, so no result follows that of a later one.
+    timedOut = timedOut.filter { $1.since >= queue.window.lastApplied.admittedAt }
+  }
+
+  /// - Returns: whether there were any. They may have made room, or submitted further writes.
+  @discardableResult private func performEffects() -> Bool {
+    guard queue.effects.count > 0 else { return false }
+    while let effect = queue.effects.popFirst() {
+      switch effect {
+      case .receive(let call): call.widenWindow()
+      case .serve(let call, let message):
+        if !call.isOver { message.withUnsafeBytes { services?.accept(call, $0) } }
+      case .catchUp(let write): catchUp(write)
+      case .throttled(let call): call.throttle()
+      case .held(let call): member.metrics.clients.countHeldWrite(of: call.clientName)
+      case .failed(_, let waiter, .error(let error), _): waiter.answer(.failure(error))
+      case .failed(_, .call(let call), .refused(let refusal), _): call.refuseWrite(refusal)
+      case .failed(_, let waiter, .refused, _): waiter.answer(.failure(.tooManyRequests))
+      case .failed(let write, let waiter, .timedOut, let wasSent):
+        timeOut(write, waiter, wasSent: wasSent)
+      }
+    }
+    return true
+  }
+
+  private func timeOut(_ write: Write, _ waiter: Waiter, wasSent: Bool) {
+    if wasSent, let step = write.onLateResult { timedOut[write.id] = (member.now, step) }
+    // The requests that an HTTP/1.1 client has pipelined behind this one are just as late.
+    if !wasSent, let connection = waiter.origin?.connection, connection.halfClosedAt != nil {
+      connection.shutdown(now: member.now)
+    }
+    member.metrics.server.proposalsFailed.increment()
+    waiter.answer(.failure(member.timeoutCause.error(startedAt: write.time.start)))
+  }
+
+  /// Reads the sizes of the write's keys, and checks its caller and the alarm as of that read.
+  private func catchUp(_ write: Write) {
+    guard let call = write.call else { return }
+    let keys = write.quota?.txn?.sizedKeys ?? []
+    if write.place != nil { call.rpc.weigh(call.answerWeight) }
+    reads.read(.valueSizes(keys), asOf: call) { [self] outcome in
+      guard let request = write.quota else { return }
+      member.refreshStatus()
+      do {
+        switch outcome {
+        case .failure(let error): throw error
+        case .message(let sizes): request.sizes = ValueSizes.decode(sizes, of: keys)
+        }
+        (request.caller, request.needsCatchUp) = (try callers.caller(of: call), false)
+        try request.checkPermissions(at: member)
+        try resubmit(write, request)
+      } catch {
+        queue.fail(write, .error(error as? EtcdError ?? .invalidAuthToken))
+      }
+    }
+  }
+
+  /// Under the NOSPACE alarm every member would refuse the write when applying it, and the attempt
+  /// would only use up more of a nearly full disk. But quotas must still be definable, and an
+  /// exception in the state machine would make etcd members and older releases diverge. So one batch
+  /// clears the alarms, writes, and raises them again. If a failover cuts the batch short, the next
+  /// write that does not fit raises the alarm.
+  private func resubmit(_ write: Write, _ request: QuotaRequest) throws {
+    // An entry names the revision of the users, and is refused if that is outdated.
+    if case .request(let old) = try EntryPayload(write.bytes), let kind = old.kind {
+      write.bytes = write.bytes[old.payload].withUnsafeBytes {
+        entry(kind, $0, id: write.id, by: request.caller)
+      }
+    }
+    guard request.takesSpace, member.isUnderSpaceAlarm else { return queue.caughtUp(write) }
     let alarms = member.storeStatus.alarms
     // In etcd before 3.6, clearing one kind of alarm also lifts the other.
-    guard !call.isOver, !alarms.isEmpty, alarms.allSatisfy({ $0.kind == .nospace }) else {
-      return try propose(kind, payload, for: call, takesSpace: true)
+    guard request.txn?.onlySetsQuotas == true, alarms.allSatisfy({ $0.kind == .nospace }) else {
+      throw EtcdError.noSpace
     }
+    // This write must not overtake them, and behind them it would miss the batch.
+    guard !queue.window.hasQueued(write.seat.account) else { throw EtcdError.tooManyRequests }
     func setAlarms(_ action: Etcdserverpb_AlarmRequest.AlarmAction) throws {
       for alarm in alarms {
         var request = Etcdserverpb_AlarmRequest()
@@ -121,59 +249,17 @@ final class Writes {
         try propose(.alarm, try request.serializedBytes()) { _ in }
       }
     }
-    let caller = try callers.caller(of: call)
-    // This write must not overtake them, and behind them it would miss the batch.
-    guard !admission.hasQueuedWrites(of: ClientIdentity(caller, call.connectionNumber)) else {
-      throw EtcdError.tooManyRequests
-    }
     defer { try? setAlarms(.activate) }
     try setAlarms(.deactivate)
-    try propose(kind, payload, caller: caller, asStepOf: call, then: Waiter.call(call).answer)
+    queue.submit(write, of: nil)
   }
+}
 
-  /// Proposes a v2 request, which etcd before 3.6 uses for member attributes and the cluster
-  /// version.
-  func propose(_ request: LegacyRequest, then step: @escaping (StoreReply.Outcome) -> Void) {
-    var request = request
-    request.id = member.ids.next()
-    let write = admission.admitAtOnce(
-      id: request.id, bytes: 0, deadline: member.deadline, now: member.now)
-    submit(write, request.encoded(), .step(nil, step))
-  }
-
-  private func admit(
-    _ kind: InternalRequestEnvelope.Kind, _ id: UInt64, _ entry: Bytes, operations: Int,
-    of call: Call, by caller: AuthCaller
-  ) -> AdmissionController.WriteDecision {
-    let decision = admission.admitWrite(
-      kind, id: id, bytes: entry.count, operations: operations,
-      of: ClientIdentity(caller, call.connectionNumber),
-      deadline: min(member.deadline, call.deadline ?? .never), now: member.now)
-    if case .accepted(let write) = decision, write.stage == .queued {
-      member.metrics.clients.countHeldWrite(of: call.clientName(caller))
-    }
-    return decision
-  }
-
-  private func submit(_ write: PendingWrite, _ entry: Bytes, _ waiter: Waiter) {
-    (write.entry, write.call) = (entry, waiter.origin)
-    pending.waiting.add(
-      write.id, waiter, write: write, now: member.now, deadline: member.deadline
-    )
-    if write.stage == .admitted { outbox.append(write) }
-  }
-
-  /// Catches up with the leader, in case the alarm has been disarmed, and proposes the write only
-  /// if it has.
-  ///
-  /// Under the alarm, every member would refuse the write when applying it. Each attempt would only
-  /// use up more of a nearly full disk for the WAL.
-  private func proposeUnderAlarm(
-    _ kind: InternalRequestEnvelope.Kind, _ payload: Bytes, for call: Call
-  ) {
-    reads.catchUp(for: call) {
-      guard !self.member.isUnderSpaceAlarm else { throw EtcdError.noSpace }
-      try self.propose(kind, payload, for: call)
+extension InternalRequestEnvelope.Kind {
+  fileprivate var isUrgent: Bool {
+    switch self {
+    case .compaction, .leaseGrant, .leaseRevoke, .alarm: true
+    default: false
     }
   }
 }

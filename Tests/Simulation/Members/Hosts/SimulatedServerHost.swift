@@ -58,7 +58,7 @@ final class SimulatedServerHost: ServerHost {
     outbox.add(.answerPeer(request, outcome))
   }
 
-  // No member has a quota, and no call comes as JSON or over a connection.
+  // No member has a space quota, and no call comes over a socket.
   func quotaExceeded() {}
   func runAside(_ thread: SideThread, _ work: @escaping @Sendable () -> Void) { work() }
   func connectionsEnded(of server: Int) {}

@@ -81,7 +81,7 @@ final class ClientConnection: GRPCServerDelegate {
     backlog.receivedBytes += bytes.count
     if let session {
       if !session.receive(bytes, now: now) { return sessionEnded(session) }
-      endpoint.services.pipeline.admission.slowDownBurst(of: session)
+      if session.firstWindowBytes > Limits.callOverheadBytes { setFirstWindow(of: session) }
       // Most requests are answered later, and their responses schedule the flush.
       if session.wantsWrite { touch() }
       serveQueuedReads()
@@ -89,6 +89,14 @@ final class ClientConnection: GRPCServerDelegate {
       http1?.receive(bytes, now: now)
       touch()
     }
+  }
+
+  /// A narrow first window holds no more than a waiting call costs anyway.
+  private func setFirstWindow(of session: GRPCServerSession) {
+    let (pipeline, narrow) = (endpoint.services.pipeline, Limits.callOverheadBytes)
+    let narrows = pipeline.writes.queue.uploads.narrowsWindow(
+      of: id, openCalls: session.openCallCount, isNarrow: session.firstWindowBytes == narrow)
+    session.setFirstWindow(bytes: narrows ? narrow : pipeline.session.streamWindowBytes)
   }
 
   private func sniff(_ bytes: UnsafeRawBufferPointer, now: Instant) {
@@ -209,11 +217,7 @@ final class ClientConnection: GRPCServerDelegate {
     if let session {
       if isLingering || !session.tick(now: now) { close() }
       endpoint.services.pipeline.admission.pruneReads(of: self, now: now)
-      if endpoint.services.pipeline.admission.isBurstOver(onConnection: id) {
-        session.setFirstWindow(bytes: endpoint.services.pipeline.session.streamWindowBytes)
-      } else {
-        endpoint.services.pipeline.admission.slowDownBurst(of: session)
-      }
+      setFirstWindow(of: session)
       touch()
     } else if let since = owingSince, now - since > Self.headTime {
       close()
@@ -270,12 +274,11 @@ final class ClientConnection: GRPCServerDelegate {
 
   func call(_ rpc: ServerCall, announced byteCount: Int) {
     guard let call = rpc.userData as? Call else { return }
-    // A narrow window is meant for requests that carry values. Others must not wait behind them.
-    guard
-      call.method == .put || call.method == .txn
-        || byteCount > call.pipeline.session.streamWindowBytes
-    else { return rpc.widenWindow() }
-    call.pipeline.admission.admitUpload(of: call, bytes: byteCount, now: call.pipeline.member.now)
+    // Only requests that carry values wait for memory. Keepalives and reads must not wait behind them.
+    guard call.method == .put || call.method == .txn, !call.hasRequest else {
+      return rpc.widenWindow()
+    }
+    call.pipeline.writes.queue.announced(call, bytes: byteCount)
   }
 
   func callHalfClosed(_ call: ServerCall) { endpoint.services.clientFinished(call) }

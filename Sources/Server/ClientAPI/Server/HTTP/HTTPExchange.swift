@@ -1,8 +1,8 @@
-import ApusBase
-import ApusHTTP
+package import ApusBase
+package import ApusHTTP
 
 /// Writes the response of an exchange. There is one implementation per HTTP version.
-protocol HTTPResponder: AnyObject {
+package protocol HTTPResponder: AnyObject {
   /// - Parameter length: bytes of the body if known; nil = it ends with `end`.
   func begin(status: Int, headers: [HTTPField], length: Int?)
   func send(_ body: Bytes)

@@ -1,0 +1,69 @@
+import ApusBase
+import ApusScheduling
+import ApusUsage
+import EtcdAPI
+import StoreActor
+
+/// What a write or the grant of a lease asks of the quotas, and how far it has got with them. It
+/// counts as in flight under those that it has passed, until it is destroyed.
+final class QuotaRequest {
+  /// Nil for the grant of a lease, and for a write that only the alarm concerns.
+  let txn: Txn?
+  let grantsLease: Bool
+  /// Whether it is refused under the NOSPACE alarm.
+  let takesSpace: Bool
+  var caller: AuthCaller
+  var needsCatchUp: Bool
+  /// The sizes of the values that it replaces; nil until they have been read.
+  var sizes: [Bytes: Int]?
+  /// The use of its quotas before each read of the sizes.
+  var usesBeforeReads: [[Int]] = []
+  /// The tenant for whose write rate it last had to wait.
+  var share: TenantShare?
+  /// The write rates that it has passed, by prefix.
+  var rates: [Bytes: SharedPermit] = [:]
+  var reserved: [(lane: QuotaPolicy.Lane, charge: QuotaCharge)] = []
+
+  /// Fails if neither a quota nor the alarm concerns the request.
+  init?(
+    _ txn: Txn?, grantsLease: Bool, takesSpace: Bool, by caller: AuthCaller, at member: MemberView
+  ) {
+    needsCatchUp = takesSpace && member.isUnderSpaceAlarm || txn?.mayChangeQuotas == true
+    guard needsCatchUp || (txn != nil || grantsLease) && !member.quotas.isEmpty else { return nil }
+    self.txn = txn
+    self.grantsLease = grantsLease
+    self.takesSpace = takesSpace
+    self.caller = caller
+    guard let txn, !needsCatchUp else { return }
+    // A put that keeps its value stores it again, and only the store knows how large it is.
+    let hidesSize = txn.containsOperation {
+      if case .put(let put) = $0 { put.ignoreValue } else { false }
+    }
+    // A caller without permission must not use up the queue of another tenant.
+    let isDenied = (try? member.storeStatus.auth.checkTxn(caller, txn, nil)) == nil
+    needsCatchUp = (hidesSize || isDenied) && !claims(at: member).isEmpty
+  }
+
+  deinit {
+    for (lane, charge) in reserved { lane.inFlight = lane.inFlight.combined(with: charge, by: -) }
+  }
+
+  func claims(at member: MemberView) -> [QuotaClaim] {
+    let table = member.quotas.table
+    if let txn { return table.claims(of: txn, sizes: sizes ?? [:]) }
+    return grantsLease ? table.claims(ofLeaseFor: caller.name, member.storeStatus.auth) : []
+  }
+
+  func checkPermissions(at member: MemberView) throws {
+    guard let txn else { return }
+    try member.storeStatus.auth.checkTxn(caller, txn, nil)
+    guard txn.mayChangeQuotas else { return }
+    try member.quotas.table.checkDefinitions(in: txn, by: caller, member.storeStatus.auth)
+    if !member.allMembersKnowLeaseLimits, member.quotas.table.addsLeaseLimit(txn) {
+      throw EtcdError(
+        .failedPrecondition,
+        "apus: a limit on leases needs all members to be reachable and to run Apus 0.3.0 or later, "
+          + "because an older member would ignore the whole quota")
+    }
+  }
+}

@@ -1,0 +1,53 @@
+import ApusBase
+import ApusHTTP
+import ApusScheduling
+import EtcdAPI
+import Testing
+
+@testable import ApusClientAPI
+
+/// A member that grants 16 MiB at a time.
+@Suite struct UploadTests {
+  private let server: TestServer
+
+  init() throws { server = try TestServer { $0.memory = MemoryBudget(bytes: 64 << 20) } }
+
+  private func announce(_ bytes: Int, on connection: UInt64, timeout: Duration? = nil) throws
+    -> Call
+  {
+    let call = try #require(server.open(.put, timeout: timeout).rpc.userData as? Call)
+    call.connectionNumber = connection
+    server.pipeline.writes.queue.announced(call, bytes: bytes)
+    server.pipeline.flush()
+    return call
+  }
+
+  @Test func aConnectionGetsItsGrantsInOrderAndLeavesSomeToOthers() throws {
+    let calls = try (0..<6).map { _ in try announce(4 << 20, on: 1) }
+    var granted: [Int] { calls.indices.filter { calls[$0].upload != nil } }
+    #expect(granted == [0, 1, 2])
+    for number in [3, 0] { server.cancel(calls[number].rpc) }
+    server.pipeline.flush()
+    #expect(granted == [1, 2, 4])
+    let other = try announce(1 << 20, on: 2)
+    #expect(other.upload != nil)
+    for call in calls + [other] { server.cancel(call.rpc) }
+    #expect(server.pipeline.member.settings.memory.uploads.used == 0 && server.openRequests == 0)
+  }
+
+  @Test func silentClientsDelayNoSmallWriteAndLoseTheirGrants() throws {
+    for connection: UInt64 in 1...4 { _ = try announce(4 << 20, on: connection) }
+    let (small, large) = (try announce(20_000, on: 5), try announce(1 << 20, on: 6))
+    #expect(small.upload != nil && large.upload == nil)
+    server.wait(.seconds(Limits.slowClientPatienceSeconds))
+    #expect(large.upload != nil)
+  }
+
+  @Test func onlyItsClientsDeadlineEndsAnUpload() throws {
+    let (hasty, patient) = (
+      try announce(1 << 20, on: 1, timeout: .seconds(2)), try announce(1 << 20, on: 2)
+    )
+    server.wait(.seconds(60))
+    #expect(hasty.isOver && !patient.isOver)
+  }
+}
