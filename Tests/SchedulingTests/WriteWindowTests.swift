@@ -78,6 +78,18 @@ struct WriteWindowTests {
     #expect(latency < .seconds(1))
   }
 
+  @Test func aDiskWithLittleBandwidthIsNotTakenForSlowSyncs() {
+    var (window, now) = (WriteWindow(fixedBytes: nil), Instant.zero)
+    for round in 0..<200 {
+      let (load, start) = (round == 0 ? Self.writeBytes : window.bytes, now)
+      now = now + .seconds(Double(load) / 5e6)
+      window.applied(
+        cost: Self.writeBytes, load: load, passed: load, admittedAt: start, timeout: .seconds(7),
+        now: now)
+      #expect(now - start < .seconds(2))
+    }
+  }
+
   @Test func responsesInBatchesDoNotWidenIt() {
     var window = WriteWindow(fixedBytes: nil)
     for batch in 0..<100 {

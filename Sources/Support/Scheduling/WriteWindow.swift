@@ -39,13 +39,16 @@ public struct WriteWindow: Sendable {
   /// What small writes may have in flight although the window is full.
   public var smallBytes: Int { adapts ? min(Self.reserveBytes, bytes) : 0 }
 
-  private var latency: Duration { max(fastest, slowed) }
+  public var latency: Duration { max(fastest, slowed) }
 
   /// Whether all writes in flight have arrived within two latencies. The window then holds any
   /// amount, so that a burst shares one sync of a slow disk, as in etcd.
   public func keepsUp(oldestWait: Duration) -> Bool {
     timelyBytes == nil && oldestWait < latency + latency
   }
+
+  /// A sent write has run out of time, so the window may be too wide.
+  public mutating func timedOut() { (slowed, latencyBytes) = (.zero, 0) }
 
   /// - Parameters:
   ///   - load: the fair cost of all that was in flight when the write was sent, its own included.
@@ -65,9 +68,12 @@ public struct WriteWindow: Sendable {
     guard admittedAt >= round.start else { return }
     let silence = exchange(&round, with: (now, .zero)).longestSilence
 
-    let queueing = Limits.writeQueueTime * (Double(max(load, passed)) / Double(queueBytes))
-    let isSlowed = took - queueing > max(latency, Limits.writeQueueTime / 2)
-    slowed = isSlowed ? took : max(took - queueing, min(slowed, took) * 0.98)
+    slowed = min(slowed, took) * 0.98
+    // A window that has grown proves nothing, because a disk with little bandwidth is slow for it.
+    if load - own < queueBytes * 3 / 2, passed < queueBytes * 4 {
+      let rest = took - Limits.writeQueueTime * (Double(max(load, passed)) / Double(queueBytes))
+      slowed = rest > max(latency, Limits.writeQueueTime / 2) ? took : max(rest, slowed)
+    }
     latencyBytes = Int(Double(2 * load) * (latency / took))
 
     // A slow sync returns its writes together, whatever their number. If they trickle out instead,

@@ -97,6 +97,12 @@ import Testing
       try server.takeProposals().map(\.envelope.kind) == [.leaseGrant, .leaseRevoke, .compaction])
   }
 
+  @Test func anUnlockPassesAFullStore() throws {
+    server.member.storeStatus.isWriteBufferFull = true
+    try server.call(.unlock, V3lockpb_UnlockRequest.with { $0.key = Data([1]) })
+    #expect(try server.takeProposals().count == 1)
+  }
+
   @Test func aFloodOfGrantsWaitsAndDelaysNoCompaction() throws {
     for _ in 0..<500 {
       try server.call(.leaseGrant, Etcdserverpb_LeaseGrantRequest.with { $0.ttl = 5 })

@@ -2,6 +2,8 @@ import ApusBase
 import ApusHTTP
 import ApusScheduling
 import EtcdAPI
+import FoundationEssentials
+import SwiftProtobuf
 import Testing
 
 @testable import ApusClientAPI
@@ -41,6 +43,13 @@ import Testing
     #expect(small.upload != nil && large.upload == nil)
     server.wait(.seconds(Limits.slowClientPatienceSeconds))
     #expect(large.upload != nil)
+  }
+
+  @Test func aRequestThatWaitsForTheDiskKeepsItsGrant() throws {
+    let call = try announce(1 << 20, on: 1)
+    try server.send(Etcdserverpb_PutRequest.with { $0.key = Data([1]) }, to: call.rpc)
+    server.wait(.seconds(6))
+    #expect(server.pipeline.member.settings.memory.uploads.used > 1 << 20)
   }
 
   @Test func onlyItsClientsDeadlineEndsAnUpload() throws {

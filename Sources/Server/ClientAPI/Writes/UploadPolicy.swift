@@ -26,7 +26,7 @@ struct UploadPolicy: ~Copyable {
   }
 
   private struct Expiry {
-    weak var grant: Grant?
+    weak var call: Call?
     let at: Instant
   }
 
@@ -36,6 +36,8 @@ struct UploadPolicy: ~Copyable {
   private var queue = FairQueue<UInt64, Upload>()
   private var senders: [UInt64: Budget] = [:]
   private var expiries = FirstInFirstOut<Expiry>()
+  /// What was available when the queue was last searched in vain, which is not worth repeating.
+  private var fruitlessAt: Int?
 
   init(_ settings: ServerSettings) {
     self.settings = settings
@@ -58,31 +60,36 @@ struct UploadPolicy: ~Copyable {
     senders[connection] = sender
     let upload = Upload(write: write, bytes: bytes + Limits.callOverheadBytes, sender: sender)
     queue.append(upload, of: connection)
+    fruitlessAt = nil
   }
 
   /// A connection leaves a third as much as it takes. One that has no grant always gets a small one.
   /// So does a thread, because another thread takes what it frees before this one hears of it.
   mutating func next() -> Upload? {
-    guard !queue.isEmpty else { return nil }
-    let share = min(
-      max(3 * granted.available, granted.used == 0 ? 1 : 0), settings.clientQueueBytes)
-    let small = min(Limits.firstWindowBytesMin, settings.memory.requests.available / 256)
-    return queue.popFirst(
+    guard !queue.isEmpty, fruitlessAt != granted.available else { return nil }
+    let memory = settings.memory
+    let free = min(granted.available, memory.requests.available - memory.burstBytes / 2)
+    let share = min(max(3 * free, granted.used == 0 ? 1 : 0), settings.clientQueueBytes)
+    let small = min(Limits.firstWindowBytesMin, memory.requests.available / 256)
+    let next = queue.popFirst(
       where: { $0.sender.used < share || $0.sender.used == 0 && $0.bytes <= small },
-      dropping: { $0.write.state != .arriving })?.element
+      dropping: { $0.write.state != .arriving })
+    fruitlessAt = next == nil ? granted.available : nil
+    return next?.element
   }
 
-  mutating func grant(_ upload: Upload, now: Instant) -> Grant {
-    let grant = Grant(upload, granted)
-    expiries.append(Expiry(grant: grant, at: now + .seconds(Limits.slowClientPatienceSeconds)))
-    return grant
+  mutating func grant(_ upload: Upload, to call: Call, now: Instant) {
+    call.upload = Grant(upload, granted)
+    expiries.append(Expiry(call: call, at: now + .seconds(Limits.slowClientPatienceSeconds)))
   }
 
-  /// An old grant counts only against its sender, or clients that stop sending would block all others.
+  /// A grant that is not used soon counts only against its sender, or silent clients would block all others.
   mutating func tick(now: Instant) {
-    while let first = expiries.first, first.grant == nil || first.at <= now {
-      expiries.popFirst()?.grant?.ofMember.resize(to: 0)
+    while let first = expiries.first, first.call == nil || first.at <= now {
+      guard let call = expiries.popFirst()?.call, call.write?.waiter == nil else { continue }
+      call.upload?.ofMember.resize(to: 0)
     }
+    fruitlessAt = nil
     queue.update { $0.write.state == .arriving ? $0 : nil }
     for (id, sender) in senders where sender.used == 0 && !queue.contains(id) { senders[id] = nil }
   }

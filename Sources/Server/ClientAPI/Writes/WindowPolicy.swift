@@ -24,7 +24,7 @@ struct WindowPolicy: ~Copyable {
   /// What the window knows of one write.
   struct Seat {
     var account: Account?
-    /// Set for writes that free space or keep sessions alive, whose delay makes an overload worse.
+    /// Set for writes that free space, or serve leases and locks, whose delay makes an overload worse.
     var urgentKind: InternalRequestEnvelope.Kind?
     /// The entry's bytes, plus the cost of a transaction's further operations.
     var cost = 0
@@ -42,7 +42,7 @@ struct WindowPolicy: ~Copyable {
   private var load = 0
   /// The cost of the clients' ordinary writes in flight, and of the small ones among them.
   private var inFlight = (all: 0, small: 0)
-  private var size: WriteWindow
+  var size: WriteWindow
   private var queue = FairQueue<ClientIdentity?, Write>(quantum: Limits.writeQuantum)
   private var accounts: [ClientIdentity: Account] = [:]
   /// Writes arrive connection by connection, so this saves most lookups.
@@ -67,10 +67,11 @@ struct WindowPolicy: ~Copyable {
 
   func hasQueued(_ account: Account?) -> Bool { queue.contains(account?.client) }
 
-  /// An urgent write that finds room in its kind's reserve is moved to that account.
+  /// An urgent write that finds room in its kind's reserve is moved to that account. The steps
+  /// of a lock change keys, so they must not overtake their client's queue.
   mutating func admitsAtOnce(_ write: Write) -> Bool {
     guard let account = write.seat.account else { return true }
-    if let kind = write.seat.urgentKind {
+    if let kind = write.seat.urgentKind, kind != .txn || !hasQueued(account) {
       let reserve = urgent[kind] ?? Account(nil, member)
       urgent[kind] = reserve
       if reserve.load < WriteWindow.reserveBytes {
@@ -151,7 +152,7 @@ struct WindowPolicy: ~Copyable {
       accounts[client] = nil
     }
     guard !queue.isEmpty else { return nil }
-    let overdue = member.now - member.settings.electionTimeout
+    let overdue = member.now - max(member.settings.electionTimeout, size.latency * 2)
     guard lastApplied.at > overdue else { return overdue }
     return min(overdue, lastApplied.admittedAt - .nanoseconds(1))
   }

@@ -194,7 +194,7 @@ struct WriteQueue: ~Copyable {
   mutating func poll(isTick: Bool = false) {
     while let next = uploads.next() {
       guard isInTime(next.write), let call = next.write.call else { continue }
-      call.upload = uploads.grant(next, now: member.now)
+      uploads.grant(next, to: call, now: member.now)
       effects.append(.receive(call))
     }
     while let write = quotas.next() ?? rates.next() { advance(write) }
@@ -258,10 +258,11 @@ struct WriteQueue: ~Copyable {
 
   mutating func fail(_ write: Write, _ failure: Failure) {
     guard write.state != .settled else { return }
-    if write.state == .waiting(.window) || write.state == .arriving {
+    if write.state == .waiting(.window) || write.state == .arriving && write.call?.upload == nil {
       lateness.gaveUp(write.time, now: member.now)
     }
     let (call, wasSent) = (write.call, write.state == .sent)
+    if wasSent { window.size.timedOut() }
     if let waiter = settle(write) ?? call.flatMap({ $0.isOver ? nil : .call($0) }) {
       effects.append(.failed(write, waiter, failure, wasSent: wasSent))
     }

@@ -67,7 +67,9 @@ final class Writes {
     write.waiter = step.map { .detachedStep(call, $0) } ?? .call(call)
     write.onLateResult = onLateResult
     write.seat.cost = write.bytes.count + max(0, operations - 1) * Limits.operationCost
-    if kind.isUrgent, write.seat.isSmall { write.seat.urgentKind = kind }
+    if kind.isUrgent || kind == .txn && call.method != .txn, write.seat.isSmall {
+      write.seat.urgentKind = kind
+    }
     guard
       call.upload != nil || member.settings.memory.admits(isUrgent: write.seat.urgentKind != nil)
     else { return queue.fail(write, .refused(.memoryFull)) }
