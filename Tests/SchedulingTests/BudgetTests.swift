@@ -68,7 +68,6 @@ struct LimitsTests {
     #expect(Limits.writeQueueBytes < Limits.retainedLogBytes)
     #expect(Limits.inflightLogBytesMax < Limits.uncommittedLogBytesMax)
     #expect(Limits.renewalsPerBatch * 11 < 64 << 10)
-    #expect(Limits.snapshotResumeBytes < Limits.snapshotQueueBytes)
     #expect(Limits.readTimePerTurn <= Limits.workTimePerTurn)
     #expect(Limits.readerBatchBytes < Limits.watchQueueBytes)
     #expect(Limits.earlyCommitBytes < Limits.commitBytes)

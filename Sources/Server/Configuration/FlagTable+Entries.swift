@@ -318,7 +318,7 @@ extension FlagTable {
   ]
 
   static let monitoring: [FlagSpec] = [
-    FlagSpec("enable-pprof", .bool, "Serve runtime profiles over HTTP."),
+    FlagSpec("enable-pprof", .bool, "Serve a few pages under /debug/pprof, but no Go profiles."),
     FlagSpec(
       "metrics", .text, default: "basic",
       "Level of detail of the metrics. 'extensive' adds RPC latency histograms."),

@@ -34,7 +34,7 @@ public enum Limits {
   public static let waitingUploads = 4096
   public static let firstWindowBytesMin = 65_535
   /// The default of `--read-window`. With 256, a client that keeps 1,024 reads in flight gets a
-  /// fifth fewer responses.
+  /// fifth fewer responses. A stream of watches or keepalives may have as many unanswered requests.
   public static let readWindow = 1024
   /// Responses up to this size never wait for memory, so that health checks, locks and ordinary
   /// reads go on while other clients have used it up.
@@ -55,8 +55,8 @@ public enum Limits {
   /// A client is slow if, at its current rate, it needs more than this many seconds to read the
   /// responses that are waiting for it.
   public static let slowClientSeconds = 30
-  /// While memory for responses is short, a client that has been slow for this many seconds is
-  /// disconnected. A garbage collection or a retransmission timeout is over sooner.
+  /// While memory or descriptors are short, a client that has been slow or idle for this many seconds
+  /// is disconnected. A garbage collection or a retransmission timeout is over sooner.
   public static let slowClientPatienceSeconds = 5
   /// A compaction waits this long for the watchers that it has overtaken, if their clients read.
   public static let watcherGrace: Duration = .seconds(60)
@@ -78,15 +78,11 @@ public enum Limits {
   /// The events that may wait for a client before its watchers stop, to catch up later. That is two
   /// write queues with their previous values.
   public static let watchQueueBytes = 8 << 20
-  /// When descriptors are short, a connection that has been idle for this long may be closed.
-  public static let idleBeforeEviction: Duration = .seconds(5)
   /// The connections that may wait for the member to join its cluster.
   public static let earlyConnectionsMax = 1024
 
   // MARK: - Lease keepalives
 
-  /// The keepalives that may wait on one stream before it stops reading.
-  public static let queuedRenewalsMax = 1000
   /// A forwarded lease ID takes up to 11 bytes, and the peer port accepts a body of 64 KiB.
   public static let renewalsPerBatch = 4096
   /// More than one, so that a batch need not wait a round trip for the previous one.
@@ -111,9 +107,8 @@ public enum Limits {
   /// The WAL that is kept for a follower, as a multiple of the quota. One that can catch up at all
   /// lacks less than the store's size when its snapshot has arrived, and it needs time to install that.
   public static let retainedLogQuotas: Int64 = 4
-  /// The bytes of an arriving snapshot that may wait for the disk, and the level at which reading resumes.
+  /// The bytes of an arriving snapshot that may wait for the disk.
   public static let snapshotQueueBytes = 8 << 20
-  public static let snapshotResumeBytes = 2 << 20
   /// Writes wait while more entries than this are committed but not applied, as in etcd,
   /// but only if the store has been behind for `applyLagPatience`.
   public static let applyLagEntriesMax: UInt64 = 5000
@@ -133,9 +128,8 @@ public enum Limits {
   /// A range is paced if it exceeds one slice, and is read on while less than one waits for its client.
   public static let pacedSliceVisits = 4 * sliceVisits
   public static let pacedSliceBytes = 2 * sliceBytes
-  /// The largest message of a `RangeStream`.
+  /// The rows in one message of a `RangeStream`, unless they exceed a reader's batch.
   public static let streamPartRows = 10_000
-  public static let streamPartBytes = 1 << 20
   /// The keys and revisions of the index that a slice of compaction looks at, and the records that it hashes.
   public static let compactionKeysPerSlice = 4_000
   public static let compactionMarksPerSlice = 8_000

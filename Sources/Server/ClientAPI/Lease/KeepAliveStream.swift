@@ -67,7 +67,7 @@ final class KeepAliveStream: CallObserver {
   func renew(_ lease: LeaseID) {
     queue.append(lease)
     beginQueued()
-    guard queue.count > Limits.queuedRenewalsMax else { return }
+    guard queue.count > Limits.readWindow else { return }
     isPaused = true
     call.pauseReceiving()
   }
@@ -163,7 +163,7 @@ final class KeepAliveStream: CallObserver {
     renewal.result = result
     sendResults()
     beginQueued()
-    if isPaused, queue.count < Limits.queuedRenewalsMax / 2 {
+    if isPaused, queue.count < Limits.readWindow / 2 {
       isPaused = false
       call.resumeReceiving()
     }

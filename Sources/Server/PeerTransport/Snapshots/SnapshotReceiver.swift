@@ -102,7 +102,7 @@ final class SnapshotReceiver {
     switch event {
     case .wrote(let count):
       queuedBytes -= count
-      if isPaused, queuedBytes <= Limits.snapshotResumeBytes {
+      if isPaused, queuedBytes <= Limits.snapshotQueueBytes / 4 {
         isPaused = false
         onSlow(false)
       }

@@ -90,7 +90,8 @@ final class StreamedRange: LongRead {
       &cursor, visits: min(missing, Limits.sliceVisits), bytes: Limits.sliceBytes)
     // Kubernetes stops reading when its page is full, so the last rows wait for the count.
     guard isLast || !cursor.isPageFull else { return self }
-    guard isLast || cursor.rows.count >= partRows || cursor.rows.byteCount >= Limits.streamPartBytes
+    guard
+      isLast || cursor.rows.count >= partRows || cursor.rows.byteCount >= Limits.readerBatchBytes
     else { return self }
     let part = store.machine.responseEncoder.streamPart(cursor.result, isLast: isLast)
     _ = cursor.takeRows()

@@ -95,7 +95,8 @@ final class Connections {
     evictedAt = ticks
     let idle = open.values.compactMap { connection in
       connection.idleSince.flatMap {
-        $0 + Limits.idleBeforeEviction < pipeline.member.now ? (since: $0, connection) : nil
+        $0 + .seconds(Limits.slowClientPatienceSeconds) < pipeline.member.now
+          ? (since: $0, connection) : nil
       }
     }
     let surplus = max(1, limit / 32 / max(1, threads.extraCount))
