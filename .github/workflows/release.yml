@@ -12,7 +12,10 @@ permissions:
 jobs:
   build:
     if: github.event_name == 'push'
+    # Without arm64, the draft has the other downloads, and a person decides whether to publish it.
+    continue-on-error: ${{ matrix.architecture == 'aarch64' }}
     strategy:
+      fail-fast: false
       matrix:
         include:
           - {architecture: x86_64, runner: ubuntu-24.04, tests: .ci/run}
@@ -83,7 +86,7 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
       - run: sha256sum --check --ignore-missing SHA256SUMS
-      - name: Push both architectures under one tag
+      - name: Push all architectures under one tag
         env:
           IMAGE: ${{ vars.IMAGE }}
           REGISTRY_USER: ${{ vars.REGISTRY_USER || github.actor }}
@@ -92,9 +95,12 @@ jobs:
           version=${GITHUB_REF_NAME#v}
           tag=${IMAGE:?set the repository variable IMAGE to REGISTRY/OWNER/NAME}:$version
           printenv REGISTRY_TOKEN | docker login --username "$REGISTRY_USER" --password-stdin "${IMAGE%%/*}"
+          pushed=()
           for architecture in x86_64 aarch64; do
+            [ -e "apus-$version-$architecture-image.tar" ] || continue
+            pushed+=("$tag-$architecture")
             docker load --input "apus-$version-$architecture-image.tar"
             docker tag "apus:$version" "$tag-$architecture"
             docker push "$tag-$architecture"
           done
-          docker buildx imagetools create --tag "$tag" "$tag-x86_64" "$tag-aarch64"
+          docker buildx imagetools create --tag "$tag" "${pushed[@]}"
