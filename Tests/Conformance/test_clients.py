@@ -44,9 +44,9 @@ def cluster():
         yield running
 
 
-@pytest.mark.parametrize("name", CLIENTS)
-def test_documented_examples(cluster, name):
-    python = python_with(name)
+@pytest.mark.parametrize(("name", "client"), [*zip(CLIENTS, CLIENTS), ("recipes", "aetcd")])
+def test_documented_examples(cluster, name, client):
+    python = python_with(client)
     done = subprocess.run(
         [str(python), str(HERE / "clients" / f"use_{name}.py"), str(cluster.members[0].client_port)],
         capture_output=True, text=True, timeout=60, check=False)

@@ -29,6 +29,8 @@ def prerequisites(page):
     match page.name:
         case "README.md" | "getting-started.md" | "systemd.md":
             return []
+        case "recipes.md":
+            return runnable(ROOT / "docs/getting-started.md", "build", "start-a-member")
         case "tls.md":
             return runnable(SYSTEMD, "configure-the-members")
         case "enable-tls.md":
@@ -49,6 +51,16 @@ def follow(hosts, page):
             hosts["n1"].run("apusctl endpoint health --cluster")
     if page.name == "enable-tls.md":
         rejoin_with_an_empty_disk(hosts)
+
+
+def follow_with_tls_and_users(hosts, page):
+    for block in prerequisites(TLS) + runnable(TLS, "create-certificates", "install-the-certificates", "start-with-https-urls", "runbooks-with-tls"):
+        hosts.run(block)
+    hosts["n1"].run("apusctl user add root:secret; apusctl user grant-role root root; apusctl auth enable")
+    for block in runnable(page):
+        block.text, *block.output = (text.replace("http://", "https://") for text in (block.text, *block.output))
+        hosts.run(block)
+    assert "Status: true" in hosts["n1"].run("apusctl auth status")
 
 
 def rejoin_with_an_empty_disk(hosts):

@@ -3,10 +3,10 @@
 import example_hosts
 import manual
 import pytest
-from guides import OPERATOR_PAGES, follow
+from guides import OPERATOR_PAGES, follow, follow_with_tls_and_users
 from harness import ROOT
 
-PAGES = [ROOT / "README.md", ROOT / "docs/getting-started.md", *OPERATOR_PAGES]
+PAGES = [ROOT / "README.md", ROOT / "docs/getting-started.md", ROOT / "docs/develop/recipes.md", *OPERATOR_PAGES]
 
 
 @pytest.mark.skipif(not example_hosts.available(), reason="namespaces need root")
@@ -14,6 +14,13 @@ PAGES = [ROOT / "README.md", ROOT / "docs/getting-started.md", *OPERATOR_PAGES]
 def test_commands_run_as_written(page, tmp_path):
     with example_hosts.Hosts(tmp_path) as hosts:
         follow(hosts, page)
+
+
+@pytest.mark.skipif(not example_hosts.available(), reason="namespaces need root")
+@pytest.mark.parametrize("name", ["backup-restore", "membership", "disaster-recovery", "upgrades"])
+def test_runbooks_work_with_tls_and_users(name, tmp_path):
+    with example_hosts.Hosts(tmp_path) as hosts:
+        follow_with_tls_and_users(hosts, ROOT / "docs/operate" / f"{name}.md")
 
 
 @pytest.mark.skipif(not example_hosts.available(), reason="namespaces need root")

@@ -1,0 +1,36 @@
+"""Sphinx's settings for the manual. The README is the front page, and its table of pages becomes the navigation."""
+
+import re
+
+from sphinx.application import Sphinx
+
+project = html_title = "Apus"
+extensions = ["myst_parser"]
+root_doc = "README"
+include_patterns = ["*.md", "docs/**.md", "Sources/EtcdClient/EtcdClient.docc/*.md"]
+exclude_patterns = [".*", "Tests"]
+myst_heading_anchors = 4
+# It would turn the two hyphens of a flag into a dash.
+smartquotes = False
+html_theme = "furo"
+html_show_copyright = html_copy_source = html_use_index = False
+
+
+def navigation(readme: str) -> str:
+    sections = ""
+    for caption, links in re.findall(r"^\| (.+?) \| (\[.+) \|$", readme.partition("\n## Documentation\n")[2], re.MULTILINE):
+        pages = "\n".join(re.findall(r"\]\((\S+?\.md)\)", links))
+        sections += f"\n```{{toctree}}\n:hidden:\n:caption: {caption}\n\n{pages}\n```\n"
+    return sections
+
+
+def adapt(_: Sphinx, page: str, source: list[str]) -> None:
+    if page == root_doc:
+        source[0] += navigation(source[0])
+    elif ".docc/" in page:
+        # The Swift client's pages link to each other in DocC's syntax.
+        source[0] = "---\norphan: true\n---\n" + re.sub(r"<doc:(\w+)[^>]*>", r"[](\1.md)", source[0])
+
+
+def setup(app: Sphinx) -> None:
+    app.connect("source-read", adapt)
