@@ -15,8 +15,6 @@ final class Intake {
     /// Nil once it has been removed.
     var connection: StreamConnection?
     var isQueued = false
-    /// The end of the stream has arrived, and no further event will announce it.
-    var hasHungUp = false
     var isLight = true
     /// Adapts, so that one read takes about ``Limits/readTimePerTurn`` at most.
     var readBytes = 16 << 10
@@ -99,8 +97,9 @@ final class Intake {
     } else if isFull, ended - began < Limits.readTimePerTurn / 2 {
       source.readBytes = min(source.readBytes * 2, EventLoop.readBufferBytes)
     }
-    // A short read has emptied a stream socket, so more input will cause a new event.
-    if isFull || source.hasHungUp && count > 0 { enqueue(source) }
+    // A short read has emptied a stream socket, so more input will cause a new event. An end of the
+    // stream that has already arrived will not.
+    if isFull || connection.hasHungUp && count > 0 { enqueue(source) }
     connection.loop.didReadSocket(bytes: count)
     return ended
   }
@@ -111,7 +110,7 @@ final class Intake {
       let count = Int(epoll_wait(descriptor, &events, Int32(capacity), 0))
       for event in events.prefix(max(0, count)) {
         guard let source = sources[event.data.fd] else { continue }
-        if event.events & ends != 0 { source.hasHungUp = true }
+        if event.events & ends != 0 { source.connection?.hasHungUp = true }
         enqueue(source)
       }
       if count < capacity { return }

@@ -39,6 +39,10 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   /// long.
   public var lingerTime: Duration = .seconds(30)
 
+  /// Whether the peer has finished sending, although input may still be unread. It is known only
+  /// after ``readInTurn()``.
+  public internal(set) var hasHungUp = false
+
   /// The layer between the socket and the owner, such as TLS. Nil for a plain connection.
   public private(set) var filter: (any StreamFilter)?
 

@@ -68,3 +68,29 @@ def test_a_small_response_passes_a_list_on_its_connection(api, filled):
                 break
             ahead += kind == DATA
         assert ahead < 128, "frames of 16 KiB"
+
+
+def test_only_the_watcher_that_uses_up_the_memory_is_disconnected(api, filled):
+    member, _, kv = filled
+    for number in range(3):
+        kv.Put(api.rpc.PutRequest(key=b"kx%d" % number, value=bytes(1_000_000)), timeout=30)
+    with (contextlib.closing(SlowCall(member.endpoint, b"/etcdserverpb.Watch/Watch", watch(api, prev_kv=True).SerializeToString())),
+          contextlib.ExitStack() as stack):
+        revision = kv.Put(api.rpc.PutRequest(key=b"k000", value=bytes(VALUE_BYTES)), timeout=30).header.revision
+        request = api.rpc.RangeRequest(key=b"k000", revision=revision).SerializeToString()
+        modest = stack.enter_context(contextlib.closing(SlowCall(member.endpoint, b"/etcdserverpb.KV/Range", request)))
+        kv.DeleteRange(api.rpc.DeleteRangeRequest(key=b"k", range_end=b"l"), timeout=30)
+        until(lambda: member.metric("apus_stalled_client_disconnects_total") > 0, 60)
+        assert len(modest.answer()) > VALUE_BYTES
+
+
+def test_a_put_behind_which_the_connection_has_ended_is_not_applied(api):
+    with Cluster(("apus",)) as cluster, contextlib.closing(Connection(cluster.endpoints[0])) as connection:
+        # The cork makes the request and the end of the stream arrive in one segment.
+        connection.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+        connection.send_all(b"/etcdserverpb.KV/Put", [api.rpc.PutRequest(key=b"late").SerializeToString()])
+        connection.socket.shutdown(socket.SHUT_WR)
+        while connection.socket.recv(4096):
+            pass
+        cluster.ctl("put", "after", "v", check=True)
+        assert cluster.ctl("get", "late", check=True).stdout == ""

@@ -81,7 +81,7 @@ final class WatchFeed: StoreJob {
   /// Cancels the watchers that need older revisions. Their clients would then list everything again,
   /// so those that keep reading get ``Limits/watcherGrace`` to pass the compaction.
   func compacted(to revision: Int64) {
-    let (now, patience) = (store.clock(), Duration.seconds(Limits.slowClientPatienceSeconds))
+    let (now, patience) = (store.clock(), Duration.seconds(Limits.slowClientSeconds))
     let wait = reprieve ?? (keptRevision: hub.compactRevision, until: now + Limits.watcherGrace)
     let isNeeded = hub.compacted(to: revision) { stream in
       now < min(wait.until, (flows[stream]?.idleSince ?? now) + patience)

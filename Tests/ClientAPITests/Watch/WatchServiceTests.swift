@@ -75,18 +75,20 @@ import Testing
     #expect(!rpc.isPaused && client.messages.count == 2000)
   }
 
-  @Test func aLargeCopyWaitsForMemory() throws {
+  @Test func largeCopiesSlowDownWhileMemoryIsShort() throws {
     let memory = MemoryBudget(bytes: 32 << 20)
     let server = try TestServer { $0.memory = memory }
     let client = try server.call(.watch, create("a")).client
     let stream = try #require(server.takeWatchStream())
     var unread = Permit(of: memory.responses, bytes: 32 << 20)
     let large = WatchOutput.deletion(String(repeating: "a", count: 300_000), at: 2)
-    server.receive(.watch([WatchDelivery(stream: stream, outputs: [large])]))
+    server.receive(.watch([WatchDelivery(stream: stream, outputs: [large, large, large])]))
     #expect(client.messages.isEmpty)
-    unread.resize(to: memory.responses.limit)
     server.receive(.tick)
     #expect(client.messages.count == 1)
+    unread.resize(to: memory.responses.limit)
+    server.receive(.tick)
+    #expect(client.messages.count == 3)
     unread.resize(to: 0)
   }
 

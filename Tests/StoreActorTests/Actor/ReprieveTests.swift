@@ -45,7 +45,7 @@ struct ReprieveTests {
     #expect(status.watch.watchers == 0 && !status.space.isCompacting)
   }
 
-  @Test(arguments: [(false, 5), (true, 60)]) func theWaitEnds(reads: Bool, seconds: Int) throws {
+  @Test(arguments: [(false, 30), (true, 60)]) func theWaitEnds(reads: Bool, seconds: Int) throws {
     try overtake()
     for _ in 0..<seconds {
       #expect(status.watch.watchers == 1 && status.space.isCompacting)

@@ -80,9 +80,9 @@ struct AdmissionController {
     guard responses.isExhausted else { return [] }
     var excess = responses.used - responses.limit / 2
     return open.filter { $0.account.isStalled }
-      .sorted { ($0.account.responses.used, $0.id) > ($1.account.responses.used, $1.id) }
+      .sorted { ($0.account.unreadBytes, $0.id) > ($1.account.unreadBytes, $1.id) }
       .filter { connection in
-        defer { excess -= connection.account.responses.used }
+        defer { excess -= connection.account.unreadBytes }
         return excess > 0
       }
   }

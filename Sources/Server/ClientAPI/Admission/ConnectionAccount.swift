@@ -8,6 +8,8 @@ struct ConnectionAccount: ~Copyable {
   let responses: Budget
   /// The part of its output that only refers to watch events, and so takes no memory of its own.
   let sharedOutput = Budget()
+  /// The events that its watch streams have not made into output yet.
+  let waitingEvents = Budget()
   /// Of reads that had to wait.
   var serviceTime = ServiceTime()
   private var reads = FirstInFirstOut<(call: Call, message: Bytes)>()
@@ -40,6 +42,8 @@ struct ConnectionAccount: ~Copyable {
 
   // MARK: - Unread responses
 
+  var unreadBytes: Int { responses.used + sharedOutput.used + waitingEvents.used }
+
   /// Whether the client may be disconnected to make room for others.
   var isStalled: Bool { slowSeconds >= Limits.slowClientPatienceSeconds }
 
@@ -48,8 +52,7 @@ struct ConnectionAccount: ~Copyable {
 
   /// - Parameter delivered: all bytes that the kernel has taken so far.
   mutating func secondPassed(delivered: Int) {
-    let unread = responses.used + sharedOutput.used
-    let isSlow = unread > (delivered - deliveredBytes) * Limits.slowClientSeconds
+    let isSlow = unreadBytes > (delivered - deliveredBytes) * Limits.slowClientSeconds
     slowSeconds = isSlow ? slowSeconds + 1 : 0
     deliveredBytes = delivered
   }

@@ -15,23 +15,25 @@ final class WatchStream: CallObserver {
   /// The next output of the first delivery.
   @exclusivity(unchecked) private var position = 0
   @exclusivity(unchecked) private var waitingMemory: Permit
+  private var waitingEvents: Permit
   private var waitingAnswers = 0
   /// The large batch that the connection is sending. Keeping it keeps its events accounted for.
   private var lent: (WatchBatch, SharedPermit)?
   private var hasEnded = false
   private(set) var awaitsMemory = false
+  private(set) var lentAt = Instant.zero
 
   init(id: UInt64, _ call: Call, _ service: WatchService, _ consumer: ((Bytes) -> Void)?) {
     (self.id, self.call, self.service, self.consumer) = (id, call, service, consumer)
     waitingMemory = Permit(of: call.pipeline.member.settings.memory.events)
+    waitingEvents = Permit(of: call.connection?.account.waitingEvents)
   }
 
   func add(_ delivery: WatchDelivery) {
     if waiting.count == 0, send(delivery) { return }
     waiting.append(delivery)
-    waitingMemory.resize(to: waitingMemory.bytes + delivery.ownBytes)
+    count(delivery, times: 1)
     // The store answers requests even if the window is full, so they have to stop too.
-    waitingAnswers += delivery.answerCount
     if waitingAnswers > Limits.readWindow { call.pauseReceiving() }
   }
 
@@ -39,8 +41,7 @@ final class WatchStream: CallObserver {
     (lent, awaitsMemory) = (call.takesMore ? nil : lent, false)
     while let delivery = waiting.first, send(delivery) {
       _ = waiting.popFirst()
-      waitingMemory.resize(to: waitingMemory.bytes - delivery.ownBytes)
-      waitingAnswers -= delivery.answerCount
+      count(delivery, times: -1)
     }
     if waitingAnswers <= Limits.readWindow { call.resumeReceiving() }
   }
@@ -48,6 +49,12 @@ final class WatchStream: CallObserver {
   func ended() {
     hasEnded = true
     service.ended(id)
+  }
+
+  private func count(_ delivery: WatchDelivery, times: Int) {
+    waitingMemory.resize(to: waitingMemory.bytes + times * delivery.ownBytes)
+    waitingEvents.resize(to: waitingEvents.bytes + times * delivery.eventBytes)
+    waitingAnswers += times * delivery.answerCount
   }
 
   /// Sends outputs while the call takes more, and returns whether that was all of them.
@@ -87,14 +94,10 @@ final class WatchStream: CallObserver {
     for message in messages where !hasEnded { consumer(message) }
   }
 
-  /// JSON and gzip need a copy, which waits while the memory is overdrawn by a quarter. Without that
-  /// margin, reads that take all memory as soon as it is free would starve them.
   private func lend(_ batch: WatchBatch, term: Term) -> Bool {
-    let memory = call.pipeline.member.settings.memory
-    awaitsMemory =
-      !call.rpc.takesPieces && batch.bytes > Limits.sliceBytes
-      && memory.responses.available + memory.events.used < -memory.responses.limit / 4
+    awaitsMemory = !call.rpc.takesPieces && !service.mayCopy(bytes: batch.bytes)
     guard !awaitsMemory else { return false }
+    lentAt = call.pipeline.member.now
     for message in service.encoder.messages(of: batch, term: term) {
       call.send(message.head, rest: message.events)
     }

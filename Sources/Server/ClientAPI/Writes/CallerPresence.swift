@@ -61,6 +61,7 @@ struct CallerPresence {
     guard let call = write.call else { return now < write.time.sendBy ? .waits : .left }
     if call.isOver || call.deadline ?? .never <= now { return .left }
     guard let connection = call.connection else { return .waits }
+    if connection.stream.hasHungUp, connection.session != nil { return .left }
     let mayHaveBacklog =
       connection.backlog.clearedPause != pause.number && connection.acceptedAt <= pause.recoveredAt
     // A client that has closed its connection looks like one that has only finished sending, as

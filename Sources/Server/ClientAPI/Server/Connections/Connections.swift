@@ -159,7 +159,7 @@ final class Connections {
 
   private func closeStalled() {
     for connection in pipeline.admission.stalledConnections(among: open.values) {
-      let bytes = connection.account.responses.used
+      let bytes = connection.account.unreadBytes
       pipeline.member.log.warn(
         "disconnecting a client that does not read its responses, because memory is short",
         ("remote-addr", connection.stream.peerAddress), ("unread-bytes", bytes))
