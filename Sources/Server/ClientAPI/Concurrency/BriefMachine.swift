@@ -12,33 +12,19 @@ struct BriefMachine: ConcurrencyMachine {
     case unlock(key: Data)
   }
 
-  private enum State {
-    case idle
-    case granting
-    case asking
-    case finished
-  }
-
   private let request: Request
-  private var state = State.idle
+  private(set) var isFinished = false
 
   init(_ request: Request) { self.request = request }
 
-  var isFinished: Bool { state == .finished }
-
   mutating func handle(_ event: ConcurrencyEvent) -> [ConcurrencyAction] {
-    switch (state, event) {
-    case (.idle, .started): return start()
-    case (.granting, .granted(let lease)): return ask(lease: lease)
-    case (.asking, .answered(let response)):
-      state = .finished
-      return [answer(response)]
-    case (.granting, .failed(let error)), (.asking, .failed(let error)):
-      state = .finished
-      return [.fail(error)]
-    case (_, .cancelled):
-      state = .finished
-      return []
+    guard !isFinished else { return [] }
+    switch event {
+    case .started: return start()
+    case .granted(let lease): return ask(lease: lease)
+    case .answered(let response): return finish(answer(response))
+    case .failed(let error): return finish(.fail(error))
+    case .cancelled: return finish()
     default: return []
     }
   }
@@ -46,22 +32,20 @@ struct BriefMachine: ConcurrencyMachine {
   private mutating func start() -> [ConcurrencyAction] {
     switch request {
     case .proclaim(let request):
-      guard request.hasLeader else { return missingLeader() }
-      guard request.leader.lease == 0 else { return ask(lease: request.leader.lease) }
-      state = .granting
-      return [.grantLease]
-    case .resign(let request): return request.hasLeader ? ask(lease: 0) : missingLeader()
+      guard request.hasLeader else { return finish(.fail(.missingLeaderField)) }
+      return request.leader.lease == 0 ? [.grantLease] : ask(lease: request.leader.lease)
+    case .resign(let request):
+      return request.hasLeader ? ask(lease: 0) : finish(.fail(.missingLeaderField))
     case .leader, .unlock: return ask(lease: 0)
     }
   }
 
-  private mutating func missingLeader() -> [ConcurrencyAction] {
-    state = .finished
-    return [.fail(.missingLeaderField)]
+  private mutating func finish(_ actions: ConcurrencyAction...) -> [ConcurrencyAction] {
+    isFinished = true
+    return actions
   }
 
-  private mutating func ask(lease: LeaseID) -> [ConcurrencyAction] {
-    state = .asking
+  private func ask(lease: LeaseID) -> [ConcurrencyAction] {
     switch request {
     case .proclaim(let request):
       let leader = request.leader

@@ -21,6 +21,7 @@ final class ConcurrencyCall: CallObserver {
   private var watch: WatchStream?
   /// Nobody waits for the answer; what the call did is being taken back.
   private var hasLeft = false
+  private var mustRetry = false
   private var nextRetryAt = Instant.zero
   private var isRemoved = false
 
@@ -33,7 +34,7 @@ final class ConcurrencyCall: CallObserver {
 
   private var pipeline: RequestPipeline { calls.pipeline }
 
-  var isOverdue: Bool { !hasLeft && (call.deadline ?? .never) <= pipeline.member.now }
+  private var isOverdue: Bool { !hasLeft && (call.deadline ?? .never) <= pipeline.member.now }
 
   // MARK: - Events
 
@@ -45,10 +46,11 @@ final class ConcurrencyCall: CallObserver {
     if machine.isFinished { remove() }
   }
 
-  /// Repeats a clean-up that has failed, at most once per election timeout.
-  func retry() {
+  /// Enforces the deadline, and repeats a clean-up that has failed, at most once per election timeout.
+  func tick() {
+    if isOverdue { end(GRPCStatus(.deadlineExceeded)) }
     let member = pipeline.member
-    guard member.now >= nextRetryAt else { return calls.retryLater(self) }
+    guard member.now >= nextRetryAt, exchange(&mustRetry, with: false) else { return }
     nextRetryAt = member.now + member.settings.electionTimeout
     advance(.retry(sparesFront: !member.allMembersStampLocks))
   }
@@ -100,7 +102,7 @@ final class ConcurrencyCall: CallObserver {
       if machine is AcquireMachine { call.handBack() } else { call.fail(.stopped) }
     // These services are clients of the store: what they fail with has lost its code.
     case .fail(let error): call.finish(GRPCStatus(.unknown, error.message))
-    case .retryLater: calls.retryLater(self)
+    case .retryLater: mustRetry = true
     }
   }
 

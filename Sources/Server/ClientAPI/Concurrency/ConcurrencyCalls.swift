@@ -8,7 +8,6 @@ final class ConcurrencyCalls {
   let watches: WatchService
   /// By id.
   private var calls: [UInt64: ConcurrencyCall] = [:]
-  private var retries: [ConcurrencyCall] = []
 
   init(_ pipeline: RequestPipeline, _ watches: WatchService) {
     self.pipeline = pipeline
@@ -17,12 +16,37 @@ final class ConcurrencyCalls {
 
   var isIdle: Bool { calls.isEmpty }
 
-  func start(_ call: Call, _ machine: any ConcurrencyMachine) throws {
+  func start(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
+    let machine = try Self.machine(for: call.method, message)
+    let weight = call.method == .leader ? AnswerWeight.value : 0
+    guard pipeline.admission.admits(call, message, weight: weight) else { return }
     // A token that is not known yet parks the call before it has done anything.
     _ = try pipeline.callers.caller(of: call)
     let new = add(call, machine)
     call.observer = new
     new.advance(.started)
+  }
+
+  private static func machine(
+    for method: APIMethod, _ message: UnsafeRawBufferPointer
+  ) throws -> any ConcurrencyMachine {
+    switch method {
+    case .lock:
+      let request = try V3lockpb_LockRequest(copying: message)
+      return AcquireMachine(name: request.name, lease: request.lease, purpose: .lock)
+    case .campaign:
+      let request = try V3electionpb_CampaignRequest(copying: message)
+      return AcquireMachine(
+        name: request.name, lease: request.lease, purpose: .candidacy(value: request.value))
+    case .unlock:
+      return BriefMachine(.unlock(key: try V3lockpb_UnlockRequest(copying: message).key))
+    case .proclaim: return BriefMachine(.proclaim(try .init(copying: message)))
+    case .resign: return BriefMachine(.resign(try .init(copying: message)))
+    case .leader, .observe:
+      let name = try V3electionpb_LeaderRequest(copying: message).name
+      return method == .leader ? BriefMachine(.leader(name: name)) : ObserveMachine(name: name)
+    default: preconditionFailure("\(method) belongs to another service")
+    }
   }
 
   func add(_ call: Call, _ machine: any ConcurrencyMachine) -> ConcurrencyCall {
@@ -35,17 +59,11 @@ final class ConcurrencyCalls {
 
   func remove(_ call: ConcurrencyCall) { calls[call.id] = nil }
 
-  func retryLater(_ call: ConcurrencyCall) { retries.append(call) }
-
   // MARK: - Time
 
   /// One heartbeat interval has passed.
   func tick() {
-    guard !calls.isEmpty else { return }
-    for call in inOrder where call.isOverdue { call.end(GRPCStatus(.deadlineExceeded)) }
-    let due = retries
-    retries = []
-    for call in due where calls[call.id] != nil { call.retry() }
+    for call in inOrder { call.tick() }
   }
 
   func endLeaderlessObservers() {

@@ -42,13 +42,8 @@ extension Services {
     case .backupHistory, .backupControl: try serveBackup(call, message)
     case .usage: try serveUsage(call, message)
 
-    case .lock: try lock.lock(call, message)
-    case .unlock: try lock.unlock(call, message)
-    case .campaign: try election.campaign(call, message)
-    case .proclaim: try election.proclaim(call, message)
-    case .resign: try election.resign(call, message)
-    case .leader: try election.leader(call, message)
-    case .observe: try election.observe(call, message)
+    case .lock, .unlock, .campaign, .proclaim, .resign, .leader, .observe:
+      try concurrency.start(call, message)
 
     case .healthCheck: try health.check(call, message)
     case .healthWatch: try health.watch(call, message)

@@ -22,8 +22,6 @@ final class Services {
   let logins: Logins
   let legacyCalls = LegacyCallGuard()
   private let passwords: PasswordJobs
-  let lock: LockService
-  let election: ElectionService
   let concurrency: ConcurrencyCalls
   let health = HealthService()
   let healthPages: HealthPages
@@ -64,8 +62,6 @@ final class Services {
     users = AuthService(pipeline: pipeline, passwords: passwords, bcryptCost: auth.bcryptCost)
     logins = Logins(pipeline, passwords: passwords, provider: auth.provider)
     concurrency = ConcurrencyCalls(pipeline, watch)
-    lock = LockService(calls: concurrency)
-    election = ElectionService(calls: concurrency)
     healthPages = HealthPages(pipeline: pipeline)
     metricsPage = MetricsPage(pipeline, inbox: inbox)
     pipeline.writes.services = self
