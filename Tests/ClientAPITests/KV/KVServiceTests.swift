@@ -96,9 +96,9 @@ import Testing
     if !isStillInForce { server.member.storeStatus.alarms = [] }
     let read = try #require(server.takeReads().first)
     server.receive(.replies([StoreReply(id: read.read.id, outcome: .message([]))]))
+    #expect(try server.takeProposals().count == (isStillInForce ? 0 : 1))
     #expect(
       client.error == (isStillInForce ? "etcdserver: mvcc: database space exceeded" : nil))
-    #expect(try server.takeProposals().count == (isStillInForce ? 0 : 1))
   }
 
   // MARK: - What goes wrong

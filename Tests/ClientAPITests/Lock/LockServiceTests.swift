@@ -108,9 +108,9 @@ import Testing
     server.receive(.proposalsReturned(try server.takeProposals().map(\.id)))
     server.wait(.seconds(2))
     server.receive(.proposalsResumed(id: 0))
-    #expect(try server.takeProposals().isEmpty)
-    server.wait(.seconds(1))
-    let (_, envelope, data) = try #require(try server.takeProposals().first)
+    let proposals = try server.takeProposals()
+    try #require(proposals.count == 1)
+    let (_, envelope, data) = proposals[0]
     let retry = try Etcdserverpb_TxnRequest(serializedBytes: Bytes(data[envelope.payload]))
     #expect(retry.failure.first?.requestTxn == .delete(Data("q/2a".utf8), ifModifiedAt: 7))
   }

@@ -66,6 +66,7 @@ import Testing
         server.receive(.replies([StoreReply(id: each.read.id, outcome: .message([]))]))
       }
     }
+    #expect(try sent().isEmpty)
     #expect(rounds == 2 && clients.allSatisfy { $0.error == EtcdError.noSpace.message })
   }
 
