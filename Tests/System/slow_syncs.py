@@ -23,8 +23,8 @@ NOTIF_RECV, NOTIF_SEND, NOTIF_BYTES, FLAG_CONTINUE = 0xC0502100, 0xC0182101, 80,
 class SlowSyncs:
     """Each sync of the processes that `start` creates first waits for as many seconds as `delay` returns."""
 
-    def __init__(self, start: Callable[[], object]) -> None:
-        self.delay: Callable[[], float] = lambda: 0
+    def __init__(self, start: Callable[[], object], delay: Callable[[], float] = lambda: 0) -> None:
+        self.delay = delay
         # A filter applies to one thread and its children, and cannot be removed.
         with ThreadPoolExecutor(1) as thread:
             self.listener = thread.submit(filter_this_thread).result()

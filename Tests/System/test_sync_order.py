@@ -8,6 +8,7 @@ import time
 import grpc
 from harness import Cluster, until
 from load import field
+from slow_syncs import SlowSyncs
 
 PUTS, CLIENTS = 300, 4
 
@@ -83,3 +84,20 @@ def test_the_record_can_tell():
         wait_until_segments_are_ready(cluster)
         put(field(1, b"sync-order") + field(2, b"mark-000000"), timeout=20)
         assert all("mark-000000" not in durable_at(member.record) for member in cluster.members)
+
+
+def test_a_restart_on_a_slow_disk_needs_few_syncs():
+    syncs = []
+
+    def delay():
+        syncs.append(time.monotonic())
+        return 0.1
+
+    with Cluster(["apus"]) as cluster:
+        member = cluster.members[0]
+        member.stop()
+        SlowSyncs(member.start, delay)
+        member.wait_ready()
+        until(lambda: time.monotonic() - syncs[-1] > 0.5, 20, "end of the syncs")
+        # Nine come before the member listens, two before it serves, and two with each commit of the store.
+        assert 9 <= len(syncs) <= 16

@@ -51,9 +51,13 @@ public protocol WALFileSystem {
   func remove(_ path: String) throws(SystemCallError)
   /// Makes names created, renamed and removed in a directory durable.
   func syncDirectory(_ path: String) throws(SystemCallError)
+
+  /// The clock by which syncs are timed. It stands still by default, so that simulated runs repeat.
+  var syncClock: Instant { get }
 }
 
 extension WALFileSystem {
+  public var syncClock: Instant { .zero }
   public func endOfData(_ file: Int32) -> Int? { nil }
   public func freeBytes(_ directory: String) -> Int? { nil }
 }
@@ -72,6 +76,8 @@ public struct PosixFileSystem: WALFileSystem, Sendable {
   #endif
 
   public init() {}
+
+  public var syncClock: Instant { .now }
 
   public func open(_ path: String, create: Bool) throws(SystemCallError) -> Int32 {
     try check("open", path, Glibc.open(path, O_RDWR | O_CLOEXEC | (create ? O_CREAT : 0), 0o600))

@@ -25,6 +25,8 @@ struct WALOwnerFile {
   private let storage: WALStorage
   /// The synced mark of the previous owner, or nil if it is missing or corrupt.
   let markAtOpen: SyncedMark?
+  /// How long the first sync of this small file took, which shows the latency of the disk.
+  var syncTime = Duration.zero
 
   /// Locks the directory for this process.
   /// - Throws: `WALError.inUse` at once if another log has it.
@@ -39,7 +41,7 @@ struct WALOwnerFile {
       }
       let old = try content(of: file, path, storage)
       guard locked else { throw .inUse(directory: directory, process: processID(in: old)) }
-      let owner = WALOwnerFile(file: file, path: path, storage: storage, markAtOpen: mark(in: old))
+      var owner = WALOwnerFile(file: file, path: path, storage: storage, markAtOpen: mark(in: old))
       do throws(WALError) { try owner.writeFresh(process: process, keeping: old) } catch {
         // A full disk is harmless here, because the lock is held and the old mark is still in
         // place.
@@ -70,7 +72,7 @@ struct WALOwnerFile {
   /// Makes the mark durable: at creation and at an orderly end.
   func sync() throws(WALError) { try storage.sync(file, path) }
 
-  private func writeFresh(process: Int32, keeping old: Bytes) throws(WALError) {
+  private mutating func writeFresh(process: Int32, keeping old: Bytes) throws(WALError) {
     var bytes = Bytes(repeating: 0, count: Self.fileBytes)
     bytes.replaceSubrange(Self.markOffset..., with: old[Self.markOffset...])
     let text = "\(process)\n".utf8
@@ -78,7 +80,7 @@ struct WALOwnerFile {
     try bytes.withBuffer { (buffer) throws(WALError) in
       try storage.writeAll(file, path, buffer, at: 0)
     }
-    try storage.sync(file, path)
+    syncTime = try storage.timedSync(file, path)
   }
 
   private static func content(

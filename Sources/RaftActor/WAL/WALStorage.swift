@@ -109,6 +109,13 @@ struct WALStorage {
     try attempt("sync", path) { () throws(SystemCallError) in try files.sync(file) }
   }
 
+  /// Syncs a file, and returns how long that took.
+  func timedSync(_ file: Int32, _ path: String) throws(WALError) -> Duration {
+    let start = files.syncClock
+    try sync(file, path)
+    return files.syncClock - start
+  }
+
   func makeDirectory(_ path: String) throws(WALError) {
     try attempt("create", path) { () throws(SystemCallError) in try files.makeDirectory(path) }
   }

@@ -3,6 +3,8 @@ import Glibc
 
 extension WriteAheadLog {
   private static let copySuffix = ".broken"
+  /// Where syncs are slow, the tail is rewritten in slices as long as this pace needs.
+  private static let proofBytesPerSecond = Double(256 << 20)
 
   /// Whether `directory` holds a log.
   public static func exists(
@@ -66,11 +68,13 @@ extension WriteAheadLog {
   ///   older than the newest snapshot record also needs earlier entries.
   /// - Parameter isCopy: whether the directory was copied from a running member. The synced mark is
   ///   then ignored, because the owner file may have been copied later than the segments.
+  /// - Parameter isParentSynced: whether the caller has made the name of `directory` durable.
   /// - Throws: `inUse` at once if the directory is locked. `corrupt`, `segmentMissing` or
   ///   `snapshotMissing` if acknowledged data may be lost; nothing on disk is changed then.
   public static func open(
     directory: String, options: Options = Options(), from latest: LogIndex = .max,
-    isCopy: Bool = false, fileSystem: any WALFileSystem = PosixFileSystem()
+    isCopy: Bool = false, isParentSynced: Bool = false,
+    fileSystem: any WALFileSystem = PosixFileSystem()
   ) throws(WALError) -> (log: WriteAheadLog, recovered: WALRecovered) {
     let storage = WALStorage(files: fileSystem)
     guard exists(directory: directory, fileSystem: fileSystem) else {
@@ -111,7 +115,7 @@ extension WriteAheadLog {
       try log.carryTail()
       // The previous process may have exited between a rename and the sync of its directory.
       try storage.syncDirectory(directory)
-      try storage.makeDirectory(directory)
+      if !isParentSynced { try storage.makeDirectory(directory) }
     }
     return (log, recovered)
   }
@@ -131,9 +135,11 @@ extension WriteAheadLog {
     }
     let tail = tail
     let reach = max(found.dirtyEnd, min(found.fileBytes, position + options.unsyncedBytesMax))
-    for start in stride(from: 0, to: reach, by: options.proofSliceBytes) {
+    let pacedBytes = Int(owner.syncTime / .seconds(1) * Self.proofBytesPerSecond)
+    let sliceBytes = max(1, pacedBytes / options.proofSliceBytes) * options.proofSliceBytes
+    for start in stride(from: 0, to: reach, by: sliceBytes) {
       if start > 0 { try storage.sync(tail.file, tail.path) }
-      let slice = start..<start + options.proofSliceBytes
+      let slice = start..<start + sliceBytes
       try storage.rewrite(tail.file, tail.path, slice.clamped(to: 0..<position))
       try storage.writeZeros(tail.file, tail.path, slice.clamped(to: position..<reach))
     }

@@ -14,11 +14,13 @@ struct SegmentRoom: Equatable {
 extension WriteAheadLog {
   /// The bytes preallocated in one step. Up to this much of a nearly full disk may stay unused.
   private static let reservedSliceBytes = 8 << 20
+  /// A sync of this length delays a batch more than a few megabytes of unsynced zeros do.
+  private static let slowSyncTime: Duration = .milliseconds(20)
 
   /// Does one step of preallocation: first for the tail, then for the next segment.
   ///
   /// Call it while the WAL is idle, until it returns true. Appends then never change a file's size.
-  /// Each call blocks for one write and one sync of at most `sliceBytes`.
+  /// Each call blocks for one write of at most `sliceBytes`, and at most one sync.
   /// - Returns: true once the tail has enough space and the next segment is ready.
   /// - Throws: `WALError.io`. If the disk is full, the WAL stays usable: the tail grows as needed,
   ///   and a later call continues the preallocation.
@@ -91,12 +93,23 @@ extension WriteAheadLog {
     if start < wanted {
       let end = min(wanted, start + sliceBytes)
       try storage.writeZeros(file, path, start..<end)
-      try storage.sync(file, path)
+      if syncsZeros(start..<end) { try storage.sync(file, path) }
       room.zeroed = end
       room.reserved = max(room.reserved, end)
     }
     return max(room.reserved, position) >= options.fileBytes
       && max(room.zeroed, position) >= wanted
+  }
+
+  /// Whether a slice of zeros gets its own sync, which only serves to shorten the file's next one.
+  ///
+  /// Durability does not depend on it: the tail has no stale bytes after its records, and the next
+  /// segment is synced before it gets its name.
+  private func syncsZeros(_ slice: Range<Int>) -> Bool {
+    guard syncTime >= Self.slowSyncTime else { return true }
+    // Without preallocation the whole segment is zeroed, which is too much to leave to one sync.
+    let limit = options.unsyncedBytesMax
+    return !reservesRoom && slice.lowerBound / limit != slice.upperBound / limit
   }
 
   /// The offset up to which a segment should be zeroed if its records end at `position`. If the

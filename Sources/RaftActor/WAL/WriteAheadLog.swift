@@ -20,7 +20,7 @@ public final class WriteAheadLog {
     /// At most this much is written without a sync. Damage wider than this cannot be a torn tail.
     public var unsyncedBytesMax = 16 << 20
     /// When the tail is rewritten at startup, it is synced after every so many bytes, which bounds
-    /// the delay for other users of the disk.
+    /// the delay for other users of the disk. The slices are longer where syncs are slow.
     public var proofSliceBytes = 4 << 20
     /// A write must have this many bytes in large entries to be worth a hard link from the store.
     public var sharedBytesMin = 16 << 10
@@ -92,6 +92,8 @@ public final class WriteAheadLog {
   var isTailShared = false
   var unsharedWrites = 0
   var unsyncedBytes = 0
+  /// How long the last sync of the tail took.
+  private(set) var syncTime = Duration.zero
   /// The synced position, if it has not been written to the owner file yet.
   var unwrittenMark: SyncedMark?
   private var failure: WALError?
@@ -218,7 +220,7 @@ public final class WriteAheadLog {
 
   func syncTail() throws(WALError) {
     let tail = tail
-    try storage.sync(tail.file, tail.path)
+    syncTime = try storage.timedSync(tail.file, tail.path)
     unsyncedBytes = 0
     unwrittenMark = SyncedMark(sequence: tail.name.sequence, offset: position)
   }

@@ -11,6 +11,7 @@ import StoreActor
 
 extension DataDirectory {
   /// Examines the directory of a starting member, and creates the subdirectories that it lacks.
+  /// The names in the member directory are durable afterwards.
   ///
   /// - Parameter isForced: `--force-new-cluster`, which accepts an incomplete copy.
   /// - Throws: ``StorageError`` if the member must not start.
@@ -18,17 +19,19 @@ extension DataDirectory {
     _ layout: MemberDirectory, options: BackendOptions, isForced: Bool
   ) throws -> DataDirectory {
     try make(layout.path, what: "data directory")
-    if Path.exists(layout.member) { try make(layout.member, what: "member directory") }
+    let hasMember = Path.exists(layout.member)
+    if hasMember { try make(layout.member, what: "member directory") }
     let directory = try DataDirectory(layout) { try openStore($0, options) }
     if let problem = directory.problem {
       guard isForced, case .incompleteCopy = directory.verdict else {
         throw StorageError(problem, isLoss: directory.verdict.isLoss(directory.facts))
       }
     }
-    try make(layout.member, what: "member directory")
-    try make(layout.snapshots, what: "snapshot directory")
+    if !hasMember { try make(layout.member, what: "member directory") }
+    // Opening a store syncs the member directory, and one sync covers all the names in it.
+    try make(layout.snapshots, what: "snapshot directory", isParentSynced: directory.backend != nil)
     // Before the WAL, so that an interrupted first start never leaves a WAL without a store.
-    if !directory.isEtcds { try make(layout.store, what: "store directory") }
+    if !directory.isEtcds { try make(layout.store, what: "store directory", isParentSynced: true) }
     directory.removeTransfers { name in
       ["send-", "client-", "tmp", "db.tmp"].contains { name.hasPrefix($0) }
     }
@@ -42,7 +45,7 @@ extension DataDirectory {
   }
 
   /// Opens the WAL and the store of a directory that is not empty. It takes over etcd's store, completes
-  /// the installation of a received snapshot, and repairs a copy.
+  /// the installation of a received snapshot, and repairs a copy. The directory must come from `prepare`.
   ///
   /// - Returns: a store whose last entry is `recovered.snapshot` or one of `recovered.entries`.
   public func open(
@@ -51,7 +54,8 @@ extension DataDirectory {
     // First, because its lock keeps etcd and other members out.
     let opened = try WriteAheadLog.open(
       directory: layout.wal, from: isEtcds ? .max : facts.wal?.base.index ?? .max,
-      isCopy: facts.wal?.shortfall != nil)
+      isCopy: facts.wal?.shortfall != nil,
+      isParentSynced: layout.walDirectory == nil)
     var recovered = opened.recovered
     try KeptFiles(layout).forgetDescriptionsInUse()
     if let torn = recovered.tornTail {
@@ -167,8 +171,12 @@ extension DataDirectory {
 
   // MARK: - Files
 
-  private static func make(_ path: String, what: String) throws(StorageError) {
-    do throws(SystemCallError) { try DurableDirectory.make(path) } catch {
+  /// - Parameter isParentSynced: whether the name is already durable if the directory exists.
+  private static func make(
+    _ path: String, what: String, isParentSynced: Bool = false
+  ) throws(StorageError) {
+    let isDurable = isParentSynced && Path.isDirectory(path)
+    do throws(SystemCallError) { if !isDurable { try DurableDirectory.make(path) } } catch {
       throw StorageError("cannot access \(what): \(error)")
     }
     guard access(path, W_OK | X_OK) == 0 else {

@@ -58,6 +58,9 @@ final class MemoryFileSystem: WALFileSystem {
   private var nextHandle: Int32 = 3
 
   private(set) var syncCount = 0
+  /// How far each sync of a file advances `syncClock`.
+  var syncTime = Duration.zero
+  private(set) var syncClock = Instant.zero
   private(set) var writeCount = 0
   /// Those past the page cache.
   private(set) var directWriteCount = 0
@@ -226,6 +229,7 @@ final class MemoryFileSystem: WALFileSystem {
       throw error
     }
     syncCount += 1
+    syncClock = syncClock + syncTime
     file.writeBack()
   }
 

@@ -296,10 +296,13 @@ import Testing
 
   /// After a power cut at any moment everything acknowledged is there, and nothing else but a
   /// prefix of what was written behind it.
-  @Test(arguments: 0..<60)
+  @Test(arguments: 0..<80)
   func powerCuts(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let fixture = try LogFixture(segmentBytes: 4096)
+    // A slow disk leaves its zeros unsynced.
+    if seed >= 60 { fixture.disk.syncTime = .seconds(1) }
+    fixture.disk.refusesReserve = seed >= 70
     var log = try fixture.create()
     var written: [Entry] = []
     var synced = 0

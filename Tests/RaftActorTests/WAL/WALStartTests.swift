@@ -36,6 +36,14 @@ import Testing
     #expect(try readBytes(endOfData: 4096) == readBytes(endOfData: nil))
   }
 
+  @Test func aSlowDiskSyncsOnlyTheOwnerFileAndTheWholeTail() throws {
+    fixture.disk.syncTime = .seconds(1)
+    let before = fixture.disk.syncCount
+    let (log, _) = try fixture.open()
+    #expect(fixture.disk.syncCount - before == 2)
+    try log.close()
+  }
+
   @Test func theTailIsSyncedInSlices() throws {
     let before = fixture.disk.syncCount
     let (log, _) = try fixture.open()

@@ -178,6 +178,17 @@ import Testing
     #expect(fixture.disk.exists(fixture.path(1, 51)))
   }
 
+  @Test(arguments: [false, true]) func aSlowDiskRarelySyncsZeros(refusesReserve: Bool) throws {
+    let fixture = try LogFixture()
+    fixture.disk.refusesReserve = refusesReserve
+    fixture.disk.syncTime = .seconds(1)
+    let log = try fixture.create()
+    let before = fixture.disk.syncCount
+    while try !log.prepareRoom(sliceBytes: 1000) {}
+    #expect(log.hasRoom)
+    #expect(fixture.disk.syncCount - before == (refusesReserve ? 2 : 0))
+  }
+
   /// Where room can only be had by writing to it.
   @Test func aNewLogIsZeroedStepByStep() throws {
     var fixture = try LogFixture(segmentBytes: 8192)
