@@ -56,7 +56,7 @@ struct WriteWindowTests {
   @Test(arguments: [1, 3]) func itGrowsWhenCommitsBecomeSlowUnderLoad(members: Int) {
     let slowed = run(
       members: members, sync: { .milliseconds($0 < 4 ? 0 : 400) }, roundTrip: { _ in .zero })
-    #expect(slowed.rate > 0.7 * Self.bytesPerSecond)
+    #expect(slowed.rate > 0.9 * Self.bytesPerSecond)
   }
 
   @Test(arguments: [1, 3]) func itShrinksAgainAfterASlowSpell(members: Int) {
@@ -87,6 +87,18 @@ struct WriteWindowTests {
         cost: Self.writeBytes, load: load, passed: load, admittedAt: start, timeout: .seconds(7),
         now: now)
       #expect(now - start < .seconds(2))
+    }
+  }
+
+  @Test func aDiskThatStaysSlowIsNotForgotten() {
+    var (window, now) = (WriteWindow(fixedBytes: nil), Instant.zero)
+    for round in 0..<200 {
+      let (load, start) = (min(8 << 20, window.bytes), now)
+      now = now + .milliseconds(round == 0 ? 2 : 1_000)
+      window.applied(
+        cost: Self.writeBytes, load: round == 0 ? Self.writeBytes : load, passed: 0,
+        admittedAt: start, timeout: .seconds(7), now: now)
+      #expect(round < 3 || load == 8 << 20)
     }
   }
 

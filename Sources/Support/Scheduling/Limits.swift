@@ -67,7 +67,7 @@ public enum Limits {
   /// writing to clients. All steps together stay well below a heartbeat interval.
   public static let workTimePerTurn: Duration = .milliseconds(4)
   /// The part of it that one connection's requests may take.
-  public static let readTimePerTurn: Duration = .microseconds(500)
+  public static let readTimePerTurn: Duration = .milliseconds(1)
   /// What is written to one connection per iteration.
   public static let outputBytesPerTurn = 256 << 10
 

@@ -18,7 +18,7 @@ public struct WriteWindow: Sendable {
   /// The fastest write since the last one that had the log to itself.
   private var fastest = Duration.zero
   /// Stands in for `fastest` when the disks or the route have become slow under a steady load. It
-  /// rises when a write takes longer than the other entries can explain, and then fades.
+  /// rises when a write takes longer than the other entries can explain, and fades while writes queue.
   private var slowed = Duration.zero
   /// A round ends when a write that was admitted in it has been applied.
   private var round = (start: Instant.zero, longestSilence: Duration.zero)
@@ -68,7 +68,8 @@ public struct WriteWindow: Sendable {
     guard admittedAt >= round.start else { return }
     let silence = exchange(&round, with: (now, .zero)).longestSilence
 
-    slowed = min(slowed, took) * 0.98
+    slowed = took * 3 < slowed ? .zero : min(slowed, took)
+    if took > slowed * 1.75 { slowed = slowed * 0.98 }
     // A window that has grown proves nothing, because a disk with little bandwidth is slow for it.
     if load - own < queueBytes * 3 / 2, passed < queueBytes * 4 {
       let rest = took - Limits.writeQueueTime * (Double(max(load, passed)) / Double(queueBytes))

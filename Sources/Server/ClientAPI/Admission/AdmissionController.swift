@@ -75,14 +75,21 @@ struct AdmissionController {
 
   /// The clients to disconnect because their unread responses could block large reads for ever:
   /// those that hold the most, until half of the memory would be free.
-  func stalledConnections(among open: some Sequence<ClientConnection>) -> [ClientConnection] {
+  func stalledConnections(among open: some Collection<ClientConnection>) -> [ClientConnection] {
     let responses = settings.memory.responses
     guard responses.isExhausted else { return [] }
     var excess = responses.used - responses.limit / 2
+    // Events are shared, so a connection frees only its part of them.
+    let referred = open.reduce(1) { $0 + $1.account.unreadBytes - $1.account.responses.used }
+    let part = min(1, Double(settings.memory.events.used) / Double(max(1, referred)))
+    func held(by connection: ClientConnection) -> Int {
+      let own = connection.account.responses.used
+      return own + Int(Double(connection.account.unreadBytes - own) * part)
+    }
     return open.filter { $0.account.isStalled }
-      .sorted { ($0.account.unreadBytes, $0.id) > ($1.account.unreadBytes, $1.id) }
+      .sorted { (held(by: $0), $0.id) > (held(by: $1), $1.id) }
       .filter { connection in
-        defer { excess -= connection.account.unreadBytes }
+        defer { excess -= held(by: connection) }
         return excess > 0
       }
   }

@@ -262,7 +262,8 @@ struct WriteQueue: ~Copyable {
       lateness.gaveUp(write.time, now: member.now)
     }
     let (call, wasSent) = (write.call, write.state == .sent)
-    if wasSent { window.size.timedOut() }
+    // A write that a later one has overtaken was lost, and not slow.
+    if wasSent, write.seat.admittedAt >= window.lastApplied.admittedAt { window.size.timedOut() }
     if let waiter = settle(write) ?? call.flatMap({ $0.isOver ? nil : .call($0) }) {
       effects.append(.failed(write, waiter, failure, wasSent: wasSent))
     }

@@ -15,7 +15,7 @@ final class Writes {
 
   // Exclusivity checks are off, because every write uses the queue. It calls nothing back.
   @exclusivity(unchecked) var queue: WriteQueue
-  weak var services: Services?
+  unowned var services: Services?
   private let member: MemberView
   private let callers: Callers
   private let reads: Reads
