@@ -28,7 +28,9 @@ class Record:
     def is_worse_than(self, other, noise=0):
         return not other.failures and (bool(self.failures) or any(
             kind not in self.latencies or p90(self.latencies[kind]) > FACTOR * p90(times) + ALLOWANCE + noise
-            for kind, times in other.latencies.items()))
+            for kind, times in other.latencies.items()
+            # If the other server has failed most writes, its watcher has had far less to receive.
+            if kind != "event" or len(self.latencies.get(kind, ())) <= 2 * len(times)))
 
 
 class Records(dict):

@@ -4,7 +4,7 @@ import ApusScheduling
 /// Decides whether a write whose turn has come is still worth sending.
 ///
 /// It is not if it would miss its deadline. If a similar write has missed its own meanwhile, the
-/// load is more than fits, and a quarter of the time is kept spare. Otherwise each write would start
+/// load is more than fits, and half of the time is kept spare. Otherwise each write would start
 /// at its last moment, and the least jitter would waste the work. A forecast is not enough for that,
 /// because it cannot tell a burst from overload.
 struct Lateness {
@@ -17,7 +17,6 @@ struct Lateness {
     guard time.hasUsed(quarters: 2, by: now) else { return false }
     return serviceTime.isTooLate(arrivedAt: time.start, deadline: time.deadline, now: now)
       || missedAt[time.allowed.leadingZeroBitCount] ?? .zero > time.start
-        && time.hasUsed(quarters: 3, by: now + serviceTime.estimate)
   }
 
   mutating func applied(admittedAt: Instant, now: Instant) {
@@ -28,7 +27,9 @@ struct Lateness {
   /// A write has ended without a result. A cancellation after a long wait is a missed deadline too,
   /// because the client's clock started earlier. A stall says nothing about the load.
   mutating func gaveUp(_ time: WriteTime, now: Instant) {
-    guard time.hasUsed(quarters: 2, by: appliedAt) else { return }
+    guard time.hasUsed(quarters: 2, by: now), time.hasUsed(quarters: 1, by: appliedAt) else {
+      return
+    }
     missedAt[time.allowed.leadingZeroBitCount] = now
   }
 }
