@@ -17,7 +17,7 @@ public final class WriteAheadLog {
     public var slackBytes = 1 << 20
     /// How far ahead of small batches zeros are written; see ``SegmentRoom``.
     public var zeroedAheadBytes = 4 << 20
-    /// At most this much is written without a sync. Damage wider than this cannot be a torn tail.
+    /// At most this much of new records is written without a sync. Wider damage cannot be a torn tail.
     public var unsyncedBytesMax = 16 << 20
     /// When the tail is rewritten at startup, it is synced after every so many bytes, which bounds
     /// the delay for other users of the disk. The slices are longer where syncs are slow.

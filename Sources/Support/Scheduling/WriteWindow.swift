@@ -68,7 +68,7 @@ public struct WriteWindow: Sendable {
     guard admittedAt >= round.start else { return }
     let silence = exchange(&round, with: (now, .zero)).longestSilence
 
-    slowed = took * 3 < slowed ? .zero : min(slowed, took)
+    slowed = took < min(slowed / 3, Limits.writeQueueTime) ? .zero : min(slowed, took)
     if took > slowed * 1.75 { slowed = slowed * 0.98 }
     // A window that has grown proves nothing, because a disk with little bandwidth is slow for it.
     if load - own < queueBytes * 3 / 2, passed < queueBytes * 4 {

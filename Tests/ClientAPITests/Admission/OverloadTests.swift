@@ -47,6 +47,13 @@ import Testing
 
   @Test func aBurstThatJustFitsIsServed() throws { #expect(try areServed(put(39))) }
 
+  @Test func aCancellationDoesNotGetABurstRefused() throws {
+    let (burst, cancelled) = (try put(35), try server.call(.put, request, timeout: .seconds(2)).rpc)
+    for _ in 0..<22 { try sync() }
+    server.cancel(cancelled)
+    #expect(try areServed(burst))
+  }
+
   @Test func aStallIsNoReasonToRefuse() throws {
     let before = try put(5)
     try sync(taking: .milliseconds(1_600))

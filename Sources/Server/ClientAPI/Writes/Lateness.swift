@@ -13,10 +13,14 @@ struct Lateness {
   /// By the magnitude of the timeout, so that a hasty client proves nothing about patient ones.
   private var missedAt: [Int: Instant] = [:]
 
-  func isLate(_ time: WriteTime, now: Instant) -> Bool {
+  mutating func refuses(_ time: WriteTime, now: Instant) -> Bool {
     guard time.hasUsed(quarters: 2, by: now) else { return false }
-    return serviceTime.isTooLate(arrivedAt: time.start, deadline: time.deadline, now: now)
-      || missedAt[time.allowed.leadingZeroBitCount] ?? .zero > time.start
+    guard
+      serviceTime.isTooLate(arrivedAt: time.start, deadline: time.deadline, now: now)
+        || missedAt[time.allowed.leadingZeroBitCount] ?? .zero > time.start
+    else { return false }
+    missedAt[time.allowed.leadingZeroBitCount] = now
+    return true
   }
 
   mutating func applied(admittedAt: Instant, now: Instant) {
@@ -27,7 +31,7 @@ struct Lateness {
   /// A write has ended without a result. A cancellation after a long wait is a missed deadline too,
   /// because the client's clock started earlier. A stall says nothing about the load.
   mutating func gaveUp(_ time: WriteTime, now: Instant) {
-    guard time.hasUsed(quarters: 2, by: now), time.hasUsed(quarters: 1, by: appliedAt) else {
+    guard time.hasUsed(quarters: 3, by: appliedAt) else {
       return
     }
     missedAt[time.allowed.leadingZeroBitCount] = now

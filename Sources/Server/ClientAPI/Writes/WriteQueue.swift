@@ -182,7 +182,7 @@ struct WriteQueue: ~Copyable {
   private mutating func isInTime(_ write: Write) -> Bool {
     if write.call?.isOver == true || write.time.deadline <= member.now {
       fail(write, .timedOut)
-    } else if lateness.isLate(write.time, now: member.now) {
+    } else if lateness.refuses(write.time, now: member.now) {
       fail(write, .refused(.tooLate))
     }
     return write.state != .settled

@@ -158,7 +158,9 @@ final class Connections {
   }
 
   private func closeStalled() {
-    for connection in pipeline.admission.stalledConnections(among: open.values) {
+    let responses = pipeline.member.settings.memory.responses
+    for connection in pipeline.admission.stalledConnections(among: open.values)
+    where responses.used > responses.limit / 2 {
       let bytes = connection.account.unreadBytes
       pipeline.member.log.warn(
         "disconnecting a client that does not read its responses, because memory is short",
