@@ -172,7 +172,7 @@ def test_a_rolling_restart_fails_no_call():
             pinned.advance()
 
 
-def test_a_call_that_waits_for_a_lock_is_handed_back_and_keeps_its_key():
+def test_a_call_that_waits_for_a_lock_is_handed_back_and_leaves_no_key():
     """gRPC for Go repeats a refused stream by itself, whereas gRPC for Python leaves that to its caller."""
     with Cluster() as cluster, channel(cluster.members, "pick_first") as connection:
         leases, locks, kv = API.grpc.LeaseStub(connection), API.lock_grpc.LockStub(connection), API.grpc.KVStub(connection)
@@ -182,6 +182,6 @@ def test_a_call_that_waits_for_a_lock_is_handed_back_and_keeps_its_key():
         until(lambda: kv.Range(API.rpc.RangeRequest(key=b"a", range_end=b"b"), timeout=DEADLINE).count == 2)
         next(each for each in cluster.members if status(each).header.member_id == first.header.member_id).stop()
         assert "error code 7" in waiting.exception().details()
-        assert kv.Range(API.rpc.RangeRequest(key=b"a", range_end=b"b"), timeout=DEADLINE).count == 2
+        assert [row.key for row in kv.Range(API.rpc.RangeRequest(key=b"a", range_end=b"b"), timeout=DEADLINE).kvs] == [held.key]
         locks.Unlock(API.lock.UnlockRequest(key=held.key), timeout=DEADLINE)
         assert locks.Lock(API.lock.LockRequest(name=b"a", lease=second.ID), timeout=DEADLINE).key == b"a/%x" % second.ID

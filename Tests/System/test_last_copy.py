@@ -47,6 +47,8 @@ def test_the_only_complete_member_is_not_overwritten_by_two_older_copies(tmp_pat
         for member in others:
             member.start()
         put_into_store(cluster, complete, "precious")
+        # A key is in the file before its commit has ended, but the next commit begins only after that.
+        put_into_store(cluster, complete, "following")
         for member in cluster.members:
             member.kill()
         for member in others:

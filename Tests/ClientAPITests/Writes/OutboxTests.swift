@@ -67,7 +67,7 @@ import Testing
       }
     }
     #expect(try sent().isEmpty)
-    #expect(rounds == 2 && clients.allSatisfy { $0.error == EtcdError.noSpace.message })
+    #expect(rounds == 1 && clients.allSatisfy { $0.error == EtcdError.noSpace.message })
   }
 
   @Test func returnedWritesGoFirstAndInTheirOrder() throws {
