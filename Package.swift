@@ -1,4 +1,5 @@
 // swift-tools-version: 6.2
+import Foundation
 import PackageDescription
 
 let settings: [SwiftSetting] = [
@@ -24,6 +25,17 @@ let protobuf = Target.Dependency.product(name: "SwiftProtobuf", package: "swift-
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let histogram = Target.Dependency.product(name: "Histogram", package: "hdrhistogram-swift")
+
+func hasHeader(_ name: String) -> Bool {
+  "/usr/include:/usr/local/include:\(Context.environment["CPATH"] ?? "")".split(separator: ":")
+    .contains { FileManager.default.fileExists(atPath: "\($0)/\(name)") }
+}
+
+/// Debian 12 has only http-parser, and Arch has only its successor, llhttp.
+let httpParser: Target =
+  hasHeader("llhttp.h") && !hasHeader("http_parser.h")
+  ? .systemLibrary(name: "CApusLLHTTP", path: "Sources/CLibraries/CLLHTTP")
+  : .systemLibrary(name: "CApusHTTPParser", path: "Sources/CLibraries/CHTTPParser")
 
 let package = Package(
   name: "Apus",
@@ -67,9 +79,7 @@ let package = Package(
       name: "CApusZlib", path: "Sources/CLibraries/CZlib", pkgConfig: "zlib",
       providers: [.apt(["zlib1g-dev"])]
     ),
-    .systemLibrary(
-      name: "CApusHTTPParser", path: "Sources/CLibraries/CHTTPParser",
-      providers: [.apt(["libhttp-parser-dev"])]),
+    httpParser,
     .systemLibrary(
       name: "CApusLibYAML", path: "Sources/CLibraries/CLibYAML", pkgConfig: "yaml-0.1",
       providers: [.apt(["libyaml-dev"])]),
@@ -112,8 +122,12 @@ let package = Package(
       path: "Sources/Support/TLS", swiftSettings: settings),
     .target(
       name: "ApusHTTP",
-      dependencies: ["ApusScheduling", "ApusBase", "CApusNGHTTP2", "CApusZlib", "CApusHTTPParser"],
+      dependencies: ["ApusScheduling", "ApusBase", "CApusNGHTTP2", "CApusZlib"],
       path: "Sources/Support/HTTP", swiftSettings: settings + inlining),
+    // Parses HTTP/1.1. It is separate so that EtcdClient does not need the C parser.
+    .target(
+      name: "ApusHTTP1", dependencies: ["ApusBase", "ApusHTTP", .byName(name: httpParser.name)],
+      path: "Sources/Support/HTTP1", swiftSettings: settings),
     .target(
       name: "RaftActor",
       dependencies: ["ApusBase", "ApusScheduling", "ApusActors", "CApusIntrinsics"],
@@ -165,8 +179,8 @@ let package = Package(
     .target(
       name: "ApusPeerTransport",
       dependencies: [
-        "ApusBase", "ApusScheduling", "ApusActors", "ApusTLS", "ApusHTTP", "ApusObservability",
-        "ApusConfiguration", "RaftActor",
+        "ApusBase", "ApusScheduling", "ApusActors", "ApusTLS", "ApusHTTP", "ApusHTTP1",
+        "ApusObservability", "ApusConfiguration", "RaftActor",
       ],
       path: "Sources/Server/PeerTransport", swiftSettings: settings),
     // Finds damage and divergence in a member's data, and repairs them from other members.
@@ -203,7 +217,7 @@ let package = Package(
     .target(
       name: "ApusClientAPI",
       dependencies: [
-        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP",
+        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusHTTP1",
         "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
         "ApusUsage", "ApusDiagnosis", "CApusOpenSSL", protobuf,
       ],
@@ -212,7 +226,7 @@ let package = Package(
     .target(
       name: "ApusMember",
       dependencies: [
-        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP",
+        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusHTTP1",
         "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
         "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
         "ApusUsage", "ApusIntegrity", "ApusBootstrap", "CApusIntrinsics", protobuf,
@@ -273,7 +287,8 @@ let package = Package(
       name: "apusctl",
       dependencies: [
         "ApusCommandKit", "ApusDiagnosis", "ApusSnapshotCommands", "EtcdClient", "EtcdAPI",
-        "ApusBase", "ApusActors", "ApusBackup", "ApusTLS", "ApusUsage", protobuf,
+        "ApusBase", "ApusActors", "ApusBackup", "ApusTLS", "ApusHTTP", "ApusHTTP1", "ApusUsage",
+        protobuf,
       ],
       path: "Sources/Tools/apusctl", swiftSettings: settings),
     .executableTarget(
@@ -288,7 +303,7 @@ let package = Package(
       name: "ApusLauncher",
       dependencies: [
         "ApusActors", "ApusBase", "ApusTLS", "EtcdAPI", "EtcdClient", "ApusConfiguration",
-        "ApusCertificates", "ApusHTTP", "CApusCrash", arguments, protobuf,
+        "ApusCertificates", "ApusHTTP", "ApusHTTP1", "CApusCrash", arguments, protobuf,
       ],
       path: "Sources/launcher", swiftSettings: settings + unoptimised),
     .executableTarget(
@@ -304,8 +319,8 @@ let package = Package(
     .executableTarget(
       name: "fuzz",
       dependencies: [
-        "ApusBase", "EtcdAPI", "EtcdClient", "ApusHTTP", "RaftActor", "ApusStorage", "StoreActor",
-        "ApusConfiguration", "ApusClientAPI", "ApusSimulation", protobuf, arguments,
+        "ApusBase", "EtcdAPI", "EtcdClient", "ApusHTTP", "ApusHTTP1", "RaftActor", "ApusStorage",
+        "StoreActor", "ApusConfiguration", "ApusClientAPI", "ApusSimulation", protobuf, arguments,
       ],
       path: "Tests/fuzz", swiftSettings: settings),
 
@@ -336,7 +351,9 @@ let package = Package(
       swiftSettings: settings),
     .testTarget(
       name: "HTTPTests",
-      dependencies: ["ApusScheduling", "ApusHTTP", "ApusBase", "CApusNGHTTP2", "ApusTestSupport"],
+      dependencies: [
+        "ApusScheduling", "ApusHTTP", "ApusHTTP1", "ApusBase", "CApusNGHTTP2", "ApusTestSupport",
+      ],
       swiftSettings: settings),
     .testTarget(
       name: "RaftActorTests",
@@ -376,7 +393,7 @@ let package = Package(
       name: "PeerTransportTests",
       dependencies: [
         "ApusPeerTransport", "ApusObservability", "ApusBase", "ApusActors", "ApusTLS", "ApusHTTP",
-        "RaftActor",
+        "ApusHTTP1", "RaftActor",
       ],
       swiftSettings: settings),
     .testTarget(

@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusHTTP
+import ApusHTTP1
 import Glibc
 import RaftActor
 import Testing

@@ -1,5 +1,6 @@
 """A package that imports EtcdClient together with other libraries. It is resolved and planned, but not compiled."""
 
+import json
 import re
 import subprocess
 
@@ -55,6 +56,16 @@ def test_a_package_imports_the_client_and_hummingbird(tmp_path):
 def test_no_library_target_has_a_common_name():
     names = re.findall(r'\.(?:target|systemLibrary)\(\s*name: "([^"]+)"', (ROOT / "Package.swift").read_text())
     assert "EtcdClient" in names and not set(names) & set(COMMON)
+
+
+def test_the_client_needs_only_the_libraries_that_its_manual_names(tmp_path):
+    package = json.loads(subprocess.check_output(["swift", "package", "--scratch-path", tmp_path, "dump-package"], cwd=ROOT))
+    needed = {"EtcdClient"}
+    for target in reversed(package["targets"]):
+        if target["name"] in needed:
+            needed |= {each["byName"][0] for each in target["dependencies"] if "byName" in each}
+    libraries = {target["name"] for target in package["targets"] if target["type"] == "system"} & needed
+    assert libraries - {"CApusIntrinsics", "CApusResolver"} == {"CApusLibUV", "CApusNGHTTP2", "CApusOpenSSL", "CApusZlib"}
 
 
 def test_importers_inherit_no_exact_version():

@@ -8,7 +8,7 @@ import pytest
 from harness import PROGRAMS, ROOT
 
 # A compiler that does not find LMDB's header.
-WITHOUT_LMDB = f'sed "s/<lmdb.h>/<absent.h>/" | PATH=/usr/bin:/bin {shutil.which("cc")} "$@"'
+WITHOUT_LMDB = f'sed "s/<lmdb.h>/<absent.h>/g" | PATH=/usr/bin:/bin {shutil.which("cc")} "$@"'
 
 
 def install_libraries(folder, stand_ins):
@@ -30,6 +30,12 @@ def test_a_host_with_all_libraries_needs_no_package_manager(tmp_path):
 def test_an_ordinary_user_learns_what_to_install(tmp_path, manager, advice):
     done = install_libraries(tmp_path, {"cc": WITHOUT_LMDB, "id": "echo 1000", manager: "echo called"})
     assert done.returncode == 1 and done.stderr.endswith(f"{advice}\n") and "called" not in done.stdout
+
+
+def test_llhttp_stands_in_for_http_parser(tmp_path):
+    (tmp_path / "llhttp.h").touch()
+    done = install_libraries(tmp_path, {"cc": WITHOUT_LMDB.replace("lmdb", "http_parser") + f" -I {tmp_path}"})
+    assert (done.returncode, done.stderr) == (0, "")
 
 
 def test_debian_uses_apt_although_it_has_dnf(tmp_path):

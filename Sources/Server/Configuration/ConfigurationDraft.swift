@@ -416,7 +416,7 @@ extension ConfigurationDraft {
       case .missing(let reason):
         records.append(
           LogRecord(.warn, "flag has no effect", ("flag", spec.name), ("reason", reason)))
-      case .supported, .accepted: break
+      case .supported, .partial, .accepted: break
       }
     }
     let gates = FeatureGates(values.gates("feature-gates"))

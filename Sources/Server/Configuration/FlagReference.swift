@@ -38,6 +38,7 @@ public enum FlagReference {
     The Support column has these values:
 
     - *works*: the flag behaves as in etcd.
+    - *partial*: the flag does less than in etcd.
     - *ignored*: the value is validated and has no effect. A non-default value is logged once.
     - *refused*: with a non-default value, the member does not start and reports why.
 
@@ -51,6 +52,7 @@ public enum FlagReference {
   private static func note(_ support: FlagSpec.Support) -> String {
     switch support {
     case .supported: "works"
+    case .partial: "partial"
     case .accepted: "ignored"
     case .refused(let advice): "refused: \(advice)"
     case .refusedWithoutData(let advice):

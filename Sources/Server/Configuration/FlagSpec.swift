@@ -27,6 +27,8 @@ public struct FlagSpec: Sendable {
 
   public enum Support: Sendable, Equatable {
     case supported
+    /// Does less than in etcd. The help text says what is missing.
+    case partial
     /// Parsed and checked, then ignored; said once in the log when set to another value.
     case accepted
     /// A feature that Apus lacks and that a member can do without. Turning it on logs a warning

@@ -318,7 +318,9 @@ extension FlagTable {
   ]
 
   static let monitoring: [FlagSpec] = [
-    FlagSpec("enable-pprof", .bool, "Serve a few pages under /debug/pprof, but no Go profiles."),
+    FlagSpec(
+      "enable-pprof", .bool, "Serve a few pages under /debug/pprof, but no Go profiles.",
+      support: .partial),
     FlagSpec(
       "metrics", .text, default: "basic",
       "Level of detail of the metrics. 'extensive' adds RPC latency histograms."),

@@ -42,7 +42,7 @@ enum UsageText {
     }
     let note =
       switch spec.support {
-      case .supported: ""
+      case .supported, .partial: ""
       case .accepted, .missing: " (accepted, has no effect)"
       case .refused: " (not supported; only the default is accepted)"
       case .refusedWithoutData: " (not supported; ignored if the member already has data)"

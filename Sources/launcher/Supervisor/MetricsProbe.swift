@@ -3,6 +3,7 @@
 import ApusActors
 import ApusConfiguration
 import ApusHTTP
+import ApusHTTP1
 import ApusTLS
 
 /// What a member's metrics say about its place in the cluster.

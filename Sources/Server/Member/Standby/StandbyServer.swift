@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusConfiguration
 import ApusHTTP
+import ApusHTTP1
 import ApusObservability
 import ApusTLS
 import Glibc

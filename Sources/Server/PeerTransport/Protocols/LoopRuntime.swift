@@ -1,6 +1,7 @@
 package import ApusActors
 package import ApusBase
 import ApusHTTP
+import ApusHTTP1
 package import ApusObservability
 import Synchronization
 

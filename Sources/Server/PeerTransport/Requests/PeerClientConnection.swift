@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusHTTP
+import ApusHTTP1
 
 /// A request to a peer, with its completion handler.
 struct PeerCall {

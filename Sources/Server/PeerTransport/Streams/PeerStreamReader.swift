@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusHTTP
+import ApusHTTP1
 import RaftActor
 
 /// The incoming half of a connection between members: a stream that this member opens to another one, and reads.

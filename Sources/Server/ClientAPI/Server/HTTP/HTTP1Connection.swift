@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusHTTP
+import ApusHTTP1
 
 /// The HTTP/1.1 side of a client connection: requests one after the other, each answered before the
 /// next begins. Turns into a WebSocket when asked to. Loop thread.

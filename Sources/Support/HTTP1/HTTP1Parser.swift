@@ -1,7 +1,13 @@
 import ApusBase
-import CApusHTTPParser
+import ApusHTTP
 
-/// http_parser with its callbacks turned into events. Server and client codec wrap it.
+#if canImport(CApusLLHTTP)
+  import CApusLLHTTP
+#else
+  import CApusHTTPParser
+#endif
+
+/// The C parser with its callbacks turned into events. Server and client codec wrap it.
 final class HTTP1Parser {
   enum Event {
     case head
@@ -17,8 +23,8 @@ final class HTTP1Parser {
   private(set) var keepAlive = true
   private(set) var isInMessage = false
 
-  private let parser: UnsafeMutablePointer<http_parser>
-  private var settings: http_parser_settings
+  private let parser: UnsafeMutablePointer<LibraryParser>
+  private var settings: LibraryCallbacks
   private let headBytesMax: Int
   private let isServer: Bool
   private var headBytes = 0
@@ -37,7 +43,7 @@ final class HTTP1Parser {
     isServer = role == .server
     parser = .allocate(capacity: 1)
     settings = HTTP1Callbacks.settings()
-    http_parser_init(parser, role == .server ? HTTP_REQUEST : HTTP_RESPONSE)
+    parser.start(isServer: isServer)
     parser.pointee.data = Unmanaged.passUnretained(self).toOpaque()
   }
 
@@ -45,9 +51,7 @@ final class HTTP1Parser {
     parser.deallocate()
   }
 
-  var method: String {
-    String(cString: http_method_str(http_method(UInt32(parser.pointee.method))))
-  }
+  var method: String { parser.method }
   var status: Int { Int(parser.pointee.status_code) }
   var minorVersion: Int { Int(parser.pointee.http_minor) }
 
@@ -59,21 +63,14 @@ final class HTTP1Parser {
     if let failure { throw failure }
     if isOver { return }
     let start = bytes.baseAddress?.assumingMemoryBound(to: CChar.self)
-    let used = withoutActuallyEscaping(handler) { handler in
+    let error = withoutActuallyEscaping(handler) { handler in
       self.handler = handler
       defer { self.handler = nil }
       // Pass a valid pointer even for empty input.
-      return http_parser_execute(parser, &settings, start ?? Self.nothing, bytes.count)
+      return parser.parse(start ?? Self.nothing, count: bytes.count, callbacks: &settings)
     }
     if isOver { return }
-    let code = http_errno(UInt32(parser.pointee.http_errno))
-    if failure == nil, code != HPE_OK {
-      failure =
-        code == HPE_INVALID_EOF_STATE
-        ? .unexpectedEnd : .malformed(String(cString: http_errno_description(code)))
-    } else if failure == nil, used != bytes.count {
-      failure = .malformed("bytes after the last message of the connection")
-    }
+    failure = failure ?? error
     if let failure { throw failure }
   }
 
@@ -136,7 +133,7 @@ final class HTTP1Parser {
     isReadingValue = false
   }
 
-  /// Returns what http_parser wants to know: 0 = go on, 1 = there is no body whatever the headers say,
+  /// Returns what the library wants to know: 0 = go on, 1 = there is no body whatever the headers say,
   /// -1 = stop.
   func onHeadersComplete() -> Int32 {
     guard parser.pointee.http_major == 1 else {
@@ -148,7 +145,7 @@ final class HTTP1Parser {
     headBytes = 0
     // A request to switch protocols is treated as the plain request it also is.
     parser.pointee.upgrade = 0
-    keepAlive = http_should_keep_alive(parser) != 0
+    keepAlive = parser.keepsAlive
     isInformational = !isServer && (100..<200).contains(status)
     if isInformational { return 0 }
     handler?(.head)
@@ -169,11 +166,10 @@ final class HTTP1Parser {
   }
 }
 
-/// What http_parser calls, inside `execute` of the parser that is its data.
+/// What the library calls, inside `execute` of the parser that is its data.
 private enum HTTP1Callbacks {
-  static func settings() -> http_parser_settings {
-    var settings = http_parser_settings()
-    http_parser_settings_init(&settings)
+  static func settings() -> LibraryCallbacks {
+    var settings = LibraryCallbacks()
     settings.on_message_begin = { raw in
       HTTP1Callbacks.owner(raw)?.onBegin()
       return 0
@@ -203,7 +199,7 @@ private enum HTTP1Callbacks {
     return settings
   }
 
-  private static func owner(_ raw: UnsafeMutablePointer<http_parser>?) -> HTTP1Parser? {
+  private static func owner(_ raw: UnsafeMutablePointer<LibraryParser>?) -> HTTP1Parser? {
     guard let data = raw?.pointee.data else { return nil }
     return Unmanaged<HTTP1Parser>.fromOpaque(data).takeUnretainedValue()
   }

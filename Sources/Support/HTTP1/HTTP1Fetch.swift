@@ -1,3 +1,5 @@
+public import ApusHTTP
+
 /// One GET on a connection of its own, whose response is read whole. The caller does the I/O.
 public final class HTTP1Fetch {
   public typealias Outcome = Result<(head: HTTP1ResponseHead, body: [UInt8]), Failure>

@@ -1,3 +1,5 @@
+public import ApusHTTP
+
 /// An event of the HTTP/1.1 parser. The events of pipelined requests arrive in order.
 public enum HTTP1Event<Head> {
   case head(Head)

@@ -1,0 +1,47 @@
+import ApusActors
+import ApusHTTP
+import ApusHTTP1
+import EtcdAPI
+import EtcdClient
+
+/// A member's page of metrics, and what its way here tells about the member.
+struct MetricsAnswer: Sendable {
+  /// Prometheus' text form.
+  let text: String
+  /// The line `Date` of the answer; nil if the member does not tell the time.
+  let date: String?
+}
+
+extension EtcdClient {
+  /// Reads `/metrics` of one member, by plain HTTP at its client address.
+  func metrics(endpoint: Endpoint) async throws(EtcdClientError) -> MetricsAnswer {
+    try await scrape(endpoint: endpoint, timeout: .seconds(5)).page.get()
+  }
+
+  func scrape(endpoint: Endpoint, timeout: Duration) async -> PageOutcome<MetricsAnswer> {
+    await page(at: endpoint, timeout: timeout) { connection, host, finish in
+      let fetch = HTTP1Fetch("/metrics", host: host) { finish(Self.answer(in: $0)) }
+      connection.startReading(onBytes: fetch.receive, onEnd: { _ in fetch.receiveEnd() })
+      connection.write(fetch.request)
+    }
+  }
+
+  private static func answer(in outcome: HTTP1Fetch.Outcome) -> Result<
+    MetricsAnswer, EtcdClientError
+  > {
+    switch outcome {
+    case .success(let (head, body)) where head.status == 200:
+      .success(
+        MetricsAnswer(text: String(decoding: body, as: UTF8.self), date: head.headers.first("Date"))
+      )
+    case .success(let (head, _)):
+      .failure(EtcdClientError(.unavailable, "GET /metrics: \(head.status) \(head.reason)"))
+    case .failure(.unreadable):
+      .failure(EtcdClientError(.unavailable, "GET /metrics: no HTTP/1 response"))
+    case .failure(.tooLarge):
+      .failure(
+        EtcdClientError(.resourceExhausted, "the response of /metrics is larger than 64 MiB"))
+    }
+  }
+
+}
