@@ -296,7 +296,8 @@ let package = Package(
       dependencies: [
         "ApusCommandKit", "ApusSnapshotCommands", "ApusDataDirectory", "ApusConfiguration",
         "ApusCertificates", "ApusTLS", "ApusObservability", "ApusBackup", "RaftActor",
-        "ApusStorage", "StoreActor", "EtcdAPI", "ApusBase", protobuf,
+        "ApusStorage", "StoreActor", "EtcdAPI", "ApusBase", "ApusActors", "ApusPeerTransport",
+        protobuf,
       ],
       path: "Sources/Tools/apusutl", swiftSettings: settings),
     .executableTarget(

@@ -82,6 +82,7 @@ import Testing
       try after.apply(try ConfChange(decoding: entry.data), maxLearners: 1)
     }
     #expect(after.confState == ConfState(voters: [2]))
+    #expect(after.abandoned == [1])
   }
 
   @Test func aRemovedMemberStaysRemoved() {

@@ -38,6 +38,7 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
   private(set) var delivered: [Message] = []
   private(set) var hasStopped = false
   private(set) var hasKeptStore = false
+  private var belief: Bool?
   private var jobs: [() -> Void] = []
   private var sleepers: [UnsafeContinuation<Void, Never>] = []
 
@@ -69,6 +70,12 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
   func passes(_ message: Message) -> Bool {
     defer { settle() }
     return peerGuard.assumeIsolated { $0.pass([message]) } == [message]
+  }
+
+  func believesRemoval(reportedBy id: MemberID) -> Bool? {
+    spawn { self.belief = try await self.peerGuard.believesRemoval(reportedBy: id) }
+    settle()
+    return belief
   }
 
   func receive(snapshot: Lineage) {
@@ -242,5 +249,34 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     scene.contradiction = Contradiction(term: term, peerURLs: [])
     scene.receive(snapshot: distant)
     #expect(scene.hasStopped == stops)
+  }
+}
+
+@Suite struct RemovalReportTests {
+  private let forced = own.following([
+    Entry(term: 3, index: 11, kind: .configurationChange, data: [])
+  ])
+
+  @Test(arguments: [false, true])
+  func aLearnerIsBelievedOnlyIfAQuorumWroteItsLog(isForced: Bool) throws {
+    let scene = try Scene()
+    scene.membership.reconcile(ConfState(voters: [1, 2], learners: [3]))
+    scene.peers[3] = (isForced ? forced : longer, 3)
+    #expect(scene.believesRemoval(reportedBy: 3) == !isForced)
+  }
+
+  @Test(arguments: [false, true])
+  func aStartingMemberYieldsToAForcedVoterUnlessTheOthersServe(hasLeader: Bool) throws {
+    let scene = try Scene()
+    scene.peers = [2: (own, hasLeader ? 2 : 0), 3: (forced, 3)]
+    #expect(scene.believesRemoval(reportedBy: 3) == !hasLeader)
+  }
+
+  @Test(arguments: [false, true])
+  func etcdIsBelievedIfTheOthersAgree(isListed: Bool) throws {
+    let scene = try Scene()
+    scene.peers = [2: (nil, 0), 3: (nil, 0)]
+    if !isListed { scene.listedByPeers.removeFirst() }
+    #expect(scene.believesRemoval(reportedBy: 3) == !isListed)
   }
 }

@@ -153,7 +153,7 @@ extension PeerTransportTests {
         // Its streams stay for a moment, so that it can learn of its removal.
         peers[0].submit(.send([heartbeat(1, 2, 99)]))
         peers[1].wait("the last message") { $0.received.contains(heartbeat(1, 2, 99)) }
-        peers[1].wait("the removal", seconds: 4) { $0.removed == 1 }
+        peers[1].wait("the removal", seconds: 4) { $0.removed > 0 }
         peers[0].wait("the end") { $0.logged("removed remote peer") == 1 }
         #expect(peers[0].news.active[2] == false)
       }

@@ -62,7 +62,7 @@ final class TestPeer: Sendable {
       news.withLock { $0.active[member] = isActive }
     }
     func called(by sender: PeerMember, isOfOtherCluster: Bool) {}
-    func removedFromCluster() { news.withLock { $0.removed += 1 } }
+    func removedFromCluster(accordingTo peer: MemberID) { news.withLock { $0.removed += 1 } }
   }
 
   private let network = NetworkMetrics(MetricsRegistry())

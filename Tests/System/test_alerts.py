@@ -28,7 +28,7 @@ HEALTHY = {
     "apus_history_conflict": 0, "apus_prefix_quota_used": 79, "apus_prefix_quota_limit": 100, ACTIVE: 1, KNOWN: 1, ALARM: 0,
     "apus_backup_enabled": 1, "apus_backup_restorable": 1, "apus_backup_lag_seconds": 10, "apus_backup_gaps_total": 1,
     "apus_backup_failures_total": 50, "apus_backup_read_back_failed": 0, "apus_backup_settings_differ": 0,
-    "apus_backup_lost": 0, "apus_backup_upkeep_failed": 0, "apus_backup_interval_seconds": 1,
+    "apus_backup_lost": 0, "apus_backup_upkeep_failed": 0, "apus_backup_interval_seconds": 1, "apus_learner_lag_seconds": 1,
 }
 DOWN = dict.fromkeys(HEALTHY) | {"up": 0}
 NO_BACKUP = {"apus_backup_enabled": 0, "apus_backup_restorable": 0}
@@ -60,6 +60,7 @@ CASES = [
     (1, {"apus_repair_last_timestamp_seconds": (MINUTES - 5) * 60}, "MemberRepaired"),
     (1, {"apus_hash_mismatch": 1}, "HashMismatch"),
     (1, {"apus_history_conflict": 1}, "HistoryConflict"),
+    (1, {"apus_learner_lag_seconds": "0+60x120"}, "LearnerLagging"),
     (3, {"apus_backup_lag_seconds": "0+60x120"}, "BackupLagging"),
     (3, {"apus_backup_lag_seconds": 300, "apus_backup_interval_seconds": 300}, ""),
     (3, {"apus_backup_lag_seconds": 300, "apus_backup_interval_seconds": None}, "BackupLagging"),

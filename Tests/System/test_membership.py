@@ -345,7 +345,7 @@ def test_learner_is_added_and_promoted_through_a_follower(api, version):
                 lambda: stub.MemberList(api.rpc.MemberListRequest(), timeout=3),
                 lambda: lease.LeaseGrant(api.rpc.LeaseGrantRequest(TTL=10), timeout=3),
                 lambda: health.Check(api.health.HealthCheckRequest(), timeout=3),
-                lambda: client.maintenance.HashKV(api.rpc.HashKVRequest(), timeout=3)):
+                lambda: client.maintenance.Hash(api.rpc.HashRequest(), timeout=3)):
             with pytest.raises(grpc.RpcError) as refused:
                 call()
             assert refused.value.details() == "etcdserver: rpc not supported for learner"

@@ -28,6 +28,8 @@ public struct AutopilotSettings: Sendable {
   /// Whether every request on the peer port comes with a verified certificate.
   public var verifiesPeers = false
   public var maxLearners = 1
+  /// Whether this process joins as a learner that is never promoted automatically.
+  public var isPermanentLearner = false
   public var priority = defaultPriority
   /// `--leader-handover`.
   public var handsOver = true

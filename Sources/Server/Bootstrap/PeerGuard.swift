@@ -34,6 +34,11 @@ package actor PeerGuard: ProtocolActor, KinSource {
   private var callers: [MemberID: (urls: [String], at: Instant)] = [:]
   /// The peers that are being examined, and whether each must be examined once more.
   private var examining: [MemberID: Bool] = [:]
+  /// The peers that say that this member was removed, and when each last said so.
+  private var accusers: [MemberID: Instant] = [:]
+  /// When each peer's report may be checked again.
+  private var removalCheckDue: [MemberID: Instant] = [:]
+  private var hasHadLeader = false
 
   package init(_ start: StartingPoint, host: any PeerGuardHost, runtime: any ProtocolRuntime) {
     self.runtime = runtime
@@ -48,6 +53,8 @@ package actor PeerGuard: ProtocolActor, KinSource {
     while true {
       try await runtime.sleep(for: host.configuration.electionTimeout)
       let leader = host.raft.leader
+      hasHadLeader = hasHadLeader || leader != 0
+      accusers = accusers.filter { runtime.now - $0.value < host.configuration.surveyTimeout * 2 }
       callers = callers.filter { runtime.now - $0.value.at < host.configuration.surveyTimeout * 2 }
       for (peer, standing) in standings.sorted(by: { $0.key < $1.key }) {
         if urls(of: peer).isEmpty {
@@ -97,7 +104,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
 
   package func peers() -> [MemberRecord] {
     host.store.membership.members.filter {
-      $0.id != host.owner.nodeID && standings[$0.id] != .stranger
+      $0.id != host.owner.nodeID && standings[$0.id] != .stranger && accusers[$0.id] == nil
     }
   }
 
@@ -117,6 +124,38 @@ package actor PeerGuard: ProtocolActor, KinSource {
     let others = members.filter { $0.id != host.owner.nodeID }.flatMap(\.peerURLs)
     host.save(Contradiction(term: host.raft.term, peerURLs: Set(others + urls(of: peer)).sorted()))
     return .otherHistory
+  }
+
+  /// Whether the member must stop, because this peer says that it was removed.
+  package func believesRemoval(reportedBy peer: MemberID) async throws -> Bool {
+    let isNew = accusers.updateValue(runtime.now, forKey: peer) == nil
+    guard runtime.now >= removalCheckDue[peer] ?? .zero else { return false }
+    removalCheckDue[peer] = .never
+    let (own, leader) = (host.owner.nodeID, host.raft.leader)
+    let report = RemovalReport(
+      member: own, accuser: peer, membership: host.store.membership, committed: committed,
+      hasServed: hasHadLeader || leader != 0 || committed.index > start.lastIndex)
+    var isTrue = report.membership.removed.contains(own)
+    // A leader that still sends to this member speaks for a quorum.
+    if !isTrue, leader == 0 || accusers[leader] != nil {
+      let asked = report.membership.members.filter { $0.id != own }.flatMap(\.peerURLs)
+      let answers = try await runtime.survey(asked, timeout: host.configuration.surveyTimeout)
+      isTrue = report.isCredible(answers.filter { $0.cluster == host.owner.clusterID })
+    }
+    if isTrue {
+      log.error(
+        "the member has been permanently removed from the cluster", ("local-member-id", own.hex),
+        ("remote-peer-id", peer.hex))
+      return true
+    }
+    if isNew {
+      log.warn(
+        "a peer says that this member was removed, but the cluster does not confirm it. If that "
+          + "peer was started with --force-new-cluster, stop it and replace it",
+        ("remote-peer-id", peer.hex))
+    }
+    removalCheckDue[peer] = runtime.now + host.configuration.electionTimeout / 2
+    return false
   }
 
   // MARK: - Messages
@@ -206,7 +245,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
     if let origin = state.origin, origin != data.fingerprint.hex { return .stranger }
     if isFounding, state.origin == nil, !state.hasSeenRun(of: host.owner.nodeID) {
       let hash = try await runtime.hash(
-        of: state.url, at: data.hash.revision, isComputed: true, cluster: state.cluster,
+        of: state.url, at: data.hash.revision, isComputed: true, asker: host.owner,
         timeout: timeout)
       // The member list must be newer than the hash.
       guard let newer = try await runtime.survey([state.url], timeout: timeout).first else {

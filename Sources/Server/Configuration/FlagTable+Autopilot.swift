@@ -11,5 +11,9 @@ extension FlagTable {
       "leader-priority", .unsigned32, default: "1",
       "Leadership moves to the healthy voter with the highest priority. A member with priority 0 "
         + "gives it away at once."),
+    FlagSpec(
+      "permanent-learner", .bool,
+      "Marks this learner as one that is not meant to be promoted, and makes it measure its lag. "
+        + "It has no effect on a voter."),
   ]
 }

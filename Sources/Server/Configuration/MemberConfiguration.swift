@@ -55,6 +55,7 @@ public struct MemberConfiguration: Sendable {
   public var initialClusterState: ClusterState
   public var strictReconfigCheck: Bool
   public var maxLearners: Int
+  public var isPermanentLearner: Bool
   /// Makes a cluster of this member alone of what is in its log.
   public var forceNewCluster: Bool
   public var membership: MembershipMode
@@ -202,6 +203,7 @@ extension MemberConfiguration {
     initialClusterState = ClusterState(rawValue: values.text("initial-cluster-state")) ?? .new
     strictReconfigCheck = values.bool("strict-reconfig-check")
     maxLearners = Int(values.signed("max-learners"))
+    isPermanentLearner = values.bool("permanent-learner")
     forceNewCluster = values.bool("force-new-cluster")
     membership = MembershipMode(rawValue: values.text("membership")) ?? .manual
     leavingMembers = values.words("leaving-members")

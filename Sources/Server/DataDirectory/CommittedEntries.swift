@@ -7,7 +7,8 @@ public import StoreActor
 public struct CommittedEntries {
   public private(set) var entries: [Entry] = []
   /// Later entries that are not known to be committed.
-  public private(set) var uncommittedCount = 0
+  public private(set) var uncommitted: [Entry] = []
+  public var uncommittedCount: Int { uncommitted.count }
   /// Why the WAL could not be used, or not to its end.
   public private(set) var problem: String?
 
@@ -29,7 +30,7 @@ public struct CommittedEntries {
     let membership = try StoreLoader.membership(backend: backend, position: recovered.snapshot)
     let commit = recovered.lastCommitted(after: store.index, membership)
     entries = recovered.entries.filter { $0.index > store.index && $0.index <= commit }
-    uncommittedCount = recovered.entries.count { $0.index > commit }
+    uncommitted = recovered.entries.filter { $0.index > commit }
   }
 
   private mutating func recover(

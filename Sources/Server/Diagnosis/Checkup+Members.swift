@@ -5,6 +5,7 @@ import ApusBase
 extension Checkup {
   /// What the leader still takes as caught up: etcd refuses writes when more has to be applied.
   static let lagEntriesMax: UInt64 = 5000
+  private static let learnerLagSecondsMax = 60.0
   private static let clockSecondsMax = 1.0
   private static let changesPerHourMax = 3.0
 
@@ -39,8 +40,8 @@ extension Checkup {
             ? advice(forConnected: member, figures)
             : "check that it is running and reachable from this host; \(tolerance)",
           isCritical: spare < 0 && !isRunning)
-      } else if canChange, member.isLearner, let behind = figures.lag(of: member),
-        behind < Self.lagEntriesMax
+      } else if canChange, member.isLearner, member.permanentLearnerLag == nil,
+        let behind = figures.lag(of: member), behind < Self.lagEntriesMax
       {
         outcome.warn(
           "\(member.label) is a learner that has caught up (\(NumberText.grouped(behind)) "
@@ -191,6 +192,14 @@ extension Checkup {
     if !unknown.isEmpty {
       outcome.seen += " among those that report"
       outcome.unseen = ["the lag of \(unknown.labels)"]
+    }
+    for member in figures.members {
+      guard let seconds = member.permanentLearnerLag, seconds > Self.learnerLagSecondsMax else {
+        continue
+      }
+      outcome.warn(
+        "the permanent learner \(member.label) is \(NumberText.time(seconds: seconds)) behind",
+        "check its disk and its link to the leader; a recovery from it would lose the newer writes")
     }
     for lag in lags where lag.entries >= Self.lagEntriesMax {
       outcome.warn(

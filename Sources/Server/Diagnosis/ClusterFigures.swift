@@ -143,6 +143,11 @@ public struct MemberFigures: Sendable {
 
   var isResponsive: Bool { answer != nil || isOpaque }
 
+  /// In seconds. Nil unless it is a learner with `--permanent-learner`.
+  var permanentLearnerLag: Double? {
+    metrics.flatMap { $0.isSet("apus_permanent_learner") ? $0["apus_learner_lag_seconds"] : nil }
+  }
+
   /// Nil for etcd, and for a member without metrics.
   var apusVersion: String? { metrics?.series("apus_build_info").first?["version"] }
 

@@ -57,6 +57,7 @@ final class PeerHub {
   @exclusivity(unchecked) private var peers: [RemotePeer] = []
   private var remotes: [Remote] = []
   private var removed: Set<MemberID> = []
+  private var abandoned: Set<MemberID> = []
   private var connections: [UInt64: PeerServerConnection] = [:]
   private var lastConnection: UInt64 = 0
   private var pendingRequests: [UInt64: (connection: UInt64, slot: UInt64)] = [:]
@@ -68,7 +69,6 @@ final class PeerHub {
   private var pieceReaders: [UInt64: (SnapshotSender.Piece) -> Void] = [:]
   private var lastPiece: UInt64 = 0
   @exclusivity(unchecked) private var received: [Message] = []
-  private var wasRemovedReported = false
   private var refusalLogDue: Instant = .zero
   private var isStopped = false
 
@@ -234,7 +234,9 @@ final class PeerHub {
     switch command {
     case .send(let messages): for message in messages { send(message) }
     case .snapshotBody(let member, let body): peer(member)?.announceSnapshot(body)
-    case .members(let members, let removed): setMembers(members, removed)
+    case .members(let members, let removed, let abandoned):
+      self.abandoned.formUnion(abandoned)
+      setMembers(members, removed)
     case .peerVersionMin(let version): requireVersion(version)
     case .post(let member, let question): post(question, to: member)
     case .get(let url, let question): get(question, from: url)
@@ -353,14 +355,7 @@ final class PeerHub {
   }
 
   /// A peer has answered that this member is out of the cluster.
-  func wasRemoved(by peer: MemberID) {
-    guard !wasRemovedReported else { return }
-    wasRemovedReported = true
-    log(
-      .error, "the member has been permanently removed from the cluster",
-      [("local-member-id", configuration.id.hex), ("remote-peer-id", peer.hex)])
-    host.removedFromCluster()
-  }
+  func wasRemoved(by peer: MemberID) { host.removedFromCluster(accordingTo: peer) }
 
   // MARK: Receiving
 
@@ -401,7 +396,7 @@ final class PeerHub {
   /// The route of a request; its sender is remembered.
   func decide(_ head: HTTP1RequestHead) -> PeerDecision {
     let decision = router.decide(head) { id in
-      if isRemoved(id) { return .removed }
+      if isRemoved(id) { return abandoned.contains(id) ? .abandoned : .removed }
       return peer(id) == nil ? .unknown : .member
     }
     if let sender = decision.remember { remember(sender) }
@@ -441,7 +436,9 @@ final class PeerHub {
 
   /// Why a Raft message that arrived by POST is refused, or nil if it is accepted.
   func objection(to message: Message) -> PeerRefusal? {
-    if isRemoved(message.from) { return .removedSender }
+    if isRemoved(message.from) {
+      return abandoned.contains(message.from) ? .abandonedSender : .removedSender
+    }
     return message.to == configuration.id ? nil : .processing
   }
 

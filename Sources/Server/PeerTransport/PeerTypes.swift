@@ -13,7 +13,8 @@ public enum PeerCommand: Sendable {
   /// one that no message has claimed.
   case snapshotBody(to: MemberID, any SnapshotBody)
   /// The whole membership as it is now (the own id may be in it), and every id ever removed.
-  case members([PeerMember], removed: [MemberID])
+  /// The `abandoned` among those are refused without being told of their removal.
+  case members([PeerMember], removed: [MemberID], abandoned: [MemberID] = [])
   /// A new value of ``PeerConfiguration/peerVersionMin``.
   case peerVersionMin(String)
   /// See ``PeerTransport/post(to:path:body:contentType:headers:isFrequent:completion:)``.

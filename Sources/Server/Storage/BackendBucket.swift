@@ -59,6 +59,8 @@ public enum BackendKey {
   public static let oldestRelease = Bytes("oldestRelease".utf8)
   /// In `cluster`, and Apus's own: ``Membership/barredNames`` as a JSON array.
   public static let barredNames = Bytes("barredNames".utf8)
+  /// In `cluster`, and Apus's own: ``Membership/abandoned``, each ID in eight bytes, big-endian.
+  public static let abandonedMembers = Bytes("abandonedMembers".utf8)
 }
 
 extension UInt64 {

@@ -34,6 +34,12 @@ extension Membership {
           bucket: .cluster, key: BackendKey.barredNames,
           value: JSONValue.strings(barredNames).encoded))
     }
+    if !abandoned.isEmpty {
+      writes.append(
+        TableWrite(
+          bucket: .cluster, key: BackendKey.abandonedMembers,
+          value: abandoned.flatMap(\.bigEndianBytes)))
+    }
     return writes
   }
 }

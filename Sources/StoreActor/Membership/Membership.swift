@@ -74,9 +74,14 @@ public struct Membership: Equatable, Sendable {
   /// The names of members that an operator has removed and that must not join again by themselves.
   /// Nil until there has been one. Raft and the keys never depend on it, so etcd may ignore it.
   public var barredNames: [String]?
+  /// The removed members that a learner left behind when it was forced into a cluster of its own.
+  /// They never depended on it and may still be serving, so they are never told of their removal.
+  public var abandoned: [MemberID] = []
 
   /// The context of a removal that bars the member's name. etcd does not read a removal's context.
   public static let barringContext = Bytes(#"{"barsName":true}"#.utf8)
+  /// The context of a removal that adds the member to ``abandoned``.
+  public static let abandoningContext = Bytes(#"{"abandons":true}"#.utf8)
 
   public init() {}
 
@@ -127,6 +132,7 @@ public struct Membership: Equatable, Sendable {
       guard let position = position(of: change.nodeID) else { throw .idNotFound }
       let name = members.remove(at: position).name
       if change.context == Self.barringContext { bar(name) }
+      if change.context == Self.abandoningContext { abandoned.append(change.nodeID) }
       removed.append(change.nodeID)
       removed.sort()
     case .updateNode:

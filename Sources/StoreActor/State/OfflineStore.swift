@@ -72,7 +72,7 @@ public final class OfflineStore {
   }
 
   /// The changes since the last commit, for a snapshot of a backend that must not be written to.
-  func takeUncommitted() -> SnapshotOverrides {
+  public func takeUncommitted() -> SnapshotOverrides {
     let sealed = buffers.seal(consistentIndex: machine.applied, term: machine.appliedTerm)
     var overrides = SnapshotOverrides()
     overrides.add(sealed.buffer.batch)

@@ -114,6 +114,8 @@ public enum StoreLoader {
     stored.barredNames = try view.get(.cluster, BackendKey.barredNames).map {
       try Membership.names(decodingJSON: Bytes($0))
     }
+    stored.abandoned =
+      try view.get(.cluster, BackendKey.abandonedMembers).map { Bytes($0).bigEndianWords } ?? []
     guard !legacy.isEmpty, var told = try? Membership(decodingV2Store: legacy) else {
       return stored
     }
@@ -121,6 +123,7 @@ public enum StoreLoader {
     told.downgrade = stored.downgrade
     told.oldestRelease = stored.oldestRelease
     told.barredNames = stored.barredNames
+    told.abandoned = stored.abandoned
     // The tables are authoritative from 3.6 on. In older releases they may be stale.
     return told.isLegacy || stored.members.isEmpty ? told : stored
   }

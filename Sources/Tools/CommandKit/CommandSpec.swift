@@ -129,7 +129,7 @@ public struct CommandMatch: Sendable {
 
 /// What a command gets.
 public struct Invocation: Sendable {
-  public let flags: FlagValues
+  public var flags: FlagValues
   public let positionals: [String]
   /// How many positionals stood before `--`; nil without one.
   public let dashIndex: Int?

@@ -30,7 +30,7 @@ public struct DirectoryBuilder {
   }
 
   /// The absolute form of a path whose last components may not exist yet.
-  private static func resolved(_ path: String) -> String {
+  public static func resolved(_ path: String) -> String {
     if let real = realpath(path, nil) {
       defer { free(real) }
       return String(cString: real)

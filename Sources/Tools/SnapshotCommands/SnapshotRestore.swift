@@ -5,7 +5,7 @@ import ApusBase
 public import ApusCommandKit
 import ApusConfiguration
 import ApusDataDirectory
-import ApusStorage
+public import ApusStorage
 import Glibc
 import RaftActor
 import StoreActor
@@ -66,6 +66,25 @@ public struct SnapshotRestore {
         from: try store.backend.makeReadView(), to: file, overrides: overrides)
     }
   }
+
+  /// Builds the directory from a stopped member's store, which is only read.
+  ///
+  /// - Parameters:
+  ///   - changes: what the entries that are only in its WAL do to the store.
+  ///   - revision: the newest one, with those changes.
+  public func run(store: Backend, changes: SnapshotOverrides, revision: Int64)
+    throws(CommandFailure)
+  {
+    try build { _, file in
+      var changes = changes
+      changes.add(overrides { revision })
+      let progress = GrowingFile("writing", path: file, total: store.sizeInUseBytes)
+      defer { progress.stop() }
+      _ = try SnapshotFile.export(from: try store.makeReadView(), to: file, overrides: changes)
+    }
+  }
+
+  public var clusterID: UInt64 { identities.clusterID }
 
   // MARK: Checks
 

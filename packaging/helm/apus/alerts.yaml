@@ -158,6 +158,13 @@ groups:
 
   - name: apus-backup
     rules:
+      - alert: ApusLearnerLagging
+        expr: apus_learner_lag_seconds{job=~"apus|apus-etcd"} > 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The permanent learner {{ $labels.instance }} may lack the writes of the last {{ $value | humanizeDuration }}.
+          description: Check its disk and its link to the leader.
       - alert: ApusBackupLagging
         expr: max by (namespace, job) (apus_backup_lag_seconds{job=~"apus|apus-etcd"} and apus_backup_enabled{job=~"apus|apus-etcd"} == 1 unless apus_backup_lag_seconds{job=~"apus|apus-etcd"} <= apus_backup_interval_seconds{job=~"apus|apus-etcd"} + 60) > 60
         for: 2m

@@ -18,6 +18,7 @@ extension AutopilotSettings {
       !configuration.peerSecurity.trustedCAFile.isEmpty && !configuration.peerSecurity.isAutomatic
       && configuration.listenPeerURLs.allSatisfy(\.usesTLS)
     maxLearners = configuration.maxLearners
+    isPermanentLearner = configuration.isPermanentLearner
     priority = configuration.leaderPriority
     handsOver = configuration.leaderHandover
     electionTicks = configuration.electionTicks

@@ -13,6 +13,8 @@ package struct JoiningPeers: Sendable {
   /// The members that committed entries remove. A copy that was forced into a cluster of its own
   /// must not dial them even once, because they would take it for the original.
   package internal(set) var removed: [MemberID] = []
+  /// Those of `removed` that must not be told (see `Membership.abandoned`).
+  package internal(set) var abandoned: [MemberID] = []
 
   package func peers(of membership: Membership) -> [PeerMember] {
     // That list comes first, because early Raft entries may hold outdated addresses.

@@ -44,8 +44,10 @@ package struct ForcedCluster: Equatable {
           + "--force-new-cluster needs the data of a member. Save this data with \"apusutl snapshot "
           + "save FILE --data-dir DIR\", and restore that file into a new directory")
     }
+    let wasVoter = membership.confState.voters.contains(member)
     var changes = membership.members.filter { $0.id != member }.map {
-      ConfChange(kind: .removeNode, nodeID: $0.id)
+      ConfChange(
+        kind: .removeNode, nodeID: $0.id, context: wasVoter ? [] : Membership.abandoningContext)
     }
     removed = changes.map(\.nodeID)
     if let own = membership[id: member] {

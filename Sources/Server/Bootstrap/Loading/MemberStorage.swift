@@ -51,7 +51,7 @@ package struct StartingPoint: Sendable {
     }
     peers = JoiningPeers(
       local: member, told: told.map(\.peer), founders: founders.members.map(\.peer),
-      removed: current.removed)
+      removed: current.removed, abandoned: current.abandoned)
   }
 }
 

@@ -82,7 +82,8 @@ package struct AutomaticStart: Sendable {
       copy.owners.contains($0.id) && $0.isLearner && !ChosenID.asksForVote($0.id)
     }
     applicant = Applicant(
-      settings: settings, ticket: ticket, asksForVote: !staysLearner, seed: seed)
+      settings: settings, ticket: ticket,
+      asksForVote: !staysLearner && !settings.isPermanentLearner, seed: seed)
     try host.save(applicant.ticket)
   }
 

@@ -106,7 +106,10 @@ enum APIMethod: Int, CaseIterable {
 
   /// A learner serves it, too. Of ranges those that are serializable, which their messages tell.
   var isForLearners: Bool {
-    self == .range || self == .status || self == .snapshot || self == .usage
+    switch self {
+    case .range, .status, .snapshot, .usage, .hashKV, .backupHistory, .backupControl: true
+    default: false
+    }
   }
 
   private static let services = Set(allCases.map(\.name.service))

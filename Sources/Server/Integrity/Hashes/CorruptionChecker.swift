@@ -98,7 +98,7 @@ package actor CorruptionChecker: ProtocolActor {
       for _ in 0..<Self.triesMax {
         switch try await runtime.hash(
           of: peer.peerURLs.first ?? "", at: revision, isComputed: isComputed,
-          cluster: host.owner.clusterID, timeout: host.configuration.requestTimeout)
+          asker: host.owner, timeout: host.configuration.requestTimeout)
         {
         case .hash(let hash): return (peer.id, hash)
         case .behind: try await runtime.sleep(for: host.configuration.heartbeatInterval)

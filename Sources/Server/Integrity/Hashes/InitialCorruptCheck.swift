@@ -21,7 +21,7 @@ package enum InitialCorruptCheck {
     let differing: [String] = try await peers.filter { $0.id != member }.concurrentCompactMap {
       let name = ("remote-peer-id", $0.id.hex)
       switch try await runtime.hash(
-        of: $0.urls.first ?? "", at: hash.revision, isComputed: true, cluster: owner.clusterID,
+        of: $0.urls.first ?? "", at: hash.revision, isComputed: true, asker: owner,
         timeout: timeout)
       {
       case .behind: log.warn("cannot fetch hash from slow remote peer", name)

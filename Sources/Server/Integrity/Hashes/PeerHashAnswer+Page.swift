@@ -1,6 +1,7 @@
 package import ApusBase
 import ApusHTTP
 package import ApusPeerTransport
+package import RaftActor
 import StoreActor
 
 extension ProtocolRuntime {
@@ -9,12 +10,15 @@ extension ProtocolRuntime {
   /// - Parameter isComputed: the answer must come from the data that the member holds now, and not
   ///   from what a compaction has cached. etcd ignores this.
   package func hash(
-    of url: String, at revision: Int64, isComputed: Bool, cluster: ClusterID, timeout: Duration
+    of url: String, at revision: Int64, isComputed: Bool, asker: WALMetadata, timeout: Duration
   ) async throws -> PeerHashAnswer {
     let body = "{\"revision\":\(revision)\(isComputed ? ",\"computed\":true" : "")}"
     var query = PeerQuery(url, "/members/hashkv", body: Bytes(body.utf8), timeout: timeout)
-    query.headers = [HTTPField("X-Etcd-Cluster-ID", cluster.hex)]
-    return PeerHashAnswer(try await send(query), cluster: cluster)
+    query.headers = [
+      HTTPField("X-Etcd-Cluster-ID", asker.clusterID.hex),
+      HTTPField("X-Server-From", asker.nodeID.hex),
+    ]
+    return PeerHashAnswer(try await send(query), cluster: asker.clusterID)
   }
 }
 

@@ -69,7 +69,8 @@ struct MemberWiring {
     let membership = storage.membership
     peerMetrics.update(members: membership.members.map(\.id))
     let known = storage.start.peers
-    peers.submit(.members(known.peers(of: membership), removed: known.removed))
+    peers.submit(
+      .members(known.peers(of: membership), removed: known.removed, abandoned: known.abandoned))
     if membership.removed.contains(storage.member) { supervisorInbox.send(.removalApplied) }
     try listen(servers)
     try peers.start()

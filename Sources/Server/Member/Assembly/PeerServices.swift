@@ -164,6 +164,14 @@ actor PeerServices: InboxActor {
     {
       return respond(request.id, 412, "\(PeerRefusal.clusterMismatchText)\n")
     }
+    // The same holds for the members that a forced start has left behind, which have this cluster's
+    // ID. etcd does not say who asks.
+    let membership = store.status.membership
+    let sender = request.headers.first("X-Server-From").flatMap { MemberID($0, radix: 16) }
+    if sender.map(membership.removed.contains) ?? !membership.abandoned.isEmpty {
+      let refusal = PeerRefusal.abandonedSender
+      return respond(request.id, refusal.status, "\(refusal.text)\n")
+    }
     guard let asked = try? JSONDecoder().decode(Question.self, from: Data(request.body)) else {
       return respond(request.id, 400, "error unmarshalling request\n")
     }

@@ -1,5 +1,6 @@
 import ApusAutopilot
 import ApusBootstrap
+import ApusConfiguration
 import ApusHTTP
 import ApusIntegrity
 import ApusObservability
@@ -11,6 +12,8 @@ import StoreActor
 final class SlowProtocols: Sendable {
   let peerGuard: PeerGuard
   let autopilot: AutopilotRunner
+  /// Nil without `--permanent-learner`.
+  let learner: LearnerMonitor?
   private let damage: DamageMonitor
   private let peers: PeerTransport
   /// The tasks that end when a shutdown begins. The guard is needed for as long as Raft runs.
@@ -33,6 +36,9 @@ final class SlowProtocols: Sendable {
       AutopilotSettings(wiring.configuration), host: host, metrics: wiring.metrics.autopilot,
       runtime: runtime(wiring.log.named("autopilot")),
       needsRepair: { [damage] in damage.assumeIsolated { $0.needsRepair } })
+    learner =
+      wiring.configuration.isPermanentLearner
+      ? LearnerMonitor(host: host, metrics: wiring.metrics.setup, runtime: main) : nil
     let corruption = CorruptionChecker(
       host: host, kin: peerGuard, runtime: runtime(wiring.log.named("corruption")))
     main.spawn { [peerGuard] in try await peerGuard.run() }
@@ -40,6 +46,7 @@ final class SlowProtocols: Sendable {
       main.spawn { [damage] in try await damage.run() },
       main.spawn { [autopilot] in try await autopilot.run() },
       main.spawn { try await corruption.run() },
+      main.spawn { [learner] in try await learner?.run() },
     ]
   }
 

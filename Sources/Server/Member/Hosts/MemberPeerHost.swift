@@ -110,5 +110,11 @@ final class MemberPeerHost: PeerHost {
     }
   }
 
-  func removedFromCluster() { supervisor.send(.removed) }
+  func removedFromCluster(accordingTo peer: MemberID) {
+    protocols.peerGuard.runtime.spawn { [self] in
+      if try await protocols.peerGuard.believesRemoval(reportedBy: peer) {
+        supervisor.send(.removed)
+      }
+    }
+  }
 }

@@ -74,7 +74,9 @@ final class MemberRaftHost: RaftHost {
     store.inbox.send(.apply(entries, synced: synced))
   }
 
-  func confirmReads(_ reads: [RaftCore.ReadState]) { servers.send(.reads(reads)) }
+  func confirmReads(_ reads: [RaftCore.ReadState]) {
+    servers.send(.reads(protocols.learner?.assumeIsolated { $0.takeOwn(of: reads) } ?? reads))
+  }
 
   func softStateChanged(_ state: RaftCore.SoftState) {
     log.info(

@@ -132,7 +132,10 @@ final class MemberStoreHost: StoreHost {
   }
 
   func membershipChanged(_ membership: Membership) {
-    peers.submit(.members(joining.peers(of: membership), removed: membership.removed))
+    peers.submit(
+      .members(
+        joining.peers(of: membership), removed: membership.removed, abandoned: membership.abandoned)
+    )
     peers.submit(.peerVersionMin(membership.peerVersionMin))
     controller.send(.membership(membership))
     peerMetrics.update(members: membership.members.map(\.id))

@@ -30,6 +30,10 @@ public struct PeerRefusal: Equatable, Sendable {
   static let processing = PeerRefusal(status: 500, text: "error processing raft message")
   static let removedSender = PeerRefusal(
     status: 403, text: "cannot process message from removed member", isJSON: true)
+  /// etcd exits on the first 403 or 410 from any peer, but only retries after this status (`dial`
+  /// in rafthttp/stream.go, and `checkPostResponse` in rafthttp/util.go).
+  public static let abandonedSender = PeerRefusal(
+    status: 409, text: "this member has left the sender's cluster")
 
   /// Peers compare these two texts.
   static let incompatibleVersionText = "incompatible version"
@@ -67,7 +71,7 @@ struct PeerDecision: Equatable {
 
 /// The checks of etcd's peer handlers, in its order.
 struct PeerRouter {
-  enum Standing { case member, removed, unknown }
+  enum Standing { case member, removed, abandoned, unknown }
 
   let id: MemberID
   let clusterID: ClusterID
@@ -119,6 +123,7 @@ struct PeerRouter {
     guard let from = Self.memberID(String(last)) else { return refuse(404, "invalid from") }
     switch standing(from) {
     case .removed: return refuse(410, "removed member")
+    case .abandoned: return PeerDecision(route: .refuse(.abandonedSender))
     case .unknown:
       return refuse(
         404, "error sender not found", remember: Self.sender(from, head.headers))

@@ -47,7 +47,7 @@ public struct SnapshotOverrides: Sendable {
   }
 
   /// Changes that come after these.
-  mutating func add(_ other: SnapshotOverrides) {
+  public mutating func add(_ other: SnapshotOverrides) {
     changes.removeAll { other.replaced.contains($0.bucket) }
     changes += other.changes
     replaced += other.replaced

@@ -7,6 +7,8 @@ public struct SetupMetrics: Sendable {
   public let unlistedMembers: Gauge
   public let outdatedMembers: Gauge
   public let hasForceFlag: Gauge
+  public let isPermanentLearner: Gauge
+  public let learnerLag: Gauge
   private let directories: Directories
 
   init(_ registry: MetricsRegistry) {
@@ -23,6 +25,12 @@ public struct SetupMetrics: Sendable {
       "Members whose peer URLs in this member's --initial-* flags are no longer in use.")
     hasForceFlag = registry.gauge(
       "apus_force_new_cluster", "1 if this member runs with --force-new-cluster, otherwise 0.")
+    isPermanentLearner = registry.gauge(
+      "apus_permanent_learner",
+      "1 if this member is a learner and runs with --permanent-learner, otherwise 0.")
+    learnerLag = registry.gauge(
+      "apus_learner_lag_seconds",
+      "A permanent learner has every write that is older than this. 0 on other members.")
     let directories = Directories()
     self.directories = directories
     registry.computedGauges(

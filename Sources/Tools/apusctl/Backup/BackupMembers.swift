@@ -68,7 +68,7 @@ struct BackupMembers {
       client)
   }
 
-  /// Leaves out members that are down or lack the service, as etcd and learners do.
+  /// Leaves out members that are down or lack the service, as etcd does.
   private static func call(
     _ method: EtcdMethod, _ message: Bytes, at endpoints: [Endpoint], in cluster: ClusterID,
     _ client: EtcdClient

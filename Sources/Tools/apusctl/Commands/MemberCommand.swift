@@ -41,6 +41,7 @@ enum MemberCommand {
         action: update),
       CommandSpec(
         "promote", "<memberID>", "Gives a vote to a learner that has caught up", action: promote),
+      MemberVerification.spec, MemberReplacement.spec,
     ])
 
   @Sendable

@@ -195,7 +195,7 @@ extension EtcdClientError {
 }
 
 extension Etcdserverpb_Member {
-  fileprivate var endpoints: [Endpoint] { clientUrls.compactMap { try? Endpoint($0) } }
+  var endpoints: [Endpoint] { clientUrls.compactMap { try? Endpoint($0) } }
 }
 
 extension MemberFigures {

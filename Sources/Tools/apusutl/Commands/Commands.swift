@@ -25,7 +25,7 @@ enum Commands {
         CheckCommand.spec, CompletionCommand.spec(others: [Apusutl.contractName]),
         CompletionCommand.candidates, DefragCommand.spec, DumpCommand.spec, ExportCommand.spec,
         HashKVCommand.spec, HelpCommand.spec(), ManualPage.command, MigrateCommand.spec,
-        SalvageCommand.spec,
+        RecoverCommand.spec, SalvageCommand.spec,
         CommandSpec(
           "version", "", "Prints the etcd release that this tool is compatible with",
           action: version),

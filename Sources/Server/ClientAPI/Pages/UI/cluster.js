@@ -3,7 +3,7 @@ import { compact, defragment, disarm, moveLeader } from "./actions.js";
 import { Chart, recent } from "./chart.js";
 import { every, h, put } from "./dom.js";
 import { bytes, count, hex, rate, seconds } from "./format.js";
-import { alarmPattern, apusVersion, survey, title } from "./members.js";
+import { alarmPattern, apusVersion, learnerLag, survey, title } from "./members.js";
 import { between, readMetrics, roundTrip } from "./metrics.js";
 
 // Kept while other views are shown.
@@ -47,7 +47,10 @@ export function showCluster(root, signal) {
       if (sample) samples = recent([...samples, sample]);
       if (samples.length > 0) for (const chart of charts) chart.draw(samples);
       const cluster = await survey(signal);
-      await Promise.all(cluster.members.map(async (member) => { member.apusVersion = await apusVersion(member, signal); }));
+      await Promise.all(cluster.members.map(async (member) => {
+        member.apusVersion = await apusVersion(member, signal);
+        member.lagSeconds = await learnerLag(member, signal);
+      }));
       // Every member should by now have applied what was committed at the previous survey.
       cluster.due = state.commit;
       state.commit = Math.max(...cluster.members.map((member) => Number(member.status?.raftIndex ?? 0)));
@@ -122,7 +125,8 @@ function describe(member, cluster, sample) {
   return [
     [h("strong", {}, title(member)), h("small", {}, isSelf ? "this member" : member.id)],
     [h("span", { class: `role ${style}`, title: member.failure }, name)],
-    [lag === null ? "–" : lag === 0 ? "none" : `${count(lag)} ${lag === 1 ? "entry" : "entries"}`],
+    member.lagSeconds !== undefined ? [`${count(member.lagSeconds)} s`, h("small", {}, "permanent learner")]
+      : [lag === null ? "–" : lag === 0 ? "none" : `${count(lag)} ${lag === 1 ? "entry" : "entries"}`],
     [!isSelf && (status || member.isOpaque) ? seconds(roundTrip(sample, member.id)) : "–"],
     status ? size(status) : ["–"],
     member.apusVersion ? [`Apus ${member.apusVersion}`, h("small", {}, `etcd API ${status.version}`)]

@@ -58,6 +58,13 @@ function alarms(members) {
     .map(([, memberID = "0", alarm]) => ({ memberID, alarm }));
 }
 
+/** A permanent learner's lag in seconds; undefined for any other member. */
+export async function learnerLag(member, signal) {
+  if (!member.status?.isLearner) return undefined;
+  const text = await metricsOf(member.id, signal, { timeout }).catch(() => "");
+  return /^apus_permanent_learner 1$/m.test(text) ? Number(/^apus_learner_lag_seconds (.*)$/m.exec(text)[1]) : undefined;
+}
+
 const versions = new Map();
 
 /** The member's version of Apus, if it reports one. It is cached, because it comes with all other metrics. */

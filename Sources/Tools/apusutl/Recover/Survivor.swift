@@ -1,0 +1,115 @@
+import ApusActors
+import ApusBase
+import ApusCommandKit
+import ApusConfiguration
+import ApusDataDirectory
+import ApusObservability
+import ApusPeerTransport
+import ApusStorage
+import ApusTLS
+import Glibc
+import RaftActor
+import StoreActor
+
+/// What the stopped member from which a cluster is recovered holds, and knows of its old cluster.
+struct Survivor {
+  private static let probeTimeout: Duration = .seconds(3)
+
+  let backend: Backend
+  let owner: WALMetadata
+  /// All entries after the store. The commit index on a disk lags behind the acknowledged writes,
+  /// so the uncommitted ones count too.
+  let entries: [Entry]
+  let membership: Membership
+  let warnings: [String]
+  private let layout: MemberDirectory
+
+  init(_ directory: DataDirectory, _ backend: Backend) throws {
+    self.backend = backend
+    layout = directory.layout
+    guard directory.wal != nil else {
+      throw StorageError("\(layout.wal) holds no WAL; if it is elsewhere, pass --source-wal-dir")
+    }
+    let wal = try WALReader(directory: layout.wal).recover(isCopy: true)
+    let rest = CommittedEntries(walDirectory: layout.wal, after: backend)
+    owner = wal.metadata
+    entries = rest.entries + rest.uncommitted
+    let stored = try StoreLoader.membership(backend: backend, position: wal.snapshot)
+    membership = entries.reduce(into: stored) { $0.follow($1, maxLearners: .max) }
+    guard !membership.members.isEmpty else {
+      throw StorageError("the member never received any data; use another member or a backup")
+    }
+    let isListed = membership[id: wal.metadata.nodeID] != nil
+    warnings = [
+      (rest.problem ?? directory.problem).map { "the newest writes may be missing: \($0)" },
+      isListed ? nil : "the member was removed or had not caught up, so its data may be old",
+    ].compactMap { $0 }
+  }
+
+  var lastIndex: LogIndex { entries.last?.index ?? backend.progress.consistentIndex }
+
+  /// A sentence that says how recent the data is.
+  var recency: String {
+    if let point = layout.syncPoint.read(), point.index <= lastIndex,
+      membership.isLearner(owner.nodeID)
+    {
+      return "It has every write that was acknowledged before \(Self.moment(point.time))."
+    }
+    let segments = ((try? Directory.names(layout.wal)) ?? []).filter { $0.hasSuffix(".wal") }
+    var status = stat()
+    guard let last = segments.max(), stat(Path.join(layout.wal, last), &status) == 0 else {
+      return "The age of the data is unknown."
+    }
+    return
+      "Its WAL was last modified on \(Self.moment(Int64(status.st_mtim.tv_sec))). The data may "
+      + "be older: only a member with --permanent-learner records how far behind it is."
+  }
+
+  private static func moment(_ time: Int64) -> String {
+    let age = Double(WallClock.seconds) - Double(time)
+    return HTTPDate.text(seconds: time)
+      + (age < 0
+        ? " (ahead of this host's clock)" : " (\(NumberText.time(seconds: max(1, age))) ago)")
+  }
+
+  func requireVotersGone() throws {
+    let (voters, cluster) = (membership.members.filter { !$0.isLearner }, owner.clusterID)
+    let log = EtcdLogger(sink: .standardError())
+    let running: [String] = try LoopRuntime.run(dialing: PeerDialer(), log: log) { runtime in
+      try await voters.concurrentCompactMap { voter in
+        for url in voter.peerURLs where try await Self.answers(url, in: cluster, runtime) {
+          return "\(voter.name) (\(url))"
+        }
+        return nil
+      }
+    }
+    guard running.isEmpty else {
+      throw StorageError(
+        "voters of the old cluster still answer: \(running.joined(separator: ", ")). Two clusters "
+          + "would accept writes, and a voter may have newer data. Stop them, or pass --rehearsal "
+          + "for a drill")
+    }
+  }
+
+  /// Whatever accepts a connection counts, unless it names another cluster. A voter may hang, or
+  /// demand a certificate.
+  private static func answers(_ url: String, in cluster: ClusterID, _ runtime: LoopRuntime)
+    async throws -> Bool
+  {
+    let address = try EtcdURL(url).listenAddress
+    let accepts: Bool = await withCheckedContinuation { caller in
+      runtime.loop.execute {
+        PeerDialer().connect(
+          to: address, serverName: nil, timeout: probeTimeout, loop: runtime.loop
+        ) {
+          let connection = try? $0.get()
+          connection?.close()
+          caller.resume(returning: connection != nil)
+        }
+      }
+    }
+    guard accepts else { return false }
+    return try await runtime.get(url, "/members", timeout: probeTimeout)?.cluster ?? cluster
+      == cluster
+  }
+}
