@@ -1,6 +1,7 @@
 """Sends the same requests to Apus and to etcd and compares the answers field by field."""
 
 import collections
+import contextlib
 import queue
 import threading
 import time
@@ -113,6 +114,11 @@ class Session:
             kind = f"{'Auth' if service == 'Auth' and not name.startswith('Auth') else ''}{name}Request"
             kind = {"CompactRequest": "CompactionRequest"}.get(kind, kind)
             request = getattr(self.api.rpc, kind)(**fields)
+        if self.kind != "apus" and service == "Cluster" and name != "MemberList":
+            # Old releases answer a change before Raft knows that it is applied, and Raft silently drops one that
+            # follows at once (`pendingConfIndex` in raft.go). Listing the alarms puts another entry in between.
+            with contextlib.suppress(grpc.RpcError):
+                self.stubs["Maintenance"].Alarm(self.api.rpc.AlarmRequest(), timeout=15)
         answer, outcome = None, None
         try:
             answer = getattr(self.stubs[service], name)(request, **{"timeout": 15, **options})
