@@ -43,6 +43,7 @@ public actor LogWriter {
   private let syncDelay: Duration
   /// The actions and notifications that are due once the buffered records are written.
   private var due = Due()
+  private var lastRelease: (through: LogIndex, retainAfter: LogIndex?)?
   private var markedAt: Instant = .zero
   private var diskCheckedAt: Instant = .zero
   private var isPreparing = false
@@ -76,7 +77,8 @@ public actor LogWriter {
     for batch in batches {
       if let snapshot = batch.snapshot {
         let start = Instant.now
-        log.append(snapshot: snapshot)
+        let isReceived = batch.releaseThrough == nil
+        if isReceived { log.append(snapshot: snapshot) } else { log.append(trimPoint: snapshot) }
         due.markEncoding = Instant.now - start
       }
       log.append(hardState: batch.hardState, entries: batch.entries)
@@ -104,6 +106,7 @@ public actor LogWriter {
       if done.mustSync { host.persisted(done.sequence) }
       try markSynced(isIdle: !done.mustSync)
       if let released = done.released {
+        lastRelease = released
         log.release(through: released.through)
         if segmentsKept > 0 { _ = try log.purge(keep: segmentsToKeep(after: released.retainAfter)) }
       }
@@ -242,5 +245,51 @@ public actor LogWriter {
         }
       }
     }
+  }
+}
+
+// Keeps the WAL usable by etcd, whose database is older than the store.
+extension LogWriter {
+  /// From now on, either keeps the segments until ``recordEtcdSnapshot(_:)`` frees them, or stops that.
+  public nonisolated func retainForEtcd(
+    _ retains: Bool, done: @escaping @Sendable () -> Void = {}
+  ) {
+    executor.execute { [self] in
+      assumeIsolated { $0.retain(after: retains ? $0.log.etcdIndex ?? 0 : nil) }
+      done()
+    }
+  }
+
+  /// Whether the WAL durably holds this entry as a committed one. Syncs if necessary.
+  public func syncCommit(through index: LogIndex) -> Bool {
+    log.hardState.commit >= index && sync()
+  }
+
+  /// Records that etcd's database ends at `position`. Returns false if the disk is full.
+  public func recordEtcdSnapshot(_ position: SnapshotMetadata) -> Bool {
+    log.append(etcdSnapshot: position)
+    guard sync() else { return false }
+    retain(after: position.index)
+    return true
+  }
+
+  private func retain(after index: LogIndex?) {
+    guard !isClosed, index != log.etcdIndex else { return }
+    log.etcdIndex = index
+    due.released = due.released ?? lastRelease
+    complete()
+  }
+
+  private func sync() -> Bool {
+    guard !isClosed else { return false }
+    do throws(WALError) { try log.flush(sync: syncs) } catch {
+      if error.isRefusalForSpace {
+        host.lacksRoom(waiting: log.pendingBytes, error)
+      } else {
+        host.failed(error)
+      }
+      return false
+    }
+    return true
   }
 }

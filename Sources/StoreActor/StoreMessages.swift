@@ -119,6 +119,8 @@ public enum StoreInput: Sendable {
   /// The same for the continuous backup. That snapshot keeps the cluster's version, because the
   /// version decides how the entries after it are applied.
   case exportForBackup
+  /// The same for `member/snap/db`. The result is nil if the store cannot be pinned just now.
+  case exportForEtcd(done: @Sendable ((Snapshot, SnapshotSource)?) -> Void)
   case defragment(id: UInt64)
   case hash(id: UInt64)
   /// The store that the leader sent lies in a file and shall take the place of ours.

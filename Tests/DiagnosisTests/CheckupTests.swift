@@ -67,7 +67,7 @@ private func edit(_ member: inout MemberFigures, _ change: (inout MemberFigures.
   #expect(checkup.findings == [])
   #expect(checkup.outcomes.filter { $0.state != .ok } == [])
   #expect(checkup.json["healthy"]?.flag == true)
-  #expect(checkup.json["checks"]?.elements?.count == 20)
+  #expect(checkup.json["checks"]?.elements?.count == 21)
 }
 
 private struct Case: CustomTestStringConvertible, Sendable {
@@ -391,7 +391,7 @@ private func whatIsWrongIsNamedWithItsFigure(_ wrong: Case) throws {
   #expect(
     unseen == [
       "integrity", "backup", "reserve", "disk", "network", "load", "clocks", "space", "history",
-      "values", "writes", "watches", "clients",
+      "values", "writes", "watches", "clients", "rollback",
     ])
   #expect(!checkup.outcomes.contains { $0.state == .unseen && $0.unseen.isEmpty })
 }

@@ -118,8 +118,9 @@ def test_a_downgrade_is_answered():
                 return json.load(error)["message"]
         assert asked("VALIDATE", "three") == "etcdserver: wrong downgrade target version format"
         for action in ("VALIDATE", "ENABLE"):
-            for version in ("3.6", "3.6.0", "3.5", "3.7"):
+            for version in ("3.5", "3.5.0", "3.7"):
                 assert asked(action, version) == "etcdserver: invalid downgrade target version"
+        assert asked("VALIDATE", "3.6")["version"] == "3.7"
         assert asked("CANCEL")["version"] == "3.7"
         assert asked(7) == "etcdserver: unknown method"
         status = cluster.members[0].status()

@@ -60,4 +60,4 @@ def test_a_data_directory_of_a_newer_etcd_is_refused_unchanged(tmp_path):
         newer = store.read_bytes().replace(b"storageVersion3.5.0", b"storageVersion3.8.0")
         store.write_bytes(newer)
         assert member.start().process.wait(30) != 0
-        assert "downgrade enable 3.7" in member.log_since_start() and store.read_bytes() == newer
+        assert "apusutl snapshot restore" in member.log_since_start() and store.read_bytes() == newer

@@ -1,8 +1,7 @@
 public import ApusBase
 
 /// etcd's Raft snapshot file. It holds the index at which the Raft log may begin, and the
-/// membership at that index in the format of the v2 store. Apus members read the files that etcd
-/// has left, and write none.
+/// membership at that index in the format of the v2 store. Apus itself needs none.
 ///
 /// `snappb.Snapshot {crc 1: CRC-32C of data, data 2: raftpb.Snapshot}`
 public struct RaftSnapshotFile: Equatable, Sendable {
@@ -11,6 +10,12 @@ public struct RaftSnapshotFile: Equatable, Sendable {
   /// The name of the file for a position: `<term>-<index>.snap`, 16 hexadecimal digits each.
   public static func name(_ position: SnapshotMetadata) -> String {
     "\(position.term.paddedHex)-\(position.index.paddedHex).snap"
+  }
+
+  /// Nil if `name` is not that of such a file.
+  public static func index(inName name: String) -> LogIndex? {
+    let parts = name.split { $0 == "-" || $0 == "." }
+    return parts.count == 3 && parts[2] == "snap" ? LogIndex(parts[1], radix: 16) : nil
   }
 
   public init(_ snapshot: Snapshot) { self.snapshot = snapshot }

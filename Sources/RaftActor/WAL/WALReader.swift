@@ -5,12 +5,15 @@ public struct WALReader {
   public let directory: String
   private let storage: WALStorage
   private let unsyncedBytesMax: Int
+  private let asEtcd: Bool
 
+  /// - Parameter asEtcd: whether to ignore the snapshot records that only Apus's store has reached.
   public init(
-    directory: String, fileSystem: any WALFileSystem = PosixFileSystem(),
+    directory: String, asEtcd: Bool = false, fileSystem: any WALFileSystem = PosixFileSystem(),
     unsyncedBytesMax: Int = WriteAheadLog.Options().unsyncedBytesMax
   ) {
     self.directory = directory
+    self.asEtcd = asEtcd
     storage = WALStorage(files: fileSystem)
     self.unsyncedBytesMax = unsyncedBytesMax
   }
@@ -187,6 +190,9 @@ extension WALReader {
           file: path(name), offset: record.offset, reason: "an entry has the type of a hard state")
       }
       summary.hardState = state
+      if !asEtcd, let snapshot = WALPrivateSnapshot.snapshot(in: record.data) {
+        summary.snapshots.append(snapshot)
+      }
     case .snapshot:
       summary.snapshots.append((try decode(record, in: name) as WALSnapshotRecord).metadata)
     case .entry, .crc: break

@@ -66,6 +66,7 @@ extension WriteAheadLog {
   /// The caller must check that the metadata belongs to this member and cluster.
   /// - Parameter latest: the highest snapshot index at which reading may begin. A store that is
   ///   older than the newest snapshot record also needs earlier entries.
+  /// - Parameter asEtcd: see ``WALReader``.
   /// - Parameter isCopy: whether the directory was copied from a running member. The synced mark is
   ///   then ignored, because the owner file may have been copied later than the segments.
   /// - Parameter isParentSynced: whether the caller has made the name of `directory` durable.
@@ -73,7 +74,7 @@ extension WriteAheadLog {
   ///   `snapshotMissing` if acknowledged data may be lost; nothing on disk is changed then.
   public static func open(
     directory: String, options: Options = Options(), from latest: LogIndex = .max,
-    isCopy: Bool = false, isParentSynced: Bool = false,
+    asEtcd: Bool = false, isCopy: Bool = false, isParentSynced: Bool = false,
     fileSystem: any WALFileSystem = PosixFileSystem()
   ) throws(WALError) -> (log: WriteAheadLog, recovered: WALRecovered) {
     let storage = WALStorage(files: fileSystem)
@@ -89,7 +90,7 @@ extension WriteAheadLog {
     var recovered: WALRecovered
     do throws(WALError) {
       let reader = WALReader(
-        directory: directory, fileSystem: fileSystem,
+        directory: directory, asEtcd: asEtcd, fileSystem: fileSystem,
         unsyncedBytesMax: options.unsyncedBytesMax)
       for name in try reader.segments() {
         let file = try lockedFile(reader.path(name), storage, create: false, directory: directory)

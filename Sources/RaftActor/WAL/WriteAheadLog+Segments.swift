@@ -25,7 +25,9 @@ extension WriteAheadLog {
   public func purge(keep: Int) throws(WALError) -> Int {
     try guarded { () throws(WALError) in
       var gone = 0
-      while segments.count > max(keep, 1), let oldest = segments.first, oldest.file == nil {
+      // etcd begins with the segment that holds its snapshot's own entry (`searchIndex` in wal).
+      let needed = etcdIndex.map { $0 == 0 ? .max : segmentCount(neededAfter: $0 - 1) } ?? 1
+      while segments.count > max(keep, needed), let oldest = segments.first, oldest.file == nil {
         try storage.remove(oldest.path)
         segments.removeFirst()
         gone += 1

@@ -79,6 +79,11 @@ public final class WriteAheadLog {
   var run: RunID?
   /// Index of the last entry or snapshot record: the next segment's name.
   var lastIndex: LogIndex
+  /// Set while etcd must be able to start on this WAL. It needs the entries after this one.
+  var etcdIndex: LogIndex?
+  /// The newest records of this run; see ``WALPrivateSnapshot``.
+  private(set) var lastSnapshotIndex: LogIndex = 0
+  var lastPrivateSnapshot: SnapshotMetadata?
 
   var buffer: WALFrameBuffer
   /// The bytes of `buffer` that a flush had already written when the disk became full.
@@ -146,6 +151,7 @@ public final class WriteAheadLog {
   public func append(snapshot: SnapshotMetadata) {
     buffer.append(.snapshot, WALSnapshotRecord(snapshot).encoded())
     lastIndex = max(lastIndex, snapshot.index)
+    lastSnapshotIndex = snapshot.index
   }
 
   /// Writes the buffered records. With `sync`, also makes all earlier writes durable.

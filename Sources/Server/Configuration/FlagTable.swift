@@ -4,7 +4,7 @@ public enum FlagTable {
   static let sections: [(title: String, flags: [FlagSpec])] = [
     ("Member", member), ("Clustering", clustering), ("Security", security), ("Auth", auth),
     ("Automatic membership and leadership", autopilot), ("Continuous backup", backup),
-    ("Self-repair", repair),
+    ("Self-repair", repair), ("The way back to etcd", WayBackConfiguration.flags),
     ("Profiling and Monitoring", monitoring), ("Logging", logging),
     ("Distributed tracing", tracing), ("Features", features), ("Unsafe feature", unsafe),
   ]

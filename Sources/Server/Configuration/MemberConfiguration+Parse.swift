@@ -7,7 +7,7 @@ extension MemberConfiguration {
   /// Touches nothing but its arguments. No I/O other than `readFile`.
   /// - Parameters:
   ///   - arguments: without the program's name.
-  ///   - environment: all variables; only `ETCD_...` ones matter.
+  ///   - environment: all variables.
   ///   - readFile: returns a file's text. Its error's description is shown: `open P: ...`.
   ///   - defaultHost: the address of the default route, if known: it replaces `localhost` in
   ///     default advertise URLs of members that listen on 0.0.0.0, and is asked for by them alone.
@@ -56,7 +56,7 @@ extension MemberConfiguration {
     return try check(
       ConfigurationDraft(
         assignments.values, source: path.isEmpty ? .commandLine : .file, defaultHost: defaultHost),
-      loadedFrom: path, arguments, assignments.records)
+      loadedFrom: path, arguments, environment, assignments.records)
   }
 
   private static func readConfigurationFile(
@@ -78,7 +78,7 @@ extension MemberConfiguration {
 
   private static func check(
     _ draft: ConfigurationDraft, loadedFrom path: String, _ arguments: [String],
-    _ earlier: [LogRecord]
+    _ environment: [String: String], _ earlier: [LogRecord]
   ) throws(ConfigurationExit) -> ParseOutcome {
     var draft = draft
     var records = earlier
@@ -90,7 +90,7 @@ extension MemberConfiguration {
             + "variables will be ignored if provided",
           ("path", path)), at: 0)
     }
-    let configuration: MemberConfiguration
+    var configuration: MemberConfiguration
     do {
       configuration = try draft.finish()
     } catch {
@@ -98,6 +98,11 @@ extension MemberConfiguration {
         throw ConfigurationExit(standardError: line, exitCode: 2)
       }
       throw refusal(error.reason, arguments, records + draft.records)
+    }
+    if !draft.values.isGiven("compatible-with"),
+      let preset = environment[WayBackConfiguration.defaultVariable]
+    {
+      configuration.wayBack.target = .init(rawValue: preset) ?? .off
     }
     records.append(running(arguments))
     return .start(configuration, records + draft.records)

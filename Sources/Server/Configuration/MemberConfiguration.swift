@@ -161,6 +161,7 @@ public struct MemberConfiguration: Sendable {
   /// Between two comparisons of what members hashed at compactions; needs the gate. Never zero.
   public var compactHashCheckTime: Duration
   public var repair: RepairConfiguration
+  public var wayBack: WayBackConfiguration
   public var featureGates: FeatureGates
 
   /// Ticks of ``heartbeatInterval`` in an election timeout. At least 5.
@@ -282,6 +283,7 @@ extension MemberConfiguration {
     corruptCheckTime = values.duration("corrupt-check-time")
     compactHashCheckTime = values.duration("compact-hash-check-time")
     repair = RepairConfiguration(values)
+    wayBack = WayBackConfiguration(values)
     featureGates = FeatureGates(values.gates("feature-gates"))
   }
 

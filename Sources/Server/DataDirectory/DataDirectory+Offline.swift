@@ -12,7 +12,7 @@ extension DataDirectory {
   /// - Throws: ``StorageError`` if there is no store, or if it is unclear which store is current.
   public func currentStore(scratch: String) throws -> Backend {
     if isEtcds {
-      let recovered = try WALReader(directory: layout.wal).recover(isCopy: true)
+      let recovered = try WALReader(directory: layout.wal, asEtcd: true).recover(isCopy: true)
       _ = try EtcdStore(layout).importStore(
         into: scratch, recovered, maxLearners: .max, options: BackendOptions())
       return try Backend.open(directory: scratch)

@@ -47,14 +47,16 @@ extension DataDirectory {
   /// Opens the WAL and the store of a directory that is not empty. It takes over etcd's store, completes
   /// the installation of a received snapshot, and repairs a copy. The directory must come from `prepare`.
   ///
+  /// - Parameter keepsEtcdStore: whether etcd must still be able to start after a takeover.
   /// - Returns: a store whose last entry is `recovered.snapshot` or one of `recovered.entries`.
   public func open(
-    options: BackendOptions, isForced: Bool, maxLearners: Int, log: EtcdLogger
+    options: BackendOptions, isForced: Bool, maxLearners: Int, keepsEtcdStore: Bool = false,
+    log: EtcdLogger
   ) throws -> sending (wal: WriteAheadLog, recovered: WALRecovered, backend: Backend) {
     // First, because its lock keeps etcd and other members out.
     let opened = try WriteAheadLog.open(
       directory: layout.wal, from: isEtcds ? .max : facts.wal?.base.index ?? .max,
-      isCopy: facts.wal?.shortfall != nil,
+      asEtcd: isEtcds, isCopy: facts.wal?.shortfall != nil,
       isParentSynced: layout.walDirectory == nil)
     var recovered = opened.recovered
     try KeptFiles(layout).forgetDescriptionsInUse()
@@ -65,7 +67,12 @@ extension DataDirectory {
         ("copy", torn.copy ?? ""))
     }
     if isEtcds { try takeOver(recovered, maxLearners: maxLearners, options: options, log: log) }
-    if facts.etcd != nil { try retireEtcdStore(recovered, log: log) }
+    let etcdFiles = EtcdFiles(layout)
+    if isEtcds, keepsEtcdStore {
+      try etcdFiles.adopt()
+    } else if facts.etcd != nil {
+      try retireEtcdStore(recovered, log: log)
+    }
     let backend = try store(options: options)
     if backend.progress.consistentIndex < recovered.snapshot.index {
       let path = layout.receivedSnapshot(recovered.snapshot.index)
@@ -73,9 +80,11 @@ extension DataDirectory {
         "installing a received snapshot", ("path", path), ("index", recovered.snapshot.index))
       try installReceived(recovered.snapshot.index, into: backend)
     }
-    removeTransfers { $0.contains(".snap.db") }
+    // Otherwise etcd may still need one, and the next export removes them.
+    if !etcdFiles.areMaintained { removeTransfers { $0.contains(".snap.db") } }
     if isForced { try restoreLostValues(backend, log: log) }
     if verdict == .incompleteCopy(isStoreAhead: true) {
+      try etcdFiles.discard(isRedundant: false)
       try dropUncopiedRevisions(backend, log: log)
       let (index, term) = backend.progress
       let membership = try StoreLoader.membership(backend: backend, position: SnapshotMetadata())
@@ -102,11 +111,18 @@ extension DataDirectory {
   private func takeOver(
     _ recovered: WALRecovered, maxLearners: Int, options: BackendOptions, log: EtcdLogger
   ) throws {
-    if facts.store != nil {
-      let moved = try KeptFiles.markObsolete(layout.store)
+    let hasStore = Backend.exists(directory: layout.store) || EtcdFiles(layout).areMaintained
+    // A copy of this store, continued by all of its WAL, holds everything that the store does.
+    let isRedundant =
+      facts.etcd?.continuesExport == true && facts.wal?.shortfall == nil
+      && !KeptFiles(layout).hasDamagedStores
+    let moved = hasStore ? try KeptFiles.markObsolete(layout.store) : nil
+    if let moved, isRedundant {
+      try Directory.removeAll(moved)
+    } else if let moved {
       log.warn(
-        "etcd's files were put back over this directory, so the store of Apus is obsolete and was "
-          + "moved aside",
+        "etcd has run on this directory, or its files were put back, so the store of Apus is obsolete "
+          + "and was moved aside",
         ("path", layout.store), ("moved-to", moved))
     }
     log.info(
@@ -144,7 +160,11 @@ extension DataDirectory {
         "\(error). Move \(layout.path) aside and replace the member (member remove, member add)",
         isLoss: true)
     }
-    _ = try ReceivedStore.install(path, into: backend)
+    do throws(BackendError) { _ = try ReceivedStore.install(path, into: backend) } catch {
+      guard case .diskFull = error, EtcdFiles(layout).areMaintained else { throw error }
+      try EtcdFiles(layout).discard(isRedundant: true)
+      _ = try ReceivedStore.install(path, into: backend)
+    }
   }
 
   private func restoreLostValues(_ backend: Backend, log: EtcdLogger) throws {

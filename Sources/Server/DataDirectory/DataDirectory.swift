@@ -16,11 +16,31 @@ public struct DataDirectory: Sendable {
   /// - Parameter openStore: opens the store in the given directory. It must accept missing values
   ///   (`BackendOptions.isCopy`), because a rollback overwrites those that the store shares with the WAL.
   public init(_ layout: MemberDirectory, openStore: (String) throws -> Backend) throws {
-    let backend = Backend.exists(directory: layout.store) ? try openStore(layout.store) : nil
     self.layout = layout
-    facts = try DirectoryFacts(reading: layout, backend: backend)
+    let condition = EtcdFiles(layout).condition
+    // After etcd has run, the store is not even opened: its damage may have caused the rollback.
+    if condition == .continued || condition == .replaced,
+      let etcds = try Self.factsIfEtcdCanStart(layout, condition)
+    {
+      (facts, verdict, backend) = (etcds, .etcd, nil)
+      return
+    }
+    let backend = Backend.exists(directory: layout.store) ? try openStore(layout.store) : nil
+    var facts = try DirectoryFacts(reading: layout, backend: backend, condition)
+    if condition == .untouched, Verdict(facts) != .own, facts.wal?.runs.isEmpty == true {
+      // The files from before the takeover were copied back, including the same database.
+      facts = try Self.factsIfEtcdCanStart(layout, .replaced) ?? facts
+    }
+    self.facts = facts
     verdict = Verdict(facts)
     self.backend = verdict == .etcd ? nil : backend
+  }
+
+  private static func factsIfEtcdCanStart(
+    _ layout: MemberDirectory, _ condition: EtcdFiles.Condition
+  ) throws -> DirectoryFacts? {
+    let facts = try DirectoryFacts(reading: layout, backend: nil, condition)
+    return Verdict(facts) == .etcd && facts.wal?.isSpliced == false ? facts : nil
   }
 
   /// Whether no member has run in the directory.

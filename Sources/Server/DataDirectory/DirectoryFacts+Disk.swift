@@ -8,12 +8,15 @@ import StoreActor
 
 extension DirectoryFacts {
   /// - Parameter backend: the directory's own store, if it has one.
-  init(reading layout: MemberDirectory, backend: Backend?) throws {
+  /// - Parameter condition: an untouched database is only a copy of the store, and is left out.
+  init(reading layout: MemberDirectory, backend: Backend?, _ condition: EtcdFiles.Condition) throws
+  {
     self.init()
     hasUnfinishedRestore = Path.exists(layout.unfinished)
     store = try backend.map(Store.init)
-    if Path.exists(layout.etcdStore) {
+    if Path.exists(layout.etcdStore), condition != .untouched {
       etcd = try EtcdStore(layout).facts(comparingWith: store?.tie == nil ? backend : nil)
+      etcd?.continuesExport = condition == .continued
     } else if store == nil, Path.exists(layout.store) {
       // A first start makes this directory before the WAL, and the store's file after it.
       store = Store()
@@ -21,7 +24,7 @@ extension DirectoryFacts {
     guard WriteAheadLog.exists(directory: layout.wal) else { return }
     do throws(WALError) {
       wal = try WAL(reading: layout, storeIndex: store?.index)
-      if store != nil, etcd != nil {
+      if etcd != nil, store != nil || condition != .unmaintained {
         wal?.isSpliced = try WALReader(directory: layout.wal).isSpliced()
       }
     } catch {
@@ -64,7 +67,7 @@ extension DirectoryFacts.WAL {
   }
 
   fileprivate init(reading layout: MemberDirectory, storeIndex: LogIndex?) throws(WALError) {
-    let reader = WALReader(directory: layout.wal)
+    let reader = WALReader(directory: layout.wal, asEtcd: storeIndex == nil)
     var recovered: WALRecovered
     var shortfall: WALError?
     do throws(WALError) { recovered = try reader.recover() } catch {

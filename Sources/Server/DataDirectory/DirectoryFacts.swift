@@ -46,6 +46,8 @@ struct DirectoryFacts: Sendable {
     var hasFoundingSnapshot = false
     /// Apus's store continues this store's history. Only examined if that store has no tie.
     var precedesStore = false
+    /// Apus wrote the file for etcd, which has used it since.
+    var continuesExport = false
   }
 
   var store: Store?

@@ -90,25 +90,40 @@ struct EtcdStore {
     // From 3.6 on, the store's own tables hold the authoritative membership.
     let version = contents.storageVersion.flatMap { Release(String(decoding: $0, as: UTF8.self)) }
     if let version, let own = Release(ProductVersion.etcdMinor), version > own {
+      let advice =
+        recovered.isAtFounding
+        ? "Move the data directory aside, and restore the backup with `apusutl snapshot restore`"
+        : "Start etcd again, run `etcdctl downgrade enable \(own.minorText)`, and wait until "
+          + "`etcdctl endpoint status` shows that storage version"
       throw StorageError(
-        "etcd's store \(path) has version \(version), and Apus supports versions up to \(own). Start "
-          + "etcd again, run `etcdctl downgrade enable \(own.major).\(own.minor)`, and wait until "
-          + "`etcdctl endpoint status` shows that storage version")
+        "etcd's store \(path) has version \(version), and Apus supports versions up to \(own). "
+          + advice)
     }
-    // etcdutl 3.8 writes the members of a restore only into these tables, whatever the version of the
-    // backup (`saveWALAndSnap` in etcdutl/snapshot/v3_snapshot.go).
-    let isRestoredWithoutList =
-      start.term == Term.founding
-      && !Path.exists(layout.snapshots + "/" + RaftSnapshotFile.name(start))
-      && (end > start.index
-        || Set(contents.members.map(\.key))
-          == Set(start.confState.voters.map { Bytes($0.hex.utf8) }))
-    if version.map({ $0 < Release(3, 6) }) ?? true, !isRestoredWithoutList {
+    if version.map({ $0 < Release(3, 6) }) ?? true, !listsMembersAlone(contents, recovered) {
       overrides.replaceMembership(
         try membership(recovered, through: end, maxLearners: maxLearners))
     }
     return try Backend.importSnapshot(
       path: path, into: directory, options: options, overrides: overrides)
+  }
+
+  /// etcd 3.8 writes no `.snap` files, even while its store has an older version, and keeps the
+  /// members only in the store's tables (`saveWALAndSnap` in etcdutl/snapshot/v3_snapshot.go).
+  /// Tables that an older release has left stale do not agree with the WAL.
+  private func listsMembersAlone(_ contents: SnapshotContents, _ recovered: WALRecovered) -> Bool {
+    let start = recovered.snapshot
+    guard start.index > 0, !Path.exists(layout.snapshots + "/" + RaftSnapshotFile.name(start))
+    else { return false }
+    if start.term == Term.founding, contents.consistentIndex > start.index { return true }
+    // The WAL does not say whether a later change was refused.
+    let changed = recovered.entries
+      .filter { $0.kind == .configurationChange && $0.index <= contents.consistentIndex }
+      .compactMap { try? ConfChange(decoding: $0.data).nodeID }
+    let members = contents.members.compactMap { try? MemberRecord(decodingJSON: $0.value) }
+    let listed = Membership(members: members, removed: [], clusterVersion: nil).confState
+    return !members.isEmpty
+      && Set(listed.voters).symmetricDifference(start.confState.voters).isSubset(of: changed)
+      && Set(listed.learners).symmetricDifference(start.confState.learners).isSubset(of: changed)
   }
 
   /// Before 3.6 the authoritative membership is in the newest `.snap` file and in the WAL.

@@ -45,7 +45,7 @@ public struct KeptFiles: Sendable {
   public func setMemberAside(_ copy: DataCopy) throws -> [String] {
     let suffix = Self.freeSuffix(of: [memberStem, walStem].compactMap { $0 })
     // `copy` describes neither the files of earlier repairs nor those of an interrupted call.
-    var isDescribed = Self.directories(of: storeStem).isEmpty && !hasObsoleteFiles
+    var isDescribed = !hasDamagedStores && !hasObsoleteFiles
     var moves = [(source: layout.member, target: memberStem + suffix)]
     // Spare segments are empty, and their space is what the new WAL needs.
     for name in (try? Directory.names(layout.wal)) ?? []
@@ -104,6 +104,8 @@ public struct KeptFiles: Sendable {
     try Self.move(temporary, to: target)
     return target
   }
+
+  var hasDamagedStores: Bool { !Self.directories(of: storeStem).isEmpty }
 
   private var hasObsoleteFiles: Bool {
     [layout.store, layout.etcdStore].contains { !Self.directories(of: $0 + ".obsolete").isEmpty }

@@ -70,6 +70,8 @@ public struct StoreReplacement: Sendable {
     let copy = DataCopy(reading: layout)
     let (wal, recovered) = try WriteAheadLog.open(directory: layout.wal)
     let plan = try Plan(lineage, donorTerm: donorTerm, wal: recovered, replacing: copy)
+    // It is a copy of the store, which is kept, and the snapshot replaces both.
+    try EtcdFiles(layout).discard(isRedundant: true)
     let received = layout.receivedSnapshot(snapshot.index)
     try DurableDirectory.rename(download, to: received)
     wal.append(snapshot: snapshot)

@@ -103,7 +103,7 @@ extension DirectoryFacts.Etcd {
 
   /// Whether a restore wrote this file, and the entries that would be replayed over it are older.
   fileprivate func wasRestored(after wal: DirectoryFacts.WAL) -> Bool {
-    guard let index, index > 0, index < wal.lastIndex else { return false }
+    guard let index, index > 0, index < wal.lastIndex, !continuesExport else { return false }
     // The founding entries only add members, so they cannot have written keys.
     let isFounding =
       index > wal.base.index && wal.terms[Int(index - wal.base.index) - 1] == Term.founding

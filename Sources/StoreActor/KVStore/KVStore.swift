@@ -130,6 +130,7 @@ public actor KVStore {
     case .filesReadAhead: readers.filesReadAhead()
     case .makeSnapshot(let member): exporter.makeSnapshot(for: member)
     case .exportSnapshot(let id): exporter.export(id: id, isPortable: true)
+    case .exportForEtcd(let done): exporter.exportForEtcd(done)
     case .exportForBackup: exporter.export(id: Self.backupExport, isPortable: false)
     case .install(let snapshot, let path): installer.install(snapshot, path: path)
     case .defragment(let id): compaction.defragment(id)

@@ -82,13 +82,13 @@ extension MemberRecord {
 }
 
 extension Membership {
-  /// The page `/version`, which is the same on the client and the peer port.
-  public var versionJSON: String {
+  /// The page `/version`.
+  public func versionJSON(server: Release = .own, storage: String? = nil) -> String {
     // A store has a version since 3.6, which is that of its cluster.
     let json: JSONValue = [
-      "etcdserver": .string(ProductVersion.etcd),
+      "etcdserver": .string(server.description),
       "etcdcluster": .string(clusterVersion ?? "not_decided"),
-      "storage": .string(clusterVersion == nil ? "unknown" : ProductVersion.etcdMinor),
+      "storage": .string(clusterVersion == nil ? "unknown" : storage ?? ProductVersion.etcdMinor),
     ]
     return json.line()
   }

@@ -1,3 +1,5 @@
+import ApusBase
+
 /// A release of etcd, or the version of a cluster: `X.Y.Z`, compared by number.
 public struct Release: Comparable, Sendable, CustomStringConvertible {
   public var major: Int
@@ -27,4 +29,32 @@ public struct Release: Comparable, Sendable, CustomStringConvertible {
   }
 
   public var description: String { "\(major).\(minor).\(patch)" }
+}
+
+extension Release {
+  /// The release whose behaviour Apus has.
+  public static let own = Release(ProductVersion.etcd) ?? Release(3, 7)
+  /// The oldest release to which `--compatible-with` and downgrades lead.
+  public static let oldestWayBack = Release(3, 5)
+  private static let imitatedPatch = 999
+
+  /// What a member of Apus reports to its peers while it holds the cluster at this minor version.
+  public var imitated: Release { Release(major, minor, Self.imitatedPatch) }
+  public var isImitated: Bool { patch == Self.imitatedPatch }
+
+  /// `3.5`.
+  public var minorText: String { "\(major).\(minor)" }
+}
+
+extension Membership {
+  /// The cluster version. It is also nil for 3.0, which only means that a member did not respond.
+  public var decidedVersion: Release? {
+    clusterVersion.flatMap(Release.init).flatMap { $0 >= Release(3, 4) ? $0 : nil }
+  }
+
+  /// The older release that a downgrade in progress is to bring in place of Apus.
+  public var downgradeTarget: Release? {
+    downgrade.flatMap { Release($0.targetVersion) }
+      .flatMap { $0 >= .oldestWayBack && $0.minor < Release.own.minor ? $0 : nil }
+  }
 }

@@ -68,8 +68,7 @@ extension Membership {
   /// The rules of the oldest member's release if that is known, and otherwise of the cluster
   /// version.
   public var applyRules: ApplyRules {
-    // Cluster version 3.0 only means that some member's version could not be queried.
-    guard let cluster = clusterVersion.flatMap(Release.init), cluster >= Release(3, 4) else {
+    guard let cluster = decidedVersion else {
       return oldestRelease.map(ApplyRules.init) ?? .complete
     }
     // The recorded release may predate an upgrade, so it counts only if it matches the cluster

@@ -73,21 +73,33 @@ public enum ReceivedStore {
     try backend.installSnapshot(path: path, overrides: try overrides(path))
   }
 
-  public static func remove(_ path: String) {
+  /// - Parameter keepsForEtcd: whether the file stays if it has a ``RaftSnapshotFile``. etcd starts
+  ///   from those two until its database has caught up (`RecoverSnapshotBackend` in server/storage).
+  public static func remove(_ path: String, keepsForEtcd: Bool = true) {
+    if keepsForEtcd, let index = index(inName: Path.name(of: path)),
+      let names = try? Directory.names(Path.directory(of: path)),
+      names.contains(where: { RaftSnapshotFile.index(inName: $0) == index })
+    {
+      return
+    }
     UnlinkedFile.unlink(path)
     unlink(path + membersSuffix)
   }
 
   /// Removes the received files in `directory` that a store with entry `stored` has overtaken, such
   /// as those that Raft ignored. They may hold values that were compacted since.
-  public static func removeOvertaken(in directory: String, stored: LogIndex) {
-    let suffix = ".snap.db"
-    for name in (try? Directory.names(directory)) ?? [] where name.hasSuffix(suffix) {
-      guard let index = LogIndex(name.dropLast(suffix.count), radix: 16), index <= stored else {
-        continue
-      }
-      remove(directory + "/" + name)
+  public static func removeOvertaken(
+    in directory: String, stored: LogIndex, keepsForEtcd: Bool = true
+  ) {
+    for name in (try? Directory.names(directory)) ?? [] {
+      guard let index = index(inName: name), index <= stored else { continue }
+      remove(directory + "/" + name, keepsForEtcd: keepsForEtcd)
     }
+  }
+
+  private static func index(inName name: String) -> LogIndex? {
+    let suffix = ".snap.db"
+    return name.hasSuffix(suffix) ? LogIndex(name.dropLast(suffix.count), radix: 16) : nil
   }
 }
 

@@ -1,3 +1,4 @@
+import ApusConfiguration
 import StoreActor
 import Testing
 
@@ -5,21 +6,50 @@ import Testing
 @testable import ApusMember
 
 @Suite struct VersionTests {
+  private func successor(of minor: Int, lowest: Int, downgradeTo target: Int? = nil) -> Int? {
+    let job = DowngradeInfo(isEnabled: target != nil, targetVersion: "3.\(target ?? 0).0")
+    return Release(3, minor).successor(lowest: Release(3, lowest), downgrade: job)?.minor
+  }
+
+  private func cluster(_ version: String?, oldest: Release? = nil) -> Membership {
+    Membership(
+      members: [1, 2].map { MemberRecord(id: $0, peerURLs: []) }, removed: [],
+      clusterVersion: version, oldestRelease: oldest)
+  }
+
   @Test func theClusterVersionOnlyRises() {
-    #expect(Release(3, 6).isDue(after: Release(3, 5), downgrade: nil))
-    #expect(!Release(3, 5).isDue(after: Release(3, 5), downgrade: nil))
-    #expect(!Release(3, 4).isDue(after: Release(3, 5), downgrade: nil))
-    let ended = DowngradeInfo(isEnabled: false, targetVersion: "")
-    #expect(Release(3, 6).isDue(after: Release(3, 5), downgrade: ended))
+    #expect(successor(of: 5, lowest: 6) == 6)
+    #expect(successor(of: 5, lowest: 5) == nil)
+    #expect(successor(of: 5, lowest: 4) == nil)
   }
 
   @Test func aDowngradeLowersItByOneToItsTargetAndNothingRaisesIt() {
-    let job = DowngradeInfo(isEnabled: true, targetVersion: "3.4.0")
-    #expect(Release(3, 4).isDue(after: Release(3, 5), downgrade: job))
-    #expect(!Release(3, 6).isDue(after: Release(3, 5), downgrade: job))
-    #expect(!Release(3, 5).isDue(after: Release(3, 4), downgrade: job))
-    #expect(!Release(3, 4).isDue(after: Release(3, 6), downgrade: job))
-    #expect(!Release(3, 4).isDue(after: Release(3, 4), downgrade: job))
+    #expect(successor(of: 7, lowest: 7, downgradeTo: 6) == 6)
+    #expect(successor(of: 6, lowest: 7, downgradeTo: 6) == nil)
+    #expect(successor(of: 5, lowest: 4, downgradeTo: 4) == 4)
+    #expect(successor(of: 5, lowest: 6, downgradeTo: 4) == nil)
+    #expect(successor(of: 6, lowest: 4, downgradeTo: 4) == nil)
+  }
+
+  @Test func aCompatibleMemberHoldsTheVersionButNeverReportsLessThanTheCluster() {
+    func reported(_ target: WayBackConfiguration.Target, _ version: String?) -> Release {
+      target.reportedVersion(in: cluster(version))
+    }
+    #expect(reported(.off, "3.5.0") == .own)
+    #expect(reported(.auto, nil) == Release(3, 5).imitated)
+    #expect(reported(.auto, "3.0.0") == Release(3, 5).imitated)
+    #expect(reported(.auto, "3.6.0") == Release(3, 6).imitated)
+    #expect(reported(.etcd36, "3.5.0") == Release(3, 6).imitated)
+    #expect(reported(.etcd35, "3.7.0") == .own)
+  }
+
+  @Test func theRulesStayThoseOfTheEtcdThatHasLeft() {
+    let (ours, etcd) = (Release(3, 5).imitated, Release(3, 5, 21))
+    #expect(cluster("3.5.0", oldest: ours).oldestReleaseToRecord(among: [ours, etcd]) == etcd)
+    #expect(cluster("3.5.0", oldest: etcd).oldestReleaseToRecord(among: [ours, ours]) == nil)
+    #expect(cluster("3.5.0").oldestReleaseToRecord(among: [ours, .own]) == ours)
+    #expect(cluster("3.5.0").oldestReleaseToRecord(among: [ours]) == nil)
+    #expect(cluster("3.5.0").oldestReleaseToRecord(among: [.own, .own]) == nil)
   }
 
   @Test func aDowngradeEndsWhenEverybodyIsOfTheOlderRelease() {

@@ -96,7 +96,8 @@ package struct StorageLoader: Sendable {
     try Damage.requireNoDivergence(configuration)
     let isForced = configuration.forceNewCluster
     let (log, recovered, backend) = try directory.open(
-      options: options, isForced: isForced, maxLearners: configuration.maxLearners, log: self.log)
+      options: options, isForced: isForced, maxLearners: configuration.maxLearners,
+      keepsEtcdStore: configuration.wayBack.target != .off, log: self.log)
     if configuration.initialClusterState == .new, recovered.isUntouched {
       // The first start was interrupted between creating the WAL and writing its first entries.
       let identities = try InitialClusterSource(configuration: configuration, log: self.log)

@@ -5,9 +5,8 @@ import RaftActor
 import StoreActor
 import SwiftProtobuf
 
-/// Answers what is asked about a downgrade. None is ever begun here: the data of an Apus member cannot be
-/// taken up by an older etcd, and saying yes would promise that. One that a member of etcd began can be
-/// cancelled.
+/// Validates, begins and cancels downgrades. The leader then lowers the cluster version, and each
+/// member writes the files that the older etcd needs.
 struct DowngradeRequests {
   let pipeline: RequestPipeline
 
@@ -15,7 +14,7 @@ struct DowngradeRequests {
     let request = try Etcdserverpb_DowngradeRequest(copying: message)
     switch request.action {
     case .cancel: pipeline.reads.catchUp(for: call) { try cancel(call) }
-    case .validate, .enable: try refuse(call, to: request.version)
+    case .validate, .enable: try validate(call, request.version, enables: request.action == .enable)
     case .UNRECOGNIZED: throw EtcdError.methodUnknown
     }
   }
@@ -28,7 +27,11 @@ struct DowngradeRequests {
       return reply(call)
     }
     // A request without fields: not enabled.
-    try pipeline.writes.propose(.downgradeInfoSet, []) { outcome in
+    try propose([], for: call)
+  }
+
+  private func propose(_ request: Bytes, for call: Call) throws {
+    try pipeline.writes.propose(.downgradeInfoSet, request) { outcome in
       if case .failure(let error) = outcome { return call.fail(error) }
       reply(call)
     }
@@ -42,21 +45,22 @@ struct DowngradeRequests {
       })
   }
 
-  /// Checks in etcd's order, of which the last fails for every target.
-  private func refuse(_ call: Call, to text: String) throws(EtcdError) {
+  /// Checks in etcd's order.
+  private func validate(_ call: Call, _ text: String, enables: Bool) throws(EtcdError) {
     guard let target = DowngradeTarget(text) else { throw .downgradeVersionMalformed }
     guard clusterMinorVersion != nil else { throw .clusterVersionUnknown }
     pipeline.reads.catchUp(for: call) {
       let membership = pipeline.member.storeStatus.membership
-      if target.isOneMinorBelow(membership.release), membership.downgrade?.isEnabled == true {
-        throw EtcdError.downgradeInProgress
+      guard target.isOneMinorBelow(membership.release) else {
+        throw EtcdError.downgradeVersionInvalid
       }
-      pipeline.member.log.warn(
-        "rejected a downgrade, because an older etcd cannot read this member's data. To go back "
-          + "to etcd, add etcd members one at a time and remove the Apus members, or restore a "
-          + "snapshot",
-        ("target-version", target.description), ("cluster-version", clusterMinorVersion ?? ""))
-      throw EtcdError.downgradeVersionInvalid
+      guard membership.downgrade?.isEnabled != true else { throw EtcdError.downgradeInProgress }
+      guard membership.release > .oldestWayBack else { throw EtcdError.downgradeVersionInvalid }
+      guard enables else { return reply(call) }
+      let request = Membershippb_DowngradeInfoSetRequest.with {
+        ($0.enabled, $0.ver) = (true, target.description)
+      }
+      try propose(try request.serializedBytes(), for: call)
     }
   }
 

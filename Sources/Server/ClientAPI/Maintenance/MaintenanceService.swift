@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusObservability
 import ApusStorage
 import EtcdAPI
 import RaftActor
@@ -31,7 +32,8 @@ final class MaintenanceService {
         $0.raftTerm = raft.term
         $0.raftAppliedIndex = store.applied
         $0.isLearner = pipeline.member.isLearner
-        $0.storageVersion = ProductVersion.etcdMinor
+        $0.storageVersion =
+          pipeline.member.metrics.wayBack.state?.storageVersion ?? ProductVersion.etcdMinor
         $0.downgradeInfo = .with {
           guard let downgrade = store.membership.downgrade else { return }
           $0.enabled = downgrade.isEnabled

@@ -52,7 +52,8 @@ struct HTTPRouter {
         exchange.respond(
           PageResponse(
             status: 200, contentType: "application/json",
-            body: pipeline.member.storeStatus.membership.versionJSON))
+            body: pipeline.member.storeStatus.membership.versionJSON(
+              storage: pipeline.member.metrics.wayBack.state?.storageVersion)))
       }
     case "/metrics": metrics.serve(exchange)
     case "/debug/vars":

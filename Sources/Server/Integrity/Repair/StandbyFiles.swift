@@ -38,7 +38,7 @@ package final class StandbyFiles: StandbyDisk {
   package func listedPeers() -> [String] { listed() }
 
   package func readWAL() throws -> WALRecovered {
-    if Path.exists(layout.etcdStore) {
+    if EtcdFiles(layout).hasOtherDatabase {
       throw RepairObstacle.failed("\(layout.path) also holds etcd's store \(layout.etcdStore)")
     }
     return try WALReader(directory: layout.wal).recover()

@@ -26,6 +26,7 @@ actor FullDiskMonitor: InboxActor {
   private let raft: RaftNode
   private let store: KVStore
   private let quota: Inbox<QuotaInput>
+  private let wayBack: Inbox<WayBackInput>
   private let autopilot: AutopilotRunner
   private let log: EtcdLogger
   private let retry: LoopTimer
@@ -42,6 +43,7 @@ actor FullDiskMonitor: InboxActor {
     self.raft = raft
     self.store = store
     quota = wiring.quotaInbox
+    wayBack = wiring.wayBackInbox
     self.autopilot = autopilot
     log = wiring.log
     retry = LoopTimer(loop: wiring.loop) { logWriter.retry() }
@@ -49,6 +51,7 @@ actor FullDiskMonitor: InboxActor {
 
   func handle(_ shortage: DiskShortage) {
     autopilot.assumeIsolated { $0.writeLacksSpace() }
+    wayBack.send(.diskFull)
     switch shortage {
     case .store(let reason): protectCluster(reason)
     case .wal(let waitingBytes, let reason):

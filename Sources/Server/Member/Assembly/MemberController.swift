@@ -87,7 +87,7 @@ actor MemberController: InboxActor {
         loggedVersion = version
         log.info("set cluster version", ("cluster-version", version))
         // Scripts and tests treat this etcd log line as the sign that a member is ready.
-        let release = Release(version).map { "\($0.major).\($0.minor)" } ?? version
+        let release = Release(version)?.minorText ?? version
         log.info("enabled capabilities for version", ("cluster-version", release))
       }
       tellDowngrade(new.downgrade)
@@ -108,7 +108,10 @@ actor MemberController: InboxActor {
     guard let downgrade, downgrade != loggedDowngrade else { return }
     loggedDowngrade = downgrade
     if downgrade.isEnabled {
-      guard Release(downgrade.targetVersion) != Release(ProductVersion.etcdMinor) else { return }
+      guard let target = Release(downgrade.targetVersion), target < .oldestWayBack else {
+        log.info("the cluster is being downgraded", ("target-version", downgrade.targetVersion))
+        return askVersions()
+      }
       log.warn(
         "the cluster is being downgraded to an older release, which cannot read this member's "
           + "data; replace this member with an etcd member first, or cancel the downgrade",
@@ -145,11 +148,8 @@ actor MemberController: InboxActor {
   /// which entries are applied, so it must be replicated through Raft itself. It is added to this
   /// member's published attributes, a request that etcd understands.
   private func tellOldestRelease() {
-    // Keep the recorded release while any member is unreachable.
     guard isPublished, !isTellingRelease, isEveryoneAsked,
-      versions.count == membership.members.count || membership.oldestRelease == nil,
-      let oldest = versions.values.min(), oldest != versions[member],
-      oldest != membership.oldestRelease
+      let oldest = membership.oldestReleaseToRecord(among: Array(versions.values))
     else { return }
     isTellingRelease = true
     propose(oldestRelease: oldest) { [inbox] _ in inbox.send(.releaseTold) }
@@ -222,7 +222,7 @@ actor MemberController: InboxActor {
 
   private var needsLegacyForm: Bool {
     let cluster = membership.clusterVersion.flatMap(Release.init)
-    let known = versions.values + (cluster.map { [$0] } ?? [])
+    let known = versions.values.filter { !$0.isImitated } + (cluster.map { [$0] } ?? [])
     // Cluster version 3.0 only means that some member's version could not be queried.
     return known.contains { $0 < Release(3, 5) && $0 > Release(3, 0) }
   }
@@ -277,7 +277,7 @@ actor MemberController: InboxActor {
     round += 1
     answers = 0
     versions = [:]
-    versions[member] = Release(ProductVersion.etcd)
+    versions[member] = configuration.wayBack.target.reportedVersion(in: membership)
     for record in membership.members where record.id != member {
       askVersion(of: record)
     }
@@ -310,8 +310,7 @@ actor MemberController: InboxActor {
   }
 
   /// Proposes a cluster version if one is due. The first is the lowest of all members, or 3.0.0 if
-  /// one is unreachable. Later it is only raised, and only if all members have responded. During a
-  /// downgrade, it is lowered once the first member runs the older release.
+  /// one is unreachable. Later it changes only if all members have responded.
   private func decideVersion() {
     guard softState.role == .leader, !isSettingVersion,
       isEveryoneAsked, !membership.members.isEmpty
@@ -320,7 +319,7 @@ actor MemberController: InboxActor {
     let isComplete = all.count == membership.members.count
     guard let lowest = all.min() else { return }
     let current = membership.clusterVersion.flatMap(Release.init)
-    let target = isComplete ? Release(lowest.major, lowest.minor) : Release(3, 0)
+    var target = isComplete ? Release(lowest.major, lowest.minor) : Release(3, 0)
     if let current, isComplete, let downgrade = membership.downgrade,
       current.isEnd(of: downgrade, for: all)
     {
@@ -328,8 +327,9 @@ actor MemberController: InboxActor {
     }
     if let current {
       guard isComplete,
-        target.isDue(after: current, downgrade: membership.downgrade)
+        let successor = current.successor(lowest: target, downgrade: membership.downgrade)
       else { return }
+      target = successor
       log.info(
         "updating cluster version", ("from", current.description), ("to", target.description))
     } else {

@@ -41,6 +41,7 @@ struct MemberWiring {
   let servicesInbox = Inbox<PeerServiceInput>(name: "peer services")
   let supervisorInbox = Inbox<SupervisorInput>(name: "supervisor")
   let shortageInbox = Inbox<DiskShortage>(name: "full disk")
+  let wayBackInbox = Inbox<WayBackInput>(name: "way back")
   let syncTimer = SyncTimer()
 
   var process: MemberProcessHost { MemberProcessHost(configuration: configuration, log: log) }
@@ -65,6 +66,7 @@ struct MemberWiring {
     let controller = MemberController(self, peers, protocols.peerGuard, authFile)
     let services = PeerServices(self, store, peers)
     let fullDisk = FullDiskMonitor(self, raft, store, logWriter, protocols.autopilot)
+    let wayBack = WayBackKeeper(self, store, logWriter)
 
     let membership = storage.membership
     peerMetrics.update(members: membership.members.map(\.id))
@@ -86,8 +88,11 @@ struct MemberWiring {
     controller.start()
     services.start()
     fullDisk.start()
+    wayBack.start()
     raft.start(MemberRaftHost(self, raft.inbox, logWriter, store, peers, protocols))
-    let others: [any Actor] = [backendWriter, streamer, quota, controller, services, fullDisk]
+    let others: [any Actor] = [
+      backendWriter, streamer, quota, controller, services, fullDisk, wayBack,
+    ]
     let member = RunningMember(
       self, raft, logWriter, store, peers, compactor, protocols,
       others: others + (servers as [any Actor]))

@@ -3,6 +3,7 @@ import ApusBackup
 import ApusBase
 import ApusBootstrap
 import ApusClientAPI
+import ApusConfiguration
 import ApusHTTP
 import ApusIntegrity
 import ApusPeerTransport
@@ -26,6 +27,7 @@ actor PeerServices: InboxActor {
   let servers: ServerInboxes
   private let peers: PeerTransport
   private let store: KVStore
+  private let wayBack: WayBackConfiguration.Target
   private let backup: MemberBackup?
   private let cluster: ClusterID
   private let originHeaders: [HTTPField]
@@ -35,6 +37,7 @@ actor PeerServices: InboxActor {
     cluster = wiring.storage.cluster
     originHeaders = wiring.storage.origin.map { [HTTPField(PeerState.originHeader, $0.hex)] } ?? []
     backup = wiring.backup
+    wayBack = wiring.configuration.wayBack.target
     inbox = wiring.servicesInbox
     executor = wiring.loop
     servers = wiring.servers
@@ -54,7 +57,9 @@ actor PeerServices: InboxActor {
     case ("/members", "GET"):
       respond(request.id, json: membersPage)
     case ("/version", "GET"):
-      respond(request.id, json: store.status.membership.versionJSON)
+      let membership = store.status.membership
+      let version = wayBack.reportedVersion(in: membership)
+      respond(request.id, json: membership.versionJSON(server: version))
     case ("/downgrade/enabled", "GET"):
       pending[request.id] = .downgrade
       read(

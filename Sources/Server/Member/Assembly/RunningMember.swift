@@ -24,6 +24,7 @@ final class RunningMember: SupervisedMember {
   private let controller: Inbox<ControllerInput>
   private let protocols: SlowProtocols
   private let quota: Inbox<QuotaInput>
+  private let wayBack: Inbox<WayBackInput>
   private let loop: EventLoop
   private let metrics: MemberMetrics
   private let log: EtcdLogger
@@ -48,6 +49,7 @@ final class RunningMember: SupervisedMember {
     controller = wiring.controllerInbox
     self.protocols = protocols
     quota = wiring.quotaInbox
+    wayBack = wiring.wayBackInbox
     loop = wiring.loop
     metrics = wiring.metrics
     log = wiring.log
@@ -76,6 +78,7 @@ final class RunningMember: SupervisedMember {
     servers.send(.tick)
     controller.send(.tick)
     tickStore(count)
+    if count % ticks(in: WayBackKeeper.period) == 0 { wayBack.send(.tick) }
     if count % ticks(in: DescriptorMonitor.period) == 0 {
       DescriptorMonitor.check(log)
     }

@@ -3,6 +3,7 @@ import ApusBase
 import ApusBootstrap
 import ApusClientAPI
 import ApusConfiguration
+import ApusDataDirectory
 import ApusObservability
 import ApusPeerTransport
 import RaftActor
@@ -20,6 +21,8 @@ final class MemberPeerHost: PeerHost {
   private let examiner: ThreadExecutor
   /// The last entry of the snapshot that it reads; 0 = none.
   private let examined = Atomic<LogIndex>(0)
+  private let etcdFiles: EtcdFiles
+  private let isCompatible: Bool
   private let log: EtcdLogger
   private let failsOverFast: Bool
   /// Ticks of an election timeout that a member need not wait for once its first peer is there; taken once.
@@ -33,6 +36,8 @@ final class MemberPeerHost: PeerHost {
     examiner = wiring.exportThread
     log = wiring.log
     let configuration = wiring.configuration
+    etcdFiles = EtcdFiles(configuration.directory)
+    isCompatible = configuration.wayBack.target != .off
     failsOverFast = configuration.fastFailover
     let skips =
       configuration.initialElectionTickAdvance && wiring.storage.confState.voters.count > 1
@@ -82,6 +87,9 @@ final class MemberPeerHost: PeerHost {
         guard try await protocols.peerGuard.admits(snapshot: lineage, from: message.from) else {
           return ReceivedStore.remove(path)
         }
+        try await examiner.perform { [self] in
+          Result { if isCompatible || etcdFiles.areMaintained { try etcdFiles.write(snapshot) } }
+        }.get()
         raft.send(.messages([message]))
       } catch {
         log.warn(

@@ -17,6 +17,8 @@ public final class BoltReader {
   public private(set) var pageBytes = 0
   /// The file's top level, which contains only buckets.
   public private(set) var root = Bucket(root: 0, inline: [])
+  /// The number of the last commit.
+  public private(set) var transaction: UInt64 = 0
   private var highWater: UInt64 = 0
   private let progress: ReadProgress?
   /// The leaf whose entries are being visited.
@@ -76,6 +78,7 @@ public final class BoltReader {
         expectedBytes: overflows ? .max : expected, actualBytes: UInt64(fileBytes))
     }
     pageBytes = meta.pageBytes
+    transaction = meta.transaction
     highWater = meta.highWater
     root = Bucket(root: meta.root, inline: [])
     guard meta.root >= 2, meta.root < meta.highWater else {

@@ -22,6 +22,11 @@ public final class SnapshotSource: Sendable {
     SnapshotChunks(view: takeView(), overrides: overrides)
   }
 
+  /// Writes the file durably, and returns its size. This also takes the view.
+  public func export(to path: String) throws(BackendError) -> Int {
+    try SnapshotFile.export(from: takeView(), to: path, overrides: overrides)
+  }
+
   func takeView() -> sending ReadView {
     let view = slot.withLock { slot in
       let view = slot

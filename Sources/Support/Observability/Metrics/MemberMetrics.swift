@@ -10,6 +10,7 @@ public struct MemberMetrics: Sendable {
   public let server: ServerMetrics
   public let info: InfoMetrics
   public let setup: SetupMetrics
+  public let wayBack: WayBackMetrics
   public let health: HealthMetrics
   public let disk: DiskMetrics
   public let mvcc: MVCCMetrics
@@ -33,6 +34,7 @@ public struct MemberMetrics: Sendable {
     server = ServerMetrics(registry)
     info = InfoMetrics(registry)
     setup = SetupMetrics(registry)
+    wayBack = WayBackMetrics(registry)
     health = HealthMetrics(registry)
     disk = DiskMetrics(registry)
     mvcc = MVCCMetrics(registry)

@@ -6,7 +6,7 @@ import EtcdClient
 
 enum DowngradeCommand {
   static let spec = CommandSpec(
-    "downgrade", "", "Lowers the version of a cluster of etcd members", group: .cluster,
+    "downgrade", "", "Lowers the cluster version for an older etcd", group: .cluster,
     subcommands: [
       CommandSpec(
         "validate", "<TARGET_VERSION>",

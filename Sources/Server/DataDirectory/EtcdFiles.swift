@@ -1,0 +1,143 @@
+public import ApusBase
+public import ApusConfiguration
+public import ApusStorage
+import Glibc
+public import RaftActor
+import StoreActor
+
+/// The files with which etcd can start on the directory of a member of Apus.
+///
+/// Whenever `snap/db` exists, it and the WAL hold every entry that the member has synced. A record
+/// beside Apus's store identifies that database, so the next start knows whether etcd has used it.
+public struct EtcdFiles: Sendable {
+  /// What has happened to `snap/db` since Apus last ran.
+  enum Condition {
+    /// There is no such file, or Apus has not kept it up to date.
+    case unmaintained
+    case untouched
+    /// Another program has written to the database that Apus left.
+    case continued
+    /// Nothing proves where the file comes from.
+    case replaced
+  }
+
+  /// Identifies one state of a database. etcd commits a transaction whenever it opens the file
+  /// (`newBackend` and `ForceCommit` in server/storage), and leaves the lineage as it finds it.
+  private struct Fingerprint: Codable, Equatable {
+    let transaction: UInt64
+    let bytes: Int
+    var index: LogIndex = 0
+    var lineage: UInt32?
+
+    init(_ path: String) throws {
+      let reader = try BoltReader(path: path)
+      (transaction, bytes) = (reader.transaction, reader.contentBytes)
+      for (name, bucket) in try reader.buckets(in: reader.root)
+      where name == BackendBucket.meta.nameBytes {
+        try reader.scan(bucket) { key, value in
+          if Bytes(key) == BackendKey.lineage { lineage = CRC32C.extend(0, value) }
+          if Bytes(key) == BackendKey.consistentIndex { index = UInt64(bigEndianBytes: value) ?? 0 }
+          return true
+        }
+      }
+    }
+  }
+
+  /// As in etcd. A copy of a running member may need an older one than the newest.
+  private static let raftSnapshotsKept = 5
+
+  private let layout: MemberDirectory
+
+  public init(_ layout: MemberDirectory) { self.layout = layout }
+
+  private var record: StateFile<[Fingerprint]> { StateFile(layout.store + "/etcd-db.json") }
+  /// Both programs remove this file when they start.
+  private var draft: String { layout.etcdStore + ".tmp.export" }
+
+  /// Whether the WAL must keep the entries that follow `snap/db`.
+  public var areMaintained: Bool { record.exists }
+
+  /// Whether `snap/db` may hold something that Apus's store and the WAL lack.
+  public var hasOtherDatabase: Bool { Path.exists(layout.etcdStore) && condition != .untouched }
+
+  /// How long ago `snap/db` was written, if it exists.
+  public var age: Duration? {
+    status.map { max(.zero, WallClock.now - .seconds($0.st_mtim.tv_sec)) }
+  }
+
+  public var databaseBytes: Int64? { status.map { Int64($0.st_size) } }
+
+  private var status: stat? {
+    var status = stat()
+    return stat(layout.etcdStore, &status) == 0 ? status : nil
+  }
+
+  var condition: Condition {
+    guard areMaintained, Path.exists(layout.etcdStore) else { return .unmaintained }
+    guard let found = try? Fingerprint(layout.etcdStore), let known = record.read() else {
+      return .replaced
+    }
+    if known.contains(found) { return .untouched }
+    // A restore keeps the lineage too, but begins at a low index again.
+    let isContinued = known.contains {
+      $0.lineage != nil && $0.lineage == found.lineage && $0.index <= found.index
+    }
+    return isContinued ? .continued : .replaced
+  }
+
+  // MARK: - Writing
+
+  /// Keeps the database from which the store has just been imported.
+  func adopt() throws { try record.write([try Fingerprint(layout.etcdStore)]) }
+
+  /// Writes the next database under a temporary name, and returns its size.
+  public func writeDraft(of source: SnapshotSource) throws -> Int { try source.export(to: draft) }
+
+  public func removeDraft() { unlink(draft) }
+
+  /// Replaces the database. All entries in the draft must be durable in the WAL.
+  public func publishDraft() throws {
+    // A crash may leave either of the two files.
+    let previous = condition == .untouched ? [try Fingerprint(layout.etcdStore)] : []
+    try record.write(previous + [try Fingerprint(draft)])
+    try DurableDirectory.rename(draft, to: layout.etcdStore)
+  }
+
+  /// Must precede the snapshot's record in the WAL. etcd before 3.7 ignores a record without this
+  /// file, and a file without its record (`LoadNewestAvailable` in etcdserver/api/snap).
+  public func write(_ snapshot: Snapshot) throws(SystemCallError) {
+    try WholeFile.replace(
+      layout.snapshots + "/" + RaftSnapshotFile.name(snapshot.metadata),
+      with: RaftSnapshotFile(snapshot).encoded())
+  }
+
+  // MARK: - Removing
+
+  /// Removes what a database that ends at `index` has made unnecessary.
+  public func removeFiles(overtakenBy index: LogIndex) {
+    let older = raftSnapshots.filter { $0.index < index }
+    for file in older.dropLast(Self.raftSnapshotsKept - 1) { unlink(file.path) }
+    ReceivedStore.removeOvertaken(in: layout.snapshots, stored: index, keepsForEtcd: false)
+  }
+
+  /// Must be called before the WAL stops continuing the database.
+  ///
+  /// - Parameter isRedundant: whether the store holds all the data. Otherwise the file is renamed.
+  public func discard(isRedundant: Bool) throws {
+    guard areMaintained else { return }
+    if Path.exists(layout.etcdStore) {
+      if !isRedundant { _ = try KeptFiles.markObsolete(layout.etcdStore) }
+      try Directory.removeAll(layout.etcdStore)
+    }
+    try DurableDirectory.sync(layout.snapshots)
+    for file in raftSnapshots { unlink(file.path) }
+    try record.remove()
+  }
+
+  /// Oldest first.
+  private var raftSnapshots: [(index: LogIndex, path: String)] {
+    ((try? Directory.names(layout.snapshots)) ?? []).sorted().compactMap { name in
+      RaftSnapshotFile.index(inName: name).map { ($0, layout.snapshots + "/" + name) }
+    }
+  }
+}

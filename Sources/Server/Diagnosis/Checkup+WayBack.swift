@@ -1,0 +1,55 @@
+import ApusBase
+
+extension Checkup {
+  /// Features that end when etcd replaces a member, by a metric that shows their use.
+  private static let featuresOfApus = [
+    ("apus_prefix_quota_limit", "prefix quotas"), ("apus_backup_enabled", "continuous backup"),
+    ("apus_autopilot_enabled", "automatic membership"),
+  ]
+
+  /// Whether etcd could start on the members' data directories.
+  static func wayBack(_ figures: ClusterFigures) -> Outcome {
+    var outcome = Outcome("rollback")
+    let members = figures.members.filter { $0.apusVersion != nil }
+    func state(of member: MemberFigures) -> Metrics.Series? {
+      member.metrics?.series("apus_way_back_open").first
+    }
+    let silent = figures.members.filter { $0.metrics == nil }
+    if !silent.isEmpty { outcome.unseen = ["the way back to etcd of \(silent.labels)"] }
+    guard let release = members.compactMap({ state(of: $0)?["release"] }).max() else {
+      if silent.count < figures.members.count {
+        outcome.seen = "no member keeps the way back to etcd open (--compatible-with)"
+      }
+      return outcome
+    }
+    for member in members {
+      let isFailing = member.metrics?.isSet("apus_etcd_db_export_failing") == true
+      guard let state = state(of: member) else {
+        outcome.warn(
+          "etcd cannot start on the directory of \(member.label), unlike on those of the others",
+          "start all members with the same --compatible-with")
+        continue
+      }
+      if isFailing {
+        outcome.warn(
+          "\(member.label) fails to update etcd's database, so "
+            + (state.value > 0 ? "its WAL keeps growing" : "etcd may not start on its directory"),
+          "free disk space, or correct the cause that its server log names")
+      } else if state.value == 0 {
+        outcome.warn(
+          "the way back to etcd \(state["release"] ?? release) is not open on \(member.label)",
+          "wait until it has written etcd's database; if the cluster version is higher, lower it "
+            + "with: apusctl downgrade enable")
+      }
+    }
+    let open = members.filter { state(of: $0)?.value == 1 }
+    let lost = featuresOfApus.filter { metric, _ in
+      members.contains { $0.metrics?.isSet(metric) == true }
+    }
+    outcome.seen =
+      "the way back to etcd \(release) is "
+      + (open.isEmpty ? "not open" : "open on \(open.labels)")
+      + (lost.isEmpty ? "" : "; etcd would run without " + lost.map(\.1).joined(separator: ", "))
+    return outcome
+  }
+}
