@@ -37,6 +37,9 @@ def prerequisites(page):
             return runnable(SYSTEMD) + runnable(TLS, "create-certificates", "install-the-certificates")
         case "point-in-time-restore.md":
             return cluster_with_backup()
+        case "second-site.md":
+            add, start, _promote = runnable(ROOT / "docs/operate/membership.md", "add-a-member")
+            return [*runnable(SYSTEMD), add, start]
         case "migration.md":
             return etcd_cluster()
         case _:

@@ -193,3 +193,11 @@ def test_a_write_and_a_deletion_are_undone_from_the_history(page):
         page.click("dialog button", "Restore")
         page.wait_text("Restored.", TIMEOUT)
         assert stored() == ("leased", 0)
+
+
+def test_a_permanent_learner_shows_its_lag_in_seconds(page):
+    with Cluster(["apus"], flags=["--permanent-learner"]) as cluster:
+        voter, learner = cluster.members[0], cluster.add("apus", "standby", learner=True)
+        learner.wait_ready()
+        show(page, voter, "cluster")
+        until(lambda: [row[2].endswith(" spermanent learner") for row in rows(page)] == [False, True], TIMEOUT)

@@ -109,14 +109,17 @@ struct MemberVerification {
     )
   }
 
-  /// Nil if the hash cannot be used. A learner of etcd serves none, and etcd refuses to hash at the
-  /// revision of its last compaction.
+  /// Nil if the hash cannot be used. A learner of etcd serves none. At the revision of the last
+  /// compaction, a member refuses, or returns a stored hash that says nothing about its present data.
   private func ownHash(at revision: Int64) async throws -> Etcdserverpb_HashKVResponse? {
     let endpoint = try roster.contact(member).endpoint
     do throws(EtcdClientError) {
       let hash = try await client.hashKV(
         endpoint: endpoint, revision: revision, timeout: readTimeout)
-      return hash.compactRevision < revision ? hash : nil
+      var earlier = Etcdserverpb_RangeRequest()
+      (earlier.key, earlier.revision, earlier.serializable) = (Data([0]), revision - 1, true)
+      _ = try await client.range(earlier, CallOptions(endpoint: endpoint))
+      return hash
     } catch {
       guard error.matches(.learnerUnsupported) || error.matches(.compacted) else { throw error }
       return nil
