@@ -27,7 +27,7 @@ import Testing
       "backup-s3-endpoint", "backup-s3-region", "backup-snapshot-interval", "backup-to",
       "hash-check-interval", "leader-priority", "leaving-members", "membership", "repair-attempts",
       "scrub-interval", "auth-legacy-calls", "fast-failover", "leader-handover",
-      "unsafe-sync-delay", "compatible-with", "etcd-db-max-age",
+      "unsafe-sync-delay", "compatible-with", "etcd-db-max-age", "permanent-learner",
     ]
     #expect(FlagTable.all.filter { !own.contains($0.name) }.count == 113)
     #expect(Set(FlagTable.all.map(\.name)).count == FlagTable.all.count)
