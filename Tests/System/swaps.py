@@ -1,0 +1,93 @@
+"""What the tests that swap a member's program share."""
+
+import contextlib
+import re
+import subprocess
+import threading
+
+import grpc
+import protos
+from harness import PROGRAMS, RELEASES, until
+
+PATIENCE = 90
+ETCDS = ["etcd35", *RELEASES]
+# Stored in the database, in a packed file, and in a link to the WAL.
+VALUE_SIZES = [20, 3000, 20, 40_000]
+
+
+def minor_version(kind):
+    printed = subprocess.run([PROGRAMS[kind], "--version"], capture_output=True, text=True, check=True).stdout
+    return re.search(r"Version: (3\.\d)", printed)[1]
+
+
+def wait_until_open(member, release):
+    until(lambda: f'apus_way_back_open{{release="{release}"}} 1' in member.metrics(), PATIENCE, "way back",
+          despite=OSError, interval=0.2, details=lambda: member.log_text()[-3000:])
+
+
+def rpc(member, method, request, password=None, timeout=10):
+    """Makes one call, such as `KV.Put`. With a password, it logs in as root first."""
+    api = protos.load()
+    service, name = method.split(".")
+    with grpc.insecure_channel(member.endpoint, [("grpc.use_local_subchannel_pool", 1),
+                                                 ("grpc.max_receive_message_length", -1)]) as channel:
+        login = api.rpc.AuthenticateRequest(name="root", password=password)
+        token = [("token", api.grpc.AuthStub(channel).Authenticate(login, timeout=timeout).token)] if password else []
+        return getattr(getattr(api.grpc, f"{service}Stub")(channel), name)(request, timeout=timeout, metadata=token)
+
+
+class Traffic:
+    """While entered, writes values of all sizes, some with leases, and compacts. It remembers what was acknowledged."""
+
+    def __init__(self, members, password=None):
+        self.members, self.password, self.messages = members, password, protos.load().rpc
+        self.acknowledged, self.attempts = {}, 0
+        self.stopping = threading.Event()
+
+    def __enter__(self):
+        self.stopping.clear()
+        self.thread = threading.Thread(target=self._run)
+        self.thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self.stopping.set()
+        self.thread.join()
+
+    def _run(self):
+        while not self.stopping.wait(0.02):
+            self.attempts += 1
+            with contextlib.suppress(grpc.RpcError):
+                self._write(self.members[self.attempts % len(self.members)], self.attempts)
+
+    def _write(self, member, number):
+        def call(method, request):
+            return rpc(member, method, request, self.password, timeout=2)
+
+        key = b"traffic/%x/%d" % (id(self), number)
+        value = key.ljust(VALUE_SIZES[number % len(VALUE_SIZES)], b".")
+        lease = call("Lease.LeaseGrant", self.messages.LeaseGrantRequest(TTL=3600)).ID if number % 5 == 0 else 0
+        revision = call("KV.Put", self.messages.PutRequest(key=key, value=value, lease=lease)).header.revision
+        self.acknowledged[key] = (value, lease, revision)
+        call("KV.Put", self.messages.PutRequest(key=b"overwritten", value=value))
+        if number % 23 == 0:
+            call("KV.Compact", self.messages.CompactionRequest(revision=revision))
+
+    def wait_for(self, writes):
+        goal = len(self.acknowledged) + writes
+        until(lambda: len(self.acknowledged) >= goal, PATIENCE, "acknowledged writes")
+
+    def _ask(self, member, method, request):
+        return until(lambda: rpc(member, method, request, self.password), PATIENCE, despite=grpc.RpcError, interval=0.2)
+
+    def check(self, members):
+        """Each member has every acknowledged write at its revision, with its lease, and all have one hash."""
+        for member in members:
+            found = self._ask(member, "KV.Range", self.messages.RangeRequest(key=b"traffic/", range_end=b"traffic0"))
+            served = {pair.key: (pair.value, pair.lease, pair.mod_revision) for pair in found.kvs}
+            assert not [key for key, written in self.acknowledged.items() if served.get(key) != written], member.name
+            leases = {lease.ID for lease in self._ask(member, "Lease.LeaseLeases", self.messages.LeaseLeasesRequest()).leases}
+            assert {lease for _, lease, _ in self.acknowledged.values()} <= leases | {0}, member.name
+        # A request that has timed out may still take effect, and a compaction may still be running.
+        until(lambda: len({self._ask(member, "Maintenance.HashKV", self.messages.HashKVRequest()).hash for member in members}) == 1,
+              PATIENCE, "equal hashes")

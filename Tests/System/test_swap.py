@@ -1,0 +1,215 @@
+"""With --compatible-with, etcd and Apus take turns on one data directory."""
+
+import contextlib
+import json
+import shutil
+import subprocess
+
+import pytest
+from damaged_members import apusutl, get, request
+from diagnosis import doctor
+from harness import APUSCTL, ETCDUTL, Cluster, fill_disk, poll, until
+from swaps import ETCDS, PATIENCE, Traffic, minor_version, wait_until_open
+
+TIMERS = ["--heartbeat-interval=50", "--election-timeout=500", "--snapshot-count=20", "--bcrypt-cost=4"]
+
+
+def compatible(kinds, release="auto", **settings):
+    """etcd ignores variables that it does not know, so one environment serves both programs."""
+    cluster = Cluster(kinds, flags=TIMERS)
+    for member in cluster.members:
+        member.environment |= {"ETCD_COMPATIBLE_WITH": release} | settings
+    return cluster
+
+
+def swap(member, kind):
+    member.kill()
+    member.kind = kind
+    member.start().wait_ready(PATIENCE)
+
+
+def put(member, key, value="value"):
+    member.cluster.ctl("--command-timeout=20s", "put", key, endpoints=[member.endpoint], stdin=value, check=True)
+
+
+def database(member):
+    return member.data / "member/snap/db"
+
+
+def versions(member):
+    return json.loads(request(member, "/version")[1])
+
+
+def wait_for_version(member, minor):
+    until(lambda: versions(member)["etcdcluster"] == f"{minor}.0", PATIENCE, f"cluster version {minor}")
+
+
+@contextlib.contextmanager
+def failing_exports(member):
+    obstacle = member.data / "member/snap/db.tmp.export"
+    until(lambda: obstacle.mkdir() or True, despite=FileExistsError)
+    yield
+    obstacle.rmdir()
+
+
+@pytest.mark.parametrize("etcd", ETCDS)
+def test_a_cluster_with_users_goes_there_and_back_under_load(etcd):
+    release = minor_version(etcd)
+    with compatible([etcd] * 3) as cluster:
+        wait_for_version(cluster.members[0], release)
+        for command in ("user add root:secret", "user grant-role root root", "auth enable"):
+            cluster.ctl(*command.split(), check=True)
+        with Traffic(cluster.members, "secret") as traffic:
+            for kind, members in (("apus", cluster.members), (etcd, cluster.members), ("apus", cluster.members[:2])):
+                for member in members:
+                    traffic.wait_for(10)
+                    if member.kind == "apus":
+                        wait_until_open(member, release)
+                    else:
+                        member.stop(PATIENCE)  # etcd 3.5.1 can lose its place in the log when it is killed.
+                    swap(member, kind)
+        traffic.check(cluster.members)
+        assert get(cluster.members[0], "overwritten") in (400, 401)
+        assert not list(cluster.folder.rglob("*.obsolete*"))
+
+
+@pytest.mark.parametrize("etcd", ETCDS)
+def test_etcd_replays_a_long_wal_when_exports_fail(etcd):
+    release = minor_version(etcd)
+    with compatible(["apus"], release, ETCD_MAX_WALS="1") as cluster:
+        (member,) = cluster.members
+        until(lambda: versions(member)["storage"] == f"{release}.0", PATIENCE)
+        wait_until_open(member, release)
+        with failing_exports(member):
+            for number in range(60):
+                put(member, f"key{number}", "x" * 1_400_000)
+            swap(member, "apus")
+            member.wait_log("failed to update etcd's database", PATIENCE)
+            put(member, "last")
+            member.kill()
+        swap(member, etcd)
+        assert (len(get(member, "key0")), get(member, "last")) == (1_400_000, "value")
+
+
+@pytest.mark.parametrize("etcd", ETCDS)
+def test_etcd_starts_from_a_received_snapshot(etcd):
+    with compatible(["apus"] * 3, minor_version(etcd), ETCD_SNAPSHOT_CATCHUP_ENTRIES="5") as cluster:
+        late, leader = cluster.followers()[0], cluster.leader()
+        wait_for_version(late, minor_version(etcd))
+        wait_until_open(late, minor_version(etcd))
+        others = [member for member in cluster.members if member is not late]
+        with failing_exports(late), Traffic([leader]) as traffic:
+            late.kill()
+            until(lambda: all(member.log_text().count("saved snapshot") >= 4 for member in others), PATIENCE)
+            late.start().wait_log("applied snapshot", PATIENCE)
+            traffic.wait_for(10)
+            late.kill()
+        for kind in (etcd, "apus"):
+            swap(late, kind)
+            traffic.check(cluster.members)
+
+
+def test_the_database_alone_is_a_backup_and_an_idle_member_leaves_it_alone(tmp_path):
+    with compatible(["apus"], ETCD_ETCD_DB_MAX_AGE="1s") as cluster:
+        (member,) = cluster.members
+        put(member, "key", "in the database")
+        until(lambda: b"in the database" in database(member).read_bytes(), PATIENCE, despite=OSError)
+        subprocess.run([ETCDUTL, "snapshot", "restore", shutil.copy(database(member), tmp_path), "--skip-hash-check",
+                        "--data-dir", tmp_path / "restored"], capture_output=True, check=True)
+
+        def stays_quiet():
+            exports = member.metric("apus_etcd_db_exports_total")
+            return not poll(lambda: member.metric("apus_etcd_db_exports_total") > exports, 2.5, interval=0.5)
+
+        until(stays_quiet, PATIENCE)
+        assert member.metric("apus_etcd_db_age_seconds") == 0
+        assert doctor(cluster)[1]["rollback"]["seen"] == "the way back to etcd 3.5 is open on m1"
+
+        member.environment["ETCD_COMPATIBLE_WITH"] = "off"
+        swap(member, "apus")
+        until(lambda: not list(member.data.glob("member/snap/*")), PATIENCE)
+        wait_for_version(member, "3.7")
+
+
+def test_the_store_is_never_used_after_another_program_has_touched_the_database():
+    with compatible(["apus"]) as cluster:
+        (member,) = cluster.members
+        wait_until_open(member, "3.5")
+        put(member, "first")
+        swap(member, "apus")
+        assert "taking over" not in member.log_since_start()
+        member.stop()
+        assert apusutl("check", "--data-dir", member.data).returncode == 0
+        subprocess.run([ETCDUTL, "defrag", "--data-dir", member.data], capture_output=True, check=True)
+        swap(member, "apus")
+        assert "taking over" in member.log_since_start()
+        swap(member, "etcd35")
+        put(member, "second")
+        member.store_tree.write_bytes(b"damaged")
+        swap(member, "apus")
+        assert get(member, "first") == get(member, "second") == "value"
+
+
+def test_a_full_disk_closes_the_way_back_until_there_is_space(disk):
+    cluster = compatible(["apus"])
+    (member,) = cluster.members
+    member.data = disk / "data"
+    with cluster:
+        wait_until_open(member, "3.5")
+        put(member, "before")
+        fill_disk(disk)
+        member.wait_log("removed etcd's database", PATIENCE)
+        assert not database(member).exists() and get(member, "before") == "value"
+        until(lambda: member.metric("apus_way_back_open") == 0)
+        assert doctor(cluster)[1]["rollback"]["state"] == "warning"
+        (disk / "ballast").unlink()
+        wait_until_open(member, "3.5")
+        swap(member, "etcd35")
+        assert get(member, "before") == "value"
+
+
+def downgrade(cluster, *arguments):
+    return subprocess.run([APUSCTL, "--endpoints", cluster.endpoints[0], "downgrade", *arguments],
+                          capture_output=True, check=False).returncode == 0
+
+
+@pytest.mark.parametrize("etcd", [kind for kind in ETCDS if minor_version(kind) != "3.7"])
+def test_a_downgrade_brings_an_older_etcd_back_without_an_outage(etcd):
+    release = minor_version(etcd)
+    with Cluster(flags=TIMERS) as cluster:
+        wait_for_version(cluster.members[0], "3.7")
+        with Traffic(cluster.members) as traffic:
+            # Only members that hold the version can complete one step and begin the next.
+            for member in cluster.members if release == "3.5" else []:
+                member.environment["ETCD_COMPATIBLE_WITH"] = "auto"
+                swap(member, "apus")
+            for step in sorted({"3.6", release}, reverse=True):
+                until(lambda: downgrade(cluster, "enable", step), PATIENCE, interval=0.5)
+                until(lambda: all(versions(member)["storage"] == f"{step}.0" for member in cluster.members), PATIENCE)
+            for member in cluster.members:
+                swap(member, etcd)
+                traffic.wait_for(5)
+        traffic.check(cluster.members)
+
+
+def test_a_cancelled_downgrade_leaves_nothing_behind():
+    with Cluster(["apus"], flags=TIMERS) as cluster:
+        (member,) = cluster.members
+        wait_for_version(member, "3.7")
+        assert not database(member).exists() and downgrade(cluster, "enable", "3.6")
+        wait_until_open(member, "3.6")
+        assert downgrade(cluster, "cancel")
+        wait_for_version(member, "3.7")
+        until(lambda: not database(member).exists())
+
+
+def test_a_directory_without_snap_files_is_taken_over():
+    """etcd 3.8 leaves it like this, until it has raised the version of its store."""
+    with Cluster(["etcd35"], flags=["--snapshot-count=3"]) as cluster:
+        (member,) = cluster.members
+        for number in range(6):
+            put(member, f"key{number}")
+        member.stop()
+        assert [file.unlink() for file in member.data.glob("member/snap/*.snap")]
+        swap(member, "apus")
+        assert get(member, "key5") == "value"
