@@ -70,7 +70,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   @exclusivity(unchecked) private var hooks: ContiguousArray<() -> Void> = []
   /// The number of socket reads after which queued work and hooks run in mid-iteration. A lower
   /// number means smaller batches, and so more WAL syncs and more messages to followers.
-  public var readsBetweenHooksMax = 512
+  @exclusivity(unchecked) public var readsBetweenHooksMax = 512
   /// The number of bytes read after which queued work and hooks run in mid-iteration, so that other
   /// threads and members can start on those requests.
   public static let bytesBetweenHooksMax = 64 << 10

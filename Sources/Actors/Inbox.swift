@@ -8,9 +8,7 @@ import Synchronization
 /// Any thread may send. The first message after a drain schedules the next drain on the receiver's
 /// executor, which then hands over everything that has arrived since, in one call:
 ///
-///     inbox.connect(to: loop) { [weak node] batch in
-///       node?.assumeIsolated { $0.receive(&batch) }
-///     }
+///     inbox.connect(to: node, on: loop) { $0.receive(&$1) }
 ///
 /// Two buffers are swapped and reused, so a steady flow of messages allocates nothing here.
 ///
@@ -70,6 +68,24 @@ public final class Inbox<Message: Sendable>: InboxDrain, Sendable {
       return state.pending.isEmpty ? nil : state.claimDrain()
     }
     due?.schedule(self)
+  }
+
+  /// Makes `actor` the receiver, without retaining it.
+  ///
+  /// This does what `assumeIsolated` does (the standard library's ExecutorAssertions.swift), but
+  /// without its three allocations for each batch, and with one check of the executor instead of three.
+  @inlinable
+  public func connect<Target: Actor>(
+    to actor: Target, on executor: any ActorExecutor,
+    handler: @escaping @Sendable (isolated Target, inout ContiguousArray<Message>) -> Void
+  ) {
+    typealias Unchecked = @Sendable (Target, inout ContiguousArray<Message>) -> Void
+    let handle = unsafeBitCast(handler, to: Unchecked.self)
+    connect(to: executor) { [weak actor] batch in
+      guard let actor else { return }
+      actor.preconditionIsolated()
+      handle(actor, &batch)
+    }
   }
 
   /// Appends one message. Any thread.

@@ -26,10 +26,11 @@ final class Intake {
   private let descriptor: Int32
   private let handle = UnsafeMutablePointer<uv_poll_t>.allocate(capacity: 1)
   private var events = [epoll_event](repeating: epoll_event(), count: 256)
-  private var sources: [Int32: Source] = [:]
+  // Exclusivity checks are off for what every iteration uses. Each is read or changed in one step.
+  @exclusivity(unchecked) private var sources: [Int32: Source] = [:]
   // Light sockets have their own queue, so that they do not wait for a round of all busy ones.
-  private var light = FirstInFirstOut<Source>()
-  private var heavy = FirstInFirstOut<Source>()
+  @exclusivity(unchecked) private var light = FirstInFirstOut<Source>()
+  @exclusivity(unchecked) private var heavy = FirstInFirstOut<Source>()
 
   /// Takes over an epoll descriptor.
   init(_ descriptor: Int32, loop: UnsafeMutablePointer<uv_loop_t>) {

@@ -39,34 +39,35 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   /// long.
   public var lingerTime: Duration = .seconds(30)
 
+  // Exclusivity checks are off for what every read or write uses. No access spans a callback.
   /// Whether the peer has finished sending, although input may still be unread. It is known only
   /// after ``readInTurn()``.
-  public internal(set) var hasHungUp = false
+  @exclusivity(unchecked) public internal(set) var hasHungUp = false
 
   /// The layer between the socket and the owner, such as TLS. Nil for a plain connection.
-  public private(set) var filter: (any StreamFilter)?
+  @exclusivity(unchecked) public private(set) var filter: (any StreamFilter)?
 
   private let stream: UnsafeMutablePointer<uv_stream_t>
   private let writeRequest: UnsafeMutablePointer<uv_write_t>
   private let shutdownRequest: UnsafeMutablePointer<uv_shutdown_t>
   private var resourceID: UInt64 = 0
-  private var phase = Phase.open
+  @exclusivity(unchecked) private var phase = Phase.open
   private var reading = false
-  private var isPaused = false
+  @exclusivity(unchecked) private var isPaused = false
   private var readEnded = false
   private var readsInTurn = false
   private var closesWhenFlushed = false
   private var linger: LoopTimer?
   private var finSent = false
   private var aboveHighWatermark = false
-  private var writtenBytes = 0
-  private var onBytes: BytesHandler?
+  @exclusivity(unchecked) private var writtenBytes = 0
+  @exclusivity(unchecked) private var onBytes: BytesHandler?
   private var onEnd: EndHandler?
   private var onFirstByte: ((UInt8?) -> Void)?
   // At most one write is under way; what comes meanwhile is sent by the next one.
   private var inFlight = OutputBuffer()
-  private var backlog = OutputBuffer()
-  private var writing = false
+  @exclusivity(unchecked) private var backlog = OutputBuffer()
+  @exclusivity(unchecked) private var writing = false
 
   /// Takes over `stream`, an open and connected handle that nothing else refers to.
   init(loop: EventLoop, stream: UnsafeMutablePointer<uv_stream_t>) {

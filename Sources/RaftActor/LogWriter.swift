@@ -67,9 +67,7 @@ public actor LogWriter {
   }
 
   public nonisolated func start() {
-    inbox.connect(to: executor) { [weak self] batch in
-      self?.assumeIsolated { $0.write(&batch) }
-    }
+    inbox.connect(to: self, on: executor) { $0.write(&$1) }
   }
 
   private func write(_ batches: inout ContiguousArray<LogBatch>) {

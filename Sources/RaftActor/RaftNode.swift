@@ -130,10 +130,10 @@ public actor RaftNode {
     [(sequence: UInt64, messages: [Message], install: Snapshot?)] = []
   /// A hard state that differs from the log's in the commit index alone. It is not worth a write of
   /// its own: it goes with the next entries, or with the next tick.
-  private var unwrittenState: HardState?
+  @exclusivity(unchecked) private var unwrittenState: HardState?
   /// The last batch that the log was asked to write, and the last that it has written.
-  private var asked: UInt64 = 0
-  private var persisted: UInt64 = 0
+  @exclusivity(unchecked) private var asked: UInt64 = 0
+  @exclusivity(unchecked) private var persisted: UInt64 = 0
   /// The last entry that the store may write, as far as it was told.
   @exclusivity(unchecked) private var synced: LogIndex
   private var handover: (successor: MemberID, term: Term, ticksLeft: Int)?
@@ -144,10 +144,10 @@ public actor RaftNode {
   private var configurationChangedAt: LogIndex = 0
   @exclusivity(unchecked) private var proposer: Proposer
   /// The commit index to send to the followers soon, unless the next entries carry it first.
-  private var announcement: LogIndex?
+  @exclusivity(unchecked) private var announcement: LogIndex?
   /// Set for a sole voter, which need not wait for an election timeout.
   private var campaignsWhenReady = false
-  private var unfitToLead: [MemberID] = []
+  @exclusivity(unchecked) private var unfitToLead: [MemberID] = []
   private var hasUnportableEntry: Bool
 
   public init(core: RaftCore, policy: LogPolicy, executor: any ActorExecutor) {
@@ -167,9 +167,7 @@ public actor RaftNode {
   public nonisolated func start(_ host: any RaftHost) {
     executor.execute { [self] in
       assumeIsolated { $0.host = host }
-      inbox.connect(to: executor) { [weak self] batch in
-        self?.assumeIsolated { $0.receive(&batch) }
-      }
+      inbox.connect(to: self, on: executor) { $0.receive(&$1) }
     }
   }
 

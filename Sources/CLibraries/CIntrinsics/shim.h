@@ -38,8 +38,15 @@ static inline uint32_t apus_crc32c(uint32_t state, const uint8_t *bytes, size_t 
     }
     wide = apus_crc32c_shift(wide, 0xdd7e3b0c) ^ apus_crc32c_shift(second, 0xb9e02b86) ^ third;
   }
+  for (; count >= 64; bytes += 64, count -= 64) {
+#pragma unroll
+    for (int at = 0; at < 64; at += 8) wide = __builtin_ia32_crc32di(wide, apus_word(bytes + at));
+  }
+  // For the few remaining steps, setting up an unrolled loop costs more than it saves.
+#pragma nounroll
   for (; count >= 8; bytes += 8, count -= 8) wide = __builtin_ia32_crc32di(wide, apus_word(bytes));
   state = (uint32_t)wide;
+#pragma nounroll
   while (count > 0) {
     state = __builtin_ia32_crc32qi(state, *bytes);
     bytes += 1;

@@ -29,14 +29,27 @@ extension RaftCore {
       if !isBacklogged { acceptAppend(of: message, index: commit) }
     } else if log.matches(index: message.index, term: message.logTerm) {
       let last = message.index + LogIndex(message.entries.count)
+      let needsResponse = !isMereAnnouncement(message)
       appendMissing(message.entries)
       raiseCommit(to: min(message.commit, last))
-      if !isBacklogged { acceptAppend(of: message, index: last) }
+      if needsResponse, !isBacklogged { acceptAppend(of: message, index: last) }
     } else {
       compareCommitted(with: message)
       rejectAppend(of: message)
     }
   }
+
+  /// Whether an append from an Apus leader only commits what this member has acknowledged, so that
+  /// the response would repeat the last one.
+  ///
+  /// That one may have been lost. The leader then sends another append after its next heartbeat,
+  /// which is answered because it commits nothing new.
+  private func isMereAnnouncement(_ message: Message) -> Bool {
+    message.entries.isEmpty && commit < message.index && message.index <= message.commit
+      && extendedTerm == term && acknowledged == (term, message.index, canWaitForCommits)
+  }
+
+  private var canWaitForCommits: Bool { configuration.announcesCommitLazily && observedTicks == 0 }
 
   /// A leader holds every committed entry (Raft, section 5.4), unless a majority has lost entries.
   private mutating func compareCommitted(with message: Message) {
@@ -89,11 +102,11 @@ extension RaftCore {
   }
 
   private mutating func acceptAppend(of message: Message, index: LogIndex) {
-    let canWait = configuration.announcesCommitLazily && observedTicks == 0
+    acknowledged = (term, index, canWaitForCommits)
     send(
       Message(
         kind: .appendResponse, to: message.from, term: term, index: index,
-        context: canWait ? Self.commitsCanWait : []))
+        context: canWaitForCommits ? Self.commitsCanWait : []))
   }
 
   /// The hint is the last position here that the leader may hold: it can skip whole terms.

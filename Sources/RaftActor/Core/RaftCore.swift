@@ -135,6 +135,8 @@ public struct RaftCore: Sendable {
   var forwardedThrough: LogIndex = 0
   /// The remaining ticks during which this member asks the leader for each commit index at once.
   var observedTicks = 0
+  /// What this follower has last told a leader in an append response.
+  var acknowledged = (term: Term(0), index: LogIndex(0), canWait: false)
   var reads = ReadQueue()
   /// An accepted snapshot that the owner has not installed; 0 = none.
   public internal(set) var pendingSnapshot: LogIndex = 0
@@ -391,10 +393,10 @@ public struct RaftCore: Sendable {
   /// Vote requests, granted votes and append responses claim that state is durable, so they wait
   /// for the sync. So does any message of a term that is not durable yet, because a member that
   /// forgets a term could lead it twice.
-  mutating func send(_ message: Message) {
-    var message = message
+  mutating func send(_ message: consuming Message) {
     if message.from == 0 { message.from = id }
-    switch message.kind {
+    let kind = message.kind
+    switch kind {
     case .vote, .appendResponse:
       sendAfterSync(message)
     case .voteResponse where !message.reject:

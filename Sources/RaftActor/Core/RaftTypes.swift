@@ -74,12 +74,31 @@ public struct SnapshotMetadata: Equatable, Sendable {
 /// raftpb.Snapshot. `data` is the v2-store JSON that etcd 3.4 to 3.6 want; the store itself travels
 /// as a file beside the message.
 public struct Snapshot: Equatable, Sendable {
-  public var metadata: SnapshotMetadata
-  public var data: Bytes
+  /// On the heap, because every message has room for a snapshot and is copied with it.
+  private indirect enum Storage: Equatable { case boxed(SnapshotMetadata, Bytes) }
+
+  private var storage: Storage
 
   public init(metadata: SnapshotMetadata = SnapshotMetadata(), data: Bytes = []) {
-    self.metadata = metadata
-    self.data = data
+    storage = .boxed(metadata, data)
+  }
+
+  public var metadata: SnapshotMetadata {
+    get {
+      switch storage {
+      case .boxed(let metadata, _): metadata
+      }
+    }
+    set { storage = .boxed(newValue, data) }
+  }
+
+  public var data: Bytes {
+    get {
+      switch storage {
+      case .boxed(_, let data): data
+      }
+    }
+    set { storage = .boxed(metadata, newValue) }
   }
 }
 

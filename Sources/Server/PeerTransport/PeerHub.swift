@@ -51,7 +51,7 @@ final class PeerHub {
 
   private var listeners: [Listener] = []
   private var timer: LoopTimer?
-  // Exclusivity checks are off for `peers` and `received`, because every loop iteration accesses
+  // Exclusivity checks are off for the marked properties, because every loop iteration accesses
   // them. This is safe because no code that runs during an access uses them.
   /// Ascending by id.
   @exclusivity(unchecked) private var peers: [RemotePeer] = []
@@ -69,6 +69,8 @@ final class PeerHub {
   private var pieceReaders: [UInt64: (SnapshotSender.Piece) -> Void] = [:]
   private var lastPiece: UInt64 = 0
   @exclusivity(unchecked) private var received: [Message] = []
+  /// Whether a message or a tick may have added to a stream since the last flush.
+  @exclusivity(unchecked) private var hasOutput = false
   private var refusalLogDue: Instant = .zero
   private var isStopped = false
 
@@ -179,6 +181,7 @@ final class PeerHub {
 
   private func tick() {
     let now = now
+    hasOutput = true
     for peer in peers { peer.tick(now: now) }
     for remote in remotes { remote.pipeline.tick(now: now) }
     for call in calls { call.tick(now: now) }
@@ -197,6 +200,7 @@ final class PeerHub {
   /// Delivers the messages received in this event loop iteration, and flushes the outgoing ones.
   private func endTurn() {
     deliverReceived()
+    guard exchange(&hasOutput, with: false) else { return }
     for peer in peers { peer.flush() }
   }
 
@@ -247,6 +251,7 @@ final class PeerHub {
   private func send(_ message: Message) {
     if let peer = peer(message.to) {
       peer.send(message)
+      hasOutput = true
     } else if message.kind == .snapshot {
       host.snapshotSent(to: message.to, succeeded: false)
     } else if let remote = remotes.first(where: { $0.id == message.to }) {

@@ -44,9 +44,7 @@ public actor PeerTransport {
       }
     }
     let ports = try result.get()
-    inbox.connect(to: executor) { [weak self] batch in
-      self?.assumeIsolated { $0.receive(&batch) }
-    }
+    inbox.connect(to: self, on: executor) { $0.receive(&$1) }
     return ports
   }
 

@@ -16,6 +16,7 @@ final class RemotePeer {
   let id: MemberID
   let hub: PeerHub
   let addresses: PeerAddresses
+  let metrics: PeerMetrics.Series
   private let appendWriter: PeerStreamWriter
   private let messageWriter: PeerStreamWriter
   private let pipeline: PeerPipeline
@@ -45,6 +46,7 @@ final class RemotePeer {
     id = member.id
     self.hub = hub
     addresses = PeerAddresses(member.urls)
+    metrics = hub.metrics[member.id]
     appendWriter = PeerStreamWriter(kind: .msgapp, configuration: hub.configuration)
     messageWriter = PeerStreamWriter(kind: .message, configuration: hub.configuration)
     pipeline = PeerPipeline(hub: hub, id: member.id, addresses: addresses)
@@ -83,7 +85,7 @@ final class RemotePeer {
   }
 
   private func dropped() {
-    hub.metrics[id].sendFailures.increment()
+    metrics.sendFailures.increment()
     reportUnreachable()
   }
 
@@ -100,8 +102,8 @@ final class RemotePeer {
 
   /// Writes the messages of this event loop iteration to the sockets.
   func flush() {
-    if appendWriter.isDirty { hub.countSent(appendWriter.flush(), to: id) }
-    if messageWriter.isDirty { hub.countSent(messageWriter.flush(), to: id) }
+    if appendWriter.isDirty { metrics.sentBytes.increment(by: UInt64(appendWriter.flush())) }
+    if messageWriter.isDirty { metrics.sentBytes.increment(by: UInt64(messageWriter.flush())) }
   }
 
   func request(_ call: PeerCall, isFrequent: Bool = false) {

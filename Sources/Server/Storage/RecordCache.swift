@@ -51,12 +51,13 @@ struct RecordCache: ~Copyable {
   /// Prefetches the records after `position`, so that they load while the current one is copied.
   /// Call it before reading each record of a list.
   func prefetch(behind position: Int, of revisions: UnsafeBufferPointer<Revision>) {
-    func due(_ distance: Int) -> Range<Int> {
-      let next = position + distance
-      return ((position == 0 ? 0 : next - 1)..<next).clamped(to: revisions.indices)
+    if position == 0 {
+      for revision in revisions.prefix(Self.slotsAhead) { prefetchSlot(of: revision) }
+      for revision in revisions.prefix(Self.recordsAhead) { prefetchRecord(at: revision) }
     }
-    for ahead in due(Self.slotsAhead) { prefetchSlot(of: revisions[ahead]) }
-    for ahead in due(Self.recordsAhead) { prefetchRecord(at: revisions[ahead]) }
+    let (slot, record) = (position + Self.slotsAhead, position + Self.recordsAhead)
+    if slot < revisions.count { prefetchSlot(of: revisions[slot]) }
+    if record < revisions.count { prefetchRecord(at: revisions[record]) }
   }
 
   private func prefetchSlot(of revision: Revision) {

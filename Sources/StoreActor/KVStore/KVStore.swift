@@ -83,9 +83,7 @@ public actor KVStore {
   public static func makeInbox() -> Inbox<StoreInput> { Inbox(name: "store") }
 
   public nonisolated func start() {
-    inbox.connect(to: executor) { [weak self] batch in
-      self?.assumeIsolated { $0.receive(&batch) }
-    }
+    inbox.connect(to: self, on: executor) { $0.receive(&$1) }
     inbox.send(.work)
   }
 

@@ -66,7 +66,10 @@ final class LeaseKeeper {
   }
 
   func tick() {
-    guard store.ticks % Self.ticksBetweenLooks == 0, store.machine.lessor.isPrimary else { return }
+    guard store.machine.lessor.isPrimary else { return }
+    // Client servers wait while their renewals are taken in, so not many may pile up.
+    shared.synchronize(&store.machine.lessor) { _, _, _ in }
+    guard store.ticks % Self.ticksBetweenLooks == 0 else { return }
     proposeRevocations()
     proposeCheckpoints()
   }

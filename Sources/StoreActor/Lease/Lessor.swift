@@ -260,14 +260,16 @@ public struct Lessor: Sendable {
   /// Keeps what a renewal has promised, even if the deadline before it has passed. Renewals must
   /// come in the order of their times.
   mutating func extend(_ id: LeaseID, to promised: Instant, now: Instant) {
-    guard isPrimary, let before = table[id]?.deadline, let ttl = table[id]?.ttl else { return }
-    table[id]?.wasRenewed = true
+    guard isPrimary, var lease = table[id] else { return }
+    let (before, ttl) = (
+      lease.deadline, Duration(secondsComponent: lease.ttl, attosecondsComponent: 0)
+    )
     // The time that `pace` has added is only for leases that nobody renews.
-    let deadline = max(promised, min(before, predecessorRenewsUntil + .seconds(ttl)))
-    if deadline >= before {
-      // The heap entry stays where it is, earlier than the new deadline; `expired` puts it back.
-      table[id]?.deadline = deadline
-    } else {
+    let deadline = max(promised, min(before, predecessorRenewsUntil + ttl))
+    (lease.deadline, lease.wasRenewed) = (deadline, true)
+    table[id] = lease
+    // A heap entry that is too early stays where it is, and `expired` puts it back.
+    if deadline < before {
       incarnations += 1
       table[id]?.incarnation = incarnations
       table[id]?.checkpointIsScheduled = false

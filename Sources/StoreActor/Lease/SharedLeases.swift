@@ -1,8 +1,8 @@
 public import ApusBase
 import Synchronization
 
-/// A summary of each lease, by which client servers renew it while the store is held up: by a deletion of millions of
-/// keys, say, or by its disk.
+/// A summary of each lease, by which client servers renew it without the store. That is cheaper, and works while the
+/// store is held up: by a deletion of millions of keys, say, or by its disk.
 ///
 /// It only ever says yes. What it cannot tell for certain is left to the store, which takes in what was promised here
 /// before it looks at a deadline.
@@ -43,7 +43,7 @@ public final class SharedLeases: Sendable {
       let now = clock()
       if !table.promised.isEmpty {
         for (id, deadline) in table.promised { lessor.extend(id, to: deadline, now: now) }
-        table.promised = [:]
+        table.promised = Dictionary(minimumCapacity: table.promised.count)
       }
       return try body(&lessor, &table, now)
     }
@@ -60,7 +60,7 @@ public final class SharedLeases: Sendable {
       guard table.term == term, let lease = table.leases[id], let before = lease.deadline,
         now < before
       else { return nil }
-      let deadline = now + .seconds(lease.ttl)
+      let deadline = now + Duration(secondsComponent: lease.ttl, attosecondsComponent: 0)
       table.leases[id]?.deadline = deadline
       table.promised[id] = deadline
       return lease.ttl

@@ -76,6 +76,7 @@ public struct EncodedRows: Equatable, Sendable {
     open.append(UInt8(truncatingIfNeeded: rest))
   }
 
+  @inline(__always)
   private mutating func makeRoom(for bytes: Int, _ following: Int) {
     if open.isEmpty {
       let rows = min(following, Self.pieceBytes / bytes)

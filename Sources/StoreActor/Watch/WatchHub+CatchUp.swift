@@ -90,7 +90,7 @@ extension WatchHub {
         watchers[slot].next = refused ?? through + 1
         bytesLeft -= streams[stream].queuedBytes - bytesBefore
         if refused == nil, streams[stream].queuedBytes > bytesBefore {
-          streams[stream].queue[watchers[slot].batch.position].extend(through: through)
+          streams[stream].batches[watchers[slot].batch.position].headerRevision = through
         }
       }
       lowestNext = min(lowestNext, watchers[slot].next)

@@ -110,30 +110,10 @@ extension WatchHub {
 
   /// Queues a change that the watcher's stream accepts.
   mutating func queue(_ prepared: inout PreparedChange, for slot: Int) {
-    let revision = prepared.change.revision.main
     let stream = watchers[slot].stream
-    let continues = watchers[slot].acceptedRevision == revision
+    if streams[stream].queue.isEmpty { streamsWithOutput.append(stream) }
     let event = prepared.event(withPrevious: watchers[slot].wantsPrevious)
-    let bytes = event[0].encoded.count
-    if continues || canMerge(slot, bytes: bytes) {
-      precondition(watchers[slot].batch.epoch == streams[stream].epoch, "revision delivered twice")
-      streams[stream].queue[watchers[slot].batch.position].extend(through: revision, by: event[0])
-    } else {
-      watchers[slot].batch = OpenBatch(
-        epoch: streams[stream].epoch, position: streams[stream].queue.count)
-      queue(
-        .events(
-          WatchBatch(
-            watchID: watchers[slot].id, headerRevision: revision, events: event,
-            bytes: bytes, fragment: watchers[slot].fragment)),
-        on: stream)
-    }
-    if !continues { watchers[slot].batch.revisionCount += 1 }
-    watchers[slot].batch.bytes += bytes
-    streams[stream].queuedBytes += bytes
-    watchers[slot].acceptedRevision = revision
-    watchers[slot].isQuiet = false
-    streams[stream].queuedEvents += 1
+    streams[stream].add(event, for: &watchers[slot], limits)
     pendingEvents += 1
     eventsDelivered += 1
   }
@@ -143,31 +123,59 @@ extension WatchHub {
     !streams[stream].isBlocked
       && streams[stream].queuedBytes < min(limits.bytesPerStreamMax, memory.window)
   }
+}
 
-  /// Whether the watcher's last batch is still queued, open and small enough.
-  private func canMerge(_ slot: Int, bytes: Int) -> Bool {
-    let batch = watchers[slot].batch
-    let stream = watchers[slot].stream
-    return batch.epoch == streams[stream].epoch && batch.position >= streams[stream].mergeFrom
+extension WatchHub.Stream {
+  /// - Parameter event: an array of one; see ``PreparedChange``.
+  fileprivate mutating func add(
+    _ event: [WatchEvent], for watcher: inout WatchHub.Watcher, _ limits: WatchLimits
+  ) {
+    let first = event[0]
+    let (revision, bytes) = (first.revision.main, first.encoded.count)
+    let continues = watcher.acceptedRevision == revision
+    if continues || canExtend(watcher.batch, bytes: bytes, limits) {
+      precondition(watcher.batch.epoch == epoch, "revision delivered twice")
+      batches[watcher.batch.position].append(first)
+    } else {
+      watcher.batch = WatchHub.OpenBatch(epoch: epoch, position: batches.count)
+      queue.append(.batch(batches.count))
+      batches.append(
+        WatchBatch(
+          watchID: watcher.id, headerRevision: revision, events: event, bytes: bytes,
+          fragment: watcher.fragment))
+    }
+    if !continues { watcher.batch.revisionCount += 1 }
+    watcher.acceptedRevision = revision
+    watcher.isQuiet = false
+    queuedBytes += bytes
+    queuedEvents += 1
+  }
+
+  /// Whether a watcher's last batch is still queued, open and small enough.
+  @inline(__always)
+  private func canExtend(_ batch: WatchHub.OpenBatch, bytes: Int, _ limits: WatchLimits) -> Bool {
+    batch.epoch == epoch && batch.position >= mergeFrom
       && batch.revisionCount < limits.revisionsPerBatchMax
-      && batch.bytes + bytes <= limits.bytesPerBatchMax
+      && batches[batch.position].bytes + bytes <= limits.bytesPerBatchMax
+  }
+
+  mutating func takeOutputs() -> [WatchOutput] {
+    let batches = exchange(&batches, with: [])
+    return exchange(&queue, with: []).map {
+      switch $0 {
+      case .output(let output): output
+      case .batch(let position): .events(batches[position])
+      }
+    }
   }
 }
 
-extension WatchOutput {
-  /// Extends a batch in place. The batch is moved out of the enum and back, because a
-  /// second reference to its array would trigger copy-on-write.
-  mutating func extend(through revision: Int64, by event: WatchEvent? = nil) {
-    guard case .events(var batch) = consume self else {
-      preconditionFailure("a watcher's last batch moved")
-    }
-    if let event {
-      // A batch that gets a second event usually gets more.
-      if batch.events.count == 1 { batch.events.reserveCapacity(16) }
-      batch.events.append(event)
-      batch.bytes += event.encoded.count
-    }
-    batch.headerRevision = revision
-    self = .events(batch)
+extension WatchBatch {
+  fileprivate mutating func append(_ event: consuming WatchEvent) {
+    bytes += event.encoded.count
+    headerRevision = event.revision.main
+    // A batch that gets a second event usually gets more.
+    if events.count == 1 { events.reserveCapacity(16) }
+    events.append(event)
   }
 }

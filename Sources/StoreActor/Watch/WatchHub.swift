@@ -14,13 +14,20 @@ public struct WatchHub: Sendable {
   /// Chosen by the owner of the streams; never reused while open.
   public typealias StreamID = UInt64
 
-  /// One client stream. Index positions in `queue` are stable between two `takeOutput` calls.
+  enum Queued: Sendable {
+    case output(WatchOutput)
+    /// A position in ``Stream/batches``. The payload of an enum could not grow in place.
+    case batch(Int)
+  }
+
+  /// One client stream. Positions in `batches` are stable between two `takeOutput` calls.
   struct Stream: Sendable {
     var id: StreamID
     /// Slot of each watcher by its id, `reserved` for an id whose watcher a compaction ended.
     var watchers: [Int64: Int] = [:]
     var nextID: Int64 = 0
-    var queue: [WatchOutput] = []
+    var queue: [Queued] = []
+    var batches: [WatchBatch] = []
     var queuedEvents = 0
     var queuedBytes = 0
     /// Counts `takeOutput` calls, from 1: tells whether a remembered position is still queued.
@@ -71,11 +78,10 @@ public struct WatchHub: Sendable {
     /// The stream's epoch when the batch was queued. If that has changed, the batch has left the
     /// queue.
     var epoch: UInt64 = 0
-    /// The batch's index in the stream's queue.
+    /// The batch's index in the stream's batches.
     var position = 0
     /// Distinct revisions among its events.
     var revisionCount = 0
-    var bytes = 0
   }
 
   public let limits: WatchLimits
@@ -92,7 +98,7 @@ public struct WatchHub: Sendable {
   private var freeSlots: [Int] = []
   var index = WatcherIndex()
   /// Streams that have output, in the order of their first one.
-  private var streamsWithOutput: [Int] = []
+  var streamsWithOutput: [Int] = []
   /// Lagging watchers that are not parked; entries of ended watchers are dropped on the way.
   var lagging: [WatcherReference] = []
   var laggingCount = 0
@@ -256,7 +262,7 @@ public struct WatchHub: Sendable {
     for position in streamsWithOutput {
       deliveries.append(
         WatchDelivery(
-          stream: streams[position].id, outputs: exchange(&streams[position].queue, with: []),
+          stream: streams[position].id, outputs: streams[position].takeOutputs(),
           eventCount: exchange(&streams[position].queuedEvents, with: 0),
           eventBytes: exchange(&streams[position].queuedBytes, with: 0)))
       streams[position].mergeFrom = 0
@@ -269,7 +275,7 @@ public struct WatchHub: Sendable {
 
   mutating func queue(_ output: WatchOutput, on position: Int) {
     if streams[position].queue.isEmpty { streamsWithOutput.append(position) }
-    streams[position].queue.append(output)
+    streams[position].queue.append(.output(output))
   }
 
   private mutating func refuse(_ position: Int, _ reason: String) {

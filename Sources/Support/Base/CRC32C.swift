@@ -5,7 +5,7 @@ public enum CRC32C {
   /// The checksum of what `crc` covers followed by `bytes`.
   public static func extend(_ crc: UInt32, _ bytes: UnsafeRawBufferPointer) -> UInt32 {
     guard let base = bytes.baseAddress else { return crc }
-    if hasInstruction {
+    if apus_has_crc32c() != 0 {
       return ~apus_crc32c(~crc, base.assumingMemoryBound(to: UInt8.self), bytes.count)
     }
     return software(crc, bytes)
@@ -17,8 +17,6 @@ public enum CRC32C {
     }
     return viaStorage ?? Bytes(bytes).withUnsafeBytes { extend(crc, $0) }
   }
-
-  private static let hasInstruction = apus_has_crc32c() != 0
 
   /// Byte-wise table method, for processors without the instruction.
   public static func software(_ crc: UInt32, _ bytes: UnsafeRawBufferPointer) -> UInt32 {

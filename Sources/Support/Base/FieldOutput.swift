@@ -4,8 +4,9 @@ public struct FieldOutput {
   /// What `withUnsafeTemporaryAllocation` puts on the stack.
   @usableFromInline static var stackBytes: Int { 1024 }
 
-  private let buffer: UnsafeMutableRawBufferPointer
-  public private(set) var count = 0
+  @usableFromInline let buffer: UnsafeMutableRawBufferPointer
+  @usableFromInline var offset = 0
+  @inlinable public var count: Int { offset }
 
   public init(_ buffer: UnsafeMutableRawBufferPointer) { self.buffer = buffer }
 
@@ -32,14 +33,14 @@ public struct FieldOutput {
     if value != 0 { integer(number, always: UInt64(truncatingIfNeeded: value)) }
   }
 
-  @inline(__always)
+  @inlinable @inline(__always)
   public mutating func integer(_ number: Int, always value: UInt64) {
     varint(UInt64(number) << 3)
     varint(value)
   }
 
   /// Left out when empty.
-  @inline(__always)
+  @inlinable @inline(__always)
   public mutating func bytes(_ number: Int, _ value: UnsafeRawBufferPointer) {
     guard !value.isEmpty else { return }
     lengthPrefix(number, value.count)
@@ -52,7 +53,7 @@ public struct FieldOutput {
   }
 
   /// Tag and length of a field whose content comes next.
-  @inline(__always)
+  @inlinable @inline(__always)
   public mutating func lengthPrefix(_ number: Int, _ byteCount: Int) {
     varint(UInt64(number) << 3 | 2)
     varint(UInt64(byteCount))
@@ -65,10 +66,15 @@ public struct FieldOutput {
     take(value.count).copyMemory(from: source, byteCount: value.count)
   }
 
-  @inline(__always)
-  private mutating func varint(_ value: UInt64) {
+  @inlinable @inline(__always)
+  mutating func varint(_ value: UInt64) {
     // Tags and most lengths are one byte long.
     if value < 0x80 { return take(1).storeBytes(of: UInt8(value), as: UInt8.self) }
+    longVarint(value)
+  }
+
+  @usableFromInline
+  mutating func longVarint(_ value: UInt64) {
     var (next, rest) = (take(ProtobufWriter.varintCount(value)), value)
     while rest >= 0x80 {
       next.storeBytes(of: UInt8(truncatingIfNeeded: rest) | 0x80, as: UInt8.self)
@@ -78,12 +84,12 @@ public struct FieldOutput {
     next.storeBytes(of: UInt8(truncatingIfNeeded: rest), as: UInt8.self)
   }
 
-  @inline(__always)
-  private mutating func take(_ byteCount: Int) -> UnsafeMutableRawPointer {
+  @inlinable @inline(__always)
+  mutating func take(_ byteCount: Int) -> UnsafeMutableRawPointer {
     guard let base = buffer.baseAddress, byteCount <= buffer.count &- count else {
       preconditionFailure("more is written than was announced")
     }
-    defer { count &+= byteCount }
+    defer { offset &+= byteCount }
     return base + count
   }
 }
@@ -91,6 +97,7 @@ public struct FieldOutput {
 /// Bytes that a field with a number below 16 takes: every nested message starts with its length.
 public enum FieldSize {
   /// Of a bytes, string or message field.
+  @inlinable
   public static func content(_ byteCount: Int) -> Int {
     1 + ProtobufWriter.varintCount(UInt64(byteCount)) + byteCount
   }

@@ -85,6 +85,7 @@ public struct ProtobufWriter: Sendable {
   }
 
   /// Bytes that `varint(value)` takes.
+  @inlinable
   public static func varintCount(_ value: UInt64) -> Int {
     value < 0x80 ? 1 : (70 - value.leadingZeroBitCount) / 7
   }

@@ -28,6 +28,6 @@ public struct SeededGenerator: RandomNumberGenerator, Sendable {
   }
 
   private func rotateLeft(_ value: UInt64, by count: UInt64) -> UInt64 {
-    (value << count) | (value >> (64 - count))
+    (value &<< count) | (value &>> (64 &- count))
   }
 }

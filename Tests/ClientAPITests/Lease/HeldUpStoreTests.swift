@@ -18,6 +18,7 @@ import Testing
     _ = try lessor.grant(4, ttl: 9, now: server.member.now)
     try lessor.attach([1], to: 4)
     server.member.leases.replaceAll(from: lessor, term: 2)
+    server.member.raftStatus.commit = 11
     server.confirmLeadership()
     return server
   }
@@ -42,7 +43,7 @@ import Testing
     #expect(try times(client) == Array(repeating: 9, count: 900))
     // The store counts the first.
     #expect(server.pipeline.member.metrics.lease.renewed.value == 899)
-    try #require(reads.map(\.atLeast) == [10])
+    try #require(reads.map(\.atLeast) == [11])
     for id in [late.read.id, reads[0].read.id] {
       try server.answer(id, Etcdserverpb_LeaseKeepAliveResponse.with { $0.ttl = 9 })
     }
@@ -61,6 +62,37 @@ import Testing
     for _ in 0..<2 { try server.send(request(4), to: rpc) }
     server.pipeline.flush()
     #expect(client.messages.count == answered)
+  }
+
+  @Test func onlyAStoreThatHasAppliedEverythingIsBypassedAtOnce() throws {
+    let server = try server()
+    server.member.raftStatus.commit = 10
+    let (client, rpc) = try server.call(.leaseKeepAlive, request(4))
+    #expect(try times(client) == [9] && server.takeReads().isEmpty)
+    // This entry may revoke the lease.
+    server.member.raftStatus.commit = 11
+    try server.send(request(4), to: rpc)
+    #expect(client.messages.count == 1 && server.takeReads().map(\.atLeast) == [11])
+  }
+
+  @Test func noRenewalOvertakesAnotherOfItsStream() throws {
+    let server = try server()
+    server.member.raftStatus.commit = 10
+    let (client, rpc) = try server.call(.leaseKeepAlive, request(5))
+    try server.send(request(4), to: rpc)
+    #expect(client.messages.isEmpty)
+  }
+
+  @Test func aCurrentStoreDoesNotReplaceRightsOrLeadership() throws {
+    let server = try server()
+    server.member.raftStatus.commit = 10
+    server.enableAuth()
+    func renew(as name: AuthName) -> Int64? {
+      server.pipeline.leaseReads.renewAtOnce(4, caller: AuthCaller(name: name, revision: 5))
+    }
+    #expect(renew(as: "root") == 9 && renew(as: "ann") == nil)
+    server.wait(.seconds(1))
+    #expect(renew(as: "root") == nil)
   }
 
   @Test func anUnknownLeaseWaitsForItsGrant() throws {

@@ -38,8 +38,9 @@ final class ForwardedRenewals {
   private let member: MemberView
   private let pending: PendingRequests
   private let peers: PeerRequests
-  private var batches = Lane(requestsMax: Limits.renewalBatchesMax)
-  private var singles = Lane(requestsMax: Limits.singleRenewalsMax)
+  // Exclusivity checks are off for what every loop iteration uses. Each is read or changed in one step.
+  @exclusivity(unchecked) private var batches = Lane(requestsMax: Limits.renewalBatchesMax)
+  @exclusivity(unchecked) private var singles = Lane(requestsMax: Limits.singleRenewalsMax)
   private var leaderTakesBatches = true
 
   init(_ member: MemberView, _ pending: PendingRequests, _ peers: PeerRequests) {

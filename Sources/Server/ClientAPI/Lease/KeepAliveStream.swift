@@ -47,9 +47,10 @@ final class KeepAliveStream: CallObserver {
   private let pipeline: RequestPipeline
   private unowned let service: LeaseService
   private let budget: Budget
-  private var queue = FirstInFirstOut<LeaseID>()
+  // Exclusivity checks are off for what every keepalive uses. Each is read or changed in one step.
+  @exclusivity(unchecked) private var queue = FirstInFirstOut<LeaseID>()
   /// Begun and not answered yet, in the client's order.
-  private var open = FirstInFirstOut<Renewal>()
+  @exclusivity(unchecked) private var open = FirstInFirstOut<Renewal>()
   /// To be repeated at `retryAt`: there is no leader, or it did not answer.
   private var retries: [Renewal] = []
   private var retryAt = Instant.never
@@ -65,6 +66,13 @@ final class KeepAliveStream: CallObserver {
   }
 
   func renew(_ lease: LeaseID) {
+    if open.count == 0, queue.count == 0, let caller = try? caller(),
+      let ttl = pipeline.leaseReads.renewAtOnce(lease, caller: caller)
+    {
+      let encoder = pipeline.member.encoder(term: pipeline.member.storeStatus.appliedTerm)
+      return call.send(
+        encoder.renewal(of: lease, ttl: ttl, revision: pipeline.member.storeStatus.revision))
+    }
     queue.append(lease)
     beginQueued()
     guard queue.count > Limits.readWindow else { return }
@@ -99,13 +107,18 @@ final class KeepAliveStream: CallObserver {
     }
   }
 
+  private func caller() throws -> AuthCaller {
+    let caller = try pipeline.callers.caller(of: call)
+    if pipeline.member.storeStatus.auth.isEnabled, caller == .anonymous {
+      throw EtcdError.userEmpty
+    }
+    return caller
+  }
+
   /// The leader renews; a follower forwards to it, and repeats that until the request times out.
   private func ask(_ renewal: Renewal) {
     do {
-      let caller = try pipeline.callers.caller(of: call)
-      if pipeline.member.storeStatus.auth.isEnabled, caller == .anonymous {
-        throw EtcdError.userEmpty
-      }
+      let caller = try caller()
       guard !pipeline.member.isLeader else {
         return pipeline.leaseReads.readAsLeader(.leaseKeepAlive(renewal.lease), caller: caller) {
           self.answered(renewal, $0.asRenewal)

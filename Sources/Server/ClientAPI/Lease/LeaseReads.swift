@@ -8,7 +8,9 @@ import StoreActor
 /// Answers keepalives and other questions about leases from this member's state.
 ///
 /// A keepalive waits until committed entries are applied, because they may grant or revoke its
-/// lease. But a long write, a backlog or a slow disk must not let leases expire. So after a whole
+/// lease. Often they are, and ``SharedLeases`` answers it at once.
+///
+/// A long write, a backlog or a slow disk must not let leases expire. So after a whole
 /// tick it is answered from ``SharedLeases``. After one slow keepalive, later ones bypass the store
 /// until it has caught up. etcd 3.7 renews a known lease at once (`LeaseRenew` in v3_server.go).
 final class LeaseReads {
@@ -64,7 +66,7 @@ final class LeaseReads {
   /// confirmation, and extends all leases by an election timeout, so renewals within that time hold.
   /// A new leader knows all leases only once an entry of its own term is applied (Raft, 5.4.2).
   var leaseFreshness: Freshness {
-    isConfirmed(within: member.settings.electionTimeout)
+    isConfirmed(within: member.electionTimeout)
       && member.storeStatus.appliedTerm >= member.raftStatus.term
       ? .leases : .linearizable
   }
@@ -72,7 +74,7 @@ final class LeaseReads {
   /// The confirmation is renewed early, so that keepalives do not have to wait for it.
   var shouldConfirmLeadership: Bool {
     member.isLeader && member.storeStatus.leaseCount > 0
-      && !isConfirmed(within: member.settings.electionTimeout / 3)
+      && !isConfirmed(within: member.electionTimeout / 3)
   }
 
   private func isConfirmed(within age: Duration) -> Bool {
@@ -80,6 +82,25 @@ final class LeaseReads {
   }
 
   // MARK: - Keepalives
+
+  /// Renews a lease if the store has applied all committed entries, and so would do the same.
+  ///
+  /// - Returns: the lease's TTL, or nil if ``readAsLeader(_:for:caller:then:)`` has to decide.
+  func renewAtOnce(_ lease: LeaseID, caller: AuthCaller? = nil) -> Int64? {
+    guard member.isLeader, member.settings.renewsWithoutStore else { return nil }
+    let raft = member.host.raftStatus
+    guard member.storeStatus.applied >= raft.commit,
+      !member.storeStatus.auth.isEnabled || isAllowed(caller, .write, to: lease),
+      let ttl = renewShared(lease, raft)
+    else { return nil }
+    member.metrics.lease.renewed.increment()
+    return ttl
+  }
+
+  private func renewShared(_ lease: LeaseID, _ raft: RaftCore.Status) -> Int64? {
+    guard raft.role == .leader, leaseFreshness == .leases else { return nil }
+    return member.host.leases.renew(lease, term: raft.term)
+  }
 
   /// - Parameter kind: a keepalive, or the permission check for one.
   func askForRenewal(
@@ -149,9 +170,7 @@ final class LeaseReads {
       return isAllowed(read.caller, access, to: lease) ? [] : nil
     case .leaseKeepAlive(let lease):
       let raft = member.host.raftStatus
-      guard raft.role == .leader, leaseFreshness == .leases,
-        isAllowed(read.caller, .write, to: lease),
-        let ttl = member.host.leases.renew(lease, term: raft.term)
+      guard isAllowed(read.caller, .write, to: lease), let ttl = renewShared(lease, raft)
       else { return nil }
       return member.encoder(term: raft.term).renewal(
         of: lease, ttl: ttl, revision: member.storeStatus.revision)

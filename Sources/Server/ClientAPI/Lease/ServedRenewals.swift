@@ -42,10 +42,15 @@ final class ServedRenewals {
       deadline: member.now + member.settings.electionTimeout / 2)
     batches.append(batch)
     for (position, lease) in leases.enumerated() {
-      leaseReads.readAsLeader(.leaseKeepAlive(lease)) { outcome in
-        if case .success(let ttl) = outcome.asRenewal { batch.ttls[position] = ttl }
+      func complete(_ result: RenewalResult) {
+        if case .success(let ttl) = result { batch.ttls[position] = ttl }
         batch.openCount -= 1
-        if batch.openCount == 0 { self.respond(to: batch) }
+        if batch.openCount == 0 { respond(to: batch) }
+      }
+      if let ttl = leaseReads.renewAtOnce(lease) {
+        complete(.success(ttl))
+      } else {
+        leaseReads.readAsLeader(.leaseKeepAlive(lease)) { complete($0.asRenewal) }
       }
     }
   }

@@ -15,15 +15,20 @@ final class MemberView {
   let metrics: MemberMetrics
   let log: EtcdLogger
   let quotas: SharedQuotas
+  // These two are stored, because calling a getter of the settings copies all of them.
+  let electionTimeout: Duration
+  /// Calls that are faster than this are never logged as slow.
+  let slowCallMin: Duration
 
+  // Exclusivity checks are off for what every call uses. Each is read or changed in one step.
   @exclusivity(unchecked) private(set) var now: Instant
   /// The time at which a request that begins now times out.
-  private(set) var deadline: Instant
-  private(set) var raftStatus: RaftCore.Status
-  private(set) var storeStatus: StoreStatus
+  @exclusivity(unchecked) private(set) var deadline: Instant
+  @exclusivity(unchecked) private(set) var raftStatus: RaftCore.Status
+  @exclusivity(unchecked) private(set) var storeStatus: StoreStatus
   private var wasLearner: Bool
   /// 0 if there is none.
-  private(set) var leader: MemberID = 0
+  @exclusivity(unchecked) private(set) var leader: MemberID = 0
   /// When this member became leader, if it is.
   private var electedAt: Instant?
   var links = LinkTimes()
@@ -32,9 +37,8 @@ final class MemberView {
   /// Both came with release 0.3.0.
   var allMembersKnowLeaseLimits: Bool { allMembersStampLocks }
 
-  var ids: RequestIDGenerator
+  @exclusivity(unchecked) var ids: RequestIDGenerator
 
-  // Exclusivity checks are off, because every call reads these.
   /// Whether an actor's inbox is so full that all new calls are refused.
   @exclusivity(unchecked) private(set) var isBacklogged = false
   /// What the store can take: the rest of its quota, and nothing while it cannot keep up.
@@ -54,6 +58,8 @@ final class MemberView {
     self.metrics = metrics
     self.log = log
     quotas = host.quotas
+    electionTimeout = settings.electionTimeout
+    slowCallMin = min(settings.slowRequest, settings.slowApply)
     self.ids = ids
     now = host.now
     deadline = now + settings.requestTimeout

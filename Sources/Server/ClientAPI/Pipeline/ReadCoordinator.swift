@@ -32,7 +32,7 @@ struct ReadCoordinator: Sendable {
     self.giveUpAfter = giveUpAfter
   }
 
-  mutating func add(_ read: StoreRead, now: Instant) {
+  mutating func add(_ read: consuming StoreRead, now: Instant) {
     if waiting.isEmpty { waitingSince = now }
     waiting.append(read)
   }
@@ -62,7 +62,10 @@ struct ReadCoordinator: Sendable {
   mutating func confirmed(id: UInt64, isWanted: (UInt64) -> Bool = { _ in true }) -> [StoreRead] {
     guard var current = round, current.ids.contains(id) else { return [] }
     round = nil
-    current.reads.removeAll { !isWanted($0.id) }
+    // Nearly always all are wanted. Going by index finds that out without copying them.
+    if !current.reads.indices.allSatisfy({ isWanted(current.reads[$0].id) }) {
+      current.reads.removeAll { !isWanted($0.id) }
+    }
     return current.reads
   }
 

@@ -44,8 +44,8 @@ final class Reads {
   func read(_ kind: StoreRead.Kind, _ freshness: Freshness, for call: Call) throws {
     let read = begin(
       kind, freshness, caller: try callers.caller(of: call), .call(call), isLimited: false)
-    send(read, freshness)
     call.pendingID = read.id
+    send(consume read, freshness)
   }
 
   /// Starts a read whose result goes to `step`.
@@ -79,7 +79,7 @@ final class Reads {
     return read
   }
 
-  func send(_ read: StoreRead, _ freshness: Freshness) {
+  func send(_ read: consuming StoreRead, _ freshness: Freshness) {
     switch freshness {
     case .local: store.localReads.append(read)
     case .linearizable: rounds.add(read, now: member.now)

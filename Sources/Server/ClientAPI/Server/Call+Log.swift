@@ -54,7 +54,7 @@ extension Call {
     let seconds = pipeline.member.now.seconds(since: startedAt)
     counters.handlingTime?.observe(seconds)
     pipeline.requestTimes.observe(method, succeeded: code == 0, seconds: seconds)
-    guard took > pipeline.member.settings.slowCallMin, !method.mayLast else { return }
+    guard took > pipeline.member.slowCallMin, !method.mayLast else { return }
     noteSlow(took: took, responseBytes: responseBytes, failure: code == 0 ? nil : failure)
   }
 

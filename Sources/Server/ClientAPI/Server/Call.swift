@@ -38,27 +38,28 @@ final class Call {
   let pipeline: RequestPipeline
   let counters: GRPCMetrics.Method
 
-  var observer: (any CallObserver)?
+  // Exclusivity checks are off for what every call uses. Each is read or changed in one step.
+  @exclusivity(unchecked) var observer: (any CallObserver)?
   /// The read that is given up when the call ends.
   @exclusivity(unchecked) var pendingID: UInt64?
 
   /// The request of a call that takes one has arrived.
-  var hasRequest = false
-  var hasClientFinished = false
-  var requestBytes = 0
+  @exclusivity(unchecked) var hasRequest = false
+  @exclusivity(unchecked) var hasClientFinished = false
+  @exclusivity(unchecked) var requestBytes = 0
   @exclusivity(unchecked) var sentBytes = 0
   /// What the call counts for in the load report.
   @exclusivity(unchecked) var subject: (key: ShortKey, kind: LoadSample.Kind)?
   /// Its ``AnswerWeight``.
   @exclusivity(unchecked) var answerWeight = 0
   /// A short request, for the log if it turns out to be slow.
-  var request: RememberedRequest?
-  var showsToken = false
+  @exclusivity(unchecked) var request: RememberedRequest?
+  @exclusivity(unchecked) var showsToken = false
   /// Whether a JSON gateway has relayed the call.
-  var isRelayed = false
+  @exclusivity(unchecked) var isRelayed = false
   private var isTimeNoted = false
   /// Its request waits until this member has caught up; what arrives behind it waits as well.
-  var isParked = false
+  @exclusivity(unchecked) var isParked = false
   var hasCaughtUp = false
   var behindParked: [Bytes] = []
   /// When it left its connection's queue of reads, if it had to wait there.
@@ -83,7 +84,7 @@ final class Call {
   // MARK: - The client's side
 
   /// See ``ClientIdentity/connection(_:)``; 0 = none.
-  var connectionNumber: UInt64
+  @exclusivity(unchecked) var connectionNumber: UInt64
 
   /// Unlike ``connectionNumber``, this differs between connections that share a certificate.
   var connectionID: UInt64 { connection?.id ?? connectionNumber }
@@ -93,8 +94,7 @@ final class Call {
     if pipeline.member.storeStatus.auth.isEnabled, !caller.isAnonymous {
       return "user:\(caller.name)"
     }
-    if let name = connection?.certificateName { return "certificate:\(name)" }
-    return "address:\(HTTPSettings.hostName(connection?.stream.peerAddress ?? ""))"
+    return connection?.clientName ?? "address:"
   }
 
   var clientName: String { clientName((try? pipeline.callers.caller(of: self)) ?? .anonymous) }

@@ -48,9 +48,7 @@ public actor ClientServer {
     executor.execute { [self] in
       assumeIsolated { $0.watchTurns() }
     }
-    inbox.connect(to: executor) { [weak self] batch in
-      self?.assumeIsolated { $0.receive(&batch) }
-    }
+    inbox.connect(to: self, on: executor) { $0.receive(&$1) }
   }
 
   private func watchTurns() {
@@ -138,9 +136,11 @@ public actor ClientServer {
 
   private func endTurn() {
     pipeline.flush()
-    connections.flush()
-    // Flushing may admit queued calls and unblock watch streams, so send those requests at once.
-    pipeline.flush()
+    if connections.haveOutput {
+      connections.flush()
+      // Flushing may admit queued calls and unblock watch streams, so send those requests at once.
+      pipeline.flush()
+    }
     // Keep the loop from blocking, so that the remaining output is sent in the next iteration.
     if connections.haveOutput { executor.execute {} }
     // A lock's waiter whose client has left may still be removing its key.

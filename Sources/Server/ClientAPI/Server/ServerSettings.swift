@@ -74,8 +74,6 @@ public struct ServerSettings: Sendable {
 
 extension ServerSettings {
   var electionTimeout: Duration { tickInterval * electionTicks }
-  /// Calls that are faster than this are never logged as slow.
-  var slowCallMin: Duration { min(slowRequest, slowApply) }
 
   /// However high its limit, a client's queue leaves a quarter as much as it holds to other clients.
   func hasRoomInQueue(holding bytes: Int) -> Bool {

@@ -2,6 +2,8 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import ApusHTTP1
+import ApusObservability
+import ApusTLS
 import RaftActor
 
 /// The incoming half of a connection between members: a stream that this member opens to another one, and reads.
@@ -110,6 +112,7 @@ final class PeerStreamReader {
     case .success(let connection):
       cannotConnect = false
       phase = .opening(connection)
+      connection.keepTLSBuffers()
       codec = HTTP1ClientCodec()
       messages = MessageStreamDecoder()
       appends = MsgAppV2Decoder(local: hub.configuration.id, remote: peer.id)
@@ -138,7 +141,7 @@ final class PeerStreamReader {
     } catch {
       if failure == nil { failure = "\(error)" }
     }
-    if isStreaming { hub.countReceived(bytes.count, from: peer.id) }
+    if isStreaming { peer.metrics.receivedBytes.increment(by: UInt64(bytes.count)) }
     if let failure { lost(failure) }
   }
 

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusTLS
 import RaftActor
 
 /// The outgoing half of a connection between members: a stream that the other member has opened and
@@ -19,8 +20,8 @@ final class PeerStreamWriter {
   let kind: PeerStreamKind
   private let queueBytesMax: Int
   private let timeout: Duration
-  private(set) var connection: StreamConnection?
-  private var encoder = MsgAppV2Encoder()
+  @exclusivity(unchecked) private(set) var connection: StreamConnection?
+  @exclusivity(unchecked) private var encoder = MsgAppV2Encoder()
   // Exclusivity checks are off, because every loop iteration accesses `chunk`. This is safe because
   // a connection never reports an error from within a write.
   /// The chunk being built: space for its header, followed by frames.
@@ -44,6 +45,7 @@ final class PeerStreamWriter {
   func attach(_ connection: StreamConnection, now: Instant) {
     self.connection?.close()
     self.connection = connection
+    connection.keepTLSBuffers()
     encoder = MsgAppV2Encoder()
     chunk.removeAll(keepingCapacity: true)
     writtenBytes = 0

@@ -15,7 +15,7 @@ public struct RecordParts {
     (self.head, self.value, self.tail) = (head, value, tail)
   }
 
-  @inline(__always) public var byteCount: Int {
+  @inlinable @inline(__always) public var byteCount: Int {
     value.isEmpty ? head.count : head.count + FieldSize.content(value.count) + tail.count
   }
 

@@ -14,16 +14,17 @@ public final class TLSEngine {
   }
 
   public let context: TLSContext
-  public private(set) var phase = Phase.handshaking
+  // Exclusivity checks are off for what every record uses. Each is read or changed in one step.
+  @exclusivity(unchecked) public private(set) var phase = Phase.handshaking
   /// The other end has said that nothing more comes from it.
-  public private(set) var peerHasFinished = false
+  @exclusivity(unchecked) public private(set) var peerHasFinished = false
   /// Records that have to be sent, in order.
-  public private(set) var output = Bytes()
+  @exclusivity(unchecked) public private(set) var output = Bytes()
   private let ssl: OpaquePointer
   /// The ciphertext of the call under way.
-  private var input = UnsafeRawBufferPointer(start: nil, count: 0)
+  @exclusivity(unchecked) private var input = UnsafeRawBufferPointer(start: nil, count: 0)
   /// Ciphertext that nobody wanted to have opened yet.
-  private var kept = Bytes()
+  @exclusivity(unchecked) private var kept = Bytes()
   private var refusal: TLSError?
   private let serverName: String
   private var vouchedFor: TLSCertificate?
@@ -203,7 +204,7 @@ public final class TLSEngine {
     input = bytes
     defer {
       // The caller's bytes are gone when this returns.
-      kept.append(contentsOf: input)
+      if !input.isEmpty { kept.append(contentsOf: input) }
       input = UnsafeRawBufferPointer(start: nil, count: 0)
     }
     if phase == .handshaking { try stepHandshake() }
@@ -223,8 +224,8 @@ public final class TLSEngine {
 
   /// Opens records until the buffer is full or none is left.
   private func fill(_ scratch: UnsafeMutableRawBufferPointer, _ filled: inout Int) -> TLSError? {
-    ERR_clear_error()
-    while filled < scratch.count {
+    clearErrors()
+    while filled < scratch.count, !input.isEmpty || SSL_has_pending(ssl) == 1 {
       let room = Int32(clamping: scratch.count - filled)
       let count = SSL_read(ssl, scratch.baseAddress?.advanced(by: filled), room)
       if count > 0 {
@@ -242,10 +243,16 @@ public final class TLSEngine {
     return nil
   }
 
+  /// SSL_get_error(3) needs an empty queue. Clearing visits all of its slots, even if it is empty.
+  private func clearErrors() { if ERR_peek_error() != 0 { ERR_clear_error() } }
+
+  /// Keeps the record buffers between messages, which costs about 34 KB (SSL_CTX_set_mode(3)).
+  func keepBuffers() { SSL_ctrl(ssl, SSL_CTRL_CLEAR_MODE, Int(SSL_MODE_RELEASE_BUFFERS), nil) }
+
   /// Seals plaintext into ``output``. Only while open.
   public func write(_ bytes: UnsafeRawBufferPointer) throws(TLSError) {
     guard phase == .open, !bytes.isEmpty else { return }
-    ERR_clear_error()
+    clearErrors()
     output.reserveCapacity(output.count + bytes.count + (bytes.count >> 14 + 1) * 64)
     var rest = bytes
     while !rest.isEmpty {

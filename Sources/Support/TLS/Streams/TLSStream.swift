@@ -177,6 +177,9 @@ public final class TLSScratch {
 }
 
 extension StreamConnection {
+  /// Saves an allocation for each message. For the few connections that are always busy.
+  public func keepTLSBuffers() { (filter as? TLSStream)?.engine.keepBuffers() }
+
   /// The certificate of the other end, if there is one and the roots vouch for it.
   public var verifiedCertificate: TLSCertificate? {
     (filter as? TLSStream)?.engine.verifiedCertificate

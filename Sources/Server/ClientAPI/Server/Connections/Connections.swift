@@ -27,7 +27,7 @@ final class Connections {
   /// Accepted before the member has joined; they are read from then on.
   private var early: [ClientConnection] = []
   private var isServing = false
-  private var isShuttingDown = false
+  @exclusivity(unchecked) private var isShuttingDown = false
   private var ticks = 0
   /// The tick in which idle connections were last closed to admit new ones.
   private var evictedAt = -1
@@ -37,7 +37,7 @@ final class Connections {
   @exclusivity(unchecked) private var touched: [ClientConnection] = []
   /// The connections that are sending large responses. One of them continues per loop iteration, so
   /// many of them delay a small response no more than one does.
-  private var backlog = FirstInFirstOut<ClientConnection>()
+  @exclusivity(unchecked) private var backlog = FirstInFirstOut<ClientConnection>()
 
   init(_ pipeline: RequestPipeline, number: Int, usesCertificateNames: Bool) {
     self.pipeline = pipeline
