@@ -19,7 +19,8 @@ extension Backend {
       state.refused = nil
       let target = try Self.makeTemporary(directory, options, owner)
       let contents: SnapshotContents
-      let loader = BulkLoader(path, into: target, values, options: options, isReceived: true)
+      let loader = BulkLoader(
+        path, into: target, values, options: options, isReceived: true, keepsFile: true)
       do throws(BackendError) {
         contents = try loader.load(overrides: overrides)
         guard contents.consistentIndex >= state.consistentIndex else {
@@ -45,10 +46,11 @@ extension Backend {
   /// what is there in one atomic step. For a store that is not open: restore, import, start.
   ///
   /// - Parameter checksHash: false if the caller has compared the SHA-256, or wants none compared.
+  /// - Parameter keepsFile: leaves long values in the file, which must never be written to again.
   public static func importSnapshot(
     path: String, into directory: String, options: BackendOptions = BackendOptions(),
     overrides: SnapshotOverrides = SnapshotOverrides(), checksHash: Bool = true,
-    progress: ReadProgress? = nil
+    keepsFile: Bool = false, progress: ReadProgress? = nil
   ) throws(BackendError) -> SnapshotContents {
     try FileSystem.makeDirectory(directory)
     let owner = try DirectoryLock(directory: directory)
@@ -57,8 +59,10 @@ extension Backend {
     let old = values.files.all
     let contents: SnapshotContents
     do throws(BackendError) {
-      contents = try BulkLoader(path, into: target, values, options: options, isReceived: false)
-        .load(overrides: overrides, checksHash: checksHash, progress: progress)
+      contents = try BulkLoader(
+        path, into: target, values, options: options, isReceived: false, keepsFile: keepsFile
+      )
+      .load(overrides: overrides, checksHash: checksHash, progress: progress)
       try target.sealAfterBulkLoad(syncEachCommit: true)
     } catch {
       try? removeTemporaries(directory)

@@ -12,13 +12,19 @@ import StoreActor
 
 /// Makes a member of a new cluster whose store is that of a backup.
 ///
-/// The directory has etcd's layout, so etcd can start on it. Apus takes it over at its first start.
+/// A snapshot is restored in etcd's layout, so that etcd can start on the directory. Apus takes it over
+/// at its first start.
 public struct SnapshotRestore {
   let directory: MemberDirectory
   let identities: InitialIdentities
   /// How much to raise the newest revision, which counts as compacted then.
   let revisionBump: Int64
   let log: ConsoleLog
+  let runID = RunID.random(in: 1...RunID.max)
+
+  private var owner: WALMetadata {
+    WALMetadata(nodeID: identities.localID, clusterID: identities.clusterID)
+  }
 
   /// What the log begins with: the members of the new cluster, all in one term.
   private var position: SnapshotMetadata {
@@ -51,15 +57,24 @@ public struct SnapshotRestore {
 
   /// Builds the directory from a continuous backup, without a snapshot file in between.
   ///
-  /// - Parameter replay: gets a temporary directory on the data directory's disk.
-  public func run(replay: (String) throws -> RestoredStore) throws(CommandFailure) {
+  /// - Parameters:
+  ///   - forEtcd: exports the replayed store in etcd's format, instead of moving it into place.
+  ///   - replay: gets a temporary directory on the data directory's disk.
+  public func run(forEtcd: Bool = false, replay: (String) throws -> RestoredStore)
+    throws(CommandFailure)
+  {
     try build { scratch, file in
       let store = try replay(scratch)
       defer { withExtendedLifetime(store) {} }
-      let overrides = overrides { store.position.revision }
+      var overrides = overrides { store.position.revision }
       log.info(
         "writing the data directory", ("wal-dir", directory.wal), ("data-dir", directory.path),
         ("member-id", identities.localID.hex), ("cluster-id", identities.clusterID.hex))
+      if !forEtcd {
+        // Without a tie, the member's former WAL would seem to continue this store.
+        overrides.set(.meta, BackendKey.walTie, WALTie(owner: owner, run: runID).encoded)
+        if try store.backend.move(to: MemberDirectory(scratch).store, with: overrides) { return }
+      }
       let progress = GrowingFile("writing", path: file, total: store.backend.sizeInUseBytes)
       defer { progress.stop() }
       _ = try SnapshotFile.export(
@@ -129,7 +144,7 @@ public struct SnapshotRestore {
       try place.writeEtcdFiles(Snapshot(metadata: position, data: membership.v2StoreJSON())) {
         try writeStore(place.path, $0)
       }
-      try buildLog(in: place.wal)
+      try buildLog(in: place)
     }
   }
 
@@ -155,15 +170,14 @@ public struct SnapshotRestore {
     return overrides
   }
 
-  private func buildLog(in directory: String) throws(CommandFailure) {
+  private func buildLog(in place: MemberDirectory) throws(CommandFailure) {
     do throws(WALError) {
-      let log = try WriteAheadLog.create(
-        directory: directory,
-        metadata: WALMetadata(nodeID: identities.localID, clusterID: identities.clusterID))
+      let log = try WriteAheadLog.create(directory: place.wal, metadata: owner)
       log.append(
         hardState: HardState(term: position.term, vote: 0, commit: position.index),
         entries: identities.entries)
       log.append(snapshot: position)
+      if Backend.exists(directory: place.store) { log.append(run: runID) }
       try log.close()
     } catch {
       throw failure(error.description)

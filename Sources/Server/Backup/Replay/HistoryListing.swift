@@ -26,7 +26,20 @@ struct HistoryListing {
     let folders = try target.logFolders(of: history)
     guard let needed = point.flatMap(entriesNeeded) else {
       let prefixes = Self.prefixes(of: folders.map(\.path), below: history.logFolder + "/")
-      for prefix in prefixes.reversed() { add(try target.list(prefix: prefix)) }
+      let oldest = snapshots.keys.map(\.position.index).min() ?? 0
+      let retained = folders[(folders.lastIndex { $0.first <= oldest } ?? 0)...].map {
+        $0.path + "/"
+      }
+      for prefix in prefixes.reversed() {
+        let objects = try target.list(prefix: prefix)
+        add(objects)
+        // A past state of a bucket shows every folder that retention has ever emptied. Nothing
+        // before those can be restored.
+        if point != nil, objects.isEmpty, retained.allSatisfy({ $0.prefix(prefix.count) > prefix })
+        {
+          break
+        }
+      }
       listedFolders = folders.count
       return
     }

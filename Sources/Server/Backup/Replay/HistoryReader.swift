@@ -100,7 +100,8 @@ public final class HistoryReader {
     let options = BackendOptions(noSync: true)
     return try withUnpacked(name) { path, progress in
       let contents = try Backend.importSnapshot(
-        path: path, into: place, options: options, checksHash: false, progress: progress)
+        path: path, into: place, options: options, checksHash: false, keepsFile: true,
+        progress: progress)
       let backend = try Backend.open(directory: place, options: options)
       let store = try OfflineStore(backend: backend, failed: failed)
       let replay = LogReplay(

@@ -18,11 +18,13 @@ final class BulkLoader {
   private var pendingBytes = 0
   private var slices = SlicedSync()
 
-  /// - Parameter isReceived: whether the member received the snapshot. It may then keep the file,
-  ///   and writes in small synced slices because its WAL needs the disk too.
+  /// - Parameters:
+  ///   - isReceived: whether a running member received the snapshot. It then writes in small synced
+  ///     slices, because its WAL needs the disk too.
+  ///   - keepsFile: whether large values may stay in the snapshot, which nobody else may change.
   init(
     _ path: String, into environment: Environment, _ directory: ValueDirectory,
-    options: BackendOptions, isReceived: Bool
+    options: BackendOptions, isReceived: Bool, keepsFile: Bool
   ) {
     self.path = path
     self.environment = environment
@@ -31,7 +33,7 @@ final class BulkLoader {
     var synced = options
     synced.noSync = false
     values = ValueLog(directory, places: EntryPlaces(), options: synced)
-    link = (wasTried: !options.sharesFiles(in: directory.path), file: nil)
+    link = (wasTried: !keepsFile || !options.sharesFiles(in: directory.path), file: nil)
   }
 
   /// Long values are durable on return; the tree is yet to be synced.
@@ -72,7 +74,7 @@ final class BulkLoader {
     _ record: UnsafeRawBufferPointer, at offset: Int?
   ) throws(BackendError) -> Bytes? {
     try values.separate(record) { (value, checksum) throws(BackendError) in
-      guard isReceived, let offset, offset + value.upperBound <= ValuePlace.offsetMax else {
+      guard let offset, offset + value.upperBound <= ValuePlace.offsetMax else {
         return nil
       }
       if !link.wasTried { link = (true, try values.directory.link(path)?.name.number) }

@@ -53,6 +53,33 @@ public struct SnapshotOverrides: Sendable {
     replaced += other.replaced
   }
 
+  /// The writes that make these changes in the store that `view` shows.
+  ///
+  /// - Precondition: they only add to the `key` table.
+  func batch(for view: ReadView) throws(BackendError) -> WriteBatch {
+    var batch = WriteBatch()
+    for bucket in replaced {
+      try view.scan(bucket) { (key, _) throws(BackendError) in
+        batch.delete(bucket, Bytes(key))
+        return true
+      }
+    }
+    for change in changes {
+      guard let value = change.value else {
+        batch.delete(change.bucket, change.key)
+        continue
+      }
+      if change.bucket == .key,
+        let (revision, isTombstone) = change.key.withUnsafeBytes({ RevisionKey.parse($0) })
+      {
+        batch.putRecord(revision, isTombstone: isTombstone, value)
+      } else {
+        batch.put(change.bucket, change.key, value)
+      }
+    }
+    return batch
+  }
+
   /// What merges these changes into the entries of `bucket`.
   func merger(_ bucket: BackendBucket) -> Merger {
     // A snapshot continues under another WAL, so the tie neither leaves nor enters a store in one.

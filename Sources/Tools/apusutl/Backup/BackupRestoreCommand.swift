@@ -18,7 +18,10 @@ enum BackupRestoreCommand {
     FlagSpec("to-index", .int64, "0", "Raft entry to go back to, as printed for the first member"),
     FlagSpec.toggle("skip-hash-check", "do not compare the result with the cluster's hash"),
   ]
-  private static let memberFlags = RestoreCommand.flags.filter { $0.name != "skip-hash-check" }
+  private static let memberFlags =
+    RestoreCommand.flags.filter { $0.name != "skip-hash-check" } + [
+      FlagSpec.toggle("for-etcd", "create a directory on which etcd can start too; slower")
+    ]
 
   @Sendable
   private static func run(_ call: Invocation) async throws(CommandFailure) {
@@ -39,7 +42,7 @@ enum BackupRestoreCommand {
       return store
     }
     source.progress.logsStages = member != nil
-    try member?.run(replay: replay)
+    try member?.run(forEtcd: call.flags.bool("for-etcd"), replay: replay)
     if let output {
       let store = try replay(in: Path.directory(of: output.path))
       defer { withExtendedLifetime(store) {} }

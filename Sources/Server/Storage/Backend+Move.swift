@@ -1,0 +1,30 @@
+import ApusBase
+import Glibc
+import Synchronization
+
+extension Backend {
+  /// Applies `overrides` to a temporary store and renames its directory, which saves exporting and
+  /// importing it. The files are durable on return, even with `noSync`, but the new name is not.
+  /// Nothing can be written through this handle afterwards.
+  ///
+  /// - Returns: false if `place` is on another file system. The store can still be read then.
+  public func move(to place: String, with overrides: SnapshotOverrides) throws(BackendError) -> Bool
+  {
+    let batch = try overrides.batch(for: makeReadView())
+    try writer.withLock { (state) throws(BackendError) in
+      guard !state.isUnusable else { throw .unusable(file: environment.path) }
+      try write(batch, progress: nil, &state)
+      state.isUnusable = true
+    }
+    guard rename(directory, place) == 0 else {
+      guard errno == EXDEV else { throw .system(directory, "rename", errno) }
+      return false
+    }
+    for file in values.files.all.values {
+      try OwnedFile(path: "\(place)/\(file.name)", flags: O_RDONLY).sync()
+    }
+    try environment.sync()
+    try FileSystem.syncDirectory(place)
+    return true
+  }
+}
