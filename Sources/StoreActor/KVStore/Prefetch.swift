@@ -15,8 +15,8 @@ enum Prefetch {
     guard reads.count >= groupSizeMin, reads.contains(where: \.isBrief) else { return }
     var keys: [ShortKey] = []
     keys.reserveCapacity(reads.count)
-    for read in reads {
-      if case .key(let key) = read.kind { keys.append(key) }
+    for position in reads.indices {
+      if case .key(let key) = reads[position].kind { keys.append(key) }
     }
     if !keys.isEmpty { machine.kv.prefetchValues(of: keys) }
   }

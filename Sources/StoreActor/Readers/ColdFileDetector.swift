@@ -14,7 +14,8 @@ struct ColdFileDetector {
   private var coldUntil: Instant
   /// Since the last check that found none. A very slow disk allows only a few between two checks.
   private var consecutiveFaults = 0
-  private var rowsSinceFault = 0
+  /// The rows read since the files became cold, less ``warmRowsPerFault`` for each further fault.
+  private var rowBalance = 0
   /// Of the store's thread, since ``coldUntil`` last ran out.
   private var recentFaults = 0
 
@@ -28,19 +29,21 @@ struct ColdFileDetector {
   mutating func check(storeFaults count: Int, now: () -> Instant) {
     consecutiveFaults = count == 0 ? 0 : consecutiveFaults + count
     if count > 0 { recentFaults = now() < coldUntil ? recentFaults + count : consecutiveFaults }
-    note(faults: consecutiveFaults, now: now)
+    note(faults: isCold ? count : consecutiveFaults, now: now)
     guard isCold, coldUntil != .never else { return }
     let warmRows = max(recentFaults, Limits.coldPageFaults) * Self.warmRowsPerFault
-    isCold = rowsSinceFault < warmRows && now() < coldUntil
+    isCold = rowBalance < warmRows && now() < coldUntil
   }
 
   mutating func readerFetched(rows: Int, faults: Int, now: () -> Instant) {
-    rowsSinceFault += rows
+    rowBalance += rows
     note(faults: faults, now: now)
   }
 
   private mutating func note(faults count: Int, now: () -> Instant) {
     guard count >= (isCold ? 1 : Limits.coldPageFaults) else { return }
-    (isCold, coldUntil, rowsSinceFault) = (true, max(coldUntil, now() + Limits.coldTime), 0)
+    // Starting from zero again would let one fault in ten thousand rows keep the files cold for ever.
+    rowBalance = isCold ? max(0, rowBalance - count * Self.warmRowsPerFault) : 0
+    (isCold, coldUntil) = (true, max(coldUntil, now() + Limits.coldTime))
   }
 }

@@ -91,6 +91,27 @@ import Testing
     #expect(group.applied(3) == [1] && group.applied(2) == [])
   }
 
+  @Test(arguments: [false, true])
+  func onlyAnEtcdLeaderGetsAResponseToACommitIndex(isEtcd: Bool) {
+    var group = CoreGroup([1, 2, 3]) { if !isEtcd || $0.id != 1 { $0.session = $0.id } }
+    group.elect(1)
+    group.sent.removeAll()
+    propose(1, &group)
+    #expect(group.applied(2) == [1] && group.applied(3) == [1])
+    #expect(group.sent.count == (isEtcd ? 8 : 6))
+  }
+
+  @Test func aLostAcknowledgementIsRepeatedAfterAHeartbeat() {
+    var group = CoreGroup([1, 2, 3]) { $0.session = $0.id }
+    group.elect(1)
+    group.drops = { $0.kind == .appendResponse && $0.from == 3 }
+    propose(1, &group)
+    #expect(group.applied(3) == [1] && group.core(1).status.peers[2].match < group.core(1).commit)
+    group.drops = { _ in false }
+    group.tick(1)
+    #expect(group.core(1).status.peers[2].match == group.core(1).commit)
+  }
+
   private func propose(_ payload: UInt8, _ group: inout CoreGroup, at id: MemberID = 1) {
     _ = group.with(id) { $0.propose([[payload]]) }
     group.settle()

@@ -12,6 +12,17 @@ struct ColdFileDetectorTests {
     #expect(detector.isCold == isCold)
   }
 
+  @Test(arguments: [(1000, true), (9000, false)])
+  func rareFaultsDoNotKeepTheFilesCold(rowsPerFault: Int, isCold: Bool) {
+    var detector = ColdFileDetector()
+    detector.check(storeFaults: Limits.coldPageFaults) { .zero }
+    for _ in 0..<20 {
+      detector.readerFetched(rows: rowsPerFault, faults: 1) { .zero }
+      detector.check(storeFaults: 0) { .zero }
+    }
+    #expect(detector.isCold == isCold)
+  }
+
   @Test(arguments: [false, true])
   func aRelapseNeedsMoreRows(isSoon: Bool) {
     var detector = ColdFileDetector()
