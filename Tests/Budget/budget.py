@@ -1,10 +1,6 @@
-"""Instructions per operation of the hot paths, held against the budget in budget.json.
+"""Counts the work of real members for each request, and fails if it exceeds budget.json."""
 
-Instructions, unlike time, come out the same on a busy machine. valgrind counts them in two runs of different
-length, so that start-up does not matter.   budget.py PROGRAM [--write]
-"""
-
-import concurrent.futures
+import argparse
 import json
 import os
 import pathlib
@@ -12,46 +8,94 @@ import re
 import subprocess
 import sys
 
-BUDGET = pathlib.Path(__file__).parent / "budget.json"
-# Operations in the two runs.
-COUNTS = {"put": (800, 2400), "follower": (800, 2400), "txn": (800, 2400), "range": (100, 300), "watch": (4000, 20000),
-          "match": (1000, 5000), "client": (1600, 8000)}
-TOLERANCE = 1.05
+import workloads
+from harness import BUILD
+from lockstep import LockstepCluster, counts
+
+BUDGET = pathlib.Path(__file__).with_suffix(".json")
+# A count may exceed its budget by a share of it, plus an amount for each operation.
+TOLERANCE = {"instructions": (0.04, 0), "allocations": (0.04, 0.05), "system calls": (0.05, 0.05), "peer messages": (0.05, 0.01)}
+# Each sample lasts for one tick. Some ticks also hold periodic work, such as a commit of the store, so the lowest counts.
+TICK, SAMPLES = 100, 4
+LEADER, FOLLOWER, ALL = [0], [1], [0, 1, 2]
+# For a cluster with and without TLS: the workloads, their rounds in each sample, and whose work each row counts.
+WORKLOADS = {
+    True: [(workloads.updates, 50, {"update": LEADER, "update, follower": FOLLOWER})],
+    False: [(workloads.batched_puts, 1, {"put, 16 x 64": LEADER, "put, follower": FOLLOWER}),
+            (workloads.single_puts, 4, {"put, 128 x 1": LEADER}),
+            (workloads.gets, 1, {"get, 16 x 64": LEADER}),
+            (workloads.ranges, 10, {"range of 100": LEADER}),
+            (workloads.keepalives, 4, {"keepalive": LEADER}),
+            (workloads.events, 4, {"event, all members": ALL})],
+}
+# What no workload covers is counted in the program hot-paths, as the difference between two runs of these lengths.
+SYNTHETIC = {"match": (1000, 5000), "client": (1600, 8000)}
 
 
-def instructions(program, path, count):
-    done = subprocess.run(
-        ["valgrind", "--tool=callgrind", "--callgrind-out-file=/dev/null", str(program), path, str(count)],
-        capture_output=True, text=True, timeout=300, env=os.environ | {"SWIFT_DETERMINISTIC_HASHING": "1"}, check=False)
-    found = re.search(r"Collected : (\d+)", done.stderr)
-    if done.returncode != 0 or not found:
-        raise SystemExit(f"{path} {count}: {done.returncode}\n{done.stdout}{done.stderr}")
-    return int(found.group(1))
+def sample(cluster, workload, rounds):
+    """Returns the number of operations, and each member's profile."""
+    operations = []
+
+    def work():
+        for _ in range(rounds):
+            operations.append(next(workload))
+            cluster.advance(TICK // rounds)
+
+    profiles = cluster.profile(work)
+    return sum(operations), profiles
 
 
-def measure(program):
-    with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        runs = {(path, count): pool.submit(instructions, program, path, count)
-                for path, counts in COUNTS.items() for count in counts}
-        taken = {run: future.result() for run, future in runs.items()}
-    return {path: round((taken[path, more] - taken[path, few]) / (more - few)) for path, (few, more) in COUNTS.items()}
+def measure_workload(cluster, start, rounds, rows, folder):
+    cluster.disconnect()
+    workload = start(cluster)
+    next(workload)
+    # The store commits what was written, and followers tell the leader whether they have watchers.
+    cluster.rest(7)
+    next(workload)
+    samples = [sample(cluster, workload, rounds) for _ in range(SAMPLES)]
+    for row, members in rows.items():
+        profiles = [(operations, "".join(each[member] for member in members)) for operations, each in samples]
+        seen = [{kind: count / operations for kind, count in counts(profile).items()} for operations, profile in profiles]
+        if folder:
+            operations, each = samples[min(range(SAMPLES), key=lambda index, seen=seen: seen[index]["instructions"])]
+            (folder / re.sub(r"\W+", "-", row)).write_text(f"# {operations} operations\n{each[members[0]]}")
+        yield row, {kind: round(min(each[kind] for each in seen), None if kind == "instructions" else 2) for kind in TOLERANCE}
+
+
+def synthetic_instructions(path, count):
+    done = subprocess.run(["valgrind", "--tool=callgrind", "--callgrind-out-file=/dev/null", BUILD / "hot-paths", path, str(count)],
+                          capture_output=True, text=True, env=os.environ | {"SWIFT_DETERMINISTIC_HASHING": "1"}, check=False)
+    assert done.returncode == 0, done
+    return int(re.search(r"Collected : (\d+)", done.stderr)[1])
+
+
+def measure(folder):
+    for tls, each in WORKLOADS.items():
+        with LockstepCluster(tls) as cluster:
+            for workload in each:
+                yield from measure_workload(cluster, *workload, folder)
+    for path, (few, more) in SYNTHETIC.items():
+        yield path, {"instructions": (synthetic_instructions(path, more) - synthetic_instructions(path, few)) // (more - few)}
 
 
 def main():
-    program = pathlib.Path(sys.argv[1])
-    seen = measure(program)
-    if "--write" in sys.argv:
-        BUDGET.write_text(json.dumps(seen, indent=2) + "\n")
-    budget = json.loads(BUDGET.read_text())
-    failed = False
-    for path, count in seen.items():
-        if path not in budget:
-            print(f"{path:9s} {count:8,d} instructions per operation, no budget yet: --write sets it")
-            continue
-        over = count > budget[path] * TOLERANCE
-        failed |= over
-        note = "  OVER BUDGET" if over else "  well below: lower the budget" if count < budget[path] * 0.9 else ""
-        print(f"{path:9s} {count:8,d} instructions per operation, budget {budget[path]:8,d}{note}")
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--write", action="store_true", help="make the counts the new budget")
+    parser.add_argument("--profiles", type=pathlib.Path, help="an existing folder for the input of callgrind_annotate")
+    options = parser.parse_args()
+    budget, seen, failed = json.loads(BUDGET.read_text()), {}, False
+    for row, figures in measure(options.profiles):
+        seen[row] = figures
+        print(f"{row:20s}" + "".join(f"{count:9,} {kind}" for kind, count in figures.items()), flush=True)
+        for kind, allowed in {} if options.write else budget[row].items():
+            share, amount = TOLERANCE[kind]
+            if figures[kind] > allowed * (1 + share) + amount:
+                print(f"  OVER BUDGET: {allowed:,} {kind}")
+                failed = True
+            elif figures[kind] < allowed * 0.9 - amount:
+                print(f"  well below {allowed:,} {kind}: lower the budget with --write")
+    if options.write:
+        BUDGET.write_text("{\n" + ",\n".join(f'  "{row}": {json.dumps(figures)}' for row, figures in seen.items()) + "\n}\n")
     sys.exit(failed)
 
 

@@ -24,6 +24,8 @@ final class ClientPath: CallSessionOwner {
 
   func sessionHasOutput() {}
 
+  private func key(_ number: Int) -> [UInt8] { Array("budget/\(100_000 + number % 1000)".utf8) }
+
   func run(_ count: Int) throws {
     var answer = Etcdserverpb_RangeResponse()
     answer.kvs = [.with { ($0.key, $0.value) = (Data(key(0)), Data(repeating: 7, count: 256)) }]

@@ -1,0 +1,211 @@
+"""Three real members under callgrind that take turns on a simulated clock (see lockstep.c), and their clients."""
+
+import collections
+import contextlib
+import pathlib
+import re
+import shutil
+import socket
+import ssl
+import struct
+import subprocess
+import time
+
+import http2
+import protos
+from certificates import Authority, peer_flags
+from harness import BUILD, PROGRAMS, UNPACKED, Cluster, until
+
+RUN, ADVANCE, SERIALIZE, INSTRUMENT, ZERO, DUMP = range(6)
+# Only a hang takes this long, even at idle priority on a busy machine.
+PATIENCE = 1800
+WINDOW = 1 << 30
+ALLOCATORS = ("malloc", "calloc", "realloc", "posix_memalign")
+CALL = re.compile(r"^cfn=(.*)\ncalls=(\d+).*\n\S+ (\d+).*", re.MULTILINE)
+OWN_COST = re.compile(r"^[-+*\d]+ (\d+)( [1-9])?", re.MULTILINE)
+
+
+class LockstepCluster(Cluster):
+    """After the start, the first member leads."""
+
+    def __init__(self, tls):
+        scheme = "https" if tls else "http"
+        super().__init__(client_scheme=scheme, peer_scheme=scheme)
+        self.controls, self.clients, self.dumps, self.context = [], [], 0, None
+        if tls:
+            authority = Authority(self.folder / "certificates")
+            self.context = ssl.create_default_context(cafile=authority.root)
+            self.context.load_cert_chain(*authority.sign("server"))
+            self.context.set_alpn_protocols(["h2"])
+            self.flags += [*authority.server_flags("server"), "--trusted-ca-file", authority.root, "--client-cert-auth",
+                           *peer_flags(authority)]
+
+    def start(self):
+        library = self.folder / "lockstep.so"
+        subprocess.run(["cc", "-O1", "-shared", "-fPIC", "-I", UNPACKED.parent / "debian/valgrind/usr/include", "-o", library,
+                        pathlib.Path(__file__).with_suffix(".c"), "-ldl"], check=True)
+        # valgrind would take longer to read the debug information than to run all workloads.
+        PROGRAMS["apus"] = self.folder / "apus"
+        subprocess.run(["objcopy", "--strip-debug", BUILD / "apus", PROGRAMS["apus"]], check=True)
+        self.prefix = [shutil.which("valgrind"), "--tool=callgrind", "--instr-atstart=no", "--collect-systime=yes", "--vgdb=no",
+                       "--compress-strings=no", "--demangle=no", f"--callgrind-out-file={self.folder}/profile.%p"]
+        with contextlib.ExitStack() as stack:
+            listeners = [stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)) for _ in self.members]
+            for member, listener in zip(self.members, listeners):
+                listener.bind(f"{member.data}.socket")
+                listener.listen()
+                listener.setblocking(False)
+                member.environment |= {"LD_PRELOAD": str(library), "LOCKSTEP_SOCKET": listener.getsockname(),
+                                       "LOCKSTEP_PEER_PORT": str(member.peer_port), "SWIFT_DETERMINISTIC_HASHING": "1", "ETCD_IO_THREADS": "1"}
+                member.start()
+            self.controls = list(map(accept, self.members, listeners))
+
+        def is_ready():
+            self.advance(20)
+            return all("ready to serve client requests" in member.log_text() for member in self.members)
+
+        until(is_ready, PATIENCE, "cluster", interval=0.02)
+        self.tell_all(SERIALIZE)
+        self.rest(30)
+        statuses = [protos.load().rpc.StatusResponse.FromString(Client(self, member).call("Maintenance/Status", b""))
+                    for member in self.members]
+        leader = [status.header.member_id for status in statuses].index(statuses[0].leader)
+        for each in (self.members, self.controls):
+            each.insert(0, each.pop(leader))
+        self.tell_all(INSTRUMENT)
+        return self
+
+    def tell(self, index, command, argument=0):
+        """Returns whether the member has found work."""
+        self.controls[index].send(bytes([command, argument]))
+        reply = self.controls[index].recv(1)
+        assert reply, f"a member has ended:\n{self.members[index].log_text()[-3000:]}"
+        return reply[0]
+
+    def tell_all(self, command, argument=0):
+        for index in (2, 1, 0):
+            self.tell(index, command, argument)
+
+    def settle(self, done=lambda: True):
+        """Runs all members and clients until none has work. The leader gets each follower's messages separately."""
+        deadline = time.monotonic() + PATIENCE
+        while (sum(self.tell(index, RUN) for index in (0, 1, 0, 2)) + sum(client.read() for client in self.clients)
+               or not done()):
+            assert time.monotonic() < deadline, "a response is missing"
+
+    def advance(self, milliseconds):
+        self.tell_all(ADVANCE, milliseconds)
+        self.settle()
+
+    def rest(self, ticks):
+        for _ in range(ticks):
+            self.advance(100)
+
+    def disconnect(self):
+        while self.clients:
+            self.clients.pop().socket.close()
+
+    def profile(self, work):
+        """Returns each member's callgrind profile of the work."""
+        self.tell_all(ZERO)
+        work()
+        self.tell_all(DUMP)
+        self.dumps += 1
+        return [(self.folder / f"profile.{member.process.pid}.{self.dumps}").read_text() for member in self.members]
+
+
+def accept(member, listener):
+    def connection():
+        assert member.process.poll() is None, member.log_text()
+        return listener.accept()[0]
+
+    control = until(connection, PATIENCE, despite=BlockingIOError)
+    control.settimeout(PATIENCE)
+    control.recv(1)
+    return control
+
+
+def counts(profile):
+    """Reads callgrind's format (cl-format.html in valgrind's manual)."""
+    calls, instructions, entering_kernel = collections.Counter(), 0, set()
+    for block in profile.split("\nfn=")[1:]:
+        name = block.partition("\n")[0]
+        for callee, count, cost in CALL.findall(block):
+            calls[callee] += int(count)
+            instructions -= int(cost) if callee.startswith("uncounted_") else 0
+        for cost, system_calls in OWN_COST.findall(CALL.sub("", block)):
+            instructions += int(cost)
+            if system_calls and name != "syscall" and not re.search("futex|sem_post", name):
+                entering_kernel.add(name)
+    return {"instructions": instructions, "allocations": sum(calls[name] for name in ALLOCATORS),
+            "system calls": sum(calls[name] for name in entering_kernel), "peer messages": calls["count_peer_message"]}
+
+
+class Client:
+    """A gRPC connection for one method. It never blocks, because members run only between its steps."""
+
+    def __init__(self, cluster, member):
+        self.cluster, self.stream, self.input, self.bodies, self.responses = cluster, -1, bytearray(), {}, []
+        self.socket = socket.create_connection(("127.0.0.1", member.client_port))
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.socket.setblocking(False)
+        if cluster.context:
+            self.socket = cluster.context.wrap_socket(self.socket, server_hostname="localhost", do_handshake_on_connect=False)
+            until(lambda: cluster.settle() or self.socket.do_handshake() or True, PATIENCE, despite=ssl.SSLWantReadError)
+        self.socket.sendall(http2.hello(WINDOW) + http2.frame(http2.SETTINGS, 0, 0, struct.pack(">HI", 4, WINDOW)))
+        cluster.clients.append(self)
+        cluster.settle()
+
+    def headers(self, method):
+        """Opens a stream. Like gRPC's clients, it sends the fields once, and then refers to HPACK's dynamic table."""
+        self.stream += 2
+        fields = {":path": f"/etcdserverpb.{method}", ":authority": "localhost", "content-type": "application/grpc", "te": "trailers"}
+        block = b"\xc1\xc0\xbf\xbe" if self.stream > 1 else b"".join(
+            b"\x40" + http2.literal(name.encode(), value.encode())[1:] for name, value in fields.items())
+        return http2.frame(http2.HEADERS, http2.END_HEADERS, self.stream, b"\x83\x86" + block)
+
+    def data(self, message, flags):
+        return http2.frame(http2.DATA, flags, self.stream, struct.pack(">BI", 0, len(message)) + message)
+
+    def send_calls(self, method, messages):
+        self.socket.sendall(b"".join(self.headers(method) + self.data(message, http2.END_STREAM) for message in messages))
+
+    def send_on_stream(self, method, messages):
+        opening = self.headers(method) if self.stream < 0 else b""
+        self.socket.sendall(opening + b"".join(self.data(message, 0) for message in messages))
+
+    def call(self, method, message):
+        self.send_calls(method, [message])
+        return self.take(1)[0]
+
+    def take(self, count):
+        """Runs the cluster until this many responses have arrived."""
+        if len(self.responses) < count:
+            self.cluster.settle(lambda: len(self.responses) >= count)
+        taken, self.responses = self.responses, []
+        return taken
+
+    def read(self):
+        """Returns whether anything has arrived."""
+        try:
+            received = self.socket.recv(1 << 18)
+        except (BlockingIOError, ssl.SSLWantReadError):
+            return False
+        assert received, "the member has closed the connection"
+        self.input += received
+        while len(self.input) >= (end := 9 + int.from_bytes(self.input[:3], "big")):
+            self.handle(*struct.unpack_from(">BBI", self.input, 3), self.input[9:end])
+            del self.input[:end]
+        return True
+
+    def handle(self, kind, flags, stream, payload):
+        if kind == http2.DATA:
+            body = self.bodies.setdefault(stream, bytearray())
+            body += payload
+            while len(body) >= (end := 5 + int.from_bytes(body[1:5], "big")):
+                self.responses.append(bytes(body[5:end]))
+                del body[:end]
+        elif kind in (http2.SETTINGS, http2.PING) and not flags & http2.ACK:
+            self.socket.sendall(http2.frame(kind, http2.ACK, 0, payload if kind == http2.PING else b""))
+        elif kind == http2.RESET or (kind == http2.HEADERS and flags & http2.END_STREAM):
+            assert stream in self.bodies, f"a call has failed: {payload}"
