@@ -12,7 +12,6 @@ import platform
 import resource
 import statistics
 import subprocess
-import tempfile
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Any
@@ -25,7 +24,6 @@ import measure_beside
 import measure_failover
 import measure_outages
 import measure_slow
-from certificates import Authority
 from figures import Figures
 from harness import PROGRAMS, ROOT, Cluster
 from load import (
@@ -42,6 +40,7 @@ from load import (
     settle,
     varint,
 )
+from measure_kubernetes import kubernetes, tls
 
 FIGURES = ROOT / ".build" / "benchmarks.json"
 
@@ -111,18 +110,6 @@ def take_turns(clusters: dict[str, Cluster], workloads: dict[str, list[str]], ro
         rates = (f"{name} {statistics.median(each['rate'] for each in of):,.0f}/s" for name, of in figures[workload].items())
         print(f"  {workload}: {', '.join(rates)}", flush=True)
     return figures
-
-
-@contextlib.contextmanager
-def tls(asks_clients: bool) -> Iterator[Figures]:
-    """Settings of a cluster whose members show each other certificates."""
-    with tempfile.TemporaryDirectory() as folder:
-        authority = Authority(folder)
-        authority.sign("any", names="IP:127.0.0.1,IP:127.0.0.2,IP:127.0.0.3")
-        flags = [flag for side in ("", "peer-") for flag in authority.server_flags("any", prefix=side)]
-        for side in ("", "peer-") if asks_clients else ("peer-",):
-            flags += [f"--{side}trusted-ca-file={authority.root}", f"--{side}client-cert-auth"]
-        yield {"access": authority.ctl_flags("any"), "flags": flags, "client_scheme": "https", "peer_scheme": "https"}
 
 
 def idle(kinds: Sequence[str], seconds: int = 20) -> Figures:
@@ -211,7 +198,7 @@ def failover(kind: str) -> Figures:
 
 
 # Each returns the rows of one table of the page, as measure_beside.py describes.
-PAGE_TABLES = (failover, measure_slow.slow_member, measure_beside.maintenance_once, measure_beside.few_neighbours)
+PAGE_TABLES = (kubernetes, failover, measure_slow.slow_member, measure_beside.maintenance_once, measure_beside.few_neighbours)
 
 
 class Run:

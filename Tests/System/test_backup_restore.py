@@ -84,9 +84,43 @@ def restore_member(url, member, *flags):
 @pytest.mark.parametrize("kind", ["apus", "etcd35"])
 def test_a_data_directory_is_restored_in_one_command(story, kind):
     cluster = Cluster((kind,))
-    restore_member(story.url, cluster.members[0])
+    [member] = cluster.members
+    restore_member(story.url, member, *([] if kind == "apus" else ["--for-etcd"]))
+    assert member.store_tree.exists() == (kind == "apus") != (member.data / "member/snap/db").exists()
     with cluster:
         assert held(cluster) == story.after.state
+
+
+def test_a_store_is_restored_from_a_work_directory_on_another_file_system(story):
+    cluster = Cluster(("apus",))
+    restore_member(story.url, cluster.members[0], "--work-dir=/dev/shm", "--bump-revision=1000", "--mark-compacted")
+    with cluster:
+        assert revision(cluster) == story.after.point["revision"] + 1000
+
+
+def test_a_moved_store_keeps_large_values_and_runs_only_with_its_own_wal(tmp_path):
+    url, values = f"file://{tmp_path}/backup", ["a" * 50_000, "b" * 50_000]
+    with Cluster(("apus",), token="etcd-cluster") as cluster:
+        [member] = cluster.members
+        cluster.ctl("put", "in the snapshot", values[0], check=True)
+        member.stop()
+        member.flags = [f"--backup-to={url}"]
+        member.start().wait_ready()
+        wait_archived(member, url)
+        cluster.ctl("put", "in the tail", values[1], check=True)
+        wait_archived(member, url)
+        member.stop()
+        shutil.move(member.data, tmp_path / "old")
+        restore_member(url, member)
+        assert sum(file.stat().st_size for file in member.store_tree.parent.glob("*.packed")) == len(values[1])
+
+        member.flags = [f"--wal-dir={tmp_path}/old/member/wal"]
+        assert member.start().process.wait(60) == 1 and "no record of the run" in member.log_since_start()
+        member.kind, member.flags = "etcd35", []
+        assert member.start().process.wait(60) != 0, "etcd must not serve an empty store"
+        member.kind = "apus"
+        member.start().wait_ready()
+        assert cluster.ctl("get", "in", "--prefix", "--print-value-only").stdout.split() == values
 
 
 def test_members_reach_the_same_point_or_notice(story):
