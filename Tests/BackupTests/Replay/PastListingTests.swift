@@ -21,7 +21,9 @@ private final class ExpiredFolders: BackupTarget {
   }
 
   func open(_ name: String) throws(TargetError) -> any ObjectReader { throw .init(.refused, name) }
-  func create(_ name: String) throws(TargetError) -> any ObjectWriter { throw .init(.refused, name) }
+  func create(_ name: String) throws(TargetError) -> any ObjectWriter {
+    throw .init(.refused, name)
+  }
   func delete(_ name: String) throws(TargetError) { throw .init(.refused, name) }
   func cancel() {}
 }
