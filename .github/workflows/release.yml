@@ -35,12 +35,12 @@ jobs:
       - run: packaging/build-release "$GITHUB_REF_NAME" release
       - run: ${{ matrix.tests }}
       - if: matrix.architecture == 'x86_64'
-        run: scripts/test extended -k test_tarball.py
+        run: scripts/test extended -k 'test_tarball.py or test_etcd_shape.py'
       - name: Write to the tarball's member
         timeout-minutes: 2
         run: |
           mkdir unpacked && cd unpacked
-          tar -xf ../release/*.tar.gz --strip-components=1
+          tar -xf ../release/apus*.tar.gz --strip-components=1
           bin/apus &
           bin/apusctl --command-timeout=30s put key value
           kill $!
@@ -65,9 +65,9 @@ jobs:
           mkdir release
           for folder in built/*; do
             (cd "$folder" && sha256sum --check SHA256SUMS)
-            cp "$folder"/apus* release
+            cp "$folder"/{apus,etcd}* release
           done
-          (cd release && sha256sum apus* >SHA256SUMS)
+          (cd release && sha256sum apus* etcd* >SHA256SUMS)
           awk -v version="${GITHUB_REF_NAME#v}" '/^## / { inside = $2 == version; next } inside' CHANGELOG.md >notes.md
           test -s notes.md
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --draft --notes-file notes.md release/*
@@ -86,21 +86,24 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
       - run: sha256sum --check --ignore-missing SHA256SUMS
-      - name: Push all architectures under one tag
+      - name: Push all architectures of each image under one tag
         env:
           IMAGE: ${{ vars.IMAGE }}
           REGISTRY_USER: ${{ vars.REGISTRY_USER || github.actor }}
           REGISTRY_TOKEN: ${{ secrets.REGISTRY_TOKEN || github.token }}
         run: |
-          version=${GITHUB_REF_NAME#v}
-          tag=${IMAGE:?set the repository variable IMAGE to REGISTRY/OWNER/NAME}:$version
+          : "${IMAGE:?set the repository variable IMAGE to REGISTRY/OWNER/NAME}"
           printenv REGISTRY_TOKEN | docker login --username "$REGISTRY_USER" --password-stdin "${IMAGE%%/*}"
-          pushed=()
-          for architecture in x86_64 aarch64; do
-            [ -e "apus-$version-$architecture-image.tar" ] || continue
-            pushed+=("$tag-$architecture")
-            docker load --input "apus-$version-$architecture-image.tar"
-            docker tag "apus:$version" "$tag-$architecture"
-            docker push "$tag-$architecture"
+          for file in apus-*-x86_64-image.tar; do
+            tag=${file#apus-}
+            tag=${tag%-x86_64-image.tar}
+            pushed=()
+            for architecture in x86_64 aarch64; do
+              [ -e "apus-$tag-$architecture-image.tar" ] || continue
+              pushed+=("$IMAGE:$tag-$architecture")
+              docker load --input "apus-$tag-$architecture-image.tar"
+              docker tag "apus:$tag" "$IMAGE:$tag-$architecture"
+              docker push "$IMAGE:$tag-$architecture"
+            done
+            docker buildx imagetools create --tag "$IMAGE:$tag" "${pushed[@]}"
           done
-          docker buildx imagetools create --tag "$tag" "${pushed[@]}"

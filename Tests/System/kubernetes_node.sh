@@ -20,7 +20,7 @@ ip address add "$GATEWAY/16" dev pods
 ip route add 10.96.0.0/16 dev pods
 rm -f /etc/resolv.conf
 printf 'nameserver %s\nsearch cluster.local\noptions ndots:5\n' "$GATEWAY" > /etc/resolv.conf
-mkdir cni pods
+mkdir -p cni pods /etc/kubernetes/manifests
 cat > cni/pods.conflist <<EOF
 {"cniVersion": "0.4.0", "name": "pods", "plugins": [{"type": "bridge", "bridge": "pods", "isDefaultGateway": true, "hairpinMode": true,
   "ipam": {"type": "host-local", "subnet": "10.244.0.0/16"}}]}
@@ -66,6 +66,7 @@ syncFrequency: 10s
 clusterDNS: [$GATEWAY]
 clusterDomain: cluster.local
 resolvConf: ""
+staticPodPath: /etc/kubernetes/manifests
 podLogsDir: $PWD/pods
 volumePluginDir: /var/lib/volume-plugins
 EOF
@@ -87,7 +88,7 @@ kube-proxy --kubeconfig="$KUBECONFIG" --hostname-override=node --conntrack-max-p
 coredns > coredns.log 2>&1 &
 kube-scheduler --kubeconfig="$KUBECONFIG" --leader-elect=false --secure-port=0 2> scheduler.log &
 kube-controller-manager --kubeconfig="$KUBECONFIG" --leader-elect=false --secure-port=0 --flex-volume-plugin-dir=/var/lib/volume-plugins \
-  --controllers=statefulset,serviceaccount,endpointslice,persistentvolume-binder,pvc-protection,garbagecollector,disruption,nodelifecycle \
+  --controllers=statefulset,job,serviceaccount,endpointslice,persistentvolume-binder,pvc-protection,garbagecollector,disruption,nodelifecycle \
   2> controllers.log &
 
 kubectl create -f - <<EOF

@@ -197,6 +197,33 @@ def kubernetes(request, image, tmp_path):
         assert "restarting failed container" not in host.run("kubectl get events --all-namespaces")
 
 
+def test_the_restore_of_a_static_pod(kubernetes):
+    """One node, with the mounts and the TLS flags of kubeadm's manifest."""
+    Authority(kubernetes.work / "pki").sign("server", names="IP:10.0.1.10")
+    client, peer = "https://10.0.1.10:2379", "https://10.0.1.10:2380"
+    tls = ("cert-file=/pki/server.pem", "key-file=/pki/server.key", "trusted-ca-file=/pki/ca.pem", "client-cert-auth")
+    command = ["etcd", "--name=n1", "--data-dir=/var/lib/etcd", f"--listen-client-urls={client}", f"--advertise-client-urls={client}",
+               f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=n1={peer}",
+               *(f"--{port}{flag}" for port in ("", "peer-") for flag in tls)]
+    container = {"name": "etcd", "image": kubernetes.run("echo apus:$VERSION").strip(), "command": command,
+                 "volumeMounts": [{"name": "data", "mountPath": "/var/lib/etcd"}, {"name": "pki", "mountPath": "/pki"}]}
+    volumes = [{"name": "data", "hostPath": {"path": "/var/lib/etcd"}}, {"name": "pki", "hostPath": {"path": "/run/work/pki"}}]
+    (kubernetes.work / "etcd.yaml").write_text(json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "etcd"},
+                                                           "spec": {"hostNetwork": True, "containers": [container], "volumes": volumes}}))
+    ctl = f"etcdctl --endpoints={client} --cacert=pki/ca.pem --cert=pki/server.pem --key=pki/server.key"
+    kubernetes.run("chown root: /var/lib/etcd; cp etcd.yaml /etc/kubernetes/manifests")
+    kubernetes.wait_for(f"{ctl} put key saved", "OK")
+    kubernetes.run(f"{ctl} snapshot save backup.db; {ctl} put key later")
+
+    stop, restore = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/deploy/kubernetes.md").read_text(), re.DOTALL)
+    kubernetes.run(stop)
+    until(lambda: "RUNNING" not in kubernetes.run("sleep 1; ctr -n k8s.io task list"), 120, "end of the pod")
+    kubernetes.run(re.sub(r",n2=\S+", "", restore))
+    kubernetes.run("mv /etc/kubernetes/stopped/* /etc/kubernetes/manifests")
+    kubernetes.wait_for(f"{ctl} get key", "saved")
+    assert json.loads(kubernetes.run(f"{ctl} put key new -w json"))["header"]["revision"] > 1_000_000_000
+
+
 def test_an_upgrade_while_dns_returns_old_addresses(kubernetes):
     kubernetes.deploy("")
     with kubernetes.writing():

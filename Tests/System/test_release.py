@@ -49,10 +49,11 @@ def test_the_workflows():
 def test_every_package_has_the_version_the_commit_and_the_alerts(tmp_path):
     folder = tmp_path / "release"
     output(ROOT / "packaging/build-release", f"v{VERSION}", folder, env=os.environ | {"APUS_BUILD": str(BUILD)})
-    assert output("sha256sum", "--check", "SHA256SUMS", cwd=folder).count(VERSION) == 6
+    assert output("sha256sum", "--check", "SHA256SUMS", cwd=folder).count(VERSION) == 7
+    assert " etcd-v3." in (folder / "SHA256SUMS").read_text()
     output("sh", "-ec", """mkdir tarball chart layers image
-        tar -xf *.tar.gz -C tarball --strip-components=1; tar -xf *.tgz -C chart; dpkg-deb -x *.deb deb
-        tar -xf *-image.tar -C layers; tar -xf layers/*.tar -C image; tar -xf *-symbols.tar.xz""", cwd=folder)
+        tar -xf apus*.tar.gz -C tarball --strip-components=1; tar -xf *.tgz -C chart; dpkg-deb -x *.deb deb
+        tar -xf apus-[0-9]*-image.tar -C layers; tar -xf layers/*.tar -C image; tar -xf *-symbols.tar.xz""", cwd=folder)
     for program in ("tarball/bin/apus", "deb/usr/bin/apus", "image/usr/lib/apus/apus"):
         assert output(folder / program, "--version") == output(BUILD / "apus", "--version")
         build_id = output("readelf", "--notes", folder / program).partition("Build ID: ")[2].split()[0]

@@ -27,13 +27,13 @@ static void hand_on_access(void) {
 }
 
 // A pod's `command` or a shell may start a member without the entry point. The settings of Bitnami's image must not be
-// ignored then, because the member would be open or empty.
+// ignored then, because the member would be open or empty. BITNAMI_MOUNT is a folder that only a mount creates.
 static int needs_entry_point(const char *path) {
   const char *slash = strrchr(path, '/');
   const char *name = slash ? slash + 1 : path;
   if ((strcmp(name, "apus") != 0 && strcmp(name, "etcd") != 0) || getenv("APUS_CONTAINER")) return 0;
   return getenv("ETCD_ROOT_PASSWORD") || getenv("ETCD_ROOT_PASSWORD_FILE") || getenv("ALLOW_NONE_AUTHENTICATION") ||
-         getenv("ALLOW_NONE_AUTHENTICATION_FILE") || access("/bitnami", F_OK) == 0 || access("/opt/bitnami", F_OK) == 0;
+         getenv("ALLOW_NONE_AUTHENTICATION_FILE") || access("/bitnami", F_OK) == 0 || access(BITNAMI_MOUNT, F_OK) == 0;
 }
 
 int main(int argc, char **argv) {
