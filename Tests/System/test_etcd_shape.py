@@ -54,6 +54,17 @@ def test_the_way_back_is_only_a_default(tarball, tmp_path, command, version):
             until curl -s http://127.0.0.1:2379/version | grep 'etcdcluster":"3.[1-9]'; do kill -0 $!; sleep 0.2; done""")
 
 
+def test_a_pod_of_bitnamis_chart_serves_while_the_others_do_not(image, tmp_path):
+    """As the first process, the entry point adopts the loop that asks the others, and must not wait for it."""
+    (tmp_path / "volume").mkdir()
+    os.chown(tmp_path / "volume", 1001, 0)
+    variables = {"ETCD_ON_K8S": "yes", "ETCD_ROOT_PASSWORD": "pw", "ETCD_NAME": "a", "ETCD_ADVERTISE_CLIENT_URLS": "http://127.0.0.1:2379",
+                 "ETCD_LISTEN_CLIENT_URLS": "http://127.0.0.1:2379", "ETCD_INITIAL_ADVERTISE_PEER_URLS": "http://127.0.0.1:2380"}
+    for more in ({}, {"ETCD_INITIAL_CLUSTER": "a=http://127.0.0.1:2380,b=http://127.0.0.2:2380"}):
+        with Container(image, tmp_path, variables=variables | more, mounts={"/bitnami/etcd": tmp_path / "volume"}, restricted=True) as container:
+            assert "is healthy" in container.eventually("/opt/bitnami/scripts/etcd/healthcheck.sh")
+
+
 def test_a_pod_with_the_command_of_etcd_and_a_volume_of_root(image, tmp_path):
     (tmp_path / "data").mkdir(mode=0o700)
     with Container(image, tmp_path, mounts={"/data": tmp_path / "data"}).entry("/usr/local/bin/etcd", "--data-dir=/data") as container:
