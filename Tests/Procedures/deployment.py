@@ -92,6 +92,7 @@ class Deployment(Cluster):
         super().__init__(kinds=(), flags=["--heartbeat-interval=50", "--election-timeout=500"])
         self.kind, self.timeout = kind, timeout
         self.data: Data = {}
+        self.environment: dict[str, str] = {}
         self.numbers = itertools.count(1)
         # The members that should be running, each with the earliest time of its next restart.
         self.supervised: dict[Member, float] = {}
@@ -121,6 +122,7 @@ class Deployment(Cluster):
 
     def boot(self, *members: Member) -> None:
         for member in members:
+            member.environment |= self.environment
             member.start()
             self.supervised[member] = time.monotonic() + RESTART_DELAY
 
@@ -164,6 +166,24 @@ class Deployment(Cluster):
     def require(condition: bool, complaint: str) -> None:
         if not condition:
             raise NotYet(complaint)
+
+    def open_way_back(self) -> None:
+        """Brings a cluster of Apus to version 3.5, as the manual describes."""
+        if "ETCD_COMPATIBLE_WITH" not in self.environment:
+            self.environment["ETCD_COMPATIBLE_WITH"] = "auto"
+            for member in self.members:
+                self.shut_down(member)
+                self.boot(member)
+                self.expect(member, self.data)
+
+        def lower() -> None:
+            for version in ("3.6", "3.5"):
+                with contextlib.suppress(NotYet):
+                    call(self.members[0], "maintenance/downgrade", action="ENABLE", version=version)
+            stored = {call(member, "maintenance/status")["storageVersion"] for member in self.members}
+            self.require(stored == {"3.5.0"}, f"the storage versions are {stored}")
+
+        self.retry(lower)
 
     # Membership. A request that timed out may have taken effect, so each attempt begins with the list.
 

@@ -26,6 +26,7 @@ NAMED = {
     "kops-restore": "found rebuild",
     "pacemaker-forces-twice": "found:size=2 force force",
     "first-member-returns-empty": "found:how=grown lose_disk",
+    "rollback-after-a-restore": "found:way_back=open,snapshots=often restore_one swap:how=power-cut",
     "rehearsal": "found rehearse",
     "rehearsal-of-a-forced-member": "found force rehearse:original=stopped",
 }

@@ -8,8 +8,9 @@ from collections.abc import Callable
 from typing import Literal
 
 from harness import Member
+from swaps import Traffic
 
-from .deployment import FORCE, Backup, Deployment, call, copy_directory, encode, member_list
+from .deployment import FORCE, Backup, Deployment, Failure, call, copy_directory, encode, member_list
 
 YesNo = Literal["no", "yes"]
 SameOrNew = Literal["same", "new"]
@@ -22,7 +23,8 @@ Others = Literal["down", "running", "return"]
 
 
 def found(site: Deployment, size: Literal["3", "2"] = "3", how: Literal["static", "grown"] = "static",
-          strict: YesNo = "no", snapshots: Literal["rare", "often"] = "rare") -> None:
+          strict: YesNo = "no", snapshots: Literal["rare", "often"] = "rare",
+          way_back: Literal["closed", "open"] = "closed") -> None:
     """Creates the cluster. The first member of a grown cluster goes on listing only itself.
 
     The strict check refuses membership changes until the members have been connected for 5 s. Automation retries,
@@ -34,6 +36,8 @@ def found(site: Deployment, size: Literal["3", "2"] = "3", how: Literal["static"
         site.flags.append("--strict-reconfig-check=false")
     if snapshots == "often":
         site.flags.append("--snapshot-count=10")
+    if way_back == "open":
+        site.environment["ETCD_COMPATIBLE_WITH"] = "auto"
     hosts = [site.host(f"m{number + 1}") for number in range(int(size))]
     site.members = hosts[:1] if how == "grown" else hosts[:]
     for member in site.members:
@@ -54,6 +58,27 @@ def restart(site: Deployment, member: Member, how: Literal["power-cut", "rolling
         site.shut_down(each)
         site.boot(each)
         site.verify()
+
+
+def swap(site: Deployment, member: Member, how: Literal["stop", "kill", "power-cut"] = "kill") -> None:
+    """Under load, runs etcd on a member's directory, and then its former program. A power cut kills all members."""
+    if site.kind == "apus":
+        site.open_way_back()
+    with Traffic(site.members) as traffic:
+        for kind in ("etcd35" if site.kind == "apus" else site.kind, site.kind):
+            traffic.wait_for(12)
+            down = site.members if how == "power-cut" else [member]
+            # etcd 3.5.1 can lose an entry if it is killed (etcd-io/etcd#13766).
+            if how == "stop" or member.kind != "apus":
+                site.shut_down(member)
+            site.crash(*down)
+            member.kind = kind
+            site.boot(*down)
+            site.verify()
+    try:
+        traffic.check(site.members)
+    except AssertionError as error:
+        raise Failure(f"the members differ after the swap: {error}") from error
 
 
 def leave(site: Deployment, member: Member, role: Role = "learner") -> None:
@@ -310,6 +335,6 @@ def _regrow(site: Deployment, abandoned: list[Member], others: Others, role: Rol
 
 RECOVERIES: list[Callable[..., None]] = [
     restart, leave, replace, move, lose_disk, roll_back, force, reset, restore_one, restore_all, restore_and_replay,
-    rebuild, rehearse]
+    rebuild, rehearse, swap]
 # These need a quorum while one member is down.
 NEED_THREE = [replace, move, lose_disk]

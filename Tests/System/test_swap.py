@@ -104,6 +104,10 @@ def test_etcd_starts_from_a_received_snapshot(etcd):
             late.start().wait_log("applied snapshot", PATIENCE)
             traffic.wait_for(10)
             late.kill()
+        if etcd == "etcd35":
+            # 3.5.1 panics once after it has moved any received snapshot into place. 3.5.2 has corrected `NewServer`.
+            late.kind = etcd
+            late.start().wait_log("recovered v3 backend from snapshot", PATIENCE)
         for kind in (etcd, "apus"):
             swap(late, kind)
             traffic.check(cluster.members)
@@ -139,7 +143,7 @@ def test_the_store_is_never_used_after_another_program_has_touched_the_database(
         swap(member, "apus")
         assert "taking over" not in member.log_since_start()
         member.stop()
-        assert apusutl("check", "--data-dir", member.data).returncode == 0
+        assert apusutl("check", member.data).returncode == 0
         subprocess.run([ETCDUTL, "defrag", "--data-dir", member.data], capture_output=True, check=True)
         swap(member, "apus")
         assert "taking over" in member.log_since_start()
