@@ -12,17 +12,24 @@ import subprocess
 import time
 
 import http2
-import protos
 from certificates import Authority, peer_flags
 from harness import BUILD, PROGRAMS, UNPACKED, Cluster, until
+
+import protos
 
 RUN, ADVANCE, SERIALIZE, INSTRUMENT, ZERO, DUMP = range(6)
 # Only a hang takes this long, even at idle priority on a busy machine.
 PATIENCE = 1800
 WINDOW = 1 << 30
-ALLOCATORS = ("malloc", "calloc", "realloc", "posix_memalign")
+# System calls are counted by glibc's functions, because callgrind's own count cannot leave out those of lockstep.c.
+COUNTED_CALLS = {
+    "allocations": "malloc|calloc|realloc|posix_memalign",
+    "system calls": "getppid|p?readv?|pwritev?|writev|eventfd_write|(recv|send)(from|to|msg)?|poll|epoll_ctl|[gs]etsockopt|ioctl|fcntl|"
+                    "f(data)?sync|fallocate|ftruncate|lseek|open(at)?|close|access|fstatat|f?statfs|getrusage|getpid|getrandom|madvise",
+    "peer messages": "count_peer_message",
+}
 CALL = re.compile(r"^cfn=(.*)\ncalls=(\d+).*\n\S+ (\d+).*", re.MULTILINE)
-OWN_COST = re.compile(r"^[-+*\d]+ (\d+)( [1-9])?", re.MULTILINE)
+OWN_COST = re.compile(r"^[-+*\d]+ (\d+)", re.MULTILINE)
 
 
 class LockstepCluster(Cluster):
@@ -47,7 +54,7 @@ class LockstepCluster(Cluster):
         # valgrind would take longer to read the debug information than to run all workloads.
         PROGRAMS["apus"] = self.folder / "apus"
         subprocess.run(["objcopy", "--strip-debug", BUILD / "apus", PROGRAMS["apus"]], check=True)
-        self.prefix = [shutil.which("valgrind"), "--tool=callgrind", "--instr-atstart=no", "--collect-systime=yes", "--vgdb=no",
+        self.prefix = [shutil.which("valgrind"), "--tool=callgrind", "--instr-atstart=no", "--vgdb=no",
                        "--compress-strings=no", "--demangle=no", f"--callgrind-out-file={self.folder}/profile.%p"]
         with contextlib.ExitStack() as stack:
             listeners = [stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)) for _ in self.members]
@@ -127,18 +134,13 @@ def accept(member, listener):
 
 def counts(profile):
     """Reads callgrind's format (cl-format.html in valgrind's manual)."""
-    calls, instructions, entering_kernel = collections.Counter(), 0, set()
-    for block in profile.split("\nfn=")[1:]:
-        name = block.partition("\n")[0]
-        for callee, count, cost in CALL.findall(block):
-            calls[callee] += int(count)
-            instructions -= int(cost) if callee.startswith("uncounted_") else 0
-        for cost, system_calls in OWN_COST.findall(CALL.sub("", block)):
-            instructions += int(cost)
-            if system_calls and name != "syscall" and not re.search("futex|sem_post", name):
-                entering_kernel.add(name)
-    return {"instructions": instructions, "allocations": sum(calls[name] for name in ALLOCATORS),
-            "system calls": sum(calls[name] for name in entering_kernel), "peer messages": calls["count_peer_message"]}
+    calls, instructions = collections.Counter(), sum(map(int, OWN_COST.findall(CALL.sub("", profile))))
+    for callee, count, cost in CALL.findall(profile):
+        calls[callee] += int(count)
+        instructions -= int(cost) if callee.startswith("uncounted_") else 0
+    return {"instructions": instructions} | {
+        kind: sum(count for name, count in calls.items() if re.fullmatch(f"(?:{pattern})(?:64)?(?:@.*)?", name))
+        for kind, pattern in COUNTED_CALLS.items()}
 
 
 class Client:

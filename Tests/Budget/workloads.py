@@ -2,8 +2,9 @@
 
 import random
 
-import protos
 from lockstep import Client
+
+import protos
 
 rpc = protos.load().rpc
 KEYS = 1024
