@@ -199,7 +199,7 @@ let package = Package(
         "ApusBase", "ApusObservability", "ApusConfiguration", "RaftActor", "StoreActor",
         "ApusPeerTransport",
       ],
-      path: "Sources/Server/Autopilot", swiftSettings: settings + unoptimised),
+      path: "Sources/Server/Autopilot", swiftSettings: settings),
     // How a process becomes a member: it founds, joins, rejoins, restarts or is forced.
     .target(
       name: "ApusBootstrap",

@@ -73,18 +73,17 @@ public final class Inbox<Message: Sendable>: InboxDrain, Sendable {
   /// Makes `actor` the receiver, without retaining it.
   ///
   /// This does what `assumeIsolated` does (the standard library's ExecutorAssertions.swift), but
-  /// without its three allocations for each batch, and with one check of the executor instead of three.
+  /// checks the executor only once, which saves three checks and three allocations for each batch.
   @inlinable
   public func connect<Target: Actor>(
     to actor: Target, on executor: any ActorExecutor,
     handler: @escaping @Sendable (isolated Target, inout ContiguousArray<Message>) -> Void
   ) {
+    executor.execute { [weak actor] in actor?.preconditionIsolated() }
     typealias Unchecked = @Sendable (Target, inout ContiguousArray<Message>) -> Void
     let handle = unsafeBitCast(handler, to: Unchecked.self)
     connect(to: executor) { [weak actor] batch in
-      guard let actor else { return }
-      actor.preconditionIsolated()
-      handle(actor, &batch)
+      if let actor { handle(actor, &batch) }
     }
   }
 

@@ -148,7 +148,10 @@ class Client:
 
     def __init__(self, cluster, member):
         self.cluster, self.stream, self.input, self.bodies, self.responses = cluster, -1, bytearray(), {}, []
-        self.socket = socket.create_connection(("127.0.0.1", member.client_port))
+        self.socket = socket.socket()
+        # The kernel would otherwise size the window by timing, and with it the member's writes.
+        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 17)
+        self.socket.connect(("127.0.0.1", member.client_port))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.socket.setblocking(False)
         if cluster.context:

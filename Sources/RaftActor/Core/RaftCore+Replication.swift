@@ -98,6 +98,7 @@ extension RaftCore {
   /// - Parameter entries: from the member's next index on.
   mutating func sendAppend(_ entries: [Entry], previousTerm: Term, to slot: Int) {
     let previous = members[slot].next - 1
+    outNow.reserveCapacity(members.count)
     let bytes = entries.reduce(0) { $0 + RaftLog.bytes(of: $1) }
     send(
       Message(

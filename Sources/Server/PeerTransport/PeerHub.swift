@@ -151,7 +151,7 @@ final class PeerHub {
         throw error
       }
     }
-    loop.onTurnEnd { [weak self] in self?.endTurn() }
+    loop.onTurnEnd { self.endTurn() }
     let timer = LoopTimer(loop: loop) { [weak self] in self?.tick() }
     timer.schedule(
       after: Self.tickInterval, every: Self.tickInterval)

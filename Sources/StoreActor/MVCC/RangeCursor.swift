@@ -116,6 +116,7 @@ public struct RangeCursor: Sendable {
   }
 
   /// Counts a row without keeping it.
+  @inline(__always)
   mutating func addLength(_ byteCount: Int) {
     rowsRead += 1
     rowBytes += FieldSize.content(byteCount)

@@ -75,6 +75,11 @@ public struct FieldOutput {
 
   @usableFromInline
   mutating func longVarint(_ value: UInt64) {
+    // The lengths of most values take two bytes.
+    if value < 0x4000 {
+      let pair = UInt16(truncatingIfNeeded: value & 0x7f | 0x80 | (value >> 7) << 8)
+      return take(2).storeBytes(of: pair.littleEndian, as: UInt16.self)
+    }
     var (next, rest) = (take(ProtobufWriter.varintCount(value)), value)
     while rest >= 0x80 {
       next.storeBytes(of: UInt8(truncatingIfNeeded: rest) | 0x80, as: UInt8.self)

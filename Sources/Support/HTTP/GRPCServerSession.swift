@@ -20,22 +20,22 @@ public final class GRPCServerSession: HTTP2Session {
   @exclusivity(unchecked) public private(set) var queuedBytes = 0
   /// What the client may send on a stream before the owner has widened its window.
   @exclusivity(unchecked) public private(set) var firstWindowBytes: Int
-  private(set) var now = Instant.zero
+  @exclusivity(unchecked) private(set) var now = Instant.zero
   /// The header block of which a part has arrived, from one ``receive(_:now:)`` to the next.
-  private var incompleteHeaders: IncomingHeaders?
+  @exclusivity(unchecked) private var incompleteHeaders: IncomingHeaders?
   @exclusivity(unchecked) private var headerBlocks: HeaderBlockReader
   /// The header block that is being read is too large for its request.
   private var isBlockTooLarge = false
   /// Accounts for ``headerBlocks``.
-  private var headerPermit: Permit
+  @exclusivity(unchecked) private var headerPermit: Permit
   var emptyFrames = 0
   private var lastRoute = 0
   @exclusivity(unchecked) private var pingPolicy: PingPolicy
   @exclusivity(unchecked) private var resets: TokenBucket
   private var refusals: TokenBucket
-  private var keepalive: Keepalive?
-  private var writable: [ServerCall] = []
-  var compressing = FirstInFirstOut<ServerCall>()
+  @exclusivity(unchecked) private var keepalive: Keepalive?
+  @exclusivity(unchecked) private var writable: [ServerCall] = []
+  @exclusivity(unchecked) var compressing = FirstInFirstOut<ServerCall>()
   /// Plain HTTP streams that were answered before their request ended, and when to reset them. The
   /// reset is delayed, because clients such as curl would otherwise miss the response.
   private var unread: [(stream: Int32, until: Instant)] = []

@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusObservability
+import ApusScheduling
 import EtcdAPI
 import RaftActor
 import StoreActor
@@ -40,9 +41,8 @@ final class PendingRequests {
   func answer(_ reply: StoreReply, to waiter: Waiter) {
     switch (waiter, reply.outcome) {
     case (.call(let call), .message(let first)):
-      if !reply.rest.isEmpty {
-        countLongRead(bytes: reply.rest.reduce(first.count) { $0 + $1.count }, of: call)
-      }
+      let bytes = reply.rest.reduce(first.count) { $0 + $1.count }
+      if bytes > Limits.sliceBytes { countLongRead(bytes: bytes, of: call) }
       call.reply(first, rest: reply.rest)
     case (_, .message(let first)) where !reply.rest.isEmpty:
       waiter.answer(.message(Bytes(joining: [first] + reply.rest)))

@@ -57,7 +57,7 @@ final class Call {
   @exclusivity(unchecked) var showsToken = false
   /// Whether a JSON gateway has relayed the call.
   @exclusivity(unchecked) var isRelayed = false
-  private var isTimeNoted = false
+  @exclusivity(unchecked) private var isTimeNoted = false
   /// Its request waits until this member has caught up; what arrives behind it waits as well.
   @exclusivity(unchecked) var isParked = false
   var hasCaughtUp = false

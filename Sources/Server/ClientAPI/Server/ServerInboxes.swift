@@ -47,7 +47,8 @@ public struct ServerInboxes: Sendable {
   }
 
   private func share(_ replies: StoreReplies) {
-    let shares = inboxes.count > 1 ? replies.split(in: inboxes.count, by: owner) : [replies]
+    if inboxes.count == 1, !replies.isEmpty { return inboxes[0].send(.replies(replies)) }
+    let shares = replies.split(in: inboxes.count, by: owner)
     for (inbox, share) in zip(inboxes, shares) where !share.isEmpty { inbox.send(.replies(share)) }
   }
 

@@ -60,7 +60,11 @@ struct WindowPolicy: ~Copyable {
 
   mutating func account(of client: ClientIdentity) -> Account {
     if let latest, latest.client == client { return latest }
-    let account = accounts[client] ?? Account(client, member)
+    if let known = accounts[client] {
+      latest = known
+      return known
+    }
+    let account = Account(client, member)
     (accounts[client], latest) = (account, account)
     return account
   }

@@ -34,20 +34,21 @@ final class ReadQueue: StoreJob {
   private let readers: ReaderPool
   private let longReads: LongReads
   private let leases: LeaseKeeper
+  // Exclusivity checks are off for what every batch looks at. No access serves a read.
   /// Reads that wait for an entry, in the order of their arrival.
-  private var awaitingEntry: [(reads: [StoreRead], atLeast: LogIndex)] = []
+  @exclusivity(unchecked) private var awaitingEntry: [(reads: [StoreRead], atLeast: LogIndex)] = []
   /// The per-client queues, which are served round-robin.
-  private var lines = ReadLines()
+  @exclusivity(unchecked) private var lines = ReadLines()
   /// Reads with large responses, which wait until clients have taken earlier ones.
-  private var awaitingMemory = ReadLines()
-  private var awaitingReader = ReadLines()
+  @exclusivity(unchecked) private var awaitingMemory = ReadLines()
+  @exclusivity(unchecked) private var awaitingReader = ReadLines()
   /// The reads whose rows a reader is fetching.
   private var atReader: Set<UInt64> = []
   /// Alternates free memory between `awaitingMemory` and the deferred ranges of transactions.
   private var isTurnOfWrites = false
   /// Cancelled reads. They are removed together at the end of the batch, because a disconnecting
   /// client may cancel thousands.
-  private var cancelled: Set<UInt64> = []
+  @exclusivity(unchecked) private var cancelled: Set<UInt64> = []
 
   init(_ store: StoreState, _ readers: ReaderPool, _ longReads: LongReads, _ leases: LeaseKeeper) {
     self.store = store
@@ -168,12 +169,15 @@ final class ReadQueue: StoreJob {
   /// - Returns: false if the key-value store has refused it.
   private func answer(_ read: StoreRead, in slice: inout ReadSlice) -> Bool {
     slice.visitsLeft -= read.isBrief ? ReadSlice.visitsPerKey : ReadSlice.visitsPerRange
+    let bytesBefore = store.replies.longBytes
     do {
       if let message = try serve(read) {
         if message.count <= Limits.smallResponseBytes || !postpone(read) {
           store.replies.append(message, to: read.id)
         }
         slice.visitsLeft -= message.count / ReadSlice.bytesPerVisit
+      } else if store.replies.longBytes > bytesBefore {
+        slice.visitsLeft -= (store.replies.longBytes - bytesBefore) / ReadSlice.bytesPerVisit
       } else if !atReader.contains(read.id) {
         slice.visitsLeft -= Limits.sliceVisits
       }
@@ -206,7 +210,7 @@ final class ReadQueue: StoreJob {
     return true
   }
 
-  /// - Returns: the answer, or nil if it comes later.
+  /// - Returns: the answer, or nil if it comes later or has been sent in pieces.
   private func serve(_ read: StoreRead) throws -> Bytes? {
     if store.machine.auth.isEnabled, let caller = read.caller {
       try store.authorize(read.kind, caller)
@@ -267,7 +271,11 @@ final class ReadQueue: StoreJob {
     var cursor = try store.machine.kv.openRange(request)
     cursor.inlineRowsMax = readers.inlineRowsMax
     if try store.machine.kv.advance(&cursor, visits: Limits.sliceVisits, bytes: Limits.sliceBytes) {
-      return store.machine.responseEncoder.encode(cursor.result)
+      guard cursor.rowBytes > Limits.smallResponseBytes else {
+        return store.machine.responseEncoder.encode(cursor.result)
+      }
+      answer(read, cursor.result, takesPieces: takesPieces)
+      return nil
     }
     let authRevision = store.machine.auth.revision
     let continueAsLong = { [unowned self] (cursor: RangeCursor) in
@@ -292,7 +300,7 @@ final class ReadQueue: StoreJob {
     return nil
   }
 
-  /// Passes a reader's rows on, without a copy if they are many.
+  /// Passes rows on, without a copy if they are many.
   private func answer(_ read: StoreRead, _ result: RangeResult, takesPieces: Bool) {
     let encoder = store.machine.responseEncoder
     let isLarge = result.rows.byteCount > Limits.smallResponseBytes

@@ -25,6 +25,7 @@ public final class TLSEngine {
   @exclusivity(unchecked) private var input = UnsafeRawBufferPointer(start: nil, count: 0)
   /// Ciphertext that nobody wanted to have opened yet.
   @exclusivity(unchecked) private var kept = Bytes()
+  private var keepsBuffers = false
   private var refusal: TLSError?
   private let serverName: String
   private var vouchedFor: TLSCertificate?
@@ -247,7 +248,10 @@ public final class TLSEngine {
   private func clearErrors() { if ERR_peek_error() != 0 { ERR_clear_error() } }
 
   /// Keeps the record buffers between messages, which costs about 34 KB (SSL_CTX_set_mode(3)).
-  func keepBuffers() { SSL_ctrl(ssl, SSL_CTRL_CLEAR_MODE, Int(SSL_MODE_RELEASE_BUFFERS), nil) }
+  func keepBuffers() {
+    SSL_ctrl(ssl, SSL_CTRL_CLEAR_MODE, Int(SSL_MODE_RELEASE_BUFFERS), nil)
+    keepsBuffers = true
+  }
 
   /// Seals plaintext into ``output``. Only while open.
   public func write(_ bytes: UnsafeRawBufferPointer) throws(TLSError) {
@@ -282,6 +286,9 @@ public final class TLSEngine {
     swap(&taken, &output)
     return taken
   }
+
+  /// Forgets ``output``, which has been sent.
+  func clearOutput() { output.removeAll(keepingCapacity: keepsBuffers) }
 
   // MARK: The library's side
 

@@ -158,7 +158,8 @@ public final class TLSStream: StreamFilter, @unchecked Sendable {
 
   private func flush() {
     if engine.output.isEmpty { return }
-    engine.takeOutput().withUnsafeBytes { connection.send($0) }
+    engine.output.withUnsafeBytes { connection.send($0) }
+    engine.clearOutput()
   }
 }
 
