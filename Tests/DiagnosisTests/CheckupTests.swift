@@ -221,6 +221,14 @@ private let cases: [Case] = [
     $0.members[2].isLearner = true
     edit(&$0.members[2]) { $0.appliedIndex -= 10 }
   },
+  Case("members", "the learner m3 leads a cluster of its own") {
+    $0.members[2].isLearner = true
+    edit(&$0.members[2]) { $0.leader = 3 }
+  },
+  Case("lag", "the permanent learner m3 is") {
+    $0.members[2] = member(3, "apus_permanent_learner 1\napus_learner_lag_seconds 600")
+    $0.members[2].isLearner = true
+  },
   Case("leader", "m2 has no leader", isCritical: true) {
     edit(&$0.members[1]) { $0.leader = 0 }
   },

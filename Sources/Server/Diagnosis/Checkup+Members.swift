@@ -40,6 +40,13 @@ extension Checkup {
             ? advice(forConnected: member, figures)
             : "check that it is running and reachable from this host; \(tolerance)",
           isCritical: spare < 0 && !isRunning)
+      } else if member.isLearner, member.answer?.leader == member.id,
+        !voters.contains(where: { $0.answer?.leader == member.id })
+      {
+        outcome.warn(
+          "the learner \(member.label) leads a cluster of its own, as after --force-new-cluster",
+          "it no longer receives this cluster's writes; unless clients have moved to it, remove it "
+            + "and add it again with an empty data directory")
       } else if canChange, member.isLearner, member.permanentLearnerLag == nil,
         let behind = figures.lag(of: member), behind < Self.lagEntriesMax
       {

@@ -44,7 +44,7 @@ enum BackupCommand {
     }
     let session = try await call.connect()
     guard [.simple, .json].contains(session.format) else { throw session.unsupported }
-    let operation = try BackupOperation(
+    let operation = try await BackupOperation(
       try await BackupMembers(session), timeout: call.flags.duration("timeout"))
     if action == .reconfigure {
       let changes = try operation.planReconfiguration(

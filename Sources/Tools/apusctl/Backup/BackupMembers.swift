@@ -16,6 +16,7 @@ struct BackupMembers {
 
   private let client: EtcdClient
   private let list: Etcdserverpb_MemberListResponse
+  private let endpoints: [Endpoint]
   /// As they reported at the start. Only these get requests, so that none goes to another cluster.
   let members: [Member]
   /// The names of the voters that did not report.
@@ -31,6 +32,7 @@ struct BackupMembers {
     let endpoints =
       session.endpoints
       + advertised.filter { url in !session.endpoints.contains { $0.address == url.address } }
+    self.endpoints = endpoints
     let all = try await Self.call(
       .backupControl, BackupRequest(.report).encoded, at: endpoints, in: list.header.clusterID,
       client)
@@ -44,6 +46,21 @@ struct BackupMembers {
   func name(of member: Member) -> String {
     let name = list.members.first { $0.id == member.report.member }?.name
     return Shown.printable(name ?? member.endpoint.description)
+  }
+
+  /// Where a write can go: to this member, or to a voter if it is a learner.
+  func endpointForWrites(preferring member: Member) async throws(CommandFailure) -> Endpoint {
+    guard list.members.contains(where: { $0.id == member.report.member && $0.isLearner }) else {
+      return member.endpoint
+    }
+    for endpoint in endpoints {
+      if let status = try? await client.status(endpoint: endpoint), !status.isLearner,
+        status.header.clusterID == list.header.clusterID
+      {
+        return endpoint
+      }
+    }
+    throw CommandFailure(CommandFailure.Code.error, "no voter responds; give one with --endpoints")
   }
 
   /// The histories that the members at the given endpoints have proved to be their cluster's,

@@ -15,15 +15,16 @@ struct BackupOperation {
 
   private let cluster: BackupMembers
   private let deadline: Instant
-  /// Of the writer, if it is known.
+  /// Of the writer, if it is known and votes.
   let endpoint: Endpoint
 
-  init(_ cluster: BackupMembers, timeout: Duration) throws(CommandFailure) {
+  init(_ cluster: BackupMembers, timeout: Duration) async throws(CommandFailure) {
     guard let member = cluster.members.first(where: \.report.isWriter) ?? cluster.members.first
     else {
       throw Self.failure("no member that responds runs this release of Apus with --backup-to")
     }
-    (self.cluster, endpoint, deadline) = (cluster, member.endpoint, .now + timeout)
+    endpoint = try await cluster.endpointForWrites(preferring: member)
+    (self.cluster, deadline) = (cluster, .now + timeout)
   }
 
   /// Returns the differences that ``reconfigure()`` would end.

@@ -111,9 +111,9 @@ final class RosterLoop {
     let previous = try await lastList()
     let advertised = previous.members.flatMap(\.endpoints)
     // A given endpoint may be a load balancer, so it counts only where a member's own URL fails.
-    var contacts = await ask(advertised)
+    var contacts = try await ask(advertised)
     if previous.members.contains(where: { member in !contacts.contains { $0.id == member.id } }) {
-      contacts += await ask(
+      contacts += try await ask(
         session.endpoints.filter { !advertised.map(\.address).contains($0.address) })
     }
     contacts.removeAll { $0.status.header.clusterID != previous.header.clusterID }
@@ -134,7 +134,7 @@ final class RosterLoop {
 
   private func lastList() async throws -> Etcdserverpb_MemberListResponse {
     if let known { return known }
-    let given = await ask(session.endpoints)
+    let given = try await ask(session.endpoints)
     let voter = given.first { !$0.status.isLearner }
     guard voter != nil || given.isEmpty else {
       throw CommandFailure.badArguments(
@@ -147,15 +147,18 @@ final class RosterLoop {
   }
 
   /// The members that answer, in the order of their endpoints.
-  private func ask(_ endpoints: [Endpoint]) async -> [Roster.Contact] {
+  private func ask(_ endpoints: [Endpoint]) async throws -> [Roster.Contact] {
     let (client, timeout) = (session.client, session.commandTimeout / 2)
     let calls = endpoints.map { endpoint in
-      Task { try? await client.status(endpoint: endpoint, timeout: .after(timeout)) }
+      Task { try await client.status(endpoint: endpoint, timeout: .after(timeout)) }
     }
     var contacts: [Roster.Contact] = []
     for (endpoint, call) in zip(endpoints, calls) {
-      if let status = await call.value {
-        contacts.append(.init(endpoint: endpoint, status: status))
+      do {
+        contacts.append(.init(endpoint: endpoint, status: try await call.value))
+      } catch let error as EtcdClientError {
+        // From 3.6 on, etcd refuses a status to callers who lack the permission.
+        if error.lacksPermission { throw error }
       }
     }
     return contacts
@@ -163,9 +166,16 @@ final class RosterLoop {
 }
 
 extension EtcdClientError {
+  /// etcd begins some of these messages with "auth:" instead of "etcdserver:".
+  fileprivate var lacksPermission: Bool {
+    message.hasSuffix("user name is empty") || message.hasSuffix("permission denied") && !isOutage
+  }
+
   /// An election, a compaction or an earlier attempt may have overtaken the last look.
   fileprivate var mayPass: Bool {
-    isOutage || [.failedPrecondition, .outOfRange, .notFound, .unknown, .cancelled].contains(code)
+    if lacksPermission { return false }
+    return isOutage
+      || [.failedPrecondition, .outOfRange, .notFound, .unknown, .cancelled].contains(code)
   }
 }
 
