@@ -183,7 +183,37 @@ def test_replace_warns_and_refuses(site):
     site.verify()
 
 
+def test_a_voter_whose_data_differs_is_named_and_replaced(site):
+    site.flags.append("--repair-attempts=0")
+    found(site)
+    old, new = site.members[2], add_learner(site)
+    site.put(old, {"treasure": "precious"})
+    old.stop(TIMEOUT)
+    damage(old)
+    site.boot(old)
+    site.verify()
+    assert "m3 differs" in verify(site, new, 1)
+    assert "m3 differs" in run(replace(site, old, new))
+    site.members = [*site.others(old), new]
+    site.verify()
+
+
 # recover
+
+
+def test_recover_warns_of_a_damaged_wal_and_of_outvoted_data(site):
+    site.members = [member := site.host("m1")]
+    site.boot(member)
+    site.verify()
+    member.stop(TIMEOUT)
+    (segment,) = member.data.glob("member/wal/*.wal")
+    segment.write_bytes(segment.read_bytes().replace(b"<value of", b"<walue of"))
+    (member.data / "member/store/diverged").touch()
+    source = member.data.rename(site.folder / "source")
+    report = run([harness.APUSUTL, "recover", source, "--data-dir", member.data])
+    assert "may be missing" in report and "differed from the majority's" in report
+    site.boot(member)
+    site.verify()
 
 
 @beside_etcd_too

@@ -6,8 +6,9 @@ import subprocess
 import threading
 
 import grpc
-import protos
 from harness import PROGRAMS, RELEASES, until
+
+import protos
 
 PATIENCE = 90
 ETCDS = ["etcd35", *RELEASES]

@@ -131,8 +131,38 @@ def test_the_database_alone_is_a_backup_and_an_idle_member_leaves_it_alone(tmp_p
 
         member.environment["ETCD_COMPATIBLE_WITH"] = "off"
         swap(member, "apus")
-        until(lambda: not list(member.data.glob("member/snap/*")), PATIENCE)
+        until(lambda: not database(member).exists(), PATIENCE)
         wait_for_version(member, "3.7")
+
+
+def test_etcd_is_kept_from_outvoted_data():
+    with compatible(["apus"]) as cluster:
+        (member,) = cluster.members
+        until(lambda: versions(member)["storage"] == "3.5.0", PATIENCE)
+        member.stop()
+        (member.data / "member/store/diverged").touch()
+        member.start()
+        until(lambda: not database(member).exists(), PATIENCE)
+        member.kill()
+        member.kind = "etcd35"
+        assert member.start().process.wait(PATIENCE) != 0
+
+
+def test_a_store_is_kept_if_etcd_has_run_on_an_older_wal(tmp_path):
+    with compatible(["apus"]) as cluster:
+        (member,) = cluster.members
+        wait_until_open(member, "3.5")
+        with failing_exports(member):
+            member.stop()
+            older = shutil.copytree(member.data / "member/wal", tmp_path / "wal")
+            swap(member, "apus")
+            put(member, "only-in-the-store")
+            member.stop()
+        shutil.copytree(older, member.data / "member/wal", dirs_exist_ok=True)
+        for kind in ("etcd35", "apus"):
+            swap(member, kind)
+            put(member, kind)
+        assert b"only-in-the-store" in (member.data / "member/store.obsolete/store.lmdb").read_bytes()
 
 
 def test_the_store_is_never_used_after_another_program_has_touched_the_database():

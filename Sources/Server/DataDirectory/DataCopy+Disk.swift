@@ -18,8 +18,19 @@ extension DataCopy {
     let knownTerm = wal.flatMap { $0.snapshot.index == index ? $0.snapshot.term : nil } ?? term
     self.init(
       store: store.index.map { Lineage(stored: store.lineage, index: $0, term: knownTerm) },
-      storeOwner: store.owner, members: store.members, wal: wal, isWALWhole: whole != nil,
+      storeOwner: store.tie?.owner, members: store.members, wal: wal, isWALWhole: whole != nil,
       contradiction: layout.contradiction.read())
+  }
+}
+
+extension Pairing {
+  /// For a store that is not open. Nil if it cannot be read, or if the WAL does not reach back to it.
+  init?(reading layout: MemberDirectory) {
+    let store = ReadableStore(layout)
+    guard let index = store.index,
+      let wal = try? WALReader(directory: layout.wal).recover(from: index)
+    else { return nil }
+    self.init(.init(index: index, term: store.term, tie: store.tie), .init(wal))
   }
 }
 
@@ -29,7 +40,7 @@ private struct ReadableStore {
   var index: LogIndex?
   var term: Term = 0
   var lineage: Bytes?
-  var owner: WALMetadata?
+  var tie: WALTie?
   var members: [MemberRecord] = []
 
   init(_ layout: MemberDirectory) {
@@ -51,7 +62,7 @@ private struct ReadableStore {
     case (_, BackendKey.consistentIndex): index = UInt64(bigEndianBytes: value)
     case (_, BackendKey.term): term = UInt64(bigEndianBytes: value) ?? 0
     case (_, BackendKey.lineage): lineage = Bytes(value)
-    case (_, BackendKey.walTie): owner = WALTie(decoding: Bytes(value))?.owner
+    case (_, BackendKey.walTie): tie = WALTie(decoding: Bytes(value))
     default: break
     }
   }

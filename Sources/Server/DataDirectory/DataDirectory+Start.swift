@@ -68,7 +68,10 @@ extension DataDirectory {
     }
     if isEtcds { try takeOver(recovered, maxLearners: maxLearners, options: options, log: log) }
     let etcdFiles = EtcdFiles(layout)
-    if isEtcds, keepsEtcdStore {
+    // A crash may have interrupted an earlier takeover right after its import.
+    let isImported =
+      isEtcds || facts.etcd?.precedesStore == true && facts.etcd?.index == facts.store?.index
+    if isImported, keepsEtcdStore {
       try etcdFiles.adopt()
     } else if facts.etcd != nil {
       try retireEtcdStore(recovered, log: log)
@@ -112,10 +115,10 @@ extension DataDirectory {
     _ recovered: WALRecovered, maxLearners: Int, options: BackendOptions, log: EtcdLogger
   ) throws {
     let hasStore = Backend.exists(directory: layout.store) || EtcdFiles(layout).areMaintained
-    // A copy of this store, continued by all of its WAL, holds everything that the store does.
+    // A copy of this store holds all that it does, once a WAL with its last entry is replayed.
     let isRedundant =
       facts.etcd?.continuesExport == true && facts.wal?.shortfall == nil
-      && !KeptFiles(layout).hasDamagedStores
+      && !KeptFiles(layout).hasDamagedStores && Pairing(reading: layout) == .together
     let moved = hasStore ? try KeptFiles.markObsolete(layout.store) : nil
     if let moved, isRedundant {
       try Directory.removeAll(moved)

@@ -113,14 +113,21 @@ public struct EtcdFiles: Sendable {
 
   // MARK: - Removing
 
-  /// Removes what a database that ends at `index` has made unnecessary.
-  public func removeFiles(overtakenBy index: LogIndex) {
+  /// - Parameter index: of a snapshot that has its file and its record in the WAL.
+  public func removeRaftSnapshots(before index: LogIndex) {
     let older = raftSnapshots.filter { $0.index < index }
     for file in older.dropLast(Self.raftSnapshotsKept - 1) { unlink(file.path) }
+  }
+
+  /// - Parameter index: the last entry in the database, or in the store if there is no database.
+  public func removeReceivedStores(through index: LogIndex) {
     ReceivedStore.removeOvertaken(in: layout.snapshots, stored: index, keepsForEtcd: false)
   }
 
   /// Must be called before the WAL stops continuing the database.
+  ///
+  /// The `.snap` files stay, because they make etcd refuse to start. Without them, it would replay
+  /// the WAL of a restored cluster into an empty database, and serve that.
   ///
   /// - Parameter isRedundant: whether the store holds all the data. Otherwise the file is renamed.
   public func discard(isRedundant: Bool) throws {
@@ -130,7 +137,6 @@ public struct EtcdFiles: Sendable {
       try Directory.removeAll(layout.etcdStore)
     }
     try DurableDirectory.sync(layout.snapshots)
-    for file in raftSnapshots { unlink(file.path) }
     try record.remove()
   }
 

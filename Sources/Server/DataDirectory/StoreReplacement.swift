@@ -94,6 +94,13 @@ public struct StoreReplacement: Sendable {
   public func markDivergence() throws(SystemCallError) {
     try WholeFile.write([], to: divergenceMark)
     try DurableDirectory.syncName(of: divergenceMark)
+    keepEtcdOut()
+  }
+
+  /// etcd would ignore the mark, and serve its copy of the outvoted store. Every start repeats this.
+  public func keepEtcdOut() {
+    let files = EtcdFiles(layout)
+    if !files.hasOtherDatabase { try? files.discard(isRedundant: true) }
   }
 
   public func clearDivergence() throws(SystemCallError) {

@@ -78,7 +78,10 @@ extension Damage {
   package static func requireNoDivergence(_ configuration: MemberConfiguration) throws {
     let store = StoreReplacement(configuration.directory)
     guard store.hasDiverged else { return }
-    if configuration.repairAttemptsPerHour > 0 { throw divergence }
+    if configuration.repairAttemptsPerHour > 0 {
+      store.keepEtcdOut()
+      throw divergence
+    }
     // The data is now the new cluster's only truth.
     if configuration.forceNewCluster { try store.clearDivergence() }
   }

@@ -123,7 +123,7 @@ actor WayBackKeeper: InboxActor {
         schedule.isDue(at: point, walFreeBytes: space.walFreeBytes, now: runtime.now)
       else { return }
       guard !isFull, space.freeBytes >= space.bytesForExport else {
-        if !isRetaining { try await onDisk { $0.removeFiles(overtakenBy: status.applied) } }
+        if !isRetaining { try await onDisk { $0.removeReceivedStores(through: status.applied) } }
         let needed = NumberText.size(space.bytesForExport)
         return failed("the disk needs \(needed) of free space", hasWritten: false)
       }
@@ -164,8 +164,9 @@ actor WayBackKeeper: InboxActor {
     if position.term > Term.founding {
       try await onDisk { try $0.write(snapshot) }
       guard await wal.recordEtcdSnapshot(position) else { throw StorageError("the disk is full") }
+      try await onDisk { $0.removeRaftSnapshots(before: position.index) }
     }
-    try await onDisk { $0.removeFiles(overtakenBy: position.index) }
+    try await onDisk { $0.removeReceivedStores(through: position.index) }
     var point = seen
     point.index = position.index
     schedule.succeeded(
@@ -188,7 +189,7 @@ actor WayBackKeeper: InboxActor {
     let status = store.status
     try await onDisk {
       try $0.discard(isRedundant: status.valueDamage == nil)
-      $0.removeFiles(overtakenBy: status.applied)
+      $0.removeReceivedStores(through: status.applied)
     }
     wal.retainForEtcd(false)
     (isRetaining, hasDiskRefused) = (false, false)

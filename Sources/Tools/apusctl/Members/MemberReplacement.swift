@@ -63,7 +63,7 @@ final class MemberReplacement {
     hasBegun = true
     let verification = MemberVerification(session: session, roster: roster, member: new)
     if !isVerified {
-      try await verification.verify()
+      try await verification.verify(replacing: old)
       isVerified = true
       // That may have taken minutes.
       return false

@@ -79,7 +79,9 @@ struct MemberVerification {
   }
 
   /// Prints what was compared, and throws if anything differs.
-  func verify() async throws {
+  ///
+  /// - Parameter leaving: a voter that alone may differ, because that is a reason to replace it.
+  func verify(replacing leaving: Etcdserverpb_Member? = nil) async throws {
     let others = roster.voters.filter { $0.id != member.id }
     guard !others.isEmpty else {
       throw CommandFailure(
@@ -90,16 +92,28 @@ struct MemberVerification {
     let revision = try await requireCaughtUp()
     let hash = try await ownHash(at: revision)
     var differences: [String] = []
+    var equal: [Etcdserverpb_Member] = []
     // One voter at a time, so that a quorum stays free of this work.
     for voter in healthy {
       if let found = try await compare(with: voter, at: revision, hash) {
         differences.append(found)
+      } else {
+        equal.append(voter)
       }
     }
-    guard differences.isEmpty else { throw difference(differences.joined(separator: "; ")) }
+    if !differences.isEmpty {
+      let found = differences.joined(separator: "; ")
+      guard equal.count > roster.voters.count / 2 else { throw difference(found) }
+      let odd = healthy.filter { !equal.contains($0) }
+      let text = "\(member.label) agrees with most voters, and \(odd.labels) differs: \(found)"
+      guard odd.map(\.id) == [leaving?.id] else {
+        throw CommandFailure(CommandFailure.Code.error, text)
+      }
+      session.console.printError("Warning: \(text)")
+    }
     let absent = others.filter { !roster.isHealthy($0) }.map { "\($0.label) (not healthy), " }
     session.console.print(
-      "\(member.label) has the same data as \(healthy.labels) at revision \(revision).")
+      "\(member.label) has the same data as \(equal.labels) at revision \(revision).")
     session.console.print(
       "Compared: all keys with their values, revisions and lease IDs"
         + (hash.map { ", and the history since revision \(max(1, $0.compactRevision)), by hash." }

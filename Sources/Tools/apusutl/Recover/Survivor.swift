@@ -27,22 +27,30 @@ struct Survivor {
   init(_ directory: DataDirectory, _ backend: Backend) throws {
     self.backend = backend
     layout = directory.layout
-    guard directory.wal != nil else {
+    guard WriteAheadLog.exists(directory: layout.wal) else {
       throw StorageError("\(layout.wal) holds no WAL; if it is elsewhere, pass --source-wal-dir")
     }
-    let wal = try WALReader(directory: layout.wal).recover(isCopy: true)
+    let wal = try? WALReader(directory: layout.wal).recover(isCopy: true)
+    guard let owner = directory.tie?.owner ?? wal?.metadata else {
+      throw StorageError(
+        "\(layout.wal) cannot be read. Save the store with \"apusutl snapshot save FILE --data-dir "
+          + "\(layout.path)\", and restore that file")
+    }
     let rest = CommittedEntries(walDirectory: layout.wal, after: backend)
-    owner = wal.metadata
+    self.owner = owner
     entries = rest.entries + rest.uncommitted
-    let stored = try StoreLoader.membership(backend: backend, position: wal.snapshot)
+    let stored = try StoreLoader.membership(
+      backend: backend, position: wal?.snapshot ?? SnapshotMetadata())
     membership = entries.reduce(into: stored) { $0.follow($1, maxLearners: .max) }
     guard !membership.members.isEmpty else {
       throw StorageError("the member never received any data; use another member or a backup")
     }
-    let isListed = membership[id: wal.metadata.nodeID] != nil
+    let isListed = membership[id: owner.nodeID] != nil
     warnings = [
       (rest.problem ?? directory.problem).map { "the newest writes may be missing: \($0)" },
       isListed ? nil : "the member was removed or had not caught up, so its data may be old",
+      StoreReplacement(layout).hasDiverged
+        ? "the member's data differed from the majority's; prefer another member or a backup" : nil,
     ].compactMap { $0 }
   }
 
