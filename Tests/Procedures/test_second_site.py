@@ -104,6 +104,13 @@ def test_a_forced_voter_does_not_stop_a_serving_quorum(site):
         member.wait_log("the cluster does not confirm it", TIMEOUT)
         site.put(member, {"probe": "1"})
         site.expect(member, site.data)
+    # Nor later, when the quorum is lost for a while.
+    waiting, stalled = site.members
+    harness.poll(lambda: site.put(waiting, {"probe": "1"}), 4, interval=0.25)
+    stalled.signal(signal.SIGSTOP)
+    assert not harness.poll(lambda: waiting.process.poll() is not None, 6)
+    stalled.signal(signal.SIGCONT)
+    site.expect(waiting, site.data)
 
 
 # member verify

@@ -34,8 +34,10 @@ package actor PeerGuard: ProtocolActor, KinSource {
   private var callers: [MemberID: (urls: [String], at: Instant)] = [:]
   /// The peers that are being examined, and whether each must be examined once more.
   private var examining: [MemberID: Bool] = [:]
-  /// The peers that say that this member was removed, and when each last said so.
-  private var accusers: [MemberID: Instant] = [:]
+  /// The peers that say that this member was removed, and when each first and last said so.
+  private var accusers: [MemberID: (since: Instant, at: Instant)] = [:]
+  /// The accusers beside which this member has gone on serving.
+  private var refuted: Set<MemberID> = []
   /// When each peer's report may be checked again.
   private var removalCheckDue: [MemberID: Instant] = [:]
   private var hasHadLeader = false
@@ -54,7 +56,9 @@ package actor PeerGuard: ProtocolActor, KinSource {
       try await runtime.sleep(for: host.configuration.electionTimeout)
       let leader = host.raft.leader
       hasHadLeader = hasHadLeader || leader != 0
-      accusers = accusers.filter { runtime.now - $0.value < host.configuration.surveyTimeout * 2 }
+      accusers = accusers.filter {
+        runtime.now - $0.value.at < host.configuration.surveyTimeout * 2
+      }
       callers = callers.filter { runtime.now - $0.value.at < host.configuration.surveyTimeout * 2 }
       for (peer, standing) in standings.sorted(by: { $0.key < $1.key }) {
         if urls(of: peer).isEmpty {
@@ -128,16 +132,21 @@ package actor PeerGuard: ProtocolActor, KinSource {
 
   /// Whether the member must stop, because this peer says that it was removed.
   package func believesRemoval(reportedBy peer: MemberID) async throws -> Bool {
-    let isNew = accusers.updateValue(runtime.now, forKey: peer) == nil
+    let since = accusers[peer]?.since ?? runtime.now
+    let isNew = accusers.updateValue((since, runtime.now), forKey: peer) == nil
     guard runtime.now >= removalCheckDue[peer] ?? .zero else { return false }
     removalCheckDue[peer] = .never
     let (own, leader) = (host.owner.nodeID, host.raft.leader)
+    // A leader that still sends to this member speaks for a quorum.
+    let isLed = leader != 0 && accusers[leader] == nil
+    // A member that was really removed loses its leader within two election timeouts.
+    if isLed, runtime.now - since > host.configuration.electionTimeout * 3 { refuted.insert(peer) }
     let report = RemovalReport(
       member: own, accuser: peer, membership: host.store.membership, committed: committed,
-      hasServed: hasHadLeader || leader != 0 || committed.index > start.lastIndex)
+      hasServed: hasHadLeader || leader != 0 || committed.index > start.lastIndex,
+      isRefuted: refuted.contains(peer))
     var isTrue = report.membership.removed.contains(own)
-    // A leader that still sends to this member speaks for a quorum.
-    if !isTrue, leader == 0 || accusers[leader] != nil {
+    if !isTrue, !isLed {
       let asked = report.membership.members.filter { $0.id != own }.flatMap(\.peerURLs)
       let answers = try await runtime.survey(asked, timeout: host.configuration.surveyTimeout)
       isTrue = report.isCredible(answers.filter { $0.cluster == host.owner.clusterID })

@@ -15,6 +15,8 @@ struct RemovalReport {
   let committed: Lineage
   /// Whether the member has had a leader since it started.
   let hasServed: Bool
+  /// Whether it has served despite this accuser. The silence of other peers then proves nothing.
+  let isRefuted: Bool
 
   /// - Parameter answers: of the peers that respond.
   func isCredible(_ answers: [PeerState]) -> Bool {
@@ -27,7 +29,7 @@ struct RemovalReport {
     {
       return true
     }
-    guard !membership.isLearner(accuser) else { return false }
+    guard !membership.isLearner(accuser), !isRefuted else { return false }
     let voters = membership.confState.voters
     let allies = voters.filter { $0 != member && $0 != accuser }.compactMap(state)
       .filter { $0.members.contains { $0.id == member } }

@@ -152,7 +152,14 @@ actor MemberSupervisor {
     guard phase == .running else { return }
     log.warn(
       "server error", ("error", "the member has been permanently removed from the cluster"))
-    if !rejoins { log.warn("data-dir used by this member must be removed") }
+    if !rejoins {
+      log.warn(
+        "data-dir used by this member must be removed",
+        (
+          "advice",
+          "move it aside; after a forced start elsewhere, it may hold the only copy of writes"
+        ))
+    }
     phase = .transferring
     drain()
   }
