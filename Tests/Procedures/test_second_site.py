@@ -180,6 +180,7 @@ def test_replace_warns_and_refuses(site):
     assert "clients still use m1" in plan and "Would remove m1" in plan
     assert "clients" not in run(replace(site, other, new, "--dry-run"))
     assert "fewer failures" in run(replace(site, old, other), 1)
+    assert "member not found" in run(apusctl(site, "member", "re", "404"), 1)  # It still means `remove`.
     assert "name the voter" in run(replace(site, new, old), 128)
     assert "no member is named typo" in run(apusctl(site, "member", "replace", "typo", new.name), 128)
     site.crash(failed)
@@ -200,6 +201,7 @@ def test_a_voter_whose_data_differs_is_named_and_replaced(site):
     site.boot(old)
     site.verify()
     assert "m3 differs" in verify(site, new, 1)
+    assert "m3 differs" in verify(site, site.members[0], 1)
     assert "m3 differs" in run(replace(site, old, new))
     site.members = [*site.others(old), new]
     site.verify()

@@ -220,7 +220,9 @@ def test_a_downgrade_brings_an_older_etcd_back_without_an_outage(etcd):
             for step in sorted({"3.6", release}, reverse=True):
                 until(lambda: downgrade(cluster, "enable", step), PATIENCE, interval=0.5)
                 until(lambda: all(versions(member)["storage"] == f"{step}.0" for member in cluster.members), PATIENCE)
-            for member in cluster.members:
+            if release == "3.5":  # It would exit if it were sent the entry that once set the version to 3.7.
+                cluster.add(etcd, "new", timeout=PATIENCE).wait_ready(PATIENCE)
+            for member in cluster.members[:3]:
                 swap(member, etcd)
                 traffic.wait_for(5)
         traffic.check(cluster.members)

@@ -30,6 +30,15 @@ extension Checkup {
           "start all members with the same --compatible-with")
         continue
       }
+      if let bytes = member.metrics?["apus_etcd_db_size_bytes"],
+        let quota = member.metrics?["etcd_server_quota_backend_bytes"], quota > 0,
+        bytes > quota * 0.8
+      {
+        outcome.warn(
+          "etcd's database on \(member.label) has \(NumberText.size(Int64(bytes))), so etcd would "
+            + "soon exceed the quota",
+          "raise --quota-backend-bytes before you go back to etcd")
+      }
       if isFailing {
         outcome.warn(
           "\(member.label) fails to update etcd's database, so "

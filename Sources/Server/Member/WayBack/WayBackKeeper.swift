@@ -93,6 +93,7 @@ actor WayBackKeeper: InboxActor {
     }
     let age = schedule.age(at: runtime.now) + (stored == nil ? ageAtStart : .zero)
     metrics.databaseAge.set(isRetaining ? age.components.seconds : 0)
+    metrics.databaseBytes.set(schedule.exported?.fileBytes ?? 0)
     metrics.isExportFailing.set(release != nil && schedule.isFailing)
   }
 

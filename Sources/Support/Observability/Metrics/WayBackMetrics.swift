@@ -17,6 +17,7 @@ public final class WayBackMetrics: Sendable {
   }
 
   public let databaseAge: Gauge
+  public let databaseBytes: Gauge
   public let exports: Counter
   public let isExportFailing: Gauge
   private let current = Mutex<State?>(nil)
@@ -30,6 +31,7 @@ public final class WayBackMetrics: Sendable {
   init(_ registry: MetricsRegistry) {
     databaseAge = registry.gauge(
       "apus_etcd_db_age_seconds", "Age of the oldest change that member/snap/db lacks, or 0.")
+    databaseBytes = registry.gauge("apus_etcd_db_size_bytes", "Size of member/snap/db, or 0.")
     exports = registry.counter("apus_etcd_db_exports_total", "Rewrites of member/snap/db.")
     isExportFailing = registry.gauge(
       "apus_etcd_db_export_failing", "1 if the last rewrite of member/snap/db failed, otherwise 0.")

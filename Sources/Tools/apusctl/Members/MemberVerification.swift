@@ -8,17 +8,21 @@ import FoundationEssentials
 
 /// Compares a member's data with that of the voters, using only reads.
 struct MemberVerification {
-  static let spec = CommandSpec(
-    "verify", "<memberName>", "Checks that a member has the same data as the voters",
-    examples: ["member verify n4"],
-    details: """
-      Checks that a member has the same data as the voters.
+  static let spec: CommandSpec = {
+    var spec = CommandSpec(
+      "verify", "<memberName>", "Checks that a member has the same data as the voters",
+      examples: ["member verify n4"],
+      details: """
+        Checks that a member has the same data as the voters.
 
-      It changes nothing and raises no alarm. The exit code is 1 if the data differs, and 2 if it
-      could not be compared.
-      """,
-    flags: [FlagSpec("wait", .duration, "30s", "how long to wait for the member to catch up")],
-    action: run)
+        It changes nothing and raises no alarm. The exit code is 1 if the data differs, and 2 if it
+        could not be compared.
+        """,
+      flags: [FlagSpec("wait", .duration, "30s", "how long to wait for the member to catch up")],
+      action: run)
+    spec.needsWholeName = true
+    return spec
+  }()
 
   /// A member has caught up if it applies all that is committed within this time (Ongaro,
   /// "Consensus: Bridging Theory and Practice", 4.2.1). etcd's own test accepts 90 % of the log.
@@ -103,7 +107,9 @@ struct MemberVerification {
     }
     if !differences.isEmpty {
       let found = differences.joined(separator: "; ")
-      guard equal.count > roster.voters.count / 2 else { throw difference(found) }
+      guard equal.count + (member.isLearner ? 0 : 1) > roster.voters.count / 2 else {
+        throw difference(found)
+      }
       let odd = healthy.filter { !equal.contains($0) }
       let text = "\(member.label) agrees with most voters, and \(odd.labels) differs: \(found)"
       guard odd.map(\.id) == [leaving?.id] else {
