@@ -87,6 +87,7 @@ import Testing
     let server = try server()
     server.member.raftStatus.commit = 10
     server.enableAuth()
+    server.pipeline.member.refreshStatus()
     func renew(as name: AuthName) -> Int64? {
       server.pipeline.leaseReads.renewAtOnce(4, caller: AuthCaller(name: name, revision: 5))
     }
