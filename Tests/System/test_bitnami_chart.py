@@ -101,6 +101,14 @@ def test_a_release_loses_a_volume_shrinks_and_grows(release):
     assert {release.ctl(number, "get", "key") for number in range(3)} == {"key\nvalue\n"}
 
 
+def test_no_empty_cluster_is_founded_beside_snapshots(release):
+    release.size = 1
+    release.values = {"ETCD_DISASTER_RECOVERY": "yes", "ETCD_SNAPSHOTS_DIR": release.folder}
+    (release.folder / "db-2026-01-01_00-00").touch()
+    done = subprocess.run(["sh", IMAGE / "entrypoint"], env=release.variables(0), capture_output=True, text=True, timeout=30, check=False)
+    assert done.returncode == 1 and "snapshots but no data" in done.stderr
+
+
 @pytest.mark.extended
 def test_a_release_starts_from_a_snapshot(release):
     release.size = 1
