@@ -420,3 +420,11 @@ private func whatIsWrongIsNamedWithItsFigure(_ wrong: Case) throws {
   #expect(
     findings.contains("until the cluster has a quorum") && !findings.contains("apusctl member"))
 }
+
+@Test func theWayBackNamesWhatEtcdLacksAndAnExceededQuota() {
+  let open = "apus_way_back_open{release=\"3.5\"} 1\napus_prefix_quota_limit{prefix=\"a\"} 9\n"
+  let outcome = Checkup.wayBack(
+    cluster { $0.members = [member(1, open + "apus_etcd_db_size_bytes 3e9"), member(2)] })
+  #expect(outcome.seen.hasSuffix("is open on m1; etcd would run without prefix quotas"))
+  #expect(outcome.findings.map { $0.text.hasSuffix("exceed the quota") } == [true, false])
+}

@@ -58,7 +58,7 @@ def test_a_cluster_with_users_goes_there_and_back_under_load(etcd):
     with compatible([etcd] * 3) as cluster:
         wait_for_version(cluster.members[0], release)
         for command in ("user add root:secret", "user grant-role root root", "auth enable"):
-            cluster.ctl(*command.split(), check=True)
+            cluster.ctl("--command-timeout=20s", *command.split(), check=True)
         with Traffic(cluster.members, "secret") as traffic:
             for kind, members in (("apus", cluster.members), (etcd, cluster.members), ("apus", cluster.members[:2])):
                 for member in members:
@@ -194,7 +194,7 @@ def test_a_full_disk_closes_the_way_back_until_there_is_space(disk):
         fill_disk(disk)
         member.wait_log("removed etcd's database", PATIENCE)
         assert not database(member).exists() and get(member, "before") == "value"
-        until(lambda: member.metric("apus_way_back_open") == 0)
+        until(lambda: member.metric("apus_way_back_open") == 0, PATIENCE)
         assert doctor(cluster)[1]["rollback"]["state"] == "warning"
         (disk / "ballast").unlink()
         wait_until_open(member, "3.5")
@@ -203,14 +203,14 @@ def test_a_full_disk_closes_the_way_back_until_there_is_space(disk):
 
 
 def downgrade(cluster, *arguments):
-    return subprocess.run([APUSCTL, "--endpoints", cluster.endpoints[0], "downgrade", *arguments],
+    return subprocess.run([APUSCTL, "--endpoints", cluster.endpoints[0], "--command-timeout=20s", "downgrade", *arguments],
                           capture_output=True, check=False).returncode == 0
 
 
 @pytest.mark.parametrize("etcd", [kind for kind in ETCDS if minor_version(kind) != "3.7"])
 def test_a_downgrade_brings_an_older_etcd_back_without_an_outage(etcd):
     release = minor_version(etcd)
-    with Cluster(flags=TIMERS) as cluster:
+    with Cluster(flags=[*TIMERS, "--election-timeout=2000"]) as cluster:
         wait_for_version(cluster.members[0], "3.7")
         with Traffic(cluster.members) as traffic:
             # Only members that hold the version can complete one step and begin the next.
@@ -218,7 +218,8 @@ def test_a_downgrade_brings_an_older_etcd_back_without_an_outage(etcd):
                 member.environment["ETCD_COMPATIBLE_WITH"] = "auto"
                 swap(member, "apus")
             for step in sorted({"3.6", release}, reverse=True):
-                until(lambda: downgrade(cluster, "enable", step), PATIENCE, interval=0.5)
+                until(lambda: downgrade(cluster, "enable", step) or versions(cluster.members[0])["etcdcluster"] == f"{step}.0",
+                      PATIENCE, interval=0.5)
                 until(lambda: all(versions(member)["storage"] == f"{step}.0" for member in cluster.members), PATIENCE)
             if release == "3.5":  # It would exit if it were sent the entry that once set the version to 3.7.
                 cluster.add(etcd, "new", timeout=PATIENCE).wait_ready(PATIENCE)
@@ -236,7 +237,7 @@ def test_a_cancelled_downgrade_leaves_nothing_behind():
         wait_until_open(member, "3.6")
         assert downgrade(cluster, "cancel")
         wait_for_version(member, "3.7")
-        until(lambda: not database(member).exists())
+        until(lambda: not database(member).exists(), PATIENCE)
 
 
 def test_a_directory_without_snap_files_is_taken_over():

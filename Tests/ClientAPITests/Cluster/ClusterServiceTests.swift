@@ -169,10 +169,10 @@ import Testing
   // MARK: - Downgrades
 
   @Test(arguments: [
-    ("3.6", EtcdError.downgradeVersionInvalid), ("3.6.1", .downgradeVersionInvalid),
+    ("3.5", EtcdError.downgradeVersionInvalid), ("3.5.1", .downgradeVersionInvalid),
     ("three", .downgradeVersionMalformed),
   ])
-  func noDowngradeIsBegun(version: String, error: EtcdError) throws {
+  func anInvalidDowngradeIsRefused(version: String, error: EtcdError) throws {
     let request = Etcdserverpb_DowngradeRequest.with {
       $0.action = .enable
       $0.version = version
