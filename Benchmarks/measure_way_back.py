@@ -10,11 +10,14 @@ from load import at_own_addresses, bench, cpu_seconds, fill
 SECONDS = 150
 KEYS = 5000
 WRITES_PER_SECOND = 300
+DISK_THREADS = ("apus-log", "apus-backend", "apus-way-back")
 
 
 def totals(cluster: Cluster) -> list[float]:
-    counters = "".join(pathlib.Path(f"/proc/{member.process.pid}/io").read_text() for member in cluster.members)
-    written = sum(map(int, re.findall(r"^write_bytes: (\d+)", counters, re.MULTILINE)))
+    tasks = [task for member in cluster.members for task in pathlib.Path(f"/proc/{member.process.pid}/task").iterdir()]
+    counters = "".join((task / "io").read_text() for task in tasks if (task / "comm").read_text().strip() in DISK_THREADS)
+    # `write_bytes` counts dirtied page cache, and differs widely between runs that write the same WAL.
+    written = sum(map(int, re.findall(r"^wchar: (\d+)", counters, re.MULTILINE)))
     return [cpu_seconds(cluster), written / 1e6, cluster.members[0].metric("apus_etcd_db_exports_total")]
 
 
