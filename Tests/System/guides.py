@@ -24,6 +24,12 @@ def cluster_with_backup():
     return [*runnable(SYSTEMD, "configure-the-members"), backup, *runnable(SYSTEMD, "start-the-cluster")]
 
 
+def learner():
+    """The blocks that add n4 without promoting it."""
+    add, start, _promote = runnable(ROOT / "docs/operate/membership.md", "add-a-member")
+    return [add, start]
+
+
 def prerequisites(page):
     """The blocks that set up what a page assumes."""
     match page.name:
@@ -38,8 +44,7 @@ def prerequisites(page):
         case "point-in-time-restore.md":
             return cluster_with_backup()
         case "second-site.md":
-            add, start, _promote = runnable(ROOT / "docs/operate/membership.md", "add-a-member")
-            return [*runnable(SYSTEMD), add, start]
+            return runnable(SYSTEMD) + learner()
         case "migration.md":
             return etcd_cluster()
         case _:
@@ -60,10 +65,11 @@ def follow_with_tls_and_users(hosts, page):
     for block in prerequisites(TLS) + runnable(TLS, "create-certificates", "install-the-certificates", "start-with-https-urls", "runbooks-with-tls"):
         hosts.run(block)
     hosts["n1"].run("apusctl user add root:secret; apusctl user grant-role root root; apusctl auth enable")
-    for block in runnable(page):
+    is_second_site = page.name == "second-site.md"
+    for block in (learner() if is_second_site else []) + runnable(page):
         block.text, *block.output = (text.replace("http://", "https://") for text in (block.text, *block.output))
         hosts.run(block)
-    assert "Status: true" in hosts["n1"].run("apusctl auth status")
+    assert "Status: true" in hosts["n4" if is_second_site else "n1"].run("apusctl auth status")
 
 
 def rejoin_with_an_empty_disk(hosts):

@@ -10,14 +10,15 @@ PAGES = [ROOT / "README.md", ROOT / "docs/getting-started.md", ROOT / "docs/deve
 
 
 @pytest.mark.skipif(not example_hosts.available(), reason="namespaces need root")
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
+@pytest.mark.parametrize("page", [page for page in PAGES if page.stem != "second-site"], ids=lambda page: page.stem)
 def test_commands_run_as_written(page, tmp_path):
+    """The page on a second site runs only with TLS, because Tests/Procedures covers its commands without."""
     with example_hosts.Hosts(tmp_path) as hosts:
         follow(hosts, page)
 
 
 @pytest.mark.skipif(not example_hosts.available(), reason="namespaces need root")
-@pytest.mark.parametrize("name", ["backup-restore", "membership", "disaster-recovery", "upgrades"])
+@pytest.mark.parametrize("name", ["backup-restore", "membership", "disaster-recovery", "upgrades", "second-site"])
 def test_runbooks_work_with_tls_and_users(name, tmp_path):
     with example_hosts.Hosts(tmp_path) as hosts:
         follow_with_tls_and_users(hosts, ROOT / "docs/operate" / f"{name}.md")
