@@ -88,6 +88,7 @@ def draw(seed: int, length: int = 3) -> str:
         return Step(name, options)
 
     first = step("found")
+    # The strict check delays each membership change by up to 5 s, so few plans have it.
     first.options |= {"size": str(size), "strict": "yes" if rng.random() < 0.1 else "no"}
     names = recoveries(size)
     chosen = rng.choices(names, weights=[len(variants(name)) for name in names], k=length)

@@ -36,6 +36,8 @@ public struct QuotaCharge: Equatable, Sendable {
 ///
 /// Every member applies every write, so each one knows the use of the whole cluster, except for the
 /// writes that others have in flight. Limiting these to a small share bounds the overshoot.
+/// That bound leaves out writes that were admitted before the member applied the quota, those that
+/// commit after their timeout, and updates whose key is deleted or shrunk while they are under way.
 public struct QuotaBalance: Sendable {
   public enum Decision: Equatable, Sendable {
     case admit

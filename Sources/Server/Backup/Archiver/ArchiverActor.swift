@@ -25,6 +25,10 @@ public protocol ArchiverHost: Sendable {
 ///
 /// The actor never blocks. Two further threads wait for the target: one for surveys and segments,
 /// and one for snapshots and the upkeep of older files. So memory stays bounded while the target hangs.
+///
+/// Entries come from the store and not from the WAL. They are therefore committed, and have their
+/// times and revisions, and a failing target never delays the deletion of WAL segments. The price
+/// is a buffer in memory on every member.
 public actor ArchiverActor: InboxActor {
   public enum Input: Sendable {
     case tick

@@ -4,6 +4,7 @@ import ApusBase
 ///
 /// An emptied target looks like a new one, and the next snapshot makes it look healthy. So each
 /// member remembers the oldest and the newest snapshot in its data directory.
+/// A loss is recorded in the target, where later members and the tools find it without a Raft entry.
 public struct LossAudit: Sendable {
   public struct Result: Sendable {
     /// What the member must remember from now on.

@@ -8,6 +8,10 @@ import Synchronization
 /// The kernel reports a read error, or a page beyond the end of a mapped file, with SIGBUS (mmap(2)).
 /// LMDB trusts its pages, so a damaged one can also cause SIGSEGV or fail an assertion. The guarded
 /// calls of `Sources/CLibraries/CLMDB/shim.h` return `APUS_FAULT` in all of these cases.
+///
+/// The signal handler jumps out of LMDB, because a crash would leave no chance to report and repair
+/// the damage. LMDB's state may then be inconsistent, so the member enters its standby through
+/// `execve`. A fault outside the guarded calls is never jumped over, so an ordinary bug still crashes.
 public enum MappedFaults {
   /// The pthread key of the guarded calls. Its first use installs the signal handlers.
   static let slot: UInt32 = {

@@ -110,6 +110,9 @@ extension Environment {
   }
 
   /// Space for a value, to be filled before the transaction's next change.
+  ///
+  /// Records enter `key` in revision order, so they can be appended, which fills the pages. A
+  /// compaction removes them in that order too, so whole pages become free and the file does not grow.
   private func reserve(
     _ txn: OpaquePointer, _ bucket: BackendBucket, _ key: UnsafeRawBufferPointer, _ count: Int,
     append: Bool

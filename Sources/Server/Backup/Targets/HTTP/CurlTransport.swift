@@ -3,6 +3,10 @@ import CApusCurl
 import Synchronization
 
 /// HTTP through libcurl, which keeps connections open and obeys `https_proxy` and `no_proxy`.
+///
+/// The library is loaded at run time. Debian's build needs more than 20 other libraries, so linking
+/// it would slow every start of `apusctl`. They also add about 13 MB to the container image. The
+/// static tarball cannot load libraries, and links a libcurl that is built with HTTP alone.
 final class CurlTransport: HTTPTransport {
   private let caFile: String?
   private let cancellation: Cancellation
