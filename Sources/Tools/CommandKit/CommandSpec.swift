@@ -35,13 +35,12 @@ public struct CommandSpec: Sendable {
   public var isHidden = false
   /// No abbreviation stands for it: for commands that etcd's tools lack, so that abbreviations mean
   /// the same here and there.
-  public var needsWholeName = false
+  private let needsWholeName: Bool
 
   public init(
     _ name: String, _ arguments: String = "", _ summary: String, examples: [String] = [],
     details: String = "", group: Group? = nil, flags: [FlagSpec] = [],
-    subcommands: [CommandSpec] = [],
-    action: Action? = nil
+    subcommands: [CommandSpec] = [], needsWholeName: Bool = false, action: Action? = nil
   ) {
     self.name = name
     self.arguments = arguments
@@ -51,6 +50,7 @@ public struct CommandSpec: Sendable {
     self.group = group
     self.flags = flags
     self.subcommands = subcommands
+    self.needsWholeName = needsWholeName
     self.action = action
   }
 

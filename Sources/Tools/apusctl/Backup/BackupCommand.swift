@@ -7,21 +7,17 @@ import EtcdAPI
 import EtcdClient
 
 enum BackupCommand {
-  static let spec = {
-    var spec = CommandSpec(
-      "backup", "<subcommand>", "Checks and controls the cluster's continuous backup",
-      group: .cluster,
-      subcommands: [
-        subcommand("accept-loss", .acceptLoss, "Stops reporting that the target has lost files"),
-        subcommand(
-          "check", .check, "Writes a marker through the cluster and reads it back from the backup"),
-        subcommand(
-          "reconfigure", .reconfigure, "Makes the members' key and retention those of the backup"),
-        subcommand("snapshot", .snapshot, "Archives a full snapshot now and reads it back"),
-      ])
-    spec.needsWholeName = true
-    return spec
-  }()
+  static let spec = CommandSpec(
+    "backup", "<subcommand>", "Checks and controls the cluster's continuous backup",
+    group: .cluster,
+    subcommands: [
+      subcommand("accept-loss", .acceptLoss, "Stops reporting that the target has lost files"),
+      subcommand(
+        "check", .check, "Writes a marker through the cluster and reads it back from the backup"),
+      subcommand(
+        "reconfigure", .reconfigure, "Makes the members' key and retention those of the backup"),
+      subcommand("snapshot", .snapshot, "Archives a full snapshot now and reads it back"),
+    ], needsWholeName: true)
 
   private static let ignoreMissing = FlagSpec.toggle(
     "ignore-missing-members", "proceed although some members do not report their settings")

@@ -6,26 +6,22 @@ import ApusDiagnosis
 import EtcdClient
 
 enum DoctorCommand {
-  static let spec = {
-    var spec = CommandSpec(
-      "doctor", "[options]", "Diagnoses cluster health and performance, and recommends fixes",
-      details: """
-        Diagnoses cluster health and performance, and recommends fixes.
+  static let spec = CommandSpec(
+    "doctor", "[options]", "Diagnoses cluster health and performance, and recommends fixes",
+    details: """
+      Diagnoses cluster health and performance, and recommends fixes.
 
-        Requests each member's status, scrapes its metrics twice, and looks at the largest and
-        busiest keys. The command is read-only. It exits with 0 if it finds no problem.
-        """,
-      group: .cluster,
-      flags: [
-        FlagSpec("interval", .duration, "3s", "Time between the two scrapes of the metrics"),
-        FlagSpec(
-          "election-timeout", .duration, "1s",
-          "Election timeout of the members, which they do not report"),
-        FlagSpec("keys", .bool, "true", "Also look at the largest and busiest keys"),
-      ], action: run)
-    spec.needsWholeName = true
-    return spec
-  }()
+      Requests each member's status, scrapes its metrics twice, and looks at the largest and
+      busiest keys. The command is read-only. It exits with 0 if it finds no problem.
+      """,
+    group: .cluster,
+    flags: [
+      FlagSpec("interval", .duration, "3s", "Time between the two scrapes of the metrics"),
+      FlagSpec(
+        "election-timeout", .duration, "1s",
+        "Election timeout of the members, which they do not report"),
+      FlagSpec("keys", .bool, "true", "Also look at the largest and busiest keys"),
+    ], needsWholeName: true, action: run)
 
   @Sendable
   private static func run(_ call: Invocation) async throws(CommandFailure) {

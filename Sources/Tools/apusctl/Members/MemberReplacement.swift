@@ -9,24 +9,20 @@ import EtcdClient
 /// Puts a learner in the place of a voter. Each step follows from a fresh look at the cluster, so
 /// the command can be interrupted and repeated at any point.
 final class MemberReplacement {
-  static let spec: CommandSpec = {
-    var spec = CommandSpec(
-      "replace", "<oldName> <newName>", "Replaces a voter with a running learner",
-      examples: ["member replace n3 n4 --dry-run"],
-      details: """
-        Replaces a voter with a running learner.
+  static let spec = CommandSpec(
+    "replace", "<oldName> <newName>", "Replaces a voter with a running learner",
+    examples: ["member replace n3 n4 --dry-run"],
+    details: """
+      Replaces a voter with a running learner.
 
-        Waits until the learner has caught up, verifies its data, promotes it, moves the leadership
-        to it if the old member leads, and removes the old member. It takes no step that risks the
-        quorum. After an interruption, run it again.
-        """,
-      flags: [
-        .toggle("dry-run", "run the checks and print the steps, but change nothing"),
-        FlagSpec("wait", .duration, "10m", "how long to wait until a step is possible and safe"),
-      ], action: run)
-    spec.needsWholeName = true
-    return spec
-  }()
+      Waits until the learner has caught up, verifies its data, promotes it, moves the leadership
+      to it if the old member leads, and removes the old member. It takes no step that risks the
+      quorum. After an interruption, run it again.
+      """,
+    flags: [
+      .toggle("dry-run", "run the checks and print the steps, but change nothing"),
+      FlagSpec("wait", .duration, "10m", "how long to wait until a step is possible and safe"),
+    ], needsWholeName: true, action: run)
 
   private let session: Session
   private let names: (old: String, new: String)

@@ -8,21 +8,17 @@ import FoundationEssentials
 
 /// Compares a member's data with that of the voters, using only reads.
 struct MemberVerification {
-  static let spec: CommandSpec = {
-    var spec = CommandSpec(
-      "verify", "<memberName>", "Checks that a member has the same data as the voters",
-      examples: ["member verify n4"],
-      details: """
-        Checks that a member has the same data as the voters.
+  static let spec = CommandSpec(
+    "verify", "<memberName>", "Checks that a member has the same data as the voters",
+    examples: ["member verify n4"],
+    details: """
+      Checks that a member has the same data as the voters.
 
-        It changes nothing and raises no alarm. The exit code is 1 if the data differs, and 2 if it
-        could not be compared.
-        """,
-      flags: [FlagSpec("wait", .duration, "30s", "how long to wait for the member to catch up")],
-      action: run)
-    spec.needsWholeName = true
-    return spec
-  }()
+      It changes nothing and raises no alarm. The exit code is 1 if the data differs, and 2 if it
+      could not be compared.
+      """,
+    flags: [FlagSpec("wait", .duration, "30s", "how long to wait for the member to catch up")],
+    needsWholeName: true, action: run)
 
   /// A member has caught up if it applies all that is committed within this time (Ongaro,
   /// "Consensus: Bridging Theory and Practice", 4.2.1). etcd's own test accepts 90 % of the log.

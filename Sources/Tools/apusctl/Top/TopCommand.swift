@@ -7,27 +7,23 @@ import EtcdAPI
 import Glibc
 
 enum TopCommand {
-  static let spec = {
-    var spec = CommandSpec(
-      "top", "[options]", "Shows a live view of the members' status and load",
-      details: """
-        Shows a live view of the members: each member's role, replication lag in Raft entries,
-        request rates, database size and alarms. The busiest prefixes and clients follow below.
+  static let spec = CommandSpec(
+    "top", "[options]", "Shows a live view of the members' status and load",
+    details: """
+      Shows a live view of the members: each member's role, replication lag in Raft entries,
+      request rates, database size and alarms. The busiest prefixes and clients follow below.
 
-        On a terminal, the view refreshes until Ctrl-C. Otherwise it is printed once. Rates are
-        computed from the members' /metrics. A member is "unreachable" if it does not answer this
-        host, although other members are connected to it.
-        """,
-      group: .cluster,
-      flags: [
-        FlagSpec("interval", .duration, "2s", "Time between refreshes"),
-        FlagSpec(
-          "count", .int64, "0",
-          "Number of tables to print; 0 means until Ctrl-C on a terminal, otherwise one"),
-      ], action: run)
-    spec.needsWholeName = true
-    return spec
-  }()
+      On a terminal, the view refreshes until Ctrl-C. Otherwise it is printed once. Rates are
+      computed from the members' /metrics. A member is "unreachable" if it does not answer this
+      host, although other members are connected to it.
+      """,
+    group: .cluster,
+    flags: [
+      FlagSpec("interval", .duration, "2s", "Time between refreshes"),
+      FlagSpec(
+        "count", .int64, "0",
+        "Number of tables to print; 0 means until Ctrl-C on a terminal, otherwise one"),
+    ], needsWholeName: true, action: run)
 
   @Sendable
   private static func run(_ call: Invocation) async throws(CommandFailure) {

@@ -10,27 +10,23 @@ import FoundationEssentials
 import Glibc
 
 enum UndoCommand {
-  static let spec = {
-    var spec = CommandSpec(
-      "undo", "--prefix <prefix> (--to-revision <revision> | --to-time <time>) [options]",
-      "Puts the keys with a prefix back to how they were",
-      details: """
-        Puts the keys with a prefix back to how they were.
+  static let spec = CommandSpec(
+    "undo", "--prefix <prefix> (--to-revision <revision> | --to-time <time>) [options]",
+    "Puts the keys with a prefix back to how they were",
+    details: """
+      Puts the keys with a prefix back to how they were.
 
-        Deleted and changed keys are written as new revisions, and keys that were created since are
-        deleted. The command shows these changes, and writes them only with --yes or after
-        confirmation on a terminal. It skips keys that change while it runs.
-        """,
-      group: .keyValue,
-      flags: [
-        FlagSpec("prefix", .string, "", "prefix of the keys; can be given several times").required,
-        FlagSpec("from", .string, "", "URL of the backup to use instead of the cluster's history"),
-        .toggle("yes", short: "y", "write without asking"),
-        .toggle("drop-expired-leases", "restore keys whose lease has expired, without a lease"),
-      ] + RestorePoint.flags + BackupSource.replayFlags, action: run)
-    spec.needsWholeName = true
-    return spec
-  }()
+      Deleted and changed keys are written as new revisions, and keys that were created since are
+      deleted. The command shows these changes, and writes them only with --yes or after
+      confirmation on a terminal. It skips keys that change while it runs.
+      """,
+    group: .keyValue,
+    flags: [
+      FlagSpec("prefix", .string, "", "prefix of the keys; can be given several times").required,
+      FlagSpec("from", .string, "", "URL of the backup to use instead of the cluster's history"),
+      .toggle("yes", short: "y", "write without asking"),
+      .toggle("drop-expired-leases", "restore keys whose lease has expired, without a lease"),
+    ] + RestorePoint.flags + BackupSource.replayFlags, needsWholeName: true, action: run)
 
   @Sendable
   private static func run(_ call: Invocation) async throws(CommandFailure) {

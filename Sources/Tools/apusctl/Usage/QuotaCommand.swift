@@ -9,30 +9,26 @@ import FoundationEssentials
 import SwiftProtobuf
 
 enum QuotaCommand {
-  static let spec = {
-    var spec = CommandSpec(
-      "quota", "", "Limits the size, write rate and leases of prefixes", group: .cluster,
-      subcommands: [
-        CommandSpec(
-          "set", "[options] <prefix>", "Sets or changes the quota of a prefix",
-          details: """
-            Sets or changes the quota of a prefix. Limits that are not given stay as they are, and
-            the value "none" removes one. A size is a number of bytes, or has a unit: 400MB, 1GiB.
-            """,
-          flags: [
-            FlagSpec("bytes", .string, "", "Maximum size of the current keys and values"),
-            FlagSpec("keys", .string, "", "Maximum number of keys"),
-            FlagSpec("write-rate", .string, "", "Bytes per second beyond which puts have to wait"),
-            FlagSpec(
-              "leases", .string, "",
-              "Maximum number of leases of the users who may write the prefix"),
-          ], action: set),
-        CommandSpec("list", "", "Lists the quotas and their use", action: list),
-        CommandSpec("remove", "<prefix>", "Removes the quota of a prefix", action: remove),
-      ])
-    spec.needsWholeName = true
-    return spec
-  }()
+  static let spec = CommandSpec(
+    "quota", "", "Limits the size, write rate and leases of prefixes", group: .cluster,
+    subcommands: [
+      CommandSpec(
+        "set", "[options] <prefix>", "Sets or changes the quota of a prefix",
+        details: """
+          Sets or changes the quota of a prefix. Limits that are not given stay as they are, and
+          the value "none" removes one. A size is a number of bytes, or has a unit: 400MB, 1GiB.
+          """,
+        flags: [
+          FlagSpec("bytes", .string, "", "Maximum size of the current keys and values"),
+          FlagSpec("keys", .string, "", "Maximum number of keys"),
+          FlagSpec("write-rate", .string, "", "Bytes per second beyond which puts have to wait"),
+          FlagSpec(
+            "leases", .string, "",
+            "Maximum number of leases of the users who may write the prefix"),
+        ], action: set),
+      CommandSpec("list", "", "Lists the quotas and their use", action: list),
+      CommandSpec("remove", "<prefix>", "Removes the quota of a prefix", action: remove),
+    ], needsWholeName: true)
 
   @Sendable
   private static func set(_ call: Invocation) async throws(CommandFailure) {

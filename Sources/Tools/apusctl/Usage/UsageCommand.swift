@@ -7,26 +7,22 @@ import ApusUsage
 import EtcdClient
 
 enum UsageCommand {
-  static let spec = {
-    var spec = CommandSpec(
-      "usage", "[options] [prefix]", "Shows which prefixes or clients fill or load the cluster",
-      details: """
-        Lists the next level of prefixes, largest first, with their keys, live bytes and bytes of
-        history. A level ends with a slash. Without a prefix, further rows show the leases of each
-        user, and the overhead and the free space of the database.
+  static let spec = CommandSpec(
+    "usage", "[options] [prefix]", "Shows which prefixes or clients fill or load the cluster",
+    details: """
+      Lists the next level of prefixes, largest first, with their keys, live bytes and bytes of
+      history. A level ends with a slash. Without a prefix, further rows show the leases of each
+      user, and the overhead and the free space of the database.
 
-        With --load, it lists the last minute's requests and watch events instead, summed over the
-        members. Users see only the keys that they may read.
-        """,
-      group: .cluster,
-      flags: [
-        FlagSpec("load", .bool, "false", "Show the load of the last minute instead of sizes"),
-        FlagSpec("by", .string, "prefix", "Group the load by prefix or by client"),
-        FlagSpec("limit", .int64, "200", "Maximum number of rows, up to \(UsageRequest.rowsMax)"),
-      ], action: run)
-    spec.needsWholeName = true
-    return spec
-  }()
+      With --load, it lists the last minute's requests and watch events instead, summed over the
+      members. Users see only the keys that they may read.
+      """,
+    group: .cluster,
+    flags: [
+      FlagSpec("load", .bool, "false", "Show the load of the last minute instead of sizes"),
+      FlagSpec("by", .string, "prefix", "Group the load by prefix or by client"),
+      FlagSpec("limit", .int64, "200", "Maximum number of rows, up to \(UsageRequest.rowsMax)"),
+    ], needsWholeName: true, action: run)
 
   @Sendable
   private static func run(_ call: Invocation) async throws(CommandFailure) {

@@ -8,65 +8,61 @@ import ApusTLS
 enum CertCommand {
   private typealias Flag = ApusCommandKit.FlagSpec
 
-  static let spec = {
-    var spec = CommandSpec(
-      "cert", "", "Creates, shows and renews TLS certificates",
-      subcommands: [
-        CommandSpec(
-          "init", "[NAME=HOST[,HOST...]]...", "Creates the CAs and the first certificates",
-          details: """
-            Creates one CA for the client port and one for the peer port, certificates for the
-            given members, and a client certificate. An existing CA is never overwritten.
+  static let spec = CommandSpec(
+    "cert", "", "Creates, shows and renews TLS certificates",
+    subcommands: [
+      CommandSpec(
+        "init", "[NAME=HOST[,HOST...]]...", "Creates the CAs and the first certificates",
+        details: """
+          Creates one CA for the client port and one for the peer port, certificates for the
+          given members, and a client certificate. An existing CA is never overwritten.
 
-            \(hostsHelp)
-            """,
-          flags: [
-            directoryFlag, daysFlag, authorityDaysFlag,
-            Flag("client", .list, "root", "users that get a client certificate"),
-          ], action: action(initialize)),
-        CommandSpec(
-          "member", "NAME=HOST[,HOST...]...", "Issues certificates for members",
-          details: "Issues a server and a peer certificate for each member.\n\n\(hostsHelp)",
-          flags: [directoryFlag, daysFlag, forceFlag],
-          action: action { try add(CertificateSubject.members($0.positionals), $0) }),
-        CommandSpec(
-          "client", "USER...", "Issues certificates for clients",
-          details: "Issues a client certificate whose common name is the name of the user.",
-          flags: [directoryFlag, daysFlag, forceFlag],
-          action: action { try add($0.positionals.map(CertificateSubject.init(client:)), $0) }),
-        CommandSpec(
-          "renew", "[NAME]...", "Renews certificates",
-          details: """
-            Renews the certificates of the named members and clients, or of all. Keys, names and
-            hosts stay the same, so the old and the new certificates work together.
-            """,
-          flags: [
-            directoryFlag, daysFlag, authorityDaysFlag,
-            .toggle("ca", "also renew the CA certificates"),
-          ], action: action(renew)),
-        CommandSpec(
-          "show", "[FILE | DIRECTORY]...", "Shows certificates and when they expire",
-          details: """
-            Shows every certificate in the files, whoever issued it. A directory stands for the
-            .pem and .crt files below it.
-            """,
-          flags: [directoryFlag], action: action(show)),
-        CommandSpec(
-          "settings", "FOLDER", "Prints the settings that use the certificates in a folder",
-          details: """
-            Prints the settings for mutual TLS. FOLDER is a member's or a client's folder, such as
-            pki/members/n1, or its copy on the host that uses it.
-            """,
-          flags: [
-            Flag(
-              "format", .string, "env", values: FolderSettings.Format.allCases.map(\.rawValue),
-              "env for environment variables, flags for a command line"),
-            .toggle("urls", "also print the https URLs of the cluster, on ports 2379 and 2380"),
-          ], action: action(settings)),
-      ])
-    spec.needsWholeName = true
-    return spec
-  }()
+          \(hostsHelp)
+          """,
+        flags: [
+          directoryFlag, daysFlag, authorityDaysFlag,
+          Flag("client", .list, "root", "users that get a client certificate"),
+        ], action: action(initialize)),
+      CommandSpec(
+        "member", "NAME=HOST[,HOST...]...", "Issues certificates for members",
+        details: "Issues a server and a peer certificate for each member.\n\n\(hostsHelp)",
+        flags: [directoryFlag, daysFlag, forceFlag],
+        action: action { try add(CertificateSubject.members($0.positionals), $0) }),
+      CommandSpec(
+        "client", "USER...", "Issues certificates for clients",
+        details: "Issues a client certificate whose common name is the name of the user.",
+        flags: [directoryFlag, daysFlag, forceFlag],
+        action: action { try add($0.positionals.map(CertificateSubject.init(client:)), $0) }),
+      CommandSpec(
+        "renew", "[NAME]...", "Renews certificates",
+        details: """
+          Renews the certificates of the named members and clients, or of all. Keys, names and
+          hosts stay the same, so the old and the new certificates work together.
+          """,
+        flags: [
+          directoryFlag, daysFlag, authorityDaysFlag,
+          .toggle("ca", "also renew the CA certificates"),
+        ], action: action(renew)),
+      CommandSpec(
+        "show", "[FILE | DIRECTORY]...", "Shows certificates and when they expire",
+        details: """
+          Shows every certificate in the files, whoever issued it. A directory stands for the
+          .pem and .crt files below it.
+          """,
+        flags: [directoryFlag], action: action(show)),
+      CommandSpec(
+        "settings", "FOLDER", "Prints the settings that use the certificates in a folder",
+        details: """
+          Prints the settings for mutual TLS. FOLDER is a member's or a client's folder, such as
+          pki/members/n1, or its copy on the host that uses it.
+          """,
+        flags: [
+          Flag(
+            "format", .string, "env", values: FolderSettings.Format.allCases.map(\.rawValue),
+            "env for environment variables, flags for a command line"),
+          .toggle("urls", "also print the https URLs of the cluster, on ports 2379 and 2380"),
+        ], action: action(settings)),
+    ], needsWholeName: true)
 
   private static let hostsHelp = """
     A HOST is an IP address or a DNS name. List the advertised host first, then all others that

@@ -13,27 +13,23 @@ enum RecoverCommand {
   /// More than a day of 10,000 writes per second that the member may have missed.
   private static let defaultBump = "1000000000"
 
-  static let spec: CommandSpec = {
-    var spec = CommandSpec(
-      "recover", "<directory> --data-dir {output dir} [options]",
-      "Creates a new cluster from a stopped member when the others are lost",
-      examples: ["recover /var/lib/apus/n4 --data-dir /var/lib/apus/recovered"],
-      details: """
-        Creates a new cluster from a stopped member when the others are lost.
+  static let spec = CommandSpec(
+    "recover", "<directory> --data-dir {output dir} [options]",
+    "Creates a new cluster from a stopped member when the others are lost",
+    examples: ["recover /var/lib/apus/n4 --data-dir /var/lib/apus/recovered"],
+    details: """
+      Creates a new cluster from a stopped member when the others are lost.
 
-        The member's directory is not changed. The new cluster has another ID and a higher revision,
-        and its history counts as compacted. Unless --name, --initial-cluster or
-        --initial-advertise-peer-urls is given, its only member has the old one's name and peer URLs.
-        """,
-      flags: RestoreCommand.flags.map {
-        $0.name == "bump-revision" ? FlagSpec($0.name, .int64, defaultBump, $0.usage) : $0
-      } + [
-        FlagSpec("source-wal-dir", .string, "", "the stopped member's --wal-dir, if it has one"),
-        .toggle("rehearsal", "do not check that the voters of the old cluster are gone"),
-      ], action: run)
-    spec.needsWholeName = true
-    return spec
-  }()
+      The member's directory is not changed. The new cluster has another ID and a higher revision,
+      and its history counts as compacted. Unless --name, --initial-cluster or
+      --initial-advertise-peer-urls is given, its only member has the old one's name and peer URLs.
+      """,
+    flags: RestoreCommand.flags.map {
+      $0.name == "bump-revision" ? FlagSpec($0.name, .int64, defaultBump, $0.usage) : $0
+    } + [
+      FlagSpec("source-wal-dir", .string, "", "the stopped member's --wal-dir, if it has one"),
+      .toggle("rehearsal", "do not check that the voters of the old cluster are gone"),
+    ], needsWholeName: true, action: run)
 
   @Sendable
   private static func run(_ call: Invocation) async throws(CommandFailure) {
