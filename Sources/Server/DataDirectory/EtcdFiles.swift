@@ -57,6 +57,11 @@ public struct EtcdFiles: Sendable {
   /// Whether the WAL must keep the entries that follow `snap/db`.
   public var areMaintained: Bool { record.exists }
 
+  /// Whether the member must keep what etcd needs. In a downgrade it does so without the setting.
+  public func areNeeded(with target: WayBackConfiguration.Target) -> Bool {
+    target != .off || areMaintained
+  }
+
   /// Whether `snap/db` may hold something that Apus's store and the WAL lack.
   public var hasOtherDatabase: Bool { Path.exists(layout.etcdStore) && condition != .untouched }
 

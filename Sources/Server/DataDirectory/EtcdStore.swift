@@ -89,7 +89,8 @@ struct EtcdStore {
     overrides.setProgress(consistentIndex: end, term: term)
     // From 3.6 on, the store's own tables hold the authoritative membership.
     let version = contents.storageVersion.flatMap { Release(String(decoding: $0, as: UTF8.self)) }
-    if let version, let own = Release(ProductVersion.etcdMinor), version > own {
+    let own = Release.own.withoutPatch
+    if let version, version > own {
       let advice =
         recovered.isAtFounding
         ? "Move the data directory aside, and restore the backup with `apusutl snapshot restore`"

@@ -42,6 +42,9 @@ extension Release {
   public var imitated: Release { Release(major, minor, Self.imitatedPatch) }
   public var isImitated: Bool { patch == Self.imitatedPatch }
 
+  /// The form that cluster and storage versions have: `3.5.0`.
+  public var withoutPatch: Release { Release(major, minor) }
+
   /// `3.5`.
   public var minorText: String { "\(major).\(minor)" }
 }

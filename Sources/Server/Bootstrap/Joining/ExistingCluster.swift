@@ -121,19 +121,18 @@ extension ExistingCluster {
 /// Which clusters a member of this version may join.
 enum ClusterVersionWindow {
   private static let oldest = Release(3, 0)
+  private static let own = Release.own.withoutPatch
 
   /// A higher cluster version allows entries and fields that this member would not apply. etcd's
   /// downgrade rules them out, but it lowers the version only while all members respond
   /// (`decideClusterVersion` in server/etcdserver/version/monitor.go).
   static func refusal(_ bodies: [String]) -> String {
     let text = "incompatible with current running cluster"
-    guard let own = Release(ProductVersion.etcdMinor),
-      let theirs = bodies.compactMap(Release.cluster).max(), theirs > own
-    else { return text }
+    guard let theirs = bodies.compactMap(Release.cluster).max(), theirs > own else { return text }
     let advice =
       own.isOneMinorBelow(theirs)
       ? "Remove this new member from the cluster, run `etcdctl downgrade enable "
-        + "\(own.major).\(own.minor)`, wait until /version shows the cluster version \(own), and "
+        + "\(own.minorText)`, wait until /version shows the cluster version \(own), and "
         + "add the member again"
       : "Use a newer release of Apus"
     return "\(text): its version is \(theirs), and Apus could misread the Raft entries of versions "
@@ -142,11 +141,9 @@ enum ClusterVersionWindow {
 
   /// - Parameter bodies: the bodies of the other members' `/version`, of those that answered.
   static func isCompatible(_ bodies: [String]) -> Bool {
-    guard let own = Release(ProductVersion.etcd) else { return false }
-    let newest = Release(own.major, own.minor)
-    return !bodies.isEmpty
+    !bodies.isEmpty
       && bodies.allSatisfy { body in
-        Release.cluster(in: body).map { (oldest...newest).contains($0) } ?? false
+        Release.cluster(in: body).map { (oldest...own).contains($0) } ?? false
       }
   }
 }

@@ -66,9 +66,7 @@ struct DowngradeRequests {
 
   /// `3.7`.
   private var clusterMinorVersion: String? {
-    pipeline.member.storeStatus.membership.clusterVersion.map { version in
-      version.split(separator: ".").prefix(2).joined(separator: ".")
-    }
+    pipeline.member.storeStatus.membership.clusterVersion.flatMap(Release.init)?.minorText
   }
 }
 

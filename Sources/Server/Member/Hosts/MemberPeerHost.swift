@@ -22,7 +22,7 @@ final class MemberPeerHost: PeerHost {
   /// The last entry of the snapshot that it reads; 0 = none.
   private let examined = Atomic<LogIndex>(0)
   private let etcdFiles: EtcdFiles
-  private let isCompatible: Bool
+  private let wayBack: WayBackConfiguration.Target
   private let log: EtcdLogger
   private let failsOverFast: Bool
   /// Ticks of an election timeout that a member need not wait for once its first peer is there; taken once.
@@ -37,7 +37,7 @@ final class MemberPeerHost: PeerHost {
     log = wiring.log
     let configuration = wiring.configuration
     etcdFiles = EtcdFiles(configuration.directory)
-    isCompatible = configuration.wayBack.target != .off
+    wayBack = configuration.wayBack.target
     failsOverFast = configuration.fastFailover
     let skips =
       configuration.initialElectionTickAdvance && wiring.storage.confState.voters.count > 1
@@ -88,7 +88,7 @@ final class MemberPeerHost: PeerHost {
           return ReceivedStore.remove(path)
         }
         try await examiner.perform { [self] in
-          Result { if isCompatible || etcdFiles.areMaintained { try etcdFiles.write(snapshot) } }
+          Result { if etcdFiles.areNeeded(with: wayBack) { try etcdFiles.write(snapshot) } }
         }.get()
         raft.send(.messages([message]))
       } catch {

@@ -62,8 +62,7 @@ actor WayBackKeeper: InboxActor {
     schedule = ExportSchedule(ageMax: wiring.configuration.wayBack.databaseAgeMax)
     backend = wiring.storage.backend
     commitAtStart = wiring.storage.hardState.commit
-    let isOn = wiring.configuration.wayBack.target != .off
-    let retains = EtcdFiles(wiring.configuration.directory).areMaintained || isOn
+    let retains = files.areNeeded(with: target)
     isRetaining = retains
     if retains { wal.retainForEtcd(true) }
     inbox.send(.tick)
