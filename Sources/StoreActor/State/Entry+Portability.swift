@@ -2,9 +2,6 @@ import ApusBase
 public import RaftActor
 
 extension Entry {
-  /// The request itself has about 30 bytes, and a user name comes on top.
-  private static let downgradeBytesMax = 128
-
   /// Whether an etcd member that joins later can apply this entry as the present members did.
   ///
   /// etcd 3.7 panics on the v2 requests with which 3.4 and 3.5 publish their members (`Apply` in
@@ -15,10 +12,9 @@ extension Entry {
       return (try? MemberContext(decoding: ConfChange(decoding: data).context))?.isExtraLearner
         != true
     }
-    // A v2 request begins with field 1 or 2, so most of the clients' requests need not be parsed.
-    guard let tag = data.first, tag >> 3 <= 2 || data.count <= Self.downgradeBytesMax else {
-      return true
-    }
+    // Fields are written in ascending order. A v2 request begins with field 1 or 2, and a downgrade
+    // with a tag of two bytes, so the requests for keys and leases need not be parsed.
+    guard let tag = data.first, !(3...15).contains(tag >> 3) else { return true }
     switch try? EntryPayload(data) {
     case .legacy: return false
     case .request(let request): return request.kind != .downgradeInfoSet
