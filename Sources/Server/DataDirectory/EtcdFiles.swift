@@ -62,8 +62,11 @@ public struct EtcdFiles: Sendable {
     target != .off || areMaintained
   }
 
+  /// Whether `snap/db` is the file that Apus left. Only a few of its pages are read.
+  public var hasOwnDatabase: Bool { condition == .untouched }
+
   /// Whether `snap/db` may hold something that Apus's store and the WAL lack.
-  public var hasOtherDatabase: Bool { Path.exists(layout.etcdStore) && condition != .untouched }
+  public var hasOtherDatabase: Bool { Path.exists(layout.etcdStore) && !hasOwnDatabase }
 
   /// How long ago `snap/db` was written, if it exists.
   public var age: Duration? {
@@ -103,8 +106,9 @@ public struct EtcdFiles: Sendable {
   /// Replaces the database. All entries in the draft must be durable in the WAL.
   public func publishDraft() throws {
     // A crash may leave either of the two files.
-    let previous = condition == .untouched ? [try Fingerprint(layout.etcdStore)] : []
+    let previous = hasOwnDatabase ? [try Fingerprint(layout.etcdStore)] : []
     try record.write(previous + [try Fingerprint(draft)])
+    if hasOtherDatabase { _ = try KeptFiles.markObsolete(layout.etcdStore) }
     try DurableDirectory.rename(draft, to: layout.etcdStore)
   }
 
@@ -134,15 +138,16 @@ public struct EtcdFiles: Sendable {
   /// The `.snap` files stay, because they make etcd refuse to start. Without them, it would replay
   /// the WAL of a restored cluster into an empty database, and serve that.
   ///
-  /// - Parameter isRedundant: whether the store holds all the data. Otherwise the file is renamed.
-  public func discard(isRedundant: Bool) throws {
-    guard areMaintained else { return }
-    if Path.exists(layout.etcdStore) {
-      if !isRedundant { _ = try KeptFiles.markObsolete(layout.etcdStore) }
-      try Directory.removeAll(layout.etcdStore)
-    }
+  /// - Parameter isRedundant: whether an intact copy holds all that Apus has exported.
+  /// - Returns: the new path of a database that is kept, because it may hold other data.
+  @discardableResult
+  public func discard(isRedundant: Bool) throws -> String? {
+    guard areMaintained else { return nil }
+    if isRedundant, hasOwnDatabase { try Directory.removeAll(layout.etcdStore) }
+    let kept = Path.exists(layout.etcdStore) ? try KeptFiles.markObsolete(layout.etcdStore) : nil
     try DurableDirectory.sync(layout.snapshots)
     try record.remove()
+    return kept
   }
 
   /// Oldest first.

@@ -30,10 +30,13 @@ public struct KeptFiles: Sendable {
   /// Leaves a blank store.
   ///
   /// - Parameter copy: nil if the files must never be deleted automatically.
+  /// - Parameter database: an export of the store, which is kept for as long as the store.
   /// - Returns: the directory that holds them now.
-  func setStoreAside(_ copy: DataCopy?) throws -> String {
+  func setStoreAside(_ copy: DataCopy?, with database: String? = nil) throws -> String {
     let target = storeStem + Self.freeSuffix(of: [storeStem])
     try Backend.setAside(directory: layout.store, into: target)
+    // If the store is on another file system, the database is safe where it is.
+    if let database { try? Self.move(database, to: target + "/db") }
     if let copy { try? Self.description(in: target).write(copy) }
     return target
   }

@@ -70,8 +70,9 @@ public struct StoreReplacement: Sendable {
     let copy = DataCopy(reading: layout)
     let (wal, recovered) = try WriteAheadLog.open(directory: layout.wal)
     let plan = try Plan(lineage, donorTerm: donorTerm, wal: recovered, replacing: copy)
-    // It is a copy of the store, which is kept, and the snapshot replaces both.
-    try EtcdFiles(layout).discard(isRedundant: true)
+    // The store is damaged, so etcd's database may be the last intact copy of what it held.
+    let database = try EtcdFiles(layout).discard(
+      isRedundant: copy.isRedundant(beside: lineage, of: recovered.metadata.clusterID))
     let received = layout.receivedSnapshot(snapshot.index)
     try DurableDirectory.rename(download, to: received)
     wal.append(snapshot: snapshot)
@@ -79,7 +80,7 @@ public struct StoreReplacement: Sendable {
     wal.append(hardState: plan.hardState, entries: [])
     try wal.close()
     // Being outvoted does not prove that the majority's data is the right one.
-    let kept = try KeptFiles(layout).setStoreAside(hasDiverged ? nil : copy)
+    let kept = try KeptFiles(layout).setStoreAside(hasDiverged ? nil : copy, with: database)
     try clearDivergence()
     return (snapshot.index, kept)
   }
@@ -100,7 +101,7 @@ public struct StoreReplacement: Sendable {
   /// etcd would ignore the mark, and serve its copy of the outvoted store. Every start repeats this.
   public func keepEtcdOut() {
     let files = EtcdFiles(layout)
-    if !files.hasOtherDatabase { try? files.discard(isRedundant: true) }
+    if !files.hasOtherDatabase { _ = try? files.discard(isRedundant: true) }
   }
 
   public func clearDivergence() throws(SystemCallError) {

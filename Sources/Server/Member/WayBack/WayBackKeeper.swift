@@ -43,6 +43,8 @@ actor WayBackKeeper: InboxActor {
   private var thread: ThreadExecutor?
   /// Whether the WAL retains its segments for etcd.
   private var isRetaining: Bool
+  /// Whether the last export has been deleted or replaced.
+  private var isDatabaseLost = false
   private var isBusy = false
   private var hasDiskRefused = false
 
@@ -87,7 +89,7 @@ actor WayBackKeeper: InboxActor {
     metrics.state = release.map { release in
       WayBackMetrics.State(
         release: release.minorText,
-        isOpen: stored?.admits(release) == true && membership.admits(release),
+        isOpen: !isDatabaseLost && stored?.admits(release) == true && membership.admits(release),
         storageVersion: stored?.decidedVersion?.description)
     }
     let age = schedule.age(at: runtime.now) + (stored == nil ? ageAtStart : .zero)
@@ -116,6 +118,9 @@ actor WayBackKeeper: InboxActor {
         try await close(because: "the disk is nearly full")
         return schedule.failed(hasWritten: false, now: runtime.now)
       }
+      try await checkDatabase()
+      // If its record is gone too, the store was outvoted, or a restore has replaced the directory.
+      if isDatabaseLost, try await !onDisk({ $0.areMaintained }) { return }
       let point = ExportSchedule.Point(
         index: status.applied, entryBytes: status.appliedCost, membership: status.membership,
         alarms: status.alarms)
@@ -132,6 +137,13 @@ actor WayBackKeeper: InboxActor {
       try? await onDisk { $0.removeDraft() }
       failed("\(error)", hasWritten: true)
     }
+  }
+
+  /// A loss counts as a failure, so that the next export pauses while files are still being copied.
+  private func checkDatabase() async throws {
+    guard schedule.exported != nil, !isDatabaseLost else { return }
+    isDatabaseLost = try await onDisk { !$0.hasOwnDatabase }
+    if isDatabaseLost { failed("the file was deleted or replaced", hasWritten: false) }
   }
 
   private func failed(_ reason: String, hasWritten: Bool) {
@@ -167,6 +179,7 @@ actor WayBackKeeper: InboxActor {
       try await onDisk { $0.removeRaftSnapshots(before: position.index) }
     }
     try await onDisk { $0.removeReceivedStores(through: position.index) }
+    isDatabaseLost = false
     var point = seen
     point.index = position.index
     schedule.succeeded(
@@ -192,7 +205,7 @@ actor WayBackKeeper: InboxActor {
       $0.removeReceivedStores(through: status.applied)
     }
     wal.retainForEtcd(false)
-    (isRetaining, hasDiskRefused) = (false, false)
+    (isRetaining, hasDiskRefused, isDatabaseLost) = (false, false, false)
     schedule.databaseRemoved()
     log.warn(
       "removed etcd's database, so etcd cannot start on this directory now",
