@@ -66,7 +66,14 @@ extension DataDirectory {
         ("file", torn.file), ("offset", torn.offset), ("bytes", torn.bytes),
         ("copy", torn.copy ?? ""))
     }
-    if isEtcds { try takeOver(recovered, maxLearners: maxLearners, options: options, log: log) }
+    // No member has run on such a database, so it only duplicates the backup that it came from.
+    let isRestored =
+      recovered.snapshot.index > 0 && recovered.isAtFounding && facts.etcd?.index != nil
+    if isEtcds {
+      try takeOver(
+        recovered, maxLearners: maxLearners, options: options,
+        isDisposable: isRestored && !keepsEtcdStore, log: log)
+    }
     let etcdFiles = EtcdFiles(layout)
     // A crash may have interrupted an earlier takeover right after its import.
     let isImported =
@@ -74,7 +81,7 @@ extension DataDirectory {
     if isImported, keepsEtcdStore {
       try etcdFiles.adopt()
     } else if facts.etcd != nil {
-      try retireEtcdStore(recovered, log: log)
+      try retireEtcdStore(isRedundant: isRestored, log: log)
     }
     let backend = try store(options: options)
     if backend.progress.consistentIndex < recovered.snapshot.index {
@@ -112,7 +119,8 @@ extension DataDirectory {
   // MARK: - etcd's store
 
   private func takeOver(
-    _ recovered: WALRecovered, maxLearners: Int, options: BackendOptions, log: EtcdLogger
+    _ recovered: WALRecovered, maxLearners: Int, options: BackendOptions, isDisposable: Bool,
+    log: EtcdLogger
   ) throws {
     let hasStore = Backend.exists(directory: layout.store) || EtcdFiles(layout).areMaintained
     // A copy of this store holds all that it does, once a WAL with its last entry is replayed.
@@ -132,17 +140,17 @@ extension DataDirectory {
       "taking over a data directory of etcd", ("path", layout.etcdStore),
       ("consistent-index", facts.etcd?.index ?? 0))
     let contents = try EtcdStore(layout).importStore(
-      into: layout.store, recovered, maxLearners: maxLearners, options: options)
+      into: layout.store, recovered, maxLearners: maxLearners, options: options,
+      isDisposable: isDisposable)
     log.info(
       "took over a data directory of etcd", ("path", layout.etcdStore),
       ("last-revision", contents.lastRevision?.main ?? 0), ("records", contents.recordCount))
   }
 
   /// Frees the name `snap/db`, so that a backup job that copies the file fails instead of saving old data.
-  private func retireEtcdStore(_ recovered: WALRecovered, log: EtcdLogger) throws {
+  private func retireEtcdStore(isRedundant: Bool, log: EtcdLogger) throws {
     let file = layout.etcdStore
-    if recovered.snapshot.index > 0, recovered.isAtFounding, facts.etcd?.index != nil {
-      // No member has run on it, so it only duplicates the backup that it was restored from.
+    if isRedundant {
       try Directory.removeAll(file)
       return try DurableDirectory.syncName(of: file)
     }

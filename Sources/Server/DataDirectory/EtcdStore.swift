@@ -1,6 +1,7 @@
 import ApusBase
 import ApusConfiguration
 import ApusStorage
+import Glibc
 import RaftActor
 import StoreActor
 
@@ -60,18 +61,40 @@ struct EtcdStore {
     return isEqual
   }
 
+  /// Whether the store has values in this file, where etcd or a copy may have overwritten them.
+  /// A takeover that is interrupted before it deletes the file leaves it so.
+  var isLinkedIntoStore: Bool {
+    guard let own = Self.status(of: file), own.st_nlink > 1 else { return false }
+    return ((try? Directory.names(layout.store)) ?? [])
+      .compactMap { Self.status(of: layout.store + "/" + $0) }
+      .contains { ($0.st_dev, $0.st_ino) == (own.st_dev, own.st_ino) }
+  }
+
+  /// Under another name, the file could still be changed after it is deleted here.
+  private var hasOneName: Bool {
+    Self.status(of: file).map { $0.st_mode & S_IFMT == S_IFREG && $0.st_nlink == 1 } ?? false
+  }
+
+  private static func status(of path: String) -> stat? {
+    var status = stat()
+    return lstat(path, &status) == 0 ? status : nil
+  }
+
   // MARK: - Import
 
   /// Creates a store of Apus from the file, with the membership that the WAL describes. The store
   /// appears in one step, and the file is not changed.
   ///
   /// - Parameter recovered: the WAL from its newest snapshot record on.
+  /// - Parameter isDisposable: whether the caller deletes the file next. Long values then stay in it.
   func importStore(
-    into directory: String, _ recovered: WALRecovered, maxLearners: Int, options: BackendOptions
+    into directory: String, _ recovered: WALRecovered, maxLearners: Int, options: BackendOptions,
+    isDisposable: Bool = false
   ) throws -> SnapshotContents {
     let start = recovered.snapshot
     var path = file
-    var contents = try SnapshotFile.inspect(path)
+    // The keys were checked for the facts, and the import checks them again.
+    var contents = try SnapshotFile.metadata(of: path)
     if contents.consistentIndex < start.index {
       // etcd exited between receiving a snapshot and installing it.
       path = layout.receivedSnapshot(start.index)
@@ -105,7 +128,8 @@ struct EtcdStore {
         try membership(recovered, through: end, maxLearners: maxLearners))
     }
     return try Backend.importSnapshot(
-      path: path, into: directory, options: options, overrides: overrides)
+      path: path, into: directory, options: options, overrides: overrides,
+      keepsFile: isDisposable && path == file && hasOneName)
   }
 
   /// etcd 3.8 writes no `.snap` files, even while its store has an older version, and keeps the

@@ -176,6 +176,15 @@ public enum SnapshotFile {
     }
   }
 
+  /// Reads everything but the `key` table, which counts as empty, and the hash.
+  public static func metadata(of path: String) throws(BackendError) -> SnapshotContents {
+    var withoutKeys = SnapshotOverrides()
+    withoutKeys.clear(.key)
+    return try read(path, overrides: withoutKeys, checksHash: false) {
+      (_, _, _, _) throws(BackendError) in
+    }
+  }
+
   /// Feeds every entry, with `overrides`, to `emit` in order of buckets and keys, and where its value is in the file.
   ///
   /// - Parameter checksHash: false if the caller has compared the SHA-256, or wants none compared.
