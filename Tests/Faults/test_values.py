@@ -2,12 +2,15 @@
 
 import contextlib
 import errno
+import os
 import random
+import shutil
+import subprocess
 import time
 
 import grpc
 import pytest
-from harness import until
+from harness import APUSUTL, until
 
 import protos
 
@@ -155,3 +158,29 @@ def test_values_of_a_received_snapshot_outlast_its_name(rule):
             absent.wait_log("applied snapshot")
         writer.member = absent
         writer.check_after_power_cut("none")
+
+
+@pytest.mark.parametrize("event", ["nothing", "second-name", "interruption"])
+def test_values_stay_in_a_restored_database_only_if_nobody_can_change_it(event):
+    with FaultCluster(1, shimmed=True) as cluster:
+        member, = cluster.members
+        snapshot, database, value = cluster.folder / "snapshot", member.data / "member/snap/db", "v" * 500_000
+        cluster.ctl("put", "key", stdin=value, check=True)
+        cluster.ctl("snapshot", "save", str(snapshot), check=True)
+        member.stop()
+        shutil.rmtree(member.data)
+        subprocess.run([APUSUTL, "snapshot", "restore", snapshot, "--data-dir", member.data, "--name", member.name,
+                        "--initial-cluster", cluster.initial_cluster, "--initial-advertise-peer-urls", member.peer_url],
+                       capture_output=True, check=True)
+        with database.open("rb") as file:
+            if event == "second-name":
+                (cluster.folder / "link").hardlink_to(database)
+            if event == "interruption":
+                member.disk(("unlink", "snap/db", "errno", errno.EIO, 1))
+                assert member.start().process.wait(60) == 1 and member.store_tree.exists()
+                member.disk()
+            member.start().wait_ready()
+            inodes = [each.stat().st_ino for each in member.data.glob("member/store/values-*")]
+            assert (os.fstat(file.fileno()).st_ino in inodes) == (event == "nothing")
+        assert not database.exists()
+        assert cluster.ctl("get", "key", "--print-value-only", check=True).stdout.strip() == value

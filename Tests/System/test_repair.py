@@ -69,6 +69,21 @@ def test_a_repair_keeps_acknowledged_writes_and_attempts_are_limited():
         assert damaged.stop() == -signal.SIGTERM
 
 
+def test_a_repair_keeps_etcds_database_if_the_donor_lacks_some_of_it():
+    with Cluster(flags=["--compatible-with=auto", "--etcd-db-max-age=1s"]) as cluster:
+        leader, (damaged, behind) = cluster.leader(), cluster.followers()
+        fill(cluster)
+        behind.stop()
+        cluster.ctl("--command-timeout=20s", "put", "late", "exported", endpoints=[leader.endpoint], check=True)
+        until(lambda: b"exported" in (damaged.data / "member/snap/db").read_bytes(), PATIENCE, despite=OSError)
+        damaged.kill()
+        leader.kill()
+        damaged.store_tree.write_bytes(bytes(8192))
+        behind.start()
+        wait_repaired(damaged.start())
+        assert b"exported" in (damaged.store_tree.parent / "damaged/db").read_bytes()
+
+
 def test_a_member_that_has_diverged_is_outvoted_and_writes_continue():
     with Cluster(flags=["--hash-check-interval=300ms"]) as cluster:
         fill(cluster)

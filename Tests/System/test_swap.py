@@ -135,6 +135,23 @@ def test_the_database_alone_is_a_backup_and_an_idle_member_leaves_it_alone(tmp_p
         wait_for_version(member, "3.7")
 
 
+def test_a_deleted_or_replaced_database_is_written_again():
+    with compatible(["apus"]) as first, compatible(["apus"]) as second:
+        members = deleted, replaced = first.members + second.members
+        for member in members:
+            until(lambda member=member: versions(member)["storage"] == "3.5.0", PATIENCE)
+            put(member, "key")
+        with failing_exports(deleted), failing_exports(replaced):
+            database(deleted).unlink()
+            database(replaced).write_bytes(b"foreign")
+            until(lambda: not any(member.metric("apus_way_back_open") for member in members), PATIENCE)
+        for member in members:
+            wait_until_open(member, "3.5")
+        assert database(replaced).with_suffix(".obsolete").read_bytes() == b"foreign"
+        swap(deleted, "etcd35")
+        assert get(deleted, "key") == "value"
+
+
 def test_etcd_is_kept_from_outvoted_data():
     with compatible(["apus"]) as cluster:
         (member,) = cluster.members
