@@ -287,8 +287,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
     let executor = asUnownedSerialExecutor()
     while true {
       if batchHead == batch.count {
-        // In most iterations the batch is already empty.
-        if batchHead > 0 { batch.removeAll(keepingCapacity: true) }
+        batch.removeOneByOne()
         batchHead = 0
         shared.withLock { shared in
           swap(&shared.items, &batch)

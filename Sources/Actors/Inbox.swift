@@ -18,9 +18,16 @@ public final class Inbox<Message: Sendable>: InboxDrain, Sendable {
   /// Receives a batch on the executor. What it leaves in the batch is discarded.
   public typealias Handler = @Sendable (inout ContiguousArray<Message>) -> Void
 
-  private struct Receiver {
+  /// A class, because a closure that leaves a generic function, such as `withLock`, is wrapped in a
+  /// newly allocated one.
+  private final class Receiver: Sendable {
     let executor: any ActorExecutor
     let handler: Handler
+
+    init(executor: any ActorExecutor, handler: @escaping Handler) {
+      self.executor = executor
+      self.handler = handler
+    }
   }
 
   private struct State {
@@ -89,10 +96,11 @@ public final class Inbox<Message: Sendable>: InboxDrain, Sendable {
 
   /// Appends one message. Any thread.
   public func send(_ message: consuming Message) {
-    let message = message
+    // A closure can move a value only out of a variable.
+    var unsent = Optional(consume message)
     let due = state.withLock { state in
       if state.pending.count >= limit { overflow() }
-      state.pending.append(message)
+      if let message = unsent.take() { state.pending.append(message) }
       return state.claimDrain()
     }
     due?.schedule(self)
@@ -119,21 +127,20 @@ public final class Inbox<Message: Sendable>: InboxDrain, Sendable {
   public func drain() { body(self) }
 
   private func deliverWaiting() {
-    let (taken, handler) = state.withLock { state in
+    var batch = ContiguousArray<Message>()
+    let receiver = state.withLock { state in
       state.drainDue = false
-      var taken = ContiguousArray<Message>()
-      swap(&taken, &state.pending)
+      swap(&batch, &state.pending)
       swap(&state.pending, &state.spare)
-      return (taken, state.receiver?.handler)
+      return state.receiver
     }
-    guard let handler, !taken.isEmpty else { return }
-    var batch = consume taken
+    guard let receiver, !batch.isEmpty else { return }
     let used = batch.count
-    handler(&batch)
+    receiver.handler(&batch)
     // Free a buffer that grew during a burst once the batches are small again.
     let oversized = batch.capacity > 4096 && used < batch.capacity / 16
     if oversized { return }
-    batch.removeAll(keepingCapacity: true)
+    batch.removeOneByOne()
     state.withLock { state in swap(&state.spare, &batch) }
   }
 }

@@ -100,7 +100,7 @@ public final class ThreadExecutor: ActorExecutor, @unchecked Sendable {
       switch takeWork(&batch) {
       case .work:
         for item in batch { item.run(on: executor) }
-        batch.removeAll(keepingCapacity: true)
+        batch.removeOneByOne()
       case .sleep:
         // Interrupted by a signal handler: sleep on.
         while sem_wait(wake) != 0 {}

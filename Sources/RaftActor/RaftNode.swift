@@ -173,19 +173,18 @@ public actor RaftNode {
 
   private func receive(_ batch: inout ContiguousArray<RaftInput>) {
     let committed = core.commit
-    for input in batch { step(input) }
+    for position in batch.indices { step(&batch[position]) }
     if hasUnportableEntry { core.withholdFirstEntry() }
     deliverEffects()
     if core.commit != committed { announceLater() }
-    var status = Self.status(of: &core)
-    status.unfitToLead = unfitToLead
-    latestStatus.withLock { $0 = status }
+    latestStatus.withLock { status in
+      core.update(&status)
+      status.unfitToLead = unfitToLead
+    }
   }
 
-  /// Through `inout`, or the getter would get a copy of the whole core.
-  private static func status(of core: inout RaftCore) -> RaftCore.Status { core.status }
-
-  private func step(_ input: RaftInput) {
+  /// The input is `inout` only so that it is not copied.
+  private func step(_ input: inout RaftInput) {
     switch input {
     case .tick:
       writeState()
@@ -300,7 +299,9 @@ public actor RaftNode {
     guard let host else { return }
     if let failure = core.failure { host.fail(failure) }
     releasePromises(to: host)
-    while let effects = core.takeEffects() {
+    var effects = RaftCore.Effects()
+    while core.takeEffects(into: &effects) {
+      defer { effects = RaftCore.Effects() }
       if !effects.sendNow.isEmpty { host.send(effects.sendNow) }
       persist(effects, to: host)
       holdUntilSync(effects)

@@ -37,7 +37,7 @@ public struct StoreRead: Sendable {
   /// The user whose permissions apply. Nil for the member's own reads, which are not checked.
   public var caller: AuthCaller?
   /// See ``ClientIdentity/connection(_:)``; 0 = none.
-  public var connection: UInt64 = 0
+  public var connection: UInt64
 
   /// The client in whose fair queue the read is scheduled.
   var reader: ClientIdentity? {
@@ -53,10 +53,11 @@ public struct StoreRead: Sendable {
     }
   }
 
-  public init(id: UInt64, kind: Kind, caller: AuthCaller? = nil) {
+  public init(id: UInt64, kind: Kind, caller: AuthCaller? = nil, connection: UInt64 = 0) {
     self.id = id
     self.kind = kind
     self.caller = caller
+    self.connection = connection
   }
 }
 

@@ -46,6 +46,7 @@ public struct StoreReplies: Sendable {
   private var others: [StoreReply] = []
   /// The size of the messages that are not short.
   private(set) var longBytes = 0
+  var byteCount: Int { messages.count + longBytes }
   /// Accounts for `longBytes` until the receiver has passed the messages to their connections.
   var permit: SharedPermit?
 
@@ -89,7 +90,8 @@ public struct StoreReplies: Sendable {
     return parts
   }
 
-  private mutating func pack(_ message: UnsafeRawBufferPointer, _ id: UInt64) {
+  /// Adds a short message.
+  mutating func pack(_ message: UnsafeRawBufferPointer, _ id: UInt64) {
     slots.append(Slot(id: id, start: messages.count, end: messages.count + message.count))
     messages.append(contentsOf: message)
   }

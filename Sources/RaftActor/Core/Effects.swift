@@ -8,7 +8,7 @@ extension RaftCore {
   /// that asked for a sync are durable.
   public struct Effects: Sendable {
     /// The number to pass to ``RaftCore/persisted(_:)``.
-    public let sequence: UInt64
+    public internal(set) var sequence: UInt64 = 0
     /// A received snapshot to store and install. Written before `entries`.
     public var snapshot: Snapshot?
     /// To append to the log, in order. The first index may be at or below the end of what was
@@ -35,8 +35,6 @@ extension RaftCore {
     public var snapshotWanted: [MemberID] = []
     /// Answer each with ``RaftCore/entriesRead(_:for:)``.
     public var entriesWanted: [EntryRequest] = []
-
-    init(sequence: UInt64) { self.sequence = sequence }
   }
 
   public enum Role: Equatable, Sendable { case follower, preCandidate, candidate, leader }
@@ -106,22 +104,22 @@ extension RaftCore {
 
   public struct Status: Equatable, Sendable {
     public var id: MemberID
-    public var term: Term
-    public var vote: MemberID
-    public var role: Role
-    public var leader: MemberID
-    public var commit: LogIndex
-    public var applied: LogIndex
+    public var term: Term = 0
+    public var vote: MemberID = 0
+    public var role = Role.follower
+    public var leader: MemberID = 0
+    public var commit: LogIndex = 0
+    public var applied: LogIndex = 0
     /// The last entry known to be on this member's disk.
-    public var durable: LogIndex
-    public var firstIndex: LogIndex
-    public var lastIndex: LogIndex
+    public var durable: LogIndex = 0
+    public var firstIndex: LogIndex = 0
+    public var lastIndex: LogIndex = 0
     /// Configuration changes are refused while this is above `applied`.
-    public var pendingConfIndex: LogIndex
+    public var pendingConfIndex: LogIndex = 0
     /// The member that leadership is being transferred to; 0 = none.
-    public var transferee: MemberID
+    public var transferee: MemberID = 0
     /// All members ascending by id, this one included; the numbers mean something on a leader only.
-    public var peers: [PeerStatus]
+    public var peers: [PeerStatus] = []
     /// Whether an operator has chosen this member as the leader of this term.
     public var isChosen = false
     public var reserve = Reserve.available

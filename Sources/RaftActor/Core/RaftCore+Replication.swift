@@ -76,6 +76,7 @@ extension RaftCore {
     announcesToForwarders = false
   }
 
+  @inline(__always)
   private mutating func flush(_ slot: Int) {
     // Read the fields individually. Copying the `Progress` would make the next change of its
     // in-flight array a copy-on-write.

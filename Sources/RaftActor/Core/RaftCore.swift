@@ -231,12 +231,13 @@ public struct RaftCore: Sendable {
   /// Batches that did not ask for a sync may be reported or not.
   public mutating func persisted(_ sequence: UInt64) {
     precondition(sequence <= self.sequence, "a batch that never was")
-    let covered = pendingWrites.prefix { $0.sequence <= sequence }
-    guard let newest = covered.last else { return }
+    let count = pendingWrites.firstIndex { $0.sequence > sequence } ?? pendingWrites.count
+    guard count > 0 else { return }
+    let newest = pendingWrites[count - 1]
     // A later batch can cover less of the log than an earlier one only after a truncation, which
     // lowered the earlier one too.
-    let last = covered.reduce(durable) { max($0, $1.last) }
-    pendingWrites.removeFirst(covered.count)
+    let last = pendingWrites[..<count].reduce(durable) { max($0, $1.last) }
+    pendingWrites.removeFirst(count)
     precondition(last <= log.lastIndex, "durable beyond the log")
     durable = last
     stalledTicks = 0
@@ -303,15 +304,21 @@ public struct RaftCore: Sendable {
   /// longer with `announcesCommitLazily`. The next entries may carry it meanwhile, and the
   /// followers' work does not delay the response to the client.
   public mutating func takeEffects() -> Effects? {
+    var effects = Effects()
+    return takeEffects(into: &effects) ? effects : nil
+  }
+
+  /// The same without a copy of the batch. `effects` must be empty.
+  mutating func takeEffects(into effects: inout Effects) -> Bool {
     if role == .leader {
       startReadRound()
       flushReplication()
     }
     let soft = SoftState(role: role, leader: leader, term: term)
     let hard = HardState(term: term, vote: vote, commit: commit)
-    guard hasOutput(soft, hard) else { return nil }
+    guard hasOutput(soft, hard) else { return false }
     sequence += 1
-    var effects = Effects(sequence: sequence)
+    effects.sequence = sequence
     takeWrites(hard, into: &effects)
     effects.committed = takeCommitted()
     swap(&effects.sendNow, &outNow)
@@ -323,7 +330,7 @@ public struct RaftCore: Sendable {
       lastSoftState = soft
       effects.softState = soft
     }
-    return effects
+    return true
   }
 
   private func hasOutput(_ soft: SoftState, _ hard: HardState) -> Bool {
@@ -461,15 +468,29 @@ public struct RaftCore: Sendable {
   }
 
   public var status: Status {
-    Status(
-      id: id, term: term, vote: vote, role: role, leader: leader, commit: commit,
-      applied: applied, durable: durable, firstIndex: log.firstIndex, lastIndex: log.lastIndex,
-      pendingConfIndex: pendingConfIndex, transferee: transferee,
-      peers: members.map {
-        PeerStatus(
-          id: $0.id, isLearner: $0.isLearner, match: $0.match, next: $0.next, state: $0.state,
-          recentActive: $0.recentActive, inflightMessages: $0.inflight.count, lagTicks: $0.lag.ticks
-        )
-      }, isChosen: chosenTerm == term, reserve: reserve)
+    var (core, status) = (self, Status(id: id))
+    core.update(&status)
+    return status
+  }
+
+  /// Reuses the array of peers. It is `mutating` only so that its caller does not copy the core.
+  mutating func update(_ status: inout Status) {
+    (status.term, status.vote, status.role, status.leader) = (term, vote, role, leader)
+    (status.commit, status.applied, status.durable) = (commit, applied, durable)
+    (status.firstIndex, status.lastIndex) = (log.firstIndex, log.lastIndex)
+    (status.pendingConfIndex, status.transferee) = (pendingConfIndex, transferee)
+    (status.isChosen, status.reserve) = (chosenTerm == term, reserve)
+    guard status.peers.count == members.count else { return status.peers = members.map(\.status) }
+    for slot in members.indices where status.peers[slot] != members[slot].status {
+      status.peers[slot] = members[slot].status
+    }
+  }
+}
+
+extension Progress {
+  fileprivate var status: RaftCore.PeerStatus {
+    RaftCore.PeerStatus(
+      id: id, isLearner: isLearner, match: match, next: next, state: state,
+      recentActive: recentActive, inflightMessages: inflight.count, lagTicks: lag.ticks)
   }
 }

@@ -2,9 +2,6 @@ public import ApusBase
 
 // Entry: type 1, term 2, index 3, data 4.
 extension Entry: WireMessage {
-  /// Three varint fields, and the tag and length of the data.
-  private static let headerBytesMax = 48
-
   public var encodedCount: Int {
     headerCount + data.count
   }
@@ -20,14 +17,26 @@ extension Entry: WireMessage {
   /// assembled in a buffer of its own.
   @inline(__always)
   func withHeader<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
-    withUnsafeTemporaryAllocation(byteCount: Self.headerBytesMax, alignment: 8) { scratch in
-      var output = FieldOutput(scratch)
-      output.integer(1, kind.rawValue)
-      output.integer(2, term)
-      output.integer(3, index)
-      if !data.isEmpty { output.lengthPrefix(4, data.count) }
-      return body(UnsafeRawBufferPointer(start: scratch.baseAddress, count: output.count))
+    FieldOutput.onStack({ writeHeader(to: &$0) }, use: body)
+  }
+
+  @inline(__always)
+  private func writeHeader(to output: inout FieldOutput) {
+    output.integer(1, kind.rawValue)
+    output.integer(2, term)
+    output.integer(3, index)
+    if !data.isEmpty { output.lengthPrefix(4, data.count) }
+  }
+
+  /// Puts its length in front, as the msgapp stream wants it.
+  func encodeWithLength(into writer: inout ProtobufWriter) {
+    FieldOutput.onStack { output in
+      output.raw(bigEndian: UInt64(encodedCount))
+      writeHeader(to: &output)
+    } use: {
+      writer.raw($0)
     }
+    data.withUnsafeBytes { writer.raw($0) }
   }
 
   public func encode(into writer: inout ProtobufWriter) {

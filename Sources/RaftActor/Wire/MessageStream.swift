@@ -41,27 +41,19 @@ public struct MessageStreamDecoder {
         bodyCount = try assembler.takeLength(limit: Self.messageBytesMax, from: &input)
       }
       guard let count = bodyCount else { return }
-      guard let message = try assembler.take(count, from: &input, Message.decodingIfKnown) else {
-        return
+      do throws(WireError) {
+        let isHeartbeat = try assembler.take(count, from: &input) { (body) throws(WireError) in
+          let message = try Message(decoding: body)
+          if !message.isLinkHeartbeat { emit(message) }
+          return message.isLinkHeartbeat
+        }
+        guard let isHeartbeat else { return }
+        if isHeartbeat { linkHeartbeatCount += 1 }
+      } catch {
+        guard case .unknownKind("Message", _) = error else { throw error }
+        ignoredCount += 1
       }
       bodyCount = nil
-      switch message {
-      case .none: ignoredCount += 1
-      case .some(let message) where message.isLinkHeartbeat: linkHeartbeatCount += 1
-      case .some(let message): emit(message)
-      }
-    }
-  }
-}
-
-extension Message {
-  /// nil for a message whose kind is from a later version.
-  static func decodingIfKnown(
-    _ buffer: UnsafeRawBufferPointer
-  ) throws(WireError) -> Message? {
-    do throws(WireError) { return try Message(decoding: buffer) } catch {
-      if case .unknownKind("Message", _) = error { return nil }
-      throw error
     }
   }
 }

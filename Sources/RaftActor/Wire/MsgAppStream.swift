@@ -45,9 +45,7 @@ public struct MsgAppV2Encoder {
     for entry in message.entries {
       index += 1
       precondition(entry.index == index, "entries of an append are contiguous")
-      var length = UInt64(entry.encodedCount).bigEndian
-      withUnsafeBytes(of: &length) { writer.raw($0) }
-      entry.encode(into: &writer)
+      entry.encodeWithLength(into: &writer)
     }
     var commit = message.commit.bigEndian
     withUnsafeBytes(of: &commit) { writer.raw($0) }

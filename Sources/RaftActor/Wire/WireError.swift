@@ -123,6 +123,7 @@ struct WireReader {
     }
   }
 
+  @inline(__always)
   mutating func next() throws(WireError) -> Field? {
     do throws(ProtobufError) {
       guard let field = try reader.next() else { return nil }

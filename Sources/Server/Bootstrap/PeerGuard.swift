@@ -7,6 +7,7 @@ import ApusObservability
 package import ApusPeerTransport
 package import RaftActor
 package import StoreActor
+import Synchronization
 
 /// Stands between the peer transport and Raft, and keeps strangers out (see ``Kinship``).
 ///
@@ -24,7 +25,11 @@ package actor PeerGuard: ProtocolActor, KinSource {
   private let start: StartingPoint
   /// True for a founder until it publishes its client URLs.
   private var isFounding: Bool
-  private var standings: [MemberID: Standing] = [:]
+  private var standings: [MemberID: Standing] = [:] {
+    didSet { kin.withLock { $0 = Array(standings.filter { $1 == .kin }.keys) } }
+  }
+  /// Lets most messages pass without entering the actor, which costs as much as decoding them.
+  private nonisolated let kin = Mutex<[MemberID]>([])
   private var held: [MemberID: [Message]] = [:]
   /// The result of the latest question to each peer, if it has responded.
   private var states: [MemberID: PeerState] = [:]
@@ -74,11 +79,12 @@ package actor PeerGuard: ProtocolActor, KinSource {
 
   // MARK: - From the rest of the member
 
-  /// Returns the messages that may go to Raft now.
-  package func pass(_ messages: [Message]) -> [Message] {
-    // Most batches pass whole, and are then not copied.
-    guard let first = messages.firstIndex(where: { !admits($0) }) else { return messages }
-    return Array(messages[..<first]) + messages[(first + 1)...].filter { admits($0) }
+  /// Returns the messages that may go to Raft now. Call it on the actor's executor.
+  package nonisolated func pass(_ messages: [Message]) -> [Message] {
+    let areRoutine = kin.withLock { kin in
+      messages.allSatisfy { kin.contains($0.from) && !$0.asksForVote }
+    }
+    return areRoutine ? messages : assumeIsolated { own in messages.filter { own.admits($0) } }
   }
 
   /// The gate before a snapshot from the leader replaces the store.
@@ -179,7 +185,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
     if standing == .unreachable, start.contradiction != nil, kinship.copy.contradiction != nil {
       return false
     }
-    guard message.kind == .vote || message.kind == .preVote else { return true }
+    guard message.asksForVote else { return true }
     // This founder may have voted in an earlier run, which only the candidate could tell it.
     if isFounding, standing == .unreachable, message.logTerm > Term.founding { return false }
     // A candidate that lacks a committed entry can win only if a majority has gone back in time (Raft,
@@ -330,4 +336,8 @@ package actor PeerGuard: ProtocolActor, KinSource {
     start.peers.peers(of: host.store.membership).first { $0.id == peer }?.urls
       ?? callers[peer]?.urls ?? []
   }
+}
+
+extension Message {
+  fileprivate var asksForVote: Bool { kind == .vote || kind == .preVote }
 }

@@ -61,7 +61,7 @@ struct RecordCache: ~Copyable {
   }
 
   private func prefetchSlot(of revision: Revision) {
-    if let slots { prefetchMemory(at: slots + Self.index(of: revision), byteCount: 1) }
+    if let slots { prefetchMemory(at: slots + Self.index(of: revision)) }
   }
 
   /// Prefetches the beginning of a cached record. The hardware prefetcher loads the rest.

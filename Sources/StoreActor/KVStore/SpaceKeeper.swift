@@ -29,7 +29,11 @@ final class SpaceKeeper {
   }
 
   /// The bytes left within the quota, or nil if there is no quota.
-  var bytesLeft: Int64? { quota.left(used: usedBytes) }
+  var bytesLeft: Int64? {
+    // Reading this first keeps the compiler from copying the quota around that call.
+    let used = usedBytes
+    return quota.left(used: used)
+  }
 
   /// Whether a compaction can wait without the store running out of space.
   var hasRoomToSpare: Bool {

@@ -12,9 +12,11 @@ final class SharedStoreStatus: Sendable {
   init(_ status: StoreStatus) { self.status = Mutex(status) }
 
   var value: StoreStatus {
-    get { status.withLock { $0 } }
-    set { status.withLock { $0 = newValue } }
+    status.withLock { $0 }
   }
+
+  /// Returns the previous status in `other`, which copies neither.
+  func swap(with other: inout StoreStatus) { status.withLock { Swift.swap(&$0, &other) } }
 }
 
 /// Publishes the store's results to the rest of the member: first the status, then the replies,
@@ -71,14 +73,14 @@ final class StoreOutput {
     current.lacksDiskSpace = store.lacksDiskSpace
     current.isWriteBufferFull = committer.isBufferFull
     current.commitWaitTicks = committer.waitTicks
-    status.value = current
+    status.swap(with: &current)
     if !store.replies.isEmpty {
       if store.replies.longBytes > 0 {
         store.replies.permit = SharedPermit(
           of: store.settings.memory.responses, bytes: store.replies.longBytes)
       }
-      store.host.reply(store.replies)
-      store.replies = StoreReplies(sizedLike: store.replies)
+      let next = StoreReplies(sizedLike: store.replies)
+      store.host.reply(exchange(&store.replies, with: next))
     }
     // Last, so that a writer does not wait for the watchers of its key.
     if !events.isEmpty { watches.send(events) }

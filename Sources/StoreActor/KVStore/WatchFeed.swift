@@ -102,8 +102,15 @@ final class WatchFeed: StoreJob {
   }
 
   private func previous(of change: Change) -> Bytes? {
-    store.machine.kv.previousKeyValue(
-      of: change.key, before: change.revision.main, kept: reprieve?.keptRevision)
+    Self.previous(of: change, in: &store.machine, kept: reprieve?.keptRevision)
+  }
+
+  /// Takes the state machine as `inout`, because the compiler would otherwise copy it.
+  @inline(never)
+  private static func previous(
+    of change: Change, in machine: inout StateMachine<DiskRecords>, kept: Int64?
+  ) -> Bytes? {
+    machine.kv.previousKeyValue(of: change.key, before: change.revision.main, kept: kept)
   }
 
   // MARK: - Catching up

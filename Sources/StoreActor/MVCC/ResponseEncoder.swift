@@ -24,15 +24,23 @@ public struct ResponseEncoder: Sendable {
   }
 
   /// Encodes a RangeResponse with exactly one key-value pair.
-  func range(of row: RecordParts, revision: Int64) -> Bytes {
-    let header = header(revision)
-    return write(header.fieldSize + FieldSize.content(row.byteCount) + FieldSize.integer(1)) {
-      writer in
-      writer.header(header)
-      writer.output.lengthPrefix(2, row.byteCount)
-      row.write(to: &writer.output)
-      writer.output.integer(4, 1)
+  ///
+  /// - Parameter useShort: is lent a short response, which then needs no allocation.
+  /// - Returns: a long response.
+  @inline(__always)
+  func range(of row: RecordParts, revision: Int64, useShort: (UnsafeRawBufferPointer) -> Void)
+    -> Bytes?
+  {
+    func write(to output: inout FieldOutput) {
+      header(revision).write(to: &output)
+      output.lengthPrefix(2, row.byteCount)
+      row.write(to: &output)
+      output.integer(4, 1)
     }
+    let bytesMax = Header.fieldSizeMax + FieldSize.content(row.byteCount) + FieldSize.integer(1)
+    if bytesMax > FieldOutput.stackBytes { return FieldOutput.make(atMost: bytesMax, write) }
+    FieldOutput.onStack(write, use: useShort)
+    return nil
   }
 
   public func encode(_ result: PutResult) -> Bytes {
@@ -150,6 +158,18 @@ private struct Header {
   }
 
   var fieldSize: Int { FieldSize.content(byteCount) }
+
+  /// Its own tag and length, and four tags with the longest varint each.
+  static let fieldSizeMax = 2 + 4 * 11
+
+  /// Writes it as field 1 of a response.
+  func write(to output: inout FieldOutput) {
+    output.lengthPrefix(1, byteCount)
+    output.integer(1, cluster)
+    output.integer(2, member)
+    output.integer(3, revision)
+    output.integer(4, term)
+  }
 }
 
 /// Encoded sizes, needed before the content because every nested message starts with its length.
@@ -219,13 +239,7 @@ private struct ResponseWriter {
 
   init(output: FieldOutput) { self.output = output }
 
-  mutating func header(_ header: Header) {
-    output.lengthPrefix(1, header.byteCount)
-    output.integer(1, header.cluster)
-    output.integer(2, header.member)
-    output.integer(3, header.revision)
-    output.integer(4, header.term)
-  }
+  mutating func header(_ header: Header) { header.write(to: &output) }
 
   mutating func range(_ result: RangeResult, _ header: Header) {
     self.header(header)

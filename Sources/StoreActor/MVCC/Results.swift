@@ -58,9 +58,7 @@ public struct ApplyEffects: Equatable, Sendable {
   public init() {}
 
   public mutating func removeAll() {
-    // There is usually one change. Removing it singly is faster than `removeAll`, which looks up at
-    // run time how to destroy an element.
-    while !changes.isEmpty { changes.removeLast() }
+    changes.removeOneByOne()
     if !leases.isEmpty { leases.removeAll(keepingCapacity: true) }
   }
 }

@@ -44,6 +44,14 @@ public struct DiskRecords: RecordStore {
     read(revision, body)
   }
 
+  /// Returns false, and does not call `body`, if the value is damaged.
+  @inline(__always)
+  func withIntactParts(at revision: Revision, _ body: (RecordParts) -> Void) -> Bool {
+    if (try? buffers.withParts(at: revision, body)) != nil { return true }
+    _ = withoutValue(at: revision)
+    return false
+  }
+
   public func withParts(at revisions: ArraySlice<Revision>, _ body: (RecordParts) -> Bool) -> Int {
     revisions.withUnsafeBufferPointer { revisions in
       for (position, revision) in revisions.enumerated() {

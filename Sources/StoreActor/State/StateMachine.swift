@@ -68,7 +68,7 @@ public struct ApplyOutput: Sendable {
 
   /// Runs once per entry, so fields that are usually empty are tested before they are cleared.
   public mutating func removeAll() {
-    while !replies.isEmpty { replies.removeLast() }
+    replies.removeOneByOne()
     effects.removeAll()
     if !writes.isEmpty { writes.removeAll(keepingCapacity: true) }
     if configurationChange != nil { configurationChange = nil }

@@ -90,7 +90,7 @@ extension WatchHub {
         watchers[slot].next = refused ?? through + 1
         bytesLeft -= streams[stream].queuedBytes - bytesBefore
         if refused == nil, streams[stream].queuedBytes > bytesBefore {
-          streams[stream].batches[watchers[slot].batch.position].headerRevision = through
+          queued.batches[watchers[slot].batch.position].headerRevision = through
         }
       }
       lowestNext = min(lowestNext, watchers[slot].next)
@@ -114,8 +114,7 @@ extension WatchHub {
     for position in positions where wants(slice.changes[position].change, slot) {
       let revision = slice.changes[position].change.revision.main
       guard accepts(revision, for: slot) else { return revision }
-      if watchers[slot].wantsPrevious { slice.changes[position].findPrevious(previous) }
-      queue(&slice.changes[position], for: slot)
+      queue(&slice.changes[position], for: slot, previous)
     }
     return nil
   }

@@ -2,32 +2,28 @@ public import ApusBase
 import ApusScheduling
 
 /// A change that is being delivered to watchers. Each encoding is created on first use and then
-/// shared. It is kept in a one-element array, which new batches share until they grow.
+/// shared.
 struct PreparedChange {
   let change: Change
   private let budget: Budget?
-  private var plain: [WatchEvent] = []
-  private var withPrevious: [WatchEvent] = []
+  private var plain: QueuedBatches.Event?
+  private var withPrevious: QueuedBatches.Event?
 
   init(_ change: Change, _ budget: Budget?) { (self.change, self.budget) = (change, budget) }
 
-  /// Looks up the previous key-value, once. Must precede `event(withPrevious: true)`. Call it only
-  /// for watchers that want that value, because passing the closure retains and releases its
-  /// captures each time.
-  mutating func findPrevious(_ previous: (Change) -> Bytes?) {
-    guard withPrevious.isEmpty else { return }
-    withPrevious =
-      if let value = previous(change) {
-        [WatchEvent(change: change, previous: value, budget: budget)]
-      } else {
-        event(withPrevious: false)
-      }
-  }
-
-  mutating func event(withPrevious wanted: Bool) -> [WatchEvent] {
-    if wanted { return withPrevious }
-    if plain.isEmpty { plain = [WatchEvent(change: change, previous: nil, budget: budget)] }
-    return plain
+  @inline(__always)
+  fileprivate mutating func event(
+    withPrevious isWanted: Bool, in queued: inout QueuedBatches, _ previous: (Change) -> Bytes?
+  ) -> QueuedBatches.Event {
+    if let known = isWanted ? withPrevious : plain { return known }
+    let value = isWanted ? previous(change) : nil
+    // Without a previous value, both encodings are the same.
+    let event =
+      (value == nil ? plain : nil)
+      ?? queued.add(WatchEvent(change: change, previous: value, budget: budget))
+    if isWanted { withPrevious = event }
+    if value == nil { plain = event }
+    return event
   }
 }
 
@@ -73,8 +69,7 @@ extension WatchHub {
           markLagging(slot, next: revision)
           continue
         }
-        if watchers[slot].wantsPrevious { prepared.findPrevious(previous) }
-        queue(&prepared, for: slot)
+        queue(&prepared, for: slot, previous)
       }
     }
     swap(&found, &matched)
@@ -109,11 +104,14 @@ extension WatchHub {
   }
 
   /// Queues a change that the watcher's stream accepts.
-  mutating func queue(_ prepared: inout PreparedChange, for slot: Int) {
+  @inline(__always)
+  mutating func queue(
+    _ prepared: inout PreparedChange, for slot: Int, _ previous: (Change) -> Bytes?
+  ) {
     let stream = watchers[slot].stream
     if streams[stream].queue.isEmpty { streamsWithOutput.append(stream) }
-    let event = prepared.event(withPrevious: watchers[slot].wantsPrevious)
-    streams[stream].add(event, for: &watchers[slot], limits)
+    let event = prepared.event(withPrevious: watchers[slot].wantsPrevious, in: &queued, previous)
+    streams[stream].add(event, for: &watchers[slot], in: &queued, limits)
     pendingEvents += 1
     eventsDelivered += 1
   }
@@ -126,56 +124,40 @@ extension WatchHub {
 }
 
 extension WatchHub.Stream {
-  /// - Parameter event: an array of one; see ``PreparedChange``.
+  @inline(__always)
   fileprivate mutating func add(
-    _ event: [WatchEvent], for watcher: inout WatchHub.Watcher, _ limits: WatchLimits
+    _ event: QueuedBatches.Event, for watcher: inout WatchHub.Watcher,
+    in queued: inout QueuedBatches, _ limits: WatchLimits
   ) {
-    let first = event[0]
-    let (revision, bytes) = (first.revision.main, first.encoded.count)
-    let continues = watcher.acceptedRevision == revision
-    if continues || canExtend(watcher.batch, bytes: bytes, limits) {
-      precondition(watcher.batch.epoch == epoch, "revision delivered twice")
-      batches[watcher.batch.position].append(first)
+    let (continues, last) = (watcher.acceptedRevision == event.revision, watcher.batch)
+    // The watcher's last batch must still be queued, open and small enough.
+    let canExtend =
+      last.epoch == epoch && last.position >= mergeFrom
+      && last.revisionCount < limits.revisionsPerBatchMax
+      && queued.batches[last.position].bytes + event.bytes <= limits.bytesPerBatchMax
+    if continues || canExtend {
+      precondition(last.epoch == epoch, "revision delivered twice")
+      queued.batches[last.position].append(event)
     } else {
-      watcher.batch = WatchHub.OpenBatch(epoch: epoch, position: batches.count)
-      queue.append(.batch(batches.count))
-      batches.append(
-        WatchBatch(
-          watchID: watcher.id, headerRevision: revision, events: event, bytes: bytes,
-          fragment: watcher.fragment))
+      let position = queued.beginBatch(with: event, watchID: watcher.id, fragment: watcher.fragment)
+      watcher.batch = WatchHub.OpenBatch(epoch: epoch, position: position)
+      queue.append(.batch(position))
     }
     if !continues { watcher.batch.revisionCount += 1 }
-    watcher.acceptedRevision = revision
+    watcher.acceptedRevision = event.revision
     watcher.isQuiet = false
-    queuedBytes += bytes
+    queuedBytes += event.bytes
     queuedEvents += 1
   }
 
-  /// Whether a watcher's last batch is still queued, open and small enough.
-  @inline(__always)
-  private func canExtend(_ batch: WatchHub.OpenBatch, bytes: Int, _ limits: WatchLimits) -> Bool {
-    batch.epoch == epoch && batch.position >= mergeFrom
-      && batch.revisionCount < limits.revisionsPerBatchMax
-      && batches[batch.position].bytes + bytes <= limits.bytesPerBatchMax
-  }
-
-  mutating func takeOutputs() -> [WatchOutput] {
-    let batches = exchange(&batches, with: [])
-    return exchange(&queue, with: []).map {
+  mutating func takeOutputs(from queued: inout QueuedBatches) -> [WatchOutput] {
+    // There can be many streams, so each keeps room for only one output.
+    defer { if queue.count == 1 { queue.removeLast() } else { queue = [] } }
+    return queue.map {
       switch $0 {
       case .output(let output): output
-      case .batch(let position): .events(batches[position])
+      case .batch(let position): .events(queued.take(at: position))
       }
     }
-  }
-}
-
-extension WatchBatch {
-  fileprivate mutating func append(_ event: consuming WatchEvent) {
-    bytes += event.encoded.count
-    headerRevision = event.revision.main
-    // A batch that gets a second event usually gets more.
-    if events.count == 1 { events.reserveCapacity(16) }
-    events.append(event)
   }
 }

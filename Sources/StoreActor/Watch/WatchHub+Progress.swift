@@ -41,6 +41,6 @@ extension WatchHub {
   /// an earlier batch, or the notification's revision would be lower than that of events before it.
   private mutating func report(_ progress: WatchOutput, on position: Int) {
     queue(progress, on: position)
-    streams[position].mergeFrom = streams[position].batches.count
+    streams[position].mergeFrom = queued.batches.count
   }
 }

@@ -16,18 +16,17 @@ public struct WatchHub: Sendable {
 
   enum Queued: Sendable {
     case output(WatchOutput)
-    /// A position in ``Stream/batches``. The payload of an enum could not grow in place.
+    /// A position in ``QueuedBatches``. The payload of an enum could not grow in place.
     case batch(Int)
   }
 
-  /// One client stream. Positions in `batches` are stable between two `takeOutput` calls.
+  /// One client stream.
   struct Stream: Sendable {
     var id: StreamID
     /// Slot of each watcher by its id, `reserved` for an id whose watcher a compaction ended.
     var watchers: [Int64: Int] = [:]
     var nextID: Int64 = 0
     var queue: [Queued] = []
-    var batches: [WatchBatch] = []
     var queuedEvents = 0
     var queuedBytes = 0
     /// Counts `takeOutput` calls, from 1: tells whether a remembered position is still queued.
@@ -78,7 +77,7 @@ public struct WatchHub: Sendable {
     /// The stream's epoch when the batch was queued. If that has changed, the batch has left the
     /// queue.
     var epoch: UInt64 = 0
-    /// The batch's index in the stream's batches.
+    /// The batch's position in ``QueuedBatches``.
     var position = 0
     /// Distinct revisions among its events.
     var revisionCount = 0
@@ -97,6 +96,7 @@ public struct WatchHub: Sendable {
   var watchers: [Watcher] = []
   private var freeSlots: [Int] = []
   var index = WatcherIndex()
+  var queued = QueuedBatches()
   /// Streams that have output, in the order of their first one.
   var streamsWithOutput: [Int] = []
   /// Lagging watchers that are not parked; entries of ended watchers are dropped on the way.
@@ -147,6 +147,7 @@ public struct WatchHub: Sendable {
     }
     pendingEvents -= stream.queuedEvents
     streamsWithOutput.removeAll { $0 == position }
+    if !hasOutput { queued.removeAll() }
     streams[position] = Stream(id: id)
     freeStreams.append(position)
   }
@@ -262,13 +263,14 @@ public struct WatchHub: Sendable {
     for position in streamsWithOutput {
       deliveries.append(
         WatchDelivery(
-          stream: streams[position].id, outputs: streams[position].takeOutputs(),
+          stream: streams[position].id, outputs: streams[position].takeOutputs(from: &queued),
           eventCount: exchange(&streams[position].queuedEvents, with: 0),
           eventBytes: exchange(&streams[position].queuedBytes, with: 0)))
       streams[position].mergeFrom = 0
       streams[position].epoch += 1
     }
-    streamsWithOutput.removeAll(keepingCapacity: true)
+    streamsWithOutput.removeOneByOne()
+    queued.removeAll()
     pendingEvents = 0
     return deliveries
   }

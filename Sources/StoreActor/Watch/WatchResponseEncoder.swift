@@ -27,7 +27,7 @@ public struct WatchResponseEncoder: Sendable {
     switch output {
     case .events(let batch):
       writeHead(batch.watchID, batch.headerRevision, term, to: &writer)
-      for event in batch.events { writer.raw(event.encoded) }
+      for event in batch.events { event.encoded.withUnsafeBytes { writer.raw($0) } }
     case .progress(let watchID, let revision): writeHead(watchID, revision, term, to: &writer)
     case .created(let watchID, let revision):
       writeHead(watchID, revision, term, to: &writer)

@@ -4,17 +4,20 @@ import Glibc
 
 extension UnsafeRawBufferPointer {
   /// Negative, zero or positive: unsigned byte order, the shorter first on a tie.
-  ///
-  /// `releasenone` spares callers the counting of references around each call.
-  @_effects(releasenone) @inline(never)
+  @inlinable @inline(__always)
   public func compare(_ other: UnsafeRawBufferPointer) -> Int {
-    let common = Swift.min(count, other.count)
-    if common > 0, let left = baseAddress, let right = other.baseAddress, left != right {
-      let order = Int(memcmp(left, right, common))
-      if order != 0 { return order }
+    guard let left = baseAddress, let right = other.baseAddress, left != right else {
+      return count &- other.count
     }
-    return count - other.count
+    let order = compareMemory(left, right, Swift.min(count, other.count))
+    return order != 0 ? Int(order) : count &- other.count
   }
+}
+
+/// `releasenone` spares callers the counting of references around each call.
+@usableFromInline @_effects(releasenone) @inline(never)
+func compareMemory(_ left: UnsafeRawPointer, _ right: UnsafeRawPointer, _ count: Int) -> Int32 {
+  memcmp(left, right, count)
 }
 
 extension Bytes {

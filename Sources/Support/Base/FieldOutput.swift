@@ -2,28 +2,39 @@
 /// room, and whether it is shared.
 public struct FieldOutput {
   /// What `withUnsafeTemporaryAllocation` puts on the stack.
-  @usableFromInline static var stackBytes: Int { 1024 }
+  @inlinable public static var stackBytes: Int { 1024 }
 
-  @usableFromInline let buffer: UnsafeMutableRawBufferPointer
+  @usableFromInline let start: UnsafeMutableRawPointer?
+  @usableFromInline let capacity: Int
   @usableFromInline var offset = 0
   @inlinable public var count: Int { offset }
 
-  public init(_ buffer: UnsafeMutableRawBufferPointer) { self.buffer = buffer }
+  @inlinable
+  public init(_ buffer: UnsafeMutableRawBufferPointer) {
+    (start, capacity) = (buffer.baseAddress, buffer.count)
+  }
 
   /// What `write` writes, in an array.
   @inlinable @inline(__always)
   public static func make(atMost byteCount: Int, _ write: (inout FieldOutput) -> Void) -> Bytes {
-    func fill(_ buffer: UnsafeMutableRawBufferPointer) -> Int {
+    // The initialiser below looks its type up at run time, which costs more than a short copy.
+    if byteCount <= stackBytes { return onStack(write) { Bytes($0) } }
+    return Bytes(unsafeUninitializedCapacity: byteCount) { buffer, count in
+      var output = FieldOutput(.init(buffer))
+      write(&output)
+      count = output.count
+    }
+  }
+
+  /// Lends `use` what `write` writes, which may be at most ``stackBytes``.
+  @inlinable @inline(__always)
+  public static func onStack<Result>(
+    _ write: (inout FieldOutput) -> Void, use: (UnsafeRawBufferPointer) -> Result
+  ) -> Result {
+    withUnsafeTemporaryAllocation(byteCount: stackBytes, alignment: 8) { buffer in
       var output = FieldOutput(buffer)
       write(&output)
-      return output.count
-    }
-    guard byteCount <= stackBytes else {
-      return Bytes(unsafeUninitializedCapacity: byteCount) { $1 = fill(.init($0)) }
-    }
-    // That initialiser looks its type up at run time, which costs more than a short copy.
-    return withUnsafeTemporaryAllocation(byteCount: stackBytes, alignment: 8) {
-      Bytes(UnsafeRawBufferPointer(start: $0.baseAddress, count: fill($0)))
+      return use(UnsafeRawBufferPointer(start: buffer.baseAddress, count: output.count))
     }
   }
 
@@ -59,6 +70,11 @@ public struct FieldOutput {
     varint(UInt64(byteCount))
   }
 
+  @inlinable
+  public mutating func raw(bigEndian value: UInt64) {
+    take(8).storeBytes(of: value.bigEndian, as: UInt64.self)
+  }
+
   public mutating func raw(_ value: Bytes) { value.withUnsafeBytes { raw($0) } }
 
   public mutating func raw(_ value: UnsafeRawBufferPointer) {
@@ -81,6 +97,15 @@ public struct FieldOutput {
       return take(2).storeBytes(of: pair.littleEndian, as: UInt16.self)
     }
     var (next, rest) = (take(ProtobufWriter.varintCount(value)), value)
+    // The IDs of clusters, members and requests take nine or ten bytes. This writes four at a time.
+    while rest >= 1 << 28 {
+      let low = UInt32(truncatingIfNeeded: rest)
+      let halves: UInt32 = low & 0x3fff | (low << 2) & 0x3fff_0000
+      let quarters: UInt32 = halves & 0x007f_007f | (halves << 1) & 0x7f00_7f00
+      next.storeBytes(of: (quarters | 0x8080_8080).littleEndian, as: UInt32.self)
+      next += 4
+      rest >>= 28
+    }
     while rest >= 0x80 {
       next.storeBytes(of: UInt8(truncatingIfNeeded: rest) | 0x80, as: UInt8.self)
       next += 1
@@ -91,11 +116,11 @@ public struct FieldOutput {
 
   @inlinable @inline(__always)
   mutating func take(_ byteCount: Int) -> UnsafeMutableRawPointer {
-    guard let base = buffer.baseAddress, byteCount <= buffer.count &- count else {
+    guard let start, byteCount <= capacity &- count else {
       preconditionFailure("more is written than was announced")
     }
     defer { offset &+= byteCount }
-    return base + count
+    return start + count
   }
 }
 

@@ -14,13 +14,17 @@ public func prefetchMemory(at start: UnsafeRawPointer?, byteCount: Int) {
   }
 }
 
+/// The same for one cache line.
+@_effects(releasenone) @inline(never)
+public func prefetchMemory(at address: UnsafeRawPointer?) { apus_prefetch(address) }
+
 extension Array {
   /// Asks for the memory of these elements, which need not exist, and for the counts that lie before the first of all.
   @inlinable @inline(__always)
   public func prefetch(_ elements: Range<Int>) {
     let first = withUnsafeBufferPointer { UnsafeRawPointer($0.baseAddress) }
     let stride = MemoryLayout<Element>.stride
-    prefetchMemory(at: first?.advanced(by: -24), byteCount: 1)
+    prefetchMemory(at: first?.advanced(by: -24))
     prefetchMemory(
       at: first?.advanced(by: elements.lowerBound * stride), byteCount: elements.count * stride)
   }

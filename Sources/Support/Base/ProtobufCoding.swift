@@ -14,12 +14,7 @@ public struct ProtobufWriter: Sendable {
   public mutating func varint(_ value: UInt64) {
     // Tags and most lengths are one byte long.
     if value < 0x80 { return bytes.append(UInt8(truncatingIfNeeded: value)) }
-    var rest = value
-    while rest >= 0x80 {
-      bytes.append(UInt8(truncatingIfNeeded: rest) | 0x80)
-      rest >>= 7
-    }
-    bytes.append(UInt8(truncatingIfNeeded: rest))
+    FieldOutput.onStack({ $0.longVarint(value) }, use: { raw($0) })
   }
 
   /// A varint field, written even when zero.
@@ -109,26 +104,33 @@ public enum ProtobufError: Error, Equatable, Sendable {
 ///       }
 ///     }
 public struct ProtobufReader {
-  private let buffer: UnsafeRawBufferPointer
-  private var offset = 0
+  @usableFromInline let start: UnsafeRawPointer?
+  @usableFromInline let count: Int
+  @usableFromInline var offset = 0
 
-  public init(_ buffer: UnsafeRawBufferPointer) { self.buffer = buffer }
+  @inlinable
+  public init(_ buffer: UnsafeRawBufferPointer) {
+    (start, count) = (buffer.baseAddress, buffer.count)
+  }
 
   public struct Field {
     public let number: Int
-    private let value: Value
+    @usableFromInline let value: Value
 
-    fileprivate enum Value {
+    @usableFromInline
+    enum Value {
       case varint(UInt64)
-      case fixed(UInt64)
+      case fixed
       case bytes(UnsafeRawBufferPointer)
     }
 
-    fileprivate init(number: Int, value: Value) {
-      self.number = number
+    @inlinable
+    init(tag: UInt64, _ value: Value) {
+      number = Int(tag >> 3)
       self.value = value
     }
 
+    @inlinable
     public func uint64() throws(ProtobufError) -> UInt64 {
       guard case .varint(let value) = value else { throw .wrongType(field: number) }
       return value
@@ -139,6 +141,7 @@ public struct ProtobufReader {
     public func bool() throws(ProtobufError) -> Bool { try uint64() != 0 }
 
     /// The content of a bytes, string or message field; valid as long as the reader's buffer.
+    @inlinable
     public func buffer() throws(ProtobufError) -> UnsafeRawBufferPointer {
       guard case .bytes(let value) = value else { throw .wrongType(field: number) }
       return value
@@ -159,60 +162,62 @@ public struct ProtobufReader {
   }
 
   /// The next field, or nil at the end.
+  @inlinable @inline(__always)
   public mutating func next() throws(ProtobufError) -> Field? {
-    guard offset < buffer.count else { return nil }
-    let start = offset
+    guard offset < count else { return nil }
+    let tagStart = offset
     let tag = try varint()
     // 29 bits are what a field number may have; other readers refuse what is larger, or longer, too.
-    guard tag <= UInt64(UInt32.max), tag >> 3 > 0, offset - start <= 5 else { throw .badTag(tag) }
-    let number = Int(tag >> 3)
+    guard tag <= UInt64(UInt32.max), tag >> 3 > 0, offset &- tagStart <= 5 else {
+      throw .badTag(tag)
+    }
+    if tag & 7 == 2 { return Field(tag: tag, .bytes(try take(varint()))) }
+    if tag & 7 == 0 { return Field(tag: tag, .varint(try varint())) }
+    try skipFixed(tag: tag)
+    return Field(tag: tag, .fixed)
+  }
+
+  @usableFromInline
+  mutating func skipFixed(tag: UInt64) throws(ProtobufError) {
     switch tag & 7 {
-    case 0: return Field(number: number, value: .varint(try varint()))
-    case 1: return Field(number: number, value: .fixed(try fixed(8)))
-    case 2:
-      let count = try varint()
-      guard count <= UInt64(buffer.count - offset) else { throw .truncated }
-      let start = offset
-      offset += Int(count)
-      return Field(
-        number: number, value: .bytes(UnsafeRawBufferPointer(rebasing: buffer[start..<offset])))
-    case 5: return Field(number: number, value: .fixed(try fixed(4)))
+    case 1: _ = try take(8)
+    case 5: _ = try take(4)
     default: throw .badTag(tag)
     }
   }
 
-  @inline(__always)
-  private mutating func varint() throws(ProtobufError) -> UInt64 {
-    // Tags and most lengths are one byte long.
-    if offset < buffer.count, buffer[offset] < 0x80 {
-      defer { offset += 1 }
-      return UInt64(buffer[offset])
-    }
-    return try longVarint()
+  @inlinable @inline(__always)
+  mutating func take(_ length: UInt64) throws(ProtobufError) -> UnsafeRawBufferPointer {
+    guard let start, length <= UInt64(count &- offset) else { throw .truncated }
+    defer { offset &+= Int(length) }
+    return UnsafeRawBufferPointer(start: start + offset, count: Int(length))
   }
 
-  private mutating func longVarint() throws(ProtobufError) -> UInt64 {
-    // The lengths of most values take two bytes.
-    if buffer.count &- offset >= 2, buffer[offset &+ 1] < 0x80 {
-      defer { offset &+= 2 }
-      return UInt64(buffer[offset] & 0x7f) | UInt64(buffer[offset &+ 1]) << 7
-    }
+  @inlinable @inline(__always)
+  mutating func varint() throws(ProtobufError) -> UInt64 {
+    // Tags and most lengths are one byte long.
+    guard let first = byte(at: offset), first < 0x80 else { return try longVarint() }
+    offset &+= 1
+    return first
+  }
+
+  @usableFromInline
+  mutating func longVarint() throws(ProtobufError) -> UInt64 {
     var value: UInt64 = 0
     for position in 0..<10 {
-      guard position < buffer.count &- offset else { throw .truncated }
-      let byte = buffer[offset &+ position]
-      value |= UInt64(byte & 0x7f) &<< UInt64(7 &* position)
+      guard let byte = byte(at: offset &+ position) else { throw .truncated }
+      value |= (byte & 0x7f) &<< UInt64(7 &* position)
       if byte < 0x80 {
-        offset += position + 1
+        offset &+= position &+ 1
         return value
       }
     }
-    throw offset + 10 < buffer.count ? .varintTooLong : .truncated
+    throw offset + 10 < count ? .varintTooLong : .truncated
   }
 
-  private mutating func fixed(_ count: Int) throws(ProtobufError) -> UInt64 {
-    guard buffer.count - offset >= count else { throw .truncated }
-    defer { offset += count }
-    return (0..<count).reduce(0) { $0 | UInt64(buffer[offset + $1]) << (8 * UInt64($1)) }
+  @inlinable @inline(__always)
+  func byte(at position: Int) -> UInt64? {
+    guard let start, position < count else { return nil }
+    return UInt64(start.load(fromByteOffset: position, as: UInt8.self))
   }
 }

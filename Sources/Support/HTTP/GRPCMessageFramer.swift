@@ -195,7 +195,10 @@ struct MessageQueue {
       }
       if headAt >= 0 {
         let taken = min(left, head.count - headAt)
-        if taken > 0 { output.append(contentsOf: head[headAt..<headAt + taken]) }
+        let part = headAt..<headAt + taken
+        head.withUnsafeBytes {
+          output.append(contentsOf: UnsafeRawBufferPointer(rebasing: $0[part]))
+        }
         headAt += taken
         left -= taken
         if headAt == head.count { advance() }

@@ -15,11 +15,13 @@ public final class GRPCServerSession: HTTP2Session {
   /// Calls whose stream is open. Removal reorders them.
   @exclusivity(unchecked) private var calls: [ServerCall] = []
   /// The sum of the open calls' weights. See ``ServerCall/weigh(_:)``.
-  @exclusivity(unchecked) public internal(set) var weightOfCalls = 0
+  public var weightOfCalls: Int { totals.weight }
   /// The bytes of all calls' responses that wait for the peer.
-  @exclusivity(unchecked) public private(set) var queuedBytes = 0
+  public var queuedBytes: Int { totals.queuedBytes }
+  @exclusivity(unchecked) var totals = (weight: 0, queuedBytes: 0)
   /// What the client may send on a stream before the owner has widened its window.
-  @exclusivity(unchecked) public private(set) var firstWindowBytes: Int
+  public var firstWindowBytes: Int { announcedWindowBytes }
+  @exclusivity(unchecked) private var announcedWindowBytes: Int
   @exclusivity(unchecked) private(set) var now = Instant.zero
   /// The header block of which a part has arrived, from one ``receive(_:now:)`` to the next.
   @exclusivity(unchecked) private var incompleteHeaders: IncomingHeaders?
@@ -58,7 +60,7 @@ public final class GRPCServerSession: HTTP2Session {
     let configuration = context.configuration
     self.context = context
     self.delegate = delegate
-    firstWindowBytes = configuration.streamWindowBytes
+    announcedWindowBytes = configuration.streamWindowBytes
     headerPermit = Permit(of: configuration.receiveBudget)
     pingPolicy = PingPolicy(intervalMin: configuration.pingIntervalMin)
     resets = TokenBucket(
@@ -85,7 +87,7 @@ public final class GRPCServerSession: HTTP2Session {
   /// Changes the first window of new and open streams (RFC 9113, 6.9.2).
   public func setFirstWindow(bytes: Int) {
     guard bytes != firstWindowBytes else { return }
-    firstWindowBytes = bytes
+    announcedWindowBytes = bytes
     var entry = nghttp2_settings_entry(
       settings_id: Int32(NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE.rawValue), value: UInt32(bytes))
     nghttp2_submit_settings(connection.raw, UInt8(NGHTTP2_FLAG_NONE.rawValue), &entry, 1)
@@ -128,7 +130,7 @@ public final class GRPCServerSession: HTTP2Session {
   /// Updates ``queuedBytes`` after a call's queue has changed.
   func recount(_ call: ServerCall) {
     let bytes = call.queuedBytes
-    queuedBytes += bytes - call.countedBytes
+    totals.queuedBytes += bytes - call.countedBytes
     call.countedBytes = bytes
   }
 
@@ -390,7 +392,7 @@ extension GRPCServerSession {
 
   private func detach(_ call: ServerCall) {
     call.session = nil
-    weightOfCalls -= call.weight
+    totals.weight -= call.weight
     call.dropAnswers()
     recount(call)
     call.dropPartialMessage()

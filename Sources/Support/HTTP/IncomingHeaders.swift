@@ -69,7 +69,7 @@ struct IncomingHeaders {
       isTooLarge = true
       return
     }
-    if nghttp2_check_header_value(value.baseAddress, value.count) == 0 { isMalformed = true }
+    if !value.isValidFieldValue { isMalformed = true }
     if name.first == UInt8(ascii: ":") {
       addPseudo(name: name, value: value)
     } else {
@@ -169,6 +169,20 @@ extension [UInt8] {
 }
 
 extension UnsafeBufferPointer<UInt8> {
+  /// nghttp2 looks at each byte, so it gets only what follows the words of printable ASCII.
+  var isValidFieldValue: Bool {
+    guard let baseAddress else { return true }
+    var checked = 0
+    while count &- checked >= 4 {
+      let word = UnsafeRawPointer(baseAddress + checked).loadUnaligned(as: UInt32.self)
+      // The lowest byte outside 0x20...0x7e sets its top bit in the difference or in the sum.
+      guard ((word &- 0x2020_2020) | (word &+ 0x0101_0101)) & 0x8080_8080 == 0 else { break }
+      checked &+= 4
+    }
+    return checked == count
+      || nghttp2_check_header_value(baseAddress + checked, count - checked) != 0
+  }
+
   /// Names of fields that say something about an HTTP/1 connection, and have no place in HTTP/2.
   fileprivate var isConnectionField: Bool {
     switch count {

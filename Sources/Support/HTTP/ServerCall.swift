@@ -61,12 +61,17 @@ public final class ServerCall: ReceivingCall {
   /// The client has sent its last message.
   @exclusivity(unchecked) public internal(set) var isHalfClosed = false
   /// Free for the owner.
-  @exclusivity(unchecked) public var userData: AnyObject?
+  public var userData: AnyObject? {
+    get { storedUserData }
+    set { storedUserData = newValue }
+  }
   /// Free for the owner.
   public var tag = 0
 
   // Exclusivity checks of the marked properties are off, because they take 10% of an RPC's time.
   // This is safe because no access spans a call to the delegate or into nghttp2.
+  // Other modules do not see the attribute, so they go through accessors.
+  @exclusivity(unchecked) private var storedUserData: AnyObject?
   let kind: Kind
   let encoding: MessageEncoding
   @exclusivity(unchecked) var session: GRPCServerSession?
@@ -130,7 +135,7 @@ public final class ServerCall: ReceivingCall {
   /// The first value of a metadata key (lower case).
   public func metadata(_ name: String) -> String? { fields.first(name) }
 
-  /// Whether the owner has finished the call (the bytes may still be queued).
+  /// Whether the call was cancelled, or its owner has finished it (the bytes may still be queued).
   public var isFinished: Bool { phase == .finished }
 
   var isOpen: Bool { phase == .open }
@@ -155,7 +160,7 @@ public final class ServerCall: ReceivingCall {
       owner?.carrier?.weigh(new)
       return
     }
-    session.weightOfCalls += new - weight
+    session.totals.weight += new - weight
     weight = new
   }
 

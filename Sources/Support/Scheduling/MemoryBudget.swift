@@ -51,6 +51,7 @@ public struct MemoryBudget: Sendable {
   /// The events that one stream may have unsent: a quarter of what is free in their half of
   /// `responses`, so that slow streams stop before they take the memory of reads. Whatever the others
   /// hold, it has its equal share of another eighth.
+  @inline(__always)
   public func watchWindow(streams: Int) -> Int {
     let (free, share) = (responses.limit / 2 - events.used, responses.limit / 8 / max(1, streams))
     return min(max(free / 4, share, Limits.socketBytesMax), watchWindowMax)

@@ -29,15 +29,16 @@ struct KVService {
   }
 
   func range(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
-    let bytes = Bytes(message)
-    call.remember(bytes)
     if let read = KeyRead(decoding: message), !pipeline.member.isLearner {
       call.subject = (read.key, .read)
+      call.request = .keyRead(isSerializable: read.isSerializable)
       guard pipeline.admission.admits(call, message, weight: AnswerWeight.value) else { return }
       try pipeline.reads.read(
         .key(read.key), read.isSerializable ? .local : .linearizable, for: call)
       return
     }
+    let bytes = Bytes(message)
+    call.remember(bytes)
     let request = try RangeOperation(decoding: bytes[...])
     call.attribute(.read, to: request.key)
     try RequestValidation.validate(request)

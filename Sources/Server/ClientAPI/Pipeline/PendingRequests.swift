@@ -43,6 +43,7 @@ final class PendingRequests {
     case (.call(let call), .message(let first)):
       let bytes = reply.rest.reduce(first.count) { $0 + $1.count }
       if bytes > Limits.sliceBytes { countLongRead(bytes: bytes, of: call) }
+      if call.pendingID == reply.id { call.pendingID = nil }
       call.reply(first, rest: reply.rest)
     case (_, .message(let first)) where !reply.rest.isEmpty:
       waiter.answer(.message(Bytes(joining: [first] + reply.rest)))

@@ -21,6 +21,8 @@ struct ReadCoordinator: Sendable {
   private var waiting: [StoreRead] = []
   private var waitingSince = Instant.never
   private var round: Round?
+  /// Predicts the size of the next round, so that its array need not grow.
+  private var lastRoundSize = 0
   /// Confirmed reads that wait in the store until it has applied their index.
   private var awaitingStore = FirstInFirstOut<(reads: [StoreRead], index: LogIndex, at: Instant)>()
   /// The interval between attempts, and the timeout of a whole round.
@@ -33,7 +35,10 @@ struct ReadCoordinator: Sendable {
   }
 
   mutating func add(_ read: consuming StoreRead, now: Instant) {
-    if waiting.isEmpty { waitingSince = now }
+    if waiting.isEmpty {
+      waitingSince = now
+      waiting.reserveCapacity(lastRoundSize)
+    }
     waiting.append(read)
   }
 
@@ -43,7 +48,7 @@ struct ReadCoordinator: Sendable {
   mutating func begin(id: UInt64, now: Instant) {
     precondition(wantsRound)
     round = Round(ids: [id], reads: waiting, startedAt: waitingSince, askedAt: now)
-    waiting = []
+    (lastRoundSize, waiting) = (waiting.count, [])
   }
 
   /// The ID of the current round's latest attempt, or 0 if there is no round.

@@ -41,11 +41,13 @@ final class Reads {
 
   /// Starts a read whose result is the call's response. Once it runs, only the client's deadline
   /// limits its duration.
-  func read(_ kind: StoreRead.Kind, _ freshness: Freshness, for call: Call) throws {
-    let read = begin(
-      kind, freshness, caller: try callers.caller(of: call), .call(call), isLimited: false)
-    call.pendingID = read.id
-    send(consume read, freshness)
+  @inline(__always)
+  func read(_ kind: consuming StoreRead.Kind, _ freshness: Freshness, for call: Call) throws {
+    let caller = try callers.caller(of: call)
+    let id = register(.call(call), freshness, caller: caller, isLimited: false)
+    call.pendingID = id
+    send(
+      StoreRead(id: id, kind: kind, caller: caller, connection: call.connectionNumber), freshness)
   }
 
   /// Starts a read whose result goes to `step`.
@@ -69,14 +71,22 @@ final class Reads {
     _ kind: StoreRead.Kind, _ freshness: Freshness, caller: AuthCaller?, _ waiter: Waiter,
     isLimited: Bool
   ) -> StoreRead {
-    var read = StoreRead(id: member.ids.next(), kind: kind, caller: caller)
-    read.connection = waiter.call?.connectionNumber ?? 0
-    if caller != nil { member.noteRequest(of: ClientIdentity(caller, read.connection)) }
+    let id = register(waiter, freshness, caller: caller, isLimited: isLimited)
+    return StoreRead(
+      id: id, kind: kind, caller: caller, connection: waiter.call?.connectionNumber ?? 0)
+  }
+
+  /// - Returns: the ID under which the waiter gets its result.
+  @inline(__always)
+  private func register(
+    _ waiter: Waiter, _ freshness: Freshness, caller: AuthCaller?, isLimited: Bool
+  ) -> UInt64 {
+    let (id, connection) = (member.ids.next(), waiter.call?.connectionNumber ?? 0)
+    if caller != nil { member.noteRequest(of: ClientIdentity(caller, connection)) }
     // `rounds` limits how long any linearizable read waits to begin. A long range may then take longer.
     let hasDeadline = freshness == .leases || isLimited
-    pending.waiting.add(
-      read.id, waiter, now: member.now, deadline: hasDeadline ? member.deadline : nil)
-    return read
+    pending.waiting.add(id, waiter, now: member.now, deadline: hasDeadline ? member.deadline : nil)
+    return id
   }
 
   func send(_ read: consuming StoreRead, _ freshness: Freshness) {

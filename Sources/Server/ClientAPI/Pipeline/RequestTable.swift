@@ -6,31 +6,38 @@ struct RequestTable<Value> {
   private static var placeCount: Int { 2048 }
 
   /// Empty until it is needed.
-  private var recent: [(id: UInt64, value: Value)?] = []
+  private var recent: [Value?] = []
+  /// The IDs of `recent`. They stand apart, so that looking at one copies no value.
+  private var recentIDs: [UInt64?] = []
   private var older: [UInt64: Value] = [:]
   private(set) var count = 0
 
   private static func place(of id: UInt64) -> Int { Int(id % UInt64(placeCount)) }
 
-  private func isRecent(_ id: UInt64) -> Bool { count > 0 && recent[Self.place(of: id)]?.id == id }
+  private func isRecent(_ id: UInt64) -> Bool { count > 0 && recentIDs[Self.place(of: id)] == id }
 
   func contains(_ id: UInt64) -> Bool { isRecent(id) || older[id] != nil }
 
-  subscript(id: UInt64) -> Value? { isRecent(id) ? recent[Self.place(of: id)]?.value : older[id] }
+  subscript(id: UInt64) -> Value? { isRecent(id) ? recent[Self.place(of: id)] : older[id] }
 
   /// Inserts a value, replacing any with the same ID.
   mutating func insert(_ value: consuming Value, at id: UInt64) {
-    if recent.isEmpty { recent = Array(repeating: nil, count: Self.placeCount) }
-    _ = remove(id)
-    if let displaced = recent[Self.place(of: id)].take() { older[displaced.id] = displaced.value }
-    recent[Self.place(of: id)] = (id, value)
+    if recent.isEmpty {
+      recent = Array(repeating: nil, count: Self.placeCount)
+      recentIDs = Array(repeating: nil, count: Self.placeCount)
+    }
+    if contains(id) { _ = remove(id) }
+    let place = Self.place(of: id)
+    if let displaced = exchange(&recentIDs[place], with: id) { older[displaced] = recent[place] }
+    recent[place] = value
     count += 1
   }
 
   mutating func remove(_ id: UInt64) -> Value? {
     let value: Value?
     if isRecent(id) {
-      value = recent[Self.place(of: id)].take()?.value
+      recentIDs[Self.place(of: id)] = nil
+      value = recent[Self.place(of: id)].take()
     } else {
       value = older.isEmpty ? nil : older.removeValue(forKey: id)
     }
@@ -42,7 +49,9 @@ struct RequestTable<Value> {
   func filter(_ isIncluded: (Value) -> Bool) -> [(id: UInt64, value: Value)] {
     var found = older.filter { isIncluded($0.value) }.map { (id: $0.key, value: $0.value) }
     if count > older.count {
-      for case let entry? in recent where isIncluded(entry.value) { found.append(entry) }
+      for case (let place, let id?) in recentIDs.enumerated() {
+        if let value = recent[place], isIncluded(value) { found.append((id, value)) }
+      }
     }
     return found.sorted { $0.id < $1.id }
   }

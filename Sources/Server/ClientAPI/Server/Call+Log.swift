@@ -7,10 +7,12 @@ import RaftActor
 import StoreActor
 
 /// A request that is kept for the server log, in case it turns out to be slow.
-struct RememberedRequest {
-  let bytes: Bytes
-  /// Whether `bytes` is the Raft entry that wraps the request.
-  let isEntry: Bool
+enum RememberedRequest {
+  case message(Bytes)
+  /// The Raft entry that wraps the request.
+  case entry(Bytes)
+  /// A ``KeyRead`` of the call's subject, which needs no copy.
+  case keyRead(isSerializable: Bool)
 }
 
 /// The metrics and log lines of calls.
@@ -39,13 +41,13 @@ extension Call {
   /// Keeps a request for the case that it turns out to be slow. Costs a reference.
   func remember(_ message: Bytes) {
     guard message.count <= Self.rememberedBytesMax else { return }
-    request = RememberedRequest(bytes: message, isEntry: false)
+    request = .message(message)
   }
 
   /// Keeps a request as its Raft entry, which the Raft log holds in memory anyway.
   func remember(entry: Bytes) {
     guard entry.count <= Self.rememberedBytesMax, method.requestKind != nil else { return }
-    request = RememberedRequest(bytes: entry, isEntry: true)
+    request = .entry(entry)
   }
 
   /// Records the latency of a finished call.
@@ -91,9 +93,17 @@ extension Call {
 
   /// The request in etcd's words; empty if it was not kept.
   private var requestText: String {
-    guard let request else { return "" }
-    if request.isEntry { return RequestText.request(inEntry: request.bytes) ?? "" }
-    return method.requestKind.map { RequestText.request($0, request.bytes) } ?? ""
+    switch request {
+    case nil: return ""
+    case .entry(let entry): return RequestText.request(inEntry: entry) ?? ""
+    case .message(let message):
+      return method.requestKind.map { RequestText.request($0, message) } ?? ""
+    case .keyRead(let isSerializable):
+      var message = ProtobufWriter()
+      subject?.key.withBytes { message.field(1, $0) }
+      message.field(7, isSerializable)
+      return RequestText.request(.range, message.bytes)
+    }
   }
 
   private static func startTime(_ took: Duration) -> String {

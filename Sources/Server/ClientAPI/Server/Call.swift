@@ -107,7 +107,7 @@ final class Call {
   var hasQueuedReadsAhead: Bool { connection?.account.queuedReads ?? 0 > 0 }
   var deadline: Instant? { rpc.deadline }
   var isCancelled: Bool { rpc.isCancelled }
-  var isOver: Bool { rpc.isFinished || rpc.isCancelled }
+  var isOver: Bool { rpc.isFinished }
   /// Bytes that wait for the client.
   var queuedBytes: Int { rpc.queuedBytes }
   /// Whether a stream may go on sending.

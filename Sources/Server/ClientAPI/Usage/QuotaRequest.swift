@@ -24,12 +24,23 @@ final class QuotaRequest {
   var rates: [Bytes: SharedPermit] = [:]
   var reserved: [(lane: QuotaPolicy.Lane, charge: QuotaCharge)] = []
 
-  /// Fails if neither a quota nor the alarm concerns the request.
-  init?(
+  /// Nil if neither a quota nor the alarm concerns the request. A failable initialiser would
+  /// allocate before it finds that out.
+  static func ifNeeded(
     _ txn: Txn?, grantsLease: Bool, takesSpace: Bool, by caller: AuthCaller, at member: MemberView
-  ) {
-    needsCatchUp = takesSpace && member.isUnderSpaceAlarm || txn?.mayChangeQuotas == true
+  ) -> QuotaRequest? {
+    let needsCatchUp = takesSpace && member.isUnderSpaceAlarm || txn?.mayChangeQuotas == true
     guard needsCatchUp || (txn != nil || grantsLease) && !member.quotas.isEmpty else { return nil }
+    return QuotaRequest(
+      txn, grantsLease: grantsLease, takesSpace: takesSpace, needsCatchUp: needsCatchUp, by: caller,
+      at: member)
+  }
+
+  private init(
+    _ txn: Txn?, grantsLease: Bool, takesSpace: Bool, needsCatchUp: Bool, by caller: AuthCaller,
+    at member: MemberView
+  ) {
+    self.needsCatchUp = needsCatchUp
     self.txn = txn
     self.grantsLease = grantsLease
     self.takesSpace = takesSpace
@@ -41,7 +52,7 @@ final class QuotaRequest {
     }
     // A caller without permission must not use up the queue of another tenant.
     let isDenied = (try? member.storeStatus.auth.checkTxn(caller, txn, nil)) == nil
-    needsCatchUp = (hidesSize || isDenied) && !claims(at: member).isEmpty
+    self.needsCatchUp = (hidesSize || isDenied) && !claims(at: member).isEmpty
   }
 
   deinit {

@@ -74,7 +74,7 @@ final class Writes {
       call.upload != nil || member.settings.memory.admits(isUrgent: write.seat.urgentKind != nil)
     else { return queue.fail(write, .refused(.memoryFull)) }
     if txn != nil || kind == .leaseGrant || member.isUnderSpaceAlarm {
-      write.quota = QuotaRequest(
+      write.quota = QuotaRequest.ifNeeded(
         txn, grantsLease: kind == .leaseGrant, takesSpace: takesSpace, by: caller, at: member)
     }
     let client = ClientIdentity(caller, call.connectionNumber)
@@ -172,8 +172,13 @@ final class Writes {
   }
 
   /// - Returns: whether there were any. They may have made room, or submitted further writes.
-  @discardableResult private func performEffects() -> Bool {
+  @discardableResult @inline(__always) private func performEffects() -> Bool {
     guard queue.effects.count > 0 else { return false }
+    performEachEffect()
+    return true
+  }
+
+  private func performEachEffect() {
     while let effect = queue.effects.popFirst() {
       switch effect {
       case .receive(let call): call.widenWindow()
@@ -189,7 +194,6 @@ final class Writes {
         timeOut(write, waiter, wasSent: wasSent)
       }
     }
-    return true
   }
 
   private func timeOut(_ write: Write, _ waiter: Waiter, wasSent: Bool) {

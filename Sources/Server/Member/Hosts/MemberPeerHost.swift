@@ -55,7 +55,7 @@ final class MemberPeerHost: PeerHost {
   }
 
   func received(_ messages: [Message]) {
-    var messages = protocols.peerGuard.assumeIsolated { $0.pass(messages) }
+    var messages = protocols.peerGuard.pass(messages)
     // Raft would reject what follows a snapshot that it has not heard of yet, and the leader would make another one.
     let index = examined.load(ordering: .acquiring)
     if index != 0 { messages.removeAll { $0.kind == .append && $0.index == index } }

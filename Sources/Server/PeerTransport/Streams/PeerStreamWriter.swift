@@ -15,6 +15,7 @@ final class PeerStreamWriter {
   static let heartbeatInterval: Duration = .milliseconds(1666)
   /// Eight digits and a line break in front of each chunk.
   private static let chunkHeadBytes = 10
+  private static let emptyChunkHead = Bytes("00000000\r\n".utf8)
   private static let keptBytesMax = 1 << 20
 
   let kind: PeerStreamKind
@@ -79,7 +80,7 @@ final class PeerStreamWriter {
   private func beginChunk() {
     guard chunk.isEmpty, let connection else { return }
     queuedBytes = connection.queuedBytes
-    chunk.append(contentsOf: repeatElement(UInt8(ascii: "0"), count: Self.chunkHeadBytes))
+    chunk += Self.emptyChunkHead
   }
 
   /// Writes the chunk.
@@ -103,8 +104,6 @@ final class PeerStreamWriter {
       let digit = UInt8(truncatingIfNeeded: count >> (28 - 4 * place)) & 15
       chunk[place] = digit < 10 ? UInt8(ascii: "0") + digit : UInt8(ascii: "a") + digit - 10
     }
-    chunk[8] = 13
-    chunk[9] = 10
   }
 
   /// Keeps the stream alive.

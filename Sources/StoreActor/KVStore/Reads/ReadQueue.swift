@@ -169,15 +169,15 @@ final class ReadQueue: StoreJob {
   /// - Returns: false if the key-value store has refused it.
   private func answer(_ read: StoreRead, in slice: inout ReadSlice) -> Bool {
     slice.visitsLeft -= read.isBrief ? ReadSlice.visitsPerKey : ReadSlice.visitsPerRange
-    let bytesBefore = store.replies.longBytes
+    let (bytesBefore, countBefore) = (store.replies.byteCount, store.replies.count)
     do {
       if let message = try serve(read) {
         if message.count <= Limits.smallResponseBytes || !postpone(read) {
           store.replies.append(message, to: read.id)
         }
         slice.visitsLeft -= message.count / ReadSlice.bytesPerVisit
-      } else if store.replies.longBytes > bytesBefore {
-        slice.visitsLeft -= (store.replies.longBytes - bytesBefore) / ReadSlice.bytesPerVisit
+      } else if store.replies.count > countBefore {
+        slice.visitsLeft -= (store.replies.byteCount - bytesBefore) / ReadSlice.bytesPerVisit
       } else if !atReader.contains(read.id) {
         slice.visitsLeft -= Limits.sliceVisits
       }
@@ -210,7 +210,7 @@ final class ReadQueue: StoreJob {
     return true
   }
 
-  /// - Returns: the answer, or nil if it comes later or has been sent in pieces.
+  /// - Returns: the answer, or nil if it comes later or is among the replies already.
   private func serve(_ read: StoreRead) throws -> Bytes? {
     if store.machine.auth.isEnabled, let caller = read.caller {
       try store.authorize(read.kind, caller)
@@ -218,7 +218,9 @@ final class ReadQueue: StoreJob {
     switch read.kind {
     case .key(let key):
       store.machine.counts.ranges += 1
-      guard readers.isCold else { return try Self.read(key, &store.machine) }
+      guard readers.isCold else {
+        return try Self.read(key, id: read.id, &store.machine, &store.replies)
+      }
       let request = RangeOperation(key: key.withBytes { Bytes($0) }[...])
       return try range(request, read, takesPieces: false)
     case .range(let request, let takesPieces):
@@ -312,18 +314,18 @@ final class ReadQueue: StoreJob {
 
   // These take the state machine as `inout`, because the compiler would otherwise copy it.
 
-  private static func read(_ key: ShortKey, _ machine: inout StateMachine<DiskRecords>)
-    throws(KVError) -> Bytes
-  {
+  private static func read(
+    _ key: ShortKey, id: UInt64, _ machine: inout StateMachine<DiskRecords>,
+    _ replies: inout StoreReplies
+  ) throws(KVError) -> Bytes? {
     let (encoder, revision) = (machine.responseEncoder, machine.kv.currentRevision)
     guard let state = key.withBytes({ machine.kv.index.state(at: machine.kv.index.find($0)) })
     else { return encoder.encode(RangeResult(revision: revision)) }
-    var response: Bytes = []
-    let damagedReads = machine.kv.store.damagedReads
-    machine.kv.store.withParts(at: state.revision) {
-      response = encoder.range(of: $0, revision: revision)
+    var response: Bytes?
+    let isIntact = machine.kv.store.withIntactParts(at: state.revision) { row in
+      response = encoder.range(of: row, revision: revision) { replies.pack($0, id) }
     }
-    guard machine.kv.store.damagedReads == damagedReads else { throw .damagedValue }
+    guard isIntact else { throw .damagedValue }
     return response
   }
 

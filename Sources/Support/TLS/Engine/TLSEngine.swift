@@ -25,7 +25,6 @@ public final class TLSEngine {
   @exclusivity(unchecked) private var input = UnsafeRawBufferPointer(start: nil, count: 0)
   /// Ciphertext that nobody wanted to have opened yet.
   @exclusivity(unchecked) private var kept = Bytes()
-  private var keepsBuffers = false
   private var refusal: TLSError?
   private let serverName: String
   private var vouchedFor: TLSCertificate?
@@ -250,7 +249,6 @@ public final class TLSEngine {
   /// Keeps the record buffers between messages, which costs about 34 KB (SSL_CTX_set_mode(3)).
   func keepBuffers() {
     SSL_ctrl(ssl, SSL_CTRL_CLEAR_MODE, Int(SSL_MODE_RELEASE_BUFFERS), nil)
-    keepsBuffers = true
   }
 
   /// Seals plaintext into ``output``. Only while open.
@@ -287,8 +285,13 @@ public final class TLSEngine {
     return taken
   }
 
-  /// Forgets ``output``, which has been sent.
-  func clearOutput() { output.removeAll(keepingCapacity: keepsBuffers) }
+  /// Like ``write(_:)``, but appends to `sealed`. ``output`` must have been taken.
+  func write(_ bytes: UnsafeRawBufferPointer, to sealed: inout Bytes) throws(TLSError) {
+    precondition(output.isEmpty, "TLS records would be sent out of order")
+    swap(&output, &sealed)
+    defer { swap(&output, &sealed) }
+    try write(bytes)
+  }
 
   // MARK: The library's side
 

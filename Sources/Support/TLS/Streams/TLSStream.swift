@@ -138,15 +138,18 @@ public final class TLSStream: StreamFilter, @unchecked Sendable {
   }
 
   public func ownerWrites(_ bytes: UnsafeRawBufferPointer) {
-    var rest = bytes
+    flush()
+    var (rest, sealed) = (bytes, exchange(&scratch.sealed, with: []))
+    defer { scratch.sealed = sealed }
     while !rest.isEmpty {
+      sealed.removeAll(keepingCapacity: true)
       do throws(TLSError) {
-        try engine.write(UnsafeRawBufferPointer(rebasing: rest.prefix(Self.writeBytesMax)))
+        try engine.write(.init(rebasing: rest.prefix(Self.writeBytesMax)), to: &sealed)
       } catch {
         let failure = streamError(error)
         return connection.loop.execute { [self] in connection.endReading(failure) }
       }
-      flush()
+      sealed.withUnsafeBytes { connection.send($0) }
       rest = UnsafeRawBufferPointer(rebasing: rest.dropFirst(Self.writeBytesMax))
     }
   }
@@ -158,17 +161,17 @@ public final class TLSStream: StreamFilter, @unchecked Sendable {
 
   private func flush() {
     if engine.output.isEmpty { return }
-    engine.output.withUnsafeBytes { connection.send($0) }
-    engine.clearOutput()
+    engine.takeOutput().withUnsafeBytes { connection.send($0) }
   }
 }
 
-/// Where plaintext is put on its way to an owner. Shared by the connections of one loop, since it is
-/// in use during one call only.
+/// Holds plaintext on its way to an owner, and records on their way to a socket. The connections of
+/// one loop can share it, because it is in use during one call only.
 public final class TLSScratch {
   private static let bytes = 64 << 10
 
   let buffer: UnsafeMutableRawBufferPointer
+  fileprivate var sealed: [UInt8] = []
 
   public init() {
     buffer = .allocate(byteCount: Self.bytes, alignment: 16)

@@ -199,12 +199,15 @@ final class Connections {
   /// Writes for a limited time. The connections that it does not reach come first the next time.
   func flush() {
     guard haveOutput else { return }
-    var due = exchange(&touched, with: [])[...]
-    if let next = backlog.popFirst() { due.append(next) }
-    let deadline = Instant.now + Limits.workTimePerTurn
-    while let connection = due.popFirst() {
+    if let next = backlog.popFirst() { touched.append(next) }
+    // Connections that get new output meanwhile are appended, and wait for the next call.
+    let (due, deadline) = (touched.count, Instant.now + Limits.workTimePerTurn)
+    var done = 0
+    repeat {
+      let connection = touched[done]
       connection.flush()
-      if !due.isEmpty, Instant.now >= deadline { return touched.insert(contentsOf: due, at: 0) }
-    }
+      done += 1
+    } while done < due && Instant.now < deadline
+    touched.removeFirst(done)
   }
 }
