@@ -25,6 +25,7 @@ public final class Connector: LoopResource, @unchecked Sendable {
   private var insecure: StreamConnection?
   private var resourceID: UInt64 = 0
   private var deadline: LoopTimer?
+  private var handshakeTimeout: Duration?
   private var candidates: ArraySlice<SocketAddress> = []
   private var firstError: StreamError?
   private var lookup: PendingLookup<HostAddresses>?
@@ -41,19 +42,21 @@ public final class Connector: LoopResource, @unchecked Sendable {
   ///   - source: the local IP address of connections to addresses of its family. With nil, the
   ///     kernel chooses it.
   ///   - timeout: for everything together; nil leaves it to the system.
+  ///   - handshakeTimeout: replaces the rest of `timeout` once the connection is open.
   ///   - security: what the connection goes through before it is handed over.
   ///   - completion: called once on the loop, never from within this call; not called after
   ///     ``cancel()`` or once the loop stops. A connection that it gets belongs to it.
   @discardableResult
   public static func connect(
-    to address: ConnectAddress, from source: String? = nil, timeout: Duration?, loop: EventLoop,
+    to address: ConnectAddress, from source: String? = nil, timeout: Duration?,
+    handshakeTimeout: Duration? = nil, loop: EventLoop,
     security: (any StreamSecurity)? = nil, completion: @escaping Completion
   ) -> Connector {
     let connector = Connector(loop, address, source, security, completion)
     if let timeout {
       let timer = LoopTimer(loop: loop) { connector.timeOut() }
       timer.schedule(after: timeout)
-      connector.deadline = timer
+      (connector.deadline, connector.handshakeTimeout) = (timer, handshakeTimeout)
     }
     loop.execute { connector.begin() }
     return connector
@@ -208,6 +211,7 @@ public final class Connector: LoopResource, @unchecked Sendable {
   private func didOpen(_ connection: StreamConnection) {
     guard let security else { return finish(.success(connection)) }
     insecure = connection
+    if let handshakeTimeout { deadline?.schedule(after: handshakeTimeout) }
     security.secure(connection) { [self] error in
       insecure = nil
       finish(error.map { .failure($0) } ?? .success(connection))

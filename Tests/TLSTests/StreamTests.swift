@@ -265,6 +265,23 @@ import Testing
     #expect(failure?.isTimeout == true)
   }
 
+  @Test func aHandshakeCanHaveItsOwnTimeout() throws {
+    let loop = try EventLoop()
+    let listener = try Listener.listen(on: here, loop: loop) { server in
+      server.startReading(onBytes: { _ in }, onEnd: { _ in server.close() })
+    }
+    var failure: StreamError?
+    Connector.connect(
+      to: .tcp(host: "127.0.0.1", port: listener.boundPort), timeout: .seconds(3600),
+      handshakeTimeout: .milliseconds(10), loop: loop, security: dialer()
+    ) { result in
+      if case .failure(let error) = result { failure = error }
+      loop.stop()
+    }
+    run(loop)
+    #expect(failure?.description == "net/http: TLS handshake timeout")
+  }
+
   /// Peers have to come from where their certificates say.
   @Test(arguments: [("server", true), ("alice", false)])
   func theAddressOfAClient(_ name: String, _ isAccepted: Bool) throws {

@@ -21,12 +21,14 @@ public struct PeerDialer: Sendable {
   /// - Parameter serverName: the host that the peer's certificate must name; nil for plaintext.
   @discardableResult
   public func connect(
-    to address: ConnectAddress, serverName: String?, timeout: Duration, loop: EventLoop,
+    to address: ConnectAddress, serverName: String?, timeout: Duration,
+    handshakeTimeout: Duration? = nil, loop: EventLoop,
     scratch: @autoclosure () -> TLSScratch = TLSScratch(),
     completion: @escaping Connector.Completion
   ) -> Connector {
     Connector.connect(
-      to: address, from: localAddress, timeout: timeout, loop: loop,
+      to: address, from: localAddress, timeout: timeout, handshakeTimeout: handshakeTimeout,
+      loop: loop,
       security: serverName.map {
         TLSDialer(source: certificates, serverName: $0, scratch: scratch())
       }, completion: completion)

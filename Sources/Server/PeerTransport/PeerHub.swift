@@ -114,7 +114,8 @@ final class PeerHub {
   func connect(to url: PeerURL, completion: @escaping Connector.Completion) -> Connector {
     configuration.dialing.connect(
       to: url.address, serverName: url.isSecure ? url.host : nil,
-      timeout: configuration.dialTimeout, loop: loop, scratch: scratch, completion: completion)
+      timeout: configuration.dialTimeout, handshakeTimeout: configuration.handshakeTimeout,
+      loop: loop, scratch: scratch, completion: completion)
   }
 
   /// Writes a line to the server log, with the fields in the given order.
