@@ -1,0 +1,37 @@
+import ApusScheduling
+import Testing
+
+@testable import StoreActor
+
+@Suite struct QueuedBatchesTests {
+  typealias Store = WatchedStore
+
+  @Test func onlyWatchersWithTheSameEventsShareAnArray() {
+    var store = Store()
+    store.hub.openStream(id: 1)
+    for end in ["b", "b", "c"] {
+      store.hub.create(stream: 1, request: WatchCreate("a").with { $0.rangeEnd = Array(end.utf8) })
+    }
+    store.hub.create(stream: 1, request: WatchCreate("z"))
+    for key in ["a", "b", "z", "a", "a"] { store.write(Store.put(key)) }
+    let events = store.take().compactMap { output -> [WatchEvent]? in
+      if case .events(let batch) = output { batch.events } else { nil }
+    }
+    let revisions: [[Int64]] = [[2, 5, 6], [2, 5, 6], [2, 3, 5, 6], [4]]
+    #expect(events.map { $0.map(\.revision.main) } == revisions)
+    let addresses = events.map { $0.withUnsafeBufferPointer { Int(bitPattern: $0.baseAddress) } }
+    #expect(addresses[0] == addresses[1])
+  }
+
+  @Test(arguments: [true, false]) func theHubKeepsNoEventWithoutOutput(isClosed: Bool) {
+    var store = Store()
+    let memory = Budget(within: nil)
+    store.hub.memory.events = memory
+    store.hub.openStream(id: 1)
+    store.hub.create(stream: 1, request: WatchCreate("a"))
+    store.write(Store.put("a"))
+    #expect(memory.used > 0)
+    if isClosed { store.hub.closeStream(id: 1) } else { _ = store.take() }
+    #expect(memory.used == 0 && !store.hub.hasOutput)
+  }
+}
