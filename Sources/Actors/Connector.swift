@@ -1,5 +1,6 @@
 // Opening a connection: name lookup, all addresses in turn, a time limit.
 
+public import ApusBase
 import CApusLibUV
 import Glibc
 
@@ -26,6 +27,8 @@ public final class Connector: LoopResource, @unchecked Sendable {
   private var resourceID: UInt64 = 0
   private var deadline: LoopTimer?
   private var handshakeTimeout: Duration?
+  /// When the other end accepted the connection; nil until then.
+  public private(set) var handshakeBeganAt: Instant?
   private var candidates: ArraySlice<SocketAddress> = []
   private var firstError: StreamError?
   private var lookup: PendingLookup<HostAddresses>?
@@ -210,7 +213,7 @@ public final class Connector: LoopResource, @unchecked Sendable {
 
   private func didOpen(_ connection: StreamConnection) {
     guard let security else { return finish(.success(connection)) }
-    insecure = connection
+    (insecure, handshakeBeganAt) = (connection, .now)
     if let handshakeTimeout { deadline?.schedule(after: handshakeTimeout) }
     security.secure(connection) { [self] error in
       insecure = nil

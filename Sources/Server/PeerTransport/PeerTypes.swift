@@ -148,8 +148,8 @@ public struct PeerConfiguration: Sendable {
 
   var dialTimeout: Duration { .seconds(1) + electionTimeout }
   /// A busy peer needs longer for TLS than its kernel needs for TCP, and dialing again only adds to
-  /// its work. etcd allows 10 s (client/pkg/transport/transport.go).
-  var handshakeTimeout: Duration { max(dialTimeout, .seconds(10)) }
+  /// its work. etcd too waits for its streams' read timeout (`newStreamRoundTripper` in rafthttp/util.go).
+  var handshakeTimeout: Duration { max(dialTimeout, streamTimeout) }
   /// etcd's ReqTimeout.
   var requestTimeout: Duration { .seconds(5) + electionTimeout * 2 }
 }

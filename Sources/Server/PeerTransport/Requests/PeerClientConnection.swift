@@ -177,7 +177,9 @@ final class PeerClientConnection {
 
   func tick(now: Instant) {
     if call != nil {
-      if now >= deadline { abort(.timeout) }
+      guard now >= deadline else { return }
+      if case .connecting = phase { didNotConnect = true }
+      abort(.timeout)
     } else if now >= idleSince + Self.idleTime {
       abort(.connection("idle"))
     }

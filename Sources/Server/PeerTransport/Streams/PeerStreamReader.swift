@@ -70,11 +70,16 @@ final class PeerStreamReader {
   func endBackoff() {
     switch phase {
     case .waiting: break
-    case .connecting(let connector) where cannotConnect && hub.now >= dialDue: connector.cancel()
+    case .connecting(let connector) where isStuck(connector): connector.cancel()
     case .connecting, .opening, .streaming, .stopped: return
     }
     (phase, cannotConnect) = (.waiting, false)
     dial(hub.now)
+  }
+
+  private func isStuck(_ connector: Connector) -> Bool {
+    guard let began = connector.handshakeBeganAt else { return cannotConnect && hub.now >= dialDue }
+    return hub.now >= began + hub.configuration.dialTimeout
   }
 
   func stop() {

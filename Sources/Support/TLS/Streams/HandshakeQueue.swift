@@ -24,16 +24,16 @@ final class HandshakeQueue {
   }
 
   private func work() {
-    // Handshakes get as much time as the rest of the loop has just had. With a fixed time for each
-    // turn, those of a busy member would all time out.
+    // Handshakes get half as much time as the rest of the loop has just had. With a fixed time for
+    // each turn, those of a busy member would all time out.
     let (now, limits) = (Instant.now, Self.timePerTurn)
-    let end = now + min(max(now - waitingSince, limits.lowerBound), limits.upperBound)
+    let end = now + min(max((now - waitingSince) / 2, limits.lowerBound), limits.upperBound)
     defer { waitingSince = .now }
     repeat {
       guard let step = waiting.popFirst() else { return }
       step()
     } while Instant.now < end
-    // Half of the time is left to others; armed at once it would fire before sockets are looked at.
+    // Without a delay, the timer would fire before sockets are looked at.
     if !waiting.isEmpty { timer?.schedule(after: .milliseconds(1)) }
   }
 }

@@ -197,6 +197,7 @@ final class Connections {
   var haveOutput: Bool { !touched.isEmpty || backlog.count > 0 }
 
   /// Writes for a limited time. The connections that it does not reach come first the next time.
+  /// Neither this nor ``flushIfMany()`` may be called from a connection.
   func flush() {
     guard haveOutput else { return }
     if let next = backlog.popFirst() { touched.append(next) }
