@@ -39,7 +39,7 @@ import Testing
 
   @Test func echoWithBackPressure() throws {
     let part = (0..<1_000_003).map { UInt8(truncatingIfNeeded: $0 &* 7 >> 5) }
-    let data = Array(repeatElement(part, count: 16).joined())
+    let data = repeatElement(part, count: 16).flatMap(\.self)
     let total = data.count
     let loop = try EventLoop()
     var stalls = 0

@@ -216,7 +216,11 @@ final class MemoryFileSystem: WALFileSystem {
     try fault(.reserve)
     let file = try target(file)
     file.live += Bytes(repeating: 0, count: max(0, range.upperBound - file.live.count))
-    file.live.replaceSubrange(range, with: repeatElement(0, count: range.count))
+    // In a debug build, `replaceSubrange` takes seconds for a segment.
+    file.live.withUnsafeMutableBytes {
+      UnsafeMutableRawBufferPointer(rebasing: $0[range]).copyBytes(
+        from: Bytes(repeating: 0, count: range.count))
+    }
     file.touch(range)
     return true
   }

@@ -41,7 +41,7 @@ struct PacedRangeTests {
     let id = harness.read(.range(request))
     settle()
     let reply = try #require(harness.reply(to: id))
-    return try reply.outcome.message + reply.rest.joined()
+    return try reply.outcome.message + reply.rest.flatMap(\.self)
   }
 
   private func begin(_ request: RangeOperation = all) -> UInt64 {
@@ -50,7 +50,8 @@ struct PacedRangeTests {
     return id
   }
 
-  private var sent: Bytes { Bytes(harness.record.pieces.flatMap(\.pieces).joined()) }
+  // In a debug build, `joined()` copies byte by byte, which takes seconds.
+  private var sent: Bytes { harness.record.pieces.flatMap(\.pieces).flatMap(\.self) }
   private var hasEnded: Bool { harness.record.pieces.last?.isLast == true }
 
   private func takeRest(of id: UInt64) {

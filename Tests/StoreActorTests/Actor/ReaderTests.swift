@@ -30,7 +30,7 @@ struct ReaderTests {
     guard let reply = harness.reply(to: id), case .message(let first) = reply.outcome else {
       return nil
     }
-    return first + reply.rest.joined()
+    return first + reply.rest.flatMap(\.self)
   }
 
   @Test func aHangingReaderDelaysNoWriteAndChangesNoResponse() throws {

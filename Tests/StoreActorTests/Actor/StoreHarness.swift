@@ -222,7 +222,7 @@ final class StoreHarness {
     -> Message?
   {
     guard let reply = reply(to: id), case .message(let first) = reply.outcome else { return nil }
-    return try Message(serializedBytes: first + reply.rest.joined())
+    return try Message(serializedBytes: first + reply.rest.flatMap(\.self))
   }
 
   func failure(_ id: UInt64) -> EtcdError? {

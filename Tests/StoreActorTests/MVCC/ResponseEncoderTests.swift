@@ -49,13 +49,13 @@ struct ResponseEncoderTests {
       result.count = Int64(rows)
       result.more = rows == 1000
       let pieces = encoder.pieces(result)
-      #expect(Bytes(pieces.joined()) == encoder.encode(result))
+      #expect(pieces.flatMap { $0 } == encoder.encode(result))
       #expect(pieces.allSatisfy { $0.count <= EncodedRows.pieceBytes + 64 })
       #expect((pieces.count > 1) == (rows >= 1000))
       let txn = TxnResult(
         revision: 9, succeeded: true,
         responses: [.range(result), .put(PutResult(revision: 9, previous: nil)), .range(result)])
-      #expect(Bytes(encoder.pieces(txn).joined()) == encoder.encode(txn))
+      #expect(encoder.pieces(txn).flatMap { $0 } == encoder.encode(txn))
     }
   }
 
