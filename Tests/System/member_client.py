@@ -1,9 +1,12 @@
 """Calls to one particular member, over gRPC and HTTP."""
 
 import http.client
+import itertools
 
 import grpc
 from harness import until
+
+import protos
 
 
 class Client:
@@ -24,6 +27,15 @@ class Client:
 
     def hash_kv(self, revision=0):
         return self.maintenance.HashKV(self.api.rpc.HashKVRequest(revision=revision), timeout=10)
+
+
+def put_each(endpoints, pairs):
+    """Puts one pair after another, at the endpoints in turn. Starting etcdctl would cost 35 ms of CPU time for each."""
+    clients = [Client(protos.load(), endpoint) for endpoint in endpoints]
+    for client, (key, value) in zip(itertools.cycle(clients), pairs):
+        client.kv.Put(client.api.rpc.PutRequest(key=key.encode(), value=value.encode()), timeout=20, wait_for_ready=True)
+    for client in clients:
+        client.channel.close()
 
 
 def expect_equal_hashes(api, cluster, timeout=20):

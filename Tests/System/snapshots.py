@@ -4,6 +4,7 @@ import json
 import subprocess
 
 from harness import APUSUTL, Cluster
+from member_client import put_each
 
 
 def run(program, *arguments, cwd=None):
@@ -47,8 +48,7 @@ def restored(tool, file, kind, *flags, names=("m1",)):
 
 def fill(cluster):
     """Keys, a lease, a compaction, a user and an alarm-free store. Returns the lease's id."""
-    for number in range(40):
-        cluster.ctl("put", f"k/{number % 20}", f"v{number}", check=True)
+    put_each(cluster.endpoints, [(f"k/{number % 20}", f"v{number}") for number in range(40)])
     cluster.ctl("del", "k/3", check=True)
     lease = json.loads(cluster.ctl("lease", "grant", "600", "-w", "json", check=True).stdout)["ID"]
     cluster.ctl("put", "leased", "too", "--lease", f"{lease:x}", check=True)

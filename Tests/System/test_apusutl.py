@@ -236,7 +236,7 @@ def test_a_log_of_its_own_place(backups, tmp_path):
 
 
 @pytest.fixture(scope="module")
-def stopped(backups, tmp_path_factory):
+def stopped(tmp_path_factory):
     """The data of a member that was stopped, with entries behind a snapshot mark, and what it held."""
     with Cluster(("apus",), flags=["--snapshot-count", "10"]) as cluster:
         lease = fill(cluster)

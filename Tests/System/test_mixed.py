@@ -5,13 +5,12 @@ import signal
 
 import pytest
 from harness import Cluster, until
+from member_client import put_each
 from mixed_clusters import expect_agreement, lead_by
 
 
 def use_every_member(cluster, prefix):
-    for number in range(60):
-        endpoint = [cluster.endpoints[number % 3]]
-        cluster.ctl("put", f"{prefix}/{number}", str(number), endpoints=endpoint, check=True)
+    put_each(cluster.endpoints, [(f"{prefix}/{number}", str(number)) for number in range(60)])
     cluster.ctl("del", f"{prefix}/1", endpoints=[cluster.endpoints[0]], check=True)
     cluster.ctl("txn", stdin=f'version("{prefix}/2") = "1"\n\nput {prefix}/2 again\ndel {prefix}/3\nget {prefix}/4\n\n\n',
                 endpoints=[cluster.endpoints[1]], check=True)
