@@ -177,6 +177,11 @@ public actor RaftNode {
     if hasUnportableEntry { core.withholdFirstEntry() }
     deliverEffects()
     if core.commit != committed { announceLater() }
+    publishStatus(of: &core, unfitToLead: unfitToLead)
+  }
+
+  /// It is `nonisolated`, because an isolated closure would check its executor on each call.
+  private nonisolated func publishStatus(of core: inout RaftCore, unfitToLead: [MemberID]) {
     latestStatus.withLock { status in
       core.update(&status)
       status.unfitToLead = unfitToLead

@@ -74,7 +74,7 @@ public enum EntryPayload: Equatable, Sendable {
   case empty
   case request(InternalRequestEnvelope)
   /// How etcd 3.4 and 3.5 publish members and the cluster version.
-  case legacy(LegacyRequest)
+  indirect case legacy(LegacyRequest)
 
   /// - Throws: `WireError` if `data` is neither form: the log cannot be applied past it.
   public init(_ data: Bytes) throws(WireError) {

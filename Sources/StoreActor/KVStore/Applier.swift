@@ -105,7 +105,7 @@ final class Applier {
     if !result.clearedCheckpoints.isEmpty { leases.checkpointsCleared(result.clearedCheckpoints) }
     if let deferred = result.deferred { longReads.answerLater(deferred) }
     store.appliedCost += max(entry.data.count, Limits.operationCost)
-    store.replies += result.replies
+    store.replies.move(from: &result.replies)
     leases.applied(term: entry.term)
     result.removeAll()
   }

@@ -71,7 +71,7 @@ public struct DiskRecords: RecordStore {
   /// Returns the record without its value, after a read has failed. If more than the value is
   /// damaged, this fails too.
   private func withoutValue(at revision: Revision) -> Bytes {
-    buffers.damagedReads += 1
+    buffers.countDamagedRead()
     return fields(at: revision)
   }
 
@@ -97,7 +97,7 @@ public struct DiskRecords: RecordStore {
       try buffers.scan(from: first, reading: part, damagedValue: { damaged = $0 }) {
         revision, isTombstone, record in
         guard revision <= last else { return false }
-        if revision == damaged { buffers.damagedReads += 1 }
+        if revision == damaged { buffers.countDamagedRead() }
         return body(revision, isTombstone, record)
       }
     } catch {

@@ -40,6 +40,8 @@ struct QueuedBatches: Sendable {
   var batches: [Batch] = []
   private var events: [WatchEvent] = []
   private var lastTaken: (position: Int, events: [WatchEvent])?
+  /// See ``WatchBatch/listNumber``.
+  private var listNumber: UInt64 = 0
 
   mutating func add(_ event: consuming WatchEvent) -> Event {
     let added = Event(
@@ -59,10 +61,11 @@ struct QueuedBatches: Sendable {
 
   /// No batch may grow between this call and ``removeAll()``.
   mutating func take(at position: Int) -> WatchBatch {
-    WatchBatch(
+    let events = takeEvents(at: position)
+    return WatchBatch(
       watchID: batches[position].watchID, headerRevision: batches[position].headerRevision,
-      events: takeEvents(at: position), bytes: batches[position].bytes,
-      fragment: batches[position].fragment)
+      events: events, bytes: batches[position].bytes,
+      fragment: batches[position].fragment, listNumber: listNumber)
   }
 
   private mutating func takeEvents(at position: Int) -> [WatchEvent] {
@@ -77,12 +80,13 @@ struct QueuedBatches: Sendable {
     for event in earlier { taken.append(events[event]) }
     for event in run { taken.append(events[event]) }
     lastTaken = (position, taken)
+    listNumber += 1
     return taken
   }
 
   mutating func removeAll() {
     // The room that a burst has needed is not kept.
-    guard events.count + batches.count <= 4096 else { return self = QueuedBatches() }
+    if events.count + batches.count > 4096 { (batches, events) = ([], []) }
     batches.removeOneByOne()
     events.removeOneByOne()
     lastTaken = nil

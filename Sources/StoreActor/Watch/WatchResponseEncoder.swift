@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusScheduling
 import EtcdAPI
 
 /// Turns watch outputs into encoded etcdserverpb.WatchResponse messages. Usable on any thread.
@@ -14,6 +15,8 @@ public struct WatchResponseEncoder: Sendable {
   /// The last header, encoded as field 1 of a response, and its revision.
   private var header: Bytes = []
   private var headerRevision: Int64 = -1
+  /// The last batch's events, which are joined once a second watcher gets them too.
+  private var lastList: (number: UInt64?, joined: Bytes) = (nil, [])
 
   /// - Parameter fragmentBytes: the size from which a response is fragmented, if its watcher allows
   ///   it.
@@ -27,7 +30,7 @@ public struct WatchResponseEncoder: Sendable {
     switch output {
     case .events(let batch):
       writeHead(batch.watchID, batch.headerRevision, term, to: &writer)
-      for event in batch.events { event.encoded.withUnsafeBytes { writer.raw($0) } }
+      writeEvents(of: batch, to: &writer)
     case .progress(let watchID, let revision): writeHead(watchID, revision, term, to: &writer)
     case .created(let watchID, let revision):
       writeHead(watchID, revision, term, to: &writer)
@@ -71,6 +74,18 @@ public struct WatchResponseEncoder: Sendable {
       rest = rest.dropFirst(count)
     }
     return messages
+  }
+
+  private mutating func writeEvents(of batch: WatchBatch, to writer: inout ProtobufWriter) {
+    if let number = batch.listNumber, number == lastList.number,
+      batch.bytes <= Limits.smallResponseBytes
+    {
+      if lastList.joined.isEmpty { lastList.joined = Bytes(joining: batch.events.map(\.encoded)) }
+      writer.raw(lastList.joined)
+    } else {
+      lastList = (batch.listNumber, [])
+      for event in batch.events { writer.raw(event.encoded) }
+    }
   }
 
   private mutating func writeHead(

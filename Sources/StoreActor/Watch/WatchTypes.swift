@@ -82,6 +82,8 @@ public struct WatchBatch: Sendable {
   public internal(set) var bytes: Int
   /// The client accepts the response cut into fragments.
   public let fragment: Bool
+  /// Batches of one hub that have the same number have the same events.
+  var listNumber: UInt64?
 }
 
 /// One answer or notification of a watch stream, in the order in which it must be sent.

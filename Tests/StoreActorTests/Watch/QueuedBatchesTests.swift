@@ -1,3 +1,4 @@
+import ApusBase
 import ApusScheduling
 import Testing
 
@@ -23,9 +24,28 @@ import Testing
     #expect(addresses[0] == addresses[1])
   }
 
+  @Test func anEncoderReusesOnlyEqualEvents() {
+    var store = Store()
+    store.hub.openStream(id: 1)
+    for key in ["a", "a", "a", "b", "b"] { store.hub.create(stream: 1, request: WatchCreate(key)) }
+    var encoder = WatchResponseEncoder(cluster: 1, member: 1, fragmentBytes: .max)
+    var count = 0
+    for keys in [["a", "a"], ["a", "a"], ["a", "b", "a", "b"]] {
+      for key in keys { store.write(Store.put(key)) }
+      for case .events(let batch) in store.take() {
+        var writer = ProtobufWriter()
+        encoder.write(.events(batch), term: 1, to: &writer)
+        let expected = encoder.messages(of: batch, term: 1)[0]
+        #expect(writer.bytes == Bytes(joining: [expected.head] + expected.events))
+        count += 1
+      }
+    }
+    #expect(count == 11)
+  }
+
   @Test(arguments: [true, false]) func theHubKeepsNoEventWithoutOutput(isClosed: Bool) {
     var store = Store()
-    let memory = Budget(within: nil)
+    let memory = Budget()
     store.hub.memory.events = memory
     store.hub.openStream(id: 1)
     store.hub.create(stream: 1, request: WatchCreate("a"))

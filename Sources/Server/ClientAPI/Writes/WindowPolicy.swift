@@ -14,6 +14,7 @@ struct WindowPolicy: ~Copyable {
     /// The memory of the client's waiting writes.
     let memory: Budget
     @exclusivity(unchecked) fileprivate var load = 0
+    fileprivate var usedAtTick = 0
 
     fileprivate init(_ client: ClientIdentity?, _ member: MemberView) {
       self.client = client
@@ -49,6 +50,7 @@ struct WindowPolicy: ~Copyable {
   private var latest: Account?
   /// One account for each kind of urgent write, so that a flood of one kind delays no other.
   private var urgent: [InternalRequestEnvelope.Kind: Account] = [:]
+  private var ticks = 0
   private var busySince = Instant.zero
   private(set) var lastApplied = (at: Instant.zero, admittedAt: Instant.zero)
   private let member: MemberView
@@ -60,12 +62,14 @@ struct WindowPolicy: ~Copyable {
 
   mutating func account(of client: ClientIdentity) -> Account {
     if let latest, latest.client == client { return latest }
-    if let known = accounts[client] {
-      latest = known
-      return known
-    }
+    let account = accounts[client] ?? addAccount(of: client)
+    (latest, account.usedAtTick) = (account, ticks)
+    return account
+  }
+
+  private mutating func addAccount(of client: ClientIdentity) -> Account {
     let account = Account(client, member)
-    (accounts[client], latest) = (account, account)
+    accounts[client] = account
     return account
   }
 
@@ -152,7 +156,9 @@ struct WindowPolicy: ~Copyable {
   /// - Returns: if writes wait, the time up to which the unanswered ones are taken to be lost.
   mutating func tick() -> Instant? {
     latest = nil
-    for client in Array(accounts.keys) where isKnownUniquelyReferenced(&accounts[client]) {
+    let idle = accounts.compactMap { $1.usedAtTick < ticks ? $0 : nil }
+    ticks += 1
+    for client in idle where isKnownUniquelyReferenced(&accounts[client]) {
       accounts[client] = nil
     }
     guard !queue.isEmpty else { return nil }

@@ -18,12 +18,15 @@ public final class BufferedRecordStore {
   @exclusivity(unchecked) private var firstBuffered: Revision?
   @exclusivity(unchecked) private var hasRemovals = false
   /// See ``RecordStore/damagedReads``.
-  @exclusivity(unchecked) public var damagedReads = 0
+  public var damagedReads: Int { damagedCount }
+  @exclusivity(unchecked) private var damagedCount = 0
 
   public init(backend: Backend) throws(BackendError) {
     self.backend = backend
     view = try backend.makeReadView()
   }
+
+  public func countDamagedRead() { damagedCount += 1 }
 
   /// Bytes applied and not yet committed.
   public var pendingBytes: Int {

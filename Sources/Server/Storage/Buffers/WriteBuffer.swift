@@ -44,7 +44,7 @@ public struct WriteBuffer: Sendable {
       let jump = revision.main - last.main
       if jump > 0, jump <= Self.gapMax, Int64(starts.count) == last.main - revisions[0].main + 1 {
         // Main revisions without a record point at the next record.
-        starts.append(contentsOf: repeatElement(Int32(revisions.count), count: Int(jump)))
+        for _ in 0..<jump { starts.append(Int32(revisions.count)) }
       }
     } else {
       starts.append(0)
