@@ -69,19 +69,23 @@ def test_a_repair_keeps_acknowledged_writes_and_attempts_are_limited():
         assert damaged.stop() == -signal.SIGTERM
 
 
-def test_a_repair_keeps_etcds_database_if_the_donor_lacks_some_of_it():
-    with Cluster(flags=["--compatible-with=auto", "--etcd-db-max-age=1s"]) as cluster:
-        leader, (damaged, behind) = cluster.leader(), cluster.followers()
+def test_a_repair_keeps_etcds_database_if_the_donor_is_behind():
+    with Cluster(flags=["--compatible-with=auto"]) as cluster:
+        damaged, behind, third = cluster.members
+        database = damaged.data / "member/snap/db"
+        until(database.exists, PATIENCE)
+        # A donor must have reached the last export, so further exports are made to fail.
+        until(lambda: database.with_suffix(".tmp.export").mkdir() or True, PATIENCE, despite=FileExistsError)
         fill(cluster)
         behind.stop()
-        cluster.ctl("--command-timeout=20s", "put", "late", "exported", endpoints=[leader.endpoint], check=True)
-        until(lambda: b"exported" in (damaged.data / "member/snap/db").read_bytes(), PATIENCE, despite=OSError)
+        until(lambda: cluster.ctl("put", "late", "value", endpoints=[damaged.endpoint]).returncode == 0, PATIENCE)
         damaged.kill()
-        leader.kill()
+        third.kill()
+        exported = database.read_bytes()
         damaged.store_tree.write_bytes(bytes(8192))
         behind.start()
         wait_repaired(damaged.start())
-        assert b"exported" in (damaged.store_tree.parent / "damaged/db").read_bytes()
+        assert (damaged.store_tree.parent / "damaged/db").read_bytes() == exported
 
 
 def test_a_member_that_has_diverged_is_outvoted_and_writes_continue():

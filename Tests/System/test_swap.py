@@ -136,18 +136,24 @@ def test_the_database_alone_is_a_backup_and_an_idle_member_leaves_it_alone(tmp_p
 
 
 def test_a_deleted_or_replaced_database_is_written_again():
-    with compatible(["apus"]) as first, compatible(["apus"]) as second:
-        members = deleted, replaced = first.members + second.members
+    with compatible(["apus"]) as first, compatible(["apus"]) as second, compatible(["apus"]) as third:
+        members = deleted, replaced, defragmented = first.members + second.members + third.members
         for member in members:
             until(lambda member=member: versions(member)["storage"] == "3.5.0", PATIENCE)
             put(member, "key")
-        with failing_exports(deleted), failing_exports(replaced):
+        with failing_exports(deleted), failing_exports(replaced), failing_exports(defragmented):
+            record = deleted.data / "member/store/etcd-db.json"
+            record.unlink()
+            until(record.exists, PATIENCE)
+            subprocess.run([ETCDUTL, "defrag", "--data-dir", defragmented.data], capture_output=True, check=True)
             database(deleted).unlink()
             database(replaced).write_bytes(b"foreign")
             until(lambda: not any(member.metric("apus_way_back_open") for member in members), PATIENCE)
         for member in members:
             wait_until_open(member, "3.5")
         assert database(replaced).with_suffix(".obsolete").read_bytes() == b"foreign"
+        replaced.wait_log("db.obsolete", PATIENCE)
+        assert not list(defragmented.data.rglob("*.obsolete"))
         swap(deleted, "etcd35")
         assert get(deleted, "key") == "value"
 

@@ -23,13 +23,13 @@ public struct EtcdFiles: Sendable {
 
   /// Identifies one state of a database. etcd commits a transaction whenever it opens the file
   /// (`newBackend` and `ForceCommit` in server/storage), and leaves the lineage as it finds it.
-  private struct Fingerprint: Codable, Equatable {
+  public struct Fingerprint: Codable, Equatable, Sendable {
     let transaction: UInt64
     let bytes: Int
     var index: LogIndex = 0
     var lineage: UInt32?
 
-    init(_ path: String) throws {
+    init(_ path: String) throws(BackendError) {
       let reader = try BoltReader(path: path)
       (transaction, bytes) = (reader.transaction, reader.contentBytes)
       for (name, bucket) in try reader.buckets(in: reader.root)
@@ -62,11 +62,8 @@ public struct EtcdFiles: Sendable {
     target != .off || areMaintained
   }
 
-  /// Whether `snap/db` is the file that Apus left. Only a few of its pages are read.
-  public var hasOwnDatabase: Bool { condition == .untouched }
-
   /// Whether `snap/db` may hold something that Apus's store and the WAL lack.
-  public var hasOtherDatabase: Bool { Path.exists(layout.etcdStore) && !hasOwnDatabase }
+  public var hasOtherDatabase: Bool { Path.exists(layout.etcdStore) && condition != .untouched }
 
   /// How long ago `snap/db` was written, if it exists.
   public var age: Duration? {
@@ -93,7 +90,35 @@ public struct EtcdFiles: Sendable {
     return isContinued ? .continued : .replaced
   }
 
+  /// Nil if `snap/db` is missing or damaged. Only a few of its pages are read.
+  ///
+  /// - Throws: an error that says nothing about the file, such as a lack of descriptors.
+  private func readFingerprint() throws -> Fingerprint? {
+    do throws(BackendError) { return try Fingerprint(layout.etcdStore) } catch {
+      switch error {
+      case .badSnapshot(_, .io(let code)) where code != EIO: throw error
+      case .badSnapshot: return nil
+      default: if Path.exists(layout.etcdStore) { throw error } else { return nil }
+      }
+    }
+  }
+
+  /// Whether a database holds the same entries as an export, as it does after `etcdutl defrag`.
+  private func duplicatesExport(_ found: Fingerprint?) -> Bool {
+    guard let found, let known = record.read() else { return false }
+    return known.contains {
+      $0 == found || $0.lineage != nil && $0.lineage == found.lineage && $0.index == found.index
+    }
+  }
+
   // MARK: - Writing
+
+  /// Whether `snap/db` is still that export. If so, a lost or damaged record is written again.
+  public func confirm(_ export: Fingerprint) throws -> Bool {
+    guard try readFingerprint() == export else { return false }
+    if record.read() == nil { try record.write([export]) }
+    return true
+  }
 
   /// Keeps the database from which the store has just been imported.
   func adopt() throws { try record.write([try Fingerprint(layout.etcdStore)]) }
@@ -104,12 +129,16 @@ public struct EtcdFiles: Sendable {
   public func removeDraft() { unlink(draft) }
 
   /// Replaces the database. All entries in the draft must be durable in the WAL.
-  public func publishDraft() throws {
+  ///
+  /// - Returns: also the new path of a database that is kept, because it may hold other data.
+  public func publishDraft() throws -> (export: Fingerprint, kept: String?) {
+    let (found, export) = (try readFingerprint(), try Fingerprint(draft))
+    let isRedundant = duplicatesExport(found)
     // A crash may leave either of the two files.
-    let previous = hasOwnDatabase ? [try Fingerprint(layout.etcdStore)] : []
-    try record.write(previous + [try Fingerprint(draft)])
-    if hasOtherDatabase { _ = try KeptFiles.markObsolete(layout.etcdStore) }
+    try record.write((record.read() ?? []).filter { $0 == found } + [export])
+    let kept = isRedundant ? nil : try setDatabaseAside()
     try DurableDirectory.rename(draft, to: layout.etcdStore)
+    return (export, kept)
   }
 
   /// Must precede the snapshot's record in the WAL. etcd before 3.7 ignores a record without this
@@ -143,11 +172,17 @@ public struct EtcdFiles: Sendable {
   @discardableResult
   public func discard(isRedundant: Bool) throws -> String? {
     guard areMaintained else { return nil }
-    if isRedundant, hasOwnDatabase { try Directory.removeAll(layout.etcdStore) }
-    let kept = Path.exists(layout.etcdStore) ? try KeptFiles.markObsolete(layout.etcdStore) : nil
+    if isRedundant, duplicatesExport(try readFingerprint()) {
+      try Directory.removeAll(layout.etcdStore)
+    }
+    let kept = try setDatabaseAside()
     try DurableDirectory.sync(layout.snapshots)
     try record.remove()
     return kept
+  }
+
+  private func setDatabaseAside() throws -> String? {
+    Path.exists(layout.etcdStore) ? try KeptFiles.markObsolete(layout.etcdStore) : nil
   }
 
   /// Oldest first.

@@ -43,6 +43,7 @@ actor WayBackKeeper: InboxActor {
   private var thread: ThreadExecutor?
   /// Whether the WAL retains its segments for etcd.
   private var isRetaining: Bool
+  private var lastExport: EtcdFiles.Fingerprint?
   /// Whether the last export has been deleted or replaced.
   private var isDatabaseLost = false
   private var isBusy = false
@@ -100,6 +101,7 @@ actor WayBackKeeper: InboxActor {
 
   private func step() async {
     defer { isBusy = false }
+    await checkDatabase()
     do {
       let status = store.status
       // The entries that are being replayed may begin a downgrade, and would outdate an export.
@@ -118,7 +120,6 @@ actor WayBackKeeper: InboxActor {
         try await close(because: "the disk is nearly full")
         return schedule.failed(hasWritten: false, now: runtime.now)
       }
-      try await checkDatabase()
       // If its record is gone too, the store was outvoted, or a restore has replaced the directory.
       if isDatabaseLost, try await !onDisk({ $0.areMaintained }) { return }
       let point = ExportSchedule.Point(
@@ -140,10 +141,19 @@ actor WayBackKeeper: InboxActor {
   }
 
   /// A loss counts as a failure, so that the next export pauses while files are still being copied.
-  private func checkDatabase() async throws {
-    guard schedule.exported != nil, !isDatabaseLost else { return }
-    isDatabaseLost = try await onDisk { !$0.hasOwnDatabase }
-    if isDatabaseLost { failed("the file was deleted or replaced", hasWritten: false) }
+  /// A check that fails proves nothing, and the next step repeats it.
+  private func checkDatabase() async {
+    guard let lastExport, let isInPlace = try? await onDisk({ try $0.confirm(lastExport) })
+    else { return }
+    if !isInPlace, !isDatabaseLost { failed("the file was deleted or replaced", hasWritten: false) }
+    isDatabaseLost = !isInPlace
+  }
+
+  private func logKept(_ path: String?) {
+    guard let path else { return }
+    log.warn(
+      "kept etcd's former database, which may hold other data; delete it if you do not need it",
+      ("path", path))
   }
 
   private func failed(_ reason: String, hasWritten: Bool) {
@@ -171,7 +181,9 @@ actor WayBackKeeper: InboxActor {
       if hasDiskRefused || store.status.lacksDiskSpace { throw StorageError("the disk is full") }
       try await runtime.sleep(for: Self.commitPollInterval)
     }
-    try await onDisk { try $0.publishDraft() }
+    let published = try await onDisk { try $0.publishDraft() }
+    lastExport = published.export
+    logKept(published.kept)
     // A snapshot in the founding term is the sign of a restore.
     if position.term > Term.founding {
       try await onDisk { try $0.write(snapshot) }
@@ -200,10 +212,9 @@ actor WayBackKeeper: InboxActor {
 
   private func close(because reason: String) async throws {
     let status = store.status
-    try await onDisk {
-      try $0.discard(isRedundant: status.valueDamage == nil)
-      $0.removeReceivedStores(through: status.applied)
-    }
+    logKept(try await onDisk { try $0.discard(isRedundant: status.valueDamage == nil) })
+    lastExport = nil
+    try await onDisk { $0.removeReceivedStores(through: status.applied) }
     wal.retainForEtcd(false)
     (isRetaining, hasDiskRefused, isDatabaseLost) = (false, false, false)
     schedule.databaseRemoved()
