@@ -5,7 +5,10 @@ import re
 import subprocess
 
 SOURCES = pathlib.Path(__file__).parents[2] / "Sources"
-NEEDED = {"ApusBase": ["Bytes", "LeaseID", "NumberText", "ProtobufReader", "range", "withBuffer"], "StoreActor": ["PutOperation", "KVError"]}
+NEEDED = {
+    "ApusBase": ["Bytes", "FieldOutput", "LeaseID", "NumberText", "ProtobufReader", "range", "withBuffer"],
+    "StoreActor": ["PutOperation", "KVError"],
+}
 
 PROGRAM = """
 import StoreActor
