@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import shutil
 import subprocess
 
@@ -156,6 +157,24 @@ def test_a_deleted_or_replaced_database_is_written_again():
         assert not list(defragmented.data.rglob("*.obsolete"))
         swap(deleted, "etcd35")
         assert get(deleted, "key") == "value"
+
+
+def test_an_unreadable_database_is_set_aside():
+    """`sudo etcdutl defrag` leaves a file that only root can read."""
+    cluster = compatible(["apus"])
+    if os.geteuid() == 0:
+        cluster.prefix = [shutil.which("setpriv"), "--bounding-set=-dac_override,-dac_read_search"]
+    with cluster:
+        (member,) = cluster.members
+        wait_until_open(member, "3.5")
+        put(member, "key")
+        with failing_exports(member):
+            database(member).chmod(0)
+            until(lambda: not member.metric("apus_way_back_open"), PATIENCE)
+        wait_until_open(member, "3.5")
+        assert database(member).with_suffix(".obsolete").exists()
+        swap(member, "etcd35")
+        assert get(member, "key") == "value"
 
 
 def test_etcd_is_kept_from_outvoted_data():

@@ -90,15 +90,15 @@ public struct EtcdFiles: Sendable {
     return isContinued ? .continued : .replaced
   }
 
-  /// Nil if `snap/db` is missing or damaged. Only a few of its pages are read.
+  /// Nil if `snap/db` is missing, damaged or unreadable. Only a few of its pages are read.
   ///
   /// - Throws: an error that says nothing about the file, such as a lack of descriptors.
   private func readFingerprint() throws -> Fingerprint? {
     do throws(BackendError) { return try Fingerprint(layout.etcdStore) } catch {
       switch error {
-      case .badSnapshot(_, .io(let code)) where code != EIO: throw error
-      case .badSnapshot: return nil
-      default: if Path.exists(layout.etcdStore) { throw error } else { return nil }
+      case .badSnapshot(_, .io(let code)), .ioFailure(_, _, let code):
+        if FileFailure(errno: code) == .passing { throw error } else { return nil }
+      default: return nil
       }
     }
   }
