@@ -139,6 +139,28 @@ import Testing
     }
   }
 
+  @Test func theImportOfARestoredDatabaseCountsOnlyOnceThatFileIsGone() {
+    func imported(_ change: (inout DirectoryFacts) -> Void) -> Verdict {
+      verdict {
+        Self.restoreWAL(&$0)
+        $0.store = .init(index: 3, term: 1, members: [1, 2, 3])
+        $0.etcd = .init(index: 3, hasFoundingSnapshot: true, precedesStore: true)
+        change(&$0)
+      }
+    }
+    #expect(imported { _ in } == .etcd)
+    let continued = imported {
+      $0.etcd = .init(index: 5)
+      $0.wal?.terms = [2, 2]
+    }
+    #expect(continued == .etcd)
+    #expect(imported { $0.etcd = nil } == .own)
+    #expect(imported { $0.etcd = .init(index: 0, hasKeys: false) } == .own)
+    #expect(imported { $0.etcd?.precedesStore = false } == .refused(.twoStores))
+    #expect(imported { $0.etcd = .init(index: 5) } == .refused(.twoStores))
+    #expect(imported { $0.store?.members = [4] } == .refused(.twoStores))
+  }
+
   @Test func aFrozenStoreOfEtcdIsALeftover() {
     #expect(
       verdict {

@@ -160,27 +160,68 @@ def test_values_of_a_received_snapshot_outlast_its_name(rule):
         writer.check_after_power_cut("none")
 
 
-@pytest.mark.parametrize("event", ["nothing", "second-name", "interruption"])
-def test_values_stay_in_a_restored_database_only_if_nobody_can_change_it(event):
+@contextlib.contextmanager
+def restored_member(values):
+    """A single member that has not started yet on a restored snapshot with these values."""
     with FaultCluster(1, shimmed=True) as cluster:
         member, = cluster.members
-        snapshot, database, value = cluster.folder / "snapshot", member.data / "member/snap/db", "v" * 500_000
-        cluster.ctl("put", "key", stdin=value, check=True)
+        snapshot = cluster.folder / "snapshot"
+        put_all(cluster, values)
         cluster.ctl("snapshot", "save", str(snapshot), check=True)
         member.stop()
         shutil.rmtree(member.data)
         subprocess.run([APUSUTL, "snapshot", "restore", snapshot, "--data-dir", member.data, "--name", member.name,
                         "--initial-cluster", cluster.initial_cluster, "--initial-advertise-peer-urls", member.peer_url],
                        capture_output=True, check=True)
+        yield member
+
+
+def put_all(cluster, values):
+    for key, value in values.items():
+        cluster.ctl("put", key, stdin=value, check=True)
+
+
+def get_all(cluster):
+    words = cluster.ctl("get", "--prefix", "", check=True).stdout.split()
+    return dict(zip(words[::2], words[1::2]))
+
+
+def interrupt_the_import(member):
+    member.disk(("unlink", "snap/db", "errno", errno.EIO, 1))
+    assert member.start().process.wait(60) == 1 and member.store_tree.exists()
+    member.disk()
+
+
+@pytest.mark.parametrize("event", ["nothing", "second-name", "interruption"])
+def test_values_stay_in_a_restored_database_only_if_nobody_can_change_it(event):
+    values = {"key": "v" * 500_000}
+    with restored_member(values) as member:
+        database = member.data / "member/snap/db"
         with database.open("rb") as file:
             if event == "second-name":
-                (cluster.folder / "link").hardlink_to(database)
+                (member.cluster.folder / "link").hardlink_to(database)
             if event == "interruption":
-                member.disk(("unlink", "snap/db", "errno", errno.EIO, 1))
-                assert member.start().process.wait(60) == 1 and member.store_tree.exists()
-                member.disk()
+                interrupt_the_import(member)
             member.start().wait_ready()
             inodes = [each.stat().st_ino for each in member.data.glob("member/store/values-*")]
-            assert (os.fstat(file.fileno()).st_ino in inodes) == (event == "nothing")
-        assert not database.exists()
-        assert cluster.ctl("get", "key", "--print-value-only", check=True).stdout.strip() == value
+            assert (os.fstat(file.fileno()).st_ino in inodes) == (event != "second-name")
+        assert not database.exists() and not list(member.data.rglob("*.obsolete"))
+        assert get_all(member.cluster) == values
+
+
+def test_etcd_may_overwrite_and_replace_a_database_whose_import_was_interrupted():
+    values = {f"key{number}": str(number) * 5000 for number in range(4)}
+    with restored_member(values) as member:
+        cluster = member.cluster
+        interrupt_the_import(member)
+        member.kind = "etcd35"
+        member.start().wait_ready()
+        for letter in "ab":
+            values |= {"key0": letter * 5000, "key2": letter * 5000}
+            put_all(cluster, values)
+            cluster.ctl("compact", "--physical", str(member.status().header.revision), check=True)
+        cluster.ctl("defrag", check=True)
+        member.stop()
+        member.kind = "apus"
+        member.start().wait_ready()
+        assert get_all(cluster) == values

@@ -124,9 +124,11 @@ extension DataDirectory {
   ) throws {
     let hasStore = Backend.exists(directory: layout.store) || EtcdFiles(layout).areMaintained
     // A copy of this store holds all that it does, once a WAL with its last entry is replayed.
-    let isRedundant =
+    let isCopied =
       facts.etcd?.continuesExport == true && facts.wal?.shortfall == nil
-      && !KeptFiles(layout).hasDamagedStores && Pairing(reading: layout) == .together
+      && Pairing(reading: layout) == .together
+    let isUnchangedImport = facts.hasInterruptedImport && facts.etcd?.precedesStore == true
+    let isRedundant = (isCopied || isUnchangedImport) && !KeptFiles(layout).hasDamagedStores
     let moved = hasStore ? try KeptFiles.markObsolete(layout.store) : nil
     if let moved, isRedundant {
       try Directory.removeAll(moved)

@@ -19,7 +19,7 @@ public struct DataDirectory: Sendable {
     self.layout = layout
     let condition = EtcdFiles(layout).condition
     // After etcd has run, the store is not even opened: its damage may have caused the rollback.
-    if condition == .continued || condition == .replaced || EtcdStore(layout).isLinkedIntoStore,
+    if condition == .continued || condition == .replaced,
       let etcds = try Self.factsIfEtcdCanStart(layout, condition)
     {
       (facts, verdict, backend) = (etcds, .etcd, nil)

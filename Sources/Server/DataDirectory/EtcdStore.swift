@@ -61,23 +61,10 @@ struct EtcdStore {
     return isEqual
   }
 
-  /// Whether the store has values in this file, where etcd or a copy may have overwritten them.
-  /// A takeover that is interrupted before it deletes the file leaves it so.
-  var isLinkedIntoStore: Bool {
-    guard let own = Self.status(of: file), own.st_nlink > 1 else { return false }
-    return ((try? Directory.names(layout.store)) ?? [])
-      .compactMap { Self.status(of: layout.store + "/" + $0) }
-      .contains { ($0.st_dev, $0.st_ino) == (own.st_dev, own.st_ino) }
-  }
-
   /// Under another name, the file could still be changed after it is deleted here.
   private var hasOneName: Bool {
-    Self.status(of: file).map { $0.st_mode & S_IFMT == S_IFREG && $0.st_nlink == 1 } ?? false
-  }
-
-  private static func status(of path: String) -> stat? {
     var status = stat()
-    return lstat(path, &status) == 0 ? status : nil
+    return lstat(file, &status) == 0 && status.st_mode & S_IFMT == S_IFREG && status.st_nlink == 1
   }
 
   // MARK: - Import

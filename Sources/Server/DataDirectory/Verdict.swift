@@ -40,6 +40,8 @@ enum Verdict: Equatable, Sendable {
       self = .refused(facts.store != nil && facts.etcd != nil ? .twoStores : .walUnreadable)
     } else if facts.hasRivalWAL {
       self = .refused(.twoWALs)
+    } else if facts.hasInterruptedImport {
+      self = .etcd
     } else if let wal = facts.wal {
       self = Self.judge(facts.store, facts.etcd, wal)
     } else {
@@ -87,6 +89,17 @@ enum Verdict: Equatable, Sendable {
 }
 
 extension DirectoryFacts {
+  /// Whether a first start imported a restored database, and ended before it had deleted the file.
+  /// The store must not be used, because it shares its long values with that file, in which etcd may
+  /// have overwritten them since. No member has run on the store, or it would have a tie.
+  var hasInterruptedImport: Bool {
+    guard let store, let wal, let etcd, let index = etcd.index, store.tie == nil,
+      store.term == Term.founding, Pairing(store, wal) == .together, !wal.isSpliced
+    else { return false }
+    return etcd.isContinued(by: wal)
+      && (index > store.index || index == store.index && etcd.precedesStore)
+  }
+
   /// A restored store has no tie, and its index is so low that the member's old WAL seems to continue
   /// it. A mere copy in `member/wal` either ends with the other WAL, or the store has passed its end.
   fileprivate var hasRivalWAL: Bool {
