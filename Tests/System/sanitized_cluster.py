@@ -8,7 +8,7 @@ import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import PROGRAMS, Cluster
+from harness import PROGRAMS, Cluster, until
 from load import bench, fill
 
 # Without a rate, each call waits for the one before it, so a slow machine does the same work and is not overloaded.
@@ -34,7 +34,8 @@ def exercise(cluster):
     put_load_on(cluster)
     follower = cluster.followers()[0]
     follower.stop(60)
-    cluster.ctl("compact", "--command-timeout=30s", str(leader.status()["header"]["revision"]), endpoints=[leader.endpoint], check=True)
+    revision = until(leader.status, 120, "status")["header"]["revision"]
+    cluster.ctl("compact", "--command-timeout=30s", str(revision), endpoints=[leader.endpoint], check=True)
     cluster.ctl("defrag", "--command-timeout=60s", endpoints=[leader.endpoint], check=True)
     follower.start().wait_ready(120)
     put_load_on(cluster)

@@ -1,8 +1,7 @@
-// Lets ThreadSanitizer see who hands Swift's Mutex to whom. On Linux the contended path of that lock is in
-// the Swift runtime, which is not instrumented: without this, contended locks are reported as races.
-// Preloaded by scripts/sanitize; stands before the runtime's two functions of the slow path.
+// scripts/sanitize preloads this into programs that were built with ThreadSanitizer.
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <signal.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -14,6 +13,8 @@
 typedef SWIFT void (*lock_function)(uint32_t, SELF);
 typedef SWIFT void (*unlock_function)(SELF);
 
+// On Linux, the contended path of Swift's Mutex is in the runtime, which is not instrumented. Without these wrappers
+// around its two functions, contended locks are reported as races.
 static void annotate(const char *name, void *mutex) {
   void (*annotation)(void *) = (void (*)(void *))dlsym(RTLD_DEFAULT, name);
   if (annotation) annotation(mutex);
@@ -29,4 +30,14 @@ SWIFT void unlock_slow(SELF mutex) __asm__(UNLOCK);
 SWIFT void unlock_slow(SELF mutex) {
   annotate("__tsan_release", mutex);
   ((unlock_function)dlsym(RTLD_NEXT, UNLOCK))(mutex);
+}
+
+// ThreadSanitizer installs every handler with all signals blocked (sigaction_impl in tsan_interceptors_posix.cpp).
+// MappedFaults jumps out of its handler without restoring the mask, so its second fault would end the process.
+int sigaction(int number, const struct sigaction *action, struct sigaction *previous) {
+  int (*real)(int, const struct sigaction *, struct sigaction *) = dlsym(RTLD_NEXT, "sigaction");
+  if (!action || !(action->sa_flags & SA_NODEFER)) return real(number, action, previous);
+  struct sigaction unblocked = *action;
+  sigemptyset(&unblocked.sa_mask);
+  return real(number, &unblocked, previous);
 }
