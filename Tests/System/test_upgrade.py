@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness import PROGRAMS, ROOT, Cluster, until
 
-RELEASED = "a9f7ae3ad962aaff20bc9ea79e8dd446756e3436"
+RELEASED = "058d1a114c6ca94d0fd15fc4a24effd8cb7e540e"
 # Stored in the LMDB file, in a packed value file, and in a WAL segment.
 SIZES = (10, 2_000, 20_000)
 
