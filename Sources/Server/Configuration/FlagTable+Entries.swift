@@ -12,7 +12,7 @@ extension FlagTable {
 
   static let member: [FlagSpec] = [
     FlagSpec("name", .text, default: "default", "The name that identifies this member in lists."),
-    FlagSpec("data-dir", .path, "Where the member keeps its data. Defaults to '<name>.etcd'."),
+    FlagSpec("data-dir", .path, "Where the member keeps its data. Defaults to 'NAME.etcd'."),
     FlagSpec("wal-dir", .path, "Path to a dedicated directory for the WAL (write-ahead log)."),
     FlagSpec(
       "snapshot-count", .unsigned, default: "10000",
