@@ -22,7 +22,7 @@ jobs:
           # The instruction counts and some programs of the whole run exist only for x86-64.
           - {architecture: aarch64, runner: ubuntu-24.04-arm, tests: scripts/test unit && scripts/test simulation}
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 120
+    timeout-minutes: 180
     container:
       image: swift:6.3-bookworm
       # The tests and the build of the image create namespaces and mount file systems.
@@ -36,6 +36,12 @@ jobs:
       - run: ${{ matrix.tests }}
       - if: matrix.architecture == 'x86_64'
         run: scripts/test extended -k 'test_tarball.py or test_etcd_shape.py'
+      - name: Test the programs that were optimised at link time
+        if: matrix.architecture == 'x86_64'
+        run: |
+          export APUS_BUILD=$PWD/.build-lto/release
+          scripts/test
+          scripts/test conformance
       - name: Write to the tarball's member
         timeout-minutes: 2
         run: |
