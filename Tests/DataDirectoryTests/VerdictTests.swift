@@ -156,7 +156,7 @@ import Testing
     #expect(continued == .etcd)
     #expect(imported { $0.etcd = nil } == .own)
     #expect(imported { $0.etcd = .init(index: 0, hasKeys: false) } == .own)
-    #expect(imported { $0.etcd?.precedesStore = false } == .refused(.twoStores))
+    #expect(imported { $0.etcd?.precedesStore = false } == .etcd)
     #expect(imported { $0.etcd = .init(index: 5) } == .refused(.twoStores))
     #expect(imported { $0.store?.members = [4] } == .refused(.twoStores))
   }

@@ -90,14 +90,13 @@ enum Verdict: Equatable, Sendable {
 
 extension DirectoryFacts {
   /// Whether a first start imported a restored database, and ended before it had deleted the file.
-  /// The store must not be used, because it shares its long values with that file, in which etcd may
-  /// have overwritten them since. No member has run on the store, or it would have a tie.
+  /// The store must not be used, because it shares its long values with that file, in which etcd or
+  /// a copy may have overwritten them. No member has run on the store, or it would have a tie.
   var hasInterruptedImport: Bool {
     guard let store, let wal, let etcd, let index = etcd.index, store.tie == nil,
       store.term == Term.founding, Pairing(store, wal) == .together, !wal.isSpliced
     else { return false }
-    return etcd.isContinued(by: wal)
-      && (index > store.index || index == store.index && etcd.precedesStore)
+    return index >= store.index && etcd.isContinued(by: wal)
   }
 
   /// A restored store has no tie, and its index is so low that the member's old WAL seems to continue
