@@ -34,14 +34,13 @@ jobs:
       - run: apt-get update && apt-get upgrade --yes
       - run: packaging/build-release "$GITHUB_REF_NAME" release
       - run: ${{ matrix.tests }}
-      - if: matrix.architecture == 'x86_64'
-        run: scripts/test extended -k 'test_tarball.py or test_etcd_shape.py'
       - name: Test the programs that were optimised at link time
         if: matrix.architecture == 'x86_64'
         run: |
-          export APUS_BUILD=$PWD/.build-lto/release
+          export APUS_BUILD=$PWD/.build-lto/release APUS_BUILD_ONCE=1
           scripts/test
           scripts/test conformance
+          scripts/test extended -k 'test_tarball.py or test_etcd_shape.py'
       - name: Write to the tarball's member
         timeout-minutes: 2
         run: |
