@@ -180,6 +180,8 @@ def test_leases_are_renewed_while_millions_of_keys_are_deleted(api):
         def status(channel):
             return api.grpc.MaintenanceStub(channel).Status(api.rpc.StatusRequest(), **root)
 
+        # A follower can answer a put before the leader has applied it.
+        until(lambda: all(status(channel).header.revision == before for channel in channels))
         index = max(status(channel).raftIndex for channel in channels)
         deletion = api.grpc.KVStub(channels[0]).DeleteRange.future(api.rpc.DeleteRangeRequest(**LIST), **root)
         until(lambda: all(status(channel).raftIndex > index for channel in channels))
