@@ -21,7 +21,7 @@ RUN, ADVANCE, SERIALIZE, INSTRUMENT, ZERO, DUMP = range(6)
 # Only a hang takes this long, even at idle priority on a busy machine.
 PATIENCE = 1800
 WINDOW = 1 << 30
-# callgrind counts `rep movsb` once for each byte, so a copy that depends on the kernel's socket buffers moved a row by 9 %.
+# callgrind counts `rep movsb` once for each byte, so a copy that depends on the kernel's socket buffers would move a row by 9 %.
 # With this, memcpy uses vector instructions for any length (glibc manual, "Hardware Capability Tunables").
 VECTOR_COPIES = f"glibc.cpu.x86_rep_movsb_threshold={1 << 30}"
 # System calls are counted by glibc's functions, because callgrind's own count cannot leave out those of lockstep.c.
