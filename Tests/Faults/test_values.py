@@ -170,10 +170,14 @@ def restored_member(values):
         cluster.ctl("snapshot", "save", str(snapshot), check=True)
         member.stop()
         shutil.rmtree(member.data)
-        subprocess.run([APUSUTL, "snapshot", "restore", snapshot, "--data-dir", member.data, "--name", member.name,
-                        "--initial-cluster", cluster.initial_cluster, "--initial-advertise-peer-urls", member.peer_url],
-                       capture_output=True, check=True)
+        restore(member, snapshot, member.data)
         yield member
+
+
+def restore(member, snapshot, data):
+    subprocess.run([APUSUTL, "snapshot", "restore", snapshot, "--data-dir", data, "--name", member.name,
+                    "--initial-cluster", member.cluster.initial_cluster, "--initial-advertise-peer-urls", member.peer_url],
+                   capture_output=True, check=True)
 
 
 def put_all(cluster, values):
@@ -225,3 +229,20 @@ def test_etcd_may_overwrite_and_replace_a_database_whose_import_was_interrupted(
         member.kind = "apus"
         member.start().wait_ready()
         assert get_all(cluster) == values
+
+
+def test_the_interrupted_import_of_a_newer_backup_is_kept_when_an_older_one_replaces_it(tmp_path):
+    with FaultCluster(1, shimmed=True) as cluster:
+        member, = cluster.members
+        for key in ("older", "newer"):
+            put_all(cluster, {f"key-of-{key}": "value"})
+            cluster.ctl("snapshot", "save", str(tmp_path / key), check=True)
+        member.stop()
+        shutil.rmtree(member.data)
+        restore(member, tmp_path / "newer", member.data)
+        interrupt_the_import(member)
+        restore(member, tmp_path / "older", tmp_path / "second")
+        (tmp_path / "second/member/snap/db").replace(member.data / "member/snap/db")
+        member.start().wait_ready()
+        assert get_all(cluster) == {"key-of-older": "value"}
+        assert b"key-of-newer" in (member.data / "member/store.obsolete/store.lmdb").read_bytes()

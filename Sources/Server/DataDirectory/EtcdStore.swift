@@ -26,10 +26,14 @@ struct EtcdStore {
       return DirectoryFacts.Etcd(index: nil)
     }
     let founding = SnapshotMetadata(index: contents.consistentIndex, term: Term.founding)
-    return DirectoryFacts.Etcd(
+    var facts = DirectoryFacts.Etcd(
       index: contents.consistentIndex, hasKeys: contents.recordCount > 0,
-      hasFoundingSnapshot: Path.exists(layout.snapshots + "/" + RaftSnapshotFile.name(founding)),
-      precedesStore: backend.map { (try? precedes($0, contents)) ?? false } ?? false)
+      hasFoundingSnapshot: Path.exists(layout.snapshots + "/" + RaftSnapshotFile.name(founding)))
+    if let backend, (try? precedes(backend, contents)) == true {
+      facts.precedesStore = true
+      facts.matchesStore = try backend.makeReadView().lastRevision() == contents.lastRevision
+    }
+    return facts
   }
 
   /// Why the file cannot be read, if it cannot.
