@@ -363,6 +363,7 @@ def test_a_store_of_etcd_for_another_release():
         words = ["migrate", "--data-dir", member.data, "--target-version"]
         code, _, error = run(APUSUTL, *words, "3.6", "--timeout", "100ms")
         assert code == 1 and error.endswith("member/snap/db is in use by another process")
+        assert run(APUSUTL, "check", member.data, "--timeout", "100ms") == (1, "", error)
         member.stop()
         for target, stored in [("3.6", "3.6.0"), ("3.7", "3.7.0"), ("3.5", "")]:
             assert ours(*words, target) == ""

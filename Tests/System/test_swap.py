@@ -9,7 +9,8 @@ import subprocess
 import pytest
 from damaged_members import apusutl, get, request
 from diagnosis import doctor
-from harness import APUSCTL, ETCDUTL, Cluster, fill_disk, poll, until
+from harness import APUSCTL, APUSUTL, ETCDUTL, Cluster, fill_disk, poll, until
+from snapshots import run
 from swaps import ETCDS, PATIENCE, Traffic, minor_version, wait_until_open
 
 TIMERS = ["--heartbeat-interval=50", "--election-timeout=500", "--snapshot-count=20", "--bcrypt-cost=4"]
@@ -188,6 +189,16 @@ def test_etcd_is_kept_from_outvoted_data():
         member.kill()
         member.kind = "etcd35"
         assert member.start().process.wait(PATIENCE) != 0
+
+
+def test_offline_commands_do_not_answer_from_the_obsolete_store_while_etcd_runs():
+    with compatible(["apus"]) as cluster:
+        (member,) = cluster.members
+        wait_until_open(member, "3.5")
+        swap(member, "etcd35")
+        for words in (["check"], ["hashkv"], ["dump", "store"], ["defrag", "--data-dir"]):
+            code, _, error = run(APUSUTL, *words, member.data, "--timeout", "100ms")
+            assert code == 1 and error.endswith("member/snap/db is in use by another process"), (words, error)
 
 
 def test_a_store_is_kept_if_etcd_has_run_on_an_older_wal(tmp_path):

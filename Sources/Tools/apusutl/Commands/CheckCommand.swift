@@ -22,14 +22,18 @@ enum CheckCommand {
     let wal = call.flags.string("wal-dir")
     let directory = MemberDirectory(
       call.positionals[0], walDirectory: wal.isEmpty ? nil : wal)
-    let location = try StoreLocation(of: directory)
+    let timeout = call.flags.duration("timeout")
+    let location = try StoreLocation(of: directory, timeout: timeout)
+    // Files that change while they are read would look damaged.
+    let lock = try location.lockOutEtcd(timeout: timeout)
+    defer { withExtendedLifetime(lock) {} }
     let store = try checkStore(location, call)
     let log = checkLog(directory, call)
     guard store.damage == nil, log.damage == nil else {
       for line in advice(store, log, directory) { call.console.print(line) }
       throw CommandFailure(CommandFailure.Code.error, "\(directory.path) is damaged")
     }
-    let member = StoppedMember(layout: directory, timeout: call.flags.duration("timeout"))
+    let member = StoppedMember(layout: directory, timeout: timeout)
     if let problem = try member.examine().problem {
       throw CommandFailure(CommandFailure.Code.error, problem)
     }

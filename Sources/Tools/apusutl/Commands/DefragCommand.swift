@@ -41,7 +41,7 @@ enum DefragCommand {
   private static func defragment(
     _ layout: MemberDirectory, timeout: Duration
   ) throws(CommandFailure) -> (Int, Int) {
-    let location = try StoreLocation(of: layout)
+    let location = try StoreLocation(of: layout, timeout: timeout)
     switch location {
     case .apus(let directory):
       return try CommandFailure.translating {

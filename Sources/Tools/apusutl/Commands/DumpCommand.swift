@@ -73,8 +73,8 @@ enum DumpCommand {
       throw .badArguments("there is no table \(GoText.quote(wanted)); the tables are \(names)")
     }
     var output = LineOutput(call.console)
-    let location = try StoreLocation(call.positionals[0])
     let timeout = call.flags.duration("timeout")
+    let location = try StoreLocation(call.positionals[0], timeout: timeout)
     var losses = 0
     func print(
       _ table: BackendBucket, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer

@@ -39,14 +39,14 @@ enum HashKVCommand {
       console.printFailure("\(error)")
       exit(CommandFailure.Code.error)
     }
-    let location = try StoreLocation(call.positionals[0])
+    let timeout = call.flags.duration("timeout")
+    let location = try StoreLocation(call.positionals[0], timeout: timeout)
     do {
       switch location {
       case .apus(let directory):
         let bar = ProgressBar("reading \(directory)", total: location.byteCount)
         defer { bar.clear() }
-        let backend = try StoreLocation.open(
-          directory, timeout: call.flags.duration("timeout"), progress: bar.advance)
+        let backend = try StoreLocation.open(directory, timeout: timeout, progress: bar.advance)
         return try StoreLoader.keyValues(backend: backend, failed: failed).hashKV(revision)
       case .etcd(let file):
         // Once for the keys, once for their records.

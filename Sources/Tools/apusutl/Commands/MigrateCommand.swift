@@ -31,7 +31,8 @@ enum MigrateCommand {
     let target = try target(call.flags.string("target-version"))
     let directory = MemberDirectory(call.flags.string("data-dir"))
     let log = ConsoleLog(console: call.console)
-    switch try StoreLocation(of: directory) {
+    let timeout = call.flags.duration("timeout")
+    switch try StoreLocation(of: directory, timeout: timeout) {
     case .apus:
       guard target == .newest else {
         throw CommandFailure(
@@ -43,7 +44,7 @@ enum MigrateCommand {
     case .etcd(let file):
       let migration = StorageMigration(
         directory: directory, file: file, target: target, isForced: call.flags.bool("force"),
-        timeout: call.flags.duration("timeout"), log: log)
+        timeout: timeout, log: log)
       try migration.run()
     }
   }

@@ -29,7 +29,8 @@ enum SalvageCommand {
     let (path, console) = (call.positionals[0], call.console)
     let layout = MemberDirectory(
       call.flags.string("data-dir"), walDirectory: call.flags.string("wal-dir"))
-    guard case .apus(let store) = try StoreLocation(of: layout) else {
+    let timeout = call.flags.duration("timeout")
+    guard case .apus(let store) = try StoreLocation(of: layout, timeout: timeout) else {
       throw CommandFailure(
         CommandFailure.Code.error, "\(layout.path) holds a store of etcd, which salvage cannot read"
       )
@@ -39,7 +40,7 @@ enum SalvageCommand {
     defer { try? Directory.removeAll(scratch) }
     var (values, others) = (0, 0)
     try CommandFailure.translating {
-      let damaged = try StoreLocation.readable(store, timeout: call.flags.duration("timeout"))
+      let damaged = try StoreLocation.readable(store, timeout: timeout)
       let backend = try Backend.salvage(damaged, into: scratch) { loss in
         if case .value = loss { values += 1 } else { others += 1 }
         console.print(loss.line)

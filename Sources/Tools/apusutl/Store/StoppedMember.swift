@@ -23,7 +23,7 @@ struct StoppedMember {
   func withStore(
     scratch: String, _ body: (DataDirectory, Backend) throws -> Void
   ) throws(CommandFailure) {
-    _ = try StoreLocation(of: layout)
+    _ = try StoreLocation(of: layout, timeout: timeout)
     let directory = try examine()
     defer { try? Directory.removeAll(scratch) }
     try CommandFailure.translating {

@@ -17,7 +17,7 @@ enum StoreLocation: Equatable {
   case etcd(String)
 
   /// - Parameter path: a data directory, the directory or file of a store in one, or a snapshot.
-  init(_ path: String) throws(CommandFailure) {
+  init(_ path: String, timeout: Duration) throws(CommandFailure) {
     try requireFile(path)
     let isDirectory = (try? PosixFileSystem().list(path)) != nil
     if !isDirectory {
@@ -27,13 +27,18 @@ enum StoreLocation: Equatable {
     } else if Backend.exists(directory: path) {
       self = .apus(path)
     } else {
-      try self.init(of: MemberDirectory(path))
+      try self.init(of: MemberDirectory(path), timeout: timeout)
     }
   }
 
   /// The store that holds a member's current data.
-  init(of member: MemberDirectory) throws(CommandFailure) {
+  ///
+  /// - Parameter timeout: how long to wait for etcd to exit. Zero waits without limit.
+  init(of member: MemberDirectory, timeout: Duration) throws(CommandFailure) {
     let hasBoth = Backend.exists(directory: member.store) && Path.exists(member.etcdStore)
+    // While etcd runs, its file cannot be examined, and the obsolete store would be chosen.
+    let lock = hasBoth ? try Self.etcd(member.etcdStore).lockOutEtcd(timeout: timeout) : nil
+    defer { withExtendedLifetime(lock) {} }
     let stopped = StoppedMember(layout: member, timeout: .milliseconds(1))
     if hasBoth, (try? stopped.examine())?.isEtcds == true {
       self = .etcd(member.etcdStore)
@@ -56,6 +61,14 @@ enum StoreLocation: Equatable {
     var status = stat()
     let file = self == .apus(path) ? path + "/store.lmdb" : path
     return stat(file, &status) == 0 ? Int(status.st_size) : 0
+  }
+
+  /// Waits for etcd to release its file, and keeps it out for as long as the result lives.
+  func lockOutEtcd(timeout: Duration) throws(CommandFailure) -> EtcdStoreLock? {
+    guard case .etcd(let file) = self else { return nil }
+    return try CommandFailure.translating {
+      try EtcdStoreLock(file, isExclusive: false, timeout: timeout)
+    }
   }
 
   /// Opens a member's store if all its pages are whole. Waits for a process that has it open.
