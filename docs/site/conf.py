@@ -2,7 +2,10 @@
 
 import re
 
+from docutils import nodes
+from sphinx import addnodes
 from sphinx.application import Sphinx
+from sphinx.util.docutils import SphinxRole
 
 project = html_title = "Apus"
 extensions = ["myst_parser"]
@@ -16,6 +19,17 @@ html_theme = "furo"
 html_show_copyright = html_copy_source = html_use_index = False
 
 
+class ReferenceName(SphinxRole):
+    """The name of a flag or metric in its table. The search splits text into words, but finds an index entry as a whole."""
+
+    def run(self) -> tuple[list[nodes.Node], list[nodes.system_message]]:
+        names = [self.text]
+        if self.text.startswith("--"):
+            names.append("ETCD_" + self.text[2:].upper().replace("-", "_"))
+        entries = addnodes.index(entries=[("single", name, self.text, "main", None) for name in names])
+        return [entries, nodes.literal(text=self.text, ids=[self.text])], []
+
+
 def navigation(readme: str) -> str:
     sections = ""
     for caption, links in re.findall(r"^\| (.+?) \| (\[.+) \|$", readme.partition("\n## Documentation\n")[2], re.MULTILINE):
@@ -27,6 +41,8 @@ def navigation(readme: str) -> str:
 def adapt(_: Sphinx, page: str, source: list[str]) -> None:
     if page == root_doc:
         source[0] += navigation(source[0])
+    elif page in ("docs/flags", "docs/metrics"):
+        source[0] = re.sub(r"^\| (?=`[\w-]+` \|)", "| {reference-name}", source[0], flags=re.MULTILINE)
     elif ".docc/" in page:
         # The Swift client's pages link to each other in DocC's syntax.
         source[0] = "---\norphan: true\n---\n" + re.sub(r"<doc:(\w+)[^>]*>", r"[](\1.md)", source[0])
@@ -34,3 +50,4 @@ def adapt(_: Sphinx, page: str, source: list[str]) -> None:
 
 def setup(app: Sphinx) -> None:
     app.connect("source-read", adapt)
+    app.add_role("reference-name", ReferenceName())
