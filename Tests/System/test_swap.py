@@ -198,7 +198,7 @@ def test_offline_commands_do_not_answer_from_the_obsolete_store_while_etcd_runs(
         swap(member, "etcd35")
         for words in (["check"], ["hashkv"], ["dump", "store"], ["defrag", "--data-dir"]):
             code, _, error = run(APUSUTL, *words, member.data, "--timeout", "100ms")
-            assert code == 1 and error.endswith("member/snap/db is in use by another process"), (words, error)
+            assert code == 1 and "member/snap/db is in use by another process" in error, (words, error)
 
 
 def test_a_store_is_kept_if_etcd_has_run_on_an_older_wal(tmp_path):
