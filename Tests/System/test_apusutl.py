@@ -326,6 +326,23 @@ def test_a_running_member_is_left_alone(tmp_path):
         assert cluster.ctl("put", "k", "v").returncode == 0
 
 
+def test_a_running_etcd_is_left_alone_although_it_replaces_its_file():
+    with Cluster(("etcd35",)) as cluster:
+        data = cluster.members[0].data
+        for words in (["check"], ["hashkv"], ["dump", "store"]):
+            code, _, error = run(APUSUTL, *words, data, "--timeout", "100ms")
+            assert code == 1 and error.endswith("is in use by another process"), (words, error)
+        with subprocess.Popen([APUSUTL, "defrag", "--data-dir", data, "--timeout", "3s"], stderr=subprocess.PIPE, text=True) as waiting:
+            time.sleep(0.5)
+            # etcd holds no lock between closing its old file and opening the new one.
+            waiting.send_signal(signal.SIGSTOP)
+            try:
+                cluster.ctl("defrag", check=True)
+            finally:
+                waiting.send_signal(signal.SIGCONT)
+            assert "is in use by another process" in waiting.communicate()[1]
+
+
 @pytest.mark.parametrize("damage", ["cut short", "page of zeros", "page of others"])
 def test_a_damaged_store_is_told(stopped, tmp_path, damage):
     """LMDB trusts its file, and would end the program."""
@@ -363,7 +380,6 @@ def test_a_store_of_etcd_for_another_release():
         words = ["migrate", "--data-dir", member.data, "--target-version"]
         code, _, error = run(APUSUTL, *words, "3.6", "--timeout", "100ms")
         assert code == 1 and error.endswith("member/snap/db is in use by another process")
-        assert run(APUSUTL, "check", member.data, "--timeout", "100ms") == (1, "", error)
         member.stop()
         for target, stored in [("3.6", "3.6.0"), ("3.7", "3.7.0"), ("3.5", "")]:
             assert ours(*words, target) == ""

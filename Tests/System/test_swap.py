@@ -201,6 +201,28 @@ def test_offline_commands_do_not_answer_from_the_obsolete_store_while_etcd_runs(
             assert code == 1 and "member/snap/db is in use by another process" in error, (words, error)
 
 
+@pytest.mark.parametrize("event", ["moved", "damaged"])
+def test_offline_commands_choose_the_newer_database_of_etcd_without_the_wal(event, tmp_path):
+    with compatible(["apus"]) as cluster:
+        (member,) = cluster.members
+        wait_until_open(member, "3.5")
+        swap(member, "etcd35")
+        put(member, "written-by-etcd")
+        member.stop()
+        if event == "moved":
+            shutil.move(member.data / "member/wal", tmp_path)
+        else:
+            with min(member.data.glob("member/wal/*.wal")).open("r+b") as segment:
+                segment.seek(200)
+                segment.write(b"x" * 8)
+        assert "written-by-etcd" in run(APUSUTL, "dump", "store", member.data)[1]
+        code, _, error = run(APUSUTL, "salvage", tmp_path / "salvaged", "--data-dir", member.data)
+        assert code == 1 and "supersedes the store of Apus" in error
+        advice = run(APUSUTL, "check", member.data)[1].split('"')[-2]
+        assert run(APUSUTL, *advice.split(), cwd=tmp_path)[0] == 0
+        assert "written-by-etcd" in run(APUSUTL, "dump", "store", tmp_path / "NEW")[1]
+
+
 def test_a_store_is_kept_if_etcd_has_run_on_an_older_wal(tmp_path):
     with compatible(["apus"]) as cluster:
         (member,) = cluster.members

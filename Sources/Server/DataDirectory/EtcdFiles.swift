@@ -65,6 +65,9 @@ public struct EtcdFiles: Sendable {
   /// Whether `snap/db` may hold something that Apus's store and the WAL lack.
   public var hasOtherDatabase: Bool { Path.exists(layout.etcdStore) && condition != .untouched }
 
+  /// Whether etcd has run on the database that Apus left, which makes it newer than Apus's store.
+  public var wereContinued: Bool { condition == .continued }
+
   /// How long ago `snap/db` was written, if it exists.
   public var age: Duration? {
     status.map { max(.zero, WallClock.now - .seconds($0.st_mtim.tv_sec)) }

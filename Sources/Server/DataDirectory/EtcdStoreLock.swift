@@ -12,20 +12,30 @@ public final class EtcdStoreLock {
   ///   - isExclusive: for a caller that replaces the file.
   ///   - timeout: nil does not wait, and zero waits without limit.
   public init(_ path: String, isExclusive: Bool, timeout: Duration?) throws(StorageError) {
+    let deadline = ContinuousClock.now + (timeout ?? .zero)
+    var file = try Self.tryLock(path, isExclusive: isExclusive)
+    while file == nil, timeout == .zero || ContinuousClock.now < deadline {
+      blockThread(for: Self.retryInterval)
+      file = try Self.tryLock(path, isExclusive: isExclusive)
+    }
+    guard let file else { throw StorageError("\(path) is in use by another process") }
+    descriptor = file
+  }
+
+  /// Each attempt opens the path again, because etcd replaces the file when it defragments it or
+  /// receives a snapshot. A lock on the replaced file would not keep etcd out.
+  private static func tryLock(_ path: String, isExclusive: Bool) throws(StorageError) -> Int32? {
     let file = open(path, (isExclusive ? O_RDWR : O_RDONLY) | O_CLOEXEC)
     guard file >= 0 else { throw StorageError("open \(path): \(SystemText.error(errno))") }
-    let deadline = ContinuousClock.now + (timeout ?? .zero)
-    while flock(file, (isExclusive ? LOCK_EX : LOCK_SH) | LOCK_NB) != 0 {
-      let code = errno
-      guard code == EWOULDBLOCK, timeout == .zero || ContinuousClock.now < deadline else {
-        close(file)
-        throw StorageError(
-          code == EWOULDBLOCK
-            ? "\(path) is in use by another process" : "flock \(path): \(SystemText.error(code))")
-      }
-      blockThread(for: Self.retryInterval)
+    let code = flock(file, (isExclusive ? LOCK_EX : LOCK_SH) | LOCK_NB) == 0 ? 0 : errno
+    var (locked, named) = (stat(), stat())
+    if code == 0, fstat(file, &locked) == 0, stat(path, &named) == 0, locked.st_ino == named.st_ino
+    {
+      return file
     }
-    descriptor = file
+    close(file)
+    if code == 0 || code == EWOULDBLOCK { return nil }
+    throw StorageError("flock \(path): \(SystemText.error(code))")
   }
 
   deinit { close(descriptor) }

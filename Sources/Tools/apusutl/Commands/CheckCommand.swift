@@ -30,7 +30,7 @@ enum CheckCommand {
     let store = try checkStore(location, call)
     let log = checkLog(directory, call)
     guard store.damage == nil, log.damage == nil else {
-      for line in advice(store, log, directory) { call.console.print(line) }
+      for line in advice(store, at: location, log, directory) { call.console.print(line) }
       throw CommandFailure(CommandFailure.Code.error, "\(directory.path) is damaged")
     }
     let member = StoppedMember(layout: directory, timeout: timeout)
@@ -74,13 +74,19 @@ enum CheckCommand {
 
   /// What can be saved, and how.
   private static func advice(
-    _ store: StoreCheck, _ log: LogCheck, _ directory: MemberDirectory
+    _ store: StoreCheck, at location: StoreLocation, _ log: LogCheck, _ directory: MemberDirectory
   ) -> [String] {
     var lines = [
       "If other members are intact: move this data directory aside and replace the member (member "
         + "remove, member add)."
     ]
-    if store.damage == nil {
+    if case .etcd(let file) = location {
+      lines.append(
+        store.damage == nil
+          ? "If not: all up to entry \(store.index) (revision \(store.revision)) can be saved with "
+            + "\"snapshot restore \(file) --skip-hash-check --data-dir NEW\"."
+          : "If not: restore a backup.")
+    } else if store.damage == nil {
       lines.append(
         "If not: all up to entry \(store.index) (revision \(store.revision)) can be saved with "
           + "\"snapshot save FILE --data-dir \(directory.path)\" and \"snapshot restore FILE\".")

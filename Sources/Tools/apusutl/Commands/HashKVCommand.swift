@@ -41,6 +41,8 @@ enum HashKVCommand {
     }
     let timeout = call.flags.duration("timeout")
     let location = try StoreLocation(call.positionals[0], timeout: timeout)
+    let lock = try location.lockOutEtcd(timeout: timeout)
+    defer { withExtendedLifetime(lock) {} }
     do {
       switch location {
       case .apus(let directory):

@@ -31,9 +31,13 @@ enum SalvageCommand {
       call.flags.string("data-dir"), walDirectory: call.flags.string("wal-dir"))
     let timeout = call.flags.duration("timeout")
     guard case .apus(let store) = try StoreLocation(of: layout, timeout: timeout) else {
-      throw CommandFailure(
-        CommandFailure.Code.error, "\(layout.path) holds a store of etcd, which salvage cannot read"
-      )
+      var message = "\(layout.path) holds a store of etcd, which salvage cannot read"
+      if Backend.exists(directory: layout.store) {
+        message +=
+          ". It supersedes the store of Apus, so examine it with \"check \(layout.path)\". To "
+          + "salvage the store of Apus instead, move \(layout.etcdStore) aside"
+      }
+      throw CommandFailure(CommandFailure.Code.error, message)
     }
     let scratch = path + ".store.part"
     try? Directory.removeAll(scratch)

@@ -35,19 +35,24 @@ enum StoreLocation: Equatable {
   ///
   /// - Parameter timeout: how long to wait for etcd to exit. Zero waits without limit.
   init(of member: MemberDirectory, timeout: Duration) throws(CommandFailure) {
-    let hasBoth = Backend.exists(directory: member.store) && Path.exists(member.etcdStore)
-    // While etcd runs, its file cannot be examined, and the obsolete store would be chosen.
-    let lock = hasBoth ? try Self.etcd(member.etcdStore).lockOutEtcd(timeout: timeout) : nil
-    defer { withExtendedLifetime(lock) {} }
-    let stopped = StoppedMember(layout: member, timeout: .milliseconds(1))
-    if hasBoth, (try? stopped.examine())?.isEtcds == true {
-      self = .etcd(member.etcdStore)
-    } else if Backend.exists(directory: member.store) {
-      self = .apus(member.store)
-    } else {
-      try requireFile(member.etcdStore)
-      self = .etcd(member.etcdStore)
+    let (ours, etcds) = (Self.apus(member.store), Self.etcd(member.etcdStore))
+    let hasOurs = Backend.exists(directory: member.store)
+    if hasOurs, !Path.exists(member.etcdStore) {
+      self = ours
+      return
     }
+    try requireFile(member.etcdStore)
+    // While etcd runs, its file cannot be examined.
+    let lock = try etcds.lockOutEtcd(timeout: timeout)
+    defer { withExtendedLifetime(lock) {} }
+    self = hasOurs && !Self.isEtcdsNewer(member) ? ours : etcds
+  }
+
+  /// The WAL decides this, unless it is damaged or in a directory that the command does not know.
+  private static func isEtcdsNewer(_ member: MemberDirectory) -> Bool {
+    let directory = try? StoppedMember(layout: member, timeout: .milliseconds(1)).examine()
+    guard let directory, directory.problem == nil else { return EtcdFiles(member).wereContinued }
+    return directory.isEtcds
   }
 
   var path: String {
