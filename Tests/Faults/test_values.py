@@ -231,12 +231,13 @@ def test_etcd_may_overwrite_and_replace_a_database_whose_import_was_interrupted(
         assert get_all(cluster) == values
 
 
-def test_the_interrupted_import_of_a_newer_backup_is_kept_when_an_older_one_replaces_it(tmp_path):
+@pytest.mark.parametrize("change", ["put only-in-newer value", "role add only-in-newer"])
+def test_the_interrupted_import_of_a_newer_backup_is_kept_when_an_older_one_replaces_it(change, tmp_path):
     with FaultCluster(1, shimmed=True) as cluster:
         member, = cluster.members
-        for key in ("older", "newer"):
-            put_all(cluster, {f"key-of-{key}": "value"})
-            cluster.ctl("snapshot", "save", str(tmp_path / key), check=True)
+        for backup, command in {"older": "put key value", "newer": change}.items():
+            cluster.ctl(*command.split(), check=True)
+            cluster.ctl("snapshot", "save", str(tmp_path / backup), check=True)
         member.stop()
         shutil.rmtree(member.data)
         restore(member, tmp_path / "newer", member.data)
@@ -244,5 +245,5 @@ def test_the_interrupted_import_of_a_newer_backup_is_kept_when_an_older_one_repl
         restore(member, tmp_path / "older", tmp_path / "second")
         (tmp_path / "second/member/snap/db").replace(member.data / "member/snap/db")
         member.start().wait_ready()
-        assert get_all(cluster) == {"key-of-older": "value"}
-        assert b"key-of-newer" in (member.data / "member/store.obsolete/store.lmdb").read_bytes()
+        assert get_all(cluster) == {"key": "value"}
+        assert b"only-in-newer" in (member.data / "member/store.obsolete/store.lmdb").read_bytes()

@@ -127,7 +127,7 @@ extension DataDirectory {
     let isCopied =
       facts.etcd?.continuesExport == true && facts.wal?.shortfall == nil
       && Pairing(reading: layout) == .together
-    let isUnchangedImport = facts.hasInterruptedImport && facts.etcd?.matchesStore == true
+    let isUnchangedImport = facts.hasInterruptedImport && facts.etcd?.containsStore == true
     let isRedundant = (isCopied || isUnchangedImport) && !KeptFiles(layout).hasDamagedStores
     let moved = hasStore ? try KeptFiles.markObsolete(layout.store) : nil
     if let moved, isRedundant {

@@ -46,8 +46,8 @@ struct DirectoryFacts: Sendable {
     var hasFoundingSnapshot = false
     /// Apus's store continues this store's history. Only examined if that store has no tie.
     var precedesStore = false
-    /// Moreover, Apus's store has no later revision.
-    var matchesStore = false
+    /// Apus's store was imported from a restored database, and has no data that this file lacks.
+    var containsStore = false
     /// Apus wrote the file for etcd, which has used it since.
     var continuesExport = false
   }

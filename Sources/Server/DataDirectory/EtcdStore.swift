@@ -29,10 +29,9 @@ struct EtcdStore {
     var facts = DirectoryFacts.Etcd(
       index: contents.consistentIndex, hasKeys: contents.recordCount > 0,
       hasFoundingSnapshot: Path.exists(layout.snapshots + "/" + RaftSnapshotFile.name(founding)))
-    if let backend, (try? precedes(backend, contents)) == true {
-      facts.precedesStore = true
-      facts.matchesStore = try backend.makeReadView().lastRevision() == contents.lastRevision
-    }
+    guard let backend, (try? precedes(backend, contents)) == true else { return facts }
+    facts.precedesStore = true
+    facts.containsStore = backend.progress.term == Term.founding && (try? contains(backend)) == true
     return facts
   }
 
@@ -63,6 +62,30 @@ struct EtcdStore {
       }
     }
     return isEqual
+  }
+
+  /// Whether this file has every entry that clients have written to `backend`. Revisions alone do
+  /// not prove that, because users, roles and leases change without them.
+  private func contains(_ backend: Backend) throws -> Bool {
+    let (reader, view) = (try BoltReader(path: file), try backend.makeReadView())
+    defer { withExtendedLifetime(view) {} }
+    let buckets = try reader.buckets(in: reader.root)
+    return try [BackendBucket.key, .lease, .auth, .authUsers, .authRoles].allSatisfy { table in
+      var unmatched = 0
+      try view.scan(table) { (_, _) throws(BackendError) in
+        unmatched += 1
+        return true
+      }
+      for (name, bucket) in buckets where name == table.nameBytes {
+        try reader.scan(bucket) { key, value in
+          let revision = table == .key ? RevisionKey.parse(key)?.revision : nil
+          let own = try? revision.map(view.record) ?? view.get(table, key)
+          if own?.compare(value) == 0 { unmatched -= 1 }
+          return true
+        }
+      }
+      return unmatched == 0
+    }
   }
 
   /// Under another name, the file could still be changed after it is deleted here.
