@@ -17,6 +17,8 @@ BUDGET = pathlib.Path(__file__).with_suffix(".json")
 TOLERANCE = {"instructions": (0.04, 0), "allocations": (0.04, 0.05), "system calls": (0.05, 0.05), "peer messages": (0.05, 0.01)}
 # Each sample lasts for one tick. Some ticks also hold periodic work, such as a commit of the store, so the lowest counts.
 TICK, SAMPLES = 100, 4
+# The events' row counts all members, so fewer ticks are free of periodic work. The lowest of four varied by 8 %.
+MORE_SAMPLES = {workloads.events: 12}
 LEADER, FOLLOWER, ALL = [0], [1], [0, 1, 2]
 # For a cluster with and without TLS: the workloads, their rounds in each sample, and whose work each row counts.
 WORKLOADS = {
@@ -52,12 +54,12 @@ def measure_workload(cluster, start, rounds, rows, folder):
     # The store commits what was written, and followers tell the leader whether they have watchers.
     cluster.rest(7)
     next(workload)
-    samples = [sample(cluster, workload, rounds) for _ in range(SAMPLES)]
+    samples = [sample(cluster, workload, rounds) for _ in range(MORE_SAMPLES.get(start, SAMPLES))]
     for row, members in rows.items():
         profiles = [(operations, "".join(each[member] for member in members)) for operations, each in samples]
         seen = [{kind: count / operations for kind, count in counts(profile).items()} for operations, profile in profiles]
         if folder:
-            operations, each = samples[min(range(SAMPLES), key=lambda index, seen=seen: seen[index]["instructions"])]
+            operations, each = samples[min(range(len(samples)), key=lambda index, seen=seen: seen[index]["instructions"])]
             (folder / re.sub(r"\W+", "-", row)).write_text(f"# {operations} operations\n{each[members[0]]}")
         yield row, {kind: round(min(each[kind] for each in seen), None if kind == "instructions" else 2) for kind in TOLERANCE}
 
