@@ -26,6 +26,8 @@ class ReferenceName(SphinxRole):
         names = [self.text]
         if self.text.startswith("--"):
             names.append("ETCD_" + self.text[2:].upper().replace("-", "_"))
+        elif self.name == "histogram-name":
+            names += [self.text + suffix for suffix in ("_bucket", "_count", "_sum")]
         entries = addnodes.index(entries=[("single", name, self.text, "main", None) for name in names])
         return [entries, nodes.literal(text=self.text, ids=[self.text])], []
 
@@ -42,6 +44,7 @@ def adapt(_: Sphinx, page: str, source: list[str]) -> None:
     if page == root_doc:
         source[0] += navigation(source[0])
     elif page in ("docs/flags", "docs/metrics"):
+        source[0] = re.sub(r"^\| (?=`\w+` \| histogram )", "| {histogram-name}", source[0], flags=re.MULTILINE)
         source[0] = re.sub(r"^\| (?=`[\w-]+` \|)", "| {reference-name}", source[0], flags=re.MULTILINE)
     elif ".docc/" in page:
         # The Swift client's pages link to each other in DocC's syntax.
@@ -50,4 +53,5 @@ def adapt(_: Sphinx, page: str, source: list[str]) -> None:
 
 def setup(app: Sphinx) -> None:
     app.connect("source-read", adapt)
-    app.add_role("reference-name", ReferenceName())
+    for role in ("reference-name", "histogram-name"):
+        app.add_role(role, ReferenceName())
