@@ -332,7 +332,7 @@ def test_a_running_etcd_is_left_alone_although_it_replaces_its_file():
         for words in (["check"], ["hashkv"], ["dump", "store"]):
             code, _, error = run(APUSUTL, *words, data, "--timeout", "100ms")
             assert code == 1 and error.endswith("is in use by another process"), (words, error)
-        with subprocess.Popen([APUSUTL, "defrag", "--data-dir", data, "--timeout", "3s"], stderr=subprocess.PIPE, text=True) as waiting:
+        with subprocess.Popen([APUSUTL, "hashkv", data, "--timeout", "3s"], stderr=subprocess.PIPE, text=True) as waiting:
             time.sleep(0.5)
             # etcd holds no lock between closing its old file and opening the new one.
             waiting.send_signal(signal.SIGSTOP)
@@ -341,6 +341,12 @@ def test_a_running_etcd_is_left_alone_although_it_replaces_its_file():
             finally:
                 waiting.send_signal(signal.SIGCONT)
             assert "is in use by another process" in waiting.communicate()[1]
+        # This copy has no lock, like the file in that moment.
+        database = data / "member/snap/db"
+        shutil.copy(database, data / "copy").replace(database)
+        for words in (["defrag"], ["migrate", "--target-version", "3.6"]):
+            code, _, error = run(APUSUTL, *words, "--data-dir", data, "--timeout", "100ms")
+            assert code == 1 and "is in use by another process" in error, (words, error)
 
 
 @pytest.mark.parametrize("damage", ["cut short", "page of zeros", "page of others"])

@@ -223,6 +223,19 @@ def test_offline_commands_choose_the_newer_database_of_etcd_without_the_wal(even
         assert "written-by-etcd" in run(APUSUTL, "dump", "store", tmp_path / "NEW")[1]
 
 
+def test_offline_commands_do_not_choose_a_database_that_was_only_opened(tmp_path):
+    with compatible(["apus"]) as cluster:
+        (member,) = cluster.members
+        wait_until_open(member, "3.5")
+        with failing_exports(member):
+            put(member, "only-in-the-store")
+            assert run(ETCDUTL, "defrag", "--data-dir", member.data)[0] == 0
+            assert "in use by process" in run(APUSUTL, "dump", "store", member.data, "--timeout", "100ms")[2]
+            member.stop()
+        shutil.move(member.data / "member/wal", tmp_path)
+        assert "only-in-the-store" in run(APUSUTL, "dump", "store", member.data)[1]
+
+
 def test_a_store_is_kept_if_etcd_has_run_on_an_older_wal(tmp_path):
     with compatible(["apus"]) as cluster:
         (member,) = cluster.members

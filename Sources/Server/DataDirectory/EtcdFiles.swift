@@ -65,8 +65,10 @@ public struct EtcdFiles: Sendable {
   /// Whether `snap/db` may hold something that Apus's store and the WAL lack.
   public var hasOtherDatabase: Bool { Path.exists(layout.etcdStore) && condition != .untouched }
 
-  /// Whether etcd has run on the database that Apus left, which makes it newer than Apus's store.
-  public var wereContinued: Bool { condition == .continued }
+  /// The last entry in `snap/db`, if another program has written to the database that Apus left.
+  public var continuedIndex: LogIndex? {
+    condition == .continued ? try? Fingerprint(layout.etcdStore).index : nil
+  }
 
   /// How long ago `snap/db` was written, if it exists.
   public var age: Duration? {

@@ -23,7 +23,8 @@ struct StoppedMember {
   func withStore(
     scratch: String, _ body: (DataDirectory, Backend) throws -> Void
   ) throws(CommandFailure) {
-    _ = try StoreLocation(of: layout, timeout: timeout)
+    let lock = try StoreLocation(of: layout, timeout: timeout).lockOutEtcd(timeout: timeout)
+    defer { withExtendedLifetime(lock) {} }
     let directory = try examine()
     defer { try? Directory.removeAll(scratch) }
     try CommandFailure.translating {

@@ -48,11 +48,22 @@ enum StoreLocation: Equatable {
     self = hasOurs && !Self.isEtcdsNewer(member) ? ours : etcds
   }
 
-  /// The WAL decides this, unless it is damaged or in a directory that the command does not know.
   private static func isEtcdsNewer(_ member: MemberDirectory) -> Bool {
-    let directory = try? StoppedMember(layout: member, timeout: .milliseconds(1)).examine()
-    guard let directory, directory.problem == nil else { return EtcdFiles(member).wereContinued }
-    return directory.isEtcds
+    let noWait = Duration.milliseconds(1)
+    // Nil if the WAL is damaged, or is in a directory that the command does not know.
+    let verdict = (try? StoppedMember(layout: member, timeout: noWait).examine())
+      .flatMap { $0.problem == nil ? $0.isEtcds : nil }
+    guard verdict != false, let index = EtcdFiles(member).continuedIndex else {
+      return verdict ?? false
+    }
+    // A failed start of etcd also writes to the file, which then still lags behind the store.
+    do throws(BackendError) {
+      let store = try open(member.store, timeout: noWait, isCopy: true)
+      return verdict ?? (index > store.progress.consistentIndex)
+    } catch {
+      if case .directoryInUse = error { return false }
+      return true
+    }
   }
 
   var path: String {
@@ -72,7 +83,7 @@ enum StoreLocation: Equatable {
   func lockOutEtcd(timeout: Duration) throws(CommandFailure) -> EtcdStoreLock? {
     guard case .etcd(let file) = self else { return nil }
     return try CommandFailure.translating {
-      try EtcdStoreLock(file, isExclusive: false, timeout: timeout)
+      try EtcdStoreLock(file, for: .reading, timeout: timeout)
     }
   }
 
