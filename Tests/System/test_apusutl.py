@@ -344,7 +344,7 @@ def test_a_running_etcd_is_left_alone_although_it_replaces_its_file():
         # This copy has no lock, like the file in that moment.
         database = data / "member/snap/db"
         shutil.copy(database, data / "copy").replace(database)
-        for words in (["defrag"], ["migrate", "--target-version", "3.6"]):
+        for words in (["defrag"], ["migrate", "--target-version", "3.6"], ["snapshot", "save", data / "saved"]):
             code, _, error = run(APUSUTL, *words, "--data-dir", data, "--timeout", "100ms")
             assert code == 1 and "is in use by another process" in error, (words, error)
 

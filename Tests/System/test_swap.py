@@ -234,6 +234,8 @@ def test_offline_commands_do_not_choose_a_database_that_was_only_opened(tmp_path
             member.stop()
         shutil.move(member.data / "member/wal", tmp_path)
         assert "only-in-the-store" in run(APUSUTL, "dump", "store", member.data)[1]
+        os.truncate(member.data / "member/store/store.lmdb", 8192)
+        assert "member/store: DAMAGED" in run(APUSUTL, "check", member.data)[1]
 
 
 def test_a_store_is_kept_if_etcd_has_run_on_an_older_wal(tmp_path):

@@ -65,9 +65,13 @@ public struct EtcdFiles: Sendable {
   /// Whether `snap/db` may hold something that Apus's store and the WAL lack.
   public var hasOtherDatabase: Bool { Path.exists(layout.etcdStore) && condition != .untouched }
 
-  /// The last entry in `snap/db`, if another program has written to the database that Apus left.
-  public var continuedIndex: LogIndex? {
-    condition == .continued ? try? Fingerprint(layout.etcdStore).index : nil
+  /// If another program has written to the database that Apus left: its last entry, and whether
+  /// that program has applied any.
+  public var continuation: (index: LogIndex, hasNewEntries: Bool)? {
+    guard condition == .continued, let found = try? Fingerprint(layout.etcdStore) else {
+      return nil
+    }
+    return (found.index, !duplicatesExport(found))
   }
 
   /// How long ago `snap/db` was written, if it exists.

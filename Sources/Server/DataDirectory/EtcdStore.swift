@@ -17,7 +17,7 @@ struct EtcdStore {
 
   /// - Throws: if etcd is running on the file, or if the system refuses to read it.
   func facts(comparingWith backend: Backend?) throws -> DirectoryFacts.Etcd {
-    let lock = try EtcdStoreLock(file, for: .reading, timeout: nil)
+    let lock = try EtcdStoreLock(file, isExclusive: false, wal: nil, timeout: nil)
     defer { withExtendedLifetime(lock) {} }
     let contents: SnapshotContents
     do throws(BackendError) { contents = try SnapshotFile.inspect(file) } catch {

@@ -4,24 +4,23 @@ import Glibc
 /// The lock that etcd holds on its store while it runs (`flock` in bbolt's bolt_unix.go).
 /// It is released with this object.
 public final class EtcdStoreLock {
-  public enum Purpose: Equatable {
-    case reading
-    /// etcd holds no lock on its store while it swaps the file in a defragmentation. So a caller
-    /// that replaces the file also waits until nobody has locked the WAL in this directory.
-    case replacing(wal: String)
-  }
-
   private static let retryInterval: Duration = .milliseconds(100)
 
   private let descriptor: Int32
 
-  /// - Parameter timeout: nil does not wait, and zero waits without limit.
-  public init(_ path: String, for purpose: Purpose, timeout: Duration?) throws(StorageError) {
+  /// - Parameters:
+  ///   - isExclusive: for a caller that replaces the file.
+  ///   - wal: a directory whose files must be unlocked too. etcd holds no lock on its store while it
+  ///     swaps the file in a defragmentation, but keeps its WAL locked.
+  ///   - timeout: nil does not wait, and zero waits without limit.
+  public init(_ path: String, isExclusive: Bool, wal: String?, timeout: Duration?)
+    throws(StorageError)
+  {
     let deadline = ContinuousClock.now + (timeout ?? .zero)
-    var file = try Self.tryLock(path, for: purpose)
+    var file = try Self.tryLock(path, isExclusive: isExclusive, wal: wal)
     while file == nil, timeout == .zero || ContinuousClock.now < deadline {
       blockThread(for: Self.retryInterval)
-      file = try Self.tryLock(path, for: purpose)
+      file = try Self.tryLock(path, isExclusive: isExclusive, wal: wal)
     }
     guard let file else { throw StorageError("\(path) is in use by another process") }
     descriptor = file
@@ -31,15 +30,16 @@ public final class EtcdStoreLock {
 
   /// Each attempt opens the path again, because etcd replaces the file when it defragments it or
   /// receives a snapshot. A lock on the replaced file would not keep etcd out.
-  private static func tryLock(_ path: String, for purpose: Purpose) throws(StorageError) -> Int32? {
-    let file = open(path, (purpose == .reading ? O_RDONLY : O_RDWR) | O_CLOEXEC)
+  private static func tryLock(_ path: String, isExclusive: Bool, wal: String?) throws(StorageError)
+    -> Int32?
+  {
+    let file = open(path, (isExclusive ? O_RDWR : O_RDONLY) | O_CLOEXEC)
     guard file >= 0 else { throw StorageError("open \(path): \(SystemText.error(errno))") }
-    let code = flock(file, (purpose == .reading ? LOCK_SH : LOCK_EX) | LOCK_NB) == 0 ? 0 : errno
+    let code = flock(file, (isExclusive ? LOCK_EX : LOCK_SH) | LOCK_NB) == 0 ? 0 : errno
     var (locked, named) = (stat(), stat())
-    var isHeld =
+    let isHeld =
       code == 0 && fstat(file, &locked) == 0 && stat(path, &named) == 0
-      && locked.st_ino == named.st_ino
-    if isHeld, case .replacing(let wal) = purpose { isHeld = !hasLockedFile(wal) }
+      && locked.st_ino == named.st_ino && wal.map(hasLockedFile) != true
     if isHeld { return file }
     close(file)
     if code == 0 || code == EWOULDBLOCK { return nil }

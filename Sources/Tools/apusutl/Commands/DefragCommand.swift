@@ -62,7 +62,7 @@ enum DefragCommand {
       }
     case .etcd(let file):
       let lock = try CommandFailure.translating {
-        try EtcdStoreLock(file, for: .replacing(wal: layout.wal), timeout: timeout)
+        try EtcdStoreLock(file, isExclusive: true, wal: layout.wal, timeout: timeout)
       }
       defer { withExtendedLifetime(lock) {} }
       let before = location.byteCount

@@ -25,7 +25,7 @@ struct StorageMigration {
 
   func run() throws(CommandFailure) {
     let lock = try CommandFailure.translating {
-      try EtcdStoreLock(file, for: .replacing(wal: directory.wal), timeout: timeout)
+      try EtcdStoreLock(file, isExclusive: true, wal: directory.wal, timeout: timeout)
     }
     defer { withExtendedLifetime(lock) {} }
     let current = try currentVersion()

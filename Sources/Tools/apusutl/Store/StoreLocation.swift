@@ -42,8 +42,10 @@ enum StoreLocation: Equatable {
       return
     }
     try requireFile(member.etcdStore)
-    // While etcd runs, its file cannot be examined.
-    let lock = try etcds.lockOutEtcd(timeout: timeout)
+    // While etcd runs, its file cannot be examined. A lock on the WAL may also be that of Apus.
+    let lock = try CommandFailure.translating {
+      try EtcdStoreLock(member.etcdStore, isExclusive: false, wal: nil, timeout: timeout)
+    }
     defer { withExtendedLifetime(lock) {} }
     self = hasOurs && !Self.isEtcdsNewer(member) ? ours : etcds
   }
@@ -53,16 +55,16 @@ enum StoreLocation: Equatable {
     // Nil if the WAL is damaged, or is in a directory that the command does not know.
     let verdict = (try? StoppedMember(layout: member, timeout: noWait).examine())
       .flatMap { $0.problem == nil ? $0.isEtcds : nil }
-    guard verdict != false, let index = EtcdFiles(member).continuedIndex else {
+    guard verdict != false, let continued = EtcdFiles(member).continuation else {
       return verdict ?? false
     }
     // A failed start of etcd also writes to the file, which then still lags behind the store.
     do throws(BackendError) {
       let store = try open(member.store, timeout: noWait, isCopy: true)
-      return verdict ?? (index > store.progress.consistentIndex)
+      return verdict ?? (continued.index > store.progress.consistentIndex)
     } catch {
       if case .directoryInUse = error { return false }
-      return true
+      return verdict ?? continued.hasNewEntries
     }
   }
 
@@ -82,8 +84,10 @@ enum StoreLocation: Equatable {
   /// Waits for etcd to release its file, and keeps it out for as long as the result lives.
   func lockOutEtcd(timeout: Duration) throws(CommandFailure) -> EtcdStoreLock? {
     guard case .etcd(let file) = self else { return nil }
+    let member = MemberDirectory(Path.directory(of: Path.directory(of: Path.directory(of: file))))
+    let wal = member.etcdStore == file ? member.wal : nil
     return try CommandFailure.translating {
-      try EtcdStoreLock(file, for: .reading, timeout: timeout)
+      try EtcdStoreLock(file, isExclusive: false, wal: wal, timeout: timeout)
     }
   }
 
