@@ -153,14 +153,14 @@ def test_the_quota_is_hit_by_other_writes(kind):
                 if done.returncode != 0:
                     break
         else:
-            # To the brim with puts that just fit, so that sixty-four bytes are too many.
+            # Ever smaller puts fill the store almost to its quota.
             size = 1 << 20
             while size > 16:
                 if put(cluster, value="v" * size).returncode != 0:
                     cluster.ctl("alarm", "disarm", check=True)
                     size //= 2
-            done = None
-            for _ in range(40):
+            # The committed store grows by whole pages, and over a hundred leases may fit into those that are left.
+            for _ in range(1000):
                 done = cluster.ctl("lease", "grant", "600")
                 if done.returncode != 0:
                     break
