@@ -4,6 +4,7 @@ The comparison is with etcdutl 3.5. Where apusutl follows 3.7 instead (live keys
 of the store is told), the newer form is checked by itself.
 """
 
+import fcntl
 import json
 import shutil
 import signal
@@ -347,6 +348,28 @@ def test_a_running_etcd_is_left_alone_although_it_replaces_its_file():
         for words in (["defrag"], ["migrate", "--target-version", "3.6"], ["snapshot", "save", data / "saved"]):
             code, _, error = run(APUSUTL, *words, "--data-dir", data, "--timeout", "100ms")
             assert code == 1 and "is in use by another process" in error, (words, error)
+
+
+def test_an_etcd_with_its_wal_elsewhere_is_left_alone(tmp_path):
+    wal = tmp_path / "wal"
+    with Cluster(("etcd35",), flags=[f"--wal-dir={wal}"]) as cluster:
+        data = cluster.members[0].data
+        shutil.copy(data / "member/snap/db", data / "copy").replace(data / "member/snap/db")
+        for words in (["check"], ["snapshot", "save", tmp_path / "saved", "--data-dir"]):
+            code, _, error = run(APUSUTL, *words, data, "--wal-dir", wal, "--timeout", "100ms")
+            assert code == 1 and error.endswith(f"{wal} is in use by another process"), (words, error)
+
+
+def test_a_lock_on_a_replaced_database_does_not_count(tmp_path):
+    path, successor = tmp_path / "db", tmp_path / "successor"
+    with path.open("wb") as old, successor.open("wb") as new:
+        for file in (old, new):
+            fcntl.flock(file, fcntl.LOCK_EX)
+        with subprocess.Popen([APUSUTL, "hashkv", path, "--timeout", "2s"], stderr=subprocess.PIPE, text=True) as waiting:
+            time.sleep(0.5)
+            successor.replace(path)
+            old.close()
+            assert "is in use by another process" in waiting.communicate()[1]
 
 
 @pytest.mark.parametrize("damage", ["cut short", "page of zeros", "page of others"])

@@ -1,6 +1,7 @@
 """With --compatible-with, etcd and Apus take turns on one data directory."""
 
 import contextlib
+import fcntl
 import json
 import os
 import shutil
@@ -201,6 +202,38 @@ def test_offline_commands_do_not_answer_from_the_obsolete_store_while_etcd_runs(
             assert code == 1 and "member/snap/db is in use by another process" in error, (words, error)
 
 
+def test_etcd_is_kept_out_while_the_store_of_apus_is_read():
+    with compatible(["apus"]) as cluster:
+        (member,) = cluster.members
+        wait_until_open(member, "3.5")
+        for number in range(4):
+            put(member, str(number) * 100_000)
+        member.stop()
+        # The command stops halfway, because its output does not fit into the pipe.
+        with subprocess.Popen([APUSUTL, "dump", "store", member.data], stdout=subprocess.PIPE) as reading:
+            assert reading.stdout.read(1)
+            with database(member).open("r+b") as file, pytest.raises(BlockingIOError):
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            reading.communicate()
+        assert reading.returncode == 0
+
+
+def test_check_finds_damage_in_the_database_for_etcd():
+    with compatible(["apus"]) as cluster:
+        (member,) = cluster.members
+        wait_until_open(member, "3.5")
+        put(member, "key")
+        member.stop()
+        assert run(APUSUTL, "check", member.data)[0] == 0
+        os.truncate(database(member), 8192)
+        code, printed, error = run(APUSUTL, "check", member.data)
+        assert code == 1 and "Start the member with Apus" in printed and error.endswith("member/snap/db is damaged")
+        member.start().wait_ready(PATIENCE)
+        wait_until_open(member, "3.5")
+        swap(member, "etcd35")
+        assert cluster.ctl("get", "key", "--print-value-only", check=True).stdout == "value\n"
+
+
 @pytest.mark.parametrize("event", ["moved", "damaged"])
 def test_offline_commands_choose_the_newer_database_of_etcd_without_the_wal(event, tmp_path):
     with compatible(["apus"]) as cluster:
@@ -230,7 +263,7 @@ def test_offline_commands_do_not_choose_a_database_that_was_only_opened(tmp_path
         with failing_exports(member):
             put(member, "only-in-the-store")
             assert run(ETCDUTL, "defrag", "--data-dir", member.data)[0] == 0
-            assert "in use by process" in run(APUSUTL, "dump", "store", member.data, "--timeout", "100ms")[2]
+            assert "member/wal is in use by another process" in run(APUSUTL, "dump", "store", member.data, "--timeout", "100ms")[2]
             member.stop()
         shutil.move(member.data / "member/wal", tmp_path)
         assert "only-in-the-store" in run(APUSUTL, "dump", "store", member.data)[1]

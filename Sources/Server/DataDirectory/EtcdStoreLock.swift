@@ -17,29 +17,32 @@ public final class EtcdStoreLock {
     throws(StorageError)
   {
     let deadline = ContinuousClock.now + (timeout ?? .zero)
-    var file = try Self.tryLock(path, isExclusive: isExclusive, wal: wal)
-    while file == nil, timeout == .zero || ContinuousClock.now < deadline {
+    while true {
+      let file = try Self.tryLock(path, isExclusive: isExclusive)
+      if let file, wal.map(Self.hasLockedFile) != true {
+        descriptor = file
+        return
+      }
+      if let file { close(file) }
+      guard timeout == .zero || ContinuousClock.now < deadline else {
+        throw StorageError("\(file == nil ? path : wal ?? path) is in use by another process")
+      }
       blockThread(for: Self.retryInterval)
-      file = try Self.tryLock(path, isExclusive: isExclusive, wal: wal)
     }
-    guard let file else { throw StorageError("\(path) is in use by another process") }
-    descriptor = file
   }
 
   deinit { close(descriptor) }
 
   /// Each attempt opens the path again, because etcd replaces the file when it defragments it or
   /// receives a snapshot. A lock on the replaced file would not keep etcd out.
-  private static func tryLock(_ path: String, isExclusive: Bool, wal: String?) throws(StorageError)
-    -> Int32?
-  {
+  private static func tryLock(_ path: String, isExclusive: Bool) throws(StorageError) -> Int32? {
     let file = open(path, (isExclusive ? O_RDWR : O_RDONLY) | O_CLOEXEC)
     guard file >= 0 else { throw StorageError("open \(path): \(SystemText.error(errno))") }
     let code = flock(file, (isExclusive ? LOCK_EX : LOCK_SH) | LOCK_NB) == 0 ? 0 : errno
     var (locked, named) = (stat(), stat())
     let isHeld =
       code == 0 && fstat(file, &locked) == 0 && stat(path, &named) == 0
-      && locked.st_ino == named.st_ino && wal.map(hasLockedFile) != true
+      && locked.st_ino == named.st_ino
     if isHeld { return file }
     close(file)
     if code == 0 || code == EWOULDBLOCK { return nil }

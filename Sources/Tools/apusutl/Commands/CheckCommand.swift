@@ -1,5 +1,6 @@
 // check
 
+import ApusBase
 import ApusCommandKit
 import ApusConfiguration
 import ApusDataDirectory
@@ -23,11 +24,10 @@ enum CheckCommand {
     let directory = MemberDirectory(
       call.positionals[0], walDirectory: wal.isEmpty ? nil : wal)
     let timeout = call.flags.duration("timeout")
-    let location = try StoreLocation(of: directory, timeout: timeout)
-    // Files that change while they are read would look damaged.
-    let lock = try location.lockOutEtcd(timeout: timeout)
-    defer { withExtendedLifetime(lock) {} }
-    let store = try checkStore(location, call)
+    let chosen = try ChosenStore.of(directory, timeout: timeout)
+    defer { withExtendedLifetime(chosen) {} }
+    let location = chosen.location
+    let store = try checkStore(location, named: "store", call)
     let log = checkLog(directory, call)
     guard store.damage == nil, log.damage == nil else {
       for line in advice(store, at: location, log, directory) { call.console.print(line) }
@@ -37,11 +37,26 @@ enum CheckCommand {
     if let problem = try member.examine().problem {
       throw CommandFailure(CommandFailure.Code.error, problem)
     }
+    if case .apus = location { try checkExport(of: directory, call) }
     call.console.print("\(directory.path) is whole")
   }
 
+  /// Apus does not read the database that it keeps for etcd, so nothing else finds damage in it.
+  private static func checkExport(
+    of directory: MemberDirectory, _ call: Invocation
+  ) throws(CommandFailure) {
+    let file = directory.etcdStore
+    guard EtcdFiles(directory).areMaintained, Path.exists(file),
+      try checkStore(.etcd(file), named: "etcd's database", call).damage != nil
+    else { return }
+    call.console.print(
+      "The store and the WAL are whole, but etcd must not start on this directory. Start the "
+        + "member with Apus, which writes etcd's database again.")
+    throw CommandFailure(CommandFailure.Code.error, "\(file) is damaged")
+  }
+
   private static func checkStore(
-    _ location: StoreLocation, _ call: Invocation
+    _ location: StoreLocation, named name: String, _ call: Invocation
   ) throws(CommandFailure) -> StoreCheck {
     let path = location.path
     let bar = ProgressBar("reading \(path)", total: location.byteCount)
@@ -49,9 +64,9 @@ enum CheckCommand {
       location, timeout: call.flags.duration("timeout"), progress: bar.advance)
     bar.clear()
     call.console.print(
-      store.damage.map { "store \(path): DAMAGED: \($0)" }
-        ?? "store \(path): \(store.recordCount) records, revision \(store.revision), up to entry "
-        + "\(store.index)")
+      store.damage.map { "\(name) \(path): DAMAGED: \($0)" }
+        ?? "\(name) \(path): \(store.recordCount) records, revision \(store.revision), up to "
+        + "entry \(store.index)")
     return store
   }
 

@@ -41,7 +41,9 @@ enum DefragCommand {
   private static func defragment(
     _ layout: MemberDirectory, timeout: Duration
   ) throws(CommandFailure) -> (Int, Int) {
-    let location = try StoreLocation(of: layout, timeout: timeout)
+    let chosen = try ChosenStore.of(layout, timeout: timeout)
+    defer { withExtendedLifetime(chosen) {} }
+    let location = chosen.location
     switch location {
     case .apus(let directory):
       return try CommandFailure.translating {
@@ -61,10 +63,7 @@ enum DefragCommand {
         return (before, backend.sizeBytes)
       }
     case .etcd(let file):
-      let lock = try CommandFailure.translating {
-        try EtcdStoreLock(file, isExclusive: true, wal: layout.wal, timeout: timeout)
-      }
-      defer { withExtendedLifetime(lock) {} }
+      try chosen.lockExclusively(timeout: timeout)
       let before = location.byteCount
       try rewriteEtcdStore(file, title: "defragmenting")
       return (before, location.byteCount)

@@ -74,9 +74,9 @@ enum DumpCommand {
     }
     var output = LineOutput(call.console)
     let timeout = call.flags.duration("timeout")
-    let location = try StoreLocation(call.positionals[0], timeout: timeout)
-    let lock = try location.lockOutEtcd(timeout: timeout)
-    defer { withExtendedLifetime(lock) {} }
+    let chosen = try ChosenStore.at(call.positionals[0], timeout: timeout)
+    defer { withExtendedLifetime(chosen) {} }
+    let location = chosen.location
     var losses = 0
     func print(
       _ table: BackendBucket, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer

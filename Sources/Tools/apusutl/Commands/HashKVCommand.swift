@@ -40,9 +40,9 @@ enum HashKVCommand {
       exit(CommandFailure.Code.error)
     }
     let timeout = call.flags.duration("timeout")
-    let location = try StoreLocation(call.positionals[0], timeout: timeout)
-    let lock = try location.lockOutEtcd(timeout: timeout)
-    defer { withExtendedLifetime(lock) {} }
+    let chosen = try ChosenStore.at(call.positionals[0], timeout: timeout)
+    defer { withExtendedLifetime(chosen) {} }
+    let location = chosen.location
     do {
       switch location {
       case .apus(let directory):

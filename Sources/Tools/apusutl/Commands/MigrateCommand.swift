@@ -32,7 +32,9 @@ enum MigrateCommand {
     let directory = MemberDirectory(call.flags.string("data-dir"))
     let log = ConsoleLog(console: call.console)
     let timeout = call.flags.duration("timeout")
-    switch try StoreLocation(of: directory, timeout: timeout) {
+    let chosen = try ChosenStore.of(directory, timeout: timeout)
+    defer { withExtendedLifetime(chosen) {} }
+    switch chosen.location {
     case .apus:
       guard target == .newest else {
         throw CommandFailure(
@@ -42,9 +44,10 @@ enum MigrateCommand {
       }
       log.info("storage version up-to-date", ("storage-version", target.description))
     case .etcd(let file):
+      try chosen.lockExclusively(timeout: timeout)
       let migration = StorageMigration(
         directory: directory, file: file, target: target, isForced: call.flags.bool("force"),
-        timeout: timeout, log: log)
+        log: log)
       try migration.run()
     }
   }

@@ -30,7 +30,9 @@ enum SalvageCommand {
     let layout = MemberDirectory(
       call.flags.string("data-dir"), walDirectory: call.flags.string("wal-dir"))
     let timeout = call.flags.duration("timeout")
-    guard case .apus(let store) = try StoreLocation(of: layout, timeout: timeout) else {
+    let chosen = try ChosenStore.of(layout, timeout: timeout)
+    defer { withExtendedLifetime(chosen) {} }
+    guard case .apus(let store) = chosen.location else {
       var message = "\(layout.path) holds a store of etcd, which salvage cannot read"
       if Backend.exists(directory: layout.store) {
         message +=

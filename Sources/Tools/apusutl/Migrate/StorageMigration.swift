@@ -3,7 +3,6 @@
 import ApusBase
 import ApusCommandKit
 import ApusConfiguration
-import ApusDataDirectory
 import ApusSnapshotCommands
 import ApusStorage
 import EtcdAPI
@@ -20,14 +19,9 @@ struct StorageMigration {
   let target: StorageVersion
   /// Writes the version whatever speaks against it.
   let isForced: Bool
-  let timeout: Duration
   let log: ConsoleLog
 
   func run() throws(CommandFailure) {
-    let lock = try CommandFailure.translating {
-      try EtcdStoreLock(file, isExclusive: true, wal: directory.wal, timeout: timeout)
-    }
-    defer { withExtendedLifetime(lock) {} }
     let current = try currentVersion()
     guard current != target else {
       return log.info("storage version up-to-date", ("storage-version", target.description))

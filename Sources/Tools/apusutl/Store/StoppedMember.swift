@@ -23,8 +23,8 @@ struct StoppedMember {
   func withStore(
     scratch: String, _ body: (DataDirectory, Backend) throws -> Void
   ) throws(CommandFailure) {
-    let lock = try StoreLocation(of: layout, timeout: timeout).lockOutEtcd(timeout: timeout)
-    defer { withExtendedLifetime(lock) {} }
+    let chosen = try ChosenStore.of(layout, timeout: timeout)
+    defer { withExtendedLifetime(chosen) {} }
     let directory = try examine()
     defer { try? Directory.removeAll(scratch) }
     try CommandFailure.translating {
