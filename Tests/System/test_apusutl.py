@@ -6,6 +6,7 @@ of the store is told), the newer form is checked by itself.
 
 import fcntl
 import json
+import os
 import shutil
 import signal
 import subprocess
@@ -358,6 +359,16 @@ def test_an_etcd_with_its_wal_elsewhere_is_left_alone(tmp_path):
         for words in (["check"], ["snapshot", "save", tmp_path / "saved", "--data-dir"]):
             code, _, error = run(APUSUTL, *words, data, "--wal-dir", wal, "--timeout", "100ms")
             assert code == 1 and error.endswith(f"{wal} is in use by another process"), (words, error)
+
+
+def test_the_advice_of_check_keeps_the_wal_directory(tmp_path):
+    wal = tmp_path / "wal"
+    with Cluster(("apus",), flags=[f"--wal-dir={wal}"]) as cluster:
+        (member,) = cluster.members
+        member.stop()
+        os.truncate(member.store_tree, 8192)
+        printed = run(APUSUTL, "check", member.data, "--wal-dir", wal)[1]
+        assert f'"salvage FILE --data-dir {member.data} --wal-dir {wal}"' in printed
 
 
 def test_a_lock_on_a_replaced_database_does_not_count(tmp_path):

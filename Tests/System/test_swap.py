@@ -218,20 +218,62 @@ def test_etcd_is_kept_out_while_the_store_of_apus_is_read():
         assert reading.returncode == 0
 
 
-def test_check_finds_damage_in_the_database_for_etcd():
+@contextlib.contextmanager
+def stopped_with_a_key_after_the_export():
     with compatible(["apus"]) as cluster:
         (member,) = cluster.members
         wait_until_open(member, "3.5")
-        put(member, "key")
-        member.stop()
-        assert run(APUSUTL, "check", member.data)[0] == 0
-        os.truncate(database(member), 8192)
+        with failing_exports(member):
+            put(member, "after-the-export")
+            member.stop()
+        yield member
+
+
+def assert_serves_that_key(member):
+    assert member.cluster.ctl("get", "after-the-export", "--print-value-only", check=True).stdout == "value\n"
+
+
+@pytest.mark.parametrize("event", ["cut short", "cut short and unrecorded", "deleted"])
+def test_check_says_when_etcd_cannot_start(event):
+    with stopped_with_a_key_after_the_export() as member:
+        code, printed, _ = run(APUSUTL, "check", member.data)
+        assert code == 0 and "etcd must not start" not in printed
+        if event == "deleted":
+            database(member).unlink()
+        else:
+            os.truncate(database(member), 8192)
+        if event == "cut short and unrecorded":
+            (member.data / "member/store/etcd-db.json").unlink()
         code, printed, error = run(APUSUTL, "check", member.data)
-        assert code == 1 and "Start the member with Apus" in printed and error.endswith("member/snap/db is damaged")
+        assert "etcd must not start" in printed
+        assert (code, error) == ((0, "") if event == "deleted" else (1, f"Error: {database(member)} is damaged"))
         member.start().wait_ready(PATIENCE)
         wait_until_open(member, "3.5")
         swap(member, "etcd35")
-        assert cluster.ctl("get", "key", "--print-value-only", check=True).stdout == "value\n"
+        assert_serves_that_key(member)
+
+
+def test_check_advises_the_export_if_the_store_is_damaged(tmp_path):
+    with stopped_with_a_key_after_the_export() as member:
+        store = member.data / "member/store"
+        os.truncate(store / "store.lmdb", 8192)
+        code, printed, _ = run(APUSUTL, "check", member.data)
+        assert code == 1 and f"Move {store} out of the data directory" in printed
+        shutil.move(store, tmp_path)
+        member.start().wait_ready(PATIENCE)
+        assert_serves_that_key(member)
+
+
+def test_a_damaged_meta_page_is_not_taken_for_a_run_of_etcd():
+    with stopped_with_a_key_after_the_export() as member:
+        with database(member).open("r+b") as file:
+            # This is the checksum of the newer meta page.
+            file.seek(4096 + 72)
+            file.write(bytes(8))
+        assert "after-the-export" in run(APUSUTL, "dump", "store", member.data)[1]
+        with member.store_tree.open("rb") as tree:
+            member.start().wait_ready(PATIENCE)
+            assert os.path.samestat(os.fstat(tree.fileno()), member.store_tree.stat()), "the store was replaced"
 
 
 @pytest.mark.parametrize("event", ["moved", "damaged"])

@@ -31,7 +31,9 @@ public struct EtcdFiles: Sendable {
 
     init(_ path: String) throws(BackendError) {
       let reader = try BoltReader(path: path)
-      (transaction, bytes) = (reader.transaction, reader.contentBytes)
+      // If an export's newer meta page is damaged, the older one must not pass for a commit of etcd.
+      transaction = max(reader.transaction, BoltLayout.transaction)
+      bytes = reader.contentBytes
       for (name, bucket) in try reader.buckets(in: reader.root)
       where name == BackendBucket.meta.nameBytes {
         try reader.scan(bucket) { key, value in

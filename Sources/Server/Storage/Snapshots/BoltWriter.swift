@@ -64,6 +64,9 @@ public struct BoltWriter {
 
 /// Where things are in a bbolt file: what its metas say.
 public struct BoltLayout: Equatable, Sendable {
+  /// The number of the newer meta page's commit. The other page describes the same contents.
+  public static let transaction: UInt64 = 3
+
   let rootPage: UInt64
   let pageCount: UInt64
 
@@ -88,7 +91,7 @@ public struct BoltLayout: Equatable, Sendable {
     page.appendLittleEndian(UInt64(0))
     page.appendLittleEndian(BoltFormat.noFreelist)
     page.appendLittleEndian(pageCount)
-    page.appendLittleEndian(2 + id)
+    page.appendLittleEndian(Self.transaction - 1 + id)
     let checksum = page.withBuffer {
       BoltFormat.fnv1a64(UnsafeRawBufferPointer(rebasing: $0[start...]))
     }

@@ -29,30 +29,32 @@ enum CheckCommand {
     let location = chosen.location
     let store = try checkStore(location, named: "store", call)
     let log = checkLog(directory, call)
+    // Apus does not read the database that it keeps for etcd, so nothing else finds damage in it.
+    let hasExport = location == .apus(directory.store) && Path.exists(directory.etcdStore)
+    let export =
+      hasExport ? try checkStore(.etcd(directory.etcdStore), named: "etcd's database", call) : nil
+    let files = EtcdFiles(directory)
+    let canRollBack = export.map { $0.damage == nil && !files.hasOtherDatabase } ?? false
     guard store.damage == nil, log.damage == nil else {
-      for line in advice(store, at: location, log, directory) { call.console.print(line) }
+      let lines = advice(store, at: location, log, directory, hasWholeExport: canRollBack)
+      for line in lines { call.console.print(line) }
       throw CommandFailure(CommandFailure.Code.error, "\(directory.path) is damaged")
     }
     let member = StoppedMember(layout: directory, timeout: timeout)
     if let problem = try member.examine().problem {
       throw CommandFailure(CommandFailure.Code.error, problem)
     }
-    if case .apus = location { try checkExport(of: directory, call) }
+    if location == .apus(directory.store), files.areMaintained || export?.damage != nil,
+      !canRollBack
+    {
+      call.console.print(
+        "The store and the WAL are whole, but etcd must not start on this directory. Start the "
+          + "member with Apus and --compatible-with, which writes etcd's database again.")
+    }
+    guard export?.damage == nil else {
+      throw CommandFailure(CommandFailure.Code.error, "\(directory.etcdStore) is damaged")
+    }
     call.console.print("\(directory.path) is whole")
-  }
-
-  /// Apus does not read the database that it keeps for etcd, so nothing else finds damage in it.
-  private static func checkExport(
-    of directory: MemberDirectory, _ call: Invocation
-  ) throws(CommandFailure) {
-    let file = directory.etcdStore
-    guard EtcdFiles(directory).areMaintained, Path.exists(file),
-      try checkStore(.etcd(file), named: "etcd's database", call).damage != nil
-    else { return }
-    call.console.print(
-      "The store and the WAL are whole, but etcd must not start on this directory. Start the "
-        + "member with Apus, which writes etcd's database again.")
-    throw CommandFailure(CommandFailure.Code.error, "\(file) is damaged")
   }
 
   private static func checkStore(
@@ -89,8 +91,10 @@ enum CheckCommand {
 
   /// What can be saved, and how.
   private static func advice(
-    _ store: StoreCheck, at location: StoreLocation, _ log: LogCheck, _ directory: MemberDirectory
+    _ store: StoreCheck, at location: StoreLocation, _ log: LogCheck, _ directory: MemberDirectory,
+    hasWholeExport: Bool
   ) -> [String] {
+    let walFlag = directory.walDirectory.map { " --wal-dir \($0)" } ?? ""
     var lines = [
       "If other members are intact: move this data directory aside and replace the member (member "
         + "remove, member add)."
@@ -104,15 +108,20 @@ enum CheckCommand {
     } else if store.damage == nil {
       lines.append(
         "If not: all up to entry \(store.index) (revision \(store.revision)) can be saved with "
-          + "\"snapshot save FILE --data-dir \(directory.path)\" and \"snapshot restore FILE\".")
+          + "\"snapshot save FILE --data-dir \(directory.path)\(walFlag)\" and "
+          + "\"snapshot restore FILE\".")
+    } else if hasWholeExport, log.damage == nil {
+      lines.append(
+        "If not: etcd's database and the WAL hold every write. Move \(directory.store) out of the "
+          + "data directory and keep it. At its next start, the member imports that database.")
     } else {
       var line =
         "If not: restore a backup, or save what is readable with "
-        + "\"salvage FILE --data-dir \(directory.path)\"."
+        + "\"salvage FILE --data-dir \(directory.path)\(walFlag)\"."
       if log.damage == nil, let first = log.entries?.lowerBound {
         line +=
-          " The log is whole: \"dump log \(directory.path)\" prints what was written, from entry "
-          + "\(first) on."
+          " The log is whole: \"dump log \(directory.path)\(walFlag)\" prints what was written, "
+          + "from entry \(first) on."
       }
       lines.append(line)
     }

@@ -7,8 +7,11 @@ import ApusStorage
 import RaftActor
 import StoreActor
 
-/// The store that a command works on. etcd cannot open its database while this object lives, so it
-/// can neither change that file nor supersede the store of Apus.
+/// The store that a command works on.
+///
+/// While this object lives, etcd waits before it opens the database of the named data directory, so
+/// it can neither change that file nor supersede the store of Apus. It waits on the file that it has
+/// found, even if the command replaces it (`Open` in bbolt's db.go).
 ///
 /// A timeout of zero waits without limit.
 final class ChosenStore {
