@@ -369,6 +369,7 @@ def test_the_advice_of_check_keeps_the_wal_directory(tmp_path):
         os.truncate(member.store_tree, 8192)
         printed = run(APUSUTL, "check", member.data, "--wal-dir", wal)[1]
         assert f'"salvage FILE --data-dir {member.data} --wal-dir {wal}"' in printed
+        assert f"move this data directory and {wal} aside" in printed
 
 
 def test_a_lock_on_a_replaced_database_does_not_count(tmp_path):

@@ -229,10 +229,6 @@ def stopped_with_a_key_after_the_export():
         yield member
 
 
-def assert_serves_that_key(member):
-    assert member.cluster.ctl("get", "after-the-export", "--print-value-only", check=True).stdout == "value\n"
-
-
 @pytest.mark.parametrize("event", ["cut short", "cut short and unrecorded", "deleted"])
 def test_check_says_when_etcd_cannot_start(event):
     with stopped_with_a_key_after_the_export() as member:
@@ -246,22 +242,11 @@ def test_check_says_when_etcd_cannot_start(event):
             (member.data / "member/store/etcd-db.json").unlink()
         code, printed, error = run(APUSUTL, "check", member.data)
         assert "etcd must not start" in printed
-        assert (code, error) == ((0, "") if event == "deleted" else (1, f"Error: {database(member)} is damaged"))
+        assert (code, error) == ((1, f"Error: {database(member)} is damaged") if event == "cut short" else (0, ""))
         member.start().wait_ready(PATIENCE)
         wait_until_open(member, "3.5")
         swap(member, "etcd35")
-        assert_serves_that_key(member)
-
-
-def test_check_advises_the_export_if_the_store_is_damaged(tmp_path):
-    with stopped_with_a_key_after_the_export() as member:
-        store = member.data / "member/store"
-        os.truncate(store / "store.lmdb", 8192)
-        code, printed, _ = run(APUSUTL, "check", member.data)
-        assert code == 1 and f"Move {store} out of the data directory" in printed
-        shutil.move(store, tmp_path)
-        member.start().wait_ready(PATIENCE)
-        assert_serves_that_key(member)
+        assert member.cluster.ctl("get", "after-the-export", "--print-value-only", check=True).stdout == "value\n"
 
 
 def test_a_damaged_meta_page_is_not_taken_for_a_run_of_etcd():

@@ -29,32 +29,35 @@ enum CheckCommand {
     let location = chosen.location
     let store = try checkStore(location, named: "store", call)
     let log = checkLog(directory, call)
-    // Apus does not read the database that it keeps for etcd, so nothing else finds damage in it.
-    let hasExport = location == .apus(directory.store) && Path.exists(directory.etcdStore)
-    let export =
-      hasExport ? try checkStore(.etcd(directory.etcdStore), named: "etcd's database", call) : nil
-    let files = EtcdFiles(directory)
-    let canRollBack = export.map { $0.damage == nil && !files.hasOtherDatabase } ?? false
     guard store.damage == nil, log.damage == nil else {
-      let lines = advice(store, at: location, log, directory, hasWholeExport: canRollBack)
-      for line in lines { call.console.print(line) }
+      for line in advice(store, at: location, log, directory) { call.console.print(line) }
       throw CommandFailure(CommandFailure.Code.error, "\(directory.path) is damaged")
     }
     let member = StoppedMember(layout: directory, timeout: timeout)
     if let problem = try member.examine().problem {
       throw CommandFailure(CommandFailure.Code.error, problem)
     }
-    if location == .apus(directory.store), files.areMaintained || export?.damage != nil,
-      !canRollBack
-    {
-      call.console.print(
-        "The store and the WAL are whole, but etcd must not start on this directory. Start the "
-          + "member with Apus and --compatible-with, which writes etcd's database again.")
-    }
-    guard export?.damage == nil else {
-      throw CommandFailure(CommandFailure.Code.error, "\(directory.etcdStore) is damaged")
-    }
+    if case .apus = location { try checkExport(of: directory, call) }
     call.console.print("\(directory.path) is whole")
+  }
+
+  /// Apus does not read the database that it keeps for etcd, so nothing else finds damage in it.
+  ///
+  /// - Throws: only for damage in a file that the member maintains, because any other is a leftover.
+  private static func checkExport(
+    of directory: MemberDirectory, _ call: Invocation
+  ) throws(CommandFailure) {
+    let (file, files) = (directory.etcdStore, EtcdFiles(directory))
+    let exists = Path.exists(file)
+    let isDamaged =
+      exists ? try checkStore(.etcd(file), named: "etcd's database", call).damage != nil : false
+    guard isDamaged || files.areMaintained && (!exists || files.hasOtherDatabase) else { return }
+    call.console.print(
+      "The store and the WAL are whole, but etcd must not start on this directory. To return to "
+        + "etcd, first start Apus with --compatible-with, which writes etcd's database again.")
+    if isDamaged, files.areMaintained {
+      throw CommandFailure(CommandFailure.Code.error, "\(file) is damaged")
+    }
   }
 
   private static func checkStore(
@@ -91,13 +94,13 @@ enum CheckCommand {
 
   /// What can be saved, and how.
   private static func advice(
-    _ store: StoreCheck, at location: StoreLocation, _ log: LogCheck, _ directory: MemberDirectory,
-    hasWholeExport: Bool
+    _ store: StoreCheck, at location: StoreLocation, _ log: LogCheck, _ directory: MemberDirectory
   ) -> [String] {
     let walFlag = directory.walDirectory.map { " --wal-dir \($0)" } ?? ""
+    let folders = "this data directory" + (directory.walDirectory.map { " and \($0)" } ?? "")
     var lines = [
-      "If other members are intact: move this data directory aside and replace the member (member "
-        + "remove, member add)."
+      "If other members are intact: move \(folders) aside and replace the member (member remove, "
+        + "member add)."
     ]
     if case .etcd(let file) = location {
       lines.append(
@@ -110,10 +113,6 @@ enum CheckCommand {
         "If not: all up to entry \(store.index) (revision \(store.revision)) can be saved with "
           + "\"snapshot save FILE --data-dir \(directory.path)\(walFlag)\" and "
           + "\"snapshot restore FILE\".")
-    } else if hasWholeExport, log.damage == nil {
-      lines.append(
-        "If not: etcd's database and the WAL hold every write. Move \(directory.store) out of the "
-          + "data directory and keep it. At its next start, the member imports that database.")
     } else {
       var line =
         "If not: restore a backup, or save what is readable with "
