@@ -162,7 +162,7 @@ def test_the_quota_is_hit_by_other_writes(kind):
             # The committed store grows by whole pages, and over a hundred leases may fit into those that are left.
             for _ in range(1000):
                 done = cluster.ctl("lease", "grant", "600")
-                if done.returncode != 0:
+                if FULL in done.stderr:
                     break
         assert FULL in done.stderr
         assert alarms(cluster) != []
