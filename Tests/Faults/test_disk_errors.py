@@ -23,7 +23,9 @@ def test_a_store_without_room_waits_for_it(call, code):
         member, = cluster.members
         cluster.ctl("put", "before", VALUE, check=True)
         member.disk((call, "store.lmdb", "errno", code, -1))
-        cluster.ctl("put", "during", VALUE, check=True)
+        # If the commit of the first put fails already, its alarm may refuse this one.
+        during = cluster.ctl("put", "during", VALUE)
+        assert during.returncode == 0 or "space exceeded" in during.stderr, during.stderr
         assert until(lambda: "NOSPACE" in cluster.ctl("alarm", "list").stdout, 10)
         assert "space exceeded" in cluster.ctl("put", "refused", VALUE).stderr
         assert member.running, member.log_text()[-1000:]
@@ -32,7 +34,7 @@ def test_a_store_without_room_waits_for_it(call, code):
         member.kill()
         member.start()
         member.wait_ready()
-        assert keys(cluster) == {"before", "during", "after"}
+        assert keys(cluster) == {"before", "after"} | ({"during"} if during.returncode == 0 else set())
 
 
 @pytest.mark.parametrize("code", NO_ROOM, ids=name)

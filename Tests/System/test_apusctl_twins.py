@@ -61,7 +61,7 @@ CHANGING = [
     # Members stand in the order of their ids.
     (r'(?<=ETCD_INITIAL_CLUSTER=")[^"]+', lambda found: ",".join(sorted(found[0].split(",")))),
     # What is left of a lease of 100 s: a second may end between the two answers.
-    (r'(remaining\(|"ttl":|"TTL" : )9\d\b', r"\1LEFT"),
+    (r'(remaining\(|"ttl":|"TTL" : )9\d(?!\d)', r"\1LEFT"),
     # Ids are of different length in protobuf, and so is what they are in.
     (r"(?s)[\n\x12].(?=\x08<(cluster|member)>)", ""),
 ]
