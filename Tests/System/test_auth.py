@@ -2,6 +2,8 @@
 
 import contextlib
 import json
+import os
+import pathlib
 import re
 import socket
 import subprocess
@@ -143,6 +145,15 @@ def test_logins_do_not_hold_up_writes():
         assert not failures
         # A hash takes some 50 ms; a hundred of them on the loop would be 5 s.
         assert max(slow) < 2 and puts > 20, (max(slow), puts)
+
+
+def test_logins_do_not_yield_to_other_work_on_the_host():
+    with Cluster(("apus",)) as cluster:
+        enable(cluster)
+        login(cluster.endpoints[0])
+        pid = cluster.members[0].process.pid
+        threads = [int(path.parent.name) for path in pathlib.Path(f"/proc/{pid}/task").glob("*/comm") if "login" in path.read_text()]
+        assert {os.getpriority(os.PRIO_PROCESS, thread) for thread in threads} == {os.getpriority(os.PRIO_PROCESS, pid)}
 
 
 def test_signed_tokens(tmp_path):

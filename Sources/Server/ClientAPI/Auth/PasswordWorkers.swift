@@ -1,7 +1,6 @@
 public import ApusActors
 public import ApusBase
 public import EtcdAPI
-import Glibc
 import StoreActor
 
 /// What takes too long for the loop.
@@ -61,13 +60,11 @@ struct PasswordQueue<Job> {
   mutating func finished(worker: Int) { idle.append(worker) }
 }
 
-/// Who hashes passwords and signs tokens: threads that do one job at a time, with half the weight of the
-/// member's others. Much less, and whatever else is busy on the host keeps users from logging in.
+/// The threads that hash passwords and sign tokens, one job at a time each. They keep the normal
+/// priority, because on a busy host a lower one makes logins time out that succeed on etcd.
 public struct PasswordWorkers: Sendable {
   /// Jobs that may wait for a worker; what comes beyond is refused.
   static let queueLimit = 2000
-  /// `sched_prio_to_weight` of Linux has 526 for it, where 0 has 1024.
-  private static let niceness: Int32 = 3
 
   private let executors: [any ActorExecutor]
 
@@ -81,10 +78,7 @@ public struct PasswordWorkers: Sendable {
   public init(count: Int = defaultCount) throws(SystemCallError) {
     var threads: [ThreadExecutor] = []
     for number in 0..<count {
-      let thread = try ThreadExecutor(name: "apus-login-\(number)")
-      // On Linux this is the thread's own.
-      thread.execute { setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, Self.niceness) }
-      threads.append(thread)
+      threads.append(try ThreadExecutor(name: "apus-login-\(number)"))
     }
     executors = threads
   }
