@@ -3,7 +3,6 @@
 import contextlib
 import json
 import os
-import pathlib
 import re
 import socket
 import subprocess
@@ -14,6 +13,7 @@ import urllib.request
 
 import pytest
 from harness import BUILD, Cluster, free_ports
+from load import thread_seconds
 from users import ROOT, check_rights, enable, login, put
 
 
@@ -152,7 +152,7 @@ def test_logins_do_not_yield_to_other_work_on_the_host():
         enable(cluster)
         login(cluster.endpoints[0])
         pid = cluster.members[0].process.pid
-        threads = [int(path.parent.name) for path in pathlib.Path(f"/proc/{pid}/task").glob("*/comm") if "login" in path.read_text()]
+        threads = [int(thread) for name, thread in thread_seconds(cluster) if "login" in name]
         assert {os.getpriority(os.PRIO_PROCESS, thread) for thread in threads} == {os.getpriority(os.PRIO_PROCESS, pid)}
 
 
