@@ -42,6 +42,17 @@ extension Release {
   public var imitated: Release { Release(major, minor, Self.imitatedPatch) }
   public var isImitated: Bool { patch == Self.imitatedPatch }
 
+  /// How a cluster that is held at this version records its oldest etcd, which follows its own rules
+  /// even if it is newer: 3.5.7001 stands for 3.7.1. Earlier releases of Apus treat that like ``imitated``.
+  public func recording(_ etcd: Release) -> Release {
+    guard etcd.minor > minor else { return etcd }
+    return Release(major, minor, min(etcd.minor, 999) * 1000 + min(etcd.patch, 998))
+  }
+
+  public var newerMember: Release? {
+    patch > Self.imitatedPatch ? Release(major, patch / 1000, patch % 1000) : nil
+  }
+
   /// The form that cluster and storage versions have: `3.5.0`.
   public var withoutPatch: Release { Release(major, minor) }
 

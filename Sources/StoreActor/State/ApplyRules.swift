@@ -73,7 +73,9 @@ extension Membership {
     }
     // The recorded release may predate an upgrade, so it counts only if it matches the cluster
     // version.
-    if let oldestRelease, oldestRelease.minor == cluster.minor { return ApplyRules(oldestRelease) }
+    if let oldestRelease, oldestRelease.minor == cluster.minor {
+      return ApplyRules(oldestRelease.newerMember ?? oldestRelease)
+    }
     return cluster < Release(3, 7) ? ApplyRules(cluster) : .complete
   }
 }

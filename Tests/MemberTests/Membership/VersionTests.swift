@@ -52,6 +52,22 @@ import Testing
     #expect(cluster("3.5.0").oldestReleaseToRecord(among: [.own, .own]) == nil)
   }
 
+  @Test(arguments: [Release(3, 6, 6), .own]) func theRulesFollowANewerEtcd(_ etcd: Release) {
+    let ours = Release(3, 5).imitated
+    let (before, after) = (
+      cluster("3.5.0", oldest: ours), cluster("3.5.0", oldest: ours.recording(etcd))
+    )
+    #expect(before.applyRules.forgetsRightsUnderAlarm && !after.applyRules.forgetsRightsUnderAlarm)
+    #expect(
+      before.oldestReleaseToRecord(among: [ours, etcd], hasEtcd: true) == after.oldestRelease)
+    #expect(after.oldestReleaseToRecord(among: [ours, Release(3, 5, 9)]) == Release(3, 5, 9))
+    #expect(ApplyRules(ours.recording(etcd)) == before.applyRules, "as release 0.4.0 reads it")
+    #expect(before.oldestReleaseToRecord(among: [ours, .own]) == nil)
+    #expect(after.oldestReleaseToRecord(among: [ours, etcd]) == nil)
+    #expect(after.oldestReleaseToRecord(among: [ours]) == nil)
+    #expect(after.oldestReleaseToRecord(among: [ours, ours]) == ours)
+  }
+
   @Test func aDowngradeEndsWhenEverybodyIsOfTheOlderRelease() {
     let job = DowngradeInfo(isEnabled: true, targetVersion: "3.7.0")
     #expect(Release(3, 7).isEnd(of: job, for: [Release(3, 7, 1), Release(3, 7, 0)]))

@@ -27,16 +27,24 @@ extension Membership {
   /// The release to record as ``oldestRelease``, or nil if the record is to stay as it is.
   ///
   /// - Parameter versions: what the members have reported. Some may be unreachable.
-  func oldestReleaseToRecord(among versions: [Release]) -> Release? {
+  /// - Parameter hasEtcd: whether one of them is known to run etcd.
+  func oldestReleaseToRecord(among versions: [Release], hasEtcd: Bool = false) -> Release? {
     let isComplete = versions.count == members.count
-    guard isComplete || oldestRelease == nil else { return nil }
-    let etcd = versions.filter { !$0.isImitated && $0 != .own }.min()
-    if let cluster = decidedVersion, versions.contains(cluster.imitated),
-      etcd?.minor != cluster.minor
-    {
-      // The release that has left the cluster is the one that a rollback brings back.
-      return isComplete && oldestRelease?.minor != cluster.minor ? cluster.imitated : nil
+    let real = versions.filter { !$0.isImitated }
+    let etcd = real.filter { $0 != .own }.min()
+    guard let cluster = decidedVersion, versions.contains(cluster.imitated) else {
+      guard isComplete || oldestRelease == nil else { return nil }
+      return etcd.flatMap { $0 < .own && $0 != oldestRelease ? $0 : nil }
     }
-    return etcd.flatMap { $0 < .own && $0 != oldestRelease ? $0 : nil }
+    if let seen = (etcd ?? (hasEtcd ? real.first : nil)).map(cluster.recording) {
+      // An unreachable member may be an older etcd.
+      let isOldest = oldestRelease.map { $0.isImitated || seen < $0 } ?? (seen.newerMember == nil)
+      return (isComplete || isOldest) && seen != oldestRelease ? seen : nil
+    }
+    // The release that has left the cluster is the one that a rollback brings back, unless it is newer.
+    // A member that has not examined its peers yet does not undo what another one has recorded.
+    let hasNewerLeft = oldestRelease?.newerMember.map { !real.contains($0) } ?? false
+    return isComplete && (hasNewerLeft || oldestRelease?.minor != cluster.minor)
+      ? cluster.imitated : nil
   }
 }

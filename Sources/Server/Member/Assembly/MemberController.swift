@@ -149,7 +149,8 @@ actor MemberController: InboxActor {
   /// member's published attributes, a request that etcd understands.
   private func tellOldestRelease() {
     guard isPublished, !isTellingRelease, isEveryoneAsked,
-      let oldest = membership.oldestReleaseToRecord(among: Array(versions.values))
+      let oldest = membership.oldestReleaseToRecord(
+        among: Array(versions.values), hasEtcd: peerGuard.assumeIsolated({ $0.hasEtcdPeer }))
     else { return }
     isTellingRelease = true
     propose(oldestRelease: oldest) { [inbox] _ in inbox.send(.releaseTold) }
