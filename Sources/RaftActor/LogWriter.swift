@@ -229,11 +229,17 @@ public actor LogWriter {
 
   /// Flushes and closes the log; for an orderly end of the process.
   ///
+  /// - Parameter commit: Raft's commit index, which etcd's database may reach afterwards.
   /// - Parameter synced: called if all batches that were sent before are durable.
-  public nonisolated func close(synced: @escaping @Sendable () -> Void = {}) {
+  public nonisolated func close(commit: LogIndex = 0, synced: @escaping @Sendable () -> Void = {}) {
     executor.execute { [self] in
       assumeIsolated { writer in
         writer.isClosed = true
+        var state = writer.log.hardState
+        if writer.log.etcdIndex != nil, state.commit < commit, commit <= writer.log.lastIndex {
+          state.commit = commit
+          writer.log.append(hardState: state, entries: [])
+        }
         do throws(WALError) {
           try writer.log.close()
           synced()

@@ -127,7 +127,8 @@ public enum StoreInput: Sendable {
   /// version decides how the entries after it are applied.
   case exportForBackup
   /// The same for `member/snap/db`. The result is nil if the store cannot be pinned just now.
-  case exportForEtcd(done: @Sendable ((Snapshot, SnapshotSource)?) -> Void)
+  /// `receiver` is called again whenever a compaction is about to remove records that it has not seen.
+  case exportForEtcd(receiver: @Sendable (PinnedStore?) -> Void)
   case defragment(id: UInt64)
   case hash(id: UInt64)
   /// The store that the leader sent lies in a file and shall take the place of ours.

@@ -9,34 +9,35 @@ import Testing
   private static let owner = WALMetadata(nodeID: 1, clusterID: 9)
 
   /// A healthy member whose store has applied 8 of 10 entries.
-  private var facts = DirectoryFacts(
+  private var survey = Survey(
     store: .init(index: 8, term: 2, tie: WALTie(owner: owner, run: 77), members: [1, 2, 3]),
     wal: .init(
       owner: owner, hardState: HardState(term: 2, vote: 1, commit: 10),
       terms: [1, 1, 1, 2, 2, 2, 2, 2, 2, 2], runs: [76, 77], firstMembers: [1, 2, 3]))
 
-  private func verdict(_ change: (inout DirectoryFacts) -> Void) -> Verdict {
-    var facts = facts
-    change(&facts)
-    let verdict = Verdict(facts)
-    let advice = verdict.problem(facts, MemberDirectory("/none"))?.lowercased() ?? ""
+  private func verdict(_ change: (inout Survey) -> Void) -> Verdict {
+    var survey = survey
+    change(&survey)
+    survey.etcdWAL = survey.wal
+    let verdict = Verdict(survey, mayRebuild: true)
+    let advice = verdict.problem(survey, MemberDirectory("/none"))?.lowercased() ?? ""
     #expect(!advice.contains("delete") && !advice.contains("remove /"))
     if case .refused = verdict { #expect(!advice.isEmpty && !advice.contains("--force")) }
     return verdict
   }
 
-  private func isForeign(_ change: (inout DirectoryFacts) -> Void) -> Bool {
+  private func isForeign(_ change: (inout Survey) -> Void) -> Bool {
     if case .refused(.foreignWAL) = verdict(change) { true } else { false }
   }
 
-  private static func restoreWAL(_ facts: inout DirectoryFacts) {
-    facts.wal = .init(
+  private static func restoreWAL(_ survey: inout Survey) {
+    survey.wal = .init(
       owner: owner, hardState: HardState(term: 1, vote: 0, commit: 3),
       base: SnapshotMetadata(index: 3, term: 1), newestSnapshot: 3, firstMembers: [1, 2, 3])
   }
 
-  private static func purgeWAL(_ facts: inout DirectoryFacts) {
-    facts.wal = .init(
+  private static func purgeWAL(_ survey: inout Survey) {
+    survey.wal = .init(
       owner: owner, hardState: HardState(term: 2, vote: 0, commit: 50),
       base: SnapshotMetadata(index: 50, term: 2), newestSnapshot: 50, runs: [78])
   }
@@ -45,21 +46,21 @@ import Testing
     #expect(verdict { _ in } == .own)
     #expect(verdict { $0.store?.tie = nil } == .own)
     #expect(verdict { $0.store = .init() } == .own)
-    #expect(verdict { $0 = DirectoryFacts() } == .empty)
-    #expect(verdict { $0 = DirectoryFacts(store: .init()) } == .empty)
-    #expect(verdict { ($0.store, $0.etcd) = (nil, .init(index: 7)) } == .etcd)
+    #expect(verdict { $0 = Survey() } == .empty)
+    #expect(verdict { $0 = Survey(store: .init()) } == .empty)
+    #expect(verdict { ($0.store, $0.database) = (nil, .init(index: 7)) } == .etcd)
   }
 
   @Test func missingPartsAreRefused() {
     #expect(verdict { $0.wal = nil } == .refused(.walMissing))
     #expect(verdict { $0.store = nil } == .refused(.storeMissing))
     #expect(
-      verdict { $0 = DirectoryFacts(etcd: .init(index: 7)) } == .refused(.etcdStoreWithoutWAL))
+      verdict { $0 = Survey(database: .init(index: 7)) } == .refused(.etcdStoreWithoutWAL))
     #expect(
       verdict { ($0.store, $0.hasUnfinishedRestore) = (nil, true) } == .refused(.interruptedRestore)
     )
     #expect(
-      verdict { ($0.store, $0.etcd) = (nil, .init(index: 11)) } == .refused(.etcdStoreMismatch))
+      verdict { ($0.store, $0.database) = (nil, .init(index: 11)) } == .refused(.etcdStoreMismatch))
   }
 
   @Test func aTiedStoreRecognisesAnotherWAL() {
@@ -71,7 +72,7 @@ import Testing
   }
 
   @Test func aStoreWithoutATieIsCheckedByTermAndMembers() {
-    let changes: [(inout DirectoryFacts) -> Void] = [
+    let changes: [(inout Survey) -> Void] = [
       { $0.store?.term = 3 }, { $0.store?.members = [4, 5] }, Self.restoreWAL,
     ]
     for change in changes {
@@ -107,27 +108,27 @@ import Testing
   @Test func etcdsFilesCopiedOverATiedStoreWin() {
     #expect(
       verdict {
-        $0.etcd = .init(index: 10)
+        $0.database = .init(index: 10)
         $0.wal?.runs = []
       } == .etcd)
     #expect(
       verdict {
-        $0.etcd = .init(index: 3)
+        $0.database = .init(index: 3)
         Self.restoreWAL(&$0)
       } == .etcd)
   }
 
   @Test func aRestoredStoreIsContinuedOnlyByTheWALOfItsRestore() {
-    func restored(_ change: (inout DirectoryFacts) -> Void) -> Verdict {
+    func restored(_ change: (inout Survey) -> Void) -> Verdict {
       verdict {
-        ($0.store, $0.etcd) = (nil, .init(index: 3, hasFoundingSnapshot: true))
+        ($0.store, $0.database) = (nil, .init(index: 3, hasFoundingSnapshot: true))
         $0.wal?.runs = []
         change(&$0)
       }
     }
-    #expect(restored { $0.etcd?.index = 5 } == .refused(.walPredatesRestore))
-    #expect(restored { $0.etcd = .init(index: 3) } == .refused(.walPredatesRestore))
-    #expect(restored { $0.etcd = .init(index: 3, hasKeys: false) } == .etcd)
+    #expect(restored { $0.database?.index = 5 } == .refused(.walPredatesRestore))
+    #expect(restored { $0.database = .init(index: 3) } == .refused(.walPredatesRestore))
+    #expect(restored { $0.database = .init(index: 3, hasKeys: false) } == .etcd)
     #expect(restored { $0.store = .init() } == .refused(.twoStores))
     for runs: Set<RunID> in [[], [77]] {
       let continued = restored {
@@ -140,24 +141,24 @@ import Testing
   }
 
   @Test func theImportOfARestoredDatabaseCountsOnlyOnceThatFileIsGone() {
-    func imported(_ change: (inout DirectoryFacts) -> Void) -> Verdict {
+    func imported(_ change: (inout Survey) -> Void) -> Verdict {
       verdict {
         Self.restoreWAL(&$0)
         $0.store = .init(index: 3, term: 1, members: [1, 2, 3])
-        $0.etcd = .init(index: 3, hasFoundingSnapshot: true, precedesStore: true)
+        $0.database = .init(index: 3, hasFoundingSnapshot: true, comparison: .agrees)
         change(&$0)
       }
     }
     #expect(imported { _ in } == .etcd)
     let continued = imported {
-      $0.etcd = .init(index: 5)
+      $0.database = .init(index: 5)
       $0.wal?.terms = [2, 2]
     }
     #expect(continued == .etcd)
-    #expect(imported { $0.etcd = nil } == .own)
-    #expect(imported { $0.etcd = .init(index: 0, hasKeys: false) } == .own)
-    #expect(imported { $0.etcd?.precedesStore = false } == .etcd)
-    #expect(imported { $0.etcd = .init(index: 5) } == .refused(.twoStores))
+    #expect(imported { $0.database = nil } == .own)
+    #expect(imported { $0.database = .init(index: 0, hasKeys: false) } == .own)
+    #expect(imported { $0.database?.comparison = .contradicts } == .etcd)
+    #expect(imported { $0.database = .init(index: 5) } == .refused(.twoStores))
     #expect(imported { $0.store?.members = [4] } == .refused(.twoStores))
   }
 
@@ -165,22 +166,23 @@ import Testing
     #expect(
       verdict {
         $0.store?.tie = nil
-        $0.etcd = .init(index: 5, precedesStore: true)
+        $0.database = .init(index: 5, comparison: .agrees)
       } == .own)
-    #expect(verdict { $0.etcd = .init(index: 0, hasKeys: false) } == .own)
-    #expect(verdict { $0.etcd = .init(index: 10) } == .own)
+    #expect(verdict { $0.database = .init(index: 0, hasKeys: false) } == .own)
+    #expect(verdict { $0.database = .init(index: 10) } == .own)
   }
 
   @Test func twoStoresAreRefusedUnlessOneIsProvedObsolete() {
-    #expect(verdict { $0.etcd = .init(index: 3) } == .refused(.twoStores))
-    let changes: [(inout DirectoryFacts) -> Void] = [
-      { $0.etcd?.precedesStore = false }, { $0.etcd?.index = 10 }, { $0.wal?.isSpliced = true },
+    #expect(verdict { $0.database = .init(index: 3) } == .refused(.twoStores))
+    let changes: [(inout Survey) -> Void] = [
+      { $0.database?.comparison = .contradicts }, { $0.database?.index = 10 },
+      { $0.wal?.isSpliced = true },
       Self.restoreWAL,
     ]
     for change in changes {
       let untied = verdict {
         $0.store?.tie = nil
-        $0.etcd = .init(index: 3, precedesStore: true)
+        $0.database = .init(index: 3, comparison: .agrees)
         change(&$0)
       }
       #expect(untied == .refused(.twoStores))

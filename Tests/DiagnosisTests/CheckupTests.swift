@@ -477,7 +477,7 @@ private func whatIsWrongIsNamedWithItsFigure(_ wrong: Case) throws {
   #expect(
     unseen == [
       "integrity", "backup", "reserve", "disk", "network", "load", "clocks", "space", "history",
-      "values", "writes", "watches", "clients", "rollback",
+      "values", "writes", "watches", "clients", "rollback", "copies",
     ])
   #expect(!checkup.outcomes.contains { $0.state == .unseen && $0.unseen.isEmpty })
 }
@@ -505,4 +505,12 @@ private func whatIsWrongIsNamedWithItsFigure(_ wrong: Case) throws {
     cluster { $0.members = [member(1, open + "apus_etcd_db_size_bytes 3e9"), member(2)] })
   #expect(outcome.seen.hasSuffix("is open on m1; etcd would run without prefix quotas"))
   #expect(outcome.findings.map { $0.text.hasSuffix("exceed the quota") } == [true, false])
+}
+
+@Test func theWayBackCountsTheReplayAndIsNotOKWhenItIsOff() {
+  #expect(Checkup.wayBack(cluster { _ in }).state == .unseen)
+  let metrics =
+    "apus_way_back_open{release=\"3.5\"} 1\napus_etcd_db_size_bytes 1e9\napus_etcd_db_replay_bytes "
+  #expect(Checkup.wayBack(cluster { $0.members = [member(1, metrics + "0")] }).state == .ok)
+  #expect(Checkup.wayBack(cluster { $0.members = [member(1, metrics + "1e9")] }).state == .warning)
 }

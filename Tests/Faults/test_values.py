@@ -208,7 +208,7 @@ def test_values_stay_in_a_restored_database_only_if_nobody_can_change_it(event):
                 interrupt_the_import(member)
             member.start().wait_ready()
             inodes = [each.stat().st_ino for each in member.data.glob("member/store/values-*")]
-            assert (os.fstat(file.fileno()).st_ino in inodes) == (event != "second-name")
+            assert (os.fstat(file.fileno()).st_ino in inodes) == (event == "nothing")
         assert not database.exists() and not list(member.data.rglob("*.obsolete"))
         assert get_all(member.cluster) == values
 

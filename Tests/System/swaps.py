@@ -1,12 +1,16 @@
 """What the tests that swap a member's program share."""
 
 import contextlib
+import fcntl
+import json
+import os
 import re
 import subprocess
 import threading
 
+import damaged_members
 import grpc
-from harness import PROGRAMS, RELEASES, until
+from harness import PROGRAMS, RELEASES, Cluster, until
 
 import protos
 
@@ -14,6 +18,59 @@ PATIENCE = 90
 ETCDS = ["etcd35", *RELEASES]
 # Stored in the database, in a packed file, and in a link to the WAL.
 VALUE_SIZES = [20, 3000, 20, 40_000]
+TIMERS = ["--heartbeat-interval=50", "--election-timeout=500", "--snapshot-count=20", "--bcrypt-cost=4"]
+
+
+def compatible(kinds, release="auto", **settings):
+    """etcd ignores variables that it does not know, so one environment serves both programs."""
+    cluster = Cluster(kinds, flags=TIMERS)
+    for member in cluster.members:
+        member.environment |= {"ETCD_COMPATIBLE_WITH": release} | settings
+    return cluster
+
+
+def swap(member, kind):
+    member.kill()
+    member.kind = kind
+    member.start().wait_ready(PATIENCE)
+
+
+def put(member, key, value="value"):
+    member.cluster.ctl("--command-timeout=20s", "put", key, endpoints=[member.endpoint], stdin=value, check=True)
+
+
+def database(member):
+    return member.data / "member/snap/db"
+
+
+def versions(member):
+    return json.loads(damaged_members.request(member, "/version")[1])
+
+
+def wait_for_version(member, minor):
+    until(lambda: versions(member)["etcdcluster"] == f"{minor}.0", PATIENCE, f"cluster version {minor}")
+
+
+@contextlib.contextmanager
+def failing_exports(member):
+    """The member cannot write its database anew, as it must after a start. It can still append."""
+    obstacle = member.data / "member/snap/db.tmp.export"
+    until(lambda: obstacle.mkdir() or True, despite=FileExistsError)
+    yield
+    obstacle.rmdir()
+
+
+@contextlib.contextmanager
+def frozen_database(member):
+    """Locks it as etcd's tools do, so that the member cannot update it at all."""
+    def lock():
+        with contextlib.ExitStack() as opened:
+            file = opened.enter_context(database(member).open("rb"))
+            fcntl.flock(file, fcntl.LOCK_EX)
+            return os.path.samestat(os.fstat(file.fileno()), database(member).stat()) and opened.pop_all()
+
+    with until(lock, PATIENCE):
+        yield
 
 
 def minor_version(kind):

@@ -29,6 +29,7 @@ HEALTHY = {
     "apus_backup_enabled": 1, "apus_backup_restorable": 1, "apus_backup_lag_seconds": 10, "apus_backup_gaps_total": 1,
     "apus_backup_failures_total": 50, "apus_backup_read_back_failed": 0, "apus_backup_settings_differ": 0,
     "apus_backup_lost": 0, "apus_backup_upkeep_failed": 0, "apus_backup_interval_seconds": 1, "apus_learner_lag_seconds": 1,
+    "apus_way_back_open": 1, "apus_etcd_db_export_failing": 0,
 }
 DOWN = dict.fromkeys(HEALTHY) | {"up": 0}
 NO_BACKUP = {"apus_backup_enabled": 0, "apus_backup_restorable": 0}
@@ -75,6 +76,8 @@ CASES = [
     (1, {"apus_backup_read_back_failed": 1}, "BackupUnreadable"),
     (1, {"apus_backup_settings_differ": 1}, "BackupSettingsDiffer"),
     (1, NO_BACKUP, "BackupNotOnAllMembers"),
+    (1, {"apus_way_back_open": 0}, "WayBackClosed"),
+    (1, {"apus_etcd_db_export_failing": 1}, "EtcdDatabaseStale"),
 ]
 
 

@@ -81,7 +81,9 @@ def test_a_repair_keeps_etcds_database_if_the_donor_is_behind():
         until(lambda: cluster.ctl("put", "late", "value", endpoints=[damaged.endpoint]).returncode == 0, PATIENCE)
         damaged.kill()
         third.kill()
-        exported = database.read_bytes()
+        # From an intact export, the member would rebuild its store without a donor.
+        exported = database.read_bytes()[:-1] + b"x"
+        database.write_bytes(exported)
         damaged.store_tree.write_bytes(bytes(8192))
         behind.start()
         wait_repaired(damaged.start())

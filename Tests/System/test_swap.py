@@ -2,57 +2,31 @@
 
 import contextlib
 import fcntl
-import json
 import os
 import shutil
 import subprocess
 
 import pytest
-from damaged_members import apusutl, get, request
+from damaged_members import get
 from diagnosis import doctor
 from harness import APUSCTL, APUSUTL, ETCDUTL, Cluster, fill_disk, poll, until
 from snapshots import run
-from swaps import ETCDS, PATIENCE, Traffic, minor_version, wait_until_open
-
-TIMERS = ["--heartbeat-interval=50", "--election-timeout=500", "--snapshot-count=20", "--bcrypt-cost=4"]
-
-
-def compatible(kinds, release="auto", **settings):
-    """etcd ignores variables that it does not know, so one environment serves both programs."""
-    cluster = Cluster(kinds, flags=TIMERS)
-    for member in cluster.members:
-        member.environment |= {"ETCD_COMPATIBLE_WITH": release} | settings
-    return cluster
-
-
-def swap(member, kind):
-    member.kill()
-    member.kind = kind
-    member.start().wait_ready(PATIENCE)
-
-
-def put(member, key, value="value"):
-    member.cluster.ctl("--command-timeout=20s", "put", key, endpoints=[member.endpoint], stdin=value, check=True)
-
-
-def database(member):
-    return member.data / "member/snap/db"
-
-
-def versions(member):
-    return json.loads(request(member, "/version")[1])
-
-
-def wait_for_version(member, minor):
-    until(lambda: versions(member)["etcdcluster"] == f"{minor}.0", PATIENCE, f"cluster version {minor}")
-
-
-@contextlib.contextmanager
-def failing_exports(member):
-    obstacle = member.data / "member/snap/db.tmp.export"
-    until(lambda: obstacle.mkdir() or True, despite=FileExistsError)
-    yield
-    obstacle.rmdir()
+from swaps import (
+    ETCDS,
+    PATIENCE,
+    TIMERS,
+    Traffic,
+    compatible,
+    database,
+    failing_exports,
+    frozen_database,
+    minor_version,
+    put,
+    swap,
+    versions,
+    wait_for_version,
+    wait_until_open,
+)
 
 
 @pytest.mark.parametrize("etcd", ETCDS)
@@ -125,8 +99,8 @@ def test_the_database_alone_is_a_backup_and_an_idle_member_leaves_it_alone(tmp_p
                         "--data-dir", tmp_path / "restored"], capture_output=True, check=True)
 
         def stays_quiet():
-            exports = member.metric("apus_etcd_db_exports_total")
-            return not poll(lambda: member.metric("apus_etcd_db_exports_total") > exports, 2.5, interval=0.5)
+            written = database(member).stat().st_mtime_ns
+            return not poll(lambda: database(member).stat().st_mtime_ns != written, 2.5, interval=0.5)
 
         until(stays_quiet, PATIENCE)
         assert member.metric("apus_etcd_db_age_seconds") == 0
@@ -223,7 +197,7 @@ def stopped_with_a_key_after_the_export():
     with compatible(["apus"]) as cluster:
         (member,) = cluster.members
         wait_until_open(member, "3.5")
-        with failing_exports(member):
+        with frozen_database(member):
             put(member, "after-the-export")
             member.stop()
         yield member
@@ -290,7 +264,7 @@ def test_offline_commands_do_not_choose_a_database_that_was_only_opened(tmp_path
         with failing_exports(member):
             put(member, "only-in-the-store")
             assert run(ETCDUTL, "defrag", "--data-dir", member.data)[0] == 0
-            assert "member/wal is in use by another process" in run(APUSUTL, "dump", "store", member.data, "--timeout", "100ms")[2]
+            assert f"in use by process {member.process.pid}" in run(APUSUTL, "dump", "store", member.data, "--timeout", "100ms")[2]
             member.stop()
         shutil.move(member.data / "member/wal", tmp_path)
         assert "only-in-the-store" in run(APUSUTL, "dump", "store", member.data)[1]
@@ -312,26 +286,8 @@ def test_a_store_is_kept_if_etcd_has_run_on_an_older_wal(tmp_path):
         for kind in ("etcd35", "apus"):
             swap(member, kind)
             put(member, kind)
+            member.stop()
         assert b"only-in-the-store" in (member.data / "member/store.obsolete/store.lmdb").read_bytes()
-
-
-def test_the_store_is_never_used_after_another_program_has_touched_the_database():
-    with compatible(["apus"]) as cluster:
-        (member,) = cluster.members
-        wait_until_open(member, "3.5")
-        put(member, "first")
-        swap(member, "apus")
-        assert "taking over" not in member.log_since_start()
-        member.stop()
-        assert apusutl("check", member.data).returncode == 0
-        subprocess.run([ETCDUTL, "defrag", "--data-dir", member.data], capture_output=True, check=True)
-        swap(member, "apus")
-        assert "taking over" in member.log_since_start()
-        swap(member, "etcd35")
-        put(member, "second")
-        member.store_tree.write_bytes(b"damaged")
-        swap(member, "apus")
-        assert get(member, "first") == get(member, "second") == "value"
 
 
 def test_a_full_disk_closes_the_way_back_until_there_is_space(disk):

@@ -16,8 +16,8 @@ public struct WayBackConfiguration: Sendable, Equatable {
       "Release of etcd that can start on the data directory at any time: 3.5, 3.6, 3.7, off, or "
         + "auto for the cluster's version. The cluster version does not rise above it."),
     FlagSpec(
-      "etcd-db-max-age", .duration, default: "1h0m0s",
-      "With --compatible-with, how long member/snap/db may lack a change before it is rewritten.",
+      "etcd-db-max-age", .duration, default: "30s",
+      "With --compatible-with, how long member/snap/db may lack a change before it is updated.",
       unitlessMinimum: .seconds(1)),
   ]
 

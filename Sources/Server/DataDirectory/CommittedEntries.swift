@@ -13,14 +13,18 @@ public struct CommittedEntries {
   public private(set) var problem: String?
 
   /// Reads the WAL as far as it is readable and continues the store. Writes nothing.
-  public init(walDirectory: String, after backend: Backend) {
-    do { try read(WALReader(directory: walDirectory), backend) } catch { problem = "\(error)" }
+  public init(walDirectory: String, after backend: Backend, knownCommit: LogIndex = 0) {
+    do { try read(WALReader(directory: walDirectory), backend, knownCommit) } catch {
+      problem = "\(error)"
+    }
   }
 
-  private mutating func read(_ reader: WALReader, _ backend: Backend) throws {
-    let store = try DirectoryFacts.Store(backend)
+  private mutating func read(_ reader: WALReader, _ backend: Backend, _ knownCommit: LogIndex)
+    throws
+  {
+    let store = try Survey.Store(backend)
     let recovered = try recover(reader, store)
-    switch Pairing(store, DirectoryFacts.WAL(recovered)) {
+    switch Pairing(store, Survey.WAL(recovered)) {
     case .together: break
     case .gap, .storeAhead: return
     case .foreign(let reason):
@@ -28,13 +32,13 @@ public struct CommittedEntries {
       return
     }
     let membership = try StoreLoader.membership(backend: backend, position: recovered.snapshot)
-    let commit = recovered.lastCommitted(after: store.index, membership)
+    let commit = max(knownCommit, recovered.lastCommitted(after: store.index, membership))
     entries = recovered.entries.filter { $0.index > store.index && $0.index <= commit }
     uncommitted = recovered.entries.filter { $0.index > commit }
   }
 
   private mutating func recover(
-    _ reader: WALReader, _ store: DirectoryFacts.Store
+    _ reader: WALReader, _ store: Survey.Store
   ) throws(WALError) -> WALRecovered {
     do throws(WALError) { return try reader.recover(from: store.index, isCopy: true) } catch {
       problem = error.description

@@ -6,6 +6,7 @@ import Glibc
 public final class EtcdStoreLock {
   private static let retryInterval: Duration = .milliseconds(100)
 
+  /// Negative if a reader cannot open the file. It finds that out again if it needs the file.
   private let descriptor: Int32
 
   /// - Parameters:
@@ -23,7 +24,7 @@ public final class EtcdStoreLock {
         descriptor = file
         return
       }
-      if let file { close(file) }
+      if let file, file >= 0 { close(file) }
       guard timeout == .zero || ContinuousClock.now < deadline else {
         throw StorageError("\(file == nil ? path : wal ?? path) is in use by another process")
       }
@@ -31,12 +32,13 @@ public final class EtcdStoreLock {
     }
   }
 
-  deinit { close(descriptor) }
+  deinit { if descriptor >= 0 { close(descriptor) } }
 
   /// Each attempt opens the path again, because etcd replaces the file when it defragments it or
   /// receives a snapshot. A lock on the replaced file would not keep etcd out.
   private static func tryLock(_ path: String, isExclusive: Bool) throws(StorageError) -> Int32? {
     let file = open(path, (isExclusive ? O_RDWR : O_RDONLY) | O_CLOEXEC)
+    if file < 0, !isExclusive, FileFailure(errno: errno) != .passing { return file }
     guard file >= 0 else { throw StorageError("open \(path): \(SystemText.error(errno))") }
     let code = flock(file, (isExclusive ? LOCK_EX : LOCK_SH) | LOCK_NB) == 0 ? 0 : errno
     var (locked, named) = (stat(), stat())

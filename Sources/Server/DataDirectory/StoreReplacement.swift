@@ -1,5 +1,6 @@
 public import ApusBase
 public import ApusConfiguration
+public import ApusObservability
 import ApusStorage
 import Glibc
 public import RaftActor
@@ -59,7 +60,7 @@ public struct StoreReplacement: Sendable {
   ///
   /// After a crash at any step, the next start finds either the old store or the snapshot.
   /// - Returns: the index of the snapshot's last entry, and where the old files are.
-  public func install(donorTerm: Term) throws -> (index: LogIndex, kept: String) {
+  public func install(donorTerm: Term, log: EtcdLogger) throws -> (index: LogIndex, kept: String) {
     let contents = try SnapshotFile.inspect(download)
     guard contents.hadHash else { throw StorageError("the snapshot has no checksum") }
     let members = try contents.members.map { try MemberRecord(decodingJSON: $0.value) }
@@ -70,19 +71,12 @@ public struct StoreReplacement: Sendable {
     let copy = DataCopy(reading: layout)
     let (wal, recovered) = try WriteAheadLog.open(directory: layout.wal)
     let plan = try Plan(lineage, donorTerm: donorTerm, wal: recovered, replacing: copy)
-    // The store is damaged, so etcd's database may be the last intact copy of what it held.
-    let database = try EtcdFiles(layout).discard(
-      isRedundant: copy.isRedundant(beside: lineage, of: recovered.metadata.clusterID))
-    let received = layout.receivedSnapshot(snapshot.index)
-    try DurableDirectory.rename(download, to: received)
-    wal.append(snapshot: snapshot)
-    try wal.flush(sync: true)
-    wal.append(hardState: plan.hardState, entries: [])
-    try wal.close()
-    // Being outvoted does not prove that the majority's data is the right one.
-    let kept = try KeptFiles(layout).setStoreAside(hasDiverged ? nil : copy, with: database)
+    let repair = Intent.repair(
+      copy, snapshot, plan.hardState, lineage, recovered.metadata.clusterID)
+    var executor = PlanExecutor(layout: layout, log: log)
+    try executor.run(DirectoryPlan(Survey(marksOf: layout), repair), wal: wal)
     try clearDivergence()
-    return (snapshot.index, kept)
+    return (snapshot.index, executor.kept.last ?? layout.store)
   }
 
   // MARK: - Divergence
@@ -95,13 +89,6 @@ public struct StoreReplacement: Sendable {
   public func markDivergence() throws(SystemCallError) {
     try WholeFile.write([], to: divergenceMark)
     try DurableDirectory.syncName(of: divergenceMark)
-    keepEtcdOut()
-  }
-
-  /// etcd would ignore the mark, and serve its copy of the outvoted store. Every start repeats this.
-  public func keepEtcdOut() {
-    let files = EtcdFiles(layout)
-    if !files.hasOtherDatabase { _ = try? files.discard(isRedundant: true) }
   }
 
   public func clearDivergence() throws(SystemCallError) {

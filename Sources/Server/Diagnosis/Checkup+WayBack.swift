@@ -18,7 +18,7 @@ extension Checkup {
     if !silent.isEmpty { outcome.unseen = ["the way back to etcd of \(silent.labels)"] }
     guard let release = members.compactMap({ state(of: $0)?["release"] }).max() else {
       if silent.count < figures.members.count {
-        outcome.seen = "no member keeps the way back to etcd open (--compatible-with)"
+        outcome.unseen.append("no member keeps the way back to etcd open (--compatible-with)")
       }
       return outcome
     }
@@ -30,13 +30,15 @@ extension Checkup {
           "start all members with the same --compatible-with")
         continue
       }
-      if let bytes = member.metrics?["apus_etcd_db_size_bytes"],
+      // etcd's pages can take twice the length of the writes.
+      let replayed = 2 * (member.metrics?["apus_etcd_db_replay_bytes"] ?? 0)
+      if let size = member.metrics?["apus_etcd_db_size_bytes"], case let bytes = size + replayed,
         let quota = member.metrics?["etcd_server_quota_backend_bytes"], quota > 0,
         bytes > quota * 0.8
       {
         outcome.warn(
-          "etcd's database on \(member.label) has \(NumberText.size(Int64(saturating: bytes))), so etcd would "
-            + "soon exceed the quota",
+          "etcd's database on \(member.label) can reach \(NumberText.size(Int64(saturating: bytes))) "
+            + "when etcd starts, so etcd would soon exceed the quota",
           "raise --quota-backend-bytes before you go back to etcd")
       }
       if isFailing {
@@ -59,6 +61,25 @@ extension Checkup {
       "the way back to etcd \(release) is "
       + (open.isEmpty ? "not open" : "open on \(open.labels)")
       + (lost.isEmpty ? "" : "; etcd would run without " + lost.map(\.1).joined(separator: ", "))
+    return outcome
+  }
+
+  /// Only an operator knows whether such a copy is still needed, so it is named, but is no finding.
+  static func keptFiles(_ figures: ClusterFigures) -> Outcome {
+    // Earlier releases list no files, and lack this metric.
+    let members = figures.members.filter { $0.metrics?["apus_etcd_db_appends_total"] != nil }
+    var outcome = Outcome("copies")
+    let others = figures.members.filter { other in !members.contains { $0.id == other.id } }
+    if !others.isEmpty { outcome.unseen = ["old copies of the data on \(others.labels)"] }
+    guard !members.isEmpty else { return outcome }
+    let copies = members.flatMap { member in
+      (member.metrics?.series("apus_kept_files") ?? []).compactMap { $0["path"] }
+        .map { "\($0.goQuoted) on \(member.label)" }
+    }
+    outcome.seen =
+      copies.isEmpty
+      ? "no old copies of the data on \(members.labels)"
+      : "old copies may still hold deleted keys and secrets: " + copies.joined(separator: ", ")
     return outcome
   }
 }

@@ -9,7 +9,7 @@ public struct Checkup: Sendable {
       Self.members, Self.cluster, Self.leader, Self.alarms, Self.integrity, Self.backup,
       Self.versions, Self.reserve, Self.disk, Self.network, Self.load, Self.lag, Self.clocks,
       Self.certificates, Self.space, Self.history, Self.values, Self.writes, Self.watches,
-      Self.clients, Self.wayBack,
+      Self.clients, Self.wayBack, Self.keptFiles,
     ].map { $0(figures) }
   }
 

@@ -74,7 +74,7 @@ package protocol StandbyDisk: Sendable {
   /// - Throws: ``RepairObstacle`` if the disk cannot take a store of this size.
   func prepareDownload(bytes: Int64, from donor: HistoryReport?) throws
   func appendToDownload(_ bytes: Bytes) throws
-  /// See ``StoreReplacement/install(donorTerm:)``.
+  /// See ``StoreReplacement/install(donorTerm:log:)``.
   func installDownload(donorTerm: Term) throws -> (index: LogIndex, kept: String)
   func removeDownload()
 }

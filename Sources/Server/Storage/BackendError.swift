@@ -49,6 +49,7 @@ public enum BoltProblem: Error, Equatable, Sendable {
   case missingBucket(String)
   /// A key or value that etcd would not have written there.
   case badEntry(bucket: String, reason: String)
+  case wrongChecksum
   case io(errno: Int32)
 }
 
@@ -143,6 +144,7 @@ extension BoltProblem: CustomStringConvertible {
     case .cycle(let id): "page \(id) is reached more than once"
     case .missingBucket(let name): "bucket \(name) is missing"
     case .badEntry(let bucket, let reason): "bucket \(bucket): \(reason)"
+    case .wrongChecksum: "its pages do not match their checksum"
     case .io(let code): String(cString: strerror(code))
     }
   }

@@ -62,6 +62,12 @@ public struct OwnedFile: ~Copyable {
     try Self.write(descriptor, path, buffer, at: offset)
   }
 
+  func write(_ bytes: Bytes, at offset: Int) throws(BackendError) {
+    try bytes.withBuffer { [descriptor, path] (raw) throws(BackendError) in
+      try Self.write(descriptor, path, raw, at: offset)
+    }
+  }
+
   /// `write` for files that others own.
   static func write(
     _ descriptor: Int32, _ path: String, _ buffer: UnsafeRawBufferPointer, at offset: Int

@@ -12,6 +12,7 @@ final class CompactionJob: StoreJob {
   private let longReads: LongReads
   private let watches: WatchFeed
   private let space: SpaceKeeper
+  private let exporter: SnapshotExporter
 
   private(set) var isUnderWay = false
   private var isPaused = false
@@ -33,7 +34,7 @@ final class CompactionJob: StoreJob {
 
   init(
     _ store: StoreState, _ committer: Committer, _ readers: ReaderPool, _ hashes: CompactionHashes,
-    _ longReads: LongReads, _ watches: WatchFeed, _ space: SpaceKeeper
+    _ longReads: LongReads, _ watches: WatchFeed, _ space: SpaceKeeper, _ exporter: SnapshotExporter
   ) {
     self.store = store
     self.committer = committer
@@ -42,6 +43,7 @@ final class CompactionJob: StoreJob {
     self.hashes = hashes
     self.longReads = longReads
     self.space = space
+    self.exporter = exporter
     resume()
   }
 
@@ -175,6 +177,7 @@ final class CompactionJob: StoreJob {
       if hashes.revisionUnderWay == nil { longReads.compactionHashChanged() }
       return false
     }
+    exporter.willRemoveRecords()
     return store.machine.kv.compactionStep(
       keys: Limits.compactionKeysPerSlice, marks: Limits.compactionMarksPerSlice, drops: batchSize)
   }

@@ -69,10 +69,11 @@ public actor KVStore {
     space = SpaceKeeper(store, committer)
     longReads = LongReads(store, readers, hashes)
     reads = ReadQueue(store, readers, longReads, leaseKeeper)
-    compaction = CompactionJob(store, committer, readers, hashes, longReads, watches, space)
+    exporter = SnapshotExporter(store, committer)
+    compaction = CompactionJob(
+      store, committer, readers, hashes, longReads, watches, space, exporter)
     output = StoreOutput(store, watches, hashes, space, damage, committer)
     applier = Applier(store, tokens, watches, leaseKeeper, space, longReads, compaction, output)
-    exporter = SnapshotExporter(store, committer)
     installer = SnapshotInstaller(
       store, committer, damage, watches, leaseKeeper, longReads, compaction)
     scheduler = JobScheduler([reads, compaction, longReads, watches], inbox: inbox)
@@ -128,7 +129,7 @@ public actor KVStore {
     case .filesReadAhead: readers.filesReadAhead()
     case .makeSnapshot(let member): exporter.makeSnapshot(for: member)
     case .exportSnapshot(let id): exporter.export(id: id, isPortable: true)
-    case .exportForEtcd(let done): exporter.exportForEtcd(done)
+    case .exportForEtcd(let receiver): exporter.exportForEtcd(to: receiver)
     case .exportForBackup: exporter.export(id: Self.backupExport, isPortable: false)
     case .install(let snapshot, let path): installer.install(snapshot, path: path)
     case .defragment(let id): compaction.defragment(id)

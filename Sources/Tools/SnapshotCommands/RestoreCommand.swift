@@ -73,7 +73,7 @@ extension SnapshotRestore {
     self.init(
       directory: MemberDirectory(
         data.isEmpty ? name + ".etcd" : data, walDirectory: call.flags.string("wal-dir")),
-      identities: identities, revisionBump: bump, log: ConsoleLog(console: call.console))
+      identities: identities, revisionBump: bump, console: call.console)
     try DirectoryBuilder(directory).checkPlace()
   }
 }

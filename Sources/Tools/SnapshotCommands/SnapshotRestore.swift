@@ -19,8 +19,10 @@ public struct SnapshotRestore {
   let identities: InitialIdentities
   /// How much to raise the newest revision, which counts as compacted then.
   let revisionBump: Int64
-  let log: ConsoleLog
+  let console: Console
   let runID = RunID.random(in: 1...RunID.max)
+
+  private var log: ConsoleLog { ConsoleLog(console: console) }
 
   private var owner: WALMetadata {
     WALMetadata(nodeID: identities.localID, clusterID: identities.clusterID)
@@ -42,7 +44,12 @@ public struct SnapshotRestore {
     let bar = ProgressBar("restoring \(snapshot)", total: bytesToRead(of: snapshot))
     defer { bar.clear() }
     if checksHash { try checkHash(of: snapshot, bar.advance) }
-    try build { _, file in
+    try build { scratch, file in
+      if restoreMember(withExport: snapshot, scratch: scratch + "/store.tmp", to: file) { return }
+      do throws(BackendError) { try BoltReader(path: snapshot).verifyChecksum() } catch {
+        guard case .badSnapshot(_, .wrongChecksum) = error else { throw error }
+        console.printError("Warning: \(snapshot) is damaged, so some restored values may be wrong")
+      }
       let overrides = try overrides {
         try SnapshotFile.inspect(snapshot, checksHash: false).lastRevision?.main ?? 0
       }
@@ -53,6 +60,45 @@ public struct SnapshotRestore {
       "restored snapshot", ("path", snapshot), ("wal-dir", directory.wal),
       ("data-dir", directory.path), ("member-id", identities.localID.hex),
       ("cluster-id", identities.clusterID.hex))
+  }
+
+  /// The export in a data directory stands for that directory, which is ahead of it after a crash.
+  ///
+  /// - Returns: false if only the file itself can be restored.
+  private func restoreMember(withExport export: String, scratch: String, to file: String) -> Bool {
+    guard let layout = MemberDirectory(withDatabase: DirectoryBuilder.resolved(export)),
+      Backend.exists(directory: layout.store), Path.exists(export)
+    else { return false }
+    var options = BackendOptions()
+    (options.isCopy, options.isReadOnly) = (true, true)
+    defer { try? Directory.removeAll(scratch) }
+    do {
+      let member = try DataDirectory(layout, for: .read(mayRebuild: true)) {
+        try Backend.open(directory: $0, options: options)
+      }
+      guard !EtcdFiles(layout).hasOtherDatabase else {
+        if member.isEtcds { return false }
+        throw StorageError("it is not the last export of the store \(layout.store)")
+      }
+      let backend = try member.currentStore(scratch: scratch)
+      // Damage that the replay finds ends the process, whereas this falls back on the file.
+      _ = try backend.hashBackend()
+      let committed = CommittedEntries(walDirectory: layout.wal, after: backend)
+      if let problem = committed.problem {
+        console.printError("Warning: writes that are only in the WAL may be missing: \(problem)")
+      }
+      let store = try OfflineStore(backend: backend) { [console] in console.exit(with: $0) }
+      for entry in committed.entries { try store.apply(entry) }
+      var changes = store.takeUncommitted()
+      changes.add(try overrides { store.revision })
+      log.info("restoring all that the member has committed", ("path", layout.member))
+      _ = try SnapshotFile.export(from: try backend.makeReadView(), to: file, overrides: changes)
+      return true
+    } catch {
+      console.printError(
+        "Warning: restoring \(export) alone, which may lack the member's last writes: \(error)")
+      return false
+    }
   }
 
   /// Builds the directory from a continuous backup, without a snapshot file in between.

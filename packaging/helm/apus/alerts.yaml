@@ -234,3 +234,19 @@ groups:
         annotations:
           summary: Only some members of {{ $labels.job }} have --backup-to.
           description: Give all members the same backup settings.
+  - name: apus-way-back
+    rules:
+      - alert: ApusWayBackClosed
+        expr: apus_way_back_open{job=~"apus|apus-etcd"} == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: etcd {{ $labels.release }} cannot start on the data directory of {{ $labels.instance }}.
+          description: Do not go back to etcd now. Run `apusctl doctor`, and check the free disk space.
+      - alert: ApusEtcdDatabaseStale
+        expr: apus_etcd_db_export_failing{job=~"apus|apus-etcd"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The member {{ $labels.instance }} cannot update member/snap/db, so copies of that file lack writes.
+          description: The server log names the cause, which is usually a lack of disk space.

@@ -35,8 +35,10 @@ package struct StorageLoader: Sendable {
 
   /// - Throws: ``StorageError`` if the member must not start from its directory.
   package func prepare() throws -> DataDirectory {
-    try DataDirectory.prepare(
-      configuration.directory, options: options, isForced: configuration.forceNewCluster)
+    let start = Intent.start(
+      isForced: configuration.forceNewCluster, keepsWayBack: configuration.wayBack.target != .off,
+      mayRebuild: configuration.repair.attemptsPerHour > 0)
+    return try DataDirectory.prepare(configuration.directory, for: start, options: options)
   }
 
   private var options: BackendOptions {
@@ -93,11 +95,10 @@ package struct StorageLoader: Sendable {
 
   /// Every later start: the WAL says who this member is and where it was.
   private func restart(_ directory: DataDirectory) throws -> MemberStorage {
-    try Damage.requireNoDivergence(configuration)
+    try Damage.requireNoDivergence(configuration, log: self.log)
     let isForced = configuration.forceNewCluster
     let (log, recovered, backend) = try directory.open(
-      options: options, isForced: isForced, maxLearners: configuration.maxLearners,
-      keepsEtcdStore: configuration.wayBack.target != .off, log: self.log)
+      options: options, maxLearners: configuration.maxLearners, log: self.log)
     if configuration.initialClusterState == .new, recovered.isUntouched {
       // The first start was interrupted between creating the WAL and writing its first entries.
       let identities = try InitialClusterSource(configuration: configuration, log: self.log)

@@ -89,12 +89,11 @@ package final class MemberDisk: BootstrapHost {
   }
 
   package func deleteKeptFiles(heldBy witness: HistoryReport) throws {
-    try KeptFiles(layout).deleteRedundant(
-      beside: witness.lineage, of: witness.cluster, log: loader.log)
+    try layout.carryOut(.freeSpace(witness.lineage, witness.cluster), log: loader.log)
   }
 
   package func setAside(_ copy: DataCopy, because cause: RejoinCause) throws {
-    let kept = try KeptFiles(layout).setMemberAside(copy)
+    let kept = try layout.carryOut(.rejoin(copy), log: loader.log)
     loader.log.warn(
       "the member gives up its ID, and joins without its former data", ("reason", cause.reason),
       ("moved-to", kept))

@@ -1,6 +1,7 @@
 import ApusBase
 package import ApusConfiguration
 import ApusDataDirectory
+package import ApusObservability
 package import ApusStorage
 import RaftActor
 import StoreActor
@@ -75,11 +76,13 @@ extension Damage {
   }
 
   /// - Throws: ``divergence`` if an earlier run has found it and the repair is still due.
-  package static func requireNoDivergence(_ configuration: MemberConfiguration) throws {
+  package static func requireNoDivergence(_ configuration: MemberConfiguration, log: EtcdLogger)
+    throws
+  {
     let store = StoreReplacement(configuration.directory)
     guard store.hasDiverged else { return }
     if configuration.repairAttemptsPerHour > 0 {
-      store.keepEtcdOut()
+      _ = try? configuration.directory.carryOut(.keepEtcdOut, log: log)
       throw divergence
     }
     // The data is now the new cluster's only truth.

@@ -67,7 +67,10 @@ package struct ServingFiles: ServingDisk {
   }
 
   package func markDivergence() {
-    do { try StoreReplacement(layout).markDivergence() } catch {
+    do {
+      try StoreReplacement(layout).markDivergence()
+      try layout.carryOut(.keepEtcdOut, log: log)
+    } catch {
       log.warn("cannot record that the store has diverged", ("error", "\(error)"))
     }
   }
@@ -75,7 +78,7 @@ package struct ServingFiles: ServingDisk {
   /// The standby deletes the files of earlier repairs, once a donor has proved them redundant.
   package func hasSpaceForRepair(of store: any AppliedState) -> Bool {
     StoreReplacement.hasSpace(forStoreOf: store.sizeInUseBytes, at: layout.member)
-      || !KeptFiles(layout).redundant(beside: store.lineage, of: host.owner.clusterID).isEmpty
+      || layout.hasSteps(for: .freeSpace(store.lineage, host.owner.clusterID))
   }
 
   package func respond(to wanted: RecordExchange.Wanted, _ lineage: Lineage) async -> PeerResponse {

@@ -89,9 +89,7 @@ package final class StandbyFiles: StandbyDisk {
   // MARK: - A whole store
 
   package func prepareDownload(bytes: Int64, from donor: HistoryReport?) throws {
-    if let donor {
-      try KeptFiles(layout).deleteRedundant(beside: donor.lineage, of: donor.cluster, log: log)
-    }
+    if let donor { try layout.carryOut(.freeSpace(donor.lineage, donor.cluster), log: log) }
     removeDownload()
     guard StoreReplacement.hasSpace(forStoreOf: bytes, at: layout.member) else {
       throw RepairObstacle.noSpace(forStoreOf: bytes)
@@ -110,7 +108,7 @@ package final class StandbyFiles: StandbyDisk {
   }
 
   package func installDownload(donorTerm: Term) throws -> (index: LogIndex, kept: String) {
-    try StoreReplacement(layout).install(donorTerm: donorTerm)
+    try StoreReplacement(layout).install(donorTerm: donorTerm, log: log)
   }
 
   package func removeDownload() { unlink(StoreReplacement(layout).download) }

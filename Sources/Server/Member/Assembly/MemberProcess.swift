@@ -99,6 +99,7 @@ final class MemberProcess {
     storeThread.stop()
     backendThread.stop()
     backup?.finish()
+    member.wayBack.finish()
     return member.signal
   }
 

@@ -91,11 +91,9 @@ struct MemberWiring {
     fullDisk.start()
     wayBack.start()
     raft.start(MemberRaftHost(self, raft.inbox, logWriter, store, peers, protocols))
-    let others: [any Actor] = [
-      backendWriter, streamer, quota, controller, services, fullDisk, wayBack,
-    ]
+    let others: [any Actor] = [backendWriter, streamer, quota, controller, services, fullDisk]
     let member = RunningMember(
-      self, raft, logWriter, store, peers, compactor, protocols,
+      self, raft, logWriter, store, peers, compactor, protocols, wayBack,
       others: others + (servers as [any Actor]))
     member.startSupervisor(self)
     if storage.confState.voters == [storage.member] { raft.inbox.send(.campaign) }

@@ -24,7 +24,7 @@ final class RunningMember: SupervisedMember {
   private let controller: Inbox<ControllerInput>
   private let protocols: SlowProtocols
   private let quota: Inbox<QuotaInput>
-  private let wayBack: Inbox<WayBackInput>
+  let wayBack: WayBackKeeper
   private let loop: EventLoop
   private let metrics: MemberMetrics
   private let log: EtcdLogger
@@ -36,7 +36,8 @@ final class RunningMember: SupervisedMember {
 
   init(
     _ wiring: MemberWiring, _ raft: RaftNode, _ logWriter: LogWriter, _ store: KVStore,
-    _ peers: PeerTransport, _ compactor: Compactor, _ protocols: SlowProtocols, others: [any Actor]
+    _ peers: PeerTransport, _ compactor: Compactor, _ protocols: SlowProtocols,
+    _ wayBack: WayBackKeeper, others: [any Actor]
   ) {
     id = wiring.storage.member
     self.raft = raft
@@ -49,7 +50,7 @@ final class RunningMember: SupervisedMember {
     controller = wiring.controllerInbox
     self.protocols = protocols
     quota = wiring.quotaInbox
-    wayBack = wiring.wayBackInbox
+    self.wayBack = wayBack
     loop = wiring.loop
     metrics = wiring.metrics
     log = wiring.log
@@ -78,7 +79,7 @@ final class RunningMember: SupervisedMember {
     servers.send(.tick)
     controller.send(.tick)
     tickStore(count)
-    if count % ticks(in: WayBackKeeper.period) == 0 { wayBack.send(.tick) }
+    if count % ticks(in: WayBackKeeper.period) == 0 { wayBack.inbox.send(.tick) }
     if count % ticks(in: DescriptorMonitor.period) == 0 {
       DescriptorMonitor.check(log)
     }
@@ -126,9 +127,8 @@ final class RunningMember: SupervisedMember {
     store.inbox.send(.flush)
     peers.submit(.stop)
     // Raft no longer hears of the last sync, but the store's last commit waits for it.
-    logWriter.close { [store, commit = raft.status.commit] in
-      store.inbox.send(.apply([], synced: commit))
-    }
+    let commit = raft.status.commit
+    logWriter.close(commit: commit) { [store] in store.inbox.send(.apply([], synced: commit)) }
     loop.stop()
   }
 }

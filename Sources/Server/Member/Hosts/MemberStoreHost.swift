@@ -23,7 +23,6 @@ final class MemberStoreHost: StoreHost {
   private let supervisor: Inbox<SupervisorInput>
   private let quota: Inbox<QuotaInput>
   private let shortage: Inbox<DiskShortage>
-  private let wayBack: Inbox<WayBackInput>
   private let backup: ArchiveFeed?
   private let joining: JoiningPeers
   private let loop: EventLoop
@@ -49,7 +48,6 @@ final class MemberStoreHost: StoreHost {
     supervisor = wiring.supervisorInbox
     quota = wiring.quotaInbox
     shortage = wiring.shortageInbox
-    wayBack = wiring.wayBackInbox
     backup = wiring.backup?.feed
     joining = wiring.storage.start.peers
     loop = wiring.loop
@@ -109,7 +107,6 @@ final class MemberStoreHost: StoreHost {
     log.info("applySnapshot: opened snapshot backend")
     log.info("applied snapshot", ("snapshot-index", index))
     backup?.installed(index)
-    wayBack.send(.storeRewritten)
     raft.send(.snapshotInstalled(index))
   }
 
@@ -161,7 +158,6 @@ final class MemberStoreHost: StoreHost {
       let stored = storedIndex.load(ordering: .relaxed)
       ReceivedStore.removeOvertaken(in: snapshotDirectory, stored: stored)
     }
-    if case .defragmentationEnded(_, nil) = measure { wayBack.send(.storeRewritten) }
     measures.add(measure)
   }
 

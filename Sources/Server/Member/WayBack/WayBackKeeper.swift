@@ -8,11 +8,12 @@ import ApusPeerTransport
 import ApusStorage
 import RaftActor
 import StoreActor
+import Synchronization
 
 enum WayBackInput: Sendable {
   case tick
-  /// A snapshot was installed, or a defragmentation has erased old values.
-  case storeRewritten
+  /// The store answers a request, or is about to compact records that the database lacks.
+  case pinned(PinnedStore?)
   case diskFull
 }
 
@@ -23,6 +24,8 @@ enum WayBackInput: Sendable {
 actor WayBackKeeper: InboxActor {
   static let period: Duration = .milliseconds(300)
   private static let commitPollInterval: Duration = .milliseconds(50)
+  /// Each one keeps the store from reusing pages. Beyond this, the next update is a rewrite.
+  private static let pinsMax = 8
 
   nonisolated let executor: any ActorExecutor
   nonisolated let inbox: Inbox<WayBackInput>
@@ -30,9 +33,11 @@ actor WayBackKeeper: InboxActor {
   private let target: WayBackConfiguration.Target
   private let layout: MemberDirectory
   private let files: EtcdFiles
+  private let writer: DatabaseWriter
   private let store: KVStore
   private let backend: Backend
   private let commitAtStart: LogIndex
+  private let quotaBytes: Int64
   private let wal: LogWriter
   private let metrics: WayBackMetrics
   private let log: EtcdLogger
@@ -42,8 +47,9 @@ actor WayBackKeeper: InboxActor {
   /// Does the file operations. It is started when it is first needed.
   private var thread: ThreadExecutor?
   /// Whether the WAL retains its segments for etcd.
-  private var isRetaining: Bool
-  private var lastExport: EtcdFiles.Fingerprint?
+  private let retains: Atomic<Bool>
+  private var pins: [PinnedStore] = []
+  private var awaitsPin = false
   /// Whether the last export has been deleted or replaced.
   private var isDatabaseLost = false
   private var isBusy = false
@@ -58,6 +64,9 @@ actor WayBackKeeper: InboxActor {
     target = wiring.configuration.wayBack.target
     layout = wiring.configuration.directory
     files = EtcdFiles(layout)
+    writer = DatabaseWriter(wiring, log: log)
+    let quota = Int64(wiring.configuration.quotaBackendBytes)
+    quotaBytes = quota > 0 ? quota : .max
     self.store = store
     self.wal = wal
     metrics = wiring.metrics.wayBack
@@ -65,28 +74,46 @@ actor WayBackKeeper: InboxActor {
     schedule = ExportSchedule(ageMax: wiring.configuration.wayBack.databaseAgeMax)
     backend = wiring.storage.backend
     commitAtStart = wiring.storage.hardState.commit
-    let retains = files.areNeeded(with: target)
-    isRetaining = retains
-    if retains { wal.retainForEtcd(true) }
+    retains = Atomic(files.areNeeded(with: target))
+    if isRetaining { wal.retainForEtcd(true) }
+    metrics.listKeptFiles { [layout] in KeptFiles(layout).paths }
     inbox.send(.tick)
   }
 
+  private nonisolated var isRetaining: Bool { retains.load(ordering: .relaxed) }
+
   func handle(_ input: WayBackInput) {
     switch input {
-    case .storeRewritten: schedule.request()
     case .diskFull: hasDiskRefused = isRetaining
-    case .tick:
-      let membership = store.status.membership
-      let release = target.release(in: membership)
-      report(release, membership)
-      guard !isBusy, release != nil || isRetaining else { return }
-      isBusy = true
-      runtime.spawn { await self.step() }
+    case .pinned(let pin):
+      let isWanted = isRetaining && (awaitsPin || !schedule.isFailing) && pins.count < Self.pinsMax
+      awaitsPin = false
+      guard let pin, isWanted else { return }
+      pins.append(pin)
+    case .tick: break
+    }
+    let membership = store.status.membership
+    let release = target.release(in: membership)
+    report(release, membership)
+    guard !isBusy, release != nil || isRetaining else { return }
+    isBusy = true
+    runtime.spawn { await self.step() }
+  }
+
+  /// Leaves every write in the database. It blocks, and the member's threads must have stopped.
+  nonisolated func finish() {
+    let status = store.status
+    guard isRetaining, status.applied >= commitAtStart else { return }
+    do { try writer.finish(removedThrough: status.compactRevision) } catch {
+      log.warn(
+        "etcd's database lacks the last changes. etcd replays them from the WAL, but a copy of the "
+          + "file alone is not a complete backup", ("path", layout.etcdStore), ("error", "\(error)")
+      )
     }
   }
 
   private func report(_ release: Release?, _ membership: Membership) {
-    let stored = schedule.exported?.point.membership
+    let stored = schedule.exported?.membership
     metrics.state = release.map { release in
       WayBackMetrics.State(
         release: release.minorText,
@@ -95,7 +122,7 @@ actor WayBackKeeper: InboxActor {
     }
     let age = schedule.age(at: runtime.now) + (stored == nil ? ageAtStart : .zero)
     metrics.databaseAge.set(isRetaining ? age.components.seconds : 0)
-    metrics.databaseBytes.set(schedule.exported?.fileBytes ?? 0)
+    metrics.replayBytes.set(isRetaining ? schedule.missingBytes(at: store.status.appliedCost) : 0)
     metrics.isExportFailing.set(release != nil && schedule.isFailing)
   }
 
@@ -109,51 +136,55 @@ actor WayBackKeeper: InboxActor {
       if hasReplayed, target.release(in: status.membership) == nil {
         return try await close(because: "--compatible-with is off")
       }
-      let space = try await onDisk { [layout] in
-        ExportSpace(
-          storeBytes: status.sizeInUseBytes, databaseBytes: $0.databaseBytes,
-          freeBytes: Directory.freeBytes(at: layout.snapshots) ?? .max,
-          walFreeBytes: Directory.freeBytes(at: layout.wal) ?? .max)
-      }
+      let space = try await onDisk { $0.space }
       let isFull = hasDiskRefused || status.lacksDiskSpace || space.isNeededByMember
       if isFull, isRetaining {
         try await close(because: "the disk is nearly full")
         return schedule.failed(hasWritten: false, now: runtime.now)
       }
       // If its record is gone too, the store was outvoted, or a restore has replaced the directory.
-      if isDatabaseLost, try await !onDisk({ $0.areMaintained }) { return }
+      if isDatabaseLost, try await !onDisk({ [files] _ in files.areMaintained }) {
+        return pins = []
+      }
+      guard pins.isEmpty else {
+        for _ in pins.indices { try await export(pins.removeFirst()) }
+        return
+      }
       let point = ExportSchedule.Point(
         index: status.applied, entryBytes: status.appliedCost, membership: status.membership,
-        alarms: status.alarms)
-      guard hasReplayed,
-        schedule.isDue(at: point, walFreeBytes: space.walFreeBytes, now: runtime.now)
+        alarms: status.alarms, generation: backend.generation)
+      // What etcd replays counts against its quota.
+      let bytesMax = min(space.walFreeBytes, quotaBytes / 16)
+      guard hasReplayed, schedule.isDue(at: point, bytesMax: bytesMax, now: runtime.now), !awaitsPin
       else { return }
-      guard !isFull, space.freeBytes >= space.bytesForExport else {
-        if !isRetaining { try await onDisk { $0.removeReceivedStores(through: status.applied) } }
-        let needed = NumberText.size(space.bytesForExport)
-        return failed("the disk needs \(needed) of free space", hasWritten: false)
-      }
-      try await export(point)
+      if !isRetaining { try await reopen(status) }
+      awaitsPin = true
+      store.inbox.send(.exportForEtcd { [inbox] in inbox.send(.pinned($0)) })
     } catch {
-      try? await onDisk { $0.removeDraft() }
-      failed("\(error)", hasWritten: true)
+      pins = []
+      failed("\(error)", hasWritten: !(error is DatabaseWriter.NoSpace))
     }
+  }
+
+  private func reopen(_ status: StoreStatus) async throws {
+    try await onDisk {
+      // Snapshots that were received meanwhile may take the space.
+      try $0.close(isStoreIntact: status.valueDamage == nil)
+      try $0.requireSpace()
+    }
+    guard !status.lacksDiskSpace else {
+      throw DatabaseWriter.NoSpace(needed: status.sizeInUseBytes)
+    }
+    retains.store(true, ordering: .relaxed)
+    await withCheckedContinuation { waiter in wal.retainForEtcd(true) { waiter.resume() } }
   }
 
   /// A loss counts as a failure, so that the next export pauses while files are still being copied.
   /// A check that fails proves nothing, and the next step repeats it.
   private func checkDatabase() async {
-    guard let lastExport, let isInPlace = try? await onDisk({ try $0.confirm(lastExport) })
-    else { return }
-    if !isInPlace, !isDatabaseLost { failed("the file was deleted or replaced", hasWritten: false) }
-    isDatabaseLost = !isInPlace
-  }
-
-  private func logKept(_ path: String?) {
-    guard let path else { return }
-    log.warn(
-      "kept etcd's former database, which may hold other data; delete it if you do not need it",
-      ("path", path))
+    guard let isLost = try? await onDisk({ try $0.isDatabaseLost() }) else { return }
+    if isLost, !isDatabaseLost { failed("the file was deleted or replaced", hasWritten: false) }
+    isDatabaseLost = isLost
   }
 
   private func failed(_ reason: String, hasWritten: Bool) {
@@ -166,41 +197,27 @@ actor WayBackKeeper: InboxActor {
   }
 
   /// etcd can start after a crash between any two of these steps.
-  private func export(_ seen: ExportSchedule.Point) async throws {
-    let began = runtime.now
-    schedule.began()
-    isRetaining = true
-    await withCheckedContinuation { waiter in wal.retainForEtcd(true) { waiter.resume() } }
-    let pinned = await withCheckedContinuation { waiter in
-      store.inbox.send(.exportForEtcd { waiter.resume(returning: $0) })
-    }
-    guard let (snapshot, source) = pinned else { return schedule.request() }
-    let position = snapshot.metadata
-    let bytes = try await onDisk { try $0.writeDraft(of: source) }
+  private func export(_ pin: PinnedStore) async throws {
+    let (began, position) = (runtime.now, pin.snapshot.metadata)
+    let point = ExportSchedule.Point(
+      index: position.index, entryBytes: pin.appliedCost, membership: pin.membership,
+      alarms: pin.alarms, generation: pin.source.generation)
     while try await !isDurable(position.index) {
       if hasDiskRefused || store.status.lacksDiskSpace { throw StorageError("the disk is full") }
       try await runtime.sleep(for: Self.commitPollInterval)
     }
-    let published = try await onDisk { try $0.publishDraft() }
-    lastExport = published.export
-    logKept(published.kept)
+    let newBytes = schedule.missingBytes(at: point.entryBytes)
+    try await onDisk { try $0.update(with: pin, newBytes: newBytes) }
     // A snapshot in the founding term is the sign of a restore.
-    if position.term > Term.founding {
-      try await onDisk { try $0.write(snapshot) }
+    if position.term > Term.founding, isDatabaseLost || schedule.needsSnapshot(at: point) {
+      try await onDisk { [files] _ in try files.write(pin.snapshot) }
       guard await wal.recordEtcdSnapshot(position) else { throw StorageError("the disk is full") }
-      try await onDisk { $0.removeRaftSnapshots(before: position.index) }
+      try await onDisk { [files] _ in files.removeRaftSnapshots(before: position.index) }
+      schedule.recordedSnapshot(at: point)
     }
-    try await onDisk { $0.removeReceivedStores(through: position.index) }
     isDatabaseLost = false
-    var point = seen
-    point.index = position.index
     schedule.succeeded(
-      at: point, fileBytes: bytes, missedSince: store.status.applied > point.index ? began : nil,
-      now: runtime.now)
-    metrics.exports.increment()
-    log.info(
-      "updated etcd's database", ("path", layout.etcdStore), ("consistent-index", position.index),
-      ("size-bytes", bytes), ("took", runtime.now - began))
+      at: point, missedSince: store.status.applied > point.index ? began : nil, now: runtime.now)
   }
 
   /// An export includes entries that are only in memory so far. Neither program may find a database
@@ -211,12 +228,11 @@ actor WayBackKeeper: InboxActor {
   }
 
   private func close(because reason: String) async throws {
-    let status = store.status
-    logKept(try await onDisk { try $0.discard(isRedundant: status.valueDamage == nil) })
-    lastExport = nil
-    try await onDisk { $0.removeReceivedStores(through: status.applied) }
+    let isIntact = store.status.valueDamage == nil
+    try await onDisk { try $0.close(isStoreIntact: isIntact) }
     wal.retainForEtcd(false)
-    (isRetaining, hasDiskRefused, isDatabaseLost) = (false, false, false)
+    retains.store(false, ordering: .relaxed)
+    (pins, hasDiskRefused, isDatabaseLost) = ([], false, false)
     schedule.databaseRemoved()
     log.warn(
       "removed etcd's database, so etcd cannot start on this directory now",
@@ -224,11 +240,11 @@ actor WayBackKeeper: InboxActor {
   }
 
   private func onDisk<Value: Sendable>(
-    _ work: @escaping @Sendable (EtcdFiles) throws -> Value
+    _ work: @escaping @Sendable (DatabaseWriter) throws -> Value
   ) async throws -> Value {
     let thread = try self.thread ?? ThreadExecutor(name: "apus-way-back")
     self.thread = thread
-    return try await thread.perform { [files] in Result { try work(files) } }.get()
+    return try await thread.perform { [writer] in Result { try work(writer) } }.get()
   }
 }
 

@@ -8,6 +8,9 @@ enum BoltFormat {
   static let elementBytes = 16
   static let bucketHeaderBytes = 16
   static let metaBytes = 64
+  /// "apus". It may follow a meta, and precedes the CRC-32C of all pages after the two metas. bbolt
+  /// ignores these bytes, and zeroes them with its next commit (`writeMeta` in tx.go).
+  static let checksumTag: UInt32 = 0x7375_7061
   /// A freelist page id of all ones: no free list is stored, readers find free pages by themselves.
   static let noFreelist = UInt64.max
   static let pageBytes = 4_096

@@ -20,6 +20,7 @@ public final class BoltReader {
   /// The number of the last commit.
   public private(set) var transaction: UInt64 = 0
   private var highWater: UInt64 = 0
+  private var checksum: UInt32?
   private let progress: ReadProgress?
   /// The leaf whose entries are being visited.
   private var leaf: (bytes: UnsafeRawBufferPointer, offset: Int)?
@@ -43,6 +44,21 @@ public final class BoltReader {
   /// Bytes of all pages that were ever handed out: what etcd calls the size.
   public var contentBytes: Int { Int(highWater) * pageBytes }
 
+  /// Compares the checksum of a ``GrowingSnapshot``. Returns false if the file has none.
+  @discardableResult
+  public func verifyChecksum() throws(BackendError) -> Bool {
+    guard let checksum else { return false }
+    let piece = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 16)
+    defer { piece.deallocate() }
+    var computed: UInt32 = 0
+    for offset in stride(from: 2 * pageBytes, to: contentBytes, by: piece.count) {
+      let count = min(try file.read(into: piece, at: offset), contentBytes - offset)
+      computed = CRC32C.extend(computed, UnsafeRawBufferPointer(rebasing: piece[..<count]))
+    }
+    guard computed == checksum else { throw .badSnapshot(file: path, problem: .wrongChecksum) }
+    return true
+  }
+
   // MARK: Metas
 
   private struct Meta {
@@ -50,6 +66,7 @@ public final class BoltReader {
     let root: UInt64
     let highWater: UInt64
     let transaction: UInt64
+    let checksum: UInt32?
   }
 
   /// The second meta lies at the page size, which only the first one tells: if that one is damaged,
@@ -80,6 +97,7 @@ public final class BoltReader {
     pageBytes = meta.pageBytes
     transaction = meta.transaction
     highWater = meta.highWater
+    checksum = meta.checksum
     root = Bucket(root: meta.root, inline: [])
     guard meta.root >= 2, meta.root < meta.highWater else {
       throw .badPage(id: meta.root, reason: "the root is outside the file")
@@ -88,7 +106,7 @@ public final class BoltReader {
 
   /// Nil if the bytes there are no valid meta page.
   private func readMeta(at offset: Int) throws(BoltProblem) -> Meta? {
-    var page = Bytes(repeating: 0, count: BoltFormat.pageHeaderBytes + BoltFormat.metaBytes)
+    var page = Bytes(repeating: 0, count: BoltFormat.pageHeaderBytes + BoltFormat.metaBytes + 8)
     guard try read(into: &page, at: offset) == page.count else { return nil }
     return page.withBuffer { raw in
       let meta = UnsafeRawBufferPointer(rebasing: raw[BoltFormat.pageHeaderBytes...])
@@ -102,7 +120,9 @@ public final class BoltReader {
       return Meta(
         pageBytes: size, root: meta.littleEndian(UInt64.self, at: 16),
         highWater: meta.littleEndian(UInt64.self, at: 40),
-        transaction: meta.littleEndian(UInt64.self, at: 48))
+        transaction: meta.littleEndian(UInt64.self, at: 48),
+        checksum: meta.littleEndian(UInt32.self, at: 64) == BoltFormat.checksumTag
+          ? meta.littleEndian(UInt32.self, at: 68) : nil)
     }
   }
 
@@ -255,7 +275,8 @@ public final class BoltReader {
   private func resizeAndRead(
     _ page: inout Bytes, _ count: Int, _ offset: Int, _ id: UInt64
   ) throws(BoltProblem) {
-    if page.count != count { page = Bytes(repeating: 0, count: count) }
+    page.removeLast(max(0, page.count - count))
+    page.append(contentsOf: repeatElement(0, count: count - page.count))
     guard try read(into: &page, at: offset) == count else {
       throw .badPage(id: id, reason: "the file ends inside it")
     }

@@ -6,14 +6,26 @@ public import ApusBase
 /// metas in front of them, which are known at the end. Memory is bounded by a page per tree level and
 /// what is not taken away, however large the file. Buckets, and keys within a bucket, come in ascending
 /// byte order (precondition).
-public struct BoltWriter {
+public struct BoltWriter: Sendable {
   private var pages: PageRun
   private var root = TreeBuilder()
   private var bucket = TreeBuilder()
   private var bucketName: Bytes?
+  /// The bucket that each version of the file continues, with its unfinished right edge.
+  private var growing: (name: Bytes, tree: TreeBuilder)?
+  private(set) var lastGrowingKey: Bytes?
 
   /// - Parameter keepsPages: false only counts them, which tells the layout beforehand.
   public init(keepsPages: Bool = true) { pages = PageRun(keeps: keepsPages) }
+
+  /// A writer that goes on after ``finish()`` with the next version of the same file. Of the named
+  /// bucket it then takes only the new keys, and of the others it writes only the changed pages.
+  init(growing name: Bytes) {
+    self.init()
+    growing = (name, TreeBuilder())
+  }
+
+  var keepsPages: Bool { pages.keeps }
 
   /// Bytes of finished pages that nobody has taken.
   public var pendingBytes: Int { pages.bytes.count }
@@ -29,6 +41,9 @@ public struct BoltWriter {
   public mutating func beginBucket(_ name: Bytes) {
     precondition(bucketName == nil, "buckets are written one after another")
     bucketName = name
+    guard let growing else { return }
+    pages.reuses = name != growing.name
+    if name == growing.name { bucket = growing.tree }
   }
 
   public mutating func put(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
@@ -38,6 +53,13 @@ public struct BoltWriter {
 
   public mutating func endBucket() {
     guard let name = bucketName else { preconditionFailure("no bucket was begun") }
+    if name == growing?.name {
+      lastGrowingKey = bucket.lastKey ?? lastGrowingKey
+      // The next version writes the unfinished leaf again.
+      if bucket.hasLongLeaf { bucket.flushLeaf(&pages) }
+      growing = (name, bucket)
+      pages.reuses = true
+    }
     var value: Bytes = []
     if let inline = bucket.inlinePage() {
       value.appendLittleEndian(UInt64(0))
@@ -58,6 +80,8 @@ public struct BoltWriter {
   public mutating func finish() -> BoltLayout {
     precondition(bucketName == nil, "a bucket is still open")
     let rootPage = root.finish(&pages)
+    root = TreeBuilder()
+    pages.endVersion()
     return BoltLayout(rootPage: rootPage, pageCount: pages.next)
   }
 }
@@ -76,7 +100,10 @@ public struct BoltLayout: Equatable, Sendable {
   public var metas: Bytes { meta(id: 0) + meta(id: 1) }
 
   /// bbolt writes meta `txid % 2`; equal contents but for the txid leave two valid metas.
-  private func meta(id: UInt64) -> Bytes {
+  ///
+  /// - Parameter checksum: see ``BoltFormat/checksumTag``.
+  func meta(id: Int, checksum: UInt32? = nil) -> Bytes {
+    let id = UInt64(id)
     var page: Bytes = []
     page.appendLittleEndian(id)
     page.appendLittleEndian(BoltFormat.PageFlag.meta)
@@ -92,10 +119,14 @@ public struct BoltLayout: Equatable, Sendable {
     page.appendLittleEndian(BoltFormat.noFreelist)
     page.appendLittleEndian(pageCount)
     page.appendLittleEndian(Self.transaction - 1 + id)
-    let checksum = page.withBuffer {
+    let hash = page.withBuffer {
       BoltFormat.fnv1a64(UnsafeRawBufferPointer(rebasing: $0[start...]))
     }
-    page.appendLittleEndian(checksum)
+    page.appendLittleEndian(hash)
+    if let checksum {
+      page.appendLittleEndian(BoltFormat.checksumTag)
+      page.appendLittleEndian(checksum)
+    }
     page.append(contentsOf: repeatElement(0, count: BoltFormat.pageBytes - page.count))
     return page
   }
@@ -106,12 +137,30 @@ private struct PageRun {
   let keeps: Bool
   var bytes: Bytes = []
   private(set) var next: UInt64 = 2
+  /// Whether a node that the previous version has too keeps its page.
+  var reuses = false
+  /// The pages of such nodes, by the SHA-256 of their content.
+  private var previous: [Bytes: UInt64] = [:]
+  private var current: [Bytes: UInt64] = [:]
 
   init(keeps: Bool) { self.keeps = keeps }
 
+  mutating func endVersion() { (previous, current) = (current, [:]) }
+
   mutating func append(_ node: borrowing NodeBuilder) -> UInt64 {
+    guard reuses else { return write(node) }
+    var content: Bytes = []
+    node.encode(id: 0, overflow: 0, into: &content)
+    let hash = content.withBuffer { SHA256Stream.hash($0) }
+    // A page may have only one parent.
+    let id = if let id = previous.removeValue(forKey: hash) { id } else { write(node) }
+    current[hash] = id
+    return id
+  }
+
+  private mutating func write(_ node: borrowing NodeBuilder) -> UInt64 {
     let id = next
-    let pages = (node.byteCount + BoltFormat.pageBytes - 1) / BoltFormat.pageBytes
+    let pages = node.pageCount
     next += UInt64(pages)
     guard keeps else { return id }
     node.encode(id: id, overflow: UInt32(pages - 1), into: &bytes)
@@ -143,6 +192,15 @@ private struct NodeBuilder {
     BoltFormat.pageHeaderBytes + elements.count * BoltFormat.elementBytes + payload.count
   }
 
+  var pageCount: Int { (byteCount + BoltFormat.pageBytes - 1) / BoltFormat.pageBytes }
+
+  /// A leaf takes further pages until it wastes at most an eighth. With one page for each leaf,
+  /// values of 2 to 4 KiB would take up to twice their length.
+  func isFullLeaf(before bytes: Int) -> Bool {
+    let capacity = pageCount * BoltFormat.pageBytes
+    return capacity - byteCount < min(BoltFormat.elementBytes + bytes, capacity / 8)
+  }
+
   func fits(_ bytes: Int) -> Bool {
     byteCount + BoltFormat.elementBytes + bytes <= BoltFormat.pageBytes
   }
@@ -172,6 +230,9 @@ private struct NodeBuilder {
   }
 
   var firstKey: Bytes { Bytes(payload.prefix(Int(elements[0].keyCount))) }
+  var lastKey: Bytes? {
+    elements.last.map { Bytes(payload[$0.keyOffset...].prefix(Int($0.keyCount))) }
+  }
   var onlyChild: UInt64 { elements[0].extra }
 
   func isAscending(_ key: UnsafeRawBufferPointer) -> Bool {
@@ -212,17 +273,26 @@ private struct TreeBuilder {
 
   /// Larger single-page buckets get a page of their own, as in bbolt.
   private static let inlineBytesMax = BoltFormat.pageBytes / 4
+  /// Where pages are reused, about one key in so many always begins a leaf. A key that is added or
+  /// removed then shifts only the keys up to the next such one.
+  private static let anchorSpacing: UInt32 = 512
+
+  var lastKey: Bytes? { leaf.lastKey }
+  var hasLongLeaf: Bool { leaf.pageCount > 1 }
 
   mutating func add(
     _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, flags: UInt32,
     _ pages: inout PageRun
   ) {
     precondition(leaf.isAscending(key), "keys ascend within a bucket")
-    if leaf.count > 0, !leaf.fits(key.count + value.count) { flushLeaf(&pages) }
+    let isAnchor = pages.reuses && CRC32C.extend(0, key) % Self.anchorSpacing == 0
+    if leaf.count > 0, isAnchor || leaf.isFullLeaf(before: key.count + value.count) {
+      flushLeaf(&pages)
+    }
     leaf.add(key, value, extra: UInt64(flags))
   }
 
-  private mutating func flushLeaf(_ pages: inout PageRun) {
+  mutating func flushLeaf(_ pages: inout PageRun) {
     let page = pages.append(leaf)
     addChild(leaf.firstKey, page, level: 0, &pages)
     leaf.removeAll()

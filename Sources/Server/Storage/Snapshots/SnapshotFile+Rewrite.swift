@@ -50,7 +50,7 @@ private final class BoltOutput {
     writer.endBucket()
     let layout = writer.finish()
     try writePages()
-    try write(layout.metas, at: 0)
+    try file.write(layout.metas, at: 0)
     try file.sync()
   }
 
@@ -64,11 +64,7 @@ private final class BoltOutput {
 
   private func writePages() throws(BackendError) {
     let pages = writer.takePages()
-    try write(pages, at: offset)
+    try file.write(pages, at: offset)
     offset += pages.count
-  }
-
-  private func write(_ bytes: Bytes, at offset: Int) throws(BackendError) {
-    try bytes.withBuffer { (raw) throws(BackendError) in try file.write(raw, at: offset) }
   }
 }

@@ -19,6 +19,10 @@ public struct SnapshotContents: Sendable, Equatable {
   public var lastRevision: Revision?
   /// Records in the `key` table.
   public var recordCount = 0
+  /// The bytes of their keys and values.
+  public var recordBytes = 0
+  /// The newest compaction that has begun, or 0.
+  public var compactRevision: Int64 = 0
   /// Whether a SHA-256 followed the pages (it was checked).
   public var hadHash = false
 
@@ -41,6 +45,7 @@ public struct SnapshotContents: Sendable, Equatable {
       }
       lastRevision = revision
       recordCount += 1
+      recordBytes += key.count + value.count
     case .meta: return noteMeta(Bytes(key), value)
     case .cluster where Bytes(key) == BackendKey.clusterVersion: clusterVersion = Bytes(value)
     case .members: members.append(Entry(key: Bytes(key), value: Bytes(value)))
@@ -57,6 +62,8 @@ public struct SnapshotContents: Sendable, Equatable {
         return .badEntry(bucket: "meta", reason: "a number that has not eight bytes")
       }
       if key == BackendKey.term { term = number } else { consistentIndex = number }
+    case BackendKey.scheduledCompactRevision:
+      compactRevision = RevisionKey.parse(value)?.revision.main ?? 0
     case BackendKey.lineage: lineage = Bytes(value)
     case BackendKey.confState: confState = Bytes(value)
     case BackendKey.storageVersion: storageVersion = Bytes(value)
@@ -84,23 +91,11 @@ public enum SnapshotFile {
   ) throws(BackendError) -> Int {
     do throws(BackendError) {
       let file = try OwnedFile(path: path, flags: O_RDWR | O_CREAT | O_TRUNC)
-      var pass = SnapshotPass(view, overrides, keepsPages: true)
-      var slices = SlicedSync()
-      var offset = 2 * BoltFormat.pageBytes
-      func write(_ bytes: Bytes, at offset: Int) throws(BackendError) {
-        try bytes.withBuffer { (raw) throws(BackendError) in try file.write(raw, at: offset) }
-      }
-      while true {
-        try pass.advance(maxBytes: SlicedSync.sliceBytesMin)
-        let pages = pass.takePages()
-        try write(pages, at: offset)
-        try slices.wrote(pages.count) { () throws(BackendError) in try file.syncData() }
-        offset += pages.count
-        guard let layout = pass.layout else { continue }
-        try write(layout.metas, at: 0)
-        try file.sync()
-        return layout.byteCount
-      }
+      var pass = SnapshotPass(view, overrides, BoltWriter())
+      let layout = try pass.writePages(to: file, at: 2 * BoltFormat.pageBytes)
+      try file.write(layout.metas, at: 0)
+      try file.sync()
+      return layout.byteCount
     } catch {
       unlink(path)
       throw error

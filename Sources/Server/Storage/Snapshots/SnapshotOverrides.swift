@@ -81,11 +81,12 @@ public struct SnapshotOverrides: Sendable {
   }
 
   /// What merges these changes into the entries of `bucket`.
-  func merger(_ bucket: BackendBucket) -> Merger {
+  func merger(_ bucket: BackendBucket, from start: Bytes = []) -> Merger {
     // A snapshot continues under another WAL, so the tie neither leaves nor enters a store in one.
     var all = self
     if bucket == .meta { all.remove(.meta, BackendKey.walTie) }
-    return Merger(keepsSource: !replaced.contains(bucket), changes: all.sortedChanges(bucket))
+    let changes = all.sortedChanges(bucket).filter { $0.key.compare(start) >= 0 }
+    return Merger(keepsSource: !replaced.contains(bucket), changes: changes)
   }
 
   /// Passes on a bucket's entries, given in byte order, with the changes made.

@@ -17,7 +17,7 @@ struct SnapshotPages {
   init(_ view: ReadView, _ overrides: SnapshotOverrides) {
     self.view = view
     self.overrides = overrides
-    layoutPass = SnapshotPass(view, overrides, keepsPages: false)
+    layoutPass = SnapshotPass(view, overrides, BoltWriter(keepsPages: false))
   }
 
   /// Lays out what `maxBytes` of entries take. The file's layout, once that is all.
@@ -30,7 +30,7 @@ struct SnapshotPages {
   mutating func next() throws(BackendError) -> Bytes? {
     guard let layout = try prepare(maxBytes: 16 * Self.stepBytes) else { return [] }
     guard pass != nil else {
-      pass = SnapshotPass(view, overrides, keepsPages: true)
+      pass = SnapshotPass(view, overrides, BoltWriter())
       return layout.metas
     }
     if pass?.layout != nil { pass = nil }

@@ -9,21 +9,37 @@ struct SnapshotPass {
   private(set) var writer: BoltWriter
   private var bucket = BackendBucket.allCases.first
   private var merger: SnapshotOverrides.Merger?
-  /// Where the last step stopped in `bucket`; empty at its beginning.
+  /// Where the last step stopped in `bucket`.
   private var start: Bytes = []
   /// Entries of `bucket` that the view has shown so far.
   private var found = 0
   /// Known once the last bucket is done.
   private(set) var layout: BoltLayout?
 
-  init(_ view: ReadView, _ overrides: SnapshotOverrides, keepsPages: Bool) {
+  init(_ view: ReadView, _ overrides: SnapshotOverrides, _ writer: BoltWriter) {
     self.view = view
     self.overrides = overrides
-    part = keepsPages ? .whole : .length
-    writer = BoltWriter(keepsPages: keepsPages)
+    self.writer = writer
+    part = writer.keepsPages ? .whole : .length
   }
 
   mutating func takePages() -> Bytes { writer.takePages() }
+
+  /// Writes all pages but the metas, and shows them to `written`. The last ones are not synced.
+  mutating func writePages(
+    to file: borrowing OwnedFile, at start: Int, written: (Bytes) -> Void = { _ in }
+  ) throws(BackendError) -> BoltLayout {
+    var (offset, slices) = (start, SlicedSync())
+    while true {
+      try advance(maxBytes: SlicedSync.sliceBytesMin)
+      let pages = takePages()
+      try file.write(pages, at: offset)
+      try slices.wrote(pages.count) { () throws(BackendError) in try file.syncData() }
+      written(pages)
+      offset += pages.count
+      if let layout { return layout }
+    }
+  }
 
   /// Goes on over about `maxBytes` of entries.
   mutating func advance(maxBytes: Int) throws(BackendError) {
@@ -40,8 +56,12 @@ struct SnapshotPass {
   private mutating func advance(
     _ bucket: BackendBucket, _ maxBytes: Int
   ) throws(BackendError) -> Int {
-    if merger == nil { writer.beginBucket(bucket.nameBytes) }
-    var merger = merger ?? overrides.merger(bucket)
+    let lastWritten = bucket == .key ? self.writer.lastGrowingKey : nil
+    if merger == nil {
+      writer.beginBucket(bucket.nameBytes)
+      start = lastWritten.map { $0 + [0] } ?? []
+    }
+    var merger = merger ?? overrides.merger(bucket, from: start)
     var writer = writer
     // The writer is in one place at a time: its buffers are not copied.
     self.writer = BoltWriter()
@@ -62,12 +82,12 @@ struct SnapshotPass {
         self.merger = merger
         return budget
       }
-      try view.requireComplete(bucket, found: found)
+      if lastWritten == nil { try view.requireComplete(bucket, found: found) }
     }
     try merger.finish { writer.put($0, $1) }
     writer.endBucket()
     self.merger = nil
-    (start, found) = ([], 0)
+    found = 0
     return budget
   }
 }

@@ -9,10 +9,15 @@ public final class SnapshotSource: Sendable {
   let overrides: SnapshotOverrides
   /// Of the last entry in it.
   public let index: LogIndex
+  /// The ``Backend/generation`` of its file.
+  public let generation: UInt64
   private let slot: Mutex<ReadView?>
 
-  init(_ view: sending ReadView, _ overrides: SnapshotOverrides, index: LogIndex) {
+  init(
+    _ view: sending ReadView, _ overrides: SnapshotOverrides, index: LogIndex, generation: UInt64
+  ) {
     self.index = index
+    self.generation = generation
     slot = Mutex(view)
     self.overrides = overrides
   }
@@ -20,11 +25,6 @@ public final class SnapshotSource: Sendable {
   /// The file's bytes. This takes the view, so it can be called only once.
   public func makeChunks() -> sending SnapshotChunks {
     SnapshotChunks(view: takeView(), overrides: overrides)
-  }
-
-  /// Writes the file durably, and returns its size. This also takes the view.
-  public func export(to path: String) throws(BackendError) -> Int {
-    try SnapshotFile.export(from: takeView(), to: path, overrides: overrides)
   }
 
   func takeView() -> sending ReadView {
@@ -51,11 +51,13 @@ extension Backend {
     let (committed, index) = writer.withLock { ($0.committedBuffer, $0.consistentIndex) }
     let missing = waiting.filter { $0.id > committed }
     let view = try makeReadView()
-    guard let last = missing.last else { return SnapshotSource(view, overrides, index: index) }
+    guard let last = missing.last else {
+      return SnapshotSource(view, overrides, index: index, generation: generation)
+    }
     var all = SnapshotOverrides()
     for sealed in missing { all.add(sealed.buffer.batch) }
     all.setProgress(consistentIndex: last.consistentIndex, term: last.term)
     all.add(overrides)
-    return SnapshotSource(view, all, index: last.consistentIndex)
+    return SnapshotSource(view, all, index: last.consistentIndex, generation: generation)
   }
 }

@@ -15,6 +15,7 @@ public struct SnapshotStatus: Equatable, Sendable {
   public init(path: String, progress: ReadProgress? = nil) throws(BackendError) {
     _ = try SnapshotFile.verifyHash(path, progress: progress)
     let reader = try BoltReader(path: path, progress: progress)
+    try reader.verifyChecksum()
     byteCount = reader.contentBytes
     var liveKeys: Set<Bytes> = []
     for (name, bucket) in try reader.buckets(in: reader.root) {

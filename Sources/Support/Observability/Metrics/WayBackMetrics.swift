@@ -16,11 +16,21 @@ public final class WayBackMetrics: Sendable {
     }
   }
 
+  private struct Lister { var paths: @Sendable () -> [String] = { [] } }
+
   public let databaseAge: Gauge
   public let databaseBytes: Gauge
+  public let replayBytes: Gauge
   public let exports: Counter
+  public let appends: Counter
   public let isExportFailing: Gauge
   private let current = Mutex<State?>(nil)
+  private let keptFiles = Mutex(Lister())
+
+  /// - Parameter paths: is called for each scrape.
+  public func listKeptFiles(with paths: @escaping @Sendable () -> [String]) {
+    keptFiles.withLock { $0.paths = paths }
+  }
 
   /// Nil while the member keeps no files for etcd.
   public var state: State? {
@@ -33,14 +43,25 @@ public final class WayBackMetrics: Sendable {
       "apus_etcd_db_age_seconds", "Age of the oldest change that member/snap/db lacks, or 0.")
     databaseBytes = registry.gauge("apus_etcd_db_size_bytes", "Size of member/snap/db, or 0.")
     exports = registry.counter("apus_etcd_db_exports_total", "Rewrites of member/snap/db.")
+    appends = registry.counter(
+      "apus_etcd_db_appends_total", "Updates of member/snap/db that only appended to it.")
+    replayBytes = registry.gauge(
+      "apus_etcd_db_replay_bytes", "Upper estimate of the writes that member/snap/db lacks.")
     isExportFailing = registry.gauge(
-      "apus_etcd_db_export_failing", "1 if the last rewrite of member/snap/db failed, otherwise 0.")
+      "apus_etcd_db_export_failing", "1 if the last update of member/snap/db failed, otherwise 0.")
     registry.computedGauges(
       "apus_way_back_open",
       "With --compatible-with, 1 if that release of etcd can start on the data directory.",
       labels: ["release"]
     ) { [weak self] in
       self?.state.map { [[$0.release]: $0.isOpen ? 1 : 0] } ?? [:]
+    }
+    registry.computedGauges(
+      "apus_kept_files", "1 for each old copy of the data that lies in the data directory.",
+      labels: ["path"]
+    ) { [weak self] in
+      let paths = self?.keptFiles.withLock { $0 }.paths() ?? []
+      return paths.reduce(into: [:]) { $0[[$1]] = 1 }
     }
   }
 }

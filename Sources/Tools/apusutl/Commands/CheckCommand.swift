@@ -24,20 +24,26 @@ enum CheckCommand {
     let directory = MemberDirectory(
       call.positionals[0], walDirectory: wal.isEmpty ? nil : wal)
     let timeout = call.flags.duration("timeout")
-    let chosen = try ChosenStore.of(directory, timeout: timeout)
-    defer { withExtendedLifetime(chosen) {} }
-    let location = chosen.location
+    let member = try StoppedMember(directory, timeout: timeout)
+    defer { withExtendedLifetime(member) {} }
+    let location = try member.location()
     let store = try checkStore(location, named: "store", call)
     let log = checkLog(directory, call)
+    let examined = Result { () throws(CommandFailure) in try member.examine(mayRebuild: true) }
+    let keepsWayBack = EtcdFiles(directory).areMaintained
+    if let steps = try? examined.get().stepsOfStart(keepsWayBack: keepsWayBack), !steps.isEmpty {
+      call.console.print(
+        "A start \(keepsWayBack ? "with" : "without") --compatible-with "
+          + steps.joined(separator: ", then ") + ".")
+    }
     guard store.damage == nil, log.damage == nil else {
       for line in advice(store, at: location, log, directory) { call.console.print(line) }
       throw CommandFailure(CommandFailure.Code.error, "\(directory.path) is damaged")
     }
-    let member = StoppedMember(layout: directory, timeout: timeout)
-    if let problem = try member.examine().problem {
+    if let problem = try examined.get().problem {
       throw CommandFailure(CommandFailure.Code.error, problem)
     }
-    if case .apus = location { try checkExport(of: directory, call) }
+    if case .apus = location { try checkExport(of: examined.get(), call) }
     call.console.print("\(directory.path) is whole")
   }
 
@@ -45,13 +51,14 @@ enum CheckCommand {
   ///
   /// - Throws: only for damage in a file that the member maintains, because any other is a leftover.
   private static func checkExport(
-    of directory: MemberDirectory, _ call: Invocation
+    of examined: DataDirectory, _ call: Invocation
   ) throws(CommandFailure) {
-    let (file, files) = (directory.etcdStore, EtcdFiles(directory))
+    let (file, files) = (examined.layout.etcdStore, EtcdFiles(examined.layout))
     let exists = Path.exists(file)
+    let isUsable = exists && (!files.hasOtherDatabase || examined.canEtcdStart)
     let isDamaged =
       exists ? try checkStore(.etcd(file), named: "etcd's database", call).damage != nil : false
-    guard isDamaged || files.areMaintained && (!exists || files.hasOtherDatabase) else { return }
+    guard isDamaged || files.areMaintained && !isUsable else { return }
     call.console.print(
       "The store and the WAL are whole, but etcd must not start on this directory. To return to "
         + "etcd, first start Apus with --compatible-with, which writes etcd's database again.")
@@ -102,6 +109,9 @@ enum CheckCommand {
       "If other members are intact: move \(folders) aside and replace the member (member remove, "
         + "member add)."
     ]
+    if !WriteAheadLog.exists(directory: directory.wal) {
+      lines.insert("If the member's WAL is elsewhere: check again with the right --wal-dir.", at: 0)
+    }
     if case .etcd(let file) = location {
       lines.append(
         store.damage == nil

@@ -41,9 +41,9 @@ enum DefragCommand {
   private static func defragment(
     _ layout: MemberDirectory, timeout: Duration
   ) throws(CommandFailure) -> (Int, Int) {
-    let chosen = try ChosenStore.of(layout, timeout: timeout)
-    defer { withExtendedLifetime(chosen) {} }
-    let location = chosen.location
+    let member = try StoppedMember(layout, timeout: timeout)
+    defer { withExtendedLifetime(member) {} }
+    let location = try member.location()
     switch location {
     case .apus(let directory):
       return try CommandFailure.translating {
@@ -63,7 +63,7 @@ enum DefragCommand {
         return (before, backend.sizeBytes)
       }
     case .etcd(let file):
-      try chosen.lockExclusively(timeout: timeout)
+      try member.lockDatabase(isExclusive: true)
       let before = location.byteCount
       try rewriteEtcdStore(file, title: "defragmenting")
       return (before, location.byteCount)

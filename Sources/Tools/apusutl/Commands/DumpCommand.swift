@@ -74,9 +74,8 @@ enum DumpCommand {
     }
     var output = LineOutput(call.console)
     let timeout = call.flags.duration("timeout")
-    let chosen = try ChosenStore.at(call.positionals[0], timeout: timeout)
-    defer { withExtendedLifetime(chosen) {} }
-    let location = chosen.location
+    let (location, lock) = try StoppedMember.store(at: call.positionals[0], timeout: timeout)
+    defer { withExtendedLifetime(lock) {} }
     var losses = 0
     func print(
       _ table: BackendBucket, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer

@@ -40,9 +40,8 @@ enum HashKVCommand {
       exit(CommandFailure.Code.error)
     }
     let timeout = call.flags.duration("timeout")
-    let chosen = try ChosenStore.at(call.positionals[0], timeout: timeout)
-    defer { withExtendedLifetime(chosen) {} }
-    let location = chosen.location
+    let (location, lock) = try StoppedMember.store(at: call.positionals[0], timeout: timeout)
+    defer { withExtendedLifetime(lock) {} }
     do {
       switch location {
       case .apus(let directory):

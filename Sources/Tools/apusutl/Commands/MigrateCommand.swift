@@ -32,9 +32,9 @@ enum MigrateCommand {
     let directory = MemberDirectory(call.flags.string("data-dir"))
     let log = ConsoleLog(console: call.console)
     let timeout = call.flags.duration("timeout")
-    let chosen = try ChosenStore.of(directory, timeout: timeout)
-    defer { withExtendedLifetime(chosen) {} }
-    switch chosen.location {
+    let member = try StoppedMember(directory, timeout: timeout)
+    defer { withExtendedLifetime(member) {} }
+    switch try member.location() {
     case .apus:
       guard target == .newest else {
         throw CommandFailure(
@@ -44,7 +44,7 @@ enum MigrateCommand {
       }
       log.info("storage version up-to-date", ("storage-version", target.description))
     case .etcd(let file):
-      try chosen.lockExclusively(timeout: timeout)
+      try member.lockDatabase(isExclusive: true)
       let migration = StorageMigration(
         directory: directory, file: file, target: target, isForced: call.flags.bool("force"),
         log: log)

@@ -3,6 +3,7 @@
 import ApusBase
 import ApusCommandKit
 import ApusConfiguration
+import ApusDataDirectory
 import ApusSnapshotCommands
 import ApusStorage
 import StoreActor
@@ -13,8 +14,9 @@ enum SalvageCommand {
     "Saves everything that is readable in a damaged member as a snapshot",
     details:
       "Reads the store of a stopped member past any damage, adds the committed entries of its\n"
-      + "WAL, and lists what cannot be read. A key whose value is lost is deleted in the\n"
-      + "snapshot. The data directory is not changed. Use the file with snapshot restore.",
+      + "WAL, and lists what cannot be read. It fills gaps from the member's export for etcd.\n"
+      + "A key whose value is still lost is deleted in the snapshot. The data directory is not\n"
+      + "changed. Use the file with snapshot restore.",
     flags: [
       FlagSpec("data-dir", .string, "", "Required. Data directory of the member").required,
       FlagSpec("wal-dir", .string, "", "Its WAL directory (default: inside --data-dir)"),
@@ -30,9 +32,9 @@ enum SalvageCommand {
     let layout = MemberDirectory(
       call.flags.string("data-dir"), walDirectory: call.flags.string("wal-dir"))
     let timeout = call.flags.duration("timeout")
-    let chosen = try ChosenStore.of(layout, timeout: timeout)
-    defer { withExtendedLifetime(chosen) {} }
-    guard case .apus(let store) = chosen.location else {
+    let member = try StoppedMember(layout, timeout: timeout)
+    defer { withExtendedLifetime(member) {} }
+    guard case .apus = try member.location() else {
       var message = "\(layout.path) holds a store of etcd, which salvage cannot read"
       if Backend.exists(directory: layout.store) {
         message +=
@@ -44,21 +46,11 @@ enum SalvageCommand {
     let scratch = path + ".store.part"
     try? Directory.removeAll(scratch)
     defer { try? Directory.removeAll(scratch) }
-    var (values, others) = (0, 0)
-    try CommandFailure.translating {
-      let damaged = try StoreLocation.readable(store, timeout: timeout)
-      let backend = try Backend.salvage(damaged, into: scratch) { loss in
-        if case .value = loss { values += 1 } else { others += 1 }
-        console.print(loss.line)
-      }
-      // Without the index of the last applied entry, entries would be applied twice.
-      let isPositionLost =
-        try backend.progress.consistentIndex == 0 && backend.makeReadView().lastRevision() != nil
-      if isPositionLost { console.print("lost: the store's position in the WAL, and so the WAL") }
-      try OfflineSnapshot(
-        backend: backend, walDirectory: isPositionLost ? nil : layout.wal, console: console
-      ).save(to: path)
+    let losses = try CommandFailure.translating {
+      try salvage(layout, to: path, scratch: scratch, timeout: timeout, console)
     }
+    let values = losses.count { if case .value = $0 { true } else { false } }
+    let others = losses.count - values
     if others > 0 {
       console.print(
         "Where records are lost, unknown keys may be missing, have an earlier value, or exist "
@@ -66,5 +58,47 @@ enum SalvageCommand {
     }
     console.print(
       "Snapshot saved at \(path); lost values: \(values), other damaged places: \(others)")
+  }
+
+  private static func salvage(
+    _ layout: MemberDirectory, to path: String, scratch: String, timeout: Duration,
+    _ console: Console
+  ) throws -> [StoreLoss] {
+    // This is the plan for the case that the store is of no use at all.
+    let fallback = try DataDirectory(layout, for: .read(mayRebuild: true)) {
+      throw BackendError.missing(file: $0)
+    }
+    let export = fallback.export
+    var losses: [StoreLoss] = []
+    let salvaged = Result {
+      try Backend.salvage(
+        StoreLocation.readable(layout.store, timeout: timeout), into: scratch + "/salvaged",
+        export: export?.path
+      ) { losses.append($0) }
+    }
+    if let export, !export.isVerified {
+      console.printError(
+        "Warning: what the store has lost comes from \(export.path), which has no checksum")
+    }
+    let stored = try? salvaged.get().progress.consistentIndex
+    if let export, stored == nil || !losses.isEmpty, fallback.problem == nil,
+      fallback.wal?.lastIndex ?? 0 >= stored ?? 0
+    {
+      console.print("The store is damaged, but \(export.path) and the WAL hold all its data.")
+      try OfflineSnapshot(
+        backend: fallback.currentStore(scratch: scratch + "/rebuilt"), walDirectory: layout.wal,
+        console: console, knownCommit: stored ?? 0
+      ).save(to: path)
+      return []
+    }
+    for loss in losses { console.print(loss.line) }
+    let backend = try salvaged.get()
+    // Without the index of the last applied entry, entries would be applied twice.
+    let isPositionLost = try stored == 0 && backend.makeReadView().lastRevision() != nil
+    if isPositionLost { console.print("lost: the store's position in the WAL, and so the WAL") }
+    try OfflineSnapshot(
+      backend: backend, walDirectory: isPositionLost ? nil : layout.wal, console: console
+    ).save(to: path)
+    return losses
   }
 }

@@ -23,7 +23,7 @@ enum SaveCommand {
     let path = call.positionals[0]
     let layout = MemberDirectory(
       call.flags.string("data-dir"), walDirectory: call.flags.string("wal-dir"))
-    let member = StoppedMember(layout: layout, timeout: call.flags.duration("timeout"))
+    let member = try StoppedMember(layout, timeout: call.flags.duration("timeout"))
     try member.withStore(scratch: path + ".store.part") { _, backend in
       try OfflineSnapshot(backend: backend, walDirectory: layout.wal, console: call.console)
         .save(to: path)

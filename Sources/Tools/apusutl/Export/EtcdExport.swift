@@ -30,7 +30,7 @@ struct EtcdExport {
     log.info("exporting", ("data-dir", source.path), ("output-dir", target.path))
     var exported: (owner: WALMetadata, plan: ExportPlan)?
     try builder.build { (place) throws(CommandFailure) in
-      let member = StoppedMember(layout: source, timeout: timeout)
+      let member = try StoppedMember(source, timeout: timeout)
       try member.withStore(scratch: place.path + "/store.tmp") { directory, backend in
         if let problem = directory.problem { throw StorageError(problem) }
         let recovered = try WALReader(directory: source.wal)

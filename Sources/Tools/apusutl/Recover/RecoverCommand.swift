@@ -48,7 +48,7 @@ enum RecoverCommand {
     // Only a directory of etcd needs it. A run that was killed may have left it behind.
     let scratch = DirectoryBuilder.resolved(target.path) + ".store.part"
     try? Directory.removeAll(scratch)
-    try StoppedMember(layout: source, timeout: call.flags.duration("timeout"))
+    try StoppedMember(source, timeout: call.flags.duration("timeout"))
       .withStore(scratch: scratch) { try recover(Survivor($0, $1), call) }
   }
 

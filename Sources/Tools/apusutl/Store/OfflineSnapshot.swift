@@ -13,6 +13,8 @@ struct OfflineSnapshot {
   /// Nil saves the store alone.
   let walDirectory: String?
   let console: Console
+  /// An entry that is committed, whatever the WAL says.
+  var knownCommit: LogIndex = 0
 
   /// Writes a file like one that a client saves. It appears under `path` only when it is complete.
   func save(to path: String) throws(CommandFailure) {
@@ -33,7 +35,8 @@ struct OfflineSnapshot {
 
   private func replayWAL() throws -> SnapshotOverrides {
     guard let walDirectory else { return SnapshotOverrides() }
-    let committed = CommittedEntries(walDirectory: walDirectory, after: backend)
+    let committed = CommittedEntries(
+      walDirectory: walDirectory, after: backend, knownCommit: knownCommit)
     let last = committed.entries.last?.index ?? backend.progress.consistentIndex
     if let problem = committed.problem {
       console.printError(

@@ -6,15 +6,57 @@ import ApusSnapshotCommands
 import ApusStorage
 import StoreActor
 
-/// Reads the data directory of a stopped member without changing it.
-struct StoppedMember {
-  let layout: MemberDirectory
-  let timeout: Duration
+/// The data directory of a stopped member, while a command works on it.
+///
+/// While this object lives, etcd waits before it opens its database, so it can neither change that
+/// file nor supersede the store of Apus. It waits on the file that it has found, even if the command
+/// replaces it (`Open` in bbolt's db.go).
+///
+/// A timeout of zero waits without limit.
+final class StoppedMember {
+  private let layout: MemberDirectory
+  private let timeout: Duration
+  private var lock: EtcdStoreLock?
 
-  func examine() throws(CommandFailure) -> DataDirectory {
-    try CommandFailure.translating {
-      try DataDirectory(layout) { try StoreLocation.open($0, timeout: timeout, isCopy: true) }
+  init(_ layout: MemberDirectory, timeout: Duration) throws(CommandFailure) {
+    (self.layout, self.timeout) = (layout, timeout)
+    if Backend.exists(directory: layout.store) {
+      // Unlike the other locks, the store's names the process that holds it.
+      do throws(BackendError) {
+        _ = try StoreLocation.readable(layout.store, timeout: timeout)
+      } catch {
+        if case .directoryInUse = error { throw CommandFailure(error) }
+      }
+    } else {
+      try requireFile(layout.etcdStore)
     }
+    try lockDatabase(isExclusive: false)
+  }
+
+  /// An exclusive lock keeps readers out too, including ``examine(mayRebuild:)``.
+  func lockDatabase(isExclusive: Bool) throws(CommandFailure) {
+    lock = nil
+    lock = try CommandFailure.translating {
+      try EtcdStoreLock(
+        layout.etcdStore, isExclusive: isExclusive, wal: layout.wal, timeout: timeout)
+    }
+  }
+
+  /// - Parameter mayRebuild: false for a command that does not replay the WAL, and so must not take
+  ///   an older export for a damaged store.
+  func examine(mayRebuild: Bool) throws(CommandFailure) -> DataDirectory {
+    try CommandFailure.translating {
+      try DataDirectory(layout, for: .read(mayRebuild: mayRebuild)) {
+        try StoreLocation.open($0, timeout: timeout, isCopy: true)
+      }
+    }
+  }
+
+  /// The store that holds the member's newest data. With only one, there is nothing to examine.
+  func location() throws(CommandFailure) -> StoreLocation {
+    guard Backend.exists(directory: layout.store) else { return .etcd(layout.etcdStore) }
+    guard Path.exists(layout.etcdStore) else { return .apus(layout.store) }
+    return try examine(mayRebuild: false).isEtcds ? .etcd(layout.etcdStore) : .apus(layout.store)
   }
 
   /// Calls `body` with the store that a start would continue from.
@@ -23,12 +65,36 @@ struct StoppedMember {
   func withStore(
     scratch: String, _ body: (DataDirectory, Backend) throws -> Void
   ) throws(CommandFailure) {
-    let chosen = try ChosenStore.of(layout, timeout: timeout)
-    defer { withExtendedLifetime(chosen) {} }
-    let directory = try examine()
-    defer { try? Directory.removeAll(scratch) }
+    let directory = try examine(mayRebuild: true)
+    defer { withExtendedLifetime(self) { _ = try? Directory.removeAll(scratch) } }
     try CommandFailure.translating {
       try body(directory, try directory.currentStore(scratch: scratch))
     }
+  }
+
+  /// - Parameter path: a data directory, the directory or file of a store, or a snapshot. The export
+  ///   beside a readable store stands for its directory.
+  /// - Returns: also what must stay alive while the store is read.
+  static func store(at path: String, timeout: Duration) throws(CommandFailure) -> (
+    StoreLocation, AnyObject?
+  ) {
+    try requireFile(path)
+    let store = path.hasSuffix(".lmdb") ? Path.directory(of: path) : path
+    if Backend.exists(directory: store) { return (.apus(store), nil) }
+    if Path.isDirectory(path) {
+      let member = try StoppedMember(MemberDirectory(path), timeout: timeout)
+      return (try member.location(), member)
+    }
+    guard let layout = MemberDirectory(withDatabase: DirectoryBuilder.resolved(path)) else {
+      let lock = try CommandFailure.translating {
+        try EtcdStoreLock(path, isExclusive: false, wal: nil, timeout: timeout)
+      }
+      return (.etcd(path), lock)
+    }
+    let member = try StoppedMember(layout, timeout: timeout)
+    let isExport =
+      !EtcdFiles(layout).hasOtherDatabase
+      && (try? StoreLocation.open(layout.store, timeout: timeout)) != nil
+    return (isExport ? try member.location() : .etcd(path), member)
   }
 }

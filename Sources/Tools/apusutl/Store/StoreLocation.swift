@@ -68,6 +68,7 @@ extension StoreLocation {
           return true
         }
       }
+      try reader.verifyChecksum()
     }
   }
 }

@@ -1,24 +1,28 @@
 import ApusBase
 import ApusConfiguration
+import ApusStorage
 import RaftActor
 
 // What an operator is told about a directory. No advice destroys data.
 
 extension Verdict {
   /// Why the member cannot continue normally from the directory, or nil if it can.
-  func problem(_ facts: DirectoryFacts, _ layout: MemberDirectory) -> String? {
-    let texts = Texts(facts: facts, layout: layout)
+  func problem(_ survey: Survey, _ layout: MemberDirectory) -> String? {
+    let texts = Texts(survey: survey, layout: layout)
     switch self {
     case .empty, .etcd, .own: return nil
     case .incompleteCopy(let isStoreAhead):
-      return isStoreAhead ? texts.storeAhead : facts.wal?.shortfall?.description
+      return isStoreAhead
+        ? texts.ahead("the store", survey.store?.index)
+        : survey.wal?.shortfall?.description
+          ?? texts.ahead(layout.etcdStore, survey.database?.index)
     case .refused(let refusal): return texts.text(of: refusal)
     }
   }
 }
 
 private struct Texts {
-  let facts: DirectoryFacts
+  let survey: Survey
   let layout: MemberDirectory
 
   private var replaceMember: String {
@@ -26,12 +30,12 @@ private struct Texts {
       + "member add)"
   }
 
-  private var storeIndex: LogIndex { facts.store?.index ?? 0 }
-  private var walBase: LogIndex { facts.wal?.newestSnapshot ?? 0 }
-  private var walEnd: LogIndex { facts.wal?.lastIndex ?? 0 }
+  private var storeIndex: LogIndex { survey.store?.index ?? 0 }
+  private var walBase: LogIndex { survey.wal?.newestSnapshot ?? 0 }
+  private var walEnd: LogIndex { survey.wal?.lastIndex ?? 0 }
 
-  var storeAhead: String {
-    "the store holds entry \(storeIndex), which the WAL lacks: entries that this member has "
+  func ahead(_ file: String, _ index: LogIndex?) -> String {
+    "\(file) holds entry \(index ?? 0), which the WAL lacks: entries that this member has "
       + "acknowledged are lost, so it must not vote. If this is a copy that was made while the member "
       + "ran, --force-new-cluster makes a new cluster from it. Otherwise \(replaceMember)"
   }
@@ -43,18 +47,28 @@ private struct Texts {
         + "empty member"
     case .walMissing: missing(layout.wal)
     case .storeMissing: missing(layout.store)
+    case .storeDamaged: survey.store?.damage?.description ?? "\(layout.store) is damaged"
+    case .receivedSnapshotDamaged:
+      "\(survey.receivedDamage ?? ""). Move \(layout.path) aside and replace the member (member "
+        + "remove, member add)"
+    case .laterVersion: survey.database?.refusal ?? ""
+    case .noSpaceForWayBack(let needed):
+      "to take over \(layout.path) and keep the way back to etcd open, its disk needs "
+        + "\(NumberText.size(needed)) of free space, but has \(NumberText.size(survey.freeBytes)). "
+        + "Nothing was changed, and etcd can still start. Free disk space, or go on without the way "
+        + "back: set ETCD_COMPATIBLE_WITH=off, or \"compatible-with: off\" in a --config-file"
     case .etcdStoreWithoutWAL:
       "\(layout.path) holds a store of etcd, but \(layout.wal) holds no log that goes with it. Nothing "
         + "was changed. Put the WAL back (--wal-dir says where it is), or create a new data directory "
         + "with \"apusutl snapshot restore \(layout.etcdStore) --skip-hash-check\""
     case .etcdStoreUnreadable:
-      "\(EtcdStore(layout).damage ?? layout.etcdStore + " cannot be read"). Nothing was changed. Put "
+      "\(survey.database?.damage ?? layout.etcdStore + " cannot be read"). Nothing was changed. Put "
         + "back an intact file, or \(replaceMember)"
     case .etcdStoreMismatch:
-      "etcd's store \(layout.etcdStore) ends at entry \(facts.etcd?.index ?? 0), but its WAL covers "
+      "etcd's store \(layout.etcdStore) ends at entry \(survey.database?.index ?? 0), but its WAL covers "
         + "entries \(walBase) to \(walEnd): they do not belong together. Nothing was changed. Put back "
         + "matching files, or \(replaceMember)"
-    case .walUnreadable: facts.walError?.description ?? "\(layout.wal) cannot be read"
+    case .walUnreadable: survey.walError?.description ?? "\(layout.wal) cannot be read"
     case .gap:
       "the store ends at entry \(storeIndex), the WAL begins after \(walBase), and the entries "
         + "between them are missing. Put back a store and a WAL that belong together, or \(replaceMember)"
@@ -81,7 +95,7 @@ private struct Texts {
   }
 
   private var twoStores: String {
-    let isWALMixed = facts.walError != nil || facts.wal?.isSpliced == true
+    let isWALMixed = survey.walError != nil || survey.wal?.isSpliced == true
     let preferEtcd =
       isWALMixed
       ? "The WAL is not one intact log either, so to use the copied files, move \(layout.member) aside "

@@ -23,17 +23,6 @@ extension DataCopy {
   }
 }
 
-extension Pairing {
-  /// For a store that is not open. Nil if it cannot be read, or if the WAL does not reach back to it.
-  init?(reading layout: MemberDirectory) {
-    let store = ReadableStore(layout)
-    guard let index = store.index,
-      let wal = try? WALReader(directory: layout.wal).recover(from: index)
-    else { return nil }
-    self.init(.init(index: index, term: store.term, tie: store.tie), .init(wal))
-  }
-}
-
 /// The metadata that can still be read from a possibly damaged store.
 private struct ReadableStore {
   /// Nil if it cannot be read.

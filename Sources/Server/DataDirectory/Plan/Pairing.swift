@@ -12,7 +12,7 @@ enum Pairing: Equatable {
   /// They come from different members, clusters or histories.
   case foreign(reason: String)
 
-  init(_ store: DirectoryFacts.Store, _ wal: DirectoryFacts.WAL) {
+  init(_ store: Survey.Store, _ wal: Survey.WAL) {
     if let reason = Self.otherOwner(store, wal) {
       self = .foreign(reason: reason)
     } else if store.index < wal.base.index {
@@ -37,7 +37,7 @@ enum Pairing: Equatable {
   var isForeign: Bool { if case .foreign = self { true } else { false } }
 
   private static func otherOwner(
-    _ store: DirectoryFacts.Store, _ wal: DirectoryFacts.WAL
+    _ store: Survey.Store, _ wal: Survey.WAL
   ) -> String? {
     guard store.index > 0, let owner = store.tie?.owner, owner != wal.owner else { return nil }
     return "the store belongs to member \(owner.nodeID.hex) of cluster \(owner.clusterID.hex), "
@@ -45,7 +45,7 @@ enum Pairing: Equatable {
   }
 
   private static func otherHistory(
-    _ store: DirectoryFacts.Store, _ wal: DirectoryFacts.WAL
+    _ store: Survey.Store, _ wal: Survey.WAL
   ) -> String? {
     guard store.index > 0 else { return nil }
     if let tie = store.tie {
@@ -64,7 +64,7 @@ enum Pairing: Equatable {
 
   /// The WAL's term at the store's last entry, if it contradicts the store.
   private static func conflictingTerm(
-    _ store: DirectoryFacts.Store, _ wal: DirectoryFacts.WAL
+    _ store: Survey.Store, _ wal: Survey.WAL
   ) -> Term? {
     // etcd 3.4 does not maintain the term in its store, so a snapshot from it has none or an old one.
     guard store.index > wal.base.index else {

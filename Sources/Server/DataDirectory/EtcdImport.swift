@@ -1,0 +1,117 @@
+import ApusBase
+import ApusConfiguration
+import ApusStorage
+import Glibc
+import RaftActor
+import StoreActor
+
+/// Makes a store of the bbolt file that etcd or a restore has left in a data directory, with the
+/// membership that the WAL describes.
+struct EtcdImport {
+  private let layout: MemberDirectory
+  private var path: String
+  private var overrides = SnapshotOverrides()
+  /// Set if a later release of etcd has written the file.
+  private(set) var refusal: String?
+
+  /// Only reads. Returns nil if the WAL does not continue the file.
+  ///
+  /// - Parameter recovered: the WAL from its newest snapshot record on.
+  init?(_ layout: MemberDirectory, _ recovered: WALRecovered, maxLearners: Int) throws {
+    (self.layout, path) = (layout, layout.etcdStore)
+    let start = recovered.snapshot
+    var contents = try SnapshotFile.metadata(of: path)
+    if contents.consistentIndex < start.index, Path.exists(layout.receivedSnapshot(start.index)) {
+      // etcd exited between receiving a snapshot and installing it.
+      path = layout.receivedSnapshot(start.index)
+      contents = try SnapshotFile.inspect(path)
+    }
+    let end = contents.consistentIndex
+    guard (start.index...recovered.lastIndex).contains(end) else { return nil }
+    let term =
+      end == start.index ? start.term : recovered.entries[Int(end - start.index) - 1].term
+    overrides.setProgress(consistentIndex: end, term: term)
+    // From 3.6 on, the store's own tables hold the authoritative membership.
+    let version = contents.storageVersion.flatMap { Release(String(decoding: $0, as: UTF8.self)) }
+    let own = Release.own.withoutPatch
+    if let version, version > own {
+      let advice =
+        recovered.isAtFounding
+        ? "Move the data directory aside, and restore the backup with `apusutl snapshot restore`"
+        : "Start etcd again, run `etcdctl downgrade enable \(own.minorText)`, and wait until "
+          + "`etcdctl endpoint status` shows that storage version"
+      refusal =
+        "etcd's store \(path) has version \(version), and Apus supports versions up to \(own). "
+        + advice
+    }
+    guard version.map({ $0 < Release(3, 6) }) ?? true, !contents.isWrittenByApus,
+      !listsMembersAlone(contents, recovered)
+    else { return }
+    overrides.replaceMembership(try membership(recovered, through: end, maxLearners: maxLearners))
+  }
+
+  /// The store appears in one step, and the file is not changed.
+  ///
+  /// - Parameter sharesFile: whether the caller deletes the file next. Long values then stay in it.
+  @discardableResult
+  static func run(
+    _ layout: MemberDirectory, _ recovered: WALRecovered?, into directory: String,
+    maxLearners: Int = .max, options: BackendOptions = BackendOptions(), sharesFile: Bool = false
+  ) throws -> SnapshotContents {
+    guard let recovered, let source = try Self(layout, recovered, maxLearners: maxLearners) else {
+      throw StorageError("the WAL \(layout.wal) does not continue \(layout.etcdStore)")
+    }
+    // Under another name, the file could still be changed after it is deleted here.
+    var file = stat()
+    let hasOneName =
+      lstat(source.path, &file) == 0 && file.st_mode & S_IFMT == S_IFREG && file.st_nlink == 1
+    return try Backend.importSnapshot(
+      path: source.path, into: directory, options: options, overrides: source.overrides,
+      keepsFile: sharesFile && source.path == layout.etcdStore && hasOneName)
+  }
+
+  /// etcd 3.8 writes no `.snap` files, even while its store has an older version, and keeps the
+  /// members only in the store's tables (`saveWALAndSnap` in etcdutl/snapshot/v3_snapshot.go).
+  /// Tables that an older release has left stale do not agree with the WAL.
+  private func listsMembersAlone(_ contents: SnapshotContents, _ recovered: WALRecovered) -> Bool {
+    let start = recovered.snapshot
+    guard start.index > 0, !Path.exists(layout.snapshots + "/" + RaftSnapshotFile.name(start))
+    else { return false }
+    if start.term == Term.founding, contents.consistentIndex > start.index { return true }
+    // The WAL does not say whether a later change was refused.
+    let changed = recovered.entries
+      .filter { $0.kind == .configurationChange && $0.index <= contents.consistentIndex }
+      .compactMap { try? ConfChange(decoding: $0.data).nodeID }
+    let members = contents.members.compactMap { try? MemberRecord(decodingJSON: $0.value) }
+    let listed = Membership(members: members, removed: [], clusterVersion: nil).confState
+    return !members.isEmpty
+      && Set(listed.voters).symmetricDifference(start.confState.voters).isSubset(of: changed)
+      && Set(listed.learners).symmetricDifference(start.confState.learners).isSubset(of: changed)
+  }
+
+  /// Before 3.6 the authoritative membership is in the newest `.snap` file and in the WAL.
+  private func membership(
+    _ recovered: WALRecovered, through end: LogIndex, maxLearners: Int
+  ) throws -> Membership {
+    var membership = Membership()
+    if recovered.snapshot.index > 0 {
+      let path = layout.snapshots + "/" + RaftSnapshotFile.name(recovered.snapshot)
+      do {
+        let snapshot = try RaftSnapshotFile(try WholeFile.read(path)).snapshot
+        membership = try Membership(decodingV2Store: snapshot.data)
+      } catch {
+        // etcd falls back on an older one too (`LoadNewestAvailable` in etcdserver/api/snap).
+        let reader = WALReader(directory: layout.wal, asEtcd: true)
+        guard let older = try? reader.recover(from: recovered.snapshot.index - 1, isCopy: true)
+        else {
+          throw StorageError("\(path), which lists the members, cannot be used: \(error)")
+        }
+        return try self.membership(older, through: end, maxLearners: maxLearners)
+      }
+    }
+    for entry in recovered.entries where entry.index <= end {
+      membership.follow(entry, maxLearners: maxLearners)
+    }
+    return membership
+  }
+}

@@ -1,0 +1,100 @@
+import ApusBase
+import ApusConfiguration
+import ApusStorage
+import RaftActor
+
+extension Survey.Database {
+  /// Reads the whole file, and finds out how it relates to the store.
+  ///
+  /// - Parameter wal: as etcd reads it.
+  /// - Throws: if etcd is running on the file, or for an error that says nothing about the file.
+  mutating func inspect(_ layout: MemberDirectory, _ backend: Backend?, wal: WALRecovered?) throws {
+    let file = layout.etcdStore
+    let lock = try EtcdStoreLock(file, isExclusive: false, wal: nil, timeout: nil)
+    defer { withExtendedLifetime(lock) {} }
+    do {
+      isVerified = try BoltReader(path: file).verifyChecksum()
+      let contents = try SnapshotFile.inspect(file)
+      (index, hasKeys) = (contents.consistentIndex, contents.recordCount > 0)
+      bytes = Int64(contents.recordBytes + 16 * contents.recordCount)
+      let founding = RaftSnapshotFile.name(SnapshotMetadata(index: index, term: Term.founding))
+      hasFoundingSnapshot = Path.exists(layout.snapshots + "/" + founding)
+      if let backend { comparison = (try? Survey.Comparison(file, contents, backend)) ?? .unknown }
+      if origin == .unknown { origin = origin(of: contents, among: EtcdFiles(layout).recorded) }
+      guard let wal else { return }
+      refusal = try EtcdImport(layout, wal, maxLearners: .max)?.refusal
+    } catch {
+      if (error as? BackendError)?.isPassing == true { throw error }
+      damage = "\(error)"
+    }
+  }
+
+  /// etcd leaves the lineage as it finds it. A restore does too, but begins at a low index again.
+  private func origin(of contents: SnapshotContents, among recorded: [EtcdFiles.Fingerprint])
+    -> Origin
+  {
+    let lineage = contents.lineage.map { CRC32C.extend(0, $0) }
+    let hasLineage = lineage != nil && recorded.contains { $0.lineage == lineage }
+    guard let first = recorded.first, hasLineage || comparison != .contradicts else {
+      return .unknown
+    }
+    if contents.isWrittenByApus || index == first.index { return .unrecordedExport }
+    return index > first.index ? .continued : .unknown
+  }
+}
+
+extension Survey.Comparison {
+  fileprivate init(_ file: String, _ contents: SnapshotContents, _ backend: Backend) throws {
+    let (reader, view) = (try BoltReader(path: file), try backend.makeReadView())
+    defer { withExtendedLifetime(view) {} }
+    let scheduled = try view.get(.meta, BackendKey.scheduledCompactRevision)
+    let compacted = max(contents.compactRevision, scheduled.flatMap(RevisionKey.parse)?.0.main ?? 0)
+    let isAhead = contents.consistentIndex > backend.progress.consistentIndex
+    let last = (isAhead ? try view.lastRevision() : contents.lastRevision)?.main ?? 0
+    /// Whether both must have this record: both have reached it, and neither has compacted it.
+    func isShared(_ table: BackendBucket, _ key: UnsafeRawBufferPointer) -> Bool {
+      guard table == .key, let main = RevisionKey.parse(key)?.revision.main else { return false }
+      return main > compacted && main <= last
+    }
+    let buckets = try reader.buckets(in: reader.root)
+    var (unmatched, unmatchedShared, differs, isReadable) = (0, 0, false, true)
+    // Users, roles and leases change without a revision.
+    for table in [BackendBucket.key, .lease, .auth, .authUsers, .authRoles] {
+      try view.scan(table, reading: .length) { (key, _) throws(BackendError) in
+        unmatched += 1
+        if isShared(table, key) { unmatchedShared += 1 }
+        return true
+      }
+      for (name, bucket) in buckets where name == table.nameBytes {
+        try reader.scan(bucket) { key, value in
+          let revision = table == .key ? RevisionKey.parse(key)?.revision : nil
+          if isShared(table, key) { unmatchedShared -= 1 }
+          do {
+            guard let own = try revision.map(view.record) ?? view.get(table, key) else {
+              return true
+            }
+            if own.compare(value) == 0 { unmatched -= 1 } else if table == .key { differs = true }
+          } catch { isReadable = false }
+          return true
+        }
+      }
+    }
+    self =
+      if differs || unmatchedShared != 0 {
+        .contradicts
+      } else if !isReadable { .unknown } else { unmatched == 0 ? .contains : .agrees }
+  }
+}
+
+extension SnapshotContents {
+  /// Whether Apus has applied the last entry, because the lineage ends there.
+  var isWrittenByApus: Bool { lineage?.starts(with: consistentIndex.bigEndianBytes) ?? false }
+}
+
+extension BackendError {
+  /// Whether it says nothing about the file, like a lack of descriptors.
+  var isPassing: Bool {
+    guard case .badSnapshot(_, .io(let code)) = self else { return mayPass }
+    return FileFailure(errno: code) == .passing
+  }
+}

@@ -1,0 +1,72 @@
+import ApusBase
+import Glibc
+
+/// A bbolt file that follows a store by appending to itself.
+///
+/// The `key` table is ordered by revision, so it grows only at its right edge. An update writes new
+/// pages behind the old ones, and then the meta pages. It changes no other byte, so a copy that is
+/// read from the beginning to the end is consistent, whenever it is made.
+///
+/// Compacted records stay in the file, which says that their compaction is unfinished. etcd completes
+/// it at its start (`restore` in server/storage/mvcc/kvstore.go).
+public struct GrowingSnapshot: Sendable {
+  /// The size with which the file began.
+  public private(set) var initialBytes = 0
+  public private(set) var byteCount = 2 * BoltFormat.pageBytes
+
+  private var writer = BoltWriter(growing: BackendBucket.key.nameBytes)
+  private var checksum: UInt32 = 0
+  private let generation: UInt64
+  private let finishedCompaction: Bytes?
+
+  /// Writes a new file. It is durable on return, but its name is not.
+  public init(_ source: SnapshotSource, at path: String) throws(BackendError) {
+    let view = source.takeView()
+    generation = source.generation
+    finishedCompaction = try view.get(.meta, BackendKey.finishedCompactRevision).map { Bytes($0) }
+    let file = try OwnedFile(path: path, flags: O_RDWR | O_CREAT | O_TRUNC)
+    try write(view, source.overrides, to: file)
+    initialBytes = byteCount
+  }
+
+  /// Whether `source` has every record that follows those in the file. Without a deletion, its key
+  /// would come back, and without a put, etcd would count the key's versions wrongly.
+  ///
+  /// - Parameter removed: the highest revision of which a compaction may have removed records.
+  public func isContinued(by source: SnapshotSource, removedThrough removed: Int64) -> Bool {
+    let last = writer.lastGrowingKey?.withBuffer { RevisionKey.parse($0)?.revision.main }
+    return source.generation == generation && removed <= last ?? 0
+  }
+
+  /// After an error the file is intact, but this value must not be used again.
+  ///
+  /// - Precondition: ``isContinued(by:removedThrough:)``, and nobody else has changed the file.
+  public mutating func append(_ source: SnapshotSource, to file: borrowing OwnedFile)
+    throws(BackendError)
+  {
+    var overrides = source.overrides
+    overrides.remove(.meta, BackendKey.compactionHash)
+    overrides.remove(.meta, BackendKey.finishedCompactRevision)
+    if let finishedCompaction {
+      overrides.set(.meta, BackendKey.finishedCompactRevision, finishedCompaction)
+    }
+    try write(source.takeView(), overrides, to: file)
+  }
+
+  private mutating func write(
+    _ view: ReadView, _ overrides: SnapshotOverrides, to file: borrowing OwnedFile
+  ) throws(BackendError) {
+    var pass = SnapshotPass(view, overrides, writer)
+    var checksum = checksum
+    let layout = try pass.writePages(to: file, at: byteCount) {
+      checksum = CRC32C.extend(checksum, $0)
+    }
+    try file.syncData()
+    // One meta page is intact at any time, and afterwards either one suffices.
+    for id in [1, 0] {
+      try file.write(layout.meta(id: id, checksum: checksum), at: id * BoltFormat.pageBytes)
+      try file.syncData()
+    }
+    (writer, self.checksum, byteCount) = (pass.writer, checksum, layout.byteCount)
+  }
+}

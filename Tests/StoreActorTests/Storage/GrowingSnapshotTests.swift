@@ -1,0 +1,100 @@
+import ApusBase
+import Glibc
+import Testing
+
+@testable import ApusStorage
+
+@Suite struct GrowingSnapshotTests {
+  private let scratch: ScratchDirectory
+  private let backend: Backend
+  private let path: String
+  private var revision: Int64 = 1
+
+  init() throws {
+    scratch = try ScratchDirectory()
+    backend = try Backend.open(
+      directory: scratch.file("store"), options: BackendOptions(noSync: true))
+    path = scratch.file("db")
+  }
+
+  private mutating func commit(
+    values: [Int] = [], _ change: (inout WriteBatch) -> Void = { _ in }
+  ) throws -> SnapshotSource {
+    var batch = WriteBatch()
+    for size in values {
+      revision += 1
+      let record = StoredKeyValue.encodeTombstone(key: Bytes(repeating: 7, count: size))
+      batch.putRecord(Revision(main: revision), isTombstone: true, record)
+    }
+    change(&batch)
+    try backend.commit(batch, consistentIndex: backend.progress.consistentIndex + 1, term: 2)
+    return try backend.makeSnapshotSource(SnapshotOverrides())
+  }
+
+  /// Returns by how much the file has grown.
+  @discardableResult
+  private func append(_ source: SnapshotSource, to file: inout GrowingSnapshot) throws -> Int {
+    let before = file.byteCount
+    try file.append(source, to: OwnedFile(path: path, flags: O_WRONLY))
+    return file.byteCount - before
+  }
+
+  @Test(arguments: 1...2) mutating func everyVersionEqualsANewExport(seed: Int) throws {
+    var generator = SeededGenerator(seed: UInt64(seed))
+    var file = try GrowingSnapshot(commit(), at: path)
+    for count in [1, 0, 3, 200, 0, 1, 300, 20] {
+      let (before, status) = (try WholeFile.read(path), try SnapshotStatus(path: path))
+      let sizes = (0..<count).map { _ in Int.random(in: 1...4_000, using: &generator) }
+      let source = try commit(values: sizes) { batch in
+        for id in 0..<count { batch.put(.lease, UInt64(id).bigEndianBytes, [UInt8(count & 255)]) }
+      }
+      try append(source, to: &file)
+      _ = try SnapshotFile.export(from: backend.makeReadView(), to: scratch.file("new"))
+      #expect(try SnapshotStatus(path: path).hash == SnapshotStatus(path: scratch.file("new")).hash)
+      // A copy that has read the meta pages before this update, or a crash before they are written.
+      try TestFile.write(
+        Bytes(before[..<8_192] + WholeFile.read(path)[8_192...]), scratch.file("copy"))
+      #expect(try SnapshotStatus(path: scratch.file("copy")) == status)
+    }
+  }
+
+  @Test mutating func anUpdateCostsWhatHasChanged() throws {
+    let first = try commit(values: Array(repeating: 2_100, count: 500)) { batch in
+      for id: UInt64 in 0..<20_000 { batch.put(.lease, id.bigEndianBytes, id.bigEndianBytes) }
+    }
+    var file = try GrowingSnapshot(first, at: path)
+    #expect(file.byteCount < (500 * 2_140 + 20_000 * 32) * 6 / 5)
+    let idle = try commit()
+    #expect(try append(idle, to: &file) == 4_096)
+    let revoked = try commit { $0.delete(.lease, UInt64(1).bigEndianBytes) }
+    #expect(try append(revoked, to: &file) <= 16 * 4_096)
+  }
+
+  @Test mutating func aCompactionIsLeftToEtcdUnlessItHasPassedTheFile() throws {
+    var file = try GrowingSnapshot(commit(values: [5, 5]), at: path)
+    let source = try commit(values: [5]) { batch in
+      for key in [BackendKey.scheduledCompactRevision, BackendKey.finishedCompactRevision] {
+        batch.put(.meta, key, RevisionKey.bytes(Revision(main: 3)))
+      }
+    }
+    #expect(file.isContinued(by: source, removedThrough: 3))
+    #expect(!file.isContinued(by: source, removedThrough: 4))
+    try append(source, to: &file)
+    var keys: [Bytes] = []
+    let contents = try SnapshotFile.read(path, overrides: SnapshotOverrides()) {
+      (_, key, _, _) throws(BackendError) in keys.append(Bytes(key))
+    }
+    #expect(contents.compactRevision == 3 && !keys.contains(BackendKey.finishedCompactRevision))
+  }
+
+  @Test mutating func aFlippedBitIsFound() throws {
+    _ = try GrowingSnapshot(commit(values: [3_000]), at: path)
+    #expect(try BoltReader(path: path).verifyChecksum())
+    var bytes = try WholeFile.read(path)
+    bytes[10_000] ^= 1
+    try TestFile.write(bytes, path)
+    #expect(throws: BackendError.badSnapshot(file: path, problem: .wrongChecksum)) { [path] in
+      try BoltReader(path: path).verifyChecksum()
+    }
+  }
+}
