@@ -105,6 +105,7 @@ extension WriteAheadLog {
         owner: owner, segments: segments, position: tail.offset, crc: tail.crc,
         hardState: recovered.hardState,
         lastIndex: max(recovered.snapshot.index, recovered.entries.last?.index ?? 0))
+      log.isTailShared = fileSystem.hasOtherName(log.tail.path)
       log.releaseSegments(before: start)
     } catch {
       for segment in segments { if let file = segment.file { storage.files.close(file) } }

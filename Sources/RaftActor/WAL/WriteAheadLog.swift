@@ -122,7 +122,6 @@ public final class WriteAheadLog {
     self.lastIndex = lastIndex
     buffer = WALFrameBuffer(crc: crc)
     segmentCount = segments.count
-    isTailShared = storage.files.hasOtherName(tail.path)
   }
 
   deinit { closeFiles() }

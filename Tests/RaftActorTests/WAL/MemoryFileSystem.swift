@@ -253,7 +253,8 @@ final class MemoryFileSystem: WALFileSystem {
     return true
   }
 
-  func hasOtherName(_ path: String) -> Bool { false }
+  /// Like the real one, it assumes a link if it cannot examine the file.
+  func hasOtherName(_ path: String) -> Bool { !exists(path) }
 
   func freeBytes(_ directory: String) -> Int? { reportedFreeBytes }
 

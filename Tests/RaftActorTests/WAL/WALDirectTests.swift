@@ -46,6 +46,13 @@ import Testing
     return (files, fixture.disk.directWriteCount)
   }
 
+  @Test func aNewLogWritesDirectlyFromItsFirstEntry() throws {
+    let fixture = try LogFixture()
+    let log = try fixture.create()
+    log.append(hardState: nil, entries: [LogFixture.entry(1, bytes: 10)])
+    #expect(try log.writeForSync())
+  }
+
   @Test(arguments: UInt64(1)...8)
   func filesAreTheSameWithAndWithoutThePageCache(_ seed: UInt64) throws {
     let direct = try files(seed: seed) { _ in }
