@@ -158,6 +158,8 @@ class FaultCluster(Cluster):
         self.clocked, self.powered = clocked, powered
         if powered and os.path.isdir("/dev/shm"):  # what counts as durable is in the journal
             tempfile.tempdir = "/dev/shm"
+        if set(kinds) == {"apus"}:  # Runs are short, and their faults should still meet many commits of the store.
+            flags = ["--backend-batch-interval=500ms", *flags]
         try:
             super().__init__((), flags)
         finally:

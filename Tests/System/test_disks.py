@@ -119,7 +119,7 @@ def test_any_folder_will_do(flag, place, tmp_path):
 @pytest.mark.parametrize("order", [("snap", "store", "wal"), ("wal", "store", "snap")], ids="-".join)
 def test_a_copy_of_a_running_member_makes_a_cluster(order, tmp_path):
     """As backup agents make it: file by file, while writes go on."""
-    with Cluster(["apus"]) as cluster:
+    with Cluster(["apus"], flags=["--backend-batch-interval=500ms"]) as cluster:
         member, = cluster.members
         count = 0
 
@@ -147,3 +147,14 @@ def test_a_copy_of_a_running_member_makes_a_cluster(order, tmp_path):
         assert len(keys) >= 10
         assert keys == [f"k{number:03}" for number in range(1, len(keys) + 1)]
         cluster.ctl("put", "after", "1", check=True)
+
+
+def test_occasional_puts_share_their_commits():
+    """Each commit of the store rewrites about nine pages, however little has changed."""
+    commits = "etcd_disk_backend_commit_duration_seconds_count"
+    began = time.monotonic()
+    with Cluster(["apus"]) as cluster:
+        member, = cluster.members
+        bench(member.endpoint, "put", "--rate=2", "--total=10")
+        until(lambda: member.metric(commits) > 0)
+        assert member.metric(commits) <= (time.monotonic() - began) / 2 + 2

@@ -62,7 +62,7 @@ extension FlagTable {
       support: .accepted),
     FlagSpec(
       "backend-batch-interval", .duration, default: "0s",
-      "Interval between database commits under light write load. 0 means 500ms."),
+      "Interval between database commits under light write load. 0 means 2s."),
     FlagSpec(
       "backend-batch-limit", .signed, default: "0",
       "Maximum number of operations between database commits. 0 means 10000."),

@@ -226,7 +226,7 @@ extension MemberConfiguration {
     sharesFiles = values.bool("share-wal-files")
     quotaBackendBytes = values.signed("quota-backend-bytes").orDefault(2_147_483_648)
     makesRoom = values.text("space-policy") == "auto"
-    backendBatchInterval = values.interval("backend-batch-interval").orDefault(.milliseconds(500))
+    backendBatchInterval = values.interval("backend-batch-interval").orDefault(.seconds(2))
     backendBatchLimit = UInt64(values.amount("backend-batch-limit").orDefault(10_000))
     bootstrapDefragBytes =
       Int(clamping: min(values.unsigned("bootstrap-defrag-threshold-megabytes"), 1 << 40)) << 20
