@@ -104,12 +104,6 @@ public struct StoreReplies: Sendable {
     }
   }
 
-  /// Takes the replies out of `more`, which copies none of them.
-  mutating func move(from more: inout [StoreReply]) {
-    more.reverse()
-    while let reply = more.popLast() { append(reply) }
-  }
-
   public static func += (replies: inout Self, more: [StoreReply]) {
     for reply in more { replies.append(reply) }
   }

@@ -128,7 +128,7 @@ struct RequestTarget: FuzzTarget {
 
   mutating func read(_ input: Bytes, _ random: inout SeededGenerator) {
     let plain = (try? Etcdserverpb_TxnRequest(nested: input)).map(Txn.init)
-    let read = try? Txn(decoding: input[...], levels: Txn.levelsMax)
+    let read = try? Txn(decoding: input, levels: Txn.levelsMax)
     precondition(plain == read, "a transaction is read in two ways")
     _ = try? Etcdserverpb_WatchRequest(serializedBytes: input)
     if let range = try? Etcdserverpb_RangeRequest(serializedBytes: input) {

@@ -143,13 +143,14 @@ public struct RaftLog: Sendable {
   }
 
   /// Adds `entry` behind the last one.
-  mutating func append(_ entry: Entry) {
-    precondition(entry.index == lastIndex + 1, "log entries must be contiguous")
-    precondition(entry.term >= lastTerm, "log terms must not decrease")
+  mutating func append(_ entry: consuming Entry) {
+    let (index, term) = (entry.index, entry.term)
+    precondition(index == lastIndex + 1, "log entries must be contiguous")
+    precondition(term >= lastTerm, "log terms must not decrease")
     let before = cumulativeBytes(at: lastIndex)
-    if entry.kind != .normal { configurationIndices.append(entry.index) }
-    storage.append(entry)
+    if entry.kind != .normal { configurationIndices.append(index) }
     byteEnds.append(before + UInt64(RaftLog.bytes(of: entry)))
+    storage.append(entry)
   }
 
   /// Slots that are allocated, of the larger table.

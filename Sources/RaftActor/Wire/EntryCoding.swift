@@ -6,7 +6,7 @@ extension Entry: WireMessage {
     headerCount + data.count
   }
 
-  private var headerCount: Int {
+  @inline(__always) private var headerCount: Int {
     FieldSize.integer(kind.rawValue) + FieldSize.integer(term) + FieldSize.integer(index)
       + (data.isEmpty ? 0 : 1 + ProtobufWriter.varintCount(UInt64(data.count)))
   }

@@ -44,7 +44,7 @@ public struct InternalRequestEnvelope: Equatable, Sendable {
     var headerCount = FieldSize.integer(requestID) + FieldSize.integer(authRevision)
     if !username.isEmpty { headerCount += FieldSize.content(username.count) }
     return FieldOutput.make(atMost: payload.count + headerCount + 24) { output in
-      func request() {
+      @inline(__always) func request() {
         output.lengthPrefix(field, payload.count)
         output.raw(payload)
       }
@@ -111,7 +111,7 @@ extension InternalRequestEnvelope {
       case 1: plainID = try field.uint64()
       case 2: return .legacy(try LegacyRequest(decoding: try field.buffer()))
       case headerField: try envelope.readHeader(try field.buffer())
-      default: try envelope.offer(field, in: buffer)
+      default: try envelope.offer(field)
       }
     }
     if plainID != 0 { envelope.requestID = plainID }
@@ -131,24 +131,16 @@ extension InternalRequestEnvelope {
     }
   }
 
-  private mutating func offer(
-    _ candidate: WireReader.Field, in buffer: UnsafeRawBufferPointer
-  ) throws(WireError) {
-    let content = try candidate.buffer()
+  @inline(__always)
+  private mutating func offer(_ candidate: WireReader.Field) throws(WireError) {
+    let content = try candidate.range()
     if candidate.number == Kind.range.rawValue {
       // Distinguishes a RangeRequest from the path of a v2 request.
-      var reader = WireReader(content, "RangeRequest")
+      var reader = WireReader(try candidate.buffer(), "RangeRequest")
       while try reader.next() != nil {}
     }
-    let rank = Kind(rawValue: candidate.number)?.dispatchRank ?? Int.max
-    let held = field == 0 ? nil : kind?.dispatchRank ?? Int.max
-    if let held, held < rank { return }
-    field = candidate.number
-    guard let start = content.baseAddress, let base = buffer.baseAddress else {
-      payload = 0..<0
-      return
-    }
-    let offset = start - base
-    payload = offset..<offset + content.count
+    func rank(_ field: Int) -> Int { Kind(rawValue: field)?.dispatchRank ?? .max }
+    if field != 0, rank(field) < rank(candidate.number) { return }
+    (field, payload) = (candidate.number, content)
   }
 }

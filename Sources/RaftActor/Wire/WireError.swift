@@ -72,30 +72,38 @@ extension WireMessage {
 /// `ProtobufReader` that names the message in its errors.
 struct WireReader {
   private var reader: ProtobufReader
-  private let message: String
+  private let message: StaticString
 
-  init(_ buffer: UnsafeRawBufferPointer, _ message: String) {
+  init(_ buffer: UnsafeRawBufferPointer, _ message: StaticString) {
     reader = ProtobufReader(buffer)
     self.message = message
   }
 
   struct Field {
     let field: ProtobufReader.Field
-    let message: String
+    let message: StaticString
 
     var number: Int { field.number }
 
+    @inline(__always)
     func uint64() throws(WireError) -> UInt64 {
       do throws(ProtobufError) { return try field.uint64() } catch {
-        throw .malformed(message, error)
+        throw .malformed(message.description, error)
       }
     }
 
     func bool() throws(WireError) -> Bool { try uint64() != 0 }
 
+    @inline(__always)
+    func range() throws(WireError) -> Range<Int> {
+      do throws(ProtobufError) { return try field.range() } catch {
+        throw .malformed(message.description, error)
+      }
+    }
+
     func buffer() throws(WireError) -> UnsafeRawBufferPointer {
       do throws(ProtobufError) { return try field.buffer() } catch {
-        throw .malformed(message, error)
+        throw .malformed(message.description, error)
       }
     }
 
@@ -112,8 +120,10 @@ struct WireReader {
         var value: UInt64 = 0
         var shift: UInt64 = 0
         while true {
-          guard let byte = rest.popFirst() else { throw .malformed(message, .truncated) }
-          guard shift < 64 else { throw .malformed(message, .varintTooLong) }
+          guard let byte = rest.popFirst() else {
+            throw .malformed(message.description, .truncated)
+          }
+          guard shift < 64 else { throw .malformed(message.description, .varintTooLong) }
           value |= UInt64(byte & 0x7f) << shift
           shift += 7
           if byte < 0x80 { break }
@@ -129,7 +139,7 @@ struct WireReader {
       guard let field = try reader.next() else { return nil }
       return Field(field: field, message: message)
     } catch {
-      throw .malformed(message, error)
+      throw .malformed(message.description, error)
     }
   }
 }

@@ -36,10 +36,12 @@ final class Applier {
     precondition(!store.isInstalling, "entries handed out while a snapshot is being installed")
     let (host, began) = (store.host, store.clock())
     var (before, flushedAt) = (began, began)
+    var hints: [KeyIndex.Hint] = []
     for (position, entry) in entries.enumerated() {
       if position % Prefetch.groupSize == 0 {
-        Prefetch.entries(entries[position...].prefix(Prefetch.groupSize), &store.machine)
+        hints = Prefetch.entries(entries[position...].prefix(Prefetch.groupSize), &store.machine)
       }
+      store.machine.kv.nextKey = hints.isEmpty ? nil : hints[position % Prefetch.groupSize]
       let left = space.bytesLeft
       do {
         try store.machine.apply(
@@ -104,15 +106,15 @@ final class Applier {
       watches.compacted(to: accepted.revision)
       compaction.begin(accepted)
     }
-    if result.waitsForCompaction, let reply = result.replies.popLast() {
-      compaction.replyWhenFinished(reply)
+    if result.waitsForCompaction, let reply = result.reply.take() {
+      compaction.replyWhenFinished(reply.encoded)
     }
     if !result.changedLeases.isEmpty { leases.share(result.changedLeases) }
     if let revoked = result.revokedLease { leases.revoked(revoked) }
     if !result.clearedCheckpoints.isEmpty { leases.checkpointsCleared(result.clearedCheckpoints) }
     if let deferred = result.deferred { longReads.answerLater(deferred) }
     store.appliedCost += max(entry.data.count, Limits.operationCost)
-    store.replies.move(from: &result.replies)
+    result.reply.take()?.encode(into: &store.replies)
     leases.applied(term: entry.term)
     result.removeAll()
   }

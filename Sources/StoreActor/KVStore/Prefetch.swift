@@ -21,17 +21,22 @@ enum Prefetch {
     if !keys.isEmpty { machine.kv.prefetchValues(of: keys) }
   }
 
-  static func entries(_ entries: ArraySlice<Entry>, _ machine: inout StateMachine<DiskRecords>) {
-    guard entries.count >= groupSizeMin else { return }
+  /// - Returns: a hint for the first key of each entry, or no hints at all.
+  static func entries(_ entries: ArraySlice<Entry>, _ machine: inout StateMachine<DiskRecords>)
+    -> [KeyIndex.Hint]
+  {
+    guard entries.count >= groupSizeMin else { return [] }
     for position in entries.indices { entries[position].data.prefetch(0..<320) }
-    var keys: [ShortKey] = []
+    var (keys, hasKey) = ([ShortKey](), false)
     keys.reserveCapacity(entries.count)
     for entry in entries {
       entry.data.withUnsafeBytes {
-        if let key = firstKey(inEntry: $0) { keys.append(ShortKey(beginningOf: key)) }
+        let key = firstKey(inEntry: $0)
+        hasKey = hasKey || key != nil
+        keys.append(ShortKey(beginningOf: key ?? .init(start: nil, count: 0)))
       }
     }
-    machine.kv.prefetchChanges(of: keys)
+    return hasKey ? machine.kv.prefetchChanges(of: keys) : []
   }
 
   /// Returns the key of a put, or of a transaction's first comparison.

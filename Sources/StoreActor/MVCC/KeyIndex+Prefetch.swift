@@ -6,14 +6,14 @@ import ApusBase
 extension KeyIndex {
   /// Prefetches the memory that searches for these keys will access.
   ///
-  /// - Returns: approximate results. Most keys yield their own entry, others a neighbour's or none.
-  func prefetch(_ keys: [ShortKey]) -> [KeyEntry] {
-    var places = keys.map { _ in (node: Int(root), slot: 0) }
+  /// - Returns: approximate results. Most keys yield their own position, and others a neighbour's.
+  func prefetch(_ keys: [ShortKey]) -> [Hint] {
+    var places = [Hint](repeating: Hint(node: Int(root)), count: keys.count)
     for level in 0..<height {
       if level > 0 {
-        for (node, _) in places {
-          branches[node].separators.prefetch()
-          branches[node].children.prefetch(0..<Self.branchChildrenMax)
+        for place in places {
+          branches[place.node].separators.prefetch()
+          branches[place.node].children.prefetch(0..<Self.branchChildrenMax)
         }
       }
       for position in keys.indices {
@@ -25,17 +25,22 @@ extension KeyIndex {
         }
       }
     }
-    for (node, _) in places { leaves[node].keys.prefetch() }
+    for place in places { leaves[place.node].keys.prefetch() }
     for position in keys.indices {
       let node = places[position].node
       let slot = keys[position].withBytes { leaves[node].keys.approach($0) }
       leaves[node].entries.prefetch(slot..<slot + 1)
       places[position].slot = slot
     }
+    return places
+  }
+
+  /// The entries at the results of ``prefetch(_:)``, where there are any.
+  func entries(at places: [Hint]) -> [KeyEntry] {
     var entries: [KeyEntry] = []
-    entries.reserveCapacity(keys.count)
-    for (node, slot) in places where slot < leaves[node].entries.count {
-      entries.append(leaves[node].entries[slot])
+    entries.reserveCapacity(places.count)
+    for place in places where place.slot < leaves[place.node].entries.count {
+      entries.append(leaves[place.node].entries[place.slot])
     }
     return entries
   }
@@ -51,9 +56,15 @@ extension KeyIndex {
 extension KeyValueMachine {
   /// A hint: the current values of these keys will be read in a moment.
   func prefetchValues(of keys: [ShortKey]) {
-    store.prefetch(index.prefetch(keys).map(\.latest.revision))
+    store.prefetch(index.entries(at: index.prefetch(keys)).map(\.latest.revision))
   }
 
   /// A hint: these keys will be changed in a moment.
-  func prefetchChanges(of keys: [ShortKey]) { index.prefetchHistories(of: index.prefetch(keys)) }
+  ///
+  /// - Returns: a value of ``nextKey`` for each.
+  func prefetchChanges(of keys: [ShortKey]) -> [KeyIndex.Hint] {
+    let places = index.prefetch(keys)
+    index.prefetchHistories(of: index.entries(at: places))
+    return places
+  }
 }

@@ -45,6 +45,12 @@ public struct KeyIndex: Sendable {
     public let isKnown: Bool
   }
 
+  /// A guess at the position of a key. It may be wrong, and may outlive changes of the index.
+  struct Hint {
+    var node: Int
+    var slot = 0
+  }
+
   static let leafKeysMax = 64
   static let branchChildrenMax = 64
   /// A leaf whose keys take more is split early, so that long keys do not make inserts slow.
@@ -88,11 +94,29 @@ public struct KeyIndex: Sendable {
     return Location(leaf: Int32(truncatingIfNeeded: leaf), slot: slot, isKnown: found)
   }
 
+  /// Finds the key in a part of `bytes`. A good hint saves the descent from the root.
+  func find(_ key: Range<Int>, of bytes: Bytes, near hint: Hint?) -> Location {
+    bytes.withBuffer(at: key) { key in
+      guard let hint, hint.node < leaves.count else { return find(key) }
+      guard leaves[hint.node].keys.holds(key, at: hint.slot) else {
+        return find(key, tryingFirst: Int32(hint.node))
+      }
+      return Location(leaf: Int32(hint.node), slot: hint.slot, isKnown: true)
+    }
+  }
+
+  private func find(_ key: UnsafeRawBufferPointer, tryingFirst leaf: Int32) -> Location {
+    let (slot, found) = leaves[Int(leaf)].keys.search(key)
+    let isInside = slot > 0 && (slot < leaves[Int(leaf)].keys.count || leaves[Int(leaf)].next < 0)
+    return found || isInside ? Location(leaf: leaf, slot: slot, isKnown: found) : find(key)
+  }
+
   func entry(at location: Location) -> KeyEntry {
     leaves[Int(location.leaf)].entries[location.slot]
   }
 
   /// The current state at `location`, or nil if there is no such live key.
+  @inline(__always)
   public func state(at location: Location) -> KeyState? {
     guard location.isKnown else { return nil }
     let entry = entry(at: location)
@@ -208,9 +232,7 @@ public struct KeyIndex: Sendable {
   ///
   /// - Parameter near: the leaf of the key before, which often is this one's too.
   mutating func restore(_ key: UnsafeRawBufferPointer, _ change: KeyEntry, near: inout Int32) {
-    let (slot, found) = leaves[Int(near)].keys.search(key)
-    let isInside = slot > 0 && (slot < leaves[Int(near)].keys.count || leaves[Int(near)].next < 0)
-    let location = found || isInside ? Location(leaf: near, slot: slot, isKnown: found) : find(key)
+    let location = find(key, tryingFirst: near)
     near = location.leaf
     add(change, key: key, at: location)
   }

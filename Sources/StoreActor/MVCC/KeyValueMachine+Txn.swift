@@ -14,43 +14,35 @@ extension KeyValueMachine {
     _ request: Txn, leaseExists: (LeaseID) -> Bool,
     effects: inout ApplyEffects
   ) throws(KVError) -> TxnResult {
-    try txn(request, reads: .atOnce, leaseExists: leaseExists, effects: &effects).result
+    var reader = TxnReader(.atOnce)
+    return try txn(decide(request), reader: &reader, leaseExists: leaseExists, effects: &effects)
   }
 
-  /// The same, with a choice of when its ranges are read.
+  /// The same for a transaction that has just been decided, with a choice of when its ranges are read.
   ///
-  /// - Returns: the result, in which ranges are empty that are skipped or still to be read.
-  public mutating func txn(
-    _ request: Txn, reads: TxnReads, leaseExists: (LeaseID) -> Bool,
+  /// - Returns: the result, in which the ranges that `reader` has put off are empty. It has no
+  ///   responses if reads are skipped.
+  mutating func txn(
+    _ path: TxnPath, reader: inout TxnReader, leaseExists: (LeaseID) -> Bool,
     effects: inout ApplyEffects
-  ) throws(KVError) -> (result: TxnResult, deferred: DeferredTxn?) {
-    let path = decide(request)
-    var reader = TxnReader(reads)
-    var position = 0
-    try check(request, path, &position, leaseExists: leaseExists, reader: &reader)
-    if case .later = reads, reader.readsAfterWrite, reader.writesLeft > 1 {
-      position = 0
-      reader.writtenKeys = writtenKeys(request, path, &position)
+  ) throws(KVError) -> TxnResult {
+    try check(path.operations, leaseExists: leaseExists, reader: &reader)
+    if case .later = reader.reads, reader.readsAfterWrite, reader.writesLeft > 1 {
+      reader.writtenKeys = path.operations.compactMap(\.writtenKeys)
     }
     var step = WriteStep(after: currentRevision)
-    position = 0
-    var result = run(
-      request, path, &position, place: [], step: &step, reader: &reader, effects: &effects)
+    var result = run(path, place: [], step: &step, reader: &reader, effects: &effects)
     currentRevision = step.visible
     result.revision = currentRevision
-    guard !reader.cursors.isEmpty else { return (result, nil) }
-    return (result, DeferredTxn(result, reader))
+    return result
   }
 
   // MARK: - Decision
 
-  /// Which branch each transaction on the taken path takes, outer before inner, in order.
-  private func decide(_ request: Txn) -> [Bool] {
+  func decide(_ request: Txn) -> TxnPath {
     let succeeded = holds(request.compares, decidesEntry: true)
-    var path = [succeeded]
-    for operation in succeeded ? request.success : request.failure {
-      if case .txn(let nested) = operation { path += decide(nested) }
-    }
+    var path = TxnPath(succeeded: succeeded, branch: succeeded ? request.success : request.failure)
+    for case .txn(let nested) in path.branch { path.nested.append(decide(nested)) }
     return path
   }
 
@@ -62,14 +54,18 @@ extension KeyValueMachine {
   }
 
   private func holds(_ compare: Txn.Comparison, _ decidesEntry: Bool) -> Bool {
-    let absent = {
-      compare.target == .value ? false : Self.outcome(compare, order: Self.order(0, to: compare))
-    }
-    if compare.rangeEnd.isEmpty {
-      let location = index.find(compare.key)
-      guard let state = index.state(at: location) else { return absent() }
-      return holds(compare, for: state, decidesEntry)
-    }
+    guard compare.fields.rangeEnd.isEmpty else { return holdsInRange(compare, decidesEntry) }
+    let location = index.find(compare.fields.key, of: compare.bytes, near: nextKey)
+    guard let state = index.state(at: location) else { return Self.holdsIfAbsent(compare) }
+    return holds(compare, for: state, decidesEntry)
+  }
+
+  private static func holdsIfAbsent(_ compare: Txn.Comparison) -> Bool {
+    compare.target != .value && outcome(compare, order: order(0, to: compare))
+  }
+
+  @inline(never)
+  private func holdsInRange(_ compare: Txn.Comparison, _ decidesEntry: Bool) -> Bool {
     var isEmpty = true
     var holdsForAll = true
     _ = index.scan(KeyBounds(compare.range), at: .max, visitsMax: .max) { visible in
@@ -77,7 +73,7 @@ extension KeyValueMachine {
       holdsForAll = holds(compare, for: KeyState(visible.entry), decidesEntry)
       return holdsForAll
     }
-    return isEmpty ? absent() : holdsForAll
+    return isEmpty ? Self.holdsIfAbsent(compare) : holdsForAll
   }
 
   private func holds(_ compare: Txn.Comparison, for state: KeyState, _ decidesEntry: Bool) -> Bool {
@@ -90,7 +86,7 @@ extension KeyValueMachine {
       order = Self.order(state.isLeased ? lease(at: state.revision) : 0, to: compare)
     case .value:
       let record = decidesEntry ? store.record(at: state.revision) : store.copy(at: state.revision)
-      order = Bytes(record[StoredKeyValue(record).value]).compare(Bytes(compare.value))
+      order = Bytes(record[StoredKeyValue(record).value]).compare(compare.value)
     case .UNRECOGNIZED: order = 0
     }
     return Self.outcome(compare, order: order)
@@ -115,15 +111,10 @@ extension KeyValueMachine {
   /// Checks the operations on the taken path, and counts those that write. The first mistake is
   /// reported, as by `checkTxn` in etcd 3.7 (server/etcdserver/txn/txn.go).
   private func check(
-    _ request: Txn, _ path: [Bool], _ position: inout Int,
-    leaseExists: (LeaseID) -> Bool, reader: inout TxnReader
+    _ operations: [Txn.Operation], leaseExists: (LeaseID) -> Bool, reader: inout TxnReader
   ) throws(KVError) {
-    let succeeded = path[position]
-    position += 1
-    for operation in succeeded ? request.success : request.failure {
+    for operation in operations {
       switch operation {
-      case .txn(let nested):
-        try check(nested, path, &position, leaseExists: leaseExists, reader: &reader)
       case .put(let put):
         try checkPut(put, leaseExists: leaseExists)
         reader.writesLeft += 1
@@ -131,26 +122,9 @@ extension KeyValueMachine {
       case .range(let range):
         try checkRange(range)
         if reader.writesLeft > 0 { reader.readsAfterWrite = true }
-      case .empty: break
+      case .txn, .empty: break
       }
     }
-  }
-
-  /// The keys of each put and delete on the taken path, in order.
-  private func writtenKeys(_ request: Txn, _ path: [Bool], _ position: inout Int) -> [KeyRange] {
-    let succeeded = path[position]
-    position += 1
-    var keys: [KeyRange] = []
-    for operation in succeeded ? request.success : request.failure {
-      switch operation {
-      case .txn(let nested): keys += writtenKeys(nested, path, &position)
-      case .put(let put): keys.append(.single(put.key))
-      case .deleteRange(let delete):
-        keys.append(KeyRange(key: Bytes(delete.key), rangeEnd: Bytes(delete.rangeEnd)))
-      case .range, .empty: break
-      }
-    }
-    return keys
   }
 
   /// Unlike a range on its own, only revision 0 is passed over here, not negative ones.
@@ -170,45 +144,38 @@ extension KeyValueMachine {
   // MARK: - Execution
 
   private mutating func run(
-    _ request: Txn, _ path: [Bool], _ position: inout Int, place: [Int],
-    step: inout WriteStep, reader: inout TxnReader, effects: inout ApplyEffects
+    _ path: TxnPath, place: [Int], step: inout WriteStep, reader: inout TxnReader,
+    effects: inout ApplyEffects
   ) -> TxnResult {
-    let succeeded = path[position]
-    position += 1
-    let operations = succeeded ? request.success : request.failure
     var responses: [OperationResult] = []
-    responses.reserveCapacity(operations.count)
-    for operation in operations {
-      switch operation {
-      case .range(let range):
-        responses.append(read(range, step, at: place, responses.count, reader: &reader))
-      case .put(var put):
+    var nestedCount = 0
+    for number in path.branch.indices {
+      let response: OperationResult
+      switch path.branch[number] {
+      case .range(let range): response = read(range, step, at: place, number, reader: &reader)
+      case .put(let put):
         reader.writesLeft -= 1
-        if put.prevKv {
-          put.prevKv = readsPreviousNow(
-            key: put.key, step, at: place + [responses.count], reader: &reader)
-        }
-        responses.append(.put(applyPut(put, step: &step, effects: &effects)))
+        let readsPrevious =
+          put.prevKv && readsPreviousNow(key: put.key, step, at: place + [number], reader: &reader)
+        response = .put(applyPut(put, readsPrevious: readsPrevious, step: &step, effects: &effects))
       case .deleteRange(var delete):
         reader.writesLeft -= 1
         if delete.prevKv {
           delete.prevKv = readsPreviousNow(
             key: Bytes(delete.key), rangeEnd: Bytes(delete.rangeEnd), step,
-            at: place + [responses.count], reader: &reader)
+            at: place + [number], reader: &reader)
         }
-        responses.append(.deleteRange(applyDelete(delete, step: &step, effects: &effects)))
-      case .txn(let nested):
-        let inner = place + [responses.count]
-        responses.append(
-          .txn(
-            run(
-              nested, path, &position, place: inner, step: &step, reader: &reader,
-              effects: &effects)))
-      case .empty:
-        responses.append(.empty)
+        response = .deleteRange(applyDelete(delete, step: &step, effects: &effects))
+      case .txn:
+        let (nested, inner) = (path.nested[nestedCount], place + [number])
+        nestedCount += 1
+        response = .txn(run(nested, place: inner, step: &step, reader: &reader, effects: &effects))
+      case .empty: response = .empty
       }
+      if case .skipped = reader.reads { continue }
+      responses.append(response)
     }
-    return TxnResult(revision: 0, succeeded: succeeded, responses: responses)
+    return TxnResult(revision: 0, succeeded: path.succeeded, responses: responses)
   }
 
   /// A range can be deferred unless the transaction goes on to change its keys in the revision that
@@ -260,5 +227,15 @@ extension KeyValueMachine {
     guard revision == newest, RangeCursor.isPlain(range) else { return count }
     if range.countOnly { return 0 }
     return range.limit > 0 ? min(count, Int(clamping: range.limit)) : count
+  }
+}
+
+extension Txn.Operation {
+  fileprivate var writtenKeys: KeyRange? {
+    switch self {
+    case .put(let put): .single(put.key)
+    case .deleteRange(let delete): KeyRange(delete)
+    case .range, .txn, .empty: nil
+    }
   }
 }

@@ -15,7 +15,7 @@ extension KeyValueMachine {
       guard index.state(of: put.key) != nil else { throw .keyNotFound }
     }
     var step = WriteStep(after: currentRevision)
-    let result = applyPut(put, step: &step, effects: &effects)
+    let result = applyPut(put, readsPrevious: put.prevKv, step: &step, effects: &effects)
     currentRevision = step.main
     return result
   }
@@ -53,18 +53,19 @@ extension KeyValueMachine {
   /// Writes one key. An ignore flag whose key has been deleted earlier in the same transaction (which
   /// validation misses for deletes without upper bound) acts as if the old value were empty.
   mutating func applyPut(
-    _ put: PutOperation, step: inout WriteStep, effects: inout ApplyEffects
+    _ put: PutOperation, readsPrevious: Bool, step: inout WriteStep, effects: inout ApplyEffects
   ) -> PutResult {
     let key = put.key
-    let location = index.find(key)
+    let hint = nextKey.take()
+    let location = index.find(put.fields.key, of: put.bytes, near: hint)
     var old: Bytes?
     var oldLease: LeaseID = 0
     let before = index.state(at: location)
-    if let state = before, state.isLeased || put.prevKv || put.ignoreValue {
+    if let state = before, state.isLeased || readsPrevious || put.ignoreValue {
       let record =
         put.ignoreValue
         ? store.record(at: state.revision)
-        : put.prevKv ? store.copy(at: state.revision) : store.fields(at: state.revision)
+        : readsPrevious ? store.copy(at: state.revision) : store.fields(at: state.revision)
       if state.isLeased { oldLease = StoredKeyValue(record).lease }
       old = record
     }
@@ -81,22 +82,22 @@ extension KeyValueMachine {
       if lease != 0 { effects.leases.append(.attach(lease, key: key)) }
     }
     effects.changes.append(Change(kind: .put, key: key, revision: revision, keyValue: record))
-    return PutResult(revision: revision.main, previous: put.prevKv ? old : nil)
+    return PutResult(revision: revision.main, previous: readsPrevious ? old : nil)
   }
 
   private static func record(
     _ state: KeyState, put: PutOperation, keeping old: Bytes?, lease: LeaseID
   ) -> Bytes {
-    func encode(_ value: UnsafeRawBufferPointer) -> Bytes {
-      put.key.withUnsafeBytes {
+    @inline(__always) func encode(_ value: UnsafeRawBufferPointer) -> Bytes {
+      put.withKey {
         StoredKeyValue.encode(
           key: $0, createRevision: state.created, modRevision: state.revision.main,
           version: state.version, value: value, lease: lease)
       }
     }
-    guard let old else { return put.value.withUnsafeBytes { encode($0) } }
+    guard let old else { return put.bytes.withBuffer(at: put.fields.value, encode) }
     let fields = StoredKeyValue(old)
-    return old.withUnsafeBytes { encode(UnsafeRawBufferPointer(rebasing: $0[fields.value])) }
+    return old.withBuffer(at: fields.value, encode)
   }
 
   mutating func applyDelete(

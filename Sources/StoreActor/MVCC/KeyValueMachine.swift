@@ -19,6 +19,8 @@ public struct KeyValueMachine<Store: RecordStore> {
   /// The owner may flush the store and update its statistics, but must not change its records.
   public var store: Store
   public internal(set) var index = KeyIndex()
+  /// Where the first key of the next request probably is. It affects only the speed of the search.
+  var nextKey: KeyIndex.Hint?
   var compaction: CompactionPass?
   /// Valid for the revisions above ``compactRevision``.
   var recordCounts = RecordCounts()

@@ -78,6 +78,11 @@ struct PackedKeys: Sendable {
     withKeys { $0.search(key) }
   }
 
+  @inline(__always)
+  func holds(_ key: UnsafeRawBufferPointer, at slot: Int) -> Bool {
+    slot < count && withKeys { $0[slot].compare(key) == 0 }
+  }
+
   /// Prefetches the memory that a search reads first.
   @inline(__always)
   func prefetch() {
@@ -96,7 +101,10 @@ struct PackedKeys: Sendable {
 
   @inline(__always)
   private static func head(of key: UnsafeRawBufferPointer, from start: Int) -> UInt32 {
-    (0..<4).reduce(0) { $0 << 8 | (start + $1 < key.count ? UInt32(key[start + $1]) : 0) }
+    if start + 4 <= key.count {
+      return UInt32(bigEndian: key.loadUnaligned(fromByteOffset: start, as: UInt32.self))
+    }
+    return (0..<4).reduce(0) { $0 << 8 | (start + $1 < key.count ? UInt32(key[start + $1]) : 0) }
   }
 
   // MARK: - Changes

@@ -27,26 +27,36 @@ extension RangeOperation {
   ///
   /// - Throws: `BinaryDecodingError`.
   public init(decoding request: ArraySlice<UInt8>) throws {
-    self.init()
-    let isRead = request.withUnsafeBytes { (try? readUsual($0, of: request)) ?? false }
-    if !isRead { self = Self(try Etcdserverpb_RangeRequest(serializedBytes: Bytes(request))) }
+    if let fields = request.withUnsafeBytes({ try? UsualFields(parsing: $0) }) {
+      self.init(
+        key: request.part(fields.key), rangeEnd: request.part(fields.rangeEnd), limit: fields.limit,
+        revision: fields.revision, serializable: fields.serializable)
+    } else {
+      self.init(try Etcdserverpb_RangeRequest(serializedBytes: Bytes(request)))
+    }
   }
 
-  private mutating func readUsual(
-    _ bytes: UnsafeRawBufferPointer, of request: ArraySlice<UInt8>
-  ) throws(ProtobufError) -> Bool {
-    var reader = ProtobufReader(bytes)
-    while let field = try reader.next() {
-      switch field.number {
-      case 1: key = request.part(bytes.range(of: try field.buffer()))
-      case 2: rangeEnd = request.part(bytes.range(of: try field.buffer()))
-      case 3: limit = try field.int64()
-      case 4: revision = try field.int64()
-      case 7: serializable = try field.bool()
-      default: return false
+  private struct UsualFields {
+    var serializable = false
+    var key = 0..<0
+    var rangeEnd = 0..<0
+    var limit: Int64 = 0
+    var revision: Int64 = 0
+
+    /// Nil if the request has other fields.
+    init?(parsing request: UnsafeRawBufferPointer) throws(ProtobufError) {
+      var reader = ProtobufReader(request)
+      while let field = try reader.next() {
+        switch field.number {
+        case 1: key = try field.range()
+        case 2: rangeEnd = try field.range()
+        case 3: limit = try field.int64()
+        case 4: revision = try field.int64()
+        case 7: serializable = try field.bool()
+        default: return nil
+        }
       }
     }
-    return true
   }
 
   public init(_ request: Etcdserverpb_RangeRequest) {
@@ -56,5 +66,12 @@ extension RangeOperation {
       serializable: request.serializable, keysOnly: request.keysOnly, countOnly: request.countOnly,
       minModRevision: request.minModRevision, maxModRevision: request.maxModRevision,
       minCreateRevision: request.minCreateRevision, maxCreateRevision: request.maxCreateRevision)
+  }
+}
+
+extension ArraySlice {
+  /// - Parameter offsets: from this slice's beginning.
+  fileprivate func part(_ offsets: Range<Int>) -> Self {
+    self[startIndex + offsets.lowerBound..<startIndex + offsets.upperBound]
   }
 }

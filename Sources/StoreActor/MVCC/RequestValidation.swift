@@ -39,7 +39,7 @@ public enum RequestValidation {
   private static func validateOperations(_ request: Txn, maxOps: Int) throws(KVError) {
     let most = max(request.compares.count, request.success.count, request.failure.count)
     if most > maxOps { throw .tooManyOps }
-    for compare in request.compares where compare.key.isEmpty { throw .keyNotProvided }
+    for compare in request.compares where compare.fields.key.isEmpty { throw .keyNotProvided }
     try validate(request.success, maxOps: maxOps - most)
     try validate(request.failure, maxOps: maxOps - most)
   }
@@ -48,7 +48,7 @@ public enum RequestValidation {
     for operation in operations {
       switch operation {
       case .range(let range): try validate(range)
-      case .put(let put): try put.validate()
+      case .put(let put): try put.fields.validate()
       case .deleteRange(let delete): try validate(delete)
       case .txn(let nested): try validateOperations(nested, maxOps: maxOps)
       case .empty: throw .keyNotFound
@@ -76,8 +76,8 @@ private struct WriteSet {
     }
     for operation in operations {
       guard case .put(let put) = operation else { continue }
-      if puts.contains(put.key) || isDeleted(put.key) { throw .duplicateKey }
-      puts.insert(put.key)
+      let key = put.key
+      guard puts.insert(key).inserted, !isDeleted(key) else { throw .duplicateKey }
     }
   }
 
@@ -128,21 +128,15 @@ public enum QuotaCost {
   private static let putOverheadBytes = 256
 
   public static func bytes(_ put: PutFields) -> Int {
-    putBytes(key: put.key.count, value: put.value.count)
+    putOverheadBytes + put.key.count + put.value.count
   }
-
-  static func bytes(_ put: PutOperation) -> Int {
-    putBytes(key: put.key.count, value: put.value.count)
-  }
-
-  private static func putBytes(key: Int, value: Int) -> Int { putOverheadBytes + key + value }
 
   /// The cost of the more expensive branch. Includes nested transactions if `countsNested` is set.
   public static func bytes(_ request: Txn, countsNested: Bool = true) -> Int {
     func sum(_ operations: [Txn.Operation]) -> Int {
       operations.reduce(0) { total, operation in
         switch operation {
-        case .put(let put): total + bytes(put)
+        case .put(let put): total + bytes(put.fields)
         case .txn(let nested) where countsNested: total + bytes(nested)
         case .txn, .range, .deleteRange, .empty: total
         }

@@ -58,6 +58,16 @@ public struct ResponseEncoder: Sendable {
     return write(Size.txn(result, header)) { $0.txn(result, header) }
   }
 
+  func encode(_ result: PutResult, for id: UInt64, into replies: inout StoreReplies) {
+    let header = header(result.revision)
+    write(Size.put(result, header), for: id, into: &replies) { $0.put(result, header) }
+  }
+
+  func encode(_ result: TxnResult, for id: UInt64, into replies: inout StoreReplies) {
+    let header = header(result.revision)
+    write(Size.txn(result, header), for: id, into: &replies) { $0.txn(result, header) }
+  }
+
   /// Encodes the only operation of a transaction as the response to a plain put or delete.
   func encode(singleWriteOf result: TxnResult) -> Bytes {
     switch result.responses.first {
@@ -119,12 +129,26 @@ public struct ResponseEncoder: Sendable {
 
   @inline(__always)
   private func write(_ byteCount: Int, _ body: (inout ResponseWriter) -> Void) -> Bytes {
-    FieldOutput.make(atMost: byteCount) { output in
-      var writer = ResponseWriter(output: output)
-      body(&writer)
-      output = writer.output
-      assert(output.count == byteCount, "announced and written sizes differ")
-    }
+    FieldOutput.make(atMost: byteCount) { write(byteCount, to: &$0, body) }
+  }
+
+  @inline(__always)
+  private func write(
+    _ byteCount: Int, for id: UInt64, into replies: inout StoreReplies,
+    _ body: (inout ResponseWriter) -> Void
+  ) {
+    if byteCount > FieldOutput.stackBytes { return replies.append(write(byteCount, body), to: id) }
+    FieldOutput.onStack({ write(byteCount, to: &$0, body) }, use: { replies.pack($0, id) })
+  }
+
+  @inline(__always)
+  private func write(
+    _ byteCount: Int, to output: inout FieldOutput, _ body: (inout ResponseWriter) -> Void
+  ) {
+    var writer = ResponseWriter(output: output)
+    body(&writer)
+    output = writer.output
+    assert(output.count == byteCount, "announced and written sizes differ")
   }
 
   /// - Parameter byteCount: without the rows that are spliced in.
@@ -147,13 +171,17 @@ public struct ResponseEncoder: Sendable {
 
 /// An etcdserverpb.ResponseHeader.
 private struct Header {
-  var cluster: ClusterID = 0
-  var member: MemberID = 0
-  var revision: Int64 = 0
-  var term: Term = 0
+  let cluster: ClusterID
+  let member: MemberID
+  let revision: Int64
+  let term: Term
+  let byteCount: Int
 
-  var byteCount: Int {
-    FieldSize.integer(cluster) + FieldSize.integer(member) + FieldSize.integer(revision)
+  @inline(__always)
+  init(cluster: ClusterID = 0, member: MemberID = 0, revision: Int64 = 0, term: Term = 0) {
+    (self.cluster, self.member, self.revision, self.term) = (cluster, member, revision, term)
+    byteCount =
+      FieldSize.integer(cluster) + FieldSize.integer(member) + FieldSize.integer(revision)
       + FieldSize.integer(term)
   }
 

@@ -16,16 +16,12 @@ extension Txn {
   /// to three for an operation in the innermost transaction.
   public static func messageDepth(levels: Int) -> Int { 2 * levels + 3 }
 
-  /// Decodes an etcdserverpb.TxnRequest, with a hand-written fast path for common transactions.
-  ///
-  /// Unusual ones fall back to swift-protobuf, which is several times slower: operations with more
-  /// than one request, nested transactions, unexpected wire types and malformed input.
-  /// - Parameter levels: the maximum nesting depth. It is needed because a client's request is
-  ///   decoded before its operations are counted.
-  /// - Throws: `BinaryDecodingError`.
-  public init(decoding request: ArraySlice<UInt8>, levels: Int = Txn.requestLevelsMax) throws {
-    let usual = request.withUnsafeBytes { try? UsualTxn(contents: request, bytes: $0).read() }
-    self = try usual ?? Txn(Etcdserverpb_TxnRequest(nested: Bytes(request), levels: levels))
+  /// Decodes a single transaction. See ``TxnDecoder``.
+  public init(
+    decoding bytes: Bytes, at range: Range<Int>? = nil, levels: Int = Txn.requestLevelsMax
+  ) throws {
+    var decoder = TxnDecoder(levels: levels)
+    self = try decoder.decode(bytes, at: range)
   }
 }
 
@@ -38,56 +34,79 @@ extension Etcdserverpb_TxnRequest {
   }
 }
 
-/// Reads transactions that need no merging of messages.
-private struct UsualTxn {
+/// Decodes etcdserverpb.TxnRequests, with a hand-written fast path for common transactions.
+///
+/// Unusual ones fall back to swift-protobuf, which is several times slower: operations with more
+/// than one request, nested transactions, unexpected wire types and malformed input.
+public struct TxnDecoder: Sendable {
   /// Thrown to fall back to swift-protobuf.
-  struct Unusual: Error {}
+  private struct Unusual: Error {}
 
-  /// The encoded transaction. Values are parts of it, which share its memory.
-  let contents: ArraySlice<UInt8>
-  /// The same memory; valid as long as it is being read.
-  let bytes: UnsafeRawBufferPointer
+  /// A longer request is not kept, which bounds the memory of an idle decoder.
+  private static var keptBytesMax: Int { 16 << 10 }
 
-  func read() throws -> Txn {
-    var txn = Txn()
-    var reader = ProtobufReader(bytes)
-    while let field = try reader.next() {
-      switch field.number {
-      case 1: txn.compares.append(try readComparison(try field.buffer()))
-      case 2: txn.success.append(try readOperation(try field.buffer()))
-      case 3: txn.failure.append(try readOperation(try field.buffer()))
-      default: break
-      }
+  private let levels: Int
+  /// The latest transaction. The next one reuses its arrays, because allocating and freeing them
+  /// costs more than parsing.
+  private var txn = Txn()
+
+  /// - Parameter levels: the maximum nesting depth. It is needed because a client's request is
+  ///   decoded before its operations are counted.
+  public init(levels: Int = Txn.requestLevelsMax) { self.levels = levels }
+
+  /// - Parameter range: where the request lies, if it is only a part of `bytes`.
+  /// - Throws: `BinaryDecodingError`.
+  public mutating func decode(_ bytes: Bytes, at range: Range<Int>? = nil) throws -> Txn {
+    let range = range ?? bytes.indices
+    txn.compares.removeOneByOne()
+    txn.success.removeOneByOne()
+    txn.failure.removeOneByOne()
+    defer { if bytes.count > Self.keptBytesMax { txn = Txn() } }
+    do {
+      try bytes.withUnsafeBytes { try readUsual(bytes, $0, at: range) }
+      return txn
+    } catch {
+      return Txn(try Etcdserverpb_TxnRequest(nested: Bytes(bytes[range]), levels: levels))
     }
-    return txn
   }
 
-  private func readComparison(_ buffer: UnsafeRawBufferPointer) throws -> Txn.Comparison {
-    var comparison = Txn.Comparison()
+  /// - Parameter buffer: the memory of `bytes`.
+  private mutating func readUsual(
+    _ bytes: Bytes, _ buffer: UnsafeRawBufferPointer, at range: Range<Int>
+  ) throws {
+    var reader = ProtobufReader(buffer, at: range)
+    while let field = try reader.next() {
+      guard field.number <= 3 else { continue }
+      var content = ProtobufReader(buffer, at: try field.range())
+      switch field.number {
+      case 1: txn.compares.append(.init(bytes: bytes, fields: try Self.readComparison(&content)))
+      case 2: txn.success.append(try Self.readOperation(&content, in: bytes))
+      default: txn.failure.append(try Self.readOperation(&content, in: bytes))
+      }
+    }
+  }
+
+  @inline(__always)
+  private static func readComparison(_ reader: inout ProtobufReader) throws -> Txn.Comparison.Fields
+  {
+    var fields = Txn.Comparison.Fields()
     /// The field number and value of the `target_union` oneof.
     var content = (field: 0, number: Int64(0), value: 0..<0)
-    var reader = ProtobufReader(buffer)
     while let field = try reader.next() {
       switch field.number {
-      case 1:
-        guard let result = Etcdserverpb_Compare.CompareResult(rawValue: try enumeration(field))
-        else { throw Unusual() }
-        comparison.result = result
-      case 2:
-        guard let target = Etcdserverpb_Compare.CompareTarget(rawValue: try enumeration(field))
-        else { throw Unusual() }
-        comparison.target = target
-      case 3: comparison.key = try field.bytes()
+      case 1: fields.result = try enumeration(field)
+      case 2: fields.target = try enumeration(field)
+      case 3: fields.key = try field.range()
       case 4, 5, 6, 8: content = (field.number, try field.int64(), 0..<0)
-      case 7: content = (7, 0, bytes.range(of: try field.buffer()))
-      case 64: comparison.rangeEnd = try field.bytes()
+      case 7: content = (7, 0, try field.range())
+      case 64: fields.rangeEnd = try field.range()
       default: break
       }
     }
-    guard content.field == Self.content(of: comparison.target) else { return comparison }
-    comparison.number = content.number
-    comparison.value = contents.part(content.value)
-    return comparison
+    if content.field == Self.content(of: fields.target) {
+      (fields.number, fields.value) = (content.number, content.value)
+    }
+    return fields
   }
 
   /// The field that holds what is compared.
@@ -102,23 +121,28 @@ private struct UsualTxn {
     }
   }
 
-  private func readOperation(_ buffer: UnsafeRawBufferPointer) throws -> Txn.Operation {
-    var reader = ProtobufReader(buffer)
+  @inline(__always)
+  private static func readOperation(_ reader: inout ProtobufReader, in bytes: Bytes) throws
+    -> Txn.Operation
+  {
     guard let field = try reader.next() else { return .empty }
-    let content = try field.buffer()
+    let request = try field.range()
     guard try reader.next() == nil else { throw Unusual() }
-    let request = contents.part(bytes.range(of: content))
     switch field.number {
-    case 1: return .range(try RangeOperation(decoding: request))
-    case 2: return .put(PutOperation(try PutFields(parsing: content), in: request))
-    case 3:
-      return .deleteRange(try Etcdserverpb_DeleteRangeRequest(serializedBytes: Bytes(content)))
+    case 1: return .range(try RangeOperation(decoding: bytes[request]))
+    case 2: return .put(try PutOperation(decoding: bytes, at: request))
+    case 3: return .deleteRange(try .init(serializedBytes: Bytes(bytes[request])))
     default: throw Unusual()
     }
   }
 
   /// Numbers of enumerations have 32 bits.
-  private func enumeration(_ field: ProtobufReader.Field) throws -> Int {
-    Int(Int32(truncatingIfNeeded: try field.uint64()))
+  @inline(__always)
+  private static func enumeration<Value: RawRepresentable<Int>>(_ field: ProtobufReader.Field)
+    throws -> Value
+  {
+    let number = Int32(truncatingIfNeeded: try field.uint64())
+    guard let value = Value(rawValue: Int(number)) else { throw Unusual() }
+    return value
   }
 }

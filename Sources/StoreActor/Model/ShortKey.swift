@@ -9,7 +9,7 @@ public struct ShortKey: Sendable {
 
   /// As much of `key` as fits.
   public init(beginningOf key: UnsafeRawBufferPointer) {
-    let part = UnsafeRawBufferPointer(rebasing: key.prefix(Self.bytesMax))
+    let part = UnsafeRawBufferPointer(start: key.baseAddress, count: min(key.count, Self.bytesMax))
     count = UInt8(part.count)
     withUnsafeMutableBytes(of: &storage) { $0.copyMemory(from: part) }
   }

@@ -13,29 +13,22 @@ public struct ApplyCounts: Sendable {
   /// Seconds to live of the leases that were granted.
   public var grantedTTLs: [Int64] = []
 
-  mutating func countPut(key: Int, value: Int) {
+  mutating func count(_ put: PutFields) {
     puts += 1
-    putBytes += key + value
+    putBytes += put.key.count + put.value.count
   }
 
-  /// Counts the operations of the branch that the transaction executed.
-  mutating func count(_ request: Txn, _ result: TxnResult) {
+  /// Counts the operations that a transaction has executed.
+  mutating func count(_ path: TxnPath) {
     let before = ranges + puts + deletes
-    countOperations(request, result)
-    if ranges + puts + deletes - before > 1 { txns += 1 }
-  }
-
-  private mutating func countOperations(_ request: Txn, _ result: TxnResult) {
-    let operations = result.succeeded ? request.success : request.failure
-    for (number, operation) in operations.enumerated() {
+    for operation in path.operations {
       switch operation {
       case .range: ranges += 1
-      case .put(let put): countPut(key: put.key.count, value: put.value.count)
+      case .put(let put): count(put.fields)
       case .deleteRange: deletes += 1
-      case .txn(let nested):
-        if case .txn(let inner) = result.responses[number] { countOperations(nested, inner) }
-      case .empty: break
+      case .txn, .empty: break
       }
     }
+    if ranges + puts + deletes - before > 1 { txns += 1 }
   }
 }

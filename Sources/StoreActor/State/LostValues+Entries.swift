@@ -8,11 +8,13 @@ extension LostValues {
     guard entry.kind == .normal, case .request(let envelope)? = try? EntryPayload(entry.data) else {
       return
     }
-    let payload = entry.data[envelope.payload]
+    let (data, payload) = (entry.data, envelope.payload)
     var operations: [Txn.Operation] = []
-    if envelope.kind == .put, let put = try? PutOperation(decoding: payload) {
+    if envelope.kind == .put, let put = try? PutOperation(decoding: data, at: payload) {
       operations = [.put(put)]
-    } else if envelope.kind == .txn, let txn = try? Txn(decoding: payload, levels: Txn.levelsMax) {
+    } else if envelope.kind == .txn,
+      let txn = try? Txn(decoding: data, at: payload, levels: Txn.levelsMax)
+    {
       operations = [.txn(txn)]
     }
     while let operation = operations.popLast() {

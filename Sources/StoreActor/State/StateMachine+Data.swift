@@ -6,6 +6,8 @@ import RaftActor
 import SwiftProtobuf
 
 extension StateMachine {
+  typealias Response = AppliedReply.Response
+
   /// In a transaction that writes, a range over more keys than this is read after the transaction
   /// has been applied.
   private static var keysReadAtOnceMax: Int { 1000 }
@@ -14,11 +16,13 @@ extension StateMachine {
   /// the request itself. A request that exceeds this member's own quota is applied anyway, because
   /// members must not diverge.
   mutating func applyData(
-    _ kind: InternalRequestEnvelope.Kind, _ payload: ArraySlice<UInt8>, _ caller: AuthCaller,
+    _ kind: InternalRequestEnvelope.Kind, _ data: Bytes, at payload: Range<Int>,
+    _ caller: AuthCaller,
     isOwn: Bool, hasSpace: (Int64) -> Bool, output: inout ApplyOutput
-  ) throws -> Bytes {
+  ) throws -> Response {
     let damagedReads = kv.store.damagedReads
-    let response = try run(kind, payload, caller, isOwn: isOwn, hasSpace: hasSpace, output: &output)
+    let response = try run(
+      kind, data, at: payload, caller, isOwn: isOwn, hasSpace: hasSpace, output: &output)
     // The request has had the same effect as on every member. Only its response is lost.
     guard kv.store.damagedReads == damagedReads else { throw KVError.damagedValue }
     return response
@@ -26,15 +30,16 @@ extension StateMachine {
 
   @inline(__always)
   private mutating func run(
-    _ kind: InternalRequestEnvelope.Kind, _ payload: ArraySlice<UInt8>, _ caller: AuthCaller,
+    _ kind: InternalRequestEnvelope.Kind, _ data: Bytes, at payload: Range<Int>,
+    _ caller: AuthCaller,
     isOwn: Bool, hasSpace: (Int64) -> Bool, output: inout ApplyOutput
-  ) throws -> Bytes {
+  ) throws -> Response {
     if kind == .put {
       return try applyPut(
-        try PutOperation(decoding: payload), caller, isOwn: isOwn, hasSpace: hasSpace,
+        try PutOperation(decoding: data, at: payload), caller, isOwn: isOwn, hasSpace: hasSpace,
         output: &output)
     }
-    var body: Bytes { Bytes(payload) }
+    var body: Bytes { Bytes(data[payload]) }
     switch kind {
     case .deleteRange:
       counts.deletes += 1
@@ -45,38 +50,33 @@ extension StateMachine {
       }
       let result = kv.deleteRange(request, effects: &output.effects)
       bindLeases(&output)
-      return responseEncoder.encode(result)
+      return .message(responseEncoder.encode(result))
     case .txn:
-      let request = try Txn(decoding: payload, levels: Txn.levelsMax)
+      let request = try txnDecoder.decode(data, at: payload)
       let cost = QuotaCost.bytes(request, countsNested: rules.countsNestedPuts)
       return try spending(Int64(cost), hasSpace, &output) { machine, output in
         if machine.auth.isEnabled {
           try machine.auth.checkTxn(caller, request, machine.lessor, rules: machine.rules)
         }
-        let (result, deferred) = try machine.kv.txn(
-          request, reads: isOwn ? .later(keys: Self.keysReadAtOnceMax) : .skipped,
-          leaseExists: { machine.lessor.contains($0) }, effects: &output.effects)
-        machine.counts.count(request, result)
-        machine.bindLeases(&output)
-        guard isOwn else { return [] }
-        let encoder = machine.responseEncoder
-        output.deferred = deferred.map { DeferredReply(txn: $0, encoder: encoder) }
-        return deferred == nil ? encoder.encode(result) : []
+        let path = machine.kv.decide(request)
+        let result = try machine.applyTxn(path, isOwn: isOwn, output: &output)
+        machine.counts.count(path)
+        return .txn(result)
       }
     case .range:
       // Apus never proposes one; old members may. It has no effect, only an answer.
-      let request = try RangeOperation(decoding: payload)
+      let request = try RangeOperation(decoding: data[payload])
       try auth.checkRange(caller, request)
-      return responseEncoder.encode(try kv.range(request))
-    case .compaction: return try applyCompaction(body, isOwn: isOwn, output: &output)
+      return .message(responseEncoder.encode(try kv.range(request)))
+    case .compaction: return .message(try applyCompaction(body, isOwn: isOwn, output: &output))
     case .leaseGrant:
       let request = try Etcdserverpb_LeaseGrantRequest(serializedBytes: body)
       return try spending(Int64(QuotaCost.leaseGrantBytes), hasSpace, &output) { machine, output in
-        try machine.applyGrant(request, caller, output: &output)
+        .message(try machine.applyGrant(request, caller, output: &output))
       }
     case .leaseRevoke:
       counts.revokes += 1
-      return try applyRevoke(body, caller, output: &output)
+      return .message(try applyRevoke(body, caller, output: &output))
     default: preconditionFailure("\(kind) is no data request")
     }
   }
@@ -84,9 +84,9 @@ extension StateMachine {
   private mutating func applyPut(
     _ put: PutOperation, _ caller: AuthCaller, isOwn: Bool, hasSpace: (Int64) -> Bool,
     output: inout ApplyOutput
-  ) throws -> Bytes {
-    counts.countPut(key: put.key.count, value: put.value.count)
-    return try spending(Int64(QuotaCost.bytes(put)), hasSpace, &output) { machine, output in
+  ) throws -> Response {
+    counts.count(put.fields)
+    return try spending(Int64(QuotaCost.bytes(put.fields)), hasSpace, &output) { machine, output in
       if machine.auth.isEnabled {
         try machine.auth.checkPut(
           caller, key: put.key, lease: put.lease, prevKv: put.prevKv, machine.lessor,
@@ -98,23 +98,33 @@ extension StateMachine {
       let result = try machine.kv.put(
         put, leaseExists: { machine.lessor.contains($0) }, effects: &output.effects)
       machine.bindLeases(&output)
-      return isOwn ? machine.responseEncoder.encode(result) : []
+      return .put(result)
     }
   }
 
   /// Applies a write with `prev_kv` as a transaction, which can read large values later.
   private mutating func applyReturningPrevious(
     _ write: Txn.Operation, isOwn: Bool, output: inout ApplyOutput
-  ) throws -> Bytes {
-    var request = Txn()
-    request.success = [write]
-    let (result, deferred) = try kv.txn(
-      request, reads: isOwn ? .later(keys: Self.keysReadAtOnceMax) : .skipped,
-      leaseExists: { lessor.contains($0) }, effects: &output.effects)
+  ) throws -> Response {
+    let path = TxnPath(succeeded: true, branch: [write])
+    let result = try applyTxn(path, isOwn: isOwn, output: &output)
+    output.deferred?.isSingleWrite = true
+    let isDue = isOwn && output.deferred == nil
+    return .message(isDue ? responseEncoder.encode(singleWriteOf: result) : [])
+  }
+
+  /// - Returns: the result, which is incomplete if the reply is deferred or not this member's.
+  private mutating func applyTxn(_ path: TxnPath, isOwn: Bool, output: inout ApplyOutput) throws
+    -> TxnResult
+  {
+    var reader = TxnReader(isOwn ? .later(keys: Self.keysReadAtOnceMax) : .skipped)
+    let result = try kv.txn(
+      path, reader: &reader, leaseExists: { lessor.contains($0) }, effects: &output.effects)
     bindLeases(&output)
-    let encoder = responseEncoder
-    output.deferred = deferred.map { DeferredReply(txn: $0, encoder: encoder, isSingleWrite: true) }
-    return isOwn && deferred == nil ? encoder.encode(singleWriteOf: result) : []
+    if !reader.cursors.isEmpty {
+      output.deferred = DeferredReply(txn: DeferredTxn(result, reader), encoder: responseEncoder)
+    }
+    return result
   }
 
   /// Runs a request that uses space. Under the NOSPACE alarm, every member refuses it. If only this
@@ -122,8 +132,8 @@ extension StateMachine {
   /// stored nothing but quotas of prefixes.
   private mutating func spending(
     _ cost: Int64, _ hasSpace: (Int64) -> Bool, _ output: inout ApplyOutput,
-    _ body: (inout Self, inout ApplyOutput) throws -> Bytes
-  ) throws -> Bytes {
+    _ body: (inout Self, inout ApplyOutput) throws -> Response
+  ) throws -> Response {
     guard cost > 0 else { return try body(&self, &output) }
     guard !isInForce(.nospace) else { throw EtcdError.noSpace }
     let fits = hasSpace(cost)

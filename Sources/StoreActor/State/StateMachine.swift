@@ -37,8 +37,8 @@ public struct DeferredReply: Sendable {
 /// The effects of applying one entry, which the owner carries out. It reuses one instance and
 /// clears it after each entry.
 public struct ApplyOutput: Sendable {
-  /// Answers to callers of this member.
-  public var replies: [StoreReply] = []
+  /// Nil unless a caller at this member waits for the entry.
+  public var reply: AppliedReply?
   /// Changes of at most one revision, for watchers.
   public var effects = ApplyEffects()
   public var writes: [TableWrite] = []
@@ -49,7 +49,7 @@ public struct ApplyOutput: Sendable {
   /// This member's own quota is exceeded: it must raise the alarm.
   public var exceedsQuota = false
   public var compacted: AcceptedCompaction?
-  /// Whether the last of `replies` must be held until all compacted records are removed (a physical
+  /// Whether `reply` must be held until all compacted records are removed (a physical
   /// compaction).
   public var waitsForCompaction = false
   /// A transaction whose response is sent once its ranges have been read.
@@ -68,7 +68,7 @@ public struct ApplyOutput: Sendable {
 
   /// Runs once per entry, so fields that are usually empty are tested before they are cleared.
   public mutating func removeAll() {
-    replies.removeOneByOne()
+    if reply != nil { reply = nil }
     effects.removeAll()
     if !writes.isEmpty { writes.removeAll(keepingCapacity: true) }
     if configurationChange != nil { configurationChange = nil }
@@ -138,6 +138,7 @@ public struct StateMachine<Records: RecordStore> {
   private let callerBits: UInt64
   /// The operations applied since the last `takeCounts()`.
   var counts = ApplyCounts()
+  var txnDecoder = TxnDecoder(levels: Txn.levelsMax)
   /// The time at which the current entry is applied. Only a leader's lease expiry uses it.
   private(set) var clock: Instant = .zero
 
@@ -208,21 +209,13 @@ public struct StateMachine<Records: RecordStore> {
   private mutating func applyNormal(
     _ entry: Entry, hasSpace: (Int64) -> Bool, output: inout ApplyOutput
   ) throws {
-    let payload: EntryPayload
-    do {
-      payload = try EntryPayload(entry.data)
-    } catch {
-      throw UnknownEntry(index: entry.index, reason: "\(error)")
-    }
-    switch payload {
+    switch try Self.payload(of: entry) {
     case .empty: break
     case .legacy(let request): applyLegacy(request, output: &output)
     case .request(let envelope):
-      let payload = entry.data[envelope.payload]
-      let outcome: StoreReply.Outcome
+      let outcome: AppliedReply.Response
       do {
-        outcome = .message(
-          try applyRequest(envelope, payload, entry.index, hasSpace: hasSpace, output: &output))
+        outcome = try applyRequest(envelope, in: entry, hasSpace: hasSpace, output: &output)
       } catch let error as EtcdError {
         outcome = .failure(error)
       } catch let error as KVError {
@@ -248,42 +241,55 @@ public struct StateMachine<Records: RecordStore> {
     }
   }
 
+  private static func payload(of entry: Entry) throws -> EntryPayload {
+    do {
+      return try EntryPayload(entry.data)
+    } catch {
+      throw UnknownEntry(index: entry.index, reason: "\(error)")
+    }
+  }
+
   private static func unreadable(_ error: any Error) -> EtcdError {
     EtcdError(.internal, "grpc: error unmarshalling request: \(error)")
   }
 
   /// Replies only if this member received the request, because no client waits at the others.
-  func reply(_ id: UInt64, _ outcome: StoreReply.Outcome, output: inout ApplyOutput) {
-    if isOwn(id) { output.replies.append(StoreReply(id: id, outcome: outcome)) }
+  @inline(__always)
+  private func reply(_ id: UInt64, _ response: AppliedReply.Response, output: inout ApplyOutput) {
+    guard isOwn(id) else { return }
+    output.reply = AppliedReply(id: id, encoder: responseEncoder, response: response)
   }
 
   private func isOwn(_ id: UInt64) -> Bool { id >> 48 == callerBits }
 
+  @inline(__always)
   private mutating func applyRequest(
-    _ envelope: InternalRequestEnvelope, _ payload: ArraySlice<UInt8>, _ index: LogIndex,
+    _ envelope: InternalRequestEnvelope, in entry: Entry,
     hasSpace: (Int64) -> Bool, output: inout ApplyOutput
-  ) throws -> Bytes {
+  ) throws -> AppliedReply.Response {
     guard let kind = envelope.kind else {
-      throw UnknownEntry(index: index, reason: "request field \(envelope.field)")
+      throw UnknownEntry(index: entry.index, reason: "request field \(envelope.field)")
     }
     let caller = caller(of: envelope, kind)
+    var body: Bytes { Bytes(entry.data[envelope.payload]) }
     switch kind {
     case .range, .put, .deleteRange, .txn, .compaction, .leaseGrant, .leaseRevoke:
       guard !isInForce(.corrupt) else { throw EtcdError.corrupt }
       return try applyData(
-        kind, payload, caller, isOwn: isOwn(envelope.requestID), hasSpace: hasSpace,
+        kind, entry.data, at: envelope.payload, caller, isOwn: isOwn(envelope.requestID),
+        hasSpace: hasSpace,
         output: &output)
-    case .leaseCheckpoint: return try applyCheckpoint(Bytes(payload), output: &output)
-    case .alarm: return try applyAlarm(Bytes(payload), output: &output)
+    case .leaseCheckpoint: return .message(try applyCheckpoint(body, output: &output))
+    case .alarm: return .message(try applyAlarm(body, output: &output))
     case .clusterVersionSet, .clusterMemberAttributesSet, .downgradeInfoSet:
-      if try membership.apply(kind, Bytes(payload)) { storeMembership(output: &output) }
-      return []
-    case .downgradeVersionTest: return []
+      if try membership.apply(kind, body) { storeMembership(output: &output) }
+      return .message([])
+    case .downgradeVersionTest: return .message([])
     case .authEnable, .authDisable, .authenticate, .authStatus, .authUserAdd, .authUserDelete,
       .authUserGet, .authUserChangePassword, .authUserGrantRole, .authUserRevokeRole,
       .authUserList, .authRoleList, .authRoleAdd, .authRoleDelete, .authRoleGet,
       .authRoleGrantPermission, .authRoleRevokePermission:
-      return try applyAuth(kind, Bytes(payload), caller, index, output: &output)
+      return .message(try applyAuth(kind, body, caller, entry.index, output: &output))
     }
   }
 

@@ -58,7 +58,8 @@ struct LoadWindow: Sendable {
     while periods[last].samples.count >= Self.samplesPerPeriod {
       let raised = 2 * max(threshold, LoadSample.weight(bytes: 0))
       periods[last].threshold = raised
-      periods[last].samples.removeAll { $0.priority <= raised }
+      // `removeAll(where:)` would copy each sample several times, by swapping.
+      periods[last].samples = periods[last].samples.filter { $0.priority > raised }
     }
   }
 

@@ -87,11 +87,12 @@ extension QuotaTable {
     for operation in operations {
       switch operation {
       case .put(let put):
-        let old = sizes[put.key]
+        let key = put.key
+        let old = sizes[key]
         let charge = QuotaCharge(
-          keyBytes: put.key.count, valueBytes: put.ignoreValue ? old ?? 0 : put.value.count,
+          keyBytes: key.count, valueBytes: put.ignoreValue ? old ?? 0 : put.value.count,
           replacing: old)
-        for position in positions(covering: put.key) { sum.merge(charge, at: position, by: +) }
+        for position in positions(covering: key) { sum.merge(charge, at: position, by: +) }
       case .txn(let nested): sum.merge(largerBranch(of: nested, sizes), by: +)
       case .range, .deleteRange, .empty: break
       }
@@ -160,7 +161,9 @@ extension Txn {
     return keys
   }
 
-  public var mayChangeQuotas: Bool { containsOperation { $0.mayChangeQuotas } }
+  public var mayChangeQuotas: Bool {
+    success.contains { $0.mayChangeQuotas } || failure.contains { $0.mayChangeQuotas }
+  }
 
   /// Whether it has puts, and all of them define quotas.
   public var onlySetsQuotas: Bool {
@@ -180,7 +183,7 @@ extension Txn.Operation {
 
   public var mayChangeQuotas: Bool {
     switch self {
-    case .put(let put): put.key.definesQuota
+    case .put(let put): put.withKey { $0.definesQuota }
     case .deleteRange(let request):
       request.key.starts(with: QuotaLimits.keyPrefix)
         || !request.rangeEnd.isEmpty && KeyRange(request).contains(QuotaLimits.keyPrefix)

@@ -4,7 +4,7 @@ import CApusIntrinsics
 public enum CRC32C {
   /// The checksum of what `crc` covers followed by `bytes`.
   public static func extend(_ crc: UInt32, _ bytes: UnsafeRawBufferPointer) -> UInt32 {
-    guard let base = bytes.baseAddress else { return crc }
+    guard let base = bytes.baseAddress, !bytes.isEmpty else { return crc }
     if apus_has_crc32c() != 0 {
       return ~apus_crc32c(~crc, base.assumingMemoryBound(to: UInt8.self), bytes.count)
     }
@@ -19,6 +19,7 @@ public enum CRC32C {
   }
 
   /// Byte-wise table method, for processors without the instruction.
+  @inline(never)
   public static func software(_ crc: UInt32, _ bytes: UnsafeRawBufferPointer) -> UInt32 {
     var state = ~crc
     for byte in bytes {

@@ -77,6 +77,7 @@ public struct FieldOutput {
 
   public mutating func raw(_ value: Bytes) { value.withUnsafeBytes { raw($0) } }
 
+  @inlinable @inline(__always)
   public mutating func raw(_ value: UnsafeRawBufferPointer) {
     guard let source = value.baseAddress, !value.isEmpty else { return }
     take(value.count).copyMemory(from: source, byteCount: value.count)
@@ -86,17 +87,18 @@ public struct FieldOutput {
   mutating func varint(_ value: UInt64) {
     // Tags and most lengths are one byte long.
     if value < 0x80 { return take(1).storeBytes(of: UInt8(value), as: UInt8.self) }
-    longVarint(value)
-  }
-
-  @usableFromInline
-  mutating func longVarint(_ value: UInt64) {
     // The lengths of most values take two bytes.
     if value < 0x4000 {
       let pair = UInt16(truncatingIfNeeded: value & 0x7f | 0x80 | (value >> 7) << 8)
       return take(2).storeBytes(of: pair.littleEndian, as: UInt16.self)
     }
-    var (next, rest) = (take(ProtobufWriter.varintCount(value)), value)
+    Self.writeLongVarint(value, at: take(ProtobufWriter.varintCount(value)))
+  }
+
+  /// It is static, so that a caller can keep its output in registers.
+  @usableFromInline
+  static func writeLongVarint(_ value: UInt64, at start: UnsafeMutableRawPointer) {
+    var (next, rest) = (start, value)
     // The IDs of clusters, members and requests take nine or ten bytes. This writes four at a time.
     while rest >= 1 << 28 {
       let low = UInt32(truncatingIfNeeded: rest)

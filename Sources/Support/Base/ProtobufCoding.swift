@@ -14,7 +14,7 @@ public struct ProtobufWriter: Sendable {
   public mutating func varint(_ value: UInt64) {
     // Tags and most lengths are one byte long.
     if value < 0x80 { return bytes.append(UInt8(truncatingIfNeeded: value)) }
-    FieldOutput.onStack({ $0.longVarint(value) }, use: { raw($0) })
+    FieldOutput.onStack({ $0.varint(value) }, use: { raw($0) })
   }
 
   /// A varint field, written even when zero.
@@ -105,46 +105,62 @@ public enum ProtobufError: Error, Equatable, Sendable {
 ///     }
 public struct ProtobufReader {
   @usableFromInline let start: UnsafeRawPointer?
-  @usableFromInline let count: Int
+  @usableFromInline let end: Int
   @usableFromInline var offset = 0
 
   @inlinable
   public init(_ buffer: UnsafeRawBufferPointer) {
-    (start, count) = (buffer.baseAddress, buffer.count)
+    (start, end) = (buffer.baseAddress, buffer.count)
+  }
+
+  /// Reads a message that is only a part of `buffer`.
+  @inlinable @inline(__always)
+  public init(_ buffer: UnsafeRawBufferPointer, at range: Range<Int>) {
+    precondition(range.lowerBound >= 0 && range.upperBound <= buffer.count, "outside the buffer")
+    (start, end) = (buffer.baseAddress, range.upperBound)
+    offset = range.lowerBound
   }
 
   public struct Field {
-    public let number: Int
-    @usableFromInline let value: Value
-
-    @usableFromInline
-    enum Value {
-      case varint(UInt64)
-      case fixed
-      case bytes(UnsafeRawBufferPointer)
-    }
+    @usableFromInline let tag: UInt64
+    /// The value of a varint field, or the length of any other.
+    @usableFromInline let value: UInt64
+    /// The reader's buffer, and the offset at which the field ends.
+    @usableFromInline let start: UnsafeRawPointer?
+    @usableFromInline let end: Int
 
     @inlinable
-    init(tag: UInt64, _ value: Value) {
-      number = Int(tag >> 3)
-      self.value = value
+    init(tag: UInt64, value: UInt64, start: UnsafeRawPointer?, end: Int) {
+      (self.tag, self.value, self.start, self.end) = (tag, value, start, end)
     }
 
-    @inlinable
+    @inlinable public var number: Int { Int(tag >> 3) }
+
+    @inlinable @inline(__always)
     public func uint64() throws(ProtobufError) -> UInt64 {
-      guard case .varint(let value) = value else { throw .wrongType(field: number) }
+      guard tag & 7 == 0 else { throw .wrongType(field: number) }
       return value
     }
 
+    @inlinable @inline(__always)
     public func int64() throws(ProtobufError) -> Int64 { Int64(bitPattern: try uint64()) }
 
+    @inlinable @inline(__always)
     public func bool() throws(ProtobufError) -> Bool { try uint64() != 0 }
 
+    /// Where the content of a bytes, string or message field lies in the reader's buffer.
+    @inlinable @inline(__always)
+    public func range() throws(ProtobufError) -> Range<Int> {
+      guard tag & 7 == 2 else { throw .wrongType(field: number) }
+      return end &- Int(truncatingIfNeeded: value)..<end
+    }
+
     /// The content of a bytes, string or message field; valid as long as the reader's buffer.
-    @inlinable
+    @inlinable @inline(__always)
     public func buffer() throws(ProtobufError) -> UnsafeRawBufferPointer {
-      guard case .bytes(let value) = value else { throw .wrongType(field: number) }
-      return value
+      let range = try range()
+      return UnsafeRawBufferPointer(
+        start: start?.advanced(by: range.lowerBound), count: range.count)
     }
 
     public func bytes() throws(ProtobufError) -> Bytes { Bytes(try buffer()) }
@@ -164,60 +180,51 @@ public struct ProtobufReader {
   /// The next field, or nil at the end.
   @inlinable @inline(__always)
   public mutating func next() throws(ProtobufError) -> Field? {
-    guard offset < count else { return nil }
+    guard let start, offset < end else { return nil }
     let tagStart = offset
-    let tag = try varint()
+    let tag = try varint(in: start)
     // 29 bits are what a field number may have; other readers refuse what is larger, or longer, too.
     guard tag <= UInt64(UInt32.max), tag >> 3 > 0, offset &- tagStart <= 5 else {
       throw .badTag(tag)
     }
-    if tag & 7 == 2 { return Field(tag: tag, .bytes(try take(varint()))) }
-    if tag & 7 == 0 { return Field(tag: tag, .varint(try varint())) }
-    try skipFixed(tag: tag)
-    return Field(tag: tag, .fixed)
+    // The wire types 0 (varint) and 2 (length-delimited) both continue with a varint.
+    let value = tag & 0b101 == 0 ? try varint(in: start) : try Self.fixedLength(tag: tag)
+    if tag & 7 != 0 {
+      guard value <= UInt64(truncatingIfNeeded: end &- offset) else { throw .truncated }
+      offset &+= Int(truncatingIfNeeded: value)
+    }
+    return Field(tag: tag, value: value, start: start, end: offset)
   }
 
   @usableFromInline
-  mutating func skipFixed(tag: UInt64) throws(ProtobufError) {
+  static func fixedLength(tag: UInt64) throws(ProtobufError) -> UInt64 {
     switch tag & 7 {
-    case 1: _ = try take(8)
-    case 5: _ = try take(4)
+    case 1: 8
+    case 5: 4
     default: throw .badTag(tag)
     }
   }
 
+  /// Everything that changes the reader is inlined, so that it can stay in registers.
   @inlinable @inline(__always)
-  mutating func take(_ length: UInt64) throws(ProtobufError) -> UnsafeRawBufferPointer {
-    guard let start, length <= UInt64(count &- offset) else { throw .truncated }
-    defer { offset &+= Int(length) }
-    return UnsafeRawBufferPointer(start: start + offset, count: Int(length))
-  }
-
-  @inlinable @inline(__always)
-  mutating func varint() throws(ProtobufError) -> UInt64 {
+  mutating func varint(in start: UnsafeRawPointer) throws(ProtobufError) -> UInt64 {
+    var byte = try nextByte(in: start)
     // Tags and most lengths are one byte long.
-    guard let first = byte(at: offset), first < 0x80 else { return try longVarint() }
-    offset &+= 1
-    return first
-  }
-
-  @usableFromInline
-  mutating func longVarint() throws(ProtobufError) -> UInt64 {
-    var value: UInt64 = 0
-    for position in 0..<10 {
-      guard let byte = byte(at: offset &+ position) else { throw .truncated }
-      value |= (byte & 0x7f) &<< UInt64(7 &* position)
-      if byte < 0x80 {
-        offset &+= position &+ 1
-        return value
-      }
-    }
-    throw offset + 10 < count ? .varintTooLong : .truncated
+    if byte < 0x80 { return byte }
+    var (value, shift) = (byte & 0x7f, UInt64(7))
+    repeat {
+      byte = try nextByte(in: start)
+      guard shift < 64 else { throw .varintTooLong }
+      value |= (byte & 0x7f) &<< shift
+      shift &+= 7
+    } while byte >= 0x80
+    return value
   }
 
   @inlinable @inline(__always)
-  func byte(at position: Int) -> UInt64? {
-    guard let start, position < count else { return nil }
-    return UInt64(start.load(fromByteOffset: position, as: UInt8.self))
+  mutating func nextByte(in start: UnsafeRawPointer) throws(ProtobufError) -> UInt64 {
+    guard offset < end else { throw .truncated }
+    defer { offset &+= 1 }
+    return UInt64(start.load(fromByteOffset: offset, as: UInt8.self))
   }
 }

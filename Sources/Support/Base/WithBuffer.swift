@@ -14,6 +14,15 @@ extension Array where Element == UInt8 {
       try body(UnsafeRawBufferPointer(buffer))
     }
   }
+
+  /// Lends a part of the array. Unlike a slice, that takes no reference to it.
+  @inlinable @inline(__always)
+  public func withBuffer<Value>(at range: Range<Int>, _ body: (UnsafeRawBufferPointer) -> Value)
+    -> Value
+  {
+    precondition(range.lowerBound >= 0 && range.upperBound <= count, "outside the array")
+    return withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
+  }
 }
 
 extension ArraySlice where Element == UInt8 {

@@ -87,7 +87,7 @@ extension World {
       scheduleCompaction(node)
     }
     node.core?.applied(through: entry.index)
-    for reply in node.output.replies { try answer(reply, on: node) }
+    if let reply = node.output.reply { try answer(reply.encoded, on: node) }
     if node.promotesAtTerm == entry.term { promoteLessor(node) }
     node.output.removeAll()
   }

@@ -167,7 +167,7 @@ struct GoldenTraceTests {
       try machine.put(request, leaseExists: { _ in true }, effects: &effects)
     }
     request.value = Data("v".utf8)
-    #expect(throws: KVError.valueProvided) { try PutOperation(request).validate() }
+    #expect(throws: KVError.valueProvided) { try PutOperation(request).fields.validate() }
     #expect(machine.currentRevision == 11)
     #expect(effects == ApplyEffects())
   }

@@ -76,8 +76,24 @@ struct KeyIndexTests {
     }
     let numbers = Array(stride(from: 0, to: count, by: 7))
     let asked = numbers.map { keys[$0] } + [[0xff, 0xff, 0xff, 0xff], []]
-    let entries = index.prefetch(asked.map { $0.withUnsafeBytes { ShortKey(beginningOf: $0) } })
+    let places = index.prefetch(asked.map { $0.withUnsafeBytes { ShortKey(beginningOf: $0) } })
+    let entries = index.entries(at: places)
     #expect(entries.prefix(numbers.count).map { Int($0.latest.main) - 2 } == numbers)
+  }
+
+  @Test func noHintChangesWhatASearchFinds() {
+    var index = KeyIndex()
+    for number in 0..<200 { index.put(key(2 * number), at: Revision(main: Int64(number + 2))) }
+    for key in (0..<400).map(key) + [[], [0xff]] {
+      let right = index.find(key)
+      for node in 0...index.leaves.count {
+        for slot in [0, right.slot, right.slot + 1, 1000] {
+          let found = index.find(key.indices, of: key, near: .init(node: node, slot: slot))
+          #expect(found.leaf == right.leaf && found.slot == right.slot)
+          #expect(found.isKnown == right.isKnown)
+        }
+      }
+    }
   }
 
   @Test(arguments: [UInt64(1), 2])

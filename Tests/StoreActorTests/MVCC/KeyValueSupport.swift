@@ -199,6 +199,15 @@ extension KeyValueMachine {
   ) throws(KVError) -> PutResult {
     try put(PutOperation(request), leaseExists: leaseExists, effects: &effects)
   }
+
+  mutating func txn(
+    _ request: Txn, reads: TxnReads, leaseExists: (LeaseID) -> Bool, effects: inout ApplyEffects
+  ) throws(KVError) -> (result: TxnResult, deferred: DeferredTxn?) {
+    var reader = TxnReader(reads)
+    let result = try txn(
+      decide(request), reader: &reader, leaseExists: leaseExists, effects: &effects)
+    return (result, reader.cursors.isEmpty ? nil : DeferredTxn(result, reader))
+  }
 }
 
 // Tests ask with the API's messages, which go through the store's own decoder.

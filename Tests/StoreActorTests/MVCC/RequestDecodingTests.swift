@@ -24,7 +24,7 @@ import Testing
   @Test(arguments: putRequests) func putsAreReadAsTheyAre(request: Etcdserverpb_PutRequest) throws {
     // In the middle of something else, as in an entry of the log.
     let bytes: Bytes = try [9, 9] + request.serializedBytes() + [9]
-    let operation = try PutOperation(decoding: bytes[2..<bytes.count - 1])
+    let operation = try PutOperation(decoding: bytes, at: 2..<bytes.count - 1)
     #expect(operation == PutOperation(request))
   }
 
@@ -38,7 +38,7 @@ import Testing
 
   @Test func damagedPutsAreRefused() {
     for damaged: Bytes in [[10], [10, 5, 1], [8, 1], [255, 255, 255, 255, 255, 255], [3]] {
-      #expect(throws: ProtobufError.self) { try PutOperation(decoding: damaged[...]) }
+      #expect(throws: ProtobufError.self) { try PutOperation(decoding: damaged) }
     }
   }
 
@@ -63,7 +63,38 @@ import Testing
 
   @Test func usualTransactionsAreReadByHand() throws {
     let bytes: Bytes = try Self.usual.serializedBytes()
-    #expect(try Txn(decoding: bytes[...]) == Txn(Self.usual))
+    #expect(try Txn(decoding: bytes) == Txn(Self.usual))
+  }
+
+  @Test func aDecoderLeavesItsEarlierResultsAlone() throws {
+    let large = Etcdserverpb_TxnRequest.when(then: [
+      .put("k", String(repeating: "v", count: 20_000))
+    ])
+    let requests = [Self.usual, .init(), large, .when(then: [.txn(Self.usual)]), Self.usual]
+    var decoder = TxnDecoder()
+    let decoded = try requests.map { try decoder.decode($0.serializedBytes()) }
+    #expect(decoded == requests.map(Txn.init))
+  }
+
+  @Test func theReaderStaysInsideItsMessage() throws {
+    func numbers(_ message: Bytes) throws -> [Int] {
+      try ([8] + message + Bytes(repeating: 1, count: 16)).withUnsafeBytes {
+        var (reader, numbers) = (ProtobufReader($0, at: 1..<message.count + 1), [Int]())
+        while let field = try reader.next() { numbers.append(field.number) }
+        return numbers
+      }
+    }
+    let nine = Bytes(repeating: 0xff, count: 9)
+    let fields: [Bytes] = [[8] + nine + [1], [17] + nine.prefix(8), [26, 1, 0], [37, 0, 0, 0, 0]]
+    #expect(try numbers(Bytes(joining: fields)) == [1, 2, 3, 4])
+    for field in fields {
+      #expect(throws: ProtobufError.truncated) { try numbers(field.dropLast()) }
+    }
+    #expect(throws: ProtobufError.truncated) { try numbers([10] + nine + [1]) }
+    #expect(throws: ProtobufError.varintTooLong) { try numbers([8, 0xff] + nine + [1]) }
+    for tag: UInt8 in [0, 11, 12, 14, 15] {
+      #expect(throws: ProtobufError.badTag(UInt64(tag))) { try numbers([tag, 0]) }
+    }
   }
 
   @Test func unusualTransactionsMeanTheSame() throws {
@@ -83,7 +114,7 @@ import Testing
     messages += [[80, 1], [8, 1]]
     for message in messages {
       #expect(
-        try Txn(decoding: message[...]) == Txn(Etcdserverpb_TxnRequest(serializedBytes: message)),
+        try Txn(decoding: message) == Txn(Etcdserverpb_TxnRequest(serializedBytes: message)),
         "\(message)")
     }
   }
@@ -92,7 +123,7 @@ import Testing
     // The last one: an unknown field whose tag takes more bytes than a tag may.
     let long: Bytes = [242, 149, 208, 128, 128, 128, 0, 0]
     for damaged: Bytes in [[10], [18, 3, 18, 9, 1], [10, 2, 26, 4], long] {
-      #expect(throws: BinaryDecodingError.self) { try Txn(decoding: damaged[...]) }
+      #expect(throws: BinaryDecodingError.self) { try Txn(decoding: damaged) }
     }
   }
 
@@ -100,6 +131,7 @@ import Testing
   @Test func changedTransactionsAreReadTheSame() throws {
     let good: Bytes = try Self.usual.serializedBytes()
     var generator = SeededGenerator(seed: 1)
+    var decoder = TxnDecoder()
     for _ in 0..<20_000 {
       var bytes = good
       for _ in 0...Int(generator.next() % 3) {
@@ -108,7 +140,7 @@ import Testing
       }
       if generator.next() % 4 == 0 { bytes.removeLast(Int(generator.next() % UInt64(bytes.count))) }
       let plain = (try? Etcdserverpb_TxnRequest(serializedBytes: bytes)).map(Txn.init)
-      let read = try? Txn(decoding: bytes[...])
+      let read = try? decoder.decode([9] + bytes + [9], at: 1..<bytes.count + 1)
       #expect(plain == read, "\(bytes)")
     }
   }

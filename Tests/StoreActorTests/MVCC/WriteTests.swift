@@ -167,7 +167,7 @@ struct WriteTests {
   }
 
   @Test func quotaCosts() {
-    #expect(QuotaCost.bytes(PutOperation(.with("key", "value"))) == 264)
+    #expect(QuotaCost.bytes(PutOperation(.with("key", "value")).fields) == 264)
     let inner = Etcdserverpb_TxnRequest.when(then: [.put("a")], else: [.put("b", "1234")])
     let request = Etcdserverpb_TxnRequest.when(
       then: [.put("k", "v"), .txn(inner), .delete("x"), .range("y")], else: [.put("k")])

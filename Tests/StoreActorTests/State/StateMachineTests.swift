@@ -57,11 +57,11 @@ struct Applier {
   }
 
   var failure: EtcdError? {
-    if case .failure(let error) = output.replies.last?.outcome { error } else { nil }
+    if case .failure(let error) = output.reply?.encoded.outcome { error } else { nil }
   }
 
   func message<Message: SwiftProtobuf.Message>(_ type: Message.Type) throws -> Message {
-    guard case .message(let bytes) = output.replies.last?.outcome else {
+    guard case .message(let bytes) = output.reply?.encoded.outcome else {
       throw EtcdError(.internal, "no message")
     }
     return try Message(serializedBytes: bytes)
@@ -84,7 +84,7 @@ struct Applier {
     var applier = Applier()
     let request = Etcdserverpb_PutRequest.with { $0.key = Data("k".utf8) }
     try applier.apply(.put, request, id: 0x9999_0000_0000_0001)
-    #expect(applier.output.replies.isEmpty)
+    #expect(applier.output.reply == nil)
     try applier.apply(.put, request)
     let response = try applier.message(Etcdserverpb_PutResponse.self)
     #expect(response.header.memberID == Applier.member)

@@ -63,7 +63,7 @@ struct AuditedRequest {
     case .txn:
       level = .all
       keys.reserveCapacity(3)
-      add(try Txn(decoding: Bytes(message)[...]), within: nil)
+      add(try Txn(decoding: Bytes(message)), within: nil)
     case .lock, .campaign:
       // Both requests have the name in field 1 and the lease in field 2.
       let request = try V3lockpb_LockRequest(copying: message)

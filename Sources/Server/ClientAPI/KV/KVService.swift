@@ -24,7 +24,7 @@ struct KVService {
     try request.validate()
     let write =
       pipeline.member.quotas.isEmpty && !key.definesQuota
-      ? nil : Txn(only: .put(try PutOperation(decoding: Bytes(message)[...])))
+      ? nil : Txn(only: .put(try PutOperation(decoding: Bytes(message))))
     try pipeline.writes.propose(.put, message, for: call, writing: write, takesSpace: true)
   }
 
@@ -65,7 +65,7 @@ struct KVService {
 
   func txn(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let bytes = Bytes(message)
-    let request = try Txn(decoding: bytes[...])
+    let request = try pipeline.txnDecoder.decode(bytes)
     call.attribute(to: request)
     let cost = Int64(QuotaCost.bytes(request))
     guard pipeline.space.hasSpace(for: cost) || request.onlySetsQuotas else {

@@ -16,6 +16,7 @@ final class RequestPipeline {
   let requestTimes: RequestTimes
   let load: LoadRecorder
   let audit: AuditSettings?
+  var txnDecoder = TxnDecoder()
 
   let admission: AdmissionController
   let member: MemberView

@@ -13,7 +13,7 @@ extension Call {
   func attribute(to txn: Txn) {
     _ = txn.containsOperation { operation in
       switch operation {
-      case .put(let put): attribute(.write, to: put.key)
+      case .put(let put): put.withKey { attribute(.write, to: $0) }
       case .deleteRange(let request): attribute(.write, to: request.key)
       case .range(let range):
         if subject == nil { attribute(.read, to: range.key) }

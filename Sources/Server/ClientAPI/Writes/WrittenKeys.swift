@@ -59,9 +59,9 @@ struct WrittenKeys {
 
   private mutating func add(_ method: APIMethod, _ message: Bytes) throws {
     switch method {
-    case .put: add(.put(try PutOperation(decoding: message[...])))
+    case .put: add(.put(try PutOperation(decoding: message)))
     case .deleteRange: add(.deleteRange(try .init(serializedBytes: message)))
-    case .txn: add(.txn(try Txn(decoding: message[...])))
+    case .txn: add(.txn(try Txn(decoding: message)))
     case .unlock: add(key: try V3lockpb_UnlockRequest(serializedBytes: message).key)
     case .proclaim: add(key: try V3electionpb_ProclaimRequest(serializedBytes: message).leader.key)
     case .resign: add(key: try V3electionpb_ResignRequest(serializedBytes: message).leader.key)

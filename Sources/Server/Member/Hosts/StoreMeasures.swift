@@ -143,7 +143,7 @@ extension EtcdLogger {
 /// The histograms of apply times, found without a lookup.
 final class ApplyTimes: Sendable {
   /// By kind and outcome: `2 * position + (succeeded ? 1 : 0)`.
-  private let histograms: [Histogram?]
+  private let histograms: [Histogram]
   private static let kinds: [InternalRequestEnvelope.Kind] = [
     .range, .put, .deleteRange, .txn, .compaction, .leaseGrant, .leaseRevoke, .alarm,
     .leaseCheckpoint,
@@ -159,11 +159,9 @@ final class ApplyTimes: Sendable {
 
   func observe(_ kind: InternalRequestEnvelope.Kind, succeeded: Bool, took: Duration) {
     let position = kind.rawValue - InternalRequestEnvelope.Kind.range.rawValue
-    let histogram =
-      position < Self.kinds.count
-      ? histograms[2 * position + (succeeded ? 1 : 0)]
-      : metrics.applyDuration.series("v3", Self.name(kind), succeeded ? "true" : "false")
-    histogram?.observe(took.inSeconds)
+    let slot = 2 * position + (succeeded ? 1 : 0)
+    if slot < histograms.count { return histograms[slot].observe(took) }
+    metrics.applyDuration.series("v3", Self.name(kind), "\(succeeded)").observe(took)
   }
 
   /// etcd's names of requests: `Put`, `LeaseGrant`, `AuthUserAdd`.

@@ -10,15 +10,16 @@ public struct StoredKeyValue: Equatable, Sendable {
   public private(set) var lease: LeaseID = 0
 
   /// Reads the fields; unknown ones are skipped.
+  @inline(__always)
   public init(parsing record: UnsafeRawBufferPointer) throws(ProtobufError) {
     var reader = ProtobufReader(record)
     while let field = try reader.next() {
       switch field.number {
-      case 1: key = record.range(of: try field.buffer())
+      case 1: key = try field.range()
       case 2: createRevision = try field.int64()
       case 3: modRevision = try field.int64()
       case 4: version = try field.int64()
-      case 5: value = record.range(of: try field.buffer())
+      case 5: value = try field.range()
       case 6: lease = try field.int64()
       default: break
       }

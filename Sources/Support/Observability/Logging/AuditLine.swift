@@ -22,7 +22,7 @@ public struct AuditLine {
     self.isBrief = isBrief
     let (seconds, attoseconds) = WallClock.now.components
     time = LogTime(seconds: seconds, nanoseconds: Int32(attoseconds / 1_000_000_000))
-    var encoder = LogLineEncoder(format: .json, capacity: 320)
+    var encoder = LogLineEncoder(format: .json, capacity: 512)
     encoder.raw(#"{"time":""# as StaticString)
     encoder.timestamp(time)
     encoder.endQuoted()
@@ -96,9 +96,12 @@ public struct AuditLine {
   }
 
   private mutating func begin(_ name: StaticString) {
-    raw(bytes.last == UInt8(ascii: "{") ? "\"" : ",\"")
+    // Appending a single byte costs a fraction of appending a sequence.
+    if bytes.last != UInt8(ascii: "{") { bytes.append(UInt8(ascii: ",")) }
+    bytes.append(UInt8(ascii: "\""))
     raw(name)
-    raw("\":")
+    bytes.append(UInt8(ascii: "\""))
+    bytes.append(UInt8(ascii: ":"))
   }
 
   private mutating func raw(_ text: StaticString) {
