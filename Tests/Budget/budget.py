@@ -7,14 +7,16 @@ import pathlib
 import re
 import subprocess
 import sys
+import tempfile
 
 import workloads
 from harness import BUILD
-from lockstep import LockstepCluster, counts
+from lockstep import CALLGRIND, LockstepCluster, counts
 
 BUDGET = pathlib.Path(__file__).with_suffix(".json")
 # A count may exceed its budget by a share of it, plus an amount for each operation.
-TOLERANCE = {"instructions": (0.04, 0), "allocations": (0.04, 0.05), "system calls": (0.05, 0.05), "peer messages": (0.05, 0.01)}
+TOLERANCE = {"instructions": (0.04, 0), "allocations": (0.04, 0.05), "retains": (0.04, 0.5),
+             "system calls": (0.05, 0.05), "peer messages": (0.05, 0.01)}
 # Each sample lasts for one tick. Some ticks also hold periodic work, such as a commit of the store, so the lowest counts.
 TICK, SAMPLES = 100, 4
 # The events' row counts all members, so fewer ticks are free of periodic work. The lowest of four varied by 8 %.
@@ -24,6 +26,7 @@ LEADER, FOLLOWER, ALL = [0], [1], [0, 1, 2]
 WORKLOADS = {
     True: [(workloads.updates, 50, {"update": LEADER, "update, follower": FOLLOWER})],
     False: [(workloads.batched_puts, 1, {"put, 16 x 64": LEADER, "put, follower": FOLLOWER}),
+            (workloads.batched_txns, 1, {"txn, 16 x 64": LEADER, "txn, follower": FOLLOWER}),
             (workloads.single_puts, 4, {"put, 128 x 1": LEADER}),
             (workloads.gets, 1, {"get, 16 x 64": LEADER}),
             (workloads.ranges, 10, {"range of 100": LEADER}),
@@ -32,6 +35,10 @@ WORKLOADS = {
 }
 # What no workload covers is counted in the program hot-paths, as the difference between two runs of these lengths.
 SYNTHETIC = {"match": (1000, 5000), "client": (1600, 8000)}
+
+
+def rounded(kind, count):
+    return round(count, None if kind == "instructions" else 2)
 
 
 def sample(cluster, workload, rounds):
@@ -61,14 +68,15 @@ def measure_workload(cluster, start, rounds, rows, folder):
         if folder:
             operations, each = samples[min(range(len(samples)), key=lambda index, seen=seen: seen[index]["instructions"])]
             (folder / re.sub(r"\W+", "-", row)).write_text(f"# {operations} operations\n{each[members[0]]}")
-        yield row, {kind: round(min(each[kind] for each in seen), None if kind == "instructions" else 2) for kind in TOLERANCE}
+        yield row, {kind: rounded(kind, min(each[kind] for each in seen)) for kind in TOLERANCE}
 
 
-def synthetic_instructions(path, count):
-    done = subprocess.run(["valgrind", "--tool=callgrind", "--callgrind-out-file=/dev/null", BUILD / "hot-paths", path, str(count)],
-                          capture_output=True, text=True, env=os.environ | {"SWIFT_DETERMINISTIC_HASHING": "1"}, check=False)
-    assert done.returncode == 0, done
-    return int(re.search(r"Collected : (\d+)", done.stderr)[1])
+def synthetic_counts(path, count):
+    with tempfile.NamedTemporaryFile("r") as profile:
+        done = subprocess.run([*CALLGRIND, f"--callgrind-out-file={profile.name}", BUILD / "hot-paths", path, str(count)],
+                              capture_output=True, text=True, env=os.environ | {"SWIFT_DETERMINISTIC_HASHING": "1"}, check=False)
+        assert done.returncode == 0, done
+        return counts(pathlib.Path(profile.name).read_text())
 
 
 def measure(folder):
@@ -77,7 +85,8 @@ def measure(folder):
             for workload in each:
                 yield from measure_workload(cluster, *workload, folder)
     for path, (few, more) in SYNTHETIC.items():
-        yield path, {"instructions": (synthetic_instructions(path, more) - synthetic_instructions(path, few)) // (more - few)}
+        short, long = synthetic_counts(path, few), synthetic_counts(path, more)
+        yield path, {kind: rounded(kind, (long[kind] - short[kind]) / (more - few)) for kind in ("instructions", "retains")}
 
 
 def check_audit_cost(folder):

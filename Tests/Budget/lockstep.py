@@ -24,9 +24,12 @@ WINDOW = 1 << 30
 # callgrind counts `rep movsb` once for each byte, so a copy that depends on the kernel's socket buffers would move a row by 9 %.
 # With this, memcpy uses vector instructions for any length (glibc manual, "Hardware Capability Tunables").
 VECTOR_COPIES = f"glibc.cpu.x86_rep_movsb_threshold={1 << 30}"
+CALLGRIND = [shutil.which("valgrind"), "--tool=callgrind", "--vgdb=no", "--compress-strings=no", "--demangle=no"]
 # System calls are counted by glibc's functions, because callgrind's own count cannot leave out those of lockstep.c.
 COUNTED_CALLS = {
     "allocations": "malloc|calloc|realloc|posix_memalign",
+    # A retain and its release are atomic operations, which take few instructions but much time.
+    "retains": "swift_retain(_n)?",
     "system calls": "getppid|p?readv?|pwritev?|writev|eventfd_write|(recv|send)(from|to|msg)?|poll|epoll_ctl|[gs]etsockopt|ioctl|fcntl|"
                     "f(data)?sync|fallocate|ftruncate|lseek|open(at)?|close|access|fstatat|f?statfs|getrusage|getpid|getrandom|madvise",
     "peer messages": "count_peer_message",
@@ -42,6 +45,8 @@ class LockstepCluster(Cluster):
         scheme = "https" if tls else "http"
         super().__init__(client_scheme=scheme, peer_scheme=scheme)
         self.controls, self.clients, self.dumps, self.context = [], [], 0, None
+        # A workload waits for a commit of the store, and waiting is slow under callgrind.
+        self.flags += ["--backend-batch-interval=500ms"]
         if tls:
             authority = Authority(self.folder / "certificates")
             self.context = ssl.create_default_context(cafile=authority.root)
@@ -57,8 +62,7 @@ class LockstepCluster(Cluster):
         # valgrind would take longer to read the debug information than to run all workloads.
         PROGRAMS["apus"] = self.folder / "apus"
         subprocess.run(["objcopy", "--strip-debug", BUILD / "apus", PROGRAMS["apus"]], check=True)
-        self.prefix = [shutil.which("valgrind"), "--tool=callgrind", "--instr-atstart=no", "--vgdb=no",
-                       "--compress-strings=no", "--demangle=no", f"--callgrind-out-file={self.folder}/profile.%p"]
+        self.prefix = [*CALLGRIND, "--instr-atstart=no", f"--callgrind-out-file={self.folder}/profile.%p"]
         with contextlib.ExitStack() as stack:
             listeners = [stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)) for _ in self.members]
             for member, listener in zip(self.members, listeners):

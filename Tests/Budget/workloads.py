@@ -18,6 +18,13 @@ def put(number):
     return rpc.PutRequest(key=key(number), value=b"v" * 256).SerializeToString()
 
 
+def compare_and_put(number):
+    """Has the form of Kubernetes' update, with a comparison that always succeeds."""
+    return rpc.TxnRequest(compare=[{"key": key(number), "target": "MOD", "result": "LESS", "mod_revision": 1 << 30}],
+                          success=[{"request_put": {"key": key(number), "value": b"v" * 256}}],
+                          failure=[{"request_range": {"key": key(number)}}]).SerializeToString()
+
+
 def watch(cluster, member, watchers, **options):
     client = Client(cluster, member)
     request = rpc.WatchRequest(create_request={"key": b"bench/", "range_end": b"bench0", **options})
@@ -56,6 +63,10 @@ def updates(cluster):
 
 def batched_puts(cluster):
     return rounds(cluster, 16, 64, "KV/Put", put)
+
+
+def batched_txns(cluster):
+    return rounds(cluster, 16, 64, "KV/Txn", compare_and_put)
 
 
 def single_puts(cluster):
