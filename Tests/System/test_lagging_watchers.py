@@ -3,11 +3,12 @@
 import contextlib
 import socket
 import struct
+import subprocess
 import time
 
 import grpc
 import pytest
-from harness import Cluster, until
+from harness import ROOT, Cluster, until
 from http2 import DATA, END_STREAM, HEADERS, SETTINGS, Connection, SlowCall, frame
 
 VALUE_BYTES = 100_000
@@ -68,6 +69,18 @@ def test_a_small_response_passes_a_list_on_its_connection(api, filled):
                 break
             ahead += kind == DATA
         assert ahead < 128, "frames of 16 KiB"
+
+
+@pytest.mark.extended
+def test_it_also_passes_with_an_nghttp2_that_has_no_priority_tree(api, filled):
+    member = filled[0]
+    programs = subprocess.check_output([ROOT / "scripts" / "install-programs", "libnghttp2"], text=True).strip()
+    member.kill()
+    member.environment["LD_PRELOAD"] = library = f"{programs.removesuffix('/bin')}/lib/libnghttp2.so.14"
+    assert (ROOT / library).exists()
+    member.start()
+    until(lambda: filled[2].Range.future(api.rpc.RangeRequest(key=b"none"), timeout=5).exception() is None, 60)
+    test_a_small_response_passes_a_list_on_its_connection(api, filled)
 
 
 def test_only_the_watcher_that_uses_up_the_memory_is_disconnected(api, filled):

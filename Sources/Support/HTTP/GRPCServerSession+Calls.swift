@@ -221,6 +221,7 @@ extension GRPCServerSession {
 
   private func submitResponse(_ call: ServerCall, _ fields: UnsafeBufferPointer<nghttp2_nv>) {
     call.hasSubmittedHeaders = true
+    apus_interleave_stream(connection.raw, call.id)
     var provider = nghttp2_data_provider(
       source: nghttp2_data_source(ptr: Unmanaged.passUnretained(call).toOpaque()),
       read_callback: GRPCServerCallbacks.readData)

@@ -73,6 +73,7 @@ public final class GRPCServerSession: HTTP2Session {
     var settings = [
       (id: NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, value: configuration.streamWindowBytes),
       (id: NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, value: configuration.headerListBytesMax),
+      (id: apus_settings_no_priority_tree, value: 1),
     ]
     if let streams = configuration.concurrentStreamsMax {
       settings.append((id: NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, value: streams))
@@ -80,6 +81,9 @@ public final class GRPCServerSession: HTTP2Session {
     connection.open(
       settings: settings, connectionWindowBytes: configuration.connectionWindowBytes)
   }
+
+  /// Whether responses wait for the peer's flow control windows, and for nothing else.
+  public var awaitsWindow: Bool { queuedBytes > 0 && !wantsWrite && !isCompressing }
 
   /// The number of requests that are open, plain HTTP ones included.
   public var openCallCount: Int { calls.count }

@@ -203,6 +203,12 @@ public final class ServerCall: ReceivingCall {
     finishLocally(status)
   }
 
+  /// What has arrived of a message that is not complete yet.
+  public var partialBytes: Int { inbox.partial.count }
+
+  /// Stops charging the message to the session's budget, because the owner has other memory for it.
+  public func leaveReceiveBudget() { partialPermit = Permit() }
+
   /// Lets the client send the rest of a large message.
   public func widenWindow() { session?.widenWindow(of: self) }
 
