@@ -270,9 +270,17 @@ def test_refusals():
             "member", "remove", second)
 
 
+def test_a_change_waits_for_links_that_are_only_young():
+    with Cluster() as cluster:
+        leader = cluster.leader()
+        until(lambda: leader.metric("etcd_network_active_peers") == 2)
+        cluster.ctl("--command-timeout=20s", "member", "add", "x", "--peer-urls=http://127.0.0.1:1", endpoints=[leader.endpoint], check=True)
+
+
 def test_unhealthy_cluster_is_not_changed():
     with Cluster() as cluster:
-        done = cluster.ctl("member", "add", "x", "--peer-urls=http://127.0.0.1:1")
+        # With a later deadline, the call would wait until the links are old enough.
+        done = cluster.ctl("--command-timeout=1s", "member", "add", "x", "--peer-urls=http://127.0.0.1:1")
         assert "etcdserver: unhealthy cluster" in done.stderr
         wait_until_changes_are_allowed(cluster.leader())
         victim, other = cluster.followers()

@@ -57,6 +57,30 @@ import Testing
     #expect(server.takeRaftRequests().isEmpty)
   }
 
+  @Test(arguments: [false, true], [false, true])
+  func aChangeWaitsForAYoungLinkThatHolds(removes: Bool, flaps: Bool) throws {
+    func reconnect() {
+      for isActive in [false, true] { server.receive(.linkChanged(2, isActive: isActive)) }
+    }
+    func change(within timeout: Duration) throws -> TestClient {
+      try removes
+        ? server.call(
+          .memberRemove, Etcdserverpb_MemberRemoveRequest.with { $0.id = 3 }, timeout: timeout
+        ).client
+        : server.call(.memberAdd, learner(), timeout: timeout).client
+    }
+    server.join(2, 3)
+    reconnect()
+    #expect(try change(within: .seconds(4)).error == EtcdError.unhealthy.message)
+    let client = try change(within: .seconds(60))
+    server.wait(.seconds(4))
+    #expect(client.status == nil && server.takeRaftRequests().isEmpty)
+    if flaps { reconnect() }
+    server.wait(.seconds(1))
+    #expect(client.error == (flaps ? EtcdError.unhealthy.message : nil))
+    #expect(server.takeRaftRequests().count == (flaps ? 0 : 1))
+  }
+
   @Test func aSecondChangeWaitsForTheFirst() throws {
     server.join(2, 3)
     try server.call(.memberAdd, learner())

@@ -12,18 +12,6 @@ struct PromotionRequest {
   let giveUpAt: Instant
 }
 
-/// Promotions that wait for the leader's answer, or for a leader.
-struct PromotionRequests {
-  /// By the id of the question.
-  var asked: [UInt64: PromotionRequest] = [:]
-  var unasked: [PromotionRequest] = []
-
-  mutating func takeUnasked() -> [PromotionRequest] {
-    defer { unasked = [] }
-    return unasked
-  }
-}
-
 /// Promotions of learners between members.
 extension ClusterService {
   func askLeader(_ request: PromotionRequest) {
@@ -33,12 +21,14 @@ extension ClusterService {
     if let deadline = call.deadline, deadline <= pipeline.member.now {
       return call.fail(.deadlineExceeded)
     }
-    guard pipeline.member.leader != 0 else { return promotions.unasked.append(request) }
+    guard pipeline.member.leader != 0 else {
+      return retries.append((call, { self.askLeader(request) }))
+    }
     guard !pipeline.member.isLeader else {
       return call.attempt { submit(try promotion(of: request.member), for: call) }
     }
     let id = pipeline.member.ids.next()
-    promotions.asked[id] = request
+    promotions[id] = request
     // The caller may do this, as was asked here; a leader of etcd may ask again.
     let token = call.metadata("token") ?? call.metadata("authorization")
     pipeline.member.host.post(
@@ -48,7 +38,7 @@ extension ClusterService {
 
   /// Takes a leader's answer; false if the id is of another question.
   func leaderAnswered(_ id: UInt64, status: Int?, _ body: Bytes) -> Bool {
-    guard let request = promotions.asked.removeValue(forKey: id) else { return false }
+    guard let request = promotions.removeValue(forKey: id) else { return false }
     let call = request.call
     let text = String(decoding: body, as: UTF8.self)
     switch status {
@@ -57,7 +47,7 @@ extension ClusterService {
     case 412 where text.contains(EtcdError.learnerNotReady.message): call.fail(.learnerNotReady)
     case 412 where text.contains(MembershipError.notLearner.description):
       call.fail(.memberNotLearner)
-    default: promotions.unasked.append(request)
+    default: retries.append((call, { self.askLeader(request) }))
     }
     return true
   }

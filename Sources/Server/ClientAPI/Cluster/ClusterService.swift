@@ -12,7 +12,10 @@ import SwiftProtobuf
 final class ClusterService {
   let pipeline: RequestPipeline
   private var changes: MembershipChanges
-  var promotions = PromotionRequests()
+  /// The promotions that wait for the leader's answer, by the ID of the question.
+  var promotions: [UInt64: PromotionRequest] = [:]
+  /// The steps of calls that wait for a leader, or for links to be old enough.
+  var retries: [(call: Call, step: () throws -> Void)] = []
 
   init(_ pipeline: RequestPipeline) {
     self.pipeline = pipeline
@@ -27,6 +30,21 @@ final class ClusterService {
       now: pipeline.member.now)
   }
 
+  /// Runs `step` if the rules allow it. If they will once the present links are old enough, and the
+  /// call's deadline leaves time for that and a commit, the call waits instead of failing.
+  private func check(
+    _ call: Call, _ rule: @escaping (ReconfigurationRules) throws -> Void,
+    then step: @escaping () -> Void
+  ) throws {
+    guard (try? rule(rules)) == nil else { return step() }
+    var later = rules
+    later.now = min(
+      call.startedAt + ReconfigurationRules.healthyAfter,
+      (call.deadline ?? .never) - pipeline.member.settings.tickInterval * 2)
+    try rule(later)
+    retries.append((call, { try self.check(call, rule, then: step) }))
+  }
+
   // MARK: - Methods
 
   func list(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
@@ -39,20 +57,23 @@ final class ClusterService {
     let request = try Etcdserverpb_MemberAddRequest(copying: message)
     let urls = try PeerURLList.checked(request.peerUrls)
     try pipeline.callers.requireRoot(call)
-    try rules.checkAdd(isLearner: request.isLearner)
     let record = MemberRecord(
       id: Identity.memberID(peerURLs: urls, addedAt: WallClock.seconds), peerURLs: urls,
       isLearner: request.isLearner)
-    submit(
-      ConfChange(
-        id: pipeline.member.ids.next(), kind: request.isLearner ? .addLearnerNode : .addNode,
-        nodeID: record.id, context: MemberContext(record: record).encoded()),
-      for: call, added: record)
+    let change = ConfChange(
+      id: pipeline.member.ids.next(), kind: request.isLearner ? .addLearnerNode : .addNode,
+      nodeID: record.id, context: MemberContext(record: record).encoded())
+    try check(
+      call, { try $0.checkAdd(isLearner: record.isLearner) },
+      then: { self.submit(change, for: call, added: record) })
   }
 
   func remove(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let id = try Etcdserverpb_MemberRemoveRequest(copying: message).id
-    try rules.checkRemove(id)
+    try check(call, { try $0.checkRemove(id) }, then: { self.remove(id, for: call) })
+  }
+
+  private func remove(_ id: MemberID, for call: Call) {
     let change = ConfChange(
       id: pipeline.member.ids.next(), kind: .removeNode, nodeID: id,
       context: pipeline.member.settings.barsRemovedMembers ? Membership.barringContext : [])
@@ -195,7 +216,7 @@ final class ClusterService {
   /// Another member leads, or a heartbeat interval has passed.
   func tick() {
     offerChanges()
-    for request in promotions.takeUnasked() { askLeader(request) }
+    for (call, step) in exchange(&retries, with: []) where !call.isOver { call.attempt(step) }
   }
 
   // MARK: - Answers
@@ -209,39 +230,15 @@ final class ClusterService {
     // Answers about the cluster speak of no revision.
     var header = pipeline.member.header()
     header.revision = 0
-    switch call.method {
-    case .memberAdd:
-      call.reply(
-        Etcdserverpb_MemberAddResponse.with {
-          $0.header = header
-          if let added { $0.member = Etcdserverpb_Member(added) }
-          $0.members = members
-        })
-    case .memberRemove:
-      call.reply(
-        Etcdserverpb_MemberRemoveResponse.with {
-          $0.header = header
-          $0.members = members
-        })
-    case .memberUpdate:
-      call.reply(
-        Etcdserverpb_MemberUpdateResponse.with {
-          $0.header = header
-          $0.members = members
-        })
-    case .memberPromote:
-      call.reply(
-        Etcdserverpb_MemberPromoteResponse.with {
-          $0.header = header
-          $0.members = members
-        })
-    default:
-      call.reply(
-        Etcdserverpb_MemberListResponse.with {
-          $0.header = header
-          $0.members = members
-        })
+    guard let added else {
+      // The responses to a removal, an update and a promotion have the same fields as this one.
+      return call.reply(
+        Etcdserverpb_MemberListResponse.with { ($0.header, $0.members) = (header, members) })
     }
+    call.reply(
+      Etcdserverpb_MemberAddResponse.with {
+        ($0.header, $0.member, $0.members) = (header, Etcdserverpb_Member(added), members)
+      })
   }
 }
 
