@@ -76,6 +76,8 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   public static let bytesBetweenHooksMax = 64 << 10
   private var readsSinceHooks = 0
   private var bytesSinceHooks = 0
+  /// When a socket first filled the read buffer in this iteration.
+  @exclusivity(unchecked) private var floodedSince: Instant?
   private var resources: [UInt64: any LoopResource] = [:]
   private var lastResource: UInt64 = 0
   private let thread = Mutex<pthread_t?>(nil)
@@ -160,6 +162,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   /// `UV_RUN_ONCE` does not block if it ran pending callbacks (libuv's docs/src/loop.rst), so the
   /// work that they queued is not delayed.
   private func poll(blocking: Bool) {
+    floodedSince = nil
     uv_run(uv, blocking && intake.isIdle ? UV_RUN_ONCE : UV_RUN_NOWAIT)
     intake.serve()
   }
@@ -279,6 +282,16 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
       _ = drain(until: deadline)
       runHooks()
     }
+  }
+
+  /// Whether a socket that has filled the read buffer may be read again in this iteration.
+  ///
+  /// libuv would read it 32 times before it runs a timer (`uv__read` in src/unix/stream.c). Work and
+  /// hooks follow each read, so the proposals of followers would hold up a leader's heartbeats.
+  func hasTimeToReadOn() -> Bool {
+    let since = floodedSince ?? Instant.now
+    floodedSince = since
+    return Instant.now < since + Limits.workTimePerTurn * Self.roundsPerTurnMax
   }
 
   /// Runs queued work; false if the deadline came first.

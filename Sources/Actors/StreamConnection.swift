@@ -56,6 +56,7 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   @exclusivity(unchecked) private var isPaused = false
   private var readEnded = false
   private var readsInTurn = false
+  @exclusivity(unchecked) fileprivate var hasFilledBuffer = false
   private var closesWhenFlushed = false
   private var linger: LoopTimer?
   private var finSent = false
@@ -280,11 +281,9 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
     return phase == .open && !aboveHighWatermark
   }
 
-  /// Has the kernel take no more while it holds this many bytes that it has not sent yet, and makes
-  /// the connection writable only while nothing waits in front of the kernel. Bytes in flight do not
-  /// count, so a long link stays full (Linux's ip-sysctl.rst, `tcp_notsent_lowat`).
+  /// Has the kernel take no more while it holds this many bytes that it has not sent yet. Bytes in
+  /// flight do not count, so a long link stays full (Linux's ip-sysctl.rst, `tcp_notsent_lowat`).
   public func limitUnsent(to bytes: Int) {
-    (lowWatermark, highWatermark) = (0, 1)
     guard network == "tcp" else { return }
     var value = Int32(bytes)
     let size = socklen_t(MemoryLayout<Int32>.size)
@@ -472,13 +471,17 @@ private func streamAllocates(
 ) {
   guard let connection = connection(handle?.pointee.data) else { return }
   buffer?.pointee.base = connection.loop.readBuffer.assumingMemoryBound(to: CChar.self)
-  buffer?.pointee.len = EventLoop.readBufferBytes
+  // Without a buffer, libuv reports `UV_ENOBUFS` and leaves the socket until the next iteration.
+  let waits = connection.hasFilledBuffer && !connection.loop.hasTimeToReadOn()
+  buffer?.pointee.len = waits ? 0 : EventLoop.readBufferBytes
 }
 
 private func streamReads(
   _ stream: UnsafeMutablePointer<uv_stream_t>?, _ count: Int, _ buffer: UnsafePointer<uv_buf_t>?
 ) {
   guard let connection = connection(stream?.pointee.data) else { return }
+  connection.hasFilledBuffer = count == EventLoop.readBufferBytes
+  if count == Int(UV_ENOBUFS.rawValue), buffer?.pointee.len == 0 { return }
   connection.didRead(count)
   connection.loop.didReadSocket(bytes: max(count, 0))
 }

@@ -11,11 +11,9 @@ public protocol StoreHost: AnyObject, Sendable {
   func reply(_ replies: StoreReplies)
   /// Encoded watch responses of one stream, in order.
   func deliver(_ deliveries: [WatchDelivery])
-  /// One part of a streamed range; the last one is followed by a reply without message.
-  func stream(_ id: UInt64, _ message: Bytes)
   /// Sends part of a large response. The store continues after ``StoreInput/continueRead(id:)``.
   func send(_ answer: AnswerPieces)
-  /// The request's writes are applied, but its response may take arbitrarily long.
+  /// The request's writes are applied, but its response waits for ``StoreInput/claimRead``.
   func deferred(_ id: UInt64)
 
   func applied(_ index: LogIndex)

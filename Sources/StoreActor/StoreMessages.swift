@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusScheduling
 public import ApusStorage
 public import ApusUsage
 public import EtcdAPI
@@ -13,7 +14,7 @@ public struct StoreRead: Sendable {
     indirect case range(RangeOperation, takesPieces: Bool = false)
     /// Only ranges in both branches.
     indirect case txn(Txn)
-    /// A range answered in parts; see ``StoreHost/stream(_:_:)``.
+    /// A range answered with ``AnswerPieces``, each of which is a whole message.
     indirect case rangeStream(RangeOperation)
     /// At a compaction's revision this returns that compaction's hash, unless `isComputed` requests
     /// a fresh one.
@@ -40,6 +41,8 @@ public struct StoreRead: Sendable {
   public var caller: AuthCaller?
   /// See ``ClientIdentity/connection(_:)``; 0 = none.
   public var connection: UInt64
+  /// The responses that its connection holds. Nil for the member's own reads, which never wait.
+  public var account: Budget?
 
   /// The client in whose fair queue the read is scheduled.
   var reader: ClientIdentity? {
@@ -67,16 +70,11 @@ public struct StoreRead: Sendable {
 public struct AnswerPieces: Sendable {
   public let id: UInt64
   /// The length of the whole response. Set only with the first pieces.
-  public let announces: Int?
+  public var announces: Int?
   public let pieces: [Bytes]
-  public let isLast: Bool
-
-  public init(id: UInt64, announces: Int? = nil, pieces: [Bytes], isLast: Bool = false) {
-    self.id = id
-    self.announces = announces
-    self.pieces = pieces
-    self.isLast = isLast
-  }
+  public var isLast = false
+  /// Accounts for the pieces until their connection has them.
+  var permit: SharedPermit?
 }
 
 /// Who creates a watcher.
@@ -139,6 +137,8 @@ public enum StoreInput: Sendable {
   case compactionPauseEnded
   /// The client of a streamed or paced range has taken most of what was sent.
   case continueRead(id: UInt64)
+  /// Answers ``StoreHost/deferred(_:)`` with the ``StoreRead/account`` of the waiting client.
+  case claimRead(id: UInt64, account: Budget?)
   /// Nobody waits for this read any more.
   case endRead(id: UInt64)
   /// Writes everything applied to the file; for an orderly end.

@@ -45,10 +45,10 @@ public struct StoreReplies: Sendable {
   private var messages: Bytes = []
   private var others: [StoreReply] = []
   /// The size of the messages that are not short.
-  private(set) var longBytes = 0
+  private var longBytes = 0
   var byteCount: Int { messages.count + longBytes }
-  /// Accounts for `longBytes` until the receiver has passed the messages to their connections.
-  var permit: SharedPermit?
+  /// Accounts for large responses until the receiver has passed them to their connections.
+  var permits: [SharedPermit] = []
 
   public init(_ replies: [StoreReply] = []) { self += replies }
 
@@ -76,7 +76,7 @@ public struct StoreReplies: Sendable {
   /// Partitions the replies by request ID, without allocating an array for each message.
   public func split(in count: Int, by part: (UInt64) -> Int) -> [StoreReplies] {
     var empty = StoreReplies()
-    empty.permit = permit
+    empty.permits = permits
     var parts = [StoreReplies](repeating: empty, count: count)
     messages.withUnsafeBytes { messages in
       for slot in slots {

@@ -1,6 +1,7 @@
-import ApusActors
 import Glibc
 import Testing
+
+@testable import ApusActors
 
 extension ActorsSuite {
   @Suite struct StreamTests {
@@ -165,6 +166,32 @@ extension ActorsSuite {
       run(loop)
       #expect(most <= 4 && passedAt <= 62)
       for client in clients { close(client) }
+    }
+
+    /// Each read takes longer than an iteration may, and meanwhile the socket fills up again.
+    @Test func aFloodedSocketDoesNotHoldUpTimers() throws {
+      let (loop, total) = (try EventLoop(), 8 << 20)
+      var (bytes, sinceTimer, most) = (0, 0, 0)
+      LoopTimer(loop: loop) { sinceTimer = 0 }.schedule(after: .zero, every: .milliseconds(1))
+      let listener = try Listener.listen(on: .tcp(host: "127.0.0.1", port: 0), loop: loop) {
+        server in
+        server.startReading(
+          onBytes: {
+            (bytes, sinceTimer) = (bytes + $0.count, sinceTimer + $0.count >> 18)
+            most = max(most, sinceTimer)
+            if $0.count == 256 << 10 { usleep(20_000) }
+            if bytes == total { loop.stop() }
+          },
+          onEnd: { _ in server.close() })
+      }
+      let client = connected(to: listener.boundPort)
+      let sender = try startThread(name: "sender") {
+        _ = write(client, [UInt8](repeating: 1, count: total), total)
+      }
+      run(loop)
+      pthread_join(sender, nil)
+      #expect(bytes == total && most <= 3)
+      close(client)
     }
 
     /// Hooks also run early where few sockets bring much.

@@ -61,6 +61,7 @@ final class TestPeer: Sendable {
     func peerChanged(_ member: MemberID, isActive: Bool) {
       news.withLock { $0.active[member] = isActive }
     }
+    func linksChanged(areCongested: Bool) {}
     func called(by sender: PeerMember, isOfOtherCluster: Bool) {}
     func removedFromCluster(accordingTo peer: MemberID) { news.withLock { $0.removed += 1 } }
   }

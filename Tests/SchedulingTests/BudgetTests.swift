@@ -8,7 +8,7 @@ struct BudgetTests {
     let part = Budget(within: budget)
     var permit = Permit(of: part)
     permit.resize(to: 12)
-    #expect(budget.isExhausted && budget.available == -2 && part.used == 12)
+    #expect(budget.available == -2 && part.used == 12)
     _ = consume permit
     #expect(budget.used == 0 && part.used == 0)
   }
@@ -27,6 +27,20 @@ struct BudgetTests {
   @Test func severalOfTheLargestRequestsAlwaysFit() {
     let memory = MemoryBudget(bytes: MemoryBudget.bytesMin, requestBytesMax: 100 << 20)
     #expect(memory.incoming.limit > 200 << 20 && memory.queued.limit > 200 << 20)
+  }
+
+  @Test func aConnectionLeavesAQuarterAndTheLastOneStillGetsASlice() {
+    let memory = MemoryBudget(bytes: 64 << 20)
+    var held = Permit(of: memory.responses)
+    while memory.admitsResponse(1 << 20, held: held.bytes) { held.resize(to: held.bytes + 1 << 20) }
+    #expect(memory.responses.used == 24 << 20 && memory.admitsResponse(100 << 20, held: 0))
+    let sizes = [64 << 10, 256 << 10, 257 << 10]
+    held.resize(to: 32 << 20)
+    #expect(sizes.map { memory.admitsResponse($0, held: 0) } == [true, true, false])
+    held.resize(to: 1 << 30)
+    #expect(sizes.map { memory.admitsResponse($0, held: 0) } == [true, false, false])
+    #expect(!memory.admitsResponse(64 << 10, held: 1) && memory.pacedSliceBytes == 64 << 10)
+    held.resize(to: 0)
   }
 
   private static let cgroups: [([String: String], Int?)] = [
@@ -61,7 +75,7 @@ struct LimitsTests {
     #expect(Limits.operationCost <= Limits.writeQuantum && Limits.writeQuantum * 8 <= share)
     #expect(Limits.writeQueueBytes < Limits.clientQueueBytes)
     #expect(Limits.clientQueueBytes < Limits.requestMemoryBytesMax)
-    #expect(Limits.smallResponseBytes < Limits.pacedResponseBytes)
+    #expect(Limits.smallResponseBytes < Limits.socketBytesMax)
     let smallest = MemoryBudget(bytes: MemoryBudget.bytesMin)
     #expect(smallest.queued.limit >= 2 * Limits.writeQueueBytes)
     #expect(smallest.responses.limit >= 2 * Limits.concurrentResponseBytes)

@@ -10,7 +10,7 @@ import urllib.request
 import grpc
 import pytest
 from harness import Cluster, until
-from http2 import Connection
+from http2 import Connection, SlowCall
 from load import fill, memory_mib
 
 BUDGET = 64 << 20
@@ -65,14 +65,27 @@ def test_clients_that_do_not_read_make_room_for_those_that_do(cluster, api):
     value = base64.b64encode(b"v" * 1_000_000).decode()
     post(member, "put", {"key": "bGFyZ2U=", "value": value})
     before = memory_mib(cluster, "RssAnon")
-    with contextlib.closing(Connection(member.endpoint)) as greedy:
-        greedy.send_all(b"/etcdserverpb.KV/Range", [api.rpc.RangeRequest(key=b"large").SerializeToString()] * 1000)
-        until(lambda: responses_held(member) >= BUDGET / 2 or member.metric("apus_stalled_client_disconnects_total"), 30)
-        assert memory_mib(cluster, "RssAnon") - before < 200, "the responses have 1,000 MB"
+    requests = [api.rpc.RangeRequest(key=b"large").SerializeToString()] * 1000
+    with contextlib.closing(Connection(member.endpoint)) as first, contextlib.closing(Connection(member.endpoint)) as second:
+        first.send_all(b"/etcdserverpb.KV/Range", requests)
+        until(lambda: responses_held(member) >= BUDGET / 3, 30)
         assert cluster.ctl("put", "small", "v", check=True).stdout == "OK\n"
         assert post(member, "range", {"key": "bGFyZ2U="})["kvs"][0]["value"] == value
+        assert member.metric("apus_stalled_client_disconnects_total") == 0, "one client has only its share"
+        assert memory_mib(cluster, "RssAnon") - before < 200, "the responses have 1,000 MB"
+        second.send_all(b"/etcdserverpb.KV/Range", requests)
         until(lambda: member.metric("apus_stalled_client_disconnects_total") == 1, 60)
     until(lambda: responses_held(member) == 0, 30)
+
+
+def test_each_of_a_crowd_gets_the_beginning_of_its_list(cluster, api):
+    (member,) = cluster.members
+    request = api.rpc.RangeRequest(key=b"bench/", range_end=b"bench0", limit=2000).SerializeToString()
+    with contextlib.ExitStack() as stack:
+        for _ in range(60):
+            stack.enter_context(contextlib.closing(SlowCall(member.endpoint, b"/etcdserverpb.KV/Range", request)))
+        assert len(post(member, "range", LIST | {"limit": 2000})["kvs"]) == 2000
+        assert member.metric("apus_stalled_client_disconnects_total") == 0
 
 
 def test_a_client_that_reads_gets_more_than_the_budget(cluster, api):

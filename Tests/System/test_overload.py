@@ -6,6 +6,7 @@ import urllib.error
 import urllib.request
 
 import grpc
+from haproxy import haproxy
 from harness import Cluster, until
 
 SMALL_BUDGET = f"--memory-budget={64 << 20}"
@@ -36,6 +37,14 @@ def test_large_puts_wait_for_memory(api):
     with Cluster(("apus",), flags=[SMALL_BUDGET]) as cluster, grpc.insecure_channel(cluster.endpoints[0]) as channel:
         calls = [api.grpc.KVStub(channel).Put.future(api.rpc.PutRequest(key=b"k", value=LARGE), timeout=120) for _ in range(64)]
         assert [call.code() for call in calls] == [grpc.StatusCode.OK] * 64
+
+
+def test_large_puts_through_a_proxy_that_forwards_frames_in_order(api):
+    with (Cluster(("apus",), flags=[SMALL_BUDGET]) as cluster, haproxy(cluster.members[0].client_port) as port,
+          grpc.insecure_channel(f"127.0.0.1:{port}") as channel):
+        calls = [api.grpc.KVStub(channel).Put.future(api.rpc.PutRequest(key=b"k", value=LARGE), timeout=60) for _ in range(50)]
+        assert [call.code() for call in calls] == [grpc.StatusCode.OK] * 50
+        until(lambda: cluster.members[0].metric("apus_memory_budget_used_bytes") == 0)
 
 
 def test_a_burst_of_puts_that_fit_the_first_window_waits_for_memory(api):

@@ -21,6 +21,8 @@ public protocol PeerHost: AnyObject, Sendable {
   /// To be answered with ``PeerTransport/respond(id:status:headers:body:)``.
   func requested(_ request: PeerRequest)
   func peerChanged(_ member: MemberID, isActive: Bool)
+  /// Whether proposals or entries wait for the links that a commit needs.
+  func linksChanged(areCongested: Bool)
   /// A peer says that this member was removed from the cluster. It says so on every redial.
   func removedFromCluster(accordingTo peer: MemberID)
   /// A process that is not a known member takes this one for one of its peers.

@@ -48,6 +48,7 @@ final class PeerHub {
   private let clusterHeaders: [HTTPField]
   private var router: PeerRouter
   private let scratch = TLSScratch()
+  @exclusivity(unchecked) private var isCongested = false
 
   private var listeners: [Listener] = []
   private var timer: LoopTimer?
@@ -201,8 +202,20 @@ final class PeerHub {
   /// Delivers the messages received in this event loop iteration, and flushes the outgoing ones.
   private func endTurn() {
     deliverReceived()
-    guard exchange(&hasOutput, with: false) else { return }
-    for peer in peers { peer.flush() }
+    var mayHaveChanged = isCongested
+    if exchange(&hasOutput, with: false) {
+      for peer in peers { mayHaveChanged = peer.flush() || mayHaveChanged }
+    }
+    if mayHaveChanged { reportCongestion() }
+  }
+
+  /// Proposals need the link to the leader. Entries need only half of the links to the followers.
+  private func reportCongestion() {
+    let appends = peers.lazy.map { $0.writer(.msgapp) }
+    let isNow =
+      2 * appends.count(where: \.isCongested) > appends.count(where: \.isAttached)
+      || peers.contains { $0.writer(.message).isCongested }
+    if exchange(&isCongested, with: isNow) != isNow { host.linksChanged(areCongested: isNow) }
   }
 
   func deliverReceived() {

@@ -101,9 +101,13 @@ final class RemotePeer {
   }
 
   /// Writes the messages of this event loop iteration to the sockets.
-  func flush() {
+  ///
+  /// - Returns: whether that may have congested a stream.
+  func flush() -> Bool {
+    let mayCongest = appendWriter.mayCongest || messageWriter.mayCongest
     if appendWriter.isDirty { metrics.sentBytes.increment(by: UInt64(appendWriter.flush())) }
     if messageWriter.isDirty { metrics.sentBytes.increment(by: UInt64(messageWriter.flush())) }
+    return mayCongest
   }
 
   func request(_ call: PeerCall, isFrequent: Bool = false) {
@@ -154,7 +158,7 @@ final class RemotePeer {
 
   // MARK: Streams
 
-  private func writer(_ kind: PeerStreamKind) -> PeerStreamWriter {
+  func writer(_ kind: PeerStreamKind) -> PeerStreamWriter {
     kind == .msgapp ? appendWriter : messageWriter
   }
 

@@ -109,6 +109,7 @@ public actor KVStore {
       if !entries.isEmpty { applier.apply(entries) }
     case .read(let batch, let atLeast): reads.add(batch, atLeast: atLeast)
     case .continueRead(let id): longReads.resume(id)
+    case .claimRead(let id, let account): longReads.claim(id, for: account)
     case .endRead(let id): reads.cancel(id)
     case .watch(let commands): for command in commands { watches.handle(command) }
     case .tick: tick()

@@ -1,6 +1,5 @@
 import ApusActors
 import ApusBase
-import ApusScheduling
 import ApusStorage
 import RaftActor
 import Synchronization
@@ -75,10 +74,6 @@ final class StoreOutput {
     current.commitWaitTicks = committer.waitTicks
     status.swap(with: &current)
     if !store.replies.isEmpty {
-      if store.replies.longBytes > 0 {
-        store.replies.permit = SharedPermit(
-          of: store.settings.memory.responses, bytes: store.replies.longBytes)
-      }
       let next = StoreReplies(sizedLike: store.replies)
       store.host.reply(exchange(&store.replies, with: next))
     }

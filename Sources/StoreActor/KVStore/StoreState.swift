@@ -55,14 +55,10 @@ final class StoreState {
   var isVoter: Bool { machine.membership[id: machine.settings.member]?.isLearner == false }
 
   /// Whether clients have left so many responses unread that no large one should be added.
-  var isShortOfMemory: Bool { settings.memory.responses.available <= replies.longBytes }
+  var isShortOfMemory: Bool { settings.memory.responses.available <= 0 }
 
   func answer(_ id: UInt64, _ message: Bytes) {
     replies.append(StoreReply(id: id, outcome: .message(message)))
-  }
-
-  func answer(_ id: UInt64, pieces: [Bytes]) {
-    replies.append(StoreReply(id: id, pieces: pieces))
   }
 
   func fail(_ id: UInt64, _ error: EtcdError) {

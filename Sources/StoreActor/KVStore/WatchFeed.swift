@@ -4,7 +4,7 @@ import ApusStorage
 import EtcdAPI
 
 /// Feeds the ``WatchHub`` with changes and history, and hands each stream as many events as fit into
-/// its ``MemoryBudget/watchWindow(streams:)``.
+/// its window.
 final class WatchFeed: StoreJob {
   /// How far a stream's output has got, in bytes since it was opened.
   private struct Flow {
@@ -188,7 +188,12 @@ final class WatchFeed: StoreJob {
   }
 
   func send(_ deliveries: consuming [WatchDelivery]) {
-    hub.memory.window = store.settings.memory.watchWindow(streams: flows.count)
+    // A stream may have a quarter of what is free in the events' half of the responses, so that slow
+    // ones leave memory for reads. Whatever the others hold, it has its share of another eighth.
+    let half = store.settings.memory.responses.limit / 2
+    let free = half - store.settings.memory.events.used
+    let window = max(free / 4, half / 4 / max(1, flows.count), Limits.socketBytesMax)
+    hub.memory.window = min(window, store.settings.memory.watchWindowMax)
     for index in deliveries.indices {
       let (delivery, stream) = (deliveries[index], deliveries[index].stream)
       for case .events(let batch) in delivery.outputs { load.record(batch.events, on: stream) }

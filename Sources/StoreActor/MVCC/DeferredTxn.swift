@@ -20,14 +20,11 @@ public struct DeferredTxn: Sendable {
   public var reads: ReadOnlyTxnCursor
   /// The size of those that are for `prev_kv`.
   let previousBytes: Int
-  /// Whether there are no others, whose size is unknown until they have been read.
-  let readsOnlyPrevious: Bool
 
   init(_ result: TxnResult, _ reader: TxnReader) {
     self.result = result
     places = reader.places
     previousBytes = reader.previousSizes.reduce(0, +)
-    readsOnlyPrevious = reader.previousSizes.count == reader.cursors.count
     reads = ReadOnlyTxnCursor(
       revision: result.revision, succeeded: result.succeeded, rest: reader.cursors.reversed())
   }

@@ -44,6 +44,7 @@ struct RowSorter: Sendable {
   private let offersMax: Int
   private var offers = 0
   private var matches = 0
+  private var offeredValueBytes = 0
   /// The best rows so far. The top of the heap is the row that comes last in the response.
   private var heap = BinaryHeap<Item>()
   /// The revisions of the response's rows, in reverse order. Filled after all rows were offered.
@@ -59,6 +60,8 @@ struct RowSorter: Sendable {
   }
 
   var keptCount: Int { heap.count + order.count }
+  /// An estimate of its memory.
+  var byteCount: Int { keptCount * (MemoryLayout<Item>.stride + offeredValueBytes / (matches + 1)) }
 
   /// Further rows would be passed over.
   var hasAll: Bool { offers >= offersMax }
@@ -80,6 +83,7 @@ struct RowSorter: Sendable {
     offers += 1
     guard filter.passes(created: created, mod: revision.main) else { return 0 }
     matches += 1
+    offeredValueBytes += value?.count ?? 0
     let position = matches
     let number: Int64
     switch target {

@@ -15,7 +15,6 @@ public final class Budget: Sendable {
   public var used: Int { count.load(ordering: .relaxed) }
   /// Negative while the budget is overdrawn.
   public var available: Int { min(limit - used, parent?.available ?? .max) }
-  public var isExhausted: Bool { available <= 0 }
 
   fileprivate func add(_ bytes: Int) {
     count.add(bytes, ordering: .relaxed)
@@ -29,14 +28,10 @@ public struct Permit: ~Copyable, Sendable {
   private let budget: Budget?
   public private(set) var bytes = 0
 
-  /// - Parameter budget: nil if there is no limit.
-  public init(of budget: Budget? = nil) { self.budget = budget }
-
-  /// Takes `bytes` even if that overdraws the budget.
-  public init(of budget: Budget?, bytes: Int) {
-    self.budget = budget
-    self.bytes = bytes
-    budget?.add(bytes)
+  /// Takes `bytes` even if that overdraws the budget, which is nil if there is no limit.
+  public init(of budget: Budget? = nil, bytes: Int = 0) {
+    (self.budget, self.bytes) = (budget, bytes)
+    if bytes > 0 { budget?.add(bytes) }
   }
 
   deinit { if bytes > 0 { budget?.add(-bytes) } }
@@ -63,7 +58,5 @@ public struct Permit: ~Copyable, Sendable {
 public final class SharedPermit: Sendable {
   private let permit: Permit
 
-  public init(of budget: Budget, bytes: Int) {
-    permit = Permit(of: budget, bytes: bytes)
-  }
+  public init(of budget: Budget?, bytes: Int) { permit = Permit(of: budget, bytes: bytes) }
 }

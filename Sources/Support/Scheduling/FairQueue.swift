@@ -11,10 +11,7 @@ public struct FairQueue<Client: Hashable, Element>: ~Copyable {
     /// What the client may still take in this round. It is negative after a costly element.
     var credit: Int
 
-    init(_ client: Client, credit: Int) {
-      self.client = client
-      self.credit = credit
-    }
+    init(_ client: Client, credit: Int) { (self.client, self.credit) = (client, credit) }
   }
 
   private let quantum: Int
@@ -27,6 +24,10 @@ public struct FairQueue<Client: Hashable, Element>: ~Copyable {
   public var isEmpty: Bool { lines.isEmpty }
 
   public func contains(_ client: Client) -> Bool { !isEmpty && lines[client] != nil }
+
+  public func hasFirst(where isReady: (Element) -> Bool) -> Bool {
+    !isEmpty && lines.values.contains { $0.elements.first.map { isReady($0.element) } == true }
+  }
 
   public mutating func append(_ element: Element, cost: Int = 1, of client: Client) {
     line(of: client).elements.append((element, cost))
@@ -59,30 +60,25 @@ public struct FairQueue<Client: Hashable, Element>: ~Copyable {
       guard let first = line.elements.first else { preconditionFailure("empty lines are removed") }
       if isVoid(first.element) {
         _ = line.elements.popFirst()
-        if line.elements.count == 0 { lines[line.client] = nil } else { turns.prepend(line) }
+        putBack(line)
       } else if !isReady(first.element) {
         skipped += 1
         turns.append(line)
-      } else if line.credit <= 0 {
-        skipped = 0
-        endTurn(of: line)
       } else {
-        _ = line.elements.popFirst()
+        defer { putBack(line) }
+        skipped = 0
+        guard line.credit > 0 else { continue }
         line.credit -= first.cost
-        if line.elements.count == 0 {
-          lines[line.client] = nil
-        } else if line.credit > 0 {
-          turns.prepend(line)
-        } else {
-          endTurn(of: line)
-        }
-        return (first.element, line.client)
+        return line.elements.popFirst().map { ($0.element, line.client) }
       }
     }
     return nil
   }
 
-  private mutating func endTurn(of line: Line) {
+  /// A client's turn lasts as long as its credit.
+  private mutating func putBack(_ line: Line) {
+    guard line.elements.count > 0 else { return lines[line.client] = nil }
+    guard line.credit <= 0 else { return turns.prepend(line) }
     line.credit += quantum
     turns.append(line)
   }

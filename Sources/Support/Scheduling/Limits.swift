@@ -41,8 +41,6 @@ public enum Limits {
   public static let smallResponseBytes = 16 << 10
   /// The same for the `prev_kv` of a write. A whole read window of these takes 64 MiB.
   public static let immediatePreviousBytes = 64 << 10
-  /// What a range that is sent while it is read can hold in the store and on its way to the socket.
-  public static let pacedResponseBytes = 3 * pacedSliceBytes
   /// Responses that are built in memory may grow to this size side by side. Beyond it they take
   /// turns, so that they finish one by one instead of all holding their rows at once.
   public static let concurrentResponseBytes = 4 << 20
@@ -55,9 +53,9 @@ public enum Limits {
   /// A client is slow if, at its current rate, it needs more than this many seconds to read the
   /// responses that are waiting for it.
   public static let slowClientSeconds = 30
-  /// While memory or descriptors are short, a client that has been slow or idle for this many seconds
+  /// While memory or descriptors are short, a client that has been slow or idle for this long
   /// is disconnected. A garbage collection or a retransmission timeout is over sooner.
-  public static let slowClientPatienceSeconds = 5
+  public static let slowClientPatience: Duration = .seconds(5)
   /// A compaction waits this long for the watchers that it has overtaken, if their clients read.
   public static let watcherGrace: Duration = .seconds(60)
 
@@ -128,7 +126,7 @@ public enum Limits {
   /// A range is paced if it exceeds one slice, and is read on while less than one waits for its client.
   public static let pacedSliceVisits = 4 * sliceVisits
   public static let pacedSliceBytes = 2 * sliceBytes
-  /// The rows in one message of a `RangeStream`, unless they exceed a reader's batch.
+  /// The rows in one message of a `RangeStream`, unless they exceed two such slices.
   public static let streamPartRows = 10_000
   /// The keys and revisions of the index that a slice of compaction looks at, and the records that it hashes.
   public static let compactionKeysPerSlice = 4_000

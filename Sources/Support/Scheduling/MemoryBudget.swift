@@ -12,8 +12,9 @@ public struct MemoryBudget: Sendable {
   public let queued: Budget
   /// The requests that clients have been allowed to send in full. This counts promises, not memory.
   public let uploads: Budget
-  /// Responses that are being built or that clients have not read yet. Beyond it large responses
-  /// wait, and slow clients are disconnected.
+  /// Uploads beyond that, which a proxy can only deliver all together. They are not in the pool.
+  public let overflow: Budget
+  /// Responses that are being built or that clients have not read yet.
   public let responses: Budget
   /// The part of `responses` that is unsent watch events. Each counts once for all its watchers.
   public let events: Budget
@@ -34,6 +35,7 @@ public struct MemoryBudget: Sendable {
     events = Budget(within: responses)
     responseBytesMax = bytes
     uploads = Budget(limit: forRequests / 2)
+    overflow = Budget(limit: bytes)
     // The commits in flight and the buffer behind them must fit.
     unstoredBytesMax = max(
       min(bytes / 4, Limits.unstoredBytesMax), 2 * Limits.commitsInFlight * Limits.commitBytes)
@@ -48,17 +50,28 @@ public struct MemoryBudget: Sendable {
     requests.available > (isUrgent ? 0 : requests.limit / 16)
   }
 
-  /// The events that one stream may have unsent: a quarter of what is free in their half of
-  /// `responses`, so that slow streams stop before they take the memory of reads. Whatever the others
-  /// hold, it has its equal share of another eighth.
-  @inline(__always)
-  public func watchWindow(streams: Int) -> Int {
-    let (free, share) = (responses.limit / 2 - events.used, responses.limit / 8 / max(1, streams))
-    return min(max(free / 4, share, Limits.socketBytesMax), watchWindowMax)
+  /// The one rule for memory. A connection's share is three times what is free, so it leaves some to
+  /// the next, and busy connections end up with equal shares. It may have a slice in any case.
+  public static func admits(_ bytes: Int, held: Int, free: Int, slice: Int) -> Bool {
+    held / 3 < free || held + bytes <= slice
+  }
+
+  /// The rule for responses. The slice shrinks once slices have overdrawn the memory by a quarter.
+  ///
+  /// - Parameter unsent: memory that is not waited for, because only going on can free it.
+  public func admitsResponse(_ bytes: Int, held: Int, ignoring unsent: Int = 0) -> Bool {
+    let free = responses.available + unsent
+    let slice = free > -responses.limit / 4 ? Limits.sliceBytes : Limits.socketBytesMax
+    return Self.admits(bytes, held: max(0, held), free: free, slice: slice)
+  }
+
+  /// What is read at once for a streamed range. It shrinks early, so that a crowd of them fits.
+  public var pacedSliceBytes: Int {
+    min(max(responses.available / 64, Limits.socketBytesMax), Limits.pacedSliceBytes)
   }
 
   /// The default leaves three quarters for the key index, the Raft log, the store's write buffer,
-  /// the page cache, and one response of the largest size.
+  /// the page cache, one response of the largest size, and the ``overflow``.
   ///
   /// - Parameter memory: what the process may use in all.
   public static func defaultBytes(memory: Int) -> Int { max(bytesMin, memory / 4) }

@@ -41,8 +41,8 @@ public struct WriteWindow: Sendable {
 
   public var latency: Duration { max(fastest, slowed) }
 
-  /// Whether all writes in flight have arrived within two latencies. The window then holds any
-  /// amount, so that a burst shares one sync of a slow disk, as in etcd.
+  /// Whether all writes in flight have arrived within two latencies. The window then holds all that
+  /// the links carry, so that a burst shares one sync of a slow disk, as in etcd.
   public func keepsUp(oldestWait: Duration) -> Bool {
     timelyBytes == nil && oldestWait < latency + latency
   }

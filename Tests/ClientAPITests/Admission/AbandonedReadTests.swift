@@ -2,11 +2,11 @@ import ApusBase
 import ApusHTTP
 import EtcdAPI
 import FoundationEssentials
-import StoreActor
 import SwiftProtobuf
 import Testing
 
 @testable import ApusClientAPI
+@testable import StoreActor
 
 /// The store must not keep a read whose client has gone, at whichever stage that happens.
 @Suite struct AbandonedReadTests {
@@ -46,8 +46,7 @@ import Testing
 
   @Test func outputThatNobodyExpectsEndsItsRead() {
     server.receive(.pieces(AnswerPieces(id: 5, pieces: [[1]])))
-    server.receive(.part(id: 6, message: [1]))
     server.receive(.deferred(id: 7))
-    #expect(takeStoreInputs() == ["end", "end", "end"])
+    #expect(takeStoreInputs() == ["end", "end"])
   }
 }

@@ -137,6 +137,22 @@ import Testing
     #expect(try test.server.takeProposals().isEmpty)
   }
 
+  @Test func aBurstPassesTheWindowOnlyAsFastAsTheLinksCarryIt() throws {
+    let test = try Self(windowBytes: nil)
+    test.server.join(2, 3)
+    try test.puts(1, of: "ann")
+    let first = try #require(try test.server.takeProposals().first)
+    test.server.member.now = test.server.member.now + .milliseconds(500)
+    try test.server.answer(first.id, Etcdserverpb_PutResponse())
+    for number in 0..<20 { _ = try test.put("\(number)", of: "root", byteCount: 600_000) }
+    #expect((1...2).contains(try test.server.takeProposals().count))
+    test.server.receive(.linksCongested(true))
+    try test.puts(1, of: "ann")
+    #expect(try test.server.takeProposals().count == 1)
+    test.server.receive(.linksCongested(false))
+    #expect((1...2).contains(try test.server.takeProposals().count))
+  }
+
   @Test func aClientsQueueLeavesMemoryForOthers() throws {
     let server = try TestServer {
       ($0.writeWindowBytes, $0.memory) = (1, MemoryBudget(bytes: 400_000))

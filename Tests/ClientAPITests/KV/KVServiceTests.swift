@@ -195,16 +195,16 @@ import Testing
         if case .continueRead(id) = input { true } else { false }
       }
     }
-    server.receive(.part(id: id, message: [1]))
+    server.receive(.pieces(AnswerPieces(id: id, pieces: [[1]])))
     #expect(continued() == 1)
     client.queuedBytes = 1 << 20
-    server.receive(.part(id: id, message: [2]))
+    server.receive(.pieces(AnswerPieces(id: id, pieces: [[2]])))
     #expect(continued() == 0)
     client.queuedBytes = 0
     server.services.becameWritable(rpc)
     #expect(continued() == 1)
-    server.receive(.replies([StoreReply(id: id, outcome: .message([]))]))
-    #expect(client.messages == [[1], [2]])
+    server.receive(.pieces(AnswerPieces(id: id, pieces: [[3]], isLast: true)))
+    #expect(client.messages == [[1], [2], [3]])
     #expect(client.status?.isOK == true)
   }
 

@@ -75,18 +75,18 @@ import Testing
     #expect(!rpc.isPaused && client.messages.count == 2000)
   }
 
-  @Test func largeCopiesSlowDownWhileMemoryIsShort() throws {
+  @Test func onlyCopiesOfMoreThanASliceWaitForMemory() throws {
     let memory = MemoryBudget(bytes: 32 << 20)
     let server = try TestServer { $0.memory = memory }
     let client = try server.call(.watch, create("a")).client
     let stream = try #require(server.takeWatchStream())
     var unread = Permit(of: memory.responses, bytes: 32 << 20)
     let large = WatchOutput.deletion(String(repeating: "a", count: 300_000), at: 2)
-    server.receive(.watch([WatchDelivery(stream: stream, outputs: [large, large, large])]))
-    #expect(client.messages.isEmpty)
+    let slice = WatchOutput.deletion(String(repeating: "a", count: 60_000), at: 2)
+    server.receive(.watch([WatchDelivery(stream: stream, outputs: [slice, large, large])]))
     server.receive(.tick)
     #expect(client.messages.count == 1)
-    unread.resize(to: memory.responses.limit)
+    unread.resize(to: memory.responses.limit - 1)
     server.receive(.tick)
     #expect(client.messages.count == 3)
     unread.resize(to: 0)

@@ -41,8 +41,22 @@ import Testing
     for connection: UInt64 in 1...4 { _ = try announce(4 << 20, on: connection) }
     let (small, large) = (try announce(20_000, on: 5), try announce(1 << 20, on: 6))
     #expect(small.upload != nil && large.upload == nil)
-    server.wait(.seconds(Limits.slowClientPatienceSeconds))
+    server.wait(Limits.slowClientPatience)
     #expect(large.upload != nil)
+  }
+
+  @Test func ifGrantedUploadsGetNoBytesTheOthersAreGrantedOrRefused() throws {
+    let calls = try (0..<20).map { _ in try announce(4 << 20, on: 1) }
+    func counts(after seconds: Double) -> [Int] {
+      server.wait(.seconds(seconds))
+      return [calls.count { $0.upload != nil }, calls.count(where: \.isOver)]
+    }
+    #expect([0, 0.9, 0.1, 4, 1].map(counts) == [[3, 0], [3, 0], [18, 0], [18, 0], [18, 2]])
+    let memory = server.pipeline.member.settings.memory
+    try server.send(Etcdserverpb_PutRequest.with { $0.key = Data([1]) }, to: calls[3].rpc)
+    #expect(try server.takeProposals().count == 1 && memory.requests.used == 0)
+    for call in calls { server.cancel(call.rpc) }
+    #expect(memory.overflow.used == 0)
   }
 
   @Test func aRequestThatWaitsForTheDiskKeepsItsGrant() throws {

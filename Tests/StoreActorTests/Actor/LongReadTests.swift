@@ -142,7 +142,7 @@ struct LongReadTests {
       if ended.isEmpty, read.slices == 29 { turns.remove(2) }
       #expect(turns.reads(Growing.self).count { $0.slices > 2 } <= 1)
     }
-    #expect(ended.count == 9 && ended.prefix(2).contains(10) && turns.isEmpty)
+    #expect(ended.count == 9 && ended.prefix(2).contains(10) && turns.reads(Growing.self).isEmpty)
   }
 
   @Test func theyRunOnWhenNobodyElseIsServed() throws {
@@ -251,7 +251,7 @@ struct LongReadTests {
     let read = harness.read(
       .rangeStream(
         .with("k", "l") { ($0.revision, $0.limit, $0.keysOnly) = (revision, limit, keysOnly) }))
-    while harness.reply(to: read) == nil {
+    while harness.record.pieces.last?.isLast != true {
       harness.settle()
       harness.store.inbox.send(.continueRead(id: read))
     }
@@ -269,7 +269,7 @@ struct LongReadTests {
     let read = harness.read(.rangeStream(.with("k", "l")))
     var merged = Etcdserverpb_RangeResponse()
     var sizes: [Int] = []
-    while harness.reply(to: read) == nil {
+    while harness.record.pieces.last?.isLast != true {
       harness.settle()
       harness.endPauses()
       for part in harness.record.parts {
@@ -278,7 +278,7 @@ struct LongReadTests {
         try merged.merge(serializedBytes: response.rangeResponse.serializedBytes() as Bytes)
         harness.store.inbox.send(.continueRead(id: read))
       }
-      if !harness.record.parts.isEmpty && harness.reply(to: read) == nil { harness.forget() }
+      if harness.record.pieces.last?.isLast == false { harness.forget() }
     }
     #expect(sizes.prefix(4) == [10, 20, 40, 80])
     #expect(merged.kvs.count == Self.keys && merged.count == Int64(Self.keys))

@@ -79,7 +79,8 @@ struct PacedRangeTests {
     let expected = try atOnce(request)
     let id = begin(request)
     #expect(
-      sent.count < Limits.pacedResponseBytes, "nothing more is read for a client that takes nothing"
+      sent.count < 2 * Limits.pacedSliceBytes,
+      "nothing more is read for a client that takes nothing"
     )
     try harness.put("k12000", "late")
     try harness.put("k12000a", "new")

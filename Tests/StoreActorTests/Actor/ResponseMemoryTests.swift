@@ -17,14 +17,16 @@ struct ResponseMemoryTests {
   init() throws {
     harness = try StoreHarness(memory: memory)
     try harness.put("small")
-    try harness.put("large", String(repeating: "v", count: 100_000))
+    try harness.put("large", String(repeating: "v", count: 300_000))
     try harness.fill("k", 100, value: String(repeating: "v", count: 60_000))
   }
 
-  private func read(_ key: String, to end: String = "", isPaced: Bool = false) -> UInt64 {
+  private func read(
+    _ key: String, to end: String = "", isPaced: Bool = false, on account: Budget? = nil
+  ) -> UInt64 {
     let request = Etcdserverpb_RangeRequest.with(key, end) { _ in }.operation
     var read = StoreRead(id: harness.nextID(), kind: .range(request, takesPieces: isPaced))
-    read.connection = 1
+    (read.connection, read.account) = (1, account ?? Budget(within: memory.responses))
     harness.store.inbox.send(.read([read], atLeast: 0))
     return read.id
   }
@@ -46,6 +48,45 @@ struct ResponseMemoryTests {
     #expect(memory.responses.used == 0)
   }
 
+  @Test func aConnectionWithAFullShareDelaysOnlyItself() {
+    let paused = Budget(within: memory.responses)
+    var unread = Permit(of: paused, bytes: memory.responses.limit / 4 * 3)
+    let reads = [read("large", on: paused), read("large"), read("k", to: "l")]
+    #expect(areAnswered(reads) == [false, true, true])
+    unread.resize(to: 0)
+    #expect(areAnswered(reads) == [true, true, true])
+  }
+
+  @Test func aConnectionThatHoldsNothingGetsASliceAtATime() {
+    var unread = Permit(of: memory.responses, bytes: memory.responses.limit)
+    let list = read("k", to: "l", isPaced: true)
+    for _ in 0..<100 {
+      harness.settle()
+      #expect(memory.responses.used == memory.responses.limit)
+      harness.store.inbox.send(.continueRead(id: list))
+    }
+    let parts = harness.record.pieces
+    #expect(parts.last?.isLast == true && parts.count >= 50)
+    unread.resize(to: 10 * memory.responses.limit)
+    #expect(areAnswered([read("k10000")]) == [true])
+    unread.resize(to: 0)
+  }
+
+  @Test func aCompactionDoesNotWaitForAConnectionWithAFullShare() throws {
+    let paused = Budget(within: memory.responses)
+    var unread = Permit(of: paused, bytes: memory.responses.limit / 8 * 7)
+    let id = try harness.apply(
+      .txn, Etcdserverpb_TxnRequest.when(then: [.put("mine", "v"), .range("k", to: "l")]))
+    harness.step()
+    harness.store.inbox.send(.claimRead(id: id, account: paused))
+    try harness.put("later")
+    #expect(areAnswered([id]) == [false])
+    let revision = harness.store.status.revision
+    try harness.apply(.compaction, Etcdserverpb_CompactionRequest.with { $0.revision = revision })
+    #expect(areAnswered([id]) == [true] && harness.failure(id) == nil)
+    unread.resize(to: 0)
+  }
+
   @Test func aReadThatIsCancelledBeforeItsEntryIsAppliedHoldsNothing() throws {
     let request = Etcdserverpb_RangeRequest.with("k", "l") { _ in }.operation
     let next = harness.store.status.applied + 1
@@ -63,7 +104,7 @@ struct ResponseMemoryTests {
     let ids = try (0..<4).map { _ in try harness.apply(.txn, request) }
     harness.store.inbox.send(.endRead(id: ids[1]))
     #expect(!areAnswered(ids).contains(true))
-    #expect(memory.responses.used == memory.responses.limit)
+    #expect(memory.responses.used < memory.responses.limit + 2 * Limits.sliceBytes)
     unread.resize(to: 0)
     #expect(areAnswered(ids) == [true, false, true, true] && memory.responses.used == 0)
   }

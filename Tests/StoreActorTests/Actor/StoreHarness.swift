@@ -18,7 +18,7 @@ final class StoreHarness {
   /// What the store has told others.
   struct Record {
     var replies: [StoreReply] = []
-    var parts: [Bytes] = []
+    var parts: [Bytes] { pieces.flatMap(\.pieces) }
     var pieces: [AnswerPieces] = []
     var deliveries: [WatchDelivery] = []
     var compactionPauses = 0
@@ -88,7 +88,8 @@ final class StoreHarness {
     settings.spacePolicy = .auto
     store = KVStore(
       machine: machine, backend: backend, backendInbox: writer.inbox, settings: settings,
-      executor: executor, tokens: SharedTokens(ttl: .seconds(300)), host: RecordingHost(told),
+      executor: executor, tokens: SharedTokens(ttl: .seconds(300)),
+      host: RecordingHost(told, Budget(within: memory.responses)),
       clock: { .at(told.lookAtClock()) })
     index = store.status.applied
     told.reports.withLock { $0 = store.inbox }
@@ -258,12 +259,20 @@ private struct WriterHost: BackendHost {
 private final class RecordingHost: StoreHost {
   private let told: SharedRecord
 
-  init(_ told: SharedRecord) { self.told = told }
+  private let account: Budget
+
+  init(_ told: SharedRecord, _ account: Budget) { (self.told, self.account) = (told, account) }
 
   func reply(_ replies: StoreReplies) { told.value.withLock { $0.replies += replies } }
-  func stream(_ id: UInt64, _ message: Bytes) { told.value.withLock { $0.parts.append(message) } }
-  func send(_ answer: AnswerPieces) { told.value.withLock { $0.pieces.append(answer) } }
-  func deferred(_ id: UInt64) { told.value.withLock { $0.deferred.append(id) } }
+  func send(_ answer: AnswerPieces) {
+    var taken = answer
+    taken.permit = nil
+    told.value.withLock { $0.pieces.append(taken) }
+  }
+  func deferred(_ id: UInt64) {
+    told.value.withLock { $0.deferred.append(id) }
+    told.reports.withLock { $0 }?.send(.claimRead(id: id, account: account))
+  }
   func proposeAsLeader(
     _ term: Term, _ caller: AuthCaller, _ requests: [(InternalRequestEnvelope.Kind, Bytes)]
   ) {

@@ -73,11 +73,11 @@ struct AdmissionController {
     }
   }
 
-  /// The clients to disconnect because their unread responses could block large reads for ever:
+  /// The clients to disconnect because their unread responses leave the others tiny shares:
   /// those that hold the most, until half of the memory would be free.
   func stalledConnections(among open: some Collection<ClientConnection>) -> [ClientConnection] {
     let responses = settings.memory.responses
-    guard responses.isExhausted else { return [] }
+    guard responses.available < responses.limit / 8 else { return [] }
     var excess = responses.used - responses.limit / 2
     // Events are shared, so a connection frees only its part of them.
     let referred = open.reduce(1) { $0 + $1.account.unreadBytes - $1.account.responses.used }

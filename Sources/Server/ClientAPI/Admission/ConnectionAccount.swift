@@ -15,8 +15,8 @@ struct ConnectionAccount: ~Copyable {
   private var reads = FirstInFirstOut<(call: Call, message: Bytes)>()
   private var readMemory: Permit
   private var unreadMemory: Permit
-  private var deliveredBytes = 0
-  private var slowSeconds = 0
+  private var sample = (at: Instant.zero, delivered: 0)
+  private var slowSince = Instant.never
 
   init(_ memory: MemoryBudget) {
     responses = Budget(within: memory.responses)
@@ -45,15 +45,18 @@ struct ConnectionAccount: ~Copyable {
   var unreadBytes: Int { responses.used + sharedOutput.used + waitingEvents.used }
 
   /// Whether the client may be disconnected to make room for others.
-  var isStalled: Bool { slowSeconds >= Limits.slowClientPatienceSeconds }
+  var isStalled: Bool { sample.at >= slowSince + Limits.slowClientPatience }
 
   /// Accounts for what waits in the session and in front of the socket.
   mutating func setUnread(bytes: Int) { unreadMemory.resize(to: max(0, bytes - sharedOutput.used)) }
 
+  /// A client is slow only while it refuses bytes, and only by those that it has been offered.
+  ///
   /// - Parameter delivered: all bytes that the kernel has taken so far.
-  mutating func secondPassed(delivered: Int) {
-    let isSlow = unreadBytes > (delivered - deliveredBytes) * Limits.slowClientSeconds
-    slowSeconds = isSlow ? slowSeconds + 1 : 0
-    deliveredBytes = delivered
+  mutating func observe(delivered: Int, isRefusing: Bool, now: Instant) {
+    let rate = Double(delivered - sample.delivered) / now.seconds(since: sample.at)
+    let needed = Double(responses.used + sharedOutput.used) / Double(Limits.slowClientSeconds)
+    slowSince = isRefusing && rate < needed ? min(slowSince, now) : .never
+    sample = (now, delivered)
   }
 }

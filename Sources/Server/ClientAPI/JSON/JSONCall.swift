@@ -268,8 +268,9 @@ final class JSONCall: HTTPRequestHandler, LocalCallOwner {
     aside.count -= 1
     aside.bytes -= messageBytes
     guard !isOver else { return }
-    responseMemory.resize(to: aside.bytes * Limits.jsonExpansion)
     deliver(json)
+    exchange.connection?.countUnread()
+    responseMemory.resize(to: isOver ? 0 : aside.bytes * Limits.jsonExpansion)
     guard !isOver else { return }
     if aside.count == 0, let ending { return end(ending) }
     // HTTP/2 tells only of what has been above this mark on the connection itself.

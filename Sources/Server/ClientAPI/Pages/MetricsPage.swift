@@ -108,6 +108,7 @@ final class MetricsPage {
     let memory = pipeline.member.settings.memory
     for (use, budget) in [
       ("incoming", memory.incoming), ("queued", memory.queued), ("responses", memory.responses),
+      ("overflow", memory.overflow),
     ] {
       metrics.clients.setMemory(for: use, used: budget.used, limit: budget.limit)
     }

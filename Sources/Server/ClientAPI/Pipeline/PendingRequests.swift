@@ -64,6 +64,7 @@ final class PendingRequests {
   func deferred(_ id: UInt64, for waiter: Waiter?) {
     guard let waiter else { return store.endRead(id) }
     waiting.add(id, waiter, isWrite: true, now: member.now, deadline: nil)
+    member.host.store.send(.claimRead(id: id, account: waiter.origin?.account))
     guard let call = waiter.call else { return }
     if call.isOver { giveUp(id) } else { call.pendingID = id }
   }
@@ -73,11 +74,9 @@ final class PendingRequests {
   /// Removes a request that has no answer yet.
   @discardableResult func giveUp(_ id: UInt64) -> WaitingCalls.Entry? {
     guard let entry = waiting.take(id) else { return nil }
-    // Cancellations must not overflow the inbox of a store that hangs. Only a paced read, whose call
-    // has an observer, would never end by itself.
-    if entry.waiter.call?.observer != nil || !member.host.store.isBacklogged {
-      store.endRead(id)
-    }
+    // Cancellations must not overflow the inbox of a store that hangs. Only a paced read would
+    // never end by itself.
+    if entry.waiter.call?.isPaced == true || !member.host.store.isBacklogged { store.endRead(id) }
     return entry
   }
 

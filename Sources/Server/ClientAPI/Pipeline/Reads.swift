@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusObservability
+import ApusScheduling
 import EtcdAPI
 import RaftActor
 import StoreActor
@@ -46,8 +47,9 @@ final class Reads {
     let caller = try callers.caller(of: call)
     let id = register(.call(call), freshness, caller: caller, isLimited: false)
     call.pendingID = id
-    send(
-      StoreRead(id: id, kind: kind, caller: caller, connection: call.connectionNumber), freshness)
+    var read = StoreRead(id: id, kind: kind, caller: caller, connection: call.connectionNumber)
+    read.account = call.account
+    send(read, freshness)
   }
 
   /// Starts a read whose result goes to `step`.
@@ -72,8 +74,9 @@ final class Reads {
     isLimited: Bool
   ) -> StoreRead {
     let id = register(waiter, freshness, caller: caller, isLimited: isLimited)
-    return StoreRead(
-      id: id, kind: kind, caller: caller, connection: waiter.call?.connectionNumber ?? 0)
+    var read = StoreRead(id: id, kind: kind, caller: caller)
+    (read.connection, read.account) = (waiter.call?.connectionNumber ?? 0, waiter.call?.account)
+    return read
   }
 
   /// - Returns: the ID under which the waiter gets its result.

@@ -41,6 +41,8 @@ final class Call {
   var observer: (any CallObserver)?
   /// The read that is given up when the call ends.
   var pendingID: UInt64?
+  /// Whether that read waits for the client after each slice.
+  var isPaced = false
 
   /// The request of a call that takes one has arrived.
   var hasRequest = false
@@ -90,6 +92,11 @@ final class Call {
 
   /// Unlike ``connectionNumber``, this differs between connections that share a certificate.
   var connectionID: UInt64 { connection?.id ?? connectionNumber }
+
+  /// The responses that its connection holds. A call without one counts as a connection of its own.
+  var account: Budget {
+    connection?.account.responses ?? Budget(within: pipeline.member.settings.memory.responses)
+  }
 
   /// The client's name for logs and metrics. Anonymous clients on one host share the same name.
   func clientName(_ caller: AuthCaller) -> String {
@@ -146,6 +153,7 @@ final class Call {
     if !rest.isEmpty { connection?.longAnswerBytes += bytes }
     audit?.responded(message, rest: rest, to: self)
     rpc.reply(message: message, rest: rest)
+    if bytes > Limits.smallResponseBytes { connection?.countUnread() }
     end(code: 0, responseBytes: bytes)
   }
 
@@ -161,7 +169,12 @@ final class Call {
       isTimeNoted = true
     }
     connection?.longAnswerBytes += answer.pieces.reduce(0) { $0 + $1.count }
-    rpc.send(pieces: answer.pieces, announcing: answer.announces)
+    if method == .rangeStream {
+      for message in answer.pieces { send(message) }
+    } else {
+      rpc.send(pieces: answer.pieces, announcing: answer.announces)
+    }
+    connection?.countUnread()
     if answer.isLast { finish(.ok) } else { connection?.touch() }
   }
 
@@ -174,11 +187,7 @@ final class Call {
   }
 
   func reply(_ message: some SwiftProtobuf.Message) {
-    do {
-      reply(try message.serializedBytes())
-    } catch {
-      fail(EtcdError(.internal, "\(error)"))
-    }
+    do { reply(try message.serializedBytes()) } catch { fail(EtcdError(.internal, "\(error)")) }
   }
 
   /// Sends one message of a stream.
@@ -196,11 +205,7 @@ final class Call {
   }
 
   func send(_ message: some SwiftProtobuf.Message) {
-    do {
-      send(try message.serializedBytes())
-    } catch {
-      fail(EtcdError(.internal, "\(error)"))
-    }
+    do { send(try message.serializedBytes()) } catch { fail(EtcdError(.internal, "\(error)")) }
   }
 
   func fail(_ error: EtcdError) { finish(GRPCStatus(error)) }

@@ -27,7 +27,7 @@ public struct ServerInboxes: Sendable {
     case .proposalsDropped(let ids, let reason):
       share(ids, by: \.self) { .proposalsDropped($0, reason) }
     case .proposalsReturned(let ids): share(ids, by: \.self) { .proposalsReturned($0) }
-    case .part(let id, _), .deferred(let id), .exported(let id, _), .chunks(let id, _, _),
+    case .deferred(let id), .exported(let id, _), .chunks(let id, _, _),
       .encodedJSON(let id, _), .rendered(let id, _), .peerResponse(let id, _, _),
       .decodedJSON(let id, _), .worked(let id, _, _), .proposalsResumed(let id):
       inboxes[owner(of: id)].send(input)
@@ -35,7 +35,7 @@ public struct ServerInboxes: Sendable {
     case .forwarded, .renewals, .relayed, .promote, .propose, .proposeAsRoot, .proposeLegacy, .read:
       inboxes[0].send(input)
     case .softState, .linkChanged, .spaceAlarmSettled, .tokensCountFromEntry, .allMembersStampLocks,
-      .tick, .serve, .shutdown:
+      .linksCongested, .tick, .serve, .shutdown:
       for inbox in inboxes { inbox.send(input) }
     }
   }

@@ -8,7 +8,6 @@ public import StoreActor
 public enum ServerInput: Sendable {
   case replies(StoreReplies)
   case watch([WatchDelivery])
-  case part(id: UInt64, message: Bytes)
   case pieces(AnswerPieces)
   case reads([RaftCore.ReadState])
   case softState(RaftCore.SoftState)
@@ -35,6 +34,7 @@ public enum ServerInput: Sendable {
   /// A client's call that another member relays to this one.
   case relayed(RelayedCall)
   case linkChanged(MemberID, isActive: Bool)
+  case linksCongested(Bool)
   /// The NOSPACE alarm was raised, or could not be.
   case spaceAlarmSettled
   /// A worker has done the job `id`.

@@ -185,6 +185,7 @@ final class Services {
   func becameWritable(_ rpc: ServerCall) {
     guard let call = rpc.userData as? Call else { return }
     call.observer?.becameWritable()
+    kv.readOn(for: call)
     if call.takesMore { call.resumeReceiving() }
   }
 
@@ -194,7 +195,6 @@ final class Services {
     switch input {
     case .replies(let replies): for reply in replies { pipeline.answer(reply) }
     case .watch(let deliveries): watch.deliver(deliveries)
-    case .part(let id, let message): kv.received(part: message, of: id)
     case .pieces(let answer): kv.received(answer)
     case .reads(let states): for state in states { pipeline.reads.confirmed(state) }
     case .softState(let state): leaderChanged(to: state.leader, term: state.term)
@@ -217,6 +217,7 @@ final class Services {
     case .promote(let request, let member): cluster.promote(member, forPeer: request)
     case .linkChanged(let member, let isActive):
       pipeline.member.links.changed(member, isActive: isActive, now: pipeline.member.now)
+    case .linksCongested(let are): pipeline.writes.queue.window.areLinksCongested = are
     case .spaceAlarmSettled: pipeline.space.alarmSettled()
     case .worked(let id, let worker, let result): passwords.finished(id, by: worker, result)
     case .allMembersStampLocks(let isKnown): pipeline.member.allMembersStampLocks = isKnown
@@ -270,9 +271,7 @@ final class Services {
   private var isElectionYoung: Bool { leaderlessTicks < pipeline.member.settings.electionTicks }
 
   private func endWaitForLeader() {
-    let calls = awaitingLeader
-    awaitingLeader = []
-    for call in calls {
+    for call in exchange(&awaitingLeader, with: []) {
       call.isParked = false
       if pipeline.member.leader == 0 { call.fail(.noLeader) } else { serveBehind(call) }
     }

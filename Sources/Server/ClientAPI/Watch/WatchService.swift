@@ -13,8 +13,6 @@ final class WatchService {
   // Unchecked exclusivity: no access to this value calls anything outside of it.
   @exclusivity(unchecked) var encoder: WatchResponseEncoder
   private var streams: [UInt64: WatchStream] = [:]
-  /// What may be copied without memory. Each tick renews it, so that no watch ever stops.
-  private var overdraftBytes = 0
 
   init(_ pipeline: RequestPipeline) {
     self.pipeline = pipeline
@@ -101,19 +99,7 @@ final class WatchService {
     tell(.close(id))
   }
 
-  /// JSON and gzip need a copy of the events. A large one waits while the memory is overdrawn by a
-  /// quarter. Without that margin, reads would take all memory as soon as it is free.
-  func mayCopy(bytes: Int) -> Bool {
-    let memory = pipeline.member.settings.memory
-    let isShort = memory.responses.available + memory.events.used < -memory.responses.limit / 4
-    guard isShort, bytes > Limits.sliceBytes else { return true }
-    guard overdraftBytes > 0 else { return false }
-    overdraftBytes -= bytes
-    return true
-  }
-
   func tick() {
-    overdraftBytes = min(overdraftBytes, 0) + Limits.sliceBytes
     for stream in inOrder(where: \.awaitsMemory) { stream.becameWritable() }
     end(.deadlineExceeded) { ($0.deadline ?? .never) <= pipeline.member.now }
   }

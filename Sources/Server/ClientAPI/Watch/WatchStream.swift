@@ -93,8 +93,14 @@ final class WatchStream: CallObserver {
     for message in messages where !hasEnded { consumer(message) }
   }
 
+  /// JSON and gzip need a copy of the events, which is a response like any other.
+  private func mayCopy(bytes: Int) -> Bool {
+    let memory = call.pipeline.member.settings.memory
+    return memory.admitsResponse(bytes, held: call.account.used, ignoring: memory.events.used)
+  }
+
   private func lend(_ batch: WatchBatch, term: Term) -> Bool {
-    awaitsMemory = !call.rpc.takesPieces && !service.mayCopy(bytes: batch.bytes)
+    awaitsMemory = !call.rpc.takesPieces && !mayCopy(bytes: batch.bytes)
     guard !awaitsMemory else { return false }
     lentAt = call.pipeline.member.now
     for message in service.encoder.messages(of: batch, term: term) {

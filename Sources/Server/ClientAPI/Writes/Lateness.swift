@@ -31,9 +31,7 @@ struct Lateness {
   /// A write has ended without a result. A cancellation after a long wait is a missed deadline too,
   /// because the client's clock started earlier. A stall says nothing about the load.
   mutating func gaveUp(_ time: WriteTime, now: Instant) {
-    guard time.hasUsed(quarters: 3, by: appliedAt) else {
-      return
-    }
+    guard time.hasUsed(quarters: 3, by: appliedAt) else { return }
     missedAt[time.allowed.leadingZeroBitCount] = now
   }
 }

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusHTTP
 import ApusScheduling
 
 /// Makes clients wait with their requests, instead of refusing them, while memory is short.
@@ -7,35 +8,37 @@ import ApusScheduling
 /// After that, clients would fill the memory with halves of requests. So a request also gets a grant
 /// for its whole length, oldest first, and can then finish. The grant lasts until the response,
 /// which ties the sender's speed to the disk's.
+///
+/// A proxy forwards frames in order, so a stream that is held back stops those with a grant. If those
+/// get no bytes, the others are granted ``MemoryBudget/overflow``, and what does not fit is refused.
 struct UploadPolicy: ~Copyable {
   struct Upload {
     let write: Write
     let bytes: Int
-    /// The grants of a connection, not of a client, because one of its connections can hang alone.
-    fileprivate let sender: Budget
+    fileprivate let sender: Sender
   }
 
   final class Grant {
-    fileprivate let ofSender: Permit
-    fileprivate var ofMember: Permit
-
-    fileprivate init(_ upload: Upload, _ granted: Budget) {
-      ofSender = Permit(of: upload.sender, bytes: upload.bytes)
-      ofMember = Permit(of: granted, bytes: upload.bytes)
-    }
+    fileprivate var ofSender = Permit()
+    fileprivate var ofMember = Permit()
   }
 
-  private struct Expiry {
-    weak var call: Call?
-    let at: Instant
+  /// A connection, and not a client, because one of a client's connections can hang alone.
+  fileprivate final class Sender {
+    let granted = Budget()
+    /// The calls with a grant whose requests have not been proposed yet.
+    var unproposed: [(call: Call, expiry: Instant)] = []
+    /// What has arrived of those, and for how long nothing has.
+    var progress = (bytes: 0, at: Instant.zero)
+    var silence = Duration.zero
+    var isBlocked: Bool { silence >= Limits.clientActivity }
   }
 
   private let settings: ServerSettings
   /// This thread's part of ``MemoryBudget/uploads``.
   private let granted: Budget
   private var queue = FairQueue<UInt64, Upload>()
-  private var senders: [UInt64: Budget] = [:]
-  private var expiries = FirstInFirstOut<Expiry>()
+  private var senders: [UInt64: Sender] = [:]
   /// What was available when the queue was last searched in vain, which is not worth repeating.
   private var fruitlessAt: Int?
 
@@ -56,41 +59,63 @@ struct UploadPolicy: ~Copyable {
   }
 
   mutating func append(_ write: Write, bytes: Int, connection: UInt64) {
-    let sender = senders[connection] ?? Budget()
+    let sender = senders[connection] ?? Sender()
     senders[connection] = sender
     let upload = Upload(write: write, bytes: bytes + Limits.callOverheadBytes, sender: sender)
     queue.append(upload, of: connection)
     fruitlessAt = nil
   }
 
-  /// A connection leaves a third as much as it takes. One that has no grant always gets a small one.
-  /// So does a thread, because another thread takes what it frees before this one hears of it.
+  /// A thread without a grant always gets one, because another thread takes what it frees before
+  /// this one hears of it.
   mutating func next() -> Upload? {
     guard !queue.isEmpty, fruitlessAt != granted.available else { return nil }
     let memory = settings.memory
-    let free = min(granted.available, memory.requests.available - memory.burstBytes / 2)
-    let share = min(max(3 * free, granted.used == 0 ? 1 : 0), settings.clientQueueBytes)
-    let small = min(Limits.firstWindowBytesMin, memory.requests.available / 256)
+    let left = min(granted.available, memory.requests.available - memory.burstBytes / 2)
+    let free = min(max(left, granted.used == 0 ? 1 : 0), settings.clientQueueBytes / 3 + 1)
+    let slice = min(Limits.firstWindowBytesMin, memory.requests.available / 256)
     let next = queue.popFirst(
-      where: { $0.sender.used < share || $0.sender.used == 0 && $0.bytes <= small },
-      dropping: { $0.write.state != .arriving })
+      where: {
+        $0.sender.isBlocked
+          ? $0.bytes <= memory.overflow.available
+          : MemoryBudget.admits($0.bytes, held: $0.sender.granted.used, free: free, slice: slice)
+      }, dropping: { $0.write.state != .arriving })
     fruitlessAt = next == nil ? granted.available : nil
     return next?.element
   }
 
-  mutating func grant(_ upload: Upload, to call: Call, now: Instant) {
-    call.upload = Grant(upload, granted)
-    expiries.append(Expiry(call: call, at: now + .seconds(Limits.slowClientPatienceSeconds)))
+  func grant(_ upload: Upload, to call: Call, now: Instant) {
+    let (grant, sender, overflows) = (Grant(), upload.sender, upload.sender.isBlocked)
+    grant.ofSender = Permit(of: sender.granted, bytes: upload.bytes)
+    grant.ofMember = Permit(of: overflows ? settings.memory.overflow : granted, bytes: upload.bytes)
+    (call.upload, upload.write.isOverflow) = (grant, overflows)
+    if overflows { call.rpc.leaveReceiveBudget() } else { sender.progress.at = now }
+    sender.unproposed.append((call, overflows ? .never : now + Limits.slowClientPatience))
   }
 
-  /// A grant that is not used soon counts only against its sender, or silent clients would block all others.
-  mutating func tick(now: Instant) {
-    while let first = expiries.first, first.call == nil || first.at <= now {
-      guard let call = expiries.popFirst()?.call, call.write?.waiter == nil else { continue }
-      call.upload?.ofMember.resize(to: 0)
+  /// - Returns: the writes to refuse, because they may be what blocks their connection.
+  mutating func tick(now: Instant) -> [Write] {
+    for (id, sender) in senders {
+      sender.unproposed.removeAll { $0.call.upload == nil || $0.call.write?.waiter != nil }
+      var bytes = 0
+      for (call, expiry) in sender.unproposed {
+        bytes += call.hasRequest ? 0 : 1 + call.rpc.partialBytes
+        // A grant that is not used soon counts only against its sender, so that it blocks no other.
+        if expiry <= now { call.upload?.ofMember.resize(to: 0) }
+      }
+      if bytes == 0 || bytes != sender.progress.bytes { sender.progress = (bytes, now) }
+      sender.silence = now - sender.progress.at
+      if sender.granted.used == 0, !queue.contains(id) { senders[id] = nil }
     }
     fruitlessAt = nil
-    queue.update { $0.write.state == .arriving ? $0 : nil }
-    for (id, sender) in senders where sender.used == 0 && !queue.contains(id) { senders[id] = nil }
+    var refused: [Write] = []
+    queue.update { [room = settings.memory.overflow.available] in
+      guard $0.write.state == .arriving else { return nil }
+      if $0.sender.silence >= Limits.slowClientPatience, $0.bytes > room {
+        refused.append($0.write)
+      }
+      return $0
+    }
+    return refused
   }
 }

@@ -44,6 +44,9 @@ struct WindowPolicy: ~Copyable {
   /// The cost of the clients' ordinary writes in flight, and of the small ones among them.
   private var inFlight = (all: 0, small: 0)
   var size: WriteWindow
+  var areLinksCongested = false
+  /// The cost of the writes that have entered since the last batch was sent.
+  private var batchCost = 0
   private var queue = FairQueue<ClientIdentity?, Write>(quantum: Limits.writeQuantum)
   private var accounts: [ClientIdentity: Account] = [:]
   /// Writes arrive connection by connection, so this saves most lookups.
@@ -87,9 +90,14 @@ struct WindowPolicy: ~Copyable {
         return true
       }
     }
-    return !hasQueued(account) && room.fits(write)
-      || queue.isEmpty && inFlight.all < member.writableBytes
-        && size.keepsUp(oldestWait: member.now - max(busySince, lastApplied.admittedAt))
+    return !hasQueued(account) && room.fits(write) || queue.isEmpty && takesBurst
+  }
+
+  /// A burst goes to other members in portions, so that a slow link can stop it in time.
+  private var takesBurst: Bool {
+    !areLinksCongested && inFlight.all < member.writableBytes
+      && size.keepsUp(oldestWait: member.now - max(busySince, lastApplied.admittedAt))
+      && (batchCost < Limits.writeQueueBytes / 4 || member.storeStatus.membership.members.count < 2)
   }
 
   mutating func append(_ write: Write) {
@@ -97,8 +105,12 @@ struct WindowPolicy: ~Copyable {
   }
 
   mutating func next(evenIfFull: Bool) -> Write? {
-    guard !queue.isEmpty, case let room = room, room.forAny || evenIfFull else { return nil }
-    return queue.popFirst(where: room.fits, dropping: { $0.state == .settled })?.element
+    guard !queue.isEmpty else { return nil }
+    let (room, bursts, size, now) = (room, takesBurst, size, member.now)
+    guard room.forAny || bursts || evenIfFull else { return nil }
+    return queue.popFirst(
+      where: { room.fits($0) || bursts && size.keepsUp(oldestWait: now - $0.time.start) },
+      dropping: { $0.state == .settled })?.element
   }
 
   private struct Room {
@@ -123,10 +135,13 @@ struct WindowPolicy: ~Copyable {
   mutating func enter(_ write: Write) {
     if load == 0 { busySince = member.now }
     (write.seat.admittedAt, write.seat.isTaken) = (member.now, true)
+    batchCost += write.seat.cost
     count(write.seat, times: 1)
   }
 
-  func sent(_ write: Write) { write.seat.sent = (load, member.storeStatus.appliedCost) }
+  mutating func sent(_ write: Write) {
+    (write.seat.sent, batchCost) = ((load, member.storeStatus.appliedCost), 0)
+  }
 
   mutating func leave(_ write: Write) {
     if exchange(&write.seat.isTaken, with: false) { count(write.seat, times: -1) }

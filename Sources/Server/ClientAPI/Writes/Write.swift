@@ -36,6 +36,8 @@ final class Write {
   var bytes: Bytes = []
   // Exclusivity checks are off, because every request uses this. It is changed in one step.
   @exclusivity(unchecked) var memory = Permit()
+  /// Whether its grant of ``MemoryBudget/overflow`` accounts for it instead.
+  var isOverflow = false
   var time: WriteTime
   var seat = WindowPolicy.Seat()
   var ticket: OrderPolicy.Ticket?

@@ -37,7 +37,7 @@ struct WriteQueue: ~Copyable {
   var effects = FirstInFirstOut<Effect>()
   private(set) var writes = RequestTable<Write>()
   private(set) var uploads: UploadPolicy
-  private(set) var window: WindowPolicy
+  var window: WindowPolicy
   private var order = OrderPolicy()
   private var rates: RatePolicy
   private var quotas: QuotaPolicy
@@ -147,6 +147,7 @@ struct WriteQueue: ~Copyable {
       guard let call = write.call else { continue }
       (write.place, write.time.limit) = (TenantShare.Place(for: call, in: share), .never)
       write.memory = Permit(of: member.settings.memory.queued, bytes: write.memory.bytes)
+      write.isOverflow = false
       effects.append(.throttled(call))
     }
   }
@@ -167,7 +168,7 @@ struct WriteQueue: ~Copyable {
 
   private func charge(_ write: Write, to account: Budget?) {
     write.memory = Permit(
-      of: account ?? member.settings.memory.queued,
+      of: write.isOverflow ? nil : account ?? member.settings.memory.queued,
       bytes: write.bytes.count + Limits.callOverheadBytes)
   }
 
@@ -296,7 +297,7 @@ struct WriteQueue: ~Copyable {
       }
     }
     if let time = window.tick() { releaseWindow(admittedThrough: time) }
-    uploads.tick(now: now)
+    for write in uploads.tick(now: now) { fail(write, .refused(.memoryFull)) }
     quotas.tick()
     outbox.tick(now: now)
     poll(isTick: true)

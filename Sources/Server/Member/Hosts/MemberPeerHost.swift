@@ -104,6 +104,8 @@ final class MemberPeerHost: PeerHost {
     if !protocols.serve(request) { pages.send(.request(request)) }
   }
 
+  func linksChanged(areCongested: Bool) { servers.send(.linksCongested(areCongested)) }
+
   func peerChanged(_ member: MemberID, isActive: Bool) {
     servers.send(.linkChanged(member, isActive: isActive))
     guard isActive else { return }

@@ -67,7 +67,6 @@ final class MemberStoreHost: StoreHost {
 
   func deliver(_ deliveries: [WatchDelivery]) { servers.send(.watch(deliveries)) }
 
-  func stream(_ id: UInt64, _ message: Bytes) { servers.send(.part(id: id, message: message)) }
   func send(_ answer: AnswerPieces) { servers.send(.pieces(answer)) }
 
   func deferred(_ id: UInt64) { servers.send(.deferred(id: id)) }

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusScheduling
 import ApusTLS
 import RaftActor
 
@@ -41,6 +42,9 @@ final class PeerStreamWriter {
 
   var isAttached: Bool { connection != nil }
   var isDirty: Bool { !chunk.isEmpty }
+  var isCongested: Bool { connection?.queuedBytes ?? 0 > Limits.socketBytesMax }
+  /// Whether the next flush can leave it congested. This is cheaper to find out.
+  var mayCongest: Bool { isDirty && queuedBytes + chunk.count > Limits.socketBytesMax }
 
   /// Takes over a connection whose response head has been written; an earlier one is closed.
   func attach(_ connection: StreamConnection, now: Instant) {

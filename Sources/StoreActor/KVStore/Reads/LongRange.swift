@@ -9,8 +9,10 @@ final class LongRange: LongRead {
   private var cursor: RangeCursor
   /// A second cursor that runs ahead to compute the response's length before streaming begins.
   private var measuring: RangeCursor?
-  override var byteCount: Int { takesPieces ? 0 : cursor.rows.byteCount }
-  override var isPaced: Bool { takesPieces }
+  override var byteCount: Int { cursor.rows.byteCount }
+  override var isPaced: Bool {
+    measuring != nil || takesPieces && (cursor.isDone || byteCount >= pacedBytes)
+  }
 
   init(id: UInt64, request: RangeOperation, takesPieces: Bool, cursor: RangeCursor) {
     self.request = request
@@ -25,14 +27,10 @@ final class LongRange: LongRead {
   }
 
   override func step(in store: StoreState) throws -> LongRead? {
-    if takesPieces, !cursor.isDone, cursor.rows.byteCount >= Limits.pacedSliceBytes {
-      return try measure(in: store)
-    }
-    guard
-      try store.machine.kv.advance(&cursor, visits: Limits.sliceVisits, bytes: Limits.sliceBytes)
+    if isPaced, !cursor.isDone { return try measure(in: store) }
+    guard try store.machine.kv.advance(&cursor, visits: Limits.sliceVisits, bytes: sliceBytes)
     else { return self }
-    store.answer(id, pieces: store.machine.responseEncoder.pieces(cursor.result))
-    return nil
+    return finish(store.machine.responseEncoder.pieces(cursor.result), in: store)
   }
 
   override func restart(in store: StoreState) -> Bool {
@@ -62,11 +60,10 @@ final class LongRange: LongRead {
     let (beginning, ending) = store.machine.responseEncoder.frame(of: rest.result)
     // Reuse the count. A page at an older revision would otherwise count all following keys again.
     cursor.knowCount(Int(rest.count))
-    store.host.send(
-      AnswerPieces(
-        id: id, announces: beginning.count + rest.rowBytes + ending.count,
-        pieces: [beginning] + cursor.takeRows().pieces))
-    return PacedRange(id: id, cursor: cursor, ending: ending, reader: reader)
+    let pieces = [beginning] + cursor.takeRows().pieces
+    let paced = PacedRange(after: self, cursor: cursor, ending: ending)
+    paced.send(pieces, announcing: beginning.count + rest.rowBytes + ending.count, in: store)
+    return paced
   }
 }
 
@@ -75,7 +72,9 @@ final class StreamedRange: LongRead {
   private var cursor: RangeCursor
   /// The number of key-value pairs in the next message, which may take several slices to read.
   private var partRows = 10
-  override var isPaced: Bool { true }
+  private var hasSent = false
+  override var byteCount: Int { cursor.rows.byteCount }
+  override var isPaced: Bool { hasSent }
 
   init(id: UInt64, cursor: RangeCursor) {
     self.cursor = cursor
@@ -87,19 +86,16 @@ final class StreamedRange: LongRead {
   override func step(in store: StoreState) throws -> LongRead? {
     let missing = cursor.isPageFull ? .max : max(1, partRows - cursor.rows.count)
     let isLast = try store.machine.kv.advance(
-      &cursor, visits: min(missing, Limits.sliceVisits), bytes: Limits.sliceBytes)
+      &cursor, visits: min(missing, Limits.sliceVisits), bytes: sliceBytes)
     // Kubernetes stops reading when its page is full, so the last rows wait for the count.
     guard isLast || !cursor.isPageFull else { return self }
-    guard
-      isLast || cursor.rows.count >= partRows || cursor.rows.byteCount >= Limits.readerBatchBytes
-    else { return self }
+    guard isLast || cursor.rows.count >= partRows || byteCount >= 2 * pacedBytes else {
+      return self
+    }
     let part = store.machine.responseEncoder.streamPart(cursor.result, isLast: isLast)
     _ = cursor.takeRows()
-    store.host.stream(id, part)
-    partRows = min(partRows * 2, Limits.streamPartRows)
-    isReady = false
-    guard isLast else { return self }
-    store.answer(id, pieces: [])
-    return nil
+    send([part], isLast: isLast, in: store)
+    (partRows, hasSent) = (min(partRows * 2, Limits.streamPartRows), true)
+    return isLast ? nil : self
   }
 }

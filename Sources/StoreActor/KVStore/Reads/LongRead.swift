@@ -14,26 +14,42 @@ class LongRead {
   var isReady = true
   /// Whether the read is in a scheduling queue. Maintained by ``LongReadTurns``.
   var isInLine = false
-  var isPostponed = false
   var isAtReader = false
   /// False after a restart, so that the wait for a reader cannot expose it to the next compaction.
   var usesReaders = true
-  /// The memory that is set aside for a response that is built as a whole.
-  var expectedBytes: Int { Limits.concurrentResponseBytes }
+  /// See ``StoreRead/account``.
+  var account: Budget?
   /// What the response may hold beyond the limit, because the client could not ask for it again.
   var exemptBytes: Int { 0 }
-  /// The rows that a reader fetches for it at once.
-  var sliceBytes: Int { Limits.sliceBytes }
-  /// The current size of a response that is built in memory.
+  /// The ``MemoryBudget/pacedSliceBytes`` at its current step, and the rows that it reads in that.
+  var pacedBytes = Limits.pacedSliceBytes
+  var sliceBytes: Int { min(pacedBytes, Limits.sliceBytes) }
+  /// The size of the rows that it holds.
   var byteCount: Int { 0 }
-  /// Whether the response is sent while it is read, instead of being built as a whole.
+  /// Whether it has its first slice, and reads further ones only to replace what its client took.
   var isPaced: Bool { false }
-  /// The memory that is set aside for it. Kept by ``LongReadTurns``.
+  /// What it holds, in its account and among all unfinished reads. Kept by ``LongReadTurns``.
   var memory = Permit()
+  var unfinished = Permit()
 
   init(id: UInt64) {
     self.id = id
     reader = .connection(id)
+  }
+
+  /// Sends a part of the response, and waits until the client has taken most of it.
+  func send(_ pieces: [Bytes], announcing: Int? = nil, isLast: Bool = false, in store: StoreState) {
+    let permit = SharedPermit(of: account, bytes: pieces.reduce(0) { $0 + $1.count })
+    store.host.send(
+      AnswerPieces(id: id, announces: announcing, pieces: pieces, isLast: isLast, permit: permit))
+    isReady = false
+  }
+
+  /// Sends a response that was built as a whole, which is the last step.
+  func finish(_ pieces: [Bytes], in store: StoreState) -> LongRead? {
+    store.replies.permits.append(SharedPermit(of: account, bytes: byteCount))
+    store.replies.append(StoreReply(id: id, pieces: pieces))
+    return nil
   }
 
   /// Calls `body` with the range whose records it needs next, if there is one.
@@ -75,10 +91,8 @@ final class LongTxn: LongRead {
   }
 
   override func step(in store: StoreState) throws -> LongRead? {
-    guard
-      try store.machine.kv.advance(&cursor, visits: Limits.sliceVisits, bytes: Limits.sliceBytes)
+    guard try store.machine.kv.advance(&cursor, visits: Limits.sliceVisits, bytes: sliceBytes)
     else { return self }
-    store.answer(id, pieces: store.machine.responseEncoder.pieces(cursor.result))
-    return nil
+    return finish(store.machine.responseEncoder.pieces(cursor.result), in: store)
   }
 }

@@ -3,27 +3,34 @@ import ApusScheduling
 /// Schedules long reads round-robin by client, and accounts for their memory. A client with many
 /// reads delays other clients no more than a client with one.
 struct LongReadTurns: ~Copyable {
-  private let responses: Budget
-  /// The part of `responses` that is held by responses that are built as a whole.
-  private let building: Budget
-  /// The one read that may grow beyond ``Limits/concurrentResponseBytes``.
+  private let memory: MemoryBudget
+  /// The part of the responses that only further steps can free.
+  private let unfinished = Budget()
+  /// The one read that runs to its next output whatever memory it needs.
   private var ahead: UInt64?
   private var byID: [UInt64: LongRead] = [:]
   // These hold ids, so that a cancelled read need not be searched for: it is skipped in its turn.
   private var ready = FairQueue<ClientIdentity, UInt64>()
-  private var outgrown = FairQueue<ClientIdentity, UInt64>()
-  private var postponed = FairQueue<ClientIdentity, UInt64>()
+  private var awaitingMemory = FairQueue<ObjectIdentifier?, UInt64>()
 
-  init(responses: Budget = Budget()) {
-    self.responses = responses
-    building = Budget(within: responses)
+  init(memory: MemoryBudget = MemoryBudget()) { self.memory = memory }
+
+  var hasReady: Bool { !ready.isEmpty || awaitingMemory.hasFirst(where: { mayRun($0) }) }
+
+  func mayRun(_ id: UInt64) -> Bool {
+    guard let read = byID[id], ahead != id, !fits(read) else { return true }
+    // Unfinished reads do not count here, or they would wait for each other's memory for ever.
+    let held = (read.account?.used ?? 0) - unfinished.used
+    return ahead == nil && memory.admitsResponse(.max / 2, held: held, ignoring: unfinished.used)
   }
 
-  var isEmpty: Bool { byID.isEmpty }
-  var hasReady: Bool { !ready.isEmpty || !outgrown.isEmpty && mayOutgrow }
-
-  /// Unfinished responses do not count here, or they would wait for each other's memory for ever.
-  private var mayOutgrow: Bool { ahead == nil && responses.used - building.used < responses.limit }
+  /// A step can meet a value of any size, so the smallest slice is not enough for it.
+  private func fits(_ read: LongRead) -> Bool {
+    guard read.memory.bytes <= Limits.concurrentResponseBytes else { return false }
+    guard let account = read.account else { return true }
+    return memory.admitsResponse(Limits.sliceBytes, held: 0)
+      && (read.isPaced || memory.admitsResponse(0, held: account.used))
+  }
 
   subscript(id: UInt64) -> LongRead? { byID[id] }
 
@@ -36,54 +43,45 @@ struct LongReadTurns: ~Copyable {
   /// Schedules a read. It may be new, need another slice, or replace the read with the same ID.
   mutating func add(_ read: LongRead) {
     byID[read.id] = read
-    read.memory = Permit(of: read.isPaced ? responses : building)
-    read.memory.resize(
-      to: read.isPaced
-        ? Limits.pacedResponseBytes : max(read.byteCount, read.expectedBytes))
+    var bytes = read.byteCount
+    read.withRange { bytes += $0.sorter?.byteCount ?? 0 }
+    read.memory = Permit(of: read.account ?? memory.responses, bytes: bytes)
+    read.unfinished = Permit(of: unfinished, bytes: bytes)
+    if ahead == read.id, !read.isReady { ahead = nil }
     guard read.isReady, !read.isInLine, !read.isAtReader else { return }
     read.isInLine = true
     ready.append(read.id, of: read.reader)
   }
 
-  /// Queues a read that gets no memory and does not run until ``beginPostponed()``.
-  mutating func postpone(_ read: LongRead) {
-    byID[read.id] = read
-    read.isPostponed = true
-    postponed.append(read.id, of: read.reader)
-  }
-
-  var hasPostponed: Bool { !postponed.isEmpty }
-
-  mutating func beginPostponed() {
-    guard let id = postponed.popFirst()?.element, let read = byID[id] else { return }
-    read.isPostponed = false
-    add(read)
+  /// Called when reads have changed their accounts.
+  mutating func requeue() {
+    while let id = awaitingMemory.popFirst()?.element {
+      if let read = byID[id] { ready.append(id, of: read.reader) }
+    }
   }
 
   /// Makes a waiting read runnable again.
   mutating func resume(_ read: LongRead) {
     read.isReady = true
-    if !read.isPostponed { add(read) }
+    add(read)
   }
 
   /// Returns the next read to run. After its slice, the caller must add it again or remove it.
   mutating func takeNext() -> LongRead? {
-    while mayOutgrow, let (id, reader) = outgrown.popFirst() {
-      guard byID[id] != nil else { continue }
-      ahead = id
-      ready.append(id, of: reader)
-    }
-    while let (id, reader) = ready.popFirst() {
+    // The queue is moved out, because its test reads the rest of this value.
+    var waiting = exchange(&awaitingMemory, with: FairQueue())
+    var admitted = waiting.popFirst(where: { mayRun($0) })?.element
+    awaitingMemory = waiting
+    while let id = admitted.take() ?? ready.popFirst()?.element {
       guard let read = byID[id] else { continue }
-      if read.byteCount > Limits.concurrentResponseBytes, ahead != id {
-        guard mayOutgrow else {
-          outgrown.append(id, of: reader)
-          continue
-        }
-        ahead = id
+      guard mayRun(id) else {
+        awaitingMemory.append(id, of: read.account.map(ObjectIdentifier.init))
+        continue
       }
       read.isInLine = false
-      if read.isReady { return read }
+      guard read.isReady else { continue }
+      if ahead == nil, !fits(read) { ahead = id }
+      return read
     }
     return nil
   }

@@ -15,7 +15,7 @@ final class LongReads: StoreJob {
     self.store = store
     self.readers = readers
     self.hashes = hashes
-    turns = LongReadTurns(responses: store.settings.memory.responses)
+    turns = LongReadTurns(memory: store.settings.memory)
   }
 
   func add(_ read: LongRead) { turns.add(read) }
@@ -48,6 +48,7 @@ final class LongReads: StoreJob {
         throw (read as? LongWrite)?.responseTooLarge ?? EtcdError.responseExceedsMemory
       }
       read.withRange { $0.inlineRowsMax = read.usesReaders ? readers.inlineRowsMax : .max }
+      read.pacedBytes = store.settings.memory.pacedSliceBytes
       guard let rest = try read.step(in: store) else { return end(read.id) }
       if rest.isReady, rest.usesReaders { fetchRows(for: rest) }
       turns.add(rest)
@@ -84,17 +85,18 @@ final class LongReads: StoreJob {
 
   // MARK: - Pinned reads
 
-  /// Schedules the deferred ranges of a transaction that has been applied.
+  /// Keeps the deferred ranges of an applied transaction until it is known whose memory they take.
   func answerLater(_ reply: DeferredReply) {
     let read = LongWrite(reply)
-    if store.isShortOfMemory || hasPostponed { turns.postpone(read) } else { turns.add(read) }
+    read.isReady = false
+    turns.add(read)
     store.host.deferred(reply.id)
   }
 
-  /// Whether such ranges wait for memory. ``ReadQueue`` shares it out between them and plain reads.
-  var hasPostponed: Bool { turns.hasPostponed }
-
-  func beginPostponed() { turns.beginPostponed() }
+  func claim(_ id: UInt64, for account: Budget?) {
+    if !overtaken.contains(id) { turns[id]?.account = account }
+    resume(id)
+  }
 
   /// Whether a read still needs records that the current compaction removes.
   var delayCompaction: Bool { !overtaken.isEmpty }
@@ -103,20 +105,21 @@ final class LongReads: StoreJob {
   /// compaction has to wait for them.
   func hurryPinnedReads(before revision: Int64) {
     for read in turns.reads(PinnedRead.self) where read.revision < revision {
-      read.isOvertaken = true
+      read.overtake(in: store)
       overtaken.insert(read.id)
       turns.resume(read)
     }
+    turns.requeue()
   }
 
   /// Called before the store is replaced.
   func completePinnedReads() {
     for read in turns.reads(PinnedRead.self) {
-      read.isOvertaken = true
+      read.overtake(in: store)
       read.withRange { $0.inlineRowsMax = .max }
       do {
         // The transaction is applied, so its client must get an error that leaves the outcome open.
-        if read.isPostponed, store.isShortOfMemory { throw EtcdError.timeout }
+        if !read.isPaced, !turns.mayRun(read.id), store.isShortOfMemory { throw EtcdError.timeout }
         while try read.step(in: store) != nil {}
       } catch {
         store.fail(read.id, EtcdError(catching: error))

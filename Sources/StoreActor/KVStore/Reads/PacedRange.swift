@@ -16,13 +16,14 @@ final class PacedRange: PinnedRead {
   /// The encoded fields that follow the last key-value pair.
   private let ending: Bytes
   override var isPaced: Bool { true }
-  override var sliceBytes: Int { Limits.pacedSliceBytes - Self.spareBytes }
+  override var byteCount: Int { cursor.rows.byteCount }
+  override var sliceBytes: Int { pacedBytes - Self.spareBytes }
 
-  init(id: UInt64, cursor: RangeCursor, ending: Bytes, reader: ClientIdentity) {
+  init(after first: LongRead, cursor: RangeCursor, ending: Bytes) {
     self.cursor = cursor
     self.ending = ending
-    super.init(id: id, revision: cursor.revision)
-    self.reader = reader
+    super.init(id: first.id, revision: cursor.revision)
+    (reader, account) = (first.reader, first.account)
   }
 
   override func withRange(_ body: (inout RangeCursor) -> Void) { body(&cursor) }
@@ -30,15 +31,14 @@ final class PacedRange: PinnedRead {
   override func step(in store: StoreState) throws -> LongRead? {
     // The records are about to be removed, and there is no memory to buffer them for the client.
     if isOvertaken, store.isShortOfMemory { throw EtcdError.rangeOvertaken }
-    try readIntactValues(in: store) {
+    try store.machine.kv.intact {
+      guard byteCount < sliceBytes else { return }
       store.machine.kv.run(&cursor, visits: Limits.pacedSliceVisits, bytes: sliceBytes)
     }
-    let isLast = cursor.isDone
-    let pieces = cursor.takeRows().pieces + (isLast ? [ending] : [])
-    guard !pieces.isEmpty else { return self }
-    store.host.send(AnswerPieces(id: id, pieces: pieces, isLast: isLast))
-    isReady = isOvertaken
-    return isLast ? nil : self
+    let pieces = cursor.takeRows().pieces + (cursor.isDone ? [ending] : [])
+    if !pieces.isEmpty { send(pieces, isLast: cursor.isDone, in: store) }
+    if isOvertaken { isReady = true }
+    return cursor.isDone ? nil : self
   }
 }
 

@@ -7,18 +7,16 @@ class PinnedRead: LongRead {
   /// The oldest revision that it reads.
   let revision: Int64
   /// Its records are about to be removed, so it must not wait for its client any more.
-  var isOvertaken = false
+  private(set) var isOvertaken = false
 
   init(id: UInt64, revision: Int64) {
     self.revision = revision
     super.init(id: id)
   }
 
-  /// Runs a slice, and throws if the slice has met a damaged value.
-  func readIntactValues(in store: StoreState, _ slice: () -> Void) throws(KVError) {
-    let before = store.machine.kv.store.damagedReads
-    slice()
-    guard store.machine.kv.store.damagedReads == before else { throw .damagedValue }
+  /// It gets an account of its own, because its connection may sit on a full share for ever.
+  func overtake(in store: StoreState) {
+    (isOvertaken, account) = (true, Budget(within: store.settings.memory.responses))
   }
 }
 
@@ -29,9 +27,6 @@ final class LongWrite: PinnedRead {
   override var byteCount: Int { reply.txn.reads.byteCount }
   /// Doubled to allow for the framing of the rows.
   override var exemptBytes: Int { 2 * reply.txn.previousBytes }
-  override var expectedBytes: Int {
-    min(reply.txn.readsOnlyPrevious ? reply.txn.previousBytes : .max, super.expectedBytes)
-  }
 
   /// Unlike a refusal, this error must tell the client what has happened.
   var responseTooLarge: EtcdError {
@@ -50,11 +45,9 @@ final class LongWrite: PinnedRead {
   override func withRange(_ body: (inout RangeCursor) -> Void) { reply.txn.reads.withRange(body) }
 
   override func step(in store: StoreState) throws -> LongRead? {
-    try readIntactValues(in: store) {
-      store.machine.kv.run(&reply.txn.reads, visits: Limits.sliceVisits, bytes: Limits.sliceBytes)
+    try store.machine.kv.intact {
+      store.machine.kv.run(&reply.txn.reads, visits: Limits.sliceVisits, bytes: sliceBytes)
     }
-    guard reply.txn.reads.isDone else { return self }
-    store.answer(id, pieces: reply.pieces)
-    return nil
+    return reply.txn.reads.isDone ? finish(reply.pieces, in: store) : self
   }
 }

@@ -38,13 +38,11 @@ final class ReadQueue: StoreJob {
   private var awaitingEntry: [(reads: [StoreRead], atLeast: LogIndex)] = []
   /// The per-client queues, which are served round-robin.
   private var lines = ReadLines()
-  /// Reads with large responses, which wait until clients have taken earlier ones.
-  private var awaitingMemory = ReadLines()
+  /// Reads with large responses, by connection.
+  private var awaitingMemory = FairQueue<ObjectIdentifier, (read: StoreRead, bytes: Int)>()
   private var awaitingReader = ReadLines()
   /// The reads whose rows a reader is fetching.
   private var atReader: Set<UInt64> = []
-  /// Alternates free memory between `awaitingMemory` and the deferred ranges of transactions.
-  private var isTurnOfWrites = false
   /// Cancelled reads. They are removed together at the end of the batch, because a disconnecting
   /// client may cancel thousands.
   private var cancelled: Set<UInt64> = []
@@ -72,7 +70,7 @@ final class ReadQueue: StoreJob {
     }
     awaitingEntry.removeAll { $0.reads.isEmpty }
     lines.remove(cancelled)
-    awaitingMemory.remove(cancelled)
+    awaitingMemory.update { cancelled.contains($0.read.id) ? nil : $0 }
     awaitingReader.remove(cancelled)
     atReader.subtract(cancelled)
     for id in cancelled.sorted() { longReads.end(id) }
@@ -83,11 +81,7 @@ final class ReadQueue: StoreJob {
   /// reads of a client that has a queue.
   private func serve(_ reads: [StoreRead]) {
     var slice = ReadSlice()
-    if lines.isEmpty {
-      line(up: serve(reads[...], in: &slice), in: &slice)
-    } else {
-      line(up: reads[...], in: &slice)
-    }
+    line(up: lines.isEmpty ? serve(reads[...], in: &slice) : reads[...], in: &slice)
   }
 
   /// Serves the reads that need not wait, and queues the others.
@@ -108,11 +102,14 @@ final class ReadQueue: StoreJob {
   }
 
   var hasWork: Bool {
-    !lines.isEmpty || hasMemoryForWaiting || !awaitingReader.isEmpty && !readers.areBusy
+    !lines.isEmpty || !awaitingReader.isEmpty && !readers.areBusy
+      || awaitingMemory.hasFirst(where: hasMemory)
   }
 
-  private var hasMemoryForWaiting: Bool {
-    (!awaitingMemory.isEmpty || longReads.hasPostponed) && !store.isShortOfMemory
+  private var sliceBytes: Int { min(store.settings.memory.pacedSliceBytes, Limits.sliceBytes) }
+
+  private func hasMemory(for next: (read: StoreRead, bytes: Int)) -> Bool {
+    store.settings.memory.admitsResponse(next.bytes, held: next.read.account?.used ?? 0)
   }
 
   /// Runs one time slice each for the reads that waited for a reader or for memory, and one for the
@@ -123,13 +120,8 @@ final class ReadQueue: StoreJob {
       _ = serve(read, in: &slice)
     }
     slice = ReadSlice()
-    while slice.visitsLeft > 0, hasMemoryForWaiting {
-      isTurnOfWrites.toggle()
-      if isTurnOfWrites {
-        longReads.beginPostponed()
-      } else if let (read, _) = awaitingMemory.popFirst() {
-        _ = serve(read, in: &slice)
-      }
+    while slice.visitsLeft > 0, let (next, _) = awaitingMemory.popFirst(where: hasMemory) {
+      _ = serve([next.read], in: &slice)
     }
     slice = ReadSlice()
     while slice.visitsLeft > 0, let (reads, reader) = lines.popFirst() {
@@ -171,7 +163,7 @@ final class ReadQueue: StoreJob {
     let (bytesBefore, countBefore) = (store.replies.byteCount, store.replies.count)
     do {
       if let message = try serve(read) {
-        if message.count <= Limits.smallResponseBytes || !postpone(read) {
+        if message.count <= Limits.smallResponseBytes || charge(read, bytes: message.count) {
           store.replies.append(message, to: read.id)
         }
         slice.visitsLeft -= message.count / ReadSlice.bytesPerVisit
@@ -202,10 +194,16 @@ final class ReadQueue: StoreJob {
 
   /// Has a client's read begin again later if memory is short. Only reading shows that a response
   /// is large, so that attempt is wasted, but it took at most one slice.
-  private func postpone(_ read: StoreRead) -> Bool {
-    guard store.isShortOfMemory, read.connection != 0, let reader = read.reader
-    else { return false }
-    awaitingMemory.append([read], of: reader)
+  private func postpone(_ read: StoreRead, bytes: Int) -> Bool {
+    guard let account = read.account, !hasMemory(for: (read, bytes)) else { return false }
+    awaitingMemory.append((read, bytes), of: ObjectIdentifier(account))
+    return true
+  }
+
+  /// Accounts for a large response, or postpones its read and returns false.
+  private func charge(_ read: StoreRead, bytes: Int) -> Bool {
+    guard !postpone(read, bytes: bytes) else { return false }
+    store.replies.permits.append(SharedPermit(of: read.account, bytes: bytes))
     return true
   }
 
@@ -234,8 +232,7 @@ final class ReadQueue: StoreJob {
       var cursor = try store.machine.kv.openReadOnlyTxn(request)
       // Only a long read uses a reader, and unlike a small response it would wait for memory.
       if readers.isCold, !store.isShortOfMemory { cursor.withRange { $0.inlineRowsMax = 0 } }
-      if try store.machine.kv.advance(&cursor, visits: Limits.sliceVisits, bytes: Limits.sliceBytes)
-      {
+      if try store.machine.kv.advance(&cursor, visits: Limits.sliceVisits, bytes: sliceBytes) {
         return store.machine.responseEncoder.encode(cursor.result)
       }
       begin(LongTxn(id: read.id, request: request, cursor: cursor), for: read)
@@ -259,7 +256,8 @@ final class ReadQueue: StoreJob {
   }
 
   private func begin(_ long: LongRead, for read: StoreRead, authorizedAt: UInt64? = nil) {
-    guard !postpone(read) else { return }
+    guard !postpone(read, bytes: long.byteCount) else { return }
+    long.account = read.account
     if store.machine.auth.isEnabled, let caller = read.caller {
       long.authorization = (read.kind, caller, authorizedAt ?? store.machine.auth.revision)
     }
@@ -273,10 +271,7 @@ final class ReadQueue: StoreJob {
     if request.rangeEnd.isEmpty, !readers.isCold { return try Self.read(request, &store.machine) }
     var cursor = try store.machine.kv.openRange(request)
     cursor.inlineRowsMax = readers.inlineRowsMax
-    if try store.machine.kv.advance(&cursor, visits: Limits.sliceVisits, bytes: Limits.sliceBytes) {
-      guard cursor.rowBytes > Limits.smallResponseBytes else {
-        return store.machine.responseEncoder.encode(cursor.result)
-      }
+    if try store.machine.kv.advance(&cursor, visits: Limits.sliceVisits, bytes: sliceBytes) {
       answer(read, cursor.result, takesPieces: takesPieces)
       return nil
     }
@@ -307,10 +302,12 @@ final class ReadQueue: StoreJob {
   private func answer(_ read: StoreRead, _ result: RangeResult, takesPieces: Bool) {
     let encoder = store.machine.responseEncoder
     let isLarge = result.rows.byteCount > Limits.smallResponseBytes
-    if isLarge, postpone(read) { return }
+    if isLarge, !charge(read, bytes: result.rows.byteCount) { return }
     guard isLarge, takesPieces else { return store.answer(read.id, encoder.encode(result)) }
     let (beginning, ending) = encoder.frame(of: result)
-    store.answer(read.id, pieces: [beginning] + result.rows.pieces + [ending])
+    var reply = StoreReply(id: read.id, outcome: .message(beginning))
+    reply.rest = (result.rows.closed + [result.rows.open, ending])[...]
+    store.replies.append(reply)
   }
 
   // These take the state machine as `inout`, because the compiler would otherwise copy it.

@@ -26,7 +26,6 @@ final class SimulatedStoreHost: StoreHost {
 
   func reply(_ replies: StoreReplies) { server.send(.replies(replies)) }
   func deliver(_ deliveries: [WatchDelivery]) { server.send(.watch(deliveries)) }
-  func stream(_ id: UInt64, _ message: Bytes) { server.send(.part(id: id, message: message)) }
   func send(_ answer: AnswerPieces) { server.send(.pieces(answer)) }
   func deferred(_ id: UInt64) { server.send(.deferred(id: id)) }
   func exported(_ id: UInt64, _ result: Result<SnapshotSource, BackendError>) {

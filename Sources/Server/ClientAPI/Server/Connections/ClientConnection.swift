@@ -108,10 +108,11 @@ final class ClientConnection: GRPCServerDelegate {
     guard let decision = sniffer?.receive(bytes), decision != .needMore else { return }
     let first = sniffer?.takeBytes() ?? []
     sniffer = nil
+    stream.limitUnsent(to: Limits.socketBytesMax)
     switch (decision, endpoint.protocols) {
     case (.http2, _):
       session = GRPCServerSession(endpoint.sessions(of: stream), delegate: self)
-      stream.limitUnsent(to: Limits.socketBytesMax)
+      (stream.lowWatermark, stream.highWatermark) = (0, 1)
     case (_, .grpc): return close()
     default: http1 = HTTP1Connection(connection: self, stream: stream)
     }
@@ -165,7 +166,8 @@ final class ClientConnection: GRPCServerDelegate {
   }
 
   func countUnread() {
-    account.setUnread(bytes: isClosed ? 0 : (session?.queuedBytes ?? 0) + stream.queuedBytes)
+    let unframed = session?.queuedBytes ?? http1?.output.count ?? 0
+    account.setUnread(bytes: isClosed ? 0 : unframed + stream.queuedBytes)
   }
 
   /// Admits queued reads, because finished streams may have freed part of the in-flight limit.
@@ -217,7 +219,8 @@ final class ClientConnection: GRPCServerDelegate {
     if idleSince == nil { lastUsedAt = now }
     hasNewRequest = false
     countUnread()
-    account.secondPassed(delivered: stream.deliveredBytes)
+    let isRefusing = stream.queuedBytes > 0 || session?.awaitsWindow == true
+    account.observe(delivered: stream.deliveredBytes, isRefusing: isRefusing, now: now)
     if let session {
       if isLingering || !session.tick(now: now) { close() }
       endpoint.services.pipeline.admission.pruneReads(of: self, now: now)

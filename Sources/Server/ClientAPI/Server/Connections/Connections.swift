@@ -29,9 +29,9 @@ final class Connections {
   private var early: [ClientConnection] = []
   private var isServing = false
   private var isShuttingDown = false
-  private var ticks = 0
-  /// The tick in which idle connections were last closed to admit new ones.
-  private var evictedAt = -1
+  private var inspectedAt = Instant.zero
+  /// Whether idle connections were closed to admit new ones since the last tick.
+  private var hasEvicted = false
   private var knownShortages = 0
   // The connections with output. Exclusivity checks are off, because every loop iteration accesses
   // this array. This is safe because each access is a single array operation.
@@ -92,22 +92,13 @@ final class Connections {
   }
 
   private func closeOwnIdlest() {
-    guard evictedAt != ticks else { return }
+    guard !exchange(&hasEvicted, with: true) else { return }
     let limit = pipeline.member.settings.connectionsMax
     pipeline.member.refreshTime()
-    evictedAt = ticks
-    let idle = open.values.compactMap { connection in
-      connection.idleSince.flatMap {
-        $0 + .seconds(Limits.slowClientPatienceSeconds) < pipeline.member.now
-          ? (since: $0, connection) : nil
-      }
-    }
+    let idle = open.values.compactMap { each in each.idleSince.map { (since: $0, id: each.id) } }
+      .filter { $0.since + Limits.slowClientPatience < pipeline.member.now }
     let surplus = max(1, limit / 32 / max(1, threads.extraCount))
-    for (_, connection) in idle.sorted(by: { ($0.since, $0.1.id) < ($1.since, $1.1.id) })
-      .prefix(surplus)
-    {
-      connection.close()
-    }
+    for (_, id) in idle.sorted(by: { $0 < $1 }).prefix(surplus) { open[id]?.close() }
     pipeline.member.log.warn(
       "too many client connections; closing idle ones", ("limit", limit),
       ("closed", min(surplus, idle.count)))
@@ -145,17 +136,16 @@ final class Connections {
   func serve() {
     guard !isServing else { return }
     isServing = true
-    let waiting = early
-    early = []
-    for connection in waiting { read(from: connection) }
+    for connection in exchange(&early, with: []) { read(from: connection) }
   }
 
   /// One heartbeat interval has passed.
   func tick() {
-    ticks += 1
+    hasEvicted = false
     let shortages = threads.shortages.load(ordering: .relaxed)
     if exchange(&knownShortages, with: shortages) != shortages, !open.isEmpty { closeOwnIdlest() }
-    guard ticks % 10 == 0 else { return }
+    guard pipeline.member.now >= inspectedAt + .seconds(1) else { return }
+    inspectedAt = pipeline.member.now
     for connection in open.values { connection.tick(now: pipeline.member.now) }
     closeStalled()
   }

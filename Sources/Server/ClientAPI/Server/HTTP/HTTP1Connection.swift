@@ -35,7 +35,7 @@ final class HTTP1Connection: HTTPResponder {
   /// The client sends no more.
   private var hasEnded = false
   private var unwantedBytes = 0
-  private var output = Bytes()
+  private(set) var output = Bytes()
   private var socket: WebSocketConnection?
   private var isOver = false
   /// When an incomplete request head began to arrive. Nil if there is none.
