@@ -7,7 +7,7 @@ import sys
 from contest import seeds, tally
 from harness import PROGRAMS
 
-from .comparison import PASSED, VERDICTS, compare
+from .comparison import NOT_JUDGED, PASSED, VERDICTS, compare
 from .place import draw
 
 
@@ -29,7 +29,7 @@ def main():
     counts = tally(lambda name: compare(name, places[name], arguments.etcd, arguments.rounds, arguments.verbose),
                    places, arguments.jobs)
     print(", ".join(f"{each}: {counts[each]}" for each in VERDICTS))
-    return 0 if counts[PASSED] == len(places) else 1
+    return 0 if counts[PASSED] and counts[PASSED] + counts[NOT_JUDGED] == len(places) else 1
 
 
 sys.exit(main())

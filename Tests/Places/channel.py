@@ -126,6 +126,8 @@ class Connection(asyncio.Protocol):
         stream = self.streams.get(number)
         if kind == DATA and stream:
             stream.receive(payload)
+            if flags & END_STREAM:
+                stream.end("a proxy has answered")
         elif kind == HEADERS:
             headers = self.decoder.decode(payload)
             if stream and flags & END_STREAM:

@@ -8,6 +8,7 @@ from time import monotonic
 import protos
 
 from .channel import CallError, Channel
+from .gateway import GatewayChannel
 from .link import open_link
 
 API = protos.load()
@@ -24,16 +25,16 @@ class Session:
     def __init__(self, site, client, port):
         self.site, self.client, self.deadline = site, client, site.place.deadline
         self.record = site.records[client.name]
-        self.channel = Channel(port, client.window)
+        self.channel = GatewayChannel(port) if client.is_json else Channel(port, client.window)
         self.kv = API.grpc.KVStub(self.channel)
         self.maintenance = API.grpc.MaintenanceStub(self.channel)
         self.is_watching = asyncio.Event()
 
     @classmethod
     async def open(cls, site, client):
-        port = site.cluster.members[client.member].client_port
+        port = site.port_for(client)
         if client.bandwidth:
-            port = await open_link(port, lambda _: client.round_trip, client.bandwidth)
+            port = await open_link(port, lambda *_: client.round_trip, client.bandwidth)
         return cls(site, client, port)
 
     def fail(self, kind, reason):
@@ -74,6 +75,20 @@ class Session:
     async def list(self):
         while await self.site.is_open_after(1 + self.site.place.list_size / 2e6):
             await self.call("list", self.kv.Range, RPC.RangeRequest(**prefix("list")), extra_time=30)
+
+    async def load(self):
+        """Lists once, as an agent does when it starts."""
+        await self.call("list", self.kv.Range, RPC.RangeRequest(**prefix("fleet")), extra_time=30)
+
+    async def pause(self):
+        """Asks for 40 large values, and is suspended for 4 s, which is less than a member's patience."""
+        request = RPC.RangeRequest(key=f"settings/{self.client.name}".encode())
+        transport = (await self.channel.connect()).transport
+        transport.pause_reading()
+        for _ in range(40):
+            self.site.spawn(self.call("get", self.kv.Range, request, extra_time=30))
+        await asyncio.sleep(4)
+        transport.resume_reading()
 
     async def retry(self):
         """Repeats each put until it succeeds. Where an election fails calls on etcd too, this client still counts."""

@@ -15,9 +15,9 @@ from contest import Contest
 from harness import Cluster, Crashed
 
 from .site import Site
-from .verdict import payers
+from .verdict import NOISE_MAX, noise, payers
 
-VERDICTS = PASSED, FAILED, NOT_RUN = "passed", "failed", "not run"
+VERDICTS = PASSED, FAILED, NOT_JUDGED, NOT_RUN = "passed", "failed", "not judged", "not run"
 # Each run has its own process, so that the clients of one do not wait for the interpreter lock of another.
 PROCESSES = multiprocessing.get_context("forkserver")
 PROCESSES.set_forkserver_preload([__name__])
@@ -66,8 +66,14 @@ def run(place, kind, barrier, logs):
 
 def judge(run, reference="etcd35", rounds=3):
     """A client must pay in most rounds. A round in which it pays for using etcd cancels one of them."""
-    return Contest(run, lambda etcd, apus: (payers(etcd, apus), payers(apus, etcd)),
+    return Contest(run, lambda etcd, apus: (payers(etcd, apus), payers(apus, etcd)) if noise(etcd, apus) <= NOISE_MAX else ((), ()),
                    lambda _, apus: [name for name, record in apus.items() if record.is_wronged], reference, rounds, rounds // 2 + 1)
+
+
+def verdict_of(contest):
+    if contest.lost:
+        return FAILED
+    return NOT_JUDGED if any(noise(*pair) > NOISE_MAX for pair in contest.outcomes) else PASSED
 
 
 def report(contest, is_verbose):
@@ -80,8 +86,8 @@ def report(contest, is_verbose):
                     text += f"    etcd: {etcd.get(name)}\n    Apus: {apus.get(name)}\n"
     if excused := [name for name in contest.outcomes[0][0] if all(etcd[name].failures for etcd, _ in contest.outcomes)]:
         text += f"  not judged, because etcd fails them: {', '.join(excused)}\n"
-    if noise := max(min(records.noise for records in pair) for pair in contest.outcomes):
-        text += f"  busy machine: a p90 was allowed up to {noise * 1000:.0f} ms more\n"
+    if most := max(noise(*pair) for pair in contest.outcomes):
+        text += f"  busy machine: it can add {most * 1000:.0f} ms to a p90, and up to {NOISE_MAX * 1000:.0f} ms are allowed for\n"
     return text
 
 
@@ -91,12 +97,12 @@ def compare(name, place, reference="etcd35", rounds=3, is_verbose=False):
     logs = Path(tempfile.mkdtemp(prefix="apus-place-"))
     try:
         contest = judge(lambda kind: run(place, kind, barrier, logs), reference, rounds)
-        verdict, text = FAILED if contest.lost else PASSED, report(contest, is_verbose)
+        verdict, text = verdict_of(contest), report(contest, is_verbose)
     except Crashed as error:
         verdict, text = FAILED, str(error)
     except NotRun as error:
         verdict, text = NOT_RUN, str(error)
-    if verdict != PASSED or os.environ.get("APUS_KEEP"):
+    if verdict in (FAILED, NOT_RUN) or os.environ.get("APUS_KEEP"):
         text += f"  logs: {logs}\n"
     else:
         shutil.rmtree(logs)

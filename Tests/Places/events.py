@@ -18,6 +18,14 @@ async def burst(site, strength):
     await asyncio.gather(*calls)
 
 
+async def bulk(site, strength):
+    """One client sends up to 48 puts of 1.4 MB at once, and keeps a lease alive on the same connection."""
+    session = await site.connect(Client("bulk", (), 0))
+    site.spawn(session.lease())
+    await asyncio.sleep(1)
+    await asyncio.gather(*(session.write(f"bulk/{number}", 1_400_000, extra_time=30) for number in range(int(48 * strength))))
+
+
 async def slow_spell(site, strength):
     """A job slows down the first member's disk, and then the second's."""
     for disk in site.disks[:2]:

@@ -1,7 +1,10 @@
 """A TCP relay with latency and limited bandwidth, which needs neither root nor netem."""
 
 import asyncio
+import contextlib
+import os
 import socket
+from pathlib import Path
 
 CHUNK = 1 << 16
 
@@ -53,7 +56,7 @@ class Entrance(End):
             super().buffer_updated(count)
         else:
             self.transport.pause_reading()
-            self.delay = self.round_trip(bytes(self.buffer[:count])) / 2
+            self.delay = self.round_trip(bytes(self.buffer[:count]), self.transport) / 2
             self.connecting = asyncio.create_task(self.connect(count))
 
     async def connect(self, count):
@@ -80,8 +83,21 @@ def new_socket(is_narrow):
 
 
 async def open_link(port, round_trip, bandwidth=None):
-    """Returns a new port that leads to `port`. `round_trip` maps the first bytes of a connection to seconds."""
+    """Returns a new port that leads to `port`. `round_trip` maps the first bytes and the transport of a connection to seconds."""
     listener = new_socket(bandwidth)
     listener.bind(("127.0.0.1", 0))
     await asyncio.get_running_loop().create_server(lambda: Entrance(port, round_trip, bandwidth), sock=listener)
     return listener.getsockname()[1]
+
+
+def caller(transport, pids):
+    """Returns which of the processes has the other end of a loopback connection, or None (proc_net(5))."""
+    ports = [f"{transport.get_extra_info(end)[1]:04X}" for end in ("peername", "sockname")]
+    rows = map(str.split, Path("/proc/net/tcp").read_text().splitlines())
+    sockets = {f"socket:[{row[9]}]" for row in rows if [row[1][-4:], row[2][-4:]] == ports}
+    for pid in pids:
+        for descriptor in Path(f"/proc/{pid}/fd").glob("*"):
+            with contextlib.suppress(OSError):
+                if os.readlink(descriptor) in sockets:
+                    return pid
+    return None

@@ -6,16 +6,19 @@ import random
 from collections import defaultdict
 from time import monotonic
 
+from haproxy import haproxy
 from slow_syncs import SlowSyncs
 
 from . import events
 from .channel import CallError
 from .clients import RPC, Session, insist
-from .link import open_link
+from .link import caller, open_link
 from .place import Client
 from .verdict import Record, Records, p90
 
-LISTED_VALUE = 10_000
+LISTED_VALUE, FLEET_VALUE = 10_000, 50_000
+# The habits that are watches, and their directories.
+WATCHED = {"watch": "live", "subscribe": "news"}
 
 
 class Disk:
@@ -49,6 +52,7 @@ class Site:
         self.closed = asyncio.Event()
         # How late the timers of this process fire, which shows how busy the machine is.
         self.lags = []
+        self.proxies, self.proxy_ports = contextlib.ExitStack(), {}
 
     async def run(self, rendezvous):
         """Returns the record of each client. `rendezvous` waits until the other server is set up too."""
@@ -69,6 +73,7 @@ class Site:
         finally:
             for member in self.cluster.members:
                 member.kill()
+            self.proxies.close()
             await asyncio.sleep(0.1)  # The links finish accepting, or else asyncio warns of them.
             for member in self.cluster.members:
                 member.check_for_crash()
@@ -102,12 +107,17 @@ class Site:
         place, members = self.place, self.cluster.members
         urls = [member.peer_url for member in members]
 
-        def distance_of_caller(head):
-            # A member names itself in the header X-PeerURLs.
-            return sum(host.distance for host, url in zip(place.hosts, urls, strict=True) if url.encode() in head)
+        def distance_of_caller(head, transport):
+            # Raft's requests name their sender in the header X-PeerURLs, which saves the search. Probes do not.
+            for host, url in zip(place.hosts, urls, strict=True):
+                if url.encode() in head:
+                    return host.distance
+            distant = {member.process.pid: host.distance for member, host in zip(members, place.hosts, strict=True)
+                       if host.distance and member.process}
+            return distant.get(caller(transport, distant), 0) if distant else 0
 
-        if any(host.distance for host in place.hosts):
-            ports = [await open_link(member.peer_port, lambda head, host=host: host.distance + distance_of_caller(head))
+        if place.peer_bandwidth or any(host.distance for host in place.hosts):
+            ports = [await open_link(member.peer_port, lambda *call, host=host: host.distance + distance_of_caller(*call), place.peer_bandwidth)
                      for member, host in zip(members, place.hosts, strict=True)]
             urls = [f"http://127.0.0.1:{port}" for port in ports]
         self.cluster.initial_cluster = ",".join(f"{member.name}={url}" for member, url in zip(members, urls, strict=True))
@@ -122,12 +132,16 @@ class Site:
         self.supervisors = [await self.connect(Client("supervisor", (), number)) for number in range(len(members))]
 
     async def fill(self):
-        sizes = {f"settings/{client.name}": client.size for client in self.place.clients}
-        if any("list" in client.habits for client in self.place.clients):
-            sizes |= {f"list/{number}": LISTED_VALUE for number in range(self.place.list_size // LISTED_VALUE)}
-        puts = [{"request_put": {"key": key.encode(), "value": b"v" * size}} for key, size in sizes.items()]
-        for first in range(0, len(puts), 100):
-            await insist(self.supervisors[0].kv.Txn, RPC.TxnRequest(success=puts[first:first + 100]))
+        clients = self.place.clients
+        batches = [{f"settings/{client.name}": client.size for client in clients if client.count == 1}]
+        if any("list" in client.habits for client in clients):
+            keys = [f"list/{number}" for number in range(self.place.list_size // LISTED_VALUE)]
+            batches += [dict.fromkeys(keys[first:first + 100], LISTED_VALUE) for first in range(0, len(keys), 100)]
+        batches += [{f"fleet/{number}": FLEET_VALUE for number in range(client.size // FLEET_VALUE)}
+                    for client in clients if "load" in client.habits]
+        for sizes in batches:
+            puts = [{"request_put": {"key": key.encode(), "value": b"v" * size}} for key, size in sizes.items()]
+            await insist(self.supervisors[0].kv.Txn, RPC.TxnRequest(success=puts))
         self.ids = [(await insist(each.kv.Range, RPC.RangeRequest(key=b"none"))).header.member_id for each in self.supervisors]
 
     # For clients and events
@@ -145,6 +159,14 @@ class Site:
                         await session.maintenance.MoveLeader(RPC.MoveLeaderRequest(targetID=self.ids[number]), timeout=5)
                 await asyncio.sleep(0.1)
 
+    def port_for(self, client):
+        port = self.cluster.members[client.member].client_port
+        if not self.place.has_proxy or client.name == "supervisor":
+            return port
+        if (port, client.is_json) not in self.proxy_ports:
+            self.proxy_ports[port, client.is_json] = self.proxies.enter_context(haproxy(port, is_http2=not client.is_json))
+        return self.proxy_ports[port, client.is_json]
+
     async def connect(self, client):
         return await Session.open(self, client)
 
@@ -156,13 +178,17 @@ class Site:
             session.fail("watch", "was not created")
 
     async def start_clients(self, clients):
-        sessions = [await self.connect(client) for client in clients]
+        sessions = [await self.connect(client) for client in clients for _ in range(client.count)]
         # The watches come first, so that they are owed every write.
-        await asyncio.gather(*(self.start_watch(each, "live") for each in sessions if "watch" in each.client.habits))
+        await asyncio.gather(*(self.start_watch(each, WATCHED[habit]) for each in sessions for habit in each.client.habits if habit in WATCHED))
         for session in sessions:
             for habit in session.client.habits:
-                if habit != "watch":
+                if habit not in WATCHED:
                     self.spawn(getattr(session, habit)())
+        for client in clients:
+            if "subscribe" in client.habits:
+                publisher = await self.connect(Client("publisher", (), client.member))
+                self.spawn(publisher.write("news/all", client.size, extra_time=10))
 
     def spawn(self, work):
         return self.tasks.create_task(work)

@@ -1,10 +1,14 @@
 """The suite's own checks can fail, and its places are as slow as they claim."""
 
+import os
+import socket
 from collections import Counter
+from types import SimpleNamespace
 
 import pytest
 
-from .comparison import PROCESSES, judge, report, run
+from .comparison import FAILED, NOT_JUDGED, PASSED, PROCESSES, judge, report, run, verdict_of
+from .link import caller
 from .place import EVENTS, Client, Host, Place, draw
 from .verdict import Record, Records, payers
 
@@ -67,8 +71,37 @@ def test_a_wrong_result_gets_no_second_round_even_if_etcd_fails_too():
     assert "m1 exited" in report(contest, is_verbose=False)
 
 
-def test_a_hundred_seeds_reach_every_event():
-    assert {draw(seed).event for seed in range(1, 101)} == EVENTS.keys()
+@pytest.mark.parametrize(("lag", "latency", "verdict"), [(0.02, 0.1, PASSED), (0.02, 5, FAILED), (0.76, 5, NOT_JUDGED), (0.76, 0.1, NOT_JUDGED)])
+def test_a_machine_that_is_too_busy_passes_no_place(lag, latency, verdict):
+    assert verdict_of(judge(lambda kind: Records({"a": record(latency if kind == "apus" else 0.1)}, lag))) == verdict
+
+
+def test_a_hundred_seeds_reach_everything():
+    places = [draw(seed) for seed in range(1, 101)]
+    clients = [client for place in places for client in place.clients]
+    assert {place.event for place in places} == {*EVENTS, "bulk"}
+    assert {place.peer_bandwidth for place in places} == {None, 1_000_000, 10_000_000}
+    assert {client.count for client in clients} == {1, 50, 100, 200}
+    assert {(client.habits[0], client.is_json) for client in clients} >= {
+        ("pause", False), *((habit, is_json) for habit in ("load", "subscribe", "lease") for is_json in (False, True))}
+
+
+def test_a_caller_is_found_without_a_header():
+    with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(listener.getsockname()) as client:
+        transport = SimpleNamespace(get_extra_info={"peername": client.getsockname(), "sockname": listener.getsockname()}.get)
+        assert caller(transport, [os.getppid(), os.getpid()]) == os.getpid()
+
+
+def test_all_kinds_of_client_work_behind_the_proxy(tmp_path):
+    """A client that the suite itself breaks would fail on etcd too, and so be excused."""
+    clients = (Client("json", ("put", "get", "watch", "lease"), 0, is_json=True), Client("sleeper", ("pause",), 0),
+               Client("fleet", ("load", "subscribe"), 0, size=100_000, count=3))
+    place = Place((Host(0, 0, 0),), clients, "bulk", strength=0.05, has_proxy=True)
+    records = run(place, "etcd35", PROCESSES.Barrier(1), tmp_path)
+    assert not {name: str(each) for name, each in records.items() if each.failures}
+    assert records["json"].latencies.keys() == {"put", "get", "event", "renewal"}
+    assert [len(times) for times in records["fleet"].latencies.values()] == [3, 3]
+    assert min(records["sleeper"].latencies["get"]) > 2
 
 
 def test_clients_notice_disks_distances_links_and_a_dead_member(tmp_path):

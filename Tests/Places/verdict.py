@@ -10,6 +10,8 @@ FACTOR, ALLOWANCE = 2, 0.02
 WAKEUPS = 10
 # Timers fire this late even on an idle machine, because epoll counts in milliseconds.
 IDLE_LAG = 0.002
+# With a larger allowance for a busy machine, a round would prove nothing.
+NOISE_MAX = 0.25
 
 
 @dataclass
@@ -52,8 +54,12 @@ def p90(times):
     return sorted(times)[math.ceil(len(times) * 0.9) - 1]
 
 
+def noise(records, reference):
+    """Only what both runs saw is due to the machine, and not to one server."""
+    return min(records.noise, reference.noise)
+
+
 def payers(records, reference):
     """Returns the names of the clients that fare worse than in the reference."""
-    # Only what both runs saw is due to the machine, and not to one server.
-    noise = min(records.noise, reference.noise)
-    return {name for name, record in reference.items() if records.get(name, Record()).is_worse_than(record, noise)}
+    allowed = min(noise(records, reference), NOISE_MAX)
+    return {name for name, record in reference.items() if records.get(name, Record()).is_worse_than(record, allowed)}
