@@ -4,9 +4,10 @@ import asyncio
 import contextlib
 import os
 import socket
-from pathlib import Path
+import struct
 
 CHUNK = 1 << 16
+NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST = 4, 20, 1
 
 
 class End(asyncio.BufferedProtocol):
@@ -90,14 +91,24 @@ async def open_link(port, round_trip, bandwidth=None):
     return listener.getsockname()[1]
 
 
+def inode_of(source, target):
+    """Asks the kernel for one TCP socket (sock_diag(7)). Reading all of /proc/net/tcp would delay the clients."""
+    addresses = struct.pack(">HH16s16s", source[1], target[1], socket.inet_aton(source[0]), socket.inet_aton(target[0]))
+    request = struct.pack("=BBxxi36sIq", socket.AF_INET, socket.IPPROTO_TCP, -1, addresses, 0, -1)
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_SOCK_DIAG) as kernel:
+        kernel.send(struct.pack("=IHH8x", 16 + len(request), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST) + request)
+        # The type in the nlmsghdr, and the last field of the inet_diag_msg.
+        kind, inode = struct.unpack_from("=4xH78xI", kernel.recv(4096))
+    return inode if kind == SOCK_DIAG_BY_FAMILY else None
+
+
 def caller(transport, pids):
-    """Returns which of the processes has the other end of a loopback connection, or None (proc_net(5))."""
-    ports = [f"{transport.get_extra_info(end)[1]:04X}" for end in ("peername", "sockname")]
-    rows = map(str.split, Path("/proc/net/tcp").read_text().splitlines())
-    sockets = {f"socket:[{row[9]}]" for row in rows if [row[1][-4:], row[2][-4:]] == ports}
+    """Returns which of the processes has the other end of a loopback connection, or None."""
+    name = f"socket:[{inode_of(transport.get_extra_info('peername'), transport.get_extra_info('sockname'))}]"
     for pid in pids:
-        for descriptor in Path(f"/proc/{pid}/fd").glob("*"):
-            with contextlib.suppress(OSError):
-                if os.readlink(descriptor) in sockets:
-                    return pid
+        with contextlib.suppress(OSError):  # Processes and descriptors come and go.
+            for descriptor in os.listdir(f"/proc/{pid}/fd"):
+                with contextlib.suppress(OSError):
+                    if os.readlink(f"/proc/{pid}/fd/{descriptor}") == name:
+                        return pid
     return None

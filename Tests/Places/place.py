@@ -122,7 +122,7 @@ def draw(seed, is_plain=False):
     # These share the memory of the reader's member.
     count, member = choose([50, 50, 100, 200]), clients[1].member
     fleet = Client("fleet", (choose(["load", "load", "subscribe", "subscribe", "lease"]),), member, size=FLEET_BYTES // count,
-                   window=64 * KIB, bandwidth=FLEET_BYTES // count // 5, is_json=choose([False, False, True]), count=count)
+                   window=64 * KIB, bandwidth=FLEET_BYTES // count // 10, is_json=choose([False, False, True]), count=count)
     sleeper = Client("sleeper", ("pause",), member, size=1_000_000)
     clients += choose([(), (), (), (fleet,), (fleet,), (sleeper,)]) if event != "publication" else ()
     has_proxy = choose([False, False, False, True])
