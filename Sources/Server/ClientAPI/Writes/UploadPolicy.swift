@@ -28,7 +28,7 @@ struct UploadPolicy: ~Copyable {
     let granted = Budget()
     /// The calls with a grant whose requests have not been proposed yet.
     var unproposed: [(call: Call, expiry: Instant)] = []
-    /// What has arrived of those, and for how long nothing has.
+    /// What has arrived of its uploads, and for how long nothing has although one may be sent.
     var progress = (bytes: 0, at: Instant.zero)
     var silence = Duration.zero
     var isBlocked: Bool { silence >= Limits.clientActivity }
@@ -95,27 +95,25 @@ struct UploadPolicy: ~Copyable {
 
   /// - Returns: the writes to refuse, because they may be what blocks their connection.
   mutating func tick(now: Instant) -> [Write] {
+    var (refused, waitingBytes) = ([Write](), [UInt64?: Int]())
+    queue.update { [room = settings.memory.overflow.available] in
+      guard $0.write.state == .arriving else { return nil }
+      waitingBytes[$0.write.call?.connectionID, default: 0] += $0.write.call?.rpc.partialBytes ?? 0
+      let isStuck = $0.sender.silence >= Limits.slowClientPatience && $0.bytes > room
+      if isStuck { refused.append($0.write) }
+      return $0
+    }
     for (id, sender) in senders {
       sender.unproposed.removeAll { $0.call.upload == nil || $0.call.write?.waiter != nil }
-      var bytes = 0
-      for (call, expiry) in sender.unproposed {
-        bytes += call.hasRequest ? 0 : 1 + call.rpc.partialBytes
-        // A grant that is not used soon counts only against its sender, so that it blocks no other.
-        if expiry <= now { call.upload?.ofMember.resize(to: 0) }
-      }
-      if bytes == 0 || bytes != sender.progress.bytes { sender.progress = (bytes, now) }
+      // A grant that is not used soon counts only against its sender, so that it blocks no other.
+      for (call, end) in sender.unproposed where end <= now { call.upload?.ofMember.resize(to: 0) }
+      let arriving = sender.unproposed.filter { !$0.call.hasRequest }
+      let bytes = arriving.reduce(waitingBytes[id] ?? 0) { $0 + 1 + $1.call.rpc.partialBytes }
+      if arriving.isEmpty || bytes != sender.progress.bytes { sender.progress = (bytes, now) }
       sender.silence = now - sender.progress.at
       if sender.granted.used == 0, !queue.contains(id) { senders[id] = nil }
     }
     fruitlessAt = nil
-    var refused: [Write] = []
-    queue.update { [room = settings.memory.overflow.available] in
-      guard $0.write.state == .arriving else { return nil }
-      if $0.sender.silence >= Limits.slowClientPatience, $0.bytes > room {
-        refused.append($0.write)
-      }
-      return $0
-    }
     return refused
   }
 }
