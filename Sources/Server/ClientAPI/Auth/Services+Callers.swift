@@ -75,9 +75,7 @@ extension Services {
 
   /// Serves what has arrived on a stream behind a parked request.
   func serveBehind(_ call: Call) {
-    let behind = call.behindParked
-    call.behindParked = []
-    for message in behind where !call.isOver {
+    for message in exchange(&call.behindParked, with: []) where !call.isOver {
       if call.isParked {
         call.behindParked.append(message)
       } else {

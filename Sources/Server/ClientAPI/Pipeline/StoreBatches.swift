@@ -22,8 +22,7 @@ final class StoreBatches {
   func flush() {
     sendReads()
     guard !watchCommands.isEmpty else { return }
-    member.host.store.send(.watch(watchCommands))
-    watchCommands = []
+    member.host.store.send(.watch(exchange(&watchCommands, with: [])))
   }
 
   func tick() {
@@ -40,8 +39,7 @@ final class StoreBatches {
 
   private func sendReads() {
     if !localReads.isEmpty {
-      member.host.store.send(.read(localReads, atLeast: 0))
-      localReads = []
+      member.host.store.send(.read(exchange(&localReads, with: []), atLeast: 0))
       hasReadLocally = true
     }
     if !leaseReads.isEmpty { sendReadsOfLeases() }

@@ -93,11 +93,15 @@ struct WindowPolicy: ~Copyable {
     return !hasQueued(account) && room.fits(write) || queue.isEmpty && takesBurst
   }
 
-  /// A burst goes to other members in portions, so that a slow link can stop it in time.
+  /// Beyond the window's fixed part, writes go out in portions, so that a slow link can stop them.
+  private var linksTakeMore: Bool {
+    !areLinksCongested && batchCost < WriteWindow.reserveBytes
+      || member.storeStatus.membership.members.count < 2
+  }
+
   private var takesBurst: Bool {
-    !areLinksCongested && inFlight.all < member.writableBytes
-      && size.keepsUp(oldestWait: member.now - max(busySince, lastApplied.admittedAt))
-      && (batchCost < Limits.writeQueueBytes / 4 || member.storeStatus.membership.members.count < 2)
+    guard linksTakeMore, inFlight.all < member.writableBytes else { return false }
+    return size.keepsUp(oldestWait: member.now - max(busySince, lastApplied.admittedAt))
   }
 
   mutating func append(_ write: Write) {
@@ -126,7 +130,9 @@ struct WindowPolicy: ~Copyable {
 
   /// The first write fits whatever it costs. One client may fill the window while no other is active.
   private var room: Room {
-    Room(
+    var size = size
+    if !linksTakeMore { size.timedOut() }
+    return Room(
       forAny: inFlight.all < min(size.bytes, member.writableBytes),
       forSmall: inFlight.small < size.smallBytes && member.writableBytes > 0,
       perClient: member.hasSeveralClients ? size.shareBytes : .max)
