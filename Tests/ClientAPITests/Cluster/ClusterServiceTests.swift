@@ -81,6 +81,22 @@ import Testing
     #expect(server.takeRaftRequests().count == (flaps ? 0 : 1))
   }
 
+  @Test func changesThatHaveWaitedAreCheckedOneAfterTheOther() throws {
+    server.join(2)
+    for isActive in [false, true] { server.receive(.linkChanged(2, isActive: isActive)) }
+    let clients = try ["http://a:1", "http://b:1"].map { url in
+      try server.call(.memberAdd, Etcdserverpb_MemberAddRequest.with { $0.peerUrls = [url] }).client
+    }
+    server.wait(.seconds(5))
+    let first = try #require(server.takeRaftRequests().first?.id)
+    let members = server.member.storeStatus.membership.members + [MemberRecord(id: 9, peerURLs: [])]
+    server.member.storeStatus.membership = Membership(
+      members: members, removed: [], clusterVersion: "3.7.0")
+    server.succeed(first)
+    server.receive(.tick)
+    #expect(clients[1].error == EtcdError.notEnoughStartedMembers.message)
+  }
+
   @Test func aSecondChangeWaitsForTheFirst() throws {
     server.join(2, 3)
     try server.call(.memberAdd, learner())

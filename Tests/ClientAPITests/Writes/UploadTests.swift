@@ -59,6 +59,15 @@ import Testing
     #expect(memory.overflow.used == 0)
   }
 
+  @Test func aSilentSenderKeepsTheOverflowOnlyUntilAnotherNeedsIt() throws {
+    let paused = try (0..<18).map { _ in try announce(4 << 20, on: 1) }
+    for _ in 0..<10 { server.wait(.seconds(1)) }
+    #expect(paused.allSatisfy { !$0.isOver })
+    let proxied = try (0..<10).map { _ in try announce(4 << 20, on: 2) }
+    for _ in 0..<4 { server.wait(.seconds(1)) }
+    #expect(proxied.allSatisfy { $0.upload != nil } && paused.count(where: \.isOver) == 15)
+  }
+
   @Test func aRequestThatWaitsForTheDiskKeepsItsGrant() throws {
     let call = try announce(1 << 20, on: 1)
     try server.send(Etcdserverpb_PutRequest.with { $0.key = Data([1]) }, to: call.rpc)

@@ -73,11 +73,11 @@ struct AdmissionController {
     }
   }
 
-  /// The clients to disconnect because their unread responses leave the others tiny shares:
-  /// those that hold the most, until half of the memory would be free.
+  /// The clients to disconnect because their unread responses leave the others tiny shares, or
+  /// stop their own other streams: those that hold the most, until half of the memory would be free.
   func stalledConnections(among open: some Collection<ClientConnection>) -> [ClientConnection] {
     let responses = settings.memory.responses
-    guard responses.available < responses.limit / 8 else { return [] }
+    let isShort = responses.available < responses.limit / 8
     var excess = responses.used - responses.limit / 2
     // Events are shared, so a connection frees only its part of them.
     let referred = open.reduce(1) { $0 + $1.account.unreadBytes - $1.account.responses.used }
@@ -87,6 +87,7 @@ struct AdmissionController {
       return own + Int(saturating: Double(connection.account.unreadBytes - own) * part)
     }
     return open.filter { $0.account.isStalled }
+      .filter { isShort || !settings.memory.admitsResponse(0, held: $0.account.responses.used) }
       .sorted { (held(by: $0), $0.id) > (held(by: $1), $1.id) }
       .filter { connection in
         defer { excess -= held(by: connection) }

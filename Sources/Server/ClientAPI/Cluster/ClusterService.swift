@@ -40,9 +40,16 @@ final class ClusterService {
     var later = rules
     later.now = min(
       call.startedAt + ReconfigurationRules.healthyAfter,
-      (call.deadline ?? .never) - pipeline.member.settings.tickInterval * 2)
+      (call.deadline ?? .never) - pipeline.member.settings.electionTimeout / 2)
     try rule(later)
-    retries.append((call, { try self.check(call, rule, then: step) }))
+    retry(call) { try self.check(call, rule, then: step) }
+  }
+
+  /// Changes that pass the rules one by one can cost the quorum together, so none is checked while
+  /// another one is undecided.
+  private func retry(_ call: Call, _ step: @escaping () throws -> Void) {
+    retries.append(
+      (call, { [self] in try changes.isEmpty && isLeaderReady ? step() : retry(call, step) }))
   }
 
   // MARK: - Methods

@@ -95,12 +95,13 @@ struct UploadPolicy: ~Copyable {
 
   /// - Returns: the writes to refuse, because they may be what blocks their connection.
   mutating func tick(now: Instant) -> [Write] {
-    var (refused, waitingBytes) = ([Write](), [UInt64?: Int]())
+    var (refused, waitingBytes, starved) = ([Write](), [UInt64?: Int](), Set<UInt64?>())
     queue.update { [room = settings.memory.overflow.available] in
       guard $0.write.state == .arriving else { return nil }
       waitingBytes[$0.write.call?.connectionID, default: 0] += $0.write.call?.rpc.partialBytes ?? 0
-      let isStuck = $0.sender.silence >= Limits.slowClientPatience && $0.bytes > room
-      if isStuck { refused.append($0.write) }
+      guard $0.sender.isBlocked, $0.bytes > room else { return $0 }
+      starved.insert($0.write.call?.connectionID)
+      if $0.sender.silence >= Limits.slowClientPatience { refused.append($0.write) }
       return $0
     }
     for (id, sender) in senders {
@@ -111,6 +112,10 @@ struct UploadPolicy: ~Copyable {
       let bytes = arriving.reduce(waitingBytes[id] ?? 0) { $0 + 1 + $1.call.rpc.partialBytes }
       if arriving.isEmpty || bytes != sender.progress.bytes { sender.progress = (bytes, now) }
       sender.silence = now - sender.progress.at
+      // A paused client looks like a blocked proxy, and must not keep the overflow from a real one.
+      if sender.silence >= Limits.slowClientPatience, starved.contains(where: { $0 != id }) {
+        refused += arriving.compactMap(\.call.write).filter(\.isOverflow)
+      }
       if sender.granted.used == 0, !queue.contains(id) { senders[id] = nil }
     }
     fruitlessAt = nil

@@ -28,7 +28,8 @@ public struct ClientMetrics: Sendable {
       labels: ["call"])
     memoryUsed = registry.gauges(
       "apus_memory_budget_used_bytes",
-      "Memory held for clients: incoming requests, queued requests, and responses.", labels: ["use"]
+      "Memory held for clients: incoming requests, queued requests, overflow and responses.",
+      labels: ["use"]
     )
     memoryLimit = registry.gauges(
       "apus_memory_budget_limit_bytes", "The part of --memory-budget that each use may hold.",
