@@ -215,7 +215,10 @@ final class PeerHub {
     let isNow =
       2 * appends.count(where: \.isCongested) > appends.count(where: \.isAttached)
       || peers.contains { $0.writer(.message).isCongested }
-    if exchange(&isCongested, with: isNow) != isNow { host.linksChanged(areCongested: isNow) }
+    // A large write that the links took at once calls for the next portion.
+    if exchange(&isCongested, with: isNow) != isNow || !isNow {
+      host.linksChanged(areCongested: isNow)
+    }
   }
 
   func deliverReceived() {

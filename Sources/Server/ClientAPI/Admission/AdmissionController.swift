@@ -87,6 +87,7 @@ struct AdmissionController {
       return own + Int(saturating: Double(connection.account.unreadBytes - own) * part)
     }
     return open.filter { $0.account.isStalled }
+      .filter { isShort || $0.account.bytesPerSecond < Double(Limits.socketBytesMax) }
       .filter { isShort || !settings.memory.admitsResponse(0, held: $0.account.responses.used) }
       .sorted { (held(by: $0), $0.id) > (held(by: $1), $1.id) }
       .filter { connection in

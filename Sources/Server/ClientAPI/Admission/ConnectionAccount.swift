@@ -16,6 +16,7 @@ struct ConnectionAccount: ~Copyable {
   private var readMemory: Permit
   private var unreadMemory: Permit
   private var sample = (at: Instant.zero, delivered: 0)
+  private(set) var bytesPerSecond = 0.0
   private var slowSince = Instant.never
 
   init(_ memory: MemoryBudget) {
@@ -54,9 +55,9 @@ struct ConnectionAccount: ~Copyable {
   ///
   /// - Parameter delivered: all bytes that the kernel has taken so far.
   mutating func observe(delivered: Int, isRefusing: Bool, now: Instant) {
-    let rate = Double(delivered - sample.delivered) / now.seconds(since: sample.at)
+    bytesPerSecond = Double(delivered - sample.delivered) / now.seconds(since: sample.at)
     let needed = Double(responses.used + sharedOutput.used) / Double(Limits.slowClientSeconds)
-    slowSince = isRefusing && rate < needed ? min(slowSince, now) : .never
+    slowSince = isRefusing && bytesPerSecond < needed ? min(slowSince, now) : .never
     sample = (now, delivered)
   }
 }

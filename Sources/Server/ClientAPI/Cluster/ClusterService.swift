@@ -32,24 +32,21 @@ final class ClusterService {
 
   /// Runs `step` if the rules allow it. If they will once the present links are old enough, and the
   /// call's deadline leaves time for that and a commit, the call waits instead of failing.
+  /// It then also waits for other changes, because two that pass together can cost the quorum.
   private func check(
-    _ call: Call, _ rule: @escaping (ReconfigurationRules) throws -> Void,
+    _ call: Call, _ rule: @escaping (ReconfigurationRules) throws -> Void, hasWaited: Bool = false,
     then step: @escaping () -> Void
   ) throws {
-    guard (try? rule(rules)) == nil else { return step() }
-    var later = rules
-    later.now = min(
-      call.startedAt + ReconfigurationRules.healthyAfter,
-      (call.deadline ?? .never) - pipeline.member.settings.electionTimeout / 2)
-    try rule(later)
-    retry(call) { try self.check(call, rule, then: step) }
-  }
-
-  /// Changes that pass the rules one by one can cost the quorum together, so none is checked while
-  /// another one is undecided.
-  private func retry(_ call: Call, _ step: @escaping () throws -> Void) {
-    retries.append(
-      (call, { [self] in try changes.isEmpty && isLeaderReady ? step() : retry(call, step) }))
+    if (try? rule(rules)) == nil {
+      var later = rules
+      later.now = min(
+        call.startedAt + ReconfigurationRules.healthyAfter,
+        (call.deadline ?? .never) - pipeline.member.settings.tickInterval * 5)
+      try rule(later)
+    } else if !hasWaited || changes.isEmpty && isLeaderReady {
+      return step()
+    }
+    retries.append((call, { try self.check(call, rule, hasWaited: true, then: step) }))
   }
 
   // MARK: - Methods
@@ -113,11 +110,8 @@ final class ClusterService {
 
   func promote(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let id = try Etcdserverpb_MemberPromoteRequest(copying: message).id
-    guard !pipeline.member.isLeader else { return submit(try promotion(of: id), for: call) }
-    askLeader(
-      PromotionRequest(
-        call: call, member: id,
-        giveUpAt: pipeline.member.now + pipeline.member.settings.requestTimeout))
+    let end = pipeline.member.now + pipeline.member.settings.requestTimeout
+    askLeader(PromotionRequest(call: call, member: id, giveUpAt: end))
   }
 
   /// The change that makes a voter of a learner, if that is ready: only a leader can know.
@@ -179,13 +173,9 @@ final class ClusterService {
   /// Whether the leader would take a change. At the beginning of its term it cannot tell whether another one is in
   /// its log.
   private var isLeaderReady: Bool {
-    guard pipeline.member.leader != 0,
-      pipeline.member.storeStatus.appliedTerm == pipeline.member.raftStatus.term
-    else {
-      return false
-    }
-    return !pipeline.member.isLeader
-      || pipeline.member.raftStatus.pendingConfIndex <= pipeline.member.raftStatus.applied
+    let (member, raft) = (pipeline.member, pipeline.member.raftStatus)
+    return member.leader != 0 && member.storeStatus.appliedTerm == raft.term
+      && (!member.isLeader || raft.pendingConfIndex <= raft.applied)
   }
 
   /// Raft has not taken a proposal. False if it is none of this service, or was refused for good.

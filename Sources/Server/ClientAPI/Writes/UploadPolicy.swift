@@ -113,7 +113,7 @@ struct UploadPolicy: ~Copyable {
       if arriving.isEmpty || bytes != sender.progress.bytes { sender.progress = (bytes, now) }
       sender.silence = now - sender.progress.at
       // A paused client looks like a blocked proxy, and must not keep the overflow from a real one.
-      if sender.silence >= Limits.slowClientPatience, starved.contains(where: { $0 != id }) {
+      if sender.silence >= Limits.slowClientPatience, !starved.isEmpty, !starved.contains(id) {
         refused += arriving.compactMap(\.call.write).filter(\.isOverflow)
       }
       if sender.granted.used == 0, !queue.contains(id) { senders[id] = nil }
