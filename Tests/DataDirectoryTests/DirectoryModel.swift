@@ -109,7 +109,7 @@ extension DirectoryModel {
     ]
     stores.append {
       $0.files.store = store(8)
-      $0.files.store?.lacksValues = true
+      $0.files.store?.hasLostRecords = true
     }
     var databases: [Change] = [
       { _ in }, { $0.files.database = .init(hasKeys: false) },

@@ -298,7 +298,7 @@ class Cluster:
         flags = ["--learner"] if learner else []
         # Members count as healthy once they have been connected for 5 s.
         done = self.ctl_despite(["unhealthy cluster", "not enough started", "too many learner"],
-                                "member", "add", name, f"--peer-urls={member.peer_url}", *flags,
+                                "--command-timeout=15s", "member", "add", name, f"--peer-urls={member.peer_url}", *flags,
                                 endpoints=endpoints, version=version, timeout=timeout)
         told = dict(line.split("=", 1) for line in done.stdout.splitlines() if line.startswith("ETCD_"))
         member.state = told["ETCD_INITIAL_CLUSTER_STATE"].strip('"')
@@ -315,7 +315,8 @@ class Cluster:
     def remove(self, name, *, endpoints=None, timeout=20):
         """Removes a member with `member remove`. Its process is not touched."""
         member_id = self.listed(endpoints)[name]["ID"]
-        self.ctl_despite(["unhealthy cluster"], "member", "remove", f"{member_id:x}", endpoints=endpoints, timeout=timeout)
+        self.ctl_despite(["unhealthy cluster"], "--command-timeout=15s", "member", "remove", f"{member_id:x}",
+                         endpoints=endpoints, timeout=timeout)
         gone = next((m for m in self.members if m.name == name), None)
         self.members = [m for m in self.members if m is not gone]
         if gone:

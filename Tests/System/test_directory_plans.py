@@ -44,7 +44,7 @@ EVENTS = {
     "bad-value": lambda member: flip(member.store_tree, b"balance=1000"),
     "no-store": lambda member: shutil.rmtree(member.store_tree.parent),
     "no-tree": lambda member: member.store_tree.unlink(),
-    "cut-values": lambda member: [os.truncate(file, 10) for file in member.data.glob("member/store/values-*")],
+    "no-values": lambda member: [file.unlink() for file in member.data.glob("member/store/values-*")],
     "no-wal": lambda member: shutil.rmtree(member.data / "member/wal"),
 }
 
@@ -95,7 +95,7 @@ def served(member):
     ("bad-store", True, "store/damaged"),
     ("no-store", True, None),
     ("no-tree", True, None),
-    ("cut-values", True, "store/damaged"),
+    ("no-values", True, "store/damaged"),
 ])
 def test_a_start_serves_every_write_and_leaves_the_way_back_open(member, events, imports, kept):
     assert ("builds the store" in run(APUSUTL, "check", member.data)[1]) == imports

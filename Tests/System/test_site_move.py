@@ -106,7 +106,8 @@ def watch(request, version):
 
 
 def replace(cluster, old, new):
-    cluster.ctl_despite(["unhealthy cluster"], "member", "add", new.name, "--learner", f"--peer-urls={new.peer_url}", timeout=60)
+    cluster.ctl_despite(["unhealthy cluster"], "--command-timeout=15s", "member", "add", new.name, "--learner",
+                        f"--peer-urls={new.peer_url}", timeout=60)
     cluster.members.append(new)
     new.state, new.initial_cluster = "existing", ",".join(f"{member.name}={member.peer_url}" for member in cluster.members)
     until(lambda: all(len(cluster.listed([member.endpoint])) == 4 for member in cluster.members[:3]), 60)

@@ -60,12 +60,14 @@ extension DataDirectory {
     }
     if let damage = survey.store?.damage?.description ?? survey.database?.damage {
       log.warn(
-        "one copy of the data is damaged, so the member uses the other", ("error", damage),
-        ("has-checksum", !isEtcds || survey.database?.isVerified == true))
+        "one copy of the data is damaged, so the member uses the other", ("error", damage))
     }
-    if survey.database?.origin == .continued, survey.database?.comparison == .contradicts {
+    if isEtcds, let file = survey.database,
+      file.isExport
+        ? !file.isVerified : file.origin == .continued && file.comparison == .contradicts
+    {
       log.warn(
-        "etcd's database has other values than the store from which it was written, and may be "
+        "etcd's database \(file.isExport ? "has no checksum" : "contradicts the store"), and may be "
           + "damaged. Compare the members with \"endpoint hashkv --cluster\"")
     }
     var executor = PlanExecutor(

@@ -15,7 +15,7 @@ extension Verdict {
       return isStoreAhead
         ? texts.ahead("the store", survey.store?.index)
         : survey.wal?.shortfall?.description
-          ?? texts.ahead(layout.etcdStore, survey.database?.index)
+          ?? texts.databaseAhead
     case .refused(let refusal): return texts.text(of: refusal)
     }
   }
@@ -38,6 +38,11 @@ private struct Texts {
     "\(file) holds entry \(index ?? 0), which the WAL lacks: entries that this member has "
       + "acknowledged are lost, so it must not vote. If this is a copy that was made while the member "
       + "ran, --force-new-cluster makes a new cluster from it. Otherwise \(replaceMember)"
+  }
+
+  var databaseAhead: String {
+    ahead(layout.etcdStore, survey.database?.index)
+      + ". Only \"apusutl snapshot restore --skip-hash-check\" of a copy of that file keeps the later entries"
   }
 
   func text(of refusal: Verdict.Refusal) -> String {

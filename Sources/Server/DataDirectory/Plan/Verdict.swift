@@ -144,12 +144,11 @@ extension Survey {
       return false
     }
     // A peer's store is better than an export without a checksum, but a sole member has no peer.
-    let isRebuilt =
-      store.isDamaged && mayRebuild && !hasDiverged
-      && (database.isVerified || wal.firstMembers.count == 1)
+    let isTrusted = !hasDiverged && (database.isVerified || wal.firstMembers.count == 1)
+    let isRebuilt = store.isDamaged && mayRebuild && isTrusted
     if canResumeStore {
       return database.origin == .continued && database.index > store.index
-        || store.isBlank || isRebuilt && database.isExport
+        || store.isBlank && (isTrusted || !database.isExport) || isRebuilt && database.isExport
     }
     // A WAL without runs is from before the takeover, and was copied back with its database.
     if database.isExport, !wal.runs.isEmpty {

@@ -33,6 +33,13 @@ extension Survey {
     } catch let error as BackendError where error.isLoss {
       (store, backend) = (Store(damage: error), nil)
     }
+    do throws(BackendError) {
+      if database != nil {
+        try backend?.makeReadView().scan(.key, reading: .length) { (_, _) throws(BackendError) in
+          true
+        }
+      }
+    } catch { store?.hasLostRecords = error.isLoss }
     // A first start makes this directory before the WAL, and the store's file after it.
     if store == nil, database?.isExport ?? true, Path.exists(layout.store) { store = Store() }
     var recovered: WALRecovered?
@@ -47,7 +54,7 @@ extension Survey {
         receivedDamage = "\(error)"
       }
     }
-    let isStoreSound = canResumeStore && store?.isBlank == false && store?.lacksValues == false
+    let isStoreSound = canResumeStore && store?.isBlank == false && store?.hasLostRecords == false
     guard let database, database.origin != .export || !isStoreSound else {
       return backend
     }
@@ -87,8 +94,7 @@ extension Survey.Store {
     self.init(
       index: index, term: term,
       tie: try view.get(.meta, BackendKey.walTie).flatMap { WALTie(decoding: Bytes($0)) },
-      members: Set(membership.members.map(\.id) + membership.removed),
-      lacksValues: (try? backend.requireValues()) == nil)
+      members: Set(membership.members.map(\.id) + membership.removed))
   }
 }
 

@@ -17,10 +17,10 @@ struct Survey: Sendable {
     /// Why it cannot be opened. Nothing else is known then.
     var damage: BackendError?
 
-    /// It opens, but files of its values are missing or too short.
-    var lacksValues = false
+    /// It opens, but records are damaged, or their value files are missing. Only examined beside a database.
+    var hasLostRecords = false
 
-    var isDamaged: Bool { damage != nil || lacksValues }
+    var isDamaged: Bool { damage != nil || hasLostRecords }
     var isBlank: Bool { index == 0 && damage == nil }
   }
 

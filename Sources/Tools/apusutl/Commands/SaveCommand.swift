@@ -2,6 +2,7 @@
 
 import ApusCommandKit
 import ApusConfiguration
+import ApusDataDirectory
 
 enum SaveCommand {
   static let spec = CommandSpec(
@@ -24,7 +25,8 @@ enum SaveCommand {
     let layout = MemberDirectory(
       call.flags.string("data-dir"), walDirectory: call.flags.string("wal-dir"))
     let member = try StoppedMember(layout, timeout: call.flags.duration("timeout"))
-    try member.withStore(scratch: path + ".store.part") { _, backend in
+    try member.withStore(scratch: path + ".store.part") { directory, backend in
+      if let problem = directory.problem { call.console.printError("Warning: \(problem)") }
       try OfflineSnapshot(backend: backend, walDirectory: layout.wal, console: call.console)
         .save(to: path)
     }
