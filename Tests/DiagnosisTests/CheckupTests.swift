@@ -62,12 +62,12 @@ private func edit(_ member: inout MemberFigures, _ change: (inout MemberFigures.
   member.status = .success(status)
 }
 
-@Test func aHealthyClusterHasEveryCheckSeen() {
+@Test func aHealthyClusterHasEveryCheckSeenThatItsMetricsAllow() {
   let checkup = Checkup(cluster { backUp(&$0, "apus_backup_restorable 1") })
   #expect(checkup.findings == [])
-  #expect(checkup.outcomes.filter { $0.state != .ok } == [])
+  #expect(checkup.outcomes.filter { $0.state != .ok }.map(\.check) == ["rollback", "copies"])
   #expect(checkup.json["healthy"]?.flag == true)
-  #expect(checkup.json["checks"]?.elements?.count == 21)
+  #expect(checkup.json["checks"]?.elements?.count == 22)
 }
 
 private struct Case: CustomTestStringConvertible, Sendable {

@@ -152,7 +152,7 @@ struct DirectoryPlan: Equatable, Sendable {
       // A file that is not kept current must lose its name, or backup jobs would copy old data.
       let stays =
         (keepsWayBack || survey.isMaintained) && survey.canResumeDatabase
-        && database.comparison >= .agrees
+        && (database.comparison >= .agrees || survey.store?.isBlank == true && database.isExport)
       let proof = Proof("the store and the WAL continue it")
       steps.append(stays ? .recordDatabase(proof) : .removeDatabase(nil))
     }

@@ -91,6 +91,8 @@ actor MemberController: InboxActor {
         log.info("enabled capabilities for version", ("cluster-version", release))
       }
       tellDowngrade(new.downgrade)
+      // A new member counts as started only once it has published, and the next add waits for that.
+      publish()
     case .version(let id, let body, let number):
       if number == round { answered(id, body) }
     case .published(let succeeded): published(succeeded)
