@@ -51,7 +51,9 @@ final class Committer {
     waitTicks = pending.isEmpty || hasFailed ? 0 : waitTicks + 1
     if let due = retryAtTick, store.ticks >= due { retryFailedCommits() }
     let isEarly = pending.isEmpty && store.buffers.pendingBytes > Limits.earlyCommitBytes
-    if isEarly || store.ticks >= sealedAtTick + store.settings.commitTicks { sealUnlessBehind() }
+    // Until its first commit, a store whose WAL is not mounted looks as if no member had run on it.
+    let interval = store.settings.commitTicks / (sealedIndex == 0 ? 4 : 1)
+    if isEarly || store.ticks >= sealedAtTick + interval { sealUnlessBehind() }
   }
 
   func sealIfChanged() {

@@ -137,7 +137,7 @@ struct PlanExecutor: Sendable {
   private mutating func report(_ path: String, keptAs target: String) {
     kept.append(target)
     log.warn(
-      "set aside a copy of the data that is no longer used. It may differ from the current data, and "
+      "set aside a copy of the data that is no longer used. It is not proved redundant, and "
         + "holds keys that are deleted later", ("path", path), ("moved-to", target))
   }
 
