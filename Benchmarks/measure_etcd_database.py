@@ -8,7 +8,7 @@ from harness import Cluster, Member, until
 from load import bench, fill
 
 STORE_BYTES = 2 << 30
-VALUE_BYTES = 20_000
+VALUE_BYTES = 10_000
 SECONDS = 125
 DAY = 86_400
 

@@ -11,7 +11,7 @@ import threading
 import urllib.error
 import urllib.request
 
-from harness import APUSUTL
+from harness import APUSUTL, until
 
 SHORT, LONG = "short-secret", "long-secret" + "x" * 2000
 
@@ -70,6 +70,10 @@ def stand_in(member, path, answer):
 
 def flip_in_wal(member, text):
     path = max((member.data / "member" / "wal").glob("*.wal"))
+    if member.process.poll() is None:
+        # A direct write repeats the WAL's last block from memory, which would undo the damage.
+        member.cluster.ctl("del", "p" * 8192, endpoints=[member.endpoint], check=True)
+        until(lambda: b"p" * 8192 in path.read_bytes(), 60)
     with open(path, "r+b") as file:
         at = file.read(1 << 20).index(text.encode())
         os.pwrite(file.fileno(), b"?", at)

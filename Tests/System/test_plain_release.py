@@ -16,7 +16,7 @@ import StoreActor
 // A key, then prev_kv, ignore_value and ignore_lease (fields 4, 5 and 6), each alone and all together.
 for flags: [UInt8] in [[4], [5], [6], [4, 5, 6]] {
   let request: [UInt8] = [0x0a, 1, 0x6b] + flags.flatMap { [$0 << 3, 1] }
-  let put = try PutOperation(decoding: request[...])
+  let put = try PutOperation(decoding: request)
   print(put.prevKv, put.ignoreValue, put.ignoreLease)
 }
 do { _ = try PutOperation(decoding: [0x0a, 9]) } catch { print(error) }
