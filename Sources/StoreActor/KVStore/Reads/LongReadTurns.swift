@@ -43,7 +43,8 @@ struct LongReadTurns: ~Copyable {
   /// Schedules a read. It may be new, need another slice, or replace the read with the same ID.
   mutating func add(_ read: LongRead) {
     byID[read.id] = read
-    var bytes = read.byteCount
+    // Even without rows it holds a request and a cursor.
+    var bytes = max(read.byteCount, Limits.callOverheadBytes)
     read.withRange { bytes += $0.sorter?.byteCount ?? 0 }
     read.memory = Permit(of: read.account ?? memory.responses, bytes: bytes)
     read.unfinished = Permit(of: unfinished, bytes: bytes)
