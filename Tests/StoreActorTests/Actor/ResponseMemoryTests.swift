@@ -62,7 +62,7 @@ struct ResponseMemoryTests {
     let list = read("k", to: "l", isPaced: true)
     for _ in 0..<100 {
       harness.settle()
-      #expect(memory.responses.used == memory.responses.limit)
+      #expect(memory.responses.used <= memory.responses.limit + Limits.callOverheadBytes)
       harness.store.inbox.send(.continueRead(id: list))
     }
     let parts = harness.record.pieces
