@@ -16,6 +16,7 @@ import pytest
 from certificates import Authority
 from harness import Cluster
 from mixed_clusters import expect_agreement, lead_by, until
+from swaps import wait_for_version
 from users import ROOT, check_rights, enable, login, put
 
 import protos
@@ -251,6 +252,8 @@ def test_a_downgrade_that_etcd_begins(leads):
     with cluster:
         lead_by(cluster, leads)
         ours, etcd, late = cluster.members
+        # The version rises to 3.5 only while all members run, and etcd refuses the downgrade before that.
+        wait_for_version(etcd, "3.5")
         assert {told(m) for m in cluster.members} == {"false"}
         assert downgrade(ours, ENABLE, "3.4.0") == "etcdserver: invalid downgrade target version"
         late.stop()
