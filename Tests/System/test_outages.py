@@ -33,8 +33,9 @@ def test_a_follower_gets_no_snapshot_while_the_wal_has_its_entries(api):
 
 
 def test_one_snapshot_is_enough_however_much_is_written_meanwhile(api):
-    # With a long election timeout, the leader stays in office while the test fills a busy disk.
-    flags = ["--snapshot-count=20", "--snapshot-catchup-entries=10", "--max-wals=1", "--election-timeout=3000"]
+    # With a long election timeout and no handover, the leader stays in office while the test fills a busy disk.
+    flags = ["--snapshot-count=20", "--snapshot-catchup-entries=10", "--max-wals=1", "--election-timeout=3000",
+             "--leader-handover=false"]
     with relayed(("apus",) * 3, flags) as cluster:
         leader, behind = cluster.leader(), cluster.followers()[0]
         behind.stop()
@@ -49,7 +50,8 @@ def test_one_snapshot_is_enough_however_much_is_written_meanwhile(api):
         behind.wait_ready(60)
         # The follower serves before it has applied the 300 MB, and a read waits for all of them.
         until(lambda: expect_equal_hashes(api, cluster) or True, timeout=90, what="equal hashes", despite=(grpc.RpcError,))
-        assert behind.log_text().count("applied snapshot") == 1
+        assert behind.log_text().count("applied snapshot") == 1, "\n".join(
+            line for line in leader.log_text().splitlines() if "database snapshot" in line or "raft state" in line)
         until(lambda: segments(leader) <= 2, what="removal of the retained segments")
 
 
