@@ -5,7 +5,7 @@
 // SETTINGS_NO_RFC7540_PRIORITIES (RFC 9218, 2.1), which nghttp2 names only from 1.48 on.
 static const nghttp2_settings_id apus_settings_no_priority_tree = (nghttp2_settings_id)9;
 
-// Makes a stream take turns with the others. It has an effect only after the setting above.
+// Schedules a stream round-robin with the others. It has an effect only after the setting above.
 //
 // nghttp2 1.65 dropped the priority tree, in which that was the default. Its other scheduler sends
 // all data of the oldest stream first, unless the stream is incremental

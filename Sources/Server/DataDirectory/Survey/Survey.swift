@@ -62,7 +62,7 @@ struct Survey: Sendable {
   /// etcd's database, `member/snap/db`. An export beside a usable store is not read beyond its index.
   struct Database: Sendable {
     enum Origin: CaseIterable, Sendable {
-      /// It has the entries of the export that the store has recorded, whoever has opened it since.
+      /// It has the entries of the export that the store has recorded, even if a tool opened it.
       case export
       /// An earlier or a later export, as in a copy of a running member.
       case unrecordedExport
