@@ -14,7 +14,9 @@ class Client:
 
     def __init__(self, api, endpoint):
         self.api = api
-        self.channel = grpc.insecure_channel(endpoint, options=[("grpc.initial_reconnect_backoff_ms", 50),
+        # By default, channels share connections, so a new one would inherit the failure of another that is backing off.
+        self.channel = grpc.insecure_channel(endpoint, options=[("grpc.use_local_subchannel_pool", 1),
+                                                                ("grpc.initial_reconnect_backoff_ms", 50),
                                                                 ("grpc.max_reconnect_backoff_ms", 200)])
         self.kv = api.grpc.KVStub(self.channel)
         self.maintenance = api.grpc.MaintenanceStub(self.channel)

@@ -392,8 +392,11 @@ def test_promotion_page():
         assert post(f"/members/promote/{own}") == (412, "membership: can only promote a learner member\n")
         learner = cluster.add("apus", "m2", learner=True)
         learner.wait_ready()
-        status, body = post(f"/members/promote/{next(m['id'] for m in members_page(member) if m['id'] != own)}")
-        assert status == 200
+        path = f"/members/promote/{next(m['id'] for m in members_page(member) if m['id'] != own)}"
+        # A learner may serve before its WAL has synced the last entry, and one entry is over a tenth of this log.
+        behind = (412, "etcdserver: can only promote a learner member which is in sync with leader\n")
+        status, body = until(lambda: (answer := post(path)) != behind and answer, what="learner in sync")
+        assert status == 200, body
         assert sorted(each["name"] for each in json.loads(body)) == ["m1", "m2"]
         assert not any(each.get("isLearner") for each in json.loads(body))
 
@@ -560,7 +563,7 @@ def test_learner_of_apus_under_etcd_is_promoted_both_ways(api):
             other = cluster.ctl("member", "promote", "7777", endpoints=[asked.endpoint])
             assert "member not found" in other.stderr
             promoted = id_of(cluster, learner.name, [asked.endpoint])
-            cluster.ctl("member", "promote", promoted, endpoints=[asked.endpoint], check=True)
+            cluster.ctl_despite(["in sync"], "member", "promote", promoted, endpoints=[asked.endpoint], timeout=20)
             again = cluster.ctl("member", "promote", promoted, endpoints=[asked.endpoint])
             assert "can only promote a learner member" in again.stderr
             if leads == "etcd35":
