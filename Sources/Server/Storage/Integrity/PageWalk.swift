@@ -128,17 +128,22 @@ final class PageWalk {
     _ file: borrowing OwnedFile, _ fileBytes: Int,
     _ report: (BackendError) throws(BackendError) -> Void
   ) throws(BackendError) -> Meta {
-    var pageBytes = Int(getpagesize())
+    func readMeta(at offset: Int) -> Meta? {
+      (try? read(file, metaBytes, at: offset))?.withUnsafeBytes { Meta($0) }
+    }
+    // The file may come from a kernel with another page size, so only its metas can tell the size.
+    let sizes = sequence(first: pageBytesRange.lowerBound) { 2 * $0 }
+      .prefix(while: pageBytesRange.contains)
+    let pageBytes =
+      readMeta(at: 0)?.pageBytes ?? sizes.first { readMeta(at: $0)?.pageBytes == $0 } ?? 4096
+    guard fileBytes >= 2 * pageBytes else {
+      throw .cutShort(file: file.path, byteCount: fileBytes, expected: 2 * pageBytes)
+    }
     var metas: [Meta] = []
     for id in 0..<2 {
-      guard fileBytes >= 2 * pageBytes else {
-        throw .cutShort(file: file.path, byteCount: fileBytes, expected: 2 * pageBytes)
-      }
-      let meta = (try? read(file, metaBytes, at: id * pageBytes))?.withUnsafeBytes { Meta($0) }
-      if let meta, id == 0 || meta.pageBytes == pageBytes,
+      if let meta = readMeta(at: id * pageBytes), meta.pageBytes == pageBytes,
         meta.transaction == 0 || meta.transaction % 2 == id
       {
-        pageBytes = meta.pageBytes
         metas.append(meta)
       } else {
         try report(damage(file.path, UInt64(id), pageBytes, "the meta page is invalid"))
