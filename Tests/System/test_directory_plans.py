@@ -25,6 +25,13 @@ def run_etcd(member):
     member.stop()
 
 
+def add_role(member):
+    swap(member, "apus")
+    member.cluster.ctl("role", "add", "reader", check=True)
+    member.cluster.ctl("role", "grant-permission", "reader", "read", "tenant-1", check=True)
+    member.stop()
+
+
 def defragment(member):
     assert run(ETCDUTL, "defrag", "--data-dir", member.data)[0] == 0
 
@@ -36,6 +43,8 @@ def lose_record(member):
 EVENTS = {
     "etcd": run_etcd,
     "defrag": defragment,
+    "role": add_role,
+    "bad-role": lambda member: flip(database(member), b"tenant-1"),
     "bad-record": lose_record,
     "bad-export": lambda member: flip(database(member), b"balance=1000"),
     "cut-export": lambda member: os.truncate(database(member), 8192),
@@ -116,6 +125,13 @@ def test_the_store_is_kept_if_etcd_has_continued_a_damaged_export(member):
     assert "may be damaged" in member.log_since_start()
     assert b"balance=1000" in (member.data / "member/store.obsolete/store.lmdb").read_bytes()
     assert "store.obsolete" in doctor(member.cluster)[1]["copies"]["seen"]
+
+
+@pytest.mark.parametrize("events", ["role etcd", "role bad-role etcd"])
+def test_the_store_is_kept_if_a_role_differs_that_etcd_has_not_changed(member, events):
+    swap(member, "apus")
+    assert (member.data / "member/store.obsolete").exists() == ("bad-role" in events)
+    assert ("may be damaged" in member.log_since_start()) == ("bad-role" in events)
 
 
 @pytest.mark.parametrize("events", ["bad-export"])

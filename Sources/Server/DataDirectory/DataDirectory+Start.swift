@@ -64,11 +64,12 @@ extension DataDirectory {
     }
     if isEtcds, let file = survey.database,
       file.isExport
-        ? !file.isVerified : file.origin == .continued && file.comparison == .contradicts
+        ? !file.isVerified : file.origin == .continued && file.comparison <= .lacks
     {
       log.warn(
         "etcd's database \(file.isExport ? "has no checksum" : "contradicts the store"), and may be "
-          + "damaged. Compare the members with \"endpoint hashkv --cluster\"")
+          + "damaged. Compare the members with \"endpoint hashkv --cluster\", and check the "
+          + "users and roles")
     }
     var executor = PlanExecutor(
       layout: layout, log: log, options: options, maxLearners: maxLearners,

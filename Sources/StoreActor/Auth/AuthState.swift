@@ -31,8 +31,8 @@ public struct AuthState: Sendable {
   /// Any password may have changed up to this revision, at which the users were read from the store.
   private var loadedRevision: UInt64 = 0
 
-  static let enabledKey = Bytes("authEnabled".utf8)
-  static let revisionKey = Bytes("authRevision".utf8)
+  package static let enabledKey = Bytes("authEnabled".utf8)
+  package static let revisionKey = Bytes("authRevision".utf8)
 
   public internal(set) var isEnabled = false
   /// Counts changes, as etcd counts them. The first revision is 1.

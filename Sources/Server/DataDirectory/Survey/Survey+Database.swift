@@ -2,6 +2,7 @@ import ApusBase
 import ApusConfiguration
 import ApusStorage
 import RaftActor
+import StoreActor
 
 extension Survey.Database {
   /// Reads the whole file, and finds out how it relates to the store.
@@ -57,9 +58,12 @@ extension Survey.Comparison {
       return main > compacted && main <= last
     }
     let buckets = try reader.buckets(in: reader.root)
-    var (unmatched, unmatchedShared, differs, isReadable) = (0, 0, false, true)
+    var (unmatchedShared, differs, isReadable) = (0, false, true)
+    var incomplete: Set<BackendBucket> = []
+    var auth: [Bytes: Bytes] = [:]
     // Users, roles and leases change without a revision.
     for table in [BackendBucket.key, .lease, .auth, .authUsers, .authRoles] {
+      var unmatched = 0
       try view.scan(table, reading: .length) { (key, _) throws(BackendError) in
         unmatched += 1
         if isShared(table, key) { unmatchedShared += 1 }
@@ -69,6 +73,7 @@ extension Survey.Comparison {
         try reader.scan(bucket) { key, value in
           let revision = table == .key ? RevisionKey.parse(key)?.revision : nil
           if isShared(table, key) { unmatchedShared -= 1 }
+          if table == .auth { auth[Bytes(key)] = Bytes(value) }
           do {
             guard let own = try revision.map(view.record) ?? view.get(table, key) else {
               return true
@@ -78,11 +83,31 @@ extension Survey.Comparison {
           return true
         }
       }
+      if unmatched > 0 { incomplete.insert(table) }
     }
+    let unchanged = isAhead ? try Self.unchangedTables(of: view, compacted, auth) : []
     self =
       if differs || unmatchedShared != 0 {
         .contradicts
-      } else if !isReadable { .unknown } else { unmatched == 0 ? .contains : .agrees }
+      } else if !isReadable {
+        .unknown
+      } else if !incomplete.isDisjoint(with: unchanged) {
+        .lacks
+      } else { incomplete.isEmpty ? .contains : .agrees }
+  }
+
+  /// The tables whose records etcd must still have, given its compaction and its table `auth`.
+  private static func unchangedTables(
+    of view: ReadView, _ compacted: Int64, _ auth: [Bytes: Bytes]
+  ) throws -> [BackendBucket] {
+    let finished = try view.get(.meta, BackendKey.finishedCompactRevision)
+    let keys: [BackendBucket] =
+      compacted == finished.flatMap(RevisionKey.parse)?.0.main ?? 0 ? [.key] : []
+    // Every change of access raises this big-endian revision, except for enabling authentication.
+    let revision = try view.get(.auth, AuthState.revisionKey).map { Bytes($0) } ?? []
+    if revision.lexicographicallyPrecedes(auth[AuthState.revisionKey] ?? []) { return keys }
+    let wasEnabled = try view.get(.auth, AuthState.enabledKey)?.first == 1
+    return keys + [.authUsers, .authRoles] + (wasEnabled ? [.auth] : [])
   }
 }
 

@@ -51,6 +51,8 @@ struct Survey: Sendable {
   /// How the records of etcd's database relate to those of the store.
   enum Comparison: Comparable, Sendable {
     case contradicts
+    /// The database is ahead, but lacks something that etcd cannot have removed.
+    case lacks
     /// There is no store, or it is damaged.
     case unknown
     /// They are equal as far as both have them.
