@@ -63,6 +63,8 @@ public final class ReadView {
       let before = mdb_txn_id(txn)
       mdb_txn_reset(txn)
       let code = mdb_txn_renew(txn)
+      // LMDB reads the transaction's ID with a plain load, which arm64 may order after the next one.
+      atomicMemoryFence(ordering: .acquiring)
       if code != 0 || current.lastRearrangement.load(ordering: .acquiring) > before {
         cache = RecordCache()
       }

@@ -77,6 +77,19 @@ private func isDamage(_ body: () throws -> Any?) -> Bool {
 }
 
 struct IntegrityTests {
+  @Test func theValuesAreInBothPlacesBeforeTheTreeIsSetAside() throws {
+    let store = try Fixture()
+    let target = store.scratch.file("aside")
+    // A directory of its name stops the move of the tree.
+    try FileSystem.makeDirectory(target)
+    try FileSystem.makeDirectory(target + "/store.lmdb")
+    #expect(throws: BackendError.self) {
+      try Backend.setAside(directory: store.directory, into: target)
+    }
+    #expect(try TestFile.read(target + "/values-00000001.packed") == TestFile.read(store.values))
+    #expect(try contents(store.open()) == store.written)
+  }
+
   @Test(arguments: BackendBucket.allCases) func everyTableHasChecksums(table: BackendBucket) throws
   {
     for text in table == .key

@@ -1,10 +1,12 @@
 import ApusBase
+import Glibc
 
 extension Backend {
   /// Moves the files of a store that is not open into `target`, and so leaves a blank store.
   ///
   /// The LMDB file goes first. After a crash, a blank store treats the remaining value files as
-  /// garbage, whereas the old one would lack its values.
+  /// garbage, whereas the old one would lack its values. So that the moved store keeps them too,
+  /// they are linked beforehand, where the file system can do that.
   public static func setAside(directory: String, into target: String) throws {
     let owner = try DirectoryLock(directory: directory)
     defer { withExtendedLifetime(owner) {} }
@@ -14,7 +16,11 @@ extension Backend {
       try FileSystem.syncDirectory(directory)
     }
     try FileSystem.makeDirectory(target)
+    let values = try FileSystem.names(in: directory).filter { ValueFile.Name.parse($0) != nil }
+    let linked = Set(values.filter { link("\(directory)/\($0)", "\(target)/\($0)") == 0 })
+    try FileSystem.syncDirectory(target)
     if exists(directory: directory) { try move([StoreFile.data]) }
-    try move(FileSystem.names(in: directory).filter { ValueFile.Name.parse($0) != nil })
+    for name in linked { try FileSystem.remove("\(directory)/\(name)") }
+    try move(values.filter { !linked.contains($0) })
   }
 }
