@@ -16,12 +16,12 @@ public struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
   ///
   /// - Parameter fallback: the text if the queue is empty.
   static func fromQueue(_ fallback: String) -> TLSError {
-    let code = ERR_peek_last_error()
-    ERR_clear_error()
-    guard code != 0 else { return TLSError(fallback) }
-    let reason = ERR_GET_REASON(code)
-    if ERR_GET_LIB(code) == ERR_LIB_SSL, let text = text(ofReason: reason) {
-      return TLSError(text)
+    var codes: [UInt] = []
+    while case let code = ERR_get_error(), code != 0 { codes.append(code) }
+    guard let code = codes.last else { return TLSError(fallback) }
+    // Newer releases of OpenSSL put a general "record layer failure" after the cause.
+    for cause in codes.reversed() where ERR_GET_LIB(cause) == ERR_LIB_SSL {
+      if let text = text(ofReason: ERR_GET_REASON(cause)) { return TLSError(text) }
     }
     guard let words = ERR_reason_error_string(code) else {
       return TLSError("\(fallback) (error \(code))")
