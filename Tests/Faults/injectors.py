@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 
 import grpc
-from harness import PROGRAMS, Cluster, Member, free_ports, poll, until
+from harness import PROGRAMS, Cluster, Member, folder_in_memory, free_ports, poll, until
 
 import protos
 
@@ -156,8 +156,8 @@ class FaultCluster(Cluster):
         self.proxy_ports = {}
         self.guard = None  # of a cluster that asks its clients who they are
         self.clocked, self.powered = clocked, powered
-        if powered and os.path.isdir("/dev/shm"):  # what counts as durable is in the journal
-            tempfile.tempdir = "/dev/shm"
+        if powered:  # what counts as durable is in the journal
+            tempfile.tempdir = folder_in_memory()
         if set(kinds) == {"apus"}:  # Runs are short, and their faults should still meet many commits of the store.
             flags = ["--backend-batch-interval=500ms", *flags]
         try:

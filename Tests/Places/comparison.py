@@ -12,7 +12,7 @@ import traceback
 from pathlib import Path
 
 from contest import Contest
-from harness import Cluster, Crashed
+from harness import Cluster, Crashed, folder_in_memory
 
 from .site import Site
 from .verdict import NOISE_MAX, noise, payers
@@ -43,11 +43,10 @@ def run(place, kind, barrier, logs):
     """Returns the records of the clients, and appends the members' logs to files in `logs`."""
     # The ports are chosen here, because only a few processes can own a block of them.
     cluster = Cluster([kind] * len(place.hosts))
-    # In memory, a sync takes the time that was drawn, whatever else the machine writes.
-    has_room = os.path.isdir("/dev/shm") and shutil.disk_usage("/dev/shm").free > 2 << 30
     with contextlib.ExitStack() as stack:
         stack.push(cluster)
-        data = stack.enter_context(tempfile.TemporaryDirectory(prefix="apus-test-", dir="/dev/shm" if has_room else None))
+        # In memory, a sync takes the time that was drawn, whatever else the machine writes.
+        data = stack.enter_context(tempfile.TemporaryDirectory(prefix="apus-test-", dir=folder_in_memory()))
         for member in cluster.members:
             member.data, member.log = Path(data, member.name), logs / f"{kind}-{member.name}.log"
         receiver, sender = map(stack.enter_context, PROCESSES.Pipe(duplex=False))

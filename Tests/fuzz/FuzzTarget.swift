@@ -1,4 +1,5 @@
 import ApusBase
+import ApusSimulation
 import Glibc
 
 /// Code that reads bytes it cannot trust.
@@ -40,7 +41,7 @@ extension FuzzTarget {
 }
 
 private let scratchFolder: String = {
-  let path = (access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp") + "/apus-fuzz-\(getpid())"
+  let path = ScratchPlace.path + "/apus-fuzz-\(getpid())"
   mkdir(path, 0o700)
   return path
 }()

@@ -93,8 +93,7 @@ public final class MemberWorld: SimulatedWorld {
     oracle = Oracle(
       keys: options.keys,
       ttlMin: Lessor.ttlMin(electionTimeout: .nanoseconds(options.electionTimeout)))
-    let base = access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp"
-    root = "\(base)/apus-simulation-\(getpid())-\(seed)"
+    root = "\(ScratchPlace.path)/apus-simulation-\(getpid())-\(seed)"
   }
 
   public func run() throws(Violation) {
