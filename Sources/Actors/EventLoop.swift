@@ -77,7 +77,7 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   private var readsSinceHooks = 0
   private var bytesSinceHooks = 0
   /// When a socket first filled the read buffer in this iteration.
-  @exclusivity(unchecked) private var floodedSince: Instant?
+  private var floodedSince: Instant?
   private var resources: [UInt64: any LoopResource] = [:]
   private var lastResource: UInt64 = 0
   private let thread = Mutex<pthread_t?>(nil)

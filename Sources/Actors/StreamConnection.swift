@@ -56,7 +56,7 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   @exclusivity(unchecked) private var isPaused = false
   private var readEnded = false
   private var readsInTurn = false
-  @exclusivity(unchecked) fileprivate var hasFilledBuffer = false
+  fileprivate var hasFilledBuffer = false
   private var closesWhenFlushed = false
   private var linger: LoopTimer?
   private var finSent = false

@@ -97,7 +97,7 @@ extension FlagTable {
     FlagSpec(
       "memory-budget", .size, default: "0",
       "Bytes of memory for clients' requests and responses. 0 means a quarter of the cgroup's "
-        + "memory limit, or of the machine's memory."
+        + "memory limit, or of the machine's memory. Uploads in progress may take as much again."
     ),
     FlagSpec(
       "read-window", .unsigned, default: "\(Limits.readWindow)",

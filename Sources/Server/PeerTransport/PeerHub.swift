@@ -48,7 +48,7 @@ final class PeerHub {
   private let clusterHeaders: [HTTPField]
   private var router: PeerRouter
   private let scratch = TLSScratch()
-  @exclusivity(unchecked) private var isCongested = false
+  private var isCongested = false
 
   private var listeners: [Listener] = []
   private var timer: LoopTimer?

@@ -79,6 +79,7 @@ struct AdmissionController {
     let responses = settings.memory.responses
     let isShort = responses.available < responses.limit / 8
     var excess = responses.used - responses.limit / 2
+    guard excess > 0 else { return [] }
     // Events are shared, so a connection frees only its part of them.
     let referred = open.reduce(1) { $0 + $1.account.unreadBytes - $1.account.responses.used }
     let part = min(1, Double(settings.memory.events.used) / Double(max(1, referred)))
