@@ -17,9 +17,14 @@ let inlining: [SwiftSetting] =
   Context.environment["APUS_INLINING"] == nil
   ? [] : [.unsafeFlags(["-cross-module-optimization"], .when(configuration: .release))]
 
-/// For modules that run once, or wait for people: optimising them would take longer than it ever saves.
-let unoptimised: [SwiftSetting] =
-  inlining.isEmpty ? [] : [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+#if compiler(>=6.3)
+  /// For modules that run once, or wait for people: optimising them would take longer than it ever saves.
+  let unoptimised: [SwiftSetting] =
+    inlining.isEmpty ? [] : [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+#else
+  // Debian's Swift 6.2 aborts in UsePrespecialized when an unoptimised module imports an inlined one.
+  let unoptimised: [SwiftSetting] = []
+#endif
 
 let protobuf = Target.Dependency.product(name: "SwiftProtobuf", package: "swift-protobuf")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")

@@ -49,7 +49,7 @@ private actor EchoServer {
 
   private func accept(_ connection: StreamConnection) {
     connections.append(connection)
-    connection.onClose = { [unowned self] in assumeIsolated { $0.connections = [] } }
+    connection.onClose = { [weak self] in self?.assumeIsolated { $0.connections = [] } }
     connection.startReading(
       onBytes: { bytes in self.echo(bytes, connection) },
       onEnd: { _ in connection.close() })

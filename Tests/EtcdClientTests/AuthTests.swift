@@ -70,7 +70,7 @@ private func failure(_ body: () async throws(EtcdClientError) -> Void) async -> 
   }
 }
 
-@Suite struct AuthTests {
+@Suite(AfterBusyTests()) struct AuthTests {
   @Test func aRefusedTokenIsReplacedAndTheCallRepeated() async throws {
     let server = try securedServer()
     defer { server.stop() }

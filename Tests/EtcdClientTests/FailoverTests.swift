@@ -76,7 +76,7 @@ private final class Pair: Sendable {
   }
 }
 
-@Suite(.timeLimit(.minutes(1))) struct FailoverTests {
+@Suite(AfterBusyTests(), .timeLimit(.minutes(1))) struct FailoverTests {
   @Test func readsLeaveASilentMember() async throws {
     let pair = try await Pair()
     defer { pair.stop() }

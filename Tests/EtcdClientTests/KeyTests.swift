@@ -23,7 +23,7 @@ private func asked<Request: Message & Sendable>(
   return try #require(request.withLock { $0 })
 }
 
-@Suite struct KeyTests {
+@Suite(AfterBusyTests()) struct KeyTests {
   @Test(arguments: [
     (EtcdClient.Keys.key("a"), "a", "", "a"),
     (.prefix("a/"), "a/", "a0", "a/*"),

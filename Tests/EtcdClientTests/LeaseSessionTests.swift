@@ -80,7 +80,7 @@ private final class Queue: Sendable {
   }
 }
 
-@Suite struct LeaseSessionTests {
+@Suite(AfterBusyTests()) struct LeaseSessionTests {
   @Test func withoutRivalsOneCallIsEnough() async throws {
     let queue = Queue(oldest: "L/10", ranges: [])
     let server = try queue.serve()

@@ -33,7 +33,7 @@ private func leaseServer(renewals: Int = .max, hangs: Bool = false) throws -> Fa
 
 private struct Failure: Error {}
 
-@Suite struct OwnershipTests {
+@Suite(AfterBusyTests()) struct OwnershipTests {
   private static let revocation = "/etcdserverpb.Lease/LeaseRevoke"
 
   @Test func aLeaseEndsWithItsClosure() async throws {

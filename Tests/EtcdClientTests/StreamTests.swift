@@ -30,7 +30,7 @@ private func startRevision(_ message: [UInt8]) -> Int64 {
   (try? Etcdserverpb_WatchRequest(serializedBytes: message))?.createRequest.startRevision ?? -1
 }
 
-@Suite struct StreamTests {
+@Suite(AfterBusyTests()) struct StreamTests {
   @Test func aWatchGoesOnAfterTheLastEventWhenItsConnectionBreaks() async throws {
     let starts = Mutex<[Int64]>([])
     let server = try FakeServer { server, call, message in

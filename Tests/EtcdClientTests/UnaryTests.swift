@@ -28,7 +28,7 @@ private func failure(_ body: () async throws(EtcdClientError) -> Void) async -> 
   }
 }
 
-@Suite struct UnaryTests {
+@Suite(AfterBusyTests()) struct UnaryTests {
   @Test func aCallReturnsTheAnswer() async throws {
     let server = try FakeServer { _, call, message in
       let request = try? Etcdserverpb_RangeRequest(serializedBytes: message)

@@ -55,7 +55,7 @@ private struct Notebook: LogHandler {
   }
 }
 
-@Suite struct WatchTests {
+@Suite(AfterBusyTests()) struct WatchTests {
   @Test func whatIsTriedAgainIsLogged() async throws {
     let server = try FakeServer { server, call, message in
       let start = create(message).startRevision

@@ -518,7 +518,7 @@ import Testing
       let answer = String(decoding: session.takeOutput(), as: UTF8.self)
       #expect(recorder.calls.count == 1 && session.openCallCount == 1)
       #expect(!answer.isEmpty)
-      #expect(session.take(longRequest(7, [0x80 | 62])))
+      #expect(session.take(longRequest(7, [UInt8(0x80) | 62])))
       #expect(recorder.calls.last?.metadata("last") == "v")
       session.close()
     }

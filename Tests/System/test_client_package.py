@@ -37,7 +37,8 @@ def plan(package, names):
         (package / "Sources" / name / "Code.swift").write_text("import EtcdClient\nimport Hummingbird\n" * (name == "server"))
     targets = ", ".join(f'.target(name: "{name}")' for name in names)
     (package / "Package.swift").write_text(MANIFEST.format(root=ROOT, targets=targets))
-    return subprocess.run(["swift", "build", "--print-manifest-job-graph"], cwd=package, capture_output=True, text=True,
+    return subprocess.run(["swift", "build", "--build-system=native", "--print-manifest-job-graph"], cwd=package,
+                          capture_output=True, text=True,
                           timeout=600, check=False)
 
 

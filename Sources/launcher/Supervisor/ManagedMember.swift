@@ -33,16 +33,25 @@ struct ManagedMember: ~Copyable {
   /// - Parameters:
   ///   - isNew: it may start without data.
   ///   - joining: the initial cluster of a member that joins a running one.
-  init(
+  static func openingLog(
     _ plan: MemberPlan, of cluster: ClusterFile, isNew: Bool, joining: String? = nil
-  ) throws(SystemCallError) {
+  ) throws(SystemCallError) -> Self {
+    let log = try MemberLog(path: cluster.logPath(of: plan))
+    return Self(plan, cluster, log, isNew: isNew, joining: joining)
+  }
+
+  /// It must not throw, because Swift 6.2 would then release the initialised fields twice.
+  private init(
+    _ plan: MemberPlan, _ cluster: ClusterFile, _ log: consuming MemberLog, isNew: Bool,
+    joining: String?
+  ) {
     self.plan = plan
     self.isNew = isNew
     joins = joining != nil
     arguments = cluster.arguments(for: plan, joining: joining)
     dataPath = cluster.dataPath(of: plan)
     probeTarget = ProbeTarget(plan, in: cluster)
-    log = try MemberLog(path: cluster.logPath(of: plan))
+    self.log = log
     planner = RestartPlanner(policy: cluster.restart)
   }
 

@@ -14,10 +14,12 @@ struct MemberLog: ~Copyable {
   private var bytes: Int
 
   init(path: String) throws(SystemCallError) {
+    let opened = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
+    // Swift 6.2 releases a field twice if it was set before a noncopyable type's initialiser throws.
+    guard opened >= 0 else { throw SystemCallError("open", path) }
     self.path = path
-    descriptor = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
-    if descriptor < 0 { throw SystemCallError("open", path) }
-    bytes = Int(lseek(descriptor, 0, SEEK_END))
+    descriptor = opened
+    bytes = Int(lseek(opened, 0, SEEK_END))
   }
 
   deinit { close(descriptor) }

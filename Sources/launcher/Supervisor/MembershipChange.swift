@@ -117,7 +117,8 @@ struct MembershipChange {
     _ plan: MemberPlan, in file: ClusterFile, joining: String, _ supervisor: isolated Supervisor
   ) throws(ControlError) -> Int {
     do throws(SystemCallError) {
-      supervisor.members.append(try ManagedMember(plan, of: file, isNew: true, joining: joining))
+      supervisor.members.append(
+        try ManagedMember.openingLog(plan, of: file, isNew: true, joining: joining))
     } catch {
       throw ControlError("\(error)")
     }

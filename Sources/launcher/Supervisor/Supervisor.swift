@@ -124,7 +124,7 @@ actor Supervisor {
     do throws(SystemCallError) {
       for plan in cluster.members {
         let isNew = known?.first { $0.name == plan.name }?.isNew ?? false
-        members.append(try ManagedMember(plan, of: cluster, isNew: isNew))
+        members.append(try ManagedMember.openingLog(plan, of: cluster, isNew: isNew))
       }
       // Nobody has any data: all are new.
       if !members.indices.contains(where: { hasData($0) }) {

@@ -7,12 +7,12 @@ import Testing
   private func extend(_ log: [Entry], term: Term, count: Int, _ random: inout SeededGenerator)
     -> [Entry]
   {
-    log
-      + (0...count).map {
-        Entry(
-          term: term, index: LogIndex(log.count + $0 + 1),
-          data: $0 == 0 ? [] : random.next().bigEndianBytes)
-      }
+    var log = log
+    for number in 0...count {
+      let data: Bytes = number == 0 ? [] : random.next().bigEndianBytes
+      log.append(Entry(term: term, index: LogIndex(log.count + 1), data: data))
+    }
+    return log
   }
 
   @Test func aPrefixIsTheLineageOfTheShorterLog() {

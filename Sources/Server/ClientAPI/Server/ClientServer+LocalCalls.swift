@@ -50,7 +50,7 @@ extension ClientServer {
   /// - Parameter isLast: whether the client sends no more.
   public func receive(_ message: [UInt8], on call: ServerCall, isLast: Bool) {
     pipeline.member.refreshTime()
-    message.withUnsafeBytes { services.received(call, $0) }
+    services.received(call, bytes: message)
     if isLast { services.clientFinished(call) }
   }
 
@@ -64,6 +64,13 @@ extension ClientServer {
   public func becameWritable(_ call: ServerCall) {
     pipeline.member.refreshTime()
     services.becameWritable(call)
+  }
+}
+
+extension Services {
+  /// Inside the actor, Swift 6.2 takes this closure for a data race.
+  fileprivate func received(_ call: ServerCall, bytes: Bytes) {
+    bytes.withUnsafeBytes { received(call, $0) }
   }
 }
 

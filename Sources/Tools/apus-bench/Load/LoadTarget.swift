@@ -57,7 +57,8 @@ struct LoadAccess {
     guard let user else { return nil }
     do {
       return try await client.authenticate(user: user.name, password: user.password).token
-    } catch let error where error.matches(.authNotEnabled) {
+    } catch {
+      guard error.matches(.authNotEnabled) else { throw error }
       return nil
     }
   }

@@ -158,7 +158,7 @@ final class MemberReplacement {
   /// Must run before the verification, whose reads it would count.
   private func warnOfClients(of old: Etcdserverpb_Member, _ roster: Roster) async {
     guard let endpoint = try? roster.contact(old).endpoint else { return }
-    func sample() async -> (streams: Int, requests: Int)? {
+    nonisolated(nonsending) func sample() async -> (streams: Int, requests: Int)? {
       guard let page = try? await session.client.metrics(endpoint: endpoint) else { return nil }
       let metrics = Metrics(text: page.text)
       func total(_ name: String, _ isCounted: (Metrics.Series) -> Bool) -> Int {

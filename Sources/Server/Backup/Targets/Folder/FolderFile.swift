@@ -22,9 +22,10 @@ final class FolderFile: Sendable {
 
   /// Empty at the end of the file.
   func read(atMost countMax: Int) throws(TargetError) -> Bytes {
-    try Bytes(unsafeUninitializedCapacity: countMax) { buffer, count throws(TargetError) in
-      count = try call("read") { Glibc.read($0, buffer.baseAddress, countMax) }
-    }
+    var bytes = Bytes(repeating: 0, count: countMax)
+    let count = try call("read") { Glibc.read($0, &bytes, countMax) }
+    bytes.removeLast(countMax - count)
+    return bytes
   }
 
   func write(_ bytes: Bytes) throws(TargetError) {
