@@ -1,5 +1,6 @@
 """One real directory for each plan that chooses between the store and etcd's database. etcd judges the result."""
 
+import json
 import os
 import shutil
 
@@ -32,6 +33,15 @@ def add_role(member):
     member.stop()
 
 
+def compact_at_a_tombstone(member):
+    with frozen_database(member):
+        swap(member, "apus")
+        put(member, "deleted")
+        deletion = json.loads(member.cluster.ctl("del", "deleted", "-w", "json", check=True).stdout)
+        member.cluster.ctl("compact", "--physical", str(deletion["header"]["revision"]), check=True)
+        member.stop()
+
+
 def defragment(member):
     assert run(ETCDUTL, "defrag", "--data-dir", member.data)[0] == 0
 
@@ -43,6 +53,7 @@ def lose_record(member):
 EVENTS = {
     "etcd": run_etcd,
     "defrag": defragment,
+    "compact": compact_at_a_tombstone,
     "role": add_role,
     "bad-role": lambda member: flip(database(member), b"tenant-1"),
     "bad-record": lose_record,
@@ -98,6 +109,7 @@ def served(member):
     ("cut-export", False, "snap/db.obsolete"),
     ("etcd cut-export", False, "snap/db.obsolete"),
     ("etcd", True, None),
+    ("compact etcd", True, None),
     ("etcd bad-snap", True, None),
     ("etcd bad-store", True, "store/damaged"),
     ("etcd bad-value", True, "store.obsolete"),

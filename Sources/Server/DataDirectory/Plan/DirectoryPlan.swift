@@ -112,7 +112,8 @@ struct DirectoryPlan: Equatable, Sendable {
       ExportSpace.bytes(forCopyOf: database.bytes), proof == nil ? 0 : survey.storeBytes
     )
     let needed = max(copy, ExportSpace.bytes(forTakeoverOf: database.bytes) - freed)
-    if !keepsWayBack, survey.freeBytes < copy, proof != nil, survey.store?.tie != nil {
+    let isContinued = proof != nil || Self.isStoreContinued(survey) && database.comparison == .lacks
+    if !keepsWayBack, survey.freeBytes < copy, isContinued, survey.store?.tie != nil {
       verdict = .own
       return resume(survey, keepsWayBack: false, isForced: false)
     }
@@ -134,13 +135,17 @@ struct DirectoryPlan: Equatable, Sendable {
     ]
   }
 
+  private static func isStoreContinued(_ survey: Survey) -> Bool {
+    survey.canResumeStore && !survey.hasDiverged && survey.database?.origin == .continued
+  }
+
   private static func redundancyOfStore(_ survey: Survey, _ database: Survey.Database) -> Proof? {
     guard let store = survey.store, !store.isBlank else { return Proof("it holds no data") }
     guard !survey.hasDiverged, database.index >= store.index else { return nil }
     if survey.hasInterruptedImport, database.comparison == .contains {
       return Proof("the database has all its records")
     }
-    return survey.canResumeStore && database.origin == .continued && database.comparison >= .agrees
+    return isStoreContinued(survey) && database.comparison >= .agrees
       ? Proof("the database continues it, and their records are equal") : nil
   }
 

@@ -57,15 +57,20 @@ extension Survey.Comparison {
       guard table == .key, let main = RevisionKey.parse(key)?.revision.main else { return false }
       return main > compacted && main <= last
     }
+    func isTombstone(_ table: BackendBucket, _ key: UnsafeRawBufferPointer) -> Bool {
+      table == .key && RevisionKey.parse(key)?.isTombstone == true
+    }
     let buckets = try reader.buckets(in: reader.root)
     var (unmatchedShared, differs, isReadable) = (0, false, true)
+    // They are counted apart, because etcd before 3.5.16 compacts one more revision of them.
+    var unmatchedTombstones = 0
     var incomplete: Set<BackendBucket> = []
     var auth: [Bytes: Bytes] = [:]
     // Users, roles and leases change without a revision.
     for table in [BackendBucket.key, .lease, .auth, .authUsers, .authRoles] {
       var unmatched = 0
       try view.scan(table, reading: .length) { (key, _) throws(BackendError) in
-        unmatched += 1
+        if isTombstone(table, key) { unmatchedTombstones += 1 } else { unmatched += 1 }
         if isShared(table, key) { unmatchedShared += 1 }
         return true
       }
@@ -78,7 +83,11 @@ extension Survey.Comparison {
             guard let own = try revision.map(view.record) ?? view.get(table, key) else {
               return true
             }
-            if own.compare(value) == 0 { unmatched -= 1 } else if table == .key { differs = true }
+            if own.compare(value) == 0 {
+              if isTombstone(table, key) { unmatchedTombstones -= 1 } else { unmatched -= 1 }
+            } else if table == .key {
+              differs = true
+            }
           } catch { isReadable = false }
           return true
         }
@@ -93,7 +102,7 @@ extension Survey.Comparison {
         .unknown
       } else if !incomplete.isDisjoint(with: unchanged) {
         .lacks
-      } else { incomplete.isEmpty ? .contains : .agrees }
+      } else { incomplete.isEmpty && unmatchedTombstones == 0 ? .contains : .agrees }
   }
 
   /// The tables whose records etcd must still have, given its compaction and its table `auth`.
