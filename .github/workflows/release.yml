@@ -41,14 +41,10 @@ jobs:
           scripts/test
           scripts/test conformance
           scripts/test extended -k 'test_tarball.py or test_etcd_shape.py'
-      - name: Write to the tarball's member
-        timeout-minutes: 2
-        run: |
-          mkdir unpacked && cd unpacked
-          tar -xf ../release/apus*.tar.gz --strip-components=1
-          bin/apus &
-          bin/apusctl --command-timeout=30s put key value
-          kill $!
+      - uses: ./.github/actions/try-tarball
+        timeout-minutes: 3
+        with:
+          folder: release
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.architecture }}
