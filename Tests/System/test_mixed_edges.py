@@ -432,3 +432,18 @@ def test_peers_by_another_name(tmp_path):
                            endpoints=[odd.endpoint]).stdout == ""
     finally:
         cluster.__exit__()
+
+
+def test_a_late_founder_does_not_crash_etcd_3_4():
+    """Founded without one member, the cluster has version 3.0, which does not say which entries the others can apply."""
+    cluster = Cluster(("apus", "etcd34", "etcd35"))
+    late, *founders = cluster.members
+    try:
+        for member in founders:
+            member.start()
+        founders[0].wait_log("set initial cluster version")
+        late.start().wait_ready(needs=founders)
+        for member in cluster.members:
+            cluster.ctl("put", "k", "v", endpoints=[member.endpoint], check=True)
+    finally:
+        cluster.__exit__()

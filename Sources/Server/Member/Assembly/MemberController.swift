@@ -84,7 +84,7 @@ actor MemberController: InboxActor {
       membership = new
       if hasOlderMembers, round == 0 || new.clusterVersion != loggedVersion { askVersions() }
       if let version = new.clusterVersion, version != loggedVersion {
-        loggedVersion = version
+        (loggedVersion, versionSeenAt) = (version, ticks)
         log.info("set cluster version", ("cluster-version", version))
         // Scripts and tests treat this etcd log line as the sign that a member is ready.
         let release = Release(version)?.minorText ?? version
@@ -104,6 +104,8 @@ actor MemberController: InboxActor {
   }
 
   private var loggedVersion = ""
+  /// The tick at which this member learned the cluster version.
+  private var versionSeenAt: Int?
   private var loggedDowngrade: DowngradeInfo?
 
   private func tellDowngrade(_ downgrade: DowngradeInfo?) {
@@ -187,7 +189,9 @@ actor MemberController: InboxActor {
     // Wait until the versions are known, because an etcd 3.4 member understands only the legacy
     // request.
     let others = membership.members.filter { $0.id != member }
-    guard others.isEmpty || isEveryoneAsked || membership.clusterVersion != nil else {
+    // Cluster version 3.0 says nothing about the members, but one that hangs must not stop a start.
+    let hasWaited = versionSeenAt.map { ticks - $0 > Self.versionTicks } ?? false
+    guard others.isEmpty || isEveryoneAsked || membership.decidedVersion != nil || hasWaited else {
       if round == 0 { askVersions() }
       return
     }
@@ -225,7 +229,12 @@ actor MemberController: InboxActor {
 
   private var needsLegacyForm: Bool {
     let cluster = membership.clusterVersion.flatMap(Release.init)
-    let known = versions.values.filter { !$0.isImitated } + (cluster.map { [$0] } ?? [])
+    // Each round of questions begins without versions, so earlier answers count as well.
+    let earlier =
+      membership.decidedVersion == nil
+      ? membership.members.compactMap { lastAnswers[$0.id]?.version } : []
+    let reported: [Release] = earlier + versions.values
+    let known = reported.filter { !$0.isImitated } + (cluster.map { [$0] } ?? [])
     // Cluster version 3.0 only means that some member's version could not be queried.
     return known.contains { $0 < Release(3, 5) && $0 > Release(3, 0) }
   }
