@@ -6,6 +6,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import socket
 import subprocess
 import time
@@ -441,9 +442,18 @@ def test_a_late_founder_does_not_crash_etcd_3_4():
     try:
         for member in founders:
             member.start()
-        founders[0].wait_log("set initial cluster version")
-        late.start().wait_ready(needs=founders)
-        for member in cluster.members:
-            cluster.ctl("put", "k", "v", endpoints=[member.endpoint], check=True)
+        for member in founders:
+            member.wait_ready()
+            member.wait_log("set initial cluster version")
+        # The member of 3.4 tells its version only after Apus has seen that of the cluster.
+        founders[0].process.send_signal(signal.SIGSTOP)
+        try:
+            late.start().wait_log("set cluster version", 40)
+            time.sleep(0.3)
+        finally:
+            founders[0].process.send_signal(signal.SIGCONT)
+        late.wait_ready(needs=founders)
+        # The pause may have caused an election.
+        until(lambda: cluster.ctl("put", "k", "v", endpoints=[founders[0].endpoint]).returncode == 0, 20, "write at etcd 3.4")
     finally:
         cluster.__exit__()
