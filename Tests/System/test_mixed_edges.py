@@ -454,6 +454,6 @@ def test_a_late_founder_does_not_crash_etcd_3_4():
             founders[0].process.send_signal(signal.SIGCONT)
         late.wait_ready(needs=founders)
         # The pause may have caused an election.
-        until(lambda: cluster.ctl("put", "k", "v", endpoints=[founders[0].endpoint]).returncode == 0, 20, "write at etcd 3.4")
+        until(lambda: cluster.ctl("put", "k", "v", endpoints=[founders[0].endpoint]).returncode == 0, 20)
     finally:
         cluster.__exit__()
