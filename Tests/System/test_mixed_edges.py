@@ -457,3 +457,20 @@ def test_a_late_founder_does_not_crash_etcd_3_4():
         until(lambda: cluster.ctl("put", "k", "v", endpoints=[founders[0].endpoint]).returncode == 0, 20)
     finally:
         cluster.__exit__()
+
+
+def test_a_member_restarts_at_version_3_0_while_a_founder_hangs():
+    cluster = Cluster()
+    absent, *founders = cluster.members
+    try:
+        for member in founders:
+            member.start()
+        for member in founders:
+            member.wait_ready()
+            member.wait_log("set cluster version")
+        founders[0].stop()
+        with socket.create_server(("127.0.0.1", absent.peer_port)):
+            founders[0].start().wait_ready()
+            cluster.ctl("put", "k", "v", endpoints=[founders[0].endpoint], check=True)
+    finally:
+        cluster.__exit__()

@@ -57,8 +57,9 @@ extension Survey.Comparison {
       guard table == .key, let main = RevisionKey.parse(key)?.revision.main else { return false }
       return main > compacted && main <= last
     }
-    func isTombstone(_ table: BackendBucket, _ key: UnsafeRawBufferPointer) -> Bool {
-      table == .key && RevisionKey.parse(key)?.isTombstone == true
+    func isOldTombstone(_ table: BackendBucket, _ key: UnsafeRawBufferPointer) -> Bool {
+      guard table == .key, let parsed = RevisionKey.parse(key) else { return false }
+      return parsed.isTombstone && parsed.revision.main <= compacted
     }
     let buckets = try reader.buckets(in: reader.root)
     var (unmatchedShared, differs, isReadable) = (0, false, true)
@@ -70,7 +71,7 @@ extension Survey.Comparison {
     for table in [BackendBucket.key, .lease, .auth, .authUsers, .authRoles] {
       var unmatched = 0
       try view.scan(table, reading: .length) { (key, _) throws(BackendError) in
-        if isTombstone(table, key) { unmatchedTombstones += 1 } else { unmatched += 1 }
+        if isOldTombstone(table, key) { unmatchedTombstones += 1 } else { unmatched += 1 }
         if isShared(table, key) { unmatchedShared += 1 }
         return true
       }
@@ -84,7 +85,7 @@ extension Survey.Comparison {
               return true
             }
             if own.compare(value) == 0 {
-              if isTombstone(table, key) { unmatchedTombstones -= 1 } else { unmatched -= 1 }
+              if isOldTombstone(table, key) { unmatchedTombstones -= 1 } else { unmatched -= 1 }
             } else if table == .key {
               differs = true
             }

@@ -104,8 +104,8 @@ actor MemberController: InboxActor {
   }
 
   private var loggedVersion = ""
-  /// The tick at which this member learned the cluster version.
-  private var versionSeenAt: Int?
+  /// The tick at which this member learned the cluster version. Zero if it was in the store.
+  private var versionSeenAt = 0
   private var loggedDowngrade: DowngradeInfo?
 
   private func tellDowngrade(_ downgrade: DowngradeInfo?) {
@@ -190,7 +190,7 @@ actor MemberController: InboxActor {
     // request.
     let others = membership.members.filter { $0.id != member }
     // Cluster version 3.0 says nothing about the members, but one that hangs must not stop a start.
-    let hasWaited = versionSeenAt.map { ticks - $0 > Self.versionTicks } ?? false
+    let hasWaited = membership.clusterVersion != nil && ticks - versionSeenAt > Self.versionTicks
     guard others.isEmpty || isEveryoneAsked || membership.decidedVersion != nil || hasWaited else {
       if round == 0 { askVersions() }
       return
