@@ -339,7 +339,7 @@ let package = Package(
       ],
       path: "Tests/Budget/HotPaths", swiftSettings: settings),
 
-    // What the client's pages show, run by Tests/System/test_client.py.
+    // What the client's pages show, run by Tests/System/API/test_client.py.
     .executableTarget(
       name: "client-examples", dependencies: ["EtcdClient", logging], path: "Tests/ClientExamples",
       swiftSettings: settings),

@@ -18,15 +18,14 @@ from typing import Any
 
 import benchmark_page
 import floor
-import grpc
 import h2load
 import measure_beside
 import measure_failover
 import measure_outages
 import measure_slow
 from figures import Figures
-from harness import PROGRAMS, ROOT, Cluster
-from load import (
+from kit import PROGRAMS, ROOT, Cluster, open_channel
+from kit.load import (
     LARGE_QUOTA,
     NothingAnswered,
     age,
@@ -172,8 +171,8 @@ def million(kind: str, keys: int = 1_000_000) -> Figures:
         member.stop(60)
         started = time.monotonic()
         member.start()
-        get = grpc.insecure_channel(member.endpoint, options=[("grpc.initial_reconnect_backoff_ms", 50),
-                                                              ("grpc.max_reconnect_backoff_ms", 100)])
+        get = open_channel(member.endpoint, options=[("grpc.initial_reconnect_backoff_ms", 50),
+                                                     ("grpc.max_reconnect_backoff_ms", 100)])
         request = field(1, b"bench/") + field(2, b"bench0") + varint(9 << 3) + b"\1"
         get.unary_unary("/etcdserverpb.KV/Range")(request, timeout=120, wait_for_ready=True)
         return {"memory": memory, "restart": time.monotonic() - started}

@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 
 import plots
 from figures import Figures
-from harness import ROOT
+from kit import ROOT
 
 PAGE = ROOT / "docs" / "benchmarks.md"
 BEGIN, END = "<!-- written by scripts/bench: begin -->", "<!-- written by scripts/bench: end -->"

@@ -6,8 +6,8 @@ import tempfile
 from collections.abc import Sequence
 
 from figures import Figures
-from load import bench, process_seconds
-from ports import free_ports
+from kit.load import bench, process_seconds
+from kit.ports import free_ports
 
 
 def measure(arguments: Sequence[str], answer_bytes: float, is_durable: bool, seconds: int, members: int = 3) -> Figures:

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from figures import number_in
-from harness import Cluster, Member
-from load import bench, field, settle
+from kit import Cluster, Member
+from kit.load import bench, field, settle
 
 KEY, VALUE = field(1, b"h2load"), b"v" * 256
 PUT = KEY + field(2, VALUE)

@@ -9,10 +9,10 @@ import subprocess
 import tempfile
 import time
 
-from backups import backup_json, wait_archived
 from figures import Figures
-from harness import APUSUTL, Cluster
-from load import LARGE_QUOTA, at_own_addresses, bench, drive, fill, settle
+from kit import APUSUTL, Cluster
+from kit.backups import backup_json, wait_archived
+from kit.load import LARGE_QUOTA, at_own_addresses, bench, drive, fill, settle
 
 PUTS = ["put", "--connections=16", "--streams=64"]
 

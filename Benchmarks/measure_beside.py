@@ -16,8 +16,8 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Self
 
 from figures import Figures
-from harness import Cluster, until
-from load import BENCH, LARGE_QUOTA, age, at_own_addresses, bench, change, fill, memory_mib, settle, written_mib
+from kit import Cluster, until
+from kit.load import BENCH, LARGE_QUOTA, age, at_own_addresses, bench, change, fill, memory_mib, settle, written_mib
 
 
 class TimedCalls:

@@ -4,8 +4,8 @@ import pathlib
 import re
 import time
 
-from harness import Cluster, Member, until
-from load import bench, fill
+from kit import Cluster, Member, until
+from kit.load import bench, fill
 
 STORE_BYTES = 2 << 30
 VALUE_BYTES = 10_000

@@ -8,8 +8,8 @@ import subprocess
 import threading
 from collections.abc import Sequence
 
-from harness import Cluster
-from load import BENCH
+from kit import Cluster
+from kit.load import BENCH
 
 ROWS = {"is killed": signal.SIGKILL, "gets SIGTERM": signal.SIGTERM, "hangs": signal.SIGSTOP}
 PUTS_PER_SECOND = 2000

@@ -13,10 +13,10 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-from harness import Cluster, Member, until
-from load import BENCH, LARGE_QUOTA, bench, change, fill, memory_mib, settle, written_mib
+from kit import Cluster, Member, until
+from kit.load import BENCH, LARGE_QUOTA, bench, change, fill, memory_mib, settle, written_mib
+from kit.relay import relayed
 from measure_beside import TimedCalls, loads
-from relay import relayed
 
 
 def rate(endpoint: str, line: str, seconds: int = 4) -> float:

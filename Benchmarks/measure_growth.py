@@ -8,11 +8,8 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
-import grpc
-from harness import Cluster
-from load import LARGE_QUOTA, age, bench, cpu_seconds, settle
-
-import protos
+from kit import Cluster, open_channel, protos
+from kit.load import LARGE_QUOTA, age, bench, cpu_seconds, settle
 
 # The sizes of the smaller store.
 KEYS, LEASES, WATCHERS, USERS, CONNECTIONS = 20_000, 5_000, 5_000, 200, 200
@@ -23,7 +20,7 @@ api = protos.load()
 
 class Client:
     def __init__(self, endpoint: str) -> None:
-        self.channel = grpc.insecure_channel(endpoint, [("grpc.use_local_subchannel_pool", 1)])
+        self.channel = open_channel(endpoint)
         self.stubs = {name: getattr(api.grpc, f"{name}Stub")(self.channel) for name in ("KV", "Watch", "Lease", "Auth", "Cluster", "Maintenance")}
         self.token: list[tuple[str, str]] = []
 

@@ -7,10 +7,10 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from certificates import Authority
 from figures import Figures
-from harness import Cluster, until
-from load import at_own_addresses, bench, cpu_seconds
+from kit import Cluster, until
+from kit.certificates import Authority
+from kit.load import at_own_addresses, bench, cpu_seconds
 
 RATES = (100, 500)
 SECONDS = 30

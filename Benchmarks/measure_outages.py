@@ -22,11 +22,9 @@ from types import SimpleNamespace
 import grpc
 import measure_flow
 from figures import number_in
-from harness import Cluster, Member
-from load import BENCH, LARGE_QUOTA, NothingAnswered, bench
-from relay import move_leader, relayed
-
-import protos
+from kit import Cluster, Member, open_channel, protos
+from kit.load import BENCH, LARGE_QUOTA, NothingAnswered, bench
+from kit.relay import move_leader, relayed
 
 
 @contextlib.contextmanager
@@ -53,7 +51,7 @@ def hanging_leader(kind: str, _scale: float) -> str:
         leader, follower = cluster.leader(), cluster.followers()[0]
         acknowledged: list[float] = []
         puts: list[grpc.Future] = []
-        with (grpc.insecure_channel(follower.endpoint) as channel,
+        with (open_channel(follower.endpoint) as channel,
               load(follower.endpoint, "range --rate=20 --streams=256 --key-space=1")):
             stub = api.grpc.KVStub(channel)
             stub.Put(api.rpc.PutRequest(key=b"k"), timeout=10)
@@ -102,7 +100,7 @@ def resuming_watchers(kind: str, scale: float) -> str:
         (member,) = cluster.members
         revisions = int(300_000 * scale)
         bench(member.endpoint, "put", f"--total={revisions}", "--connections=8", "--streams=64")
-        with (grpc.insecure_channel(member.endpoint) as channel,
+        with (open_channel(member.endpoint) as channel,
               load(member.endpoint, f"put --rate={5000 * scale} --streams=256")):
             for count in (171, int(100_000 * scale)):
                 results.append(f"{count:,} watchers: {resume(api, channel, count, revisions)}")

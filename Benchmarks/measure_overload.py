@@ -10,8 +10,8 @@ import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import Cluster, Member, until
-from load import BENCH, LARGE_QUOTA, memory_mib
+from kit import Cluster, Member, until
+from kit.load import BENCH, LARGE_QUOTA, memory_mib
 
 SAMPLES = 10
 API_SERVERS = 3

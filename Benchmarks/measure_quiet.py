@@ -5,8 +5,8 @@ import concurrent.futures
 import contextlib
 import pathlib
 
-from harness import Cluster
-from load import bench
+from kit import Cluster
+from kit.load import bench
 
 
 def written_bytes(cluster: Cluster) -> float:

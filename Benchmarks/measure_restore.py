@@ -14,11 +14,10 @@ import time
 import urllib.parse
 from collections.abc import Iterator
 
-import grpc
-from backups import histories, wait_archived
-from harness import APUSCTL, APUSUTL, ETCDUTL, Cluster
-from load import LARGE_QUOTA, change, field
-from s3_servers import KEYS, serving
+from kit import APUSCTL, APUSUTL, ETCDUTL, Cluster, open_channel
+from kit.backups import histories, wait_archived
+from kit.load import LARGE_QUOTA, change, field
+from kit.s3_servers import KEYS, serving
 
 # Two records with such a value fill a page of a snapshot.
 RECORD_BYTES, VALUE_BYTES, LOG_VALUE_BYTES = 2048, 1950, 256
@@ -74,7 +73,7 @@ def bucket(root: pathlib.Path, delay: float) -> Iterator[str]:
 
 def fill(endpoint: str, keys: int) -> None:
     """Puts values that compress to about half their size. Those of apus-bench are all equal, and would leave nothing to download."""
-    with grpc.insecure_channel(endpoint) as channel:
+    with open_channel(endpoint) as channel:
         transaction = channel.unary_unary("/etcdserverpb.KV/Txn")
         for first in range(0, keys, 128):
             puts = (field(1, b"/objects/%08d" % key) + field(2, os.urandom(VALUE_BYTES // 2).hex().encode()) for key in range(first, first + 128))

@@ -8,9 +8,9 @@ import threading
 import time
 from collections.abc import Callable
 
-from harness import Cluster, Member
-from load import BENCH
-from slow_syncs import SlowSyncs
+from kit import Cluster, Member
+from kit.load import BENCH
+from kit.slow_syncs import SlowSyncs
 
 WARM_UP_SECONDS, SECONDS = 6, 6
 

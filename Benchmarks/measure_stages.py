@@ -12,10 +12,10 @@ import subprocess
 import tempfile
 import time
 
-import harness
+import kit
 from figures import Figures
-from harness import Cluster
-from load import bench, fill, process_seconds, settle
+from kit import Cluster
+from kit.load import bench, fill, process_seconds, settle
 
 # Stages by thread, and on the loop by mangled names anywhere on the stack; the first rule that fits counts.
 THREADS = {"apus-log": "log: write and sync", "apus-store": "apply", "apus-backend": "store commits"}
@@ -68,10 +68,10 @@ def profile(seconds: int) -> Figures:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--program", default=str(harness.PROGRAMS["apus"]))
+    parser.add_argument("--program", default=str(kit.PROGRAMS["apus"]))
     parser.add_argument("--seconds", type=int, default=5)
     options = parser.parse_args()
-    harness.PROGRAMS["apus"] = pathlib.Path(options.program)
+    kit.PROGRAMS["apus"] = pathlib.Path(options.program)
     seen = profile(options.seconds)
     print(f"{seen['puts']:,} puts, {seen['taken']:.1f} us each, {seen['samples']:,} samples")
     for name, microseconds in seen["stages"].items():

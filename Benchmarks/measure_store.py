@@ -17,8 +17,8 @@ from concurrent.futures import ProcessPoolExecutor
 
 import grpc
 from figures import Figures, number_in
-from harness import ETCDCTL, Cluster, Member
-from load import (
+from kit import ETCDCTL, Cluster, Member, open_channel
+from kit.load import (
     BENCH,
     LARGE_QUOTA,
     bench,
@@ -44,7 +44,7 @@ def method(channel: grpc.Channel, service: str, name: str) -> grpc.UnaryUnaryMul
 
 def load(endpoint: str, keys: int, value: int = 256, name: bytes = b"load/%08d", batch: int = 100, inflight: int = 64, start: int = 0) -> None:
     """Puts so many keys, in transactions."""
-    with grpc.insecure_channel(endpoint, options=OPTIONS) as channel:
+    with open_channel(endpoint, options=OPTIONS) as channel:
         txn = method(channel, "KV", "Txn")
         pending = []
         for first in range(start, start + keys, batch):
@@ -61,7 +61,7 @@ def load(endpoint: str, keys: int, value: int = 256, name: bytes = b"load/%08d",
 
 
 def count(endpoint: str, key: bytes = b"\0", end: bytes = b"\0", timeout: int = 30) -> bytes:
-    with grpc.insecure_channel(endpoint, options=OPTIONS) as channel:
+    with open_channel(endpoint, options=OPTIONS) as channel:
         return method(channel, "KV", "Range")(field(1, key) + field(2, end) + number(9, 1), timeout=timeout)
 
 
@@ -76,7 +76,7 @@ class Pace(threading.Thread):
         self.gets: list[tuple[float, float]] = []
 
     def run(self) -> None:
-        with grpc.insecure_channel(self.endpoint) as channel:
+        with open_channel(self.endpoint) as channel:
             put, get = method(channel, "KV", "Put"), method(channel, "KV", "Range")
             body = field(1, b"pace") + field(2, b"p" * self.value)
             due = time.monotonic()
@@ -123,7 +123,7 @@ def restart(kind: str, keys: int = 1_000_000, value: int = 256) -> Figures:
             member.start()
             while True:
                 try:
-                    with grpc.insecure_channel(member.endpoint) as channel:
+                    with open_channel(member.endpoint) as channel:
                         method(channel, "KV", "Range")(field(1, b"load/00000001"), timeout=0.5)
                     break
                 except grpc.RpcError:
@@ -208,7 +208,7 @@ def crowd(kind: str, each: int = 100_000, rate: int = 1000, seconds: int = 10) -
 
 def attach_keys(endpoint: str, total: int) -> None:
     """Puts a key with each of the leases from 1 on."""
-    with grpc.insecure_channel(endpoint) as channel:
+    with open_channel(endpoint) as channel:
         put = method(channel, "KV", "Put")
         drain(put.future(field(1, b"leased/%06d" % one) + field(2, b"v") + number(3, one), timeout=60)
               for one in range(1, total + 1))
@@ -247,7 +247,7 @@ def leases(kind: str, total: int = 100_000, ttl: int = 20) -> Figures:
     """So many leases with a key each expire together beside a steady load, on three members."""
     with Cluster((kind,) * 3, flags=LARGE_QUOTA) as cluster:
         member = cluster.leader()
-        with grpc.insecure_channel(member.endpoint) as channel:
+        with open_channel(member.endpoint) as channel:
             grant = method(channel, "Lease", "LeaseGrant")
             drain(grant.future(number(1, ttl) + number(2, each), timeout=60) for each in range(1, total + 1))
         attach_keys(member.endpoint, total)
@@ -291,7 +291,7 @@ def left(endpoint: str, key: bytes, end: bytes) -> int:
 def timed_puts(endpoint: str, key: bytes, count: int) -> list[float]:
     """Seconds that puts take, one after the other."""
     took = []
-    with grpc.insecure_channel(endpoint) as channel:
+    with open_channel(endpoint) as channel:
         put = method(channel, "KV", "Put")
         put(field(1, b"first") + field(2, b"v"))  # the connection is made
         for number_ in range(count):
@@ -306,7 +306,7 @@ def watchers(kind: str, streams: int = 1, each: int = 50_000, puts: int = 200) -
     with Cluster((kind,), flags=LARGE_QUOTA) as cluster:
         member = cluster.members[0]
         before = memory_mib(cluster)
-        channels = [grpc.insecure_channel(member.endpoint, options=OPTIONS + [("grpc.use_local_subchannel_pool", 1)])
+        channels = [open_channel(member.endpoint, options=OPTIONS)
                     for _ in range(min(streams, 20))]
         arrived, created, lock = [], [0], threading.Lock()
 
@@ -389,7 +389,7 @@ def large_store(kind: str, gib: int = 20) -> Figures:
         member = cluster.members[0]
         value = os.urandom(1 << 20)
         started = time.monotonic()
-        with grpc.insecure_channel(member.endpoint, options=OPTIONS) as channel:
+        with open_channel(member.endpoint, options=OPTIONS) as channel:
             put = method(channel, "KV", "Put")
             drain((put.future(field(1, b"large/%06d" % each) + field(2, value), timeout=120)
                    for each in range(gib << 10)), inflight=8)
@@ -400,7 +400,7 @@ def large_store(kind: str, gib: int = 20) -> Figures:
         member.start()
         member.wait_ready(120)
         result["restart-s"] = round(time.monotonic() - started, 2)
-        with grpc.insecure_channel(member.endpoint, options=OPTIONS) as channel:
+        with open_channel(member.endpoint, options=OPTIONS) as channel:
             answer = method(channel, "KV", "Range")(field(1, b"large/%06d" % ((gib << 10) - 1)))
             assert value in answer
         result["count"] = left(member.endpoint, b"\0", b"\0")

@@ -7,8 +7,8 @@ import tempfile
 import time
 
 from figures import Figures
-from harness import Cluster
-from load import bench, fill, settle
+from kit import Cluster
+from kit.load import bench, fill, settle
 
 # What members are seen to use; whatever else there is shows in the total.
 CALLS = ["read", "write", "readv", "writev", "sendmsg", "sendto", "recvmsg", "recvfrom", "epoll_wait", "epoll_pwait", "epoll_ctl", "futex",

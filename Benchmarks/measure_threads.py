@@ -5,9 +5,9 @@ A small machine cannot show the speed-up. But the busiest thread's CPU time per 
 import argparse
 import tempfile
 
-from certificates import Authority
-from harness import Cluster
-from load import LARGE_QUOTA, age, drive, settle
+from kit import Cluster
+from kit.certificates import Authority
+from kit.load import LARGE_QUOTA, age, drive, settle
 
 KEYS = 100_000
 WORKLOADS = {

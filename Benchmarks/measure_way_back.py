@@ -4,8 +4,8 @@ import pathlib
 import re
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import Cluster, until
-from load import at_own_addresses, bench, cpu_seconds, fill
+from kit import Cluster, until
+from kit.load import at_own_addresses, bench, cpu_seconds, fill
 
 SECONDS = 150
 KEYS = 5000

@@ -1,6 +1,1 @@
 """Programs that have done everything many times. See docs/testing.md."""
-
-import pathlib
-import sys
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "System"))

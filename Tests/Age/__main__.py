@@ -8,8 +8,8 @@ import subprocess
 import sys
 import time
 
-from backups import backup
-from harness import BUILD
+from kit import BUILD
+from kit.backups import backup
 
 from . import routes
 from .calls import Calls

@@ -7,9 +7,7 @@ from pathlib import Path
 
 import grpc
 from google.protobuf import message_factory
-from harness import free_ports, until
-
-import protos
+from kit import free_ports, open_channel, protos, until
 
 API = protos.load()
 METHODS = {f"{service.name}.{method.name}": method for module in (API.rpc, API.health, API.lock, API.election)
@@ -24,7 +22,7 @@ class Connection:
     def __init__(self, cluster, member, used):
         certificate, key = (Path(each).read_bytes() for each in cluster.authority.pair("client"))
         credentials = grpc.ssl_channel_credentials(Path(cluster.authority.root).read_bytes(), key, certificate)
-        self.channel = grpc.secure_channel(member.endpoint, credentials, [("grpc.use_local_subchannel_pool", 1)])
+        self.channel = open_channel(member.endpoint, credentials=credentials)
         self.used, self.token = used, None
 
     def prepare(self, name, /, **fields):

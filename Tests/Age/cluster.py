@@ -4,9 +4,8 @@ import contextlib
 import ssl
 import time
 
-import s3_servers
-from certificates import Authority, peer_flags
-from harness import Cluster
+from kit import Cluster, s3_servers
+from kit.certificates import Authority, peer_flags
 
 from . import bucket
 from .instruments import Instruments

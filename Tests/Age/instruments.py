@@ -5,9 +5,10 @@ import mmap
 import os
 import re
 import struct
-import subprocess
 import time
 from pathlib import Path
+
+from kit import shims
 
 ORIGIN, SPEED, LEAPS = range(3)
 
@@ -18,9 +19,7 @@ class Instruments:
     def __init__(self, folder, speed=1):
         self.folder = folder / "instruments"
         self.folder.mkdir()
-        library = self.folder / "ageing.so"
-        subprocess.run(["cc", "-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o", library, Path(__file__).with_name("ageing.c")],
-                       check=True)
+        library = shims.build("ageing", self.folder, "-O2", "-Wall", "-Werror")
         with open(self.folder / "pace", "w+b") as file:
             file.truncate(4096)
             self.pace = memoryview(mmap.mmap(file.fileno(), 0)).cast("q")

@@ -8,8 +8,8 @@ import socket
 import ssl
 import struct
 
-import http2
-from boundaries import source
+from kit import http2
+from kit.boundaries import source
 
 from .calls import TIMEOUT
 

@@ -5,10 +5,10 @@ import socket
 import time
 
 import pytest
-from harness import Cluster, free_ports, until
-from local_cluster import Local
-from member_client import Client, get
-from tcp_gateway import Gateway
+from kit import Cluster, free_ports, until
+from kit.client import Client, get
+from kit.local_cluster import Local
+from kit.tcp_gateway import Gateway
 
 from . import routes
 from .calls import API, METHODS, Calls

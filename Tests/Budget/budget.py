@@ -10,7 +10,7 @@ import sys
 import tempfile
 
 import workloads
-from harness import BUILD
+from kit import BUILD
 from lockstep import CALLGRIND, LockstepCluster, counts
 
 BUDGET = pathlib.Path(__file__).with_suffix(".json")

@@ -1,8 +1,7 @@
-"""Three real members under callgrind that take turns on a simulated clock (see lockstep.c), and their clients."""
+"""Three real members under callgrind that take turns on a simulated clock (see kit/shims/lockstep.c), and their clients."""
 
 import collections
 import contextlib
-import pathlib
 import re
 import shutil
 import socket
@@ -11,11 +10,8 @@ import struct
 import subprocess
 import time
 
-import http2
-from certificates import Authority, peer_flags
-from harness import BUILD, PROGRAMS, UNPACKED, Cluster, until
-
-import protos
+from kit import BUILD, PROGRAMS, UNPACKED, Cluster, http2, protos, shims, until
+from kit.certificates import Authority, peer_flags
 
 RUN, ADVANCE, SERIALIZE, INSTRUMENT, ZERO, DUMP = range(6)
 # Only a hang takes this long, even at idle priority on a busy machine.
@@ -56,9 +52,7 @@ class LockstepCluster(Cluster):
                            *peer_flags(authority)]
 
     def start(self):
-        library = self.folder / "lockstep.so"
-        subprocess.run(["cc", "-O1", "-shared", "-fPIC", "-I", UNPACKED.parent / "debian/valgrind/usr/include", "-o", library,
-                        pathlib.Path(__file__).with_suffix(".c"), "-ldl"], check=True)
+        library = shims.build("lockstep", self.folder, "-O1", "-I", UNPACKED.parent / "debian/valgrind/usr/include")
         # valgrind would take longer to read the debug information than to run all workloads.
         PROGRAMS["apus"] = self.folder / "apus"
         subprocess.run(["objcopy", "--strip-debug", BUILD / "apus", PROGRAMS["apus"]], check=True)

@@ -2,9 +2,8 @@
 
 import random
 
+from kit import protos
 from lockstep import Client
-
-import protos
 
 rpc = protos.load().rpc
 KEYS = 1024

@@ -1,4 +1,4 @@
-// Behaviour that Tests/System/test_client.py checks against real servers.
+// Behaviour that Tests/System/API/test_client.py checks against real servers.
 
 import EtcdClient
 import Glibc

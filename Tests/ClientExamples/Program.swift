@@ -1,4 +1,4 @@
-// Runs what the pages of EtcdClient show, against a cluster. Tests/System/test_client.py compares
+// Runs what the pages of EtcdClient show, against a cluster. Tests/System/API/test_client.py compares
 // what it prints.
 
 import EtcdClient

@@ -1,20 +1,8 @@
-import pathlib
-import sys
 
 import pytest
 
-HERE = pathlib.Path(__file__).parent
-sys.path[:0] = [str(HERE), str(HERE.parent / "System")]
-
-import driver
-from differences import DIFFERENCES
-
-import protos
-
-
-@pytest.fixture(scope="session")
-def api():
-    return protos.load()
+from . import driver
+from .differences import DIFFERENCES
 
 
 @pytest.fixture(scope="module")

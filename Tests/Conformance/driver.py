@@ -10,9 +10,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import grpc
-from differences import DIFFERENCES, Delta
 from google.protobuf import message_factory
-from harness import Cluster
+from kit import Cluster, open_channel
+
+from .differences import DIFFERENCES, Delta
 
 REFERENCES = ("etcd34", "etcd35")
 OPTIONS = [("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1)]
@@ -93,7 +94,7 @@ class Session:
     def __init__(self, api, member, kind):
         self.api, self.member, self.kind = api, member, kind
         self.steps, self.streams = [], []
-        self.channel = grpc.insecure_channel(member.endpoint, options=OPTIONS)
+        self.channel = open_channel(member.endpoint, options=OPTIONS)
         self.rename = {f"http://{member.endpoint}": "<client-url>", member.peer_url: "<peer-url>"}
         self.stubs = {name: getattr(api.grpc, name + "Stub")(self.channel)
                       for name in ("KV", "Watch", "Lease", "Cluster", "Maintenance", "Auth")}

@@ -6,7 +6,7 @@ import json
 import socket
 import time
 
-from driver import Step
+from .driver import Step
 
 # Values that are a server's own: only whether they are there is compared.
 OWN = {"cluster_id", "member_id", "raft_term", "dbSize", "leader", "raftIndex", "raftTerm",

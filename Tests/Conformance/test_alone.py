@@ -2,8 +2,9 @@
 
 import grpc
 import pytest
-from driver import Servers, Session
-from transactions import Ops
+
+from .driver import Servers, Session
+from .transactions import Ops
 
 
 @pytest.fixture(scope="module")

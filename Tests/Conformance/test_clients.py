@@ -9,7 +9,7 @@ import subprocess
 import sys
 
 import pytest
-from harness import ROOT, Cluster
+from kit import ROOT, Cluster
 
 HERE = pathlib.Path(__file__).parent
 CLIENTS = {

@@ -3,7 +3,8 @@
 import json
 
 import pytest
-from gateway import Gateway, WatchRequest, b64
+
+from .gateway import Gateway, WatchRequest, b64
 
 KEY = b64("k")
 LEASE = 7001

@@ -4,7 +4,8 @@ import queue
 import time
 
 import grpc
-from driver import Step, failure, plain
+
+from .driver import Step, failure, plain
 
 
 def keep_alive(s, *ids, half_close=True):

@@ -1,7 +1,8 @@
 """Below the services: unknown methods, broken messages, metadata, compression, deadlines, health."""
 
 import grpc
-from driver import Step, failure, plain
+
+from .driver import Step, failure, plain
 
 
 def test_unknown_methods(same):

@@ -6,7 +6,8 @@ import os
 import random
 
 import pytest
-from transactions import Ops
+
+from .transactions import Ops
 
 SEEDS = [int(seed) for seed in os.environ.get("APUS_SEEDS", "1,2,3,4").split(",")]
 STEPS = int(os.environ.get("APUS_STEPS", "1500"))

@@ -2,10 +2,11 @@
 
 import re
 
-import driver
 import pytest
-from differences import DIFFERENCES
-from harness import ROOT
+from kit import ROOT
+
+from . import driver
+from .differences import DIFFERENCES
 
 DOCUMENT = ROOT / "docs" / "compatibility.md"
 RELEASES = {"etcd34": "3.4", "etcd35": "3.5"}

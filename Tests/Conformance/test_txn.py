@@ -2,7 +2,7 @@
 
 import itertools
 
-from transactions import Ops
+from .transactions import Ops
 
 
 def everything(s):

@@ -1,14 +1,13 @@
 """Single calls about keys and leases at one member."""
 
-import grpc
 
-import protos
+from kit import open_channel, protos
 
 
 class Calls:
     def __init__(self, member, stack):
         api = protos.load()
-        channel = stack.enter_context(grpc.insecure_channel(member.endpoint))
+        channel = stack.enter_context(open_channel(member.endpoint))
         self.member, self.rpc, self.leases, self.kv = member, api.rpc, api.grpc.LeaseStub(channel), api.grpc.KVStub(channel)
         self.grant(member.client_port)  # so that the connection stands
 

@@ -10,8 +10,7 @@ import itertools
 from collections import defaultdict
 
 from google.protobuf.message import DecodeError
-
-import protos
+from kit import protos
 
 from .history import NEVER, OK, REFUSED, UNKNOWN
 from .model import DELETE, PUT, Past, View, contains, did_change, puts_of, without_headers

@@ -2,7 +2,7 @@
 
 import errno
 
-from harness import until
+from kit import until
 
 
 def name(code):

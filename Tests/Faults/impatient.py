@@ -11,11 +11,8 @@ import itertools
 import time
 
 import grpc
-import http2
 from google.protobuf import json_format
-from harness import poll, until
-
-import protos
+from kit import http2, open_channel, poll, protos, until
 
 API = protos.load()
 DEADLINE = 20
@@ -65,7 +62,7 @@ class Patient:
     """Calls that wait for their responses."""
 
     def __init__(self, member):
-        self.channel = grpc.insecure_channel(member.endpoint, [("grpc.use_local_subchannel_pool", 1)])
+        self.channel = open_channel(member.endpoint)
         self.kv, self.locks = API.grpc.KVStub(self.channel), API.lock_grpc.LockStub(self.channel)
 
     def close(self):

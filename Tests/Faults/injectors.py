@@ -7,22 +7,17 @@ import subprocess
 import tempfile
 
 import grpc
-from harness import PROGRAMS, Cluster, Member, folder_in_memory, free_ports, poll, until
-
-import protos
+from kit import PROGRAMS, Cluster, Member, folder_in_memory, free_ports, open_channel, poll, protos, shims, until
+from kit.proxy import ProxyProcess
 
 from .packets import PacketFilter
 from .powercut import Disk
-from .proxy import ProxyProcess
 
 EIO, ENOSPC = 5, 28
 
 
 def build_shim(folder):
-    shim = folder / "shim.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-O2", "-o", shim,
-                    pathlib.Path(__file__).parent / "shim.c", "-ldl"], check=True)
-    return shim
+    return shims.build("faults", folder, "-O2")
 
 
 class FaultMember(Member):
@@ -104,7 +99,7 @@ class FaultMember(Member):
     def status(self, timeout=0.5):
         """What the member says of itself, or None."""
         api = protos.load()
-        with grpc.insecure_channel(self.endpoint, [("grpc.use_local_subchannel_pool", 1)]) as channel:
+        with open_channel(self.endpoint) as channel:
             if self.cluster.guard:
                 channel = self.cluster.guard.channel(channel, self.endpoint, "root")
             try:

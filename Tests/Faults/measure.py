@@ -4,9 +4,7 @@ import statistics
 import threading
 import time
 
-from harness import poll
-
-import protos
+from kit import poll, protos
 
 from .injectors import FaultCluster
 from .recorder import Stubs

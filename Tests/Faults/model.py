@@ -2,7 +2,7 @@
 
 import bisect
 
-import protos
+from kit import protos
 
 PUT, DELETE = 0, 1
 

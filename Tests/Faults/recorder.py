@@ -7,20 +7,19 @@ import threading
 import time
 
 import grpc
-
-import protos
+from kit import open_channel, protos
 
 from .history import DEFINITE, OK, REFUSED, UNKNOWN, Op, Watch
 
 CHANNEL_OPTIONS = [("grpc.initial_reconnect_backoff_ms", 50), ("grpc.min_reconnect_backoff_ms", 50),
-                   ("grpc.max_reconnect_backoff_ms", 300), ("grpc.use_local_subchannel_pool", 1),
+                   ("grpc.max_reconnect_backoff_ms", 300),
                    ("grpc.enable_retries", 0), ("grpc.max_receive_message_length", -1)]
 HOT = [b"k/%d" % number for number in range(12)]
 LEASED = [b"l/%d" % number for number in range(12)]
 
 
 def connect(endpoint, guard=None, user="root"):
-    channel = grpc.insecure_channel(endpoint, options=CHANNEL_OPTIONS)
+    channel = open_channel(endpoint, options=CHANNEL_OPTIONS)
     return guard.channel(channel, endpoint, user) if guard else channel
 
 

@@ -12,8 +12,7 @@ import threading
 import time
 
 import grpc
-
-import protos
+from kit import open_channel, protos
 
 from .history import NEVER, OK, REFUSED
 from .model import contains
@@ -60,7 +59,7 @@ class Guard:
     def token(self, endpoint, user):
         if (endpoint, user) not in self.tokens:
             request = self.api.rpc.AuthenticateRequest(name=user, password=PASSWORD)
-            with grpc.insecure_channel(endpoint, [("grpc.use_local_subchannel_pool", 1)]) as channel:
+            with open_channel(endpoint) as channel:
                 try:
                     token = self.api.grpc.AuthStub(channel).Authenticate(request, timeout=1).token
                 except grpc.RpcError:

@@ -13,7 +13,7 @@ import traceback
 from collections import Counter
 
 import grpc
-from harness import poll
+from kit import poll
 
 from . import scenarios, wal
 from .checker import check

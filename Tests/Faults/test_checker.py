@@ -4,8 +4,7 @@ import copy
 import random
 
 import pytest
-
-import protos
+from kit import protos
 
 from . import wal
 from .checker import check

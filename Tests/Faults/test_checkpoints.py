@@ -4,7 +4,7 @@ import re
 import time
 
 import pytest
-from harness import until
+from kit import until
 
 from .injectors import FaultCluster
 

@@ -15,11 +15,11 @@ import subprocess
 import time
 from collections import defaultdict
 
-from harness import APUSCTL, BUILD, until
-from ports import free_ports
+from kit import APUSCTL, BUILD, until
+from kit.ports import free_ports
+from kit.proxy import ProxyProcess
 
 from .injectors import FaultCluster
-from .proxy import ProxyProcess
 
 SEED = int(os.environ.get("APUS_CLIENT_SEED", "1"))
 ROUNDS = int(os.environ.get("APUS_CLIENT_ROUNDS", "1"))

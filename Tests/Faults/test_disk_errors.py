@@ -3,7 +3,7 @@
 import errno
 
 import pytest
-from harness import until
+from kit import until
 
 from .failing_disks import name, takes_writes
 from .injectors import FaultCluster

@@ -10,7 +10,7 @@ import time
 
 import grpc
 import pytest
-from harness import Cluster, until
+from kit import Cluster, until
 
 from .injectors import FaultCluster
 from .topology import API, DEADLINE, channel, links, roles, status

@@ -9,7 +9,7 @@ import socket
 import time
 
 import pytest
-from harness import until
+from kit import until
 
 from .impatient import count_faults
 from .injectors import FaultCluster

@@ -2,7 +2,7 @@
 
 import contextlib
 
-from harness import Cluster, poll, until
+from kit import Cluster, poll, until
 
 from .calls import Calls
 from .injectors import FaultCluster

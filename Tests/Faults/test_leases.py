@@ -4,7 +4,7 @@ import contextlib
 
 import grpc
 import pytest
-from harness import until
+from kit import until
 
 from .calls import Calls
 from .injectors import FaultCluster

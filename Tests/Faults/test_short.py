@@ -2,7 +2,7 @@
 
 
 import pytest
-from harness import until
+from kit import until
 
 from . import scenarios
 from .injectors import ENOSPC, FaultCluster

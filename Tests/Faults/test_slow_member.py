@@ -7,7 +7,7 @@ import threading
 import time
 
 import pytest
-from harness import APUSCTL, poll, until
+from kit import APUSCTL, poll, until
 
 from .calls import Calls
 from .injectors import ENOSPC, FaultCluster

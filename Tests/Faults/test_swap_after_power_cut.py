@@ -5,8 +5,8 @@ import random
 import subprocess
 
 import pytest
-from harness import Cluster, until
-from swaps import ETCDS, PATIENCE, Traffic, minor_version, put
+from kit import Cluster, until
+from kit.swaps import ETCDS, PATIENCE, Traffic, minor_version, put
 
 from .injectors import FaultCluster
 

@@ -10,9 +10,7 @@ import time
 
 import grpc
 import pytest
-from harness import APUSUTL, until
-
-import protos
+from kit import APUSUTL, protos, until
 
 from .failing_disks import name, takes_writes
 from .injectors import FaultCluster

@@ -2,19 +2,16 @@
 
 import contextlib
 
-import grpc
-from harness import until
-
-import protos
+from kit import open_channel, protos, until
 
 API = protos.load()
 DEADLINE = 10
 
 
 def channel(members, policy="round_robin"):
-    options = [("grpc.lb_policy_name", policy), ("grpc.use_local_subchannel_pool", 1),
+    options = [("grpc.lb_policy_name", policy),
                ("grpc.initial_reconnect_backoff_ms", 100), ("grpc.max_reconnect_backoff_ms", 100)]
-    return grpc.insecure_channel("ipv4:" + ",".join(each.endpoint for each in members), options)
+    return open_channel("ipv4:" + ",".join(each.endpoint for each in members), options)
 
 
 def status(member):

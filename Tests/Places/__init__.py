@@ -1,6 +1,1 @@
 """etcd and Apus in the same random place. See docs/testing.md."""
-
-import pathlib
-import sys
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "System"))

@@ -4,8 +4,8 @@ APUS_BUILD names the directory of the programs, if they are built already."""
 import argparse
 import sys
 
-from contest import seeds, tally
-from harness import PROGRAMS
+from kit import PROGRAMS
+from kit.contest import seeds, tally
 
 from .comparison import NOT_JUDGED, PASSED, VERDICTS, compare
 from .place import draw

@@ -6,7 +6,7 @@ import ctypes
 import struct
 from urllib.parse import unquote
 
-from http2 import (
+from kit.http2 import (
     ACK,
     DATA,
     END_HEADERS,

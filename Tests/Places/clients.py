@@ -5,7 +5,7 @@ import itertools
 import random
 from time import monotonic
 
-import protos
+from kit import protos
 
 from .channel import CallError, Channel
 from .gateway import GatewayChannel

@@ -11,8 +11,8 @@ import time
 import traceback
 from pathlib import Path
 
-from contest import Contest
-from harness import Cluster, Crashed, folder_in_memory
+from kit import Cluster, Crashed, folder_in_memory
+from kit.contest import Contest
 
 from .site import Site
 from .verdict import NOISE_MAX, noise, payers

@@ -6,8 +6,8 @@ import random
 from collections import defaultdict
 from time import monotonic
 
-from haproxy import haproxy
-from slow_syncs import SlowSyncs
+from kit.haproxy import haproxy
+from kit.slow_syncs import SlowSyncs
 
 from . import events
 from .channel import CallError

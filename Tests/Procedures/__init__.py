@@ -1,6 +1,1 @@
 """Recovery procedures, run on etcd and on Apus. See docs/testing.md."""
-
-import pathlib
-import sys
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "System"))

@@ -7,8 +7,8 @@ import sys
 import textwrap
 import time
 
-from contest import seeds, tally
-from harness import PROGRAMS
+from kit import PROGRAMS
+from kit.contest import seeds, tally
 
 from .comparison import ONLY_ETCD, VERDICTS, judge, run
 from .deployment import TIMEOUT

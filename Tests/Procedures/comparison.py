@@ -5,8 +5,8 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from contest import Contest
-from harness import Crashed, Member
+from kit import Crashed, Member
+from kit.contest import Contest
 
 from .deployment import TIMEOUT, Deployment, Failure, WrongData
 from .plans import parse

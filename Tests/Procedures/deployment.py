@@ -14,9 +14,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import harness
-from harness import Cluster, Member
-from ports import free_ports
+import kit
+from kit import Cluster, Member
+from kit.ports import free_ports
 
 FORCE = "--force-new-cluster"
 # All in seconds. Only a run that fails waits for the whole timeout.
@@ -134,7 +134,7 @@ class Deployment(Cluster):
         """Gives a member time to act alone. It may serve, exit or wait for its peers."""
         self.boot(member)
         self.retry(lambda: self.require(bool(member.log_since_start()), f"{member.name} logs nothing"))
-        harness.poll(lambda: member.process.poll() is not None or [read(member)], OBSERVATION, despite=NotYet)
+        kit.poll(lambda: member.process.poll() is not None or [read(member)], OBSERVATION, despite=NotYet)
 
     def crash(self, *members: Member) -> None:
         for member in members:
@@ -162,8 +162,8 @@ class Deployment(Cluster):
             return [action()]
 
         try:
-            return harness.until(attempt, self.timeout, despite=NotYet, interval=0.1)[0]
-        except (NotYet, harness.TimedOut) as error:
+            return kit.until(attempt, self.timeout, despite=NotYet, interval=0.1)[0]
+        except (NotYet, kit.TimedOut) as error:
             raise Failure(f"after {self.timeout:g} s: {error}") from None
 
     @staticmethod
@@ -248,9 +248,9 @@ class Deployment(Cluster):
 
     def restore(self, member: Member, backup: Backup, members: list[Member], tool: str = "etcdutl") -> None:
         """Replaces a member's data directory. The tool is `etcdutl`, which installers bring along, or the server's `own`."""
-        program = harness.APUSUTL if (self.kind, tool) == ("apus", "own") else harness.ETCDUTL
-        if self.kind in harness.RELEASES:
-            program = harness.RELEASES[self.kind] / "etcdutl"
+        program = kit.APUSUTL if (self.kind, tool) == ("apus", "own") else kit.ETCDUTL
+        if self.kind in kit.RELEASES:
+            program = kit.RELEASES[self.kind] / "etcdutl"
         self.wipe(member)
         self.configure(member, members)
         done = subprocess.run(
@@ -296,7 +296,7 @@ class Deployment(Cluster):
         """Checks that the members keep serving beside a stale process. This takes a fixed time of several
         election timeouts, because no event shows that nothing is going to happen."""
         self.verify(members)
-        harness.poll(lambda: self.put((members or self.members)[0], {"probe": "1"}), OBSERVATION, interval=0.25)
+        kit.poll(lambda: self.put((members or self.members)[0], {"probe": "1"}), OBSERVATION, interval=0.25)
         self.verify(members)
 
     def lost_keys(self) -> set[str]:

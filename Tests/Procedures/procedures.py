@@ -7,8 +7,8 @@ that a procedure is applied to.
 from collections.abc import Callable
 from typing import Literal
 
-from harness import Member
-from swaps import Traffic
+from kit import Member
+from kit.swaps import Traffic
 
 from .deployment import FORCE, Backup, Deployment, Failure, call, copy_directory, encode, member_list
 

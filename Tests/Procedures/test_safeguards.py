@@ -3,9 +3,9 @@
 import shutil
 import subprocess
 
-import harness
+import kit
 import pytest
-from store_files import flip_beyond_mending
+from kit.store_files import flip_beyond_mending
 
 from .deployment import FORCE, TIMEOUT, Backup, Deployment, NotYet, read
 from .procedures import force, found
@@ -51,15 +51,15 @@ def test_a_forgotten_flag_does_not_split_the_cluster(site, lists):
 
 
 def test_a_repair_survives_the_replacement_of_the_program(site, monkeypatch, tmp_path):
-    built, installed, upgrade = harness.PROGRAMS["apus"], tmp_path / "apus", tmp_path / "apus.new"
+    built, installed, upgrade = kit.PROGRAMS["apus"], tmp_path / "apus", tmp_path / "apus.new"
     shutil.copy(built, installed)
-    monkeypatch.setitem(harness.PROGRAMS, "apus", installed)
+    monkeypatch.setitem(kit.PROGRAMS, "apus", installed)
     site.flags.append("--scrub-interval=300ms")
     found(site)
     member = site.members[0]
     site.data = {"data/damaged": "short-secret"}
     site.put(member, site.data)
-    harness.until(lambda: b"short-secret" in member.store_tree.read_bytes(), TIMEOUT)
+    kit.until(lambda: b"short-secret" in member.store_tree.read_bytes(), TIMEOUT)
 
     # A package manager renames the new file over the old one.
     shutil.copy(built, upgrade)
@@ -105,7 +105,7 @@ def test_a_forced_start_of_a_removed_member_names_the_command_that_saves_its_dat
     assert "apusutl snapshot save" in removed.log_since_start()
 
     backup = Backup(site.folder / "saved.db", site.data)
-    subprocess.run([harness.APUSUTL, "snapshot", "save", backup.file, "--data-dir", removed.data],
+    subprocess.run([kit.APUSUTL, "snapshot", "save", backup.file, "--data-dir", removed.data],
                    check=True, timeout=TIMEOUT)
     site.members = [removed]
     site.restore(removed, backup, site.members, "own")

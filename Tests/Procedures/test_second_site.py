@@ -7,9 +7,9 @@ import signal
 import subprocess
 import time
 
-import harness
+import kit
 import pytest
-from store_files import damage
+from kit.store_files import damage
 
 from .deployment import FORCE, TIMEOUT, Deployment, NotYet, call, encode, member_list, membership, read
 from .procedures import found
@@ -38,7 +38,7 @@ def add_learner(site, *flags, kind="apus"):
 
 
 def apusctl(site, *words):
-    return [harness.APUSCTL, f"--endpoints={','.join(site.endpoints)}", *words]
+    return [kit.APUSCTL, f"--endpoints={','.join(site.endpoints)}", *words]
 
 
 def run(command, code=0):
@@ -106,9 +106,9 @@ def test_a_forced_voter_does_not_stop_a_serving_quorum(site):
         site.expect(member, site.data)
     # Nor later, when the quorum is lost for a while.
     waiting, stalled = site.members
-    harness.poll(lambda: site.put(waiting, {"probe": "1"}), 4, interval=0.25)
+    kit.poll(lambda: site.put(waiting, {"probe": "1"}), 4, interval=0.25)
     stalled.signal(signal.SIGSTOP)
-    assert not harness.poll(lambda: waiting.process.poll() is not None, 6)
+    assert not kit.poll(lambda: waiting.process.poll() is not None, 6)
     stalled.signal(signal.SIGCONT)
     site.expect(waiting, site.data)
 
@@ -171,9 +171,9 @@ def test_replace_warns_and_refuses(site):
     found(site)
     old, other, failed = site.members
     new = add_learner(site)
-    with subprocess.Popen([harness.APUSCTL, f"--endpoints={old.endpoint}", "watch", "x"], env={}) as watcher:
+    with subprocess.Popen([kit.APUSCTL, f"--endpoints={old.endpoint}", "watch", "x"], env={}) as watcher:
         try:
-            harness.until(lambda: old.metric("etcd_debugging_mvcc_watcher_total"), TIMEOUT)
+            kit.until(lambda: old.metric("etcd_debugging_mvcc_watcher_total"), TIMEOUT)
             plan = run(replace(site, old, new, "--dry-run"))
         finally:
             watcher.kill()
@@ -219,7 +219,7 @@ def test_recover_warns_of_a_damaged_wal_and_of_outvoted_data(site):
     segment.write_bytes(segment.read_bytes().replace(b"<value of", b"<walue of"))
     (member.data / "member/store/diverged").touch()
     source = member.data.rename(site.folder / "source")
-    report = run([harness.APUSUTL, "recover", source, "--data-dir", member.data])
+    report = run([kit.APUSUTL, "recover", source, "--data-dir", member.data])
     assert "may be missing" in report and "differed from the majority's" in report
     site.boot(member)
     site.verify()
@@ -230,17 +230,17 @@ def test_a_recovery_survives_kills_and_the_return_of_the_first_site(site):
     found(site)
     learner = add_learner(site, "--permanent-learner")
     lease = site.retry(lambda: call(site.members[0], "lease/grant", TTL=3600))["ID"]
-    harness.until((learner.data / "member/sync-point").exists, TIMEOUT)
+    kit.until((learner.data / "member/sync-point").exists, TIMEOUT)
     site.verify()
     verify(site, learner)
-    harness.until(lambda: any(list(site.data)[-1].encode() in file.read_bytes() for file in learner.data.glob("member/wal/*.wal")), TIMEOUT)
+    kit.until(lambda: any(list(site.data)[-1].encode() in file.read_bytes() for file in learner.data.glob("member/wal/*.wal")), TIMEOUT)
     site.crash(learner)
     stopped, received, source, target = time.time(), dict(site.data), learner.data, site.folder / "recovered"
     files = contents(source)
     site.verify()
     old = header(site, site.members[0])
 
-    recover = [harness.APUSUTL, "recover", source, "--data-dir"]
+    recover = [kit.APUSUTL, "recover", source, "--data-dir"]
     assert "must not change" in run([*recover, source / "inside"], 128)
     run([*recover, site.folder / "drill", "--rehearsal"])
     site.crash(*site.members[1:])
@@ -253,7 +253,7 @@ def test_a_recovery_survives_kills_and_the_return_of_the_first_site(site):
     # Each run is killed when it has created one more file, until one has finished.
     for count in range(1, 50):
         with subprocess.Popen([*recover, target], env={}) as command:
-            harness.until(lambda: command.poll() is not None or len(list(target.rglob("*"))) >= count, TIMEOUT,
+            kit.until(lambda: command.poll() is not None or len(list(target.rglob("*"))) >= count, TIMEOUT,
                           despite=OSError, interval=0.0005)
             command.kill()
         if (target / "member").exists():
@@ -289,7 +289,7 @@ def test_several_members_are_recovered_from_one_voter(site):
     source = survivor.data.rename(site.folder / "source")
     site.wipe(*site.members)
     for member in site.members:
-        recover = [harness.APUSUTL, "recover", source, "--data-dir", member.data, "--name", member.name,
+        recover = [kit.APUSUTL, "recover", source, "--data-dir", member.data, "--name", member.name,
                    "--initial-cluster", member_list(site.members), "--initial-advertise-peer-urls", member.peer_url]
         assert "old cluster's ID" in run([*recover, "--initial-cluster-token", site.token], 128)
         assert "may be older" in run(recover)
@@ -305,14 +305,14 @@ def test_several_members_are_recovered_from_one_voter(site):
 def test_a_permanent_learner_reports_its_lag_and_is_not_to_be_promoted(site):
     found(site, size="2")
     learner = add_learner(site)
-    harness.until(lambda: "member promote" in run(apusctl(site, "doctor"), None), TIMEOUT)
+    kit.until(lambda: "member promote" in run(apusctl(site, "doctor"), None), TIMEOUT)
     site.crash(learner)
     learner.flags.append("--permanent-learner")
     site.boot(learner)
-    harness.until((learner.data / "member/sync-point").exists, TIMEOUT)
+    kit.until((learner.data / "member/sync-point").exists, TIMEOUT)
     verify(site, learner)
     assert "member promote" not in run(apusctl(site, "doctor"), None)
     site.crash(*site.members)
-    harness.until(lambda: learner.metric("apus_learner_lag_seconds") >= 3, TIMEOUT, interval=0.3)
+    kit.until(lambda: learner.metric("apus_learner_lag_seconds") >= 3, TIMEOUT, interval=0.3)
     site.boot(*site.members)
-    harness.until(lambda: learner.metric("apus_learner_lag_seconds") < 3, TIMEOUT, interval=0.3)
+    kit.until(lambda: learner.metric("apus_learner_lag_seconds") < 3, TIMEOUT, interval=0.3)

@@ -2,16 +2,11 @@ import fcntl
 import os
 import pathlib
 import subprocess
-import sys
 
 import pytest
+from kit import ROOT, Cluster
 
-sys.path.insert(0, str(pathlib.Path(__file__).parent))
-
-from harness import ROOT, Cluster
-from repeats import Attempt
-
-import protos
+from .repeats import Attempt
 
 ATTEMPT = Attempt()
 
@@ -47,11 +42,6 @@ def elbow_room(request, tmp_path_factory):
         fcntl.flock(room, fcntl.LOCK_EX if request.node.get_closest_marker("alone") else fcntl.LOCK_SH)
         fcntl.flock(door, fcntl.LOCK_UN)
         yield
-
-
-@pytest.fixture(scope="session")
-def api():
-    return protos.load()
 
 
 @pytest.fixture(scope="module")

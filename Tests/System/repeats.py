@@ -4,7 +4,7 @@ races may fail it. As soon as a program of Apus takes part, only a call that ran
 import re
 import sys
 
-from harness import ALL_MEMBERS, BUILD, PROGRAMS, Crashed, TimedOut
+from kit import ALL_MEMBERS, BUILD, PROGRAMS, Crashed, TimedOut
 
 # What etcdctl, etcd and grpcio say when a call has had no answer in time.
 UNANSWERED = re.compile("context deadline exceeded|etcdserver: request timed out|StatusCode.DEADLINE_EXCEEDED")

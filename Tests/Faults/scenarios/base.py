@@ -5,9 +5,7 @@ import time
 from collections import Counter
 
 import grpc
-from harness import poll
-
-import protos
+from kit import poll, protos
 
 from ..recorder import Stubs
 

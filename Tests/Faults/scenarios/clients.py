@@ -8,8 +8,8 @@ import threading
 import time
 
 import grpc
-import http2
-from load import varint
+from kit import http2
+from kit.load import varint
 
 from ..recorder import Stubs
 from .base import scenario

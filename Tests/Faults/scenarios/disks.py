@@ -3,7 +3,7 @@
 import shutil
 import time
 
-from harness import poll
+from kit import poll
 
 from .. import wal
 from ..injectors import EIO, ENOSPC

@@ -7,7 +7,7 @@ import shutil
 import time
 
 import grpc
-from harness import until
+from kit import until
 
 from .. import wal
 from .base import SMALL_LOG, scenario

@@ -7,9 +7,7 @@ has a part, after letting some such calls pass. What makes the call happen is th
 import threading
 import time
 
-from harness import poll
-
-import protos
+from kit import poll, protos
 
 from ..recorder import Stubs
 from .base import SMALL_LOG, answered, scenario

@@ -1,0 +1,1 @@
+"""The same requests to Apus and to etcd, compared field by field."""

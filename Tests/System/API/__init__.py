@@ -1,0 +1,1 @@
+"""The services and endpoints that clients use."""

@@ -1,0 +1,1 @@
+"""Snapshots, continuous backup and undo."""

@@ -1,0 +1,1 @@
+"""Extreme values and malformed input."""

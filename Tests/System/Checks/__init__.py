@@ -1,0 +1,1 @@
+"""The tests' own kit, scripts and linters."""

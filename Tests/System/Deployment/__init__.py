@@ -1,0 +1,1 @@
+"""The packages, the chart, and the commands of the manual."""

@@ -1,0 +1,95 @@
+"""The commands of the README and of the deployment and operations pages, run as written on the example hosts."""
+
+import dataclasses
+import re
+
+import pytest
+from kit import ROOT, example_hosts
+
+from . import guides, manual
+from .guides import MEMBERS, OPERATOR_PAGES, follow, follow_with_tls_and_users, on, runbook
+
+PAGES = [ROOT / "README.md", ROOT / "docs/getting-started.md", *filter(manual.runnable, sorted(ROOT.glob("docs/develop/*.md"))), *OPERATOR_PAGES]
+SECURED = ["backup-restore", "point-in-time-restore", "membership", "disaster-recovery", "upgrades", "corruption"]
+# Other tests here run every block of these pages, so running them once more on their own is left to the extended tests.
+COVERED = [*SECURED, "second-site", "systemd", "tls"]
+
+
+@pytest.fixture
+def hosts(tmp_path):
+    if not example_hosts.available():
+        pytest.skip("namespaces need root")
+    with example_hosts.Hosts(tmp_path) as hosts:
+        yield hosts
+        hosts.print_logs()  # pytest shows them only after a failure.
+
+
+@pytest.mark.parametrize("page", [pytest.param(page, id=page.stem, marks=[pytest.mark.extended] if page.stem in COVERED else []) for page in PAGES])
+def test_commands_run_as_written(page, hosts):
+    follow(hosts, page)
+
+
+@pytest.mark.parametrize("name", SECURED)
+def test_runbooks_work_with_tls_and_users(name, hosts):
+    follow_with_tls_and_users(hosts, runbook(name))
+
+
+def test_a_restore_after_a_recovery_at_the_second_site(hosts):
+    follow_with_tls_and_users(hosts, runbook("second-site"))
+    for block in guides.story(runbook("backup-restore")):
+        # The recovery has already added a billion to the revision.
+        hosts.run(dataclasses.replace(guides.edited(block, "1000000...", "2000000..."), steps=[["n4"]]))
+
+
+def test_pasting_a_restore_with_a_damaged_snapshot_harms_nothing(hosts):
+    page = runbook("backup-restore")
+    hosts.run(*guides.prerequisites(page), *guides.story(page, "take-a-backup"), on(MEMBERS, "truncate -s 5000 backup.db"))
+    *steps, check = guides.story(page, "restore-a-cluster")
+    hosts.run(*(dataclasses.replace(block, may_fail=True) for block in steps))
+    hosts.run(on(MEMBERS, "ls /var/lib/apus/$NAME/member; apusctl get example", "later"))
+    with pytest.raises(AssertionError, match="no '1000000"):
+        hosts.run(check)
+
+
+def test_no_staged_incident_or_check_has_lost_its_section():
+    assert {*guides.BEFORE, *guides.AFTER} <= {f"{page.stem}#{block.section}" for page in PAGES for block in manual.runnable(page)}
+
+
+def test_quoted_messages_are_those_of_the_programs():
+    sources = "".join(file.read_text() for file in ROOT.glob("Sources/**/*.swift"))
+    headings = re.findall("`(.+?)`", "\n".join(manual.HEADING.findall(runbook("troubleshooting").read_text())))
+    alerts = re.findall(r"^\| `(.+?)`", runbook("monitoring").read_text().partition("## Server log")[2], re.MULTILINE)
+    assert headings and [text for text in headings + alerts if text not in sources] == []
+    # This is the comparison that runs by default.
+    differences = re.findall('"(.* differs.*)"', (ROOT / "Sources/Server/Integrity/Damage/DamageMonitor.swift").read_text())
+    assert differences and [line for line in differences if not any(alert in line for alert in alerts)] == []
+
+
+@pytest.mark.parametrize("markdown", [
+    "```sh\napusctl get --no-such-flag key | cat\necho done\n```\n",
+    "```sh\necho one\n```\n<!-- test: output -->\n```text\ntwo\n```\n",
+    "1. A step\n\n   ```sh\n   false && echo done\n   ```\n",
+], ids=["command", "output", "chain"])
+def test_a_wrong_page_fails(markdown, hosts, tmp_path):
+    page = tmp_path / "page.md"
+    page.write_text(f"# Page\n{markdown}")
+    hosts["n1"].run("apusctl version")
+    with pytest.raises(AssertionError, match="a command failed|no 'two'"):
+        hosts.run(*manual.blocks(page))
+
+
+@pytest.mark.parametrize("markdown, fault", [
+    ("[good](#a-b-c) [good](README.md#a-b-c) [external](https://example.org/x)", None),
+    ("[link](gone.md)", "gone.md: no such file"),
+    ("[link](README.md#gone)", "README.md#gone: no such heading"),
+    ("[link](#comment)\n```sh\n# comment\n```", "#comment: no such heading"),
+    ("`Sources/Gone.swift`", "Sources/Gone.swift: no such file"),
+    ("```sh\nif true; then\n```", "syntax error"),
+    ("   ```sh\n   cat <<END\n   END\n   ```", "here-document"),
+    ("```sh\necho A=1 > /etc/default/apus\n```", "erases"),
+    ("Set `NAME`.\n```sh\nport=1; echo $NAME $IP $port\n```", "what to set IP to"),
+])
+def test_the_link_checker(markdown, fault, tmp_path):
+    (tmp_path / "README.md").write_text(f"# A `b`, c\n{markdown}\n")
+    found = list(manual.faults(tmp_path))
+    assert (len(found) == 1 and fault in found[0]) if fault else not found

@@ -1,0 +1,1 @@
+"""Mixed clusters, the way back to etcd, and upgrades."""

@@ -1,0 +1,85 @@
+"""member/snap/db follows the store by appending, and etcd finds the same data in it."""
+
+import random
+import shutil
+
+import pytest
+from kit import ETCDUTL, Cluster, protos, until
+from kit.damaged_members import get
+from kit.snapshots import run
+from kit.swaps import ETCDS, PATIENCE, TIMERS, compatible, database, minor_version, put, rpc, swap, wait_for_version
+
+
+def restored_by_etcd(file, etcd):
+    cluster = Cluster([etcd], TIMERS)
+    # This also runs bbolt's own check of all pages.
+    assert run(ETCDUTL, "snapshot", "status", file)[0] == 0
+    assert run(ETCDUTL, "snapshot", "restore", file, "--skip-hash-check", "--data-dir", cluster.members[0].data)[0] == 0
+    return cluster
+
+
+def test_a_clean_stop_leaves_every_write_in_the_file(tmp_path):
+    with compatible(["apus"], ETCD_ETCD_DB_MAX_AGE="1h") as cluster:
+        (member,) = cluster.members
+        wait_for_version(member, "3.5")
+        put(member, "last")
+        member.stop()
+        with restored_by_etcd(shutil.copy(database(member), tmp_path), "etcd35") as restored:
+            assert get(restored.members[0], "last") == "value"
+
+
+@pytest.mark.parametrize("etcd", ETCDS)
+def test_appends_survive_compactions_of_the_newest_revision(etcd, tmp_path):
+    """Such a compaction removes deletions and versions that the file has not got yet."""
+    api, rng = protos.load().rpc, random.Random(1)
+
+    def state(member):
+        keys = rpc(member, "KV.Range", api.RangeRequest(key=b"k", range_end=b"l"))
+        leases = rpc(member, "Lease.LeaseLeases", api.LeaseLeasesRequest()).leases
+        return list(keys.kvs), keys.header.revision, sorted(lease.ID for lease in leases)
+
+    with compatible(["apus"], minor_version(etcd), ETCD_ETCD_DB_MAX_AGE="1h") as cluster:
+        (member,) = cluster.members
+        wait_for_version(member, minor_version(etcd))
+        for name in "ab":
+            put(member, name, "x" * 1_000_000)
+        member.stop()
+        swap(member, "apus")
+        until(lambda: member.metric("apus_etcd_db_size_bytes") > 2e6, PATIENCE)
+        rewrites = member.metric("apus_etcd_db_exports_total")
+        for _ in range(4):
+            lease = rpc(member, "Lease.LeaseGrant", api.LeaseGrantRequest(TTL=3600)).ID
+            for _ in range(8):
+                rpc(member, "KV.DeleteRange", api.DeleteRangeRequest(key=b"k%d" % rng.randrange(24)))
+                for _ in range(2):
+                    request = api.PutRequest(key=b"k%d" % rng.randrange(12), value=rng.randbytes(rng.randrange(3000)), lease=lease)
+                    revision = rpc(member, "KV.Put", request).header.revision
+            rpc(member, "KV.Compact", api.CompactionRequest(revision=revision, physical=True))
+        until(lambda: request.value in database(member).read_bytes() and not member.metric("apus_etcd_db_replay_bytes"), PATIENCE)
+        assert member.metric("apus_etcd_db_exports_total") == rewrites, member.log_since_start()
+        expected = state(member)
+        with restored_by_etcd(shutil.copy(database(member), tmp_path), etcd) as restored:
+            assert state(restored.members[0]) == expected
+            for each in (member, restored.members[0]):
+                for pair in expected[0]:
+                    rpc(each, "KV.Put", api.PutRequest(key=pair.key))
+            expected = state(member)
+            assert state(restored.members[0]) == expected
+        hashed = rpc(member, "Maintenance.HashKV", api.HashKVRequest()).hash
+        for kind in (etcd, "apus"):
+            swap(member, kind)
+            assert state(member) == expected and rpc(member, "Maintenance.HashKV", api.HashKVRequest()).hash == hashed
+            member.stop()
+        assert not list(member.data.rglob("*.obsolete"))
+
+
+def test_a_defragmentation_erases_compacted_values_from_the_file():
+    with compatible(["apus"], ETCD_ETCD_DB_MAX_AGE="100ms") as cluster:
+        (member,) = cluster.members
+        put(member, "large", "x" * 1_000_000)
+        put(member, "key", "top secret")
+        until(lambda: b"top secret" in database(member).read_bytes(), PATIENCE, despite=OSError)
+        put(member, "key")
+        cluster.ctl("compact", "--physical", "4", check=True)
+        cluster.ctl("defrag", check=True)
+        until(lambda: b"top secret" not in database(member).read_bytes(), PATIENCE)

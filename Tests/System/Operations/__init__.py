@@ -1,0 +1,1 @@
+"""Starts, exits, metrics and diagnosis."""

@@ -1,0 +1,1 @@
+"""Data directories, disks, damage and repair."""

@@ -1,0 +1,1 @@
+"""Certificates on the client and peer ports."""

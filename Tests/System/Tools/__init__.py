@@ -1,0 +1,1 @@
+"""apusctl, apusutl, apus-bench and the launcher."""

@@ -1,0 +1,1 @@
+"""The programs as their users run them, in folders by subject."""
