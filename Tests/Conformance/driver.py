@@ -311,8 +311,10 @@ class Servers:
         return self
 
     def __exit__(self, *_):
-        for cluster in self.clusters.values():
-            cluster.__exit__()
+        # A crash of Apus must not leave the other servers running.
+        with contextlib.ExitStack() as stack:
+            for cluster in self.clusters.values():
+                stack.push(cluster)
 
     def compare(self, scenario, name, level=True, against=REFERENCES):
         sessions = [Session(self.api, self.clusters[kind].members[0], kind)

@@ -3,11 +3,21 @@
 import os
 import pathlib
 import signal
-import subprocess
 import tempfile
 
 import grpc
-from kit import PROGRAMS, Cluster, Member, folder_in_memory, free_ports, open_channel, poll, protos, shims, until
+from kit import (
+    Cluster,
+    Crashed,
+    Member,
+    folder_in_memory,
+    free_ports,
+    open_channel,
+    poll,
+    protos,
+    shims,
+    until,
+)
 from kit.proxy import ProxyProcess
 
 from .packets import PacketFilter
@@ -64,30 +74,26 @@ class FaultMember(Member):
         if self.disk_image:
             self.disk_image.drop_torn_record()
         self.incarnation += 1
-        arguments = [
-            str(PROGRAMS[self.kind]), "--name", self.name, "--data-dir", str(self.data),
-            "--listen-client-urls", f"http://{self.endpoint}",
-            "--advertise-client-urls", f"http://{self.endpoint}",
-            "--listen-peer-urls", f"http://127.0.0.1:{self.peer_port}",
-            "--initial-advertise-peer-urls", self.peer_url,
-            "--initial-cluster", self.initial_cluster or self.cluster.initial_cluster,
-            "--initial-cluster-token", self.cluster.token, "--initial-cluster-state", self.state,
-            *self.spelt([*self.cluster.flags, *self.flags])]
-        self.started_at = len(self.log_text())
-        with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(arguments, stdout=log, stderr=log, env=self.process_environment())
+        super().start()
         self.stopped_on_purpose = False  # only now, as another thread may look for crashes
         return self
 
-    def spelt(self, flags):
+    def check_for_crash(self):
+        """The failure waits until the end, because a scenario may restart a member from any thread."""
+        try:
+            super().check_for_crash()
+        except Crashed as error:
+            self.cluster.crash_reports.append(str(error))
+
+    def further_flags(self):
         """Flags as this kind of server knows them."""
+        flags = super().further_flags()
         if self.kind == "apus":
             return flags
-        flags = list(flags)
         if "--snapshot-catchup-entries" in flags:  # later etcd's
             at = flags.index("--snapshot-catchup-entries")
             del flags[at:at + 2]
-        return [*flags, "--logger", "zap"]
+        return flags
 
     def set_clock(self, seconds):
         """By how much the wall clock is ahead."""
@@ -106,10 +112,6 @@ class FaultMember(Member):
                 return api.grpc.MaintenanceStub(channel).Status(api.rpc.StatusRequest(), timeout=timeout)
             except grpc.RpcError:
                 return None
-
-    @property
-    def running(self):
-        return self.process is not None and self.process.poll() is None
 
     def kill(self):
         self.stopped_on_purpose = True
@@ -172,6 +174,7 @@ class FaultCluster(Cluster):
         # Not of the proxies' ports, but of those behind them: each packet is looked at once.
         self.packets = PacketFilter([m.peer_port for m in self.members])
         self.crashes = []  # (member name, exit code, end of its log)
+        self.crash_reports = []
 
     def give_disk(self, member):
         if self.powered:
@@ -207,6 +210,8 @@ class FaultCluster(Cluster):
             self.packets.clear()
             if self.proxy:
                 self.proxy.close()
+        if self.crash_reports:
+            raise Crashed("\n".join(self.crash_reports))
 
     def links(self, rules, reset_on_heal=False):
         """Sets the rules of all directed links: {(source name, target name): rule}. None heals."""

@@ -160,7 +160,9 @@ def run(scenario, size=3, seconds=20, seed=1, workers=6, watchers=4, pace=0.012,
         checking = time.monotonic()
         result.violations = check(history)
         result.check_seconds = time.monotonic() - checking
-        result.problems += ctx.problems
+        # As problems, the crashes are reported together with the history.
+        result.problems += cluster.crash_reports + ctx.problems
+        cluster.crash_reports.clear()
         if keep and result.verdict in ("VIOLATION", "PROBLEM"):
             result.kept = str(keep_all(result, cluster, history, pathlib.Path(keep)))
     return result

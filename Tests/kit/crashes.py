@@ -30,12 +30,17 @@ def crash_in(output):
     return found[0] if found else ""
 
 
-def end(process, number):
-    """Sends a signal, which must end the process."""
+def plant(process, number=signal.SIGILL):
+    """Sends a signal, which must end the process. `check` takes that for a real crash."""
     resource.prlimit(process.pid, resource.RLIMIT_CORE, (0, 0))
-    process.is_crashed_on_purpose = True
     process.send_signal(number)
     assert process.wait(30) == -number
+
+
+def end(process, number):
+    """Like `plant`, but `check` accepts this crash."""
+    process.is_crashed_on_purpose = True
+    plant(process, number)
 
 
 def crash(member, number):

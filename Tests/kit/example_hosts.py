@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import sys
 
+from . import crashes
 from .paths import BUILD, ETCD_BIN, ROOT, UNPACKED
 from .waiting import until
 
@@ -110,6 +111,9 @@ class Hosts:
             shell.close()
         if failure:
             self.print_logs()
+        # The journals and the shells' output, and the logs of programs and pods that a test has started itself.
+        for log in (*self.folder.glob("n?.*"), *self.work.glob("*.log"), *self.work.glob("pods/*/*/*.log")):
+            crashes.check(log.name, log.read_text(errors="replace"))
 
     def print_logs(self):
         for log in sorted(self.folder.glob("n?.*")):

@@ -11,7 +11,7 @@ import subprocess
 import tempfile
 import threading
 
-from .crashes import Crashed
+from . import crashes
 from .paths import BUILD, PATH
 from .ports import free_ports
 from .waiting import poll, until
@@ -118,8 +118,7 @@ class Local:
         if self.process:
             os.close(self.terminal)
         shutil.rmtree(self.folder, ignore_errors=True)
-        if "crash: SIG" in self.text():
-            raise Crashed(self.text()[-4000:])
+        crashes.check("the launcher", self.text(), self.process)
 
 
 def _take_terminal():

@@ -78,9 +78,6 @@ class Member:
 
     def start(self):
         self.check_for_crash()
-        return self.launch()
-
-    def launch(self):
         arguments = [
             *self.cluster.prefix, str(PROGRAMS[self.kind]),
             "--name", self.name, "--data-dir", str(self.data),

@@ -3,6 +3,7 @@
 import socket
 import subprocess
 
+from . import crashes
 from .paths import PROGRAMS
 from .ports import free_ports
 from .waiting import until
@@ -27,6 +28,7 @@ class Gateway:
     def __exit__(self, *_):
         self.process.kill()
         self.process.wait()
+        crashes.check("the gateway", self.log.read_text(errors="replace"), self.process)
 
     def wait_log(self, text):
         until(lambda: text in self.log.read_text(), 30, repr(text))

@@ -1,14 +1,12 @@
 """What all other tests count on."""
 
 import os
-import resource
-import signal
 import socket
 import subprocess
 import sys
 
 import pytest
-from kit import ROOT, Cluster, Crashed, poll, until
+from kit import ROOT, Cluster, Crashed, crashes, poll, until
 from kit.ports import BLOCKS, free_ports
 
 
@@ -25,9 +23,7 @@ def test_a_timeout_fails_until_but_not_poll():
 def test_a_crash_that_no_assertion_notices_fails_its_test(is_restarted):
     with pytest.raises(Crashed, match="m1 ended with SIGILL"), Cluster(["apus"]) as cluster:
         member = cluster.members[0]
-        resource.prlimit(member.process.pid, resource.RLIMIT_CORE, (0, 0))
-        member.signal(signal.SIGILL)
-        member.process.wait(30)
+        crashes.plant(member.process)
         if is_restarted:
             member.start()
 

@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import uuid
 
-from kit import until
+from kit import crashes, until
 
 # What Docker and containerd leave to a container unless it is told otherwise, and hand to none but root.
 RIGHTS = """CAP_AUDIT_WRITE CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_FSETID CAP_KILL CAP_MKNOD CAP_NET_BIND_SERVICE
@@ -65,6 +65,7 @@ class Container:
         subprocess.run(["runc", "delete", "--force", self.name], capture_output=True, check=False)
         self.log.close()
         shutil.rmtree(self.bundle / "rootfs")
+        crashes.check(self.name, self.told(), self.process)
 
     def run(self, *command):
         return subprocess.run(["runc", "exec", self.name, *command], capture_output=True, text=True, timeout=60, check=False)

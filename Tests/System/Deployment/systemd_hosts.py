@@ -45,18 +45,23 @@ class Hosts(example_hosts.Hosts):
 
     def __init__(self, folder, root):
         super().__init__(folder)
-        self.root, self.setup, self.machines = root, "true", []
+        self.root, self.setup, self.machines, self.entrances = root, "true", [], {}
 
     def __enter__(self):
         self.cgroup = pathlib.Path(tempfile.mkdtemp(prefix="apus-test-", dir=own_cgroup()))
         return super().__enter__()
 
     def __exit__(self, *failure):
+        for name, enter in self.entrances.items():
+            with open(self.folder / f"{name}.journal", "wb") as journal:
+                subprocess.run([*enter, "journalctl", "--no-pager", "-u", "apus", "-u", "etcd"], stdout=journal, check=False)
         for machine in self.machines:
             machine.close()
-        super().__exit__(*failure)
-        until(lambda: "populated 0" in (self.cgroup / "cgroup.events").read_text(), 60, "end of the hosts")
-        subprocess.run(["find", self.cgroup, "-type", "d", "-delete"], check=True)
+        try:
+            super().__exit__(*failure)
+        finally:
+            until(lambda: "populated 0" in (self.cgroup / "cgroup.events").read_text(), 60, "end of the hosts")
+            subprocess.run(["find", self.cgroup, "-type", "d", "-delete"], check=True)
 
     def create(self, name):
         machine, cgroup = Shell(self.folder / f"{name}.boot", {}), self.cgroup / name
@@ -66,7 +71,7 @@ class Hosts(example_hosts.Hosts):
         machine.run(BOOT.format(root=self.root, cgroup=cgroup, name=name, work=self.work))
         init = cgroup / "payload/init.scope/cgroup.procs"
         until(lambda: init.exists() and init.read_text(), 60, "systemd")
-        enter = ["nsenter", "--all", f"--target={init.read_text().split()[0]}"]
+        enter = self.entrances[name] = ["nsenter", "--all", f"--target={init.read_text().split()[0]}"]
         shell = self.shells[name] = Shell(self.folder / f"{name}.log", {"NAME": name, "IP": ADDRESSES[name], "HOME": "/root"}, enter)
         shell.run("cd /srv; until systemctl is-active --quiet multi-user.target; do sleep 0.2; done")
         shell.run("trap 'journalctl --no-pager -n 20 -u apus -u etcd' EXIT")

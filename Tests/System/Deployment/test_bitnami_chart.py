@@ -8,7 +8,7 @@ import signal
 import subprocess
 
 import pytest
-from kit import BUILD, ROOT, poll, until
+from kit import BUILD, ROOT, crashes, poll, until
 from kit.ports import free_ports
 
 IMAGE = ROOT / "packaging/image"
@@ -49,8 +49,9 @@ class Release:
         for number in numbers:
             (self.folder / str(number)).mkdir()
             # Like the kubelet, this restarts a container that exits.
-            self.pods[number] = subprocess.Popen(["sh", "-c", 'while :; do sh "$0"; sleep 1; done', IMAGE / "entrypoint"],
-                                                 cwd=self.folder, env=self.variables(number), start_new_session=True)
+            with open(self.folder / "pods.log", "ab") as log:
+                self.pods[number] = subprocess.Popen(["sh", "-c", 'while :; do sh "$0"; sleep 1; done', IMAGE / "entrypoint"], stderr=log,
+                                                     cwd=self.folder, env=self.variables(number), start_new_session=True)
         until(lambda: all(self.hook("healthcheck.sh", number) for number in numbers), 120, "ready pods", interval=0.5)
 
     def delete(self, *numbers):
@@ -74,8 +75,12 @@ class Release:
 def release(tmp_path_factory):
     # A short name, because the folder holds sockets.
     release = Release(tmp_path_factory.mktemp("chart"))
+    (release.folder / "pods.log").touch()
     yield release
     release.delete(*release.pods)
+    output = (release.folder / "pods.log").read_text(errors="replace")
+    print(output)  # pytest shows it only after a failure.
+    crashes.check("a pod", output)
 
 
 def test_a_release_loses_a_volume_shrinks_and_grows(release):

@@ -6,7 +6,7 @@ import signal
 import subprocess
 
 import pytest
-from kit import BUILD, ETCDCTL, ROOT, until
+from kit import BUILD, ETCDCTL, ROOT, crashes, until
 from kit.ports import free_ports
 
 pytestmark = pytest.mark.skipif(any(map(os.path.exists, ("/bitnami", "/opt/bitnami", "/var/lib/apus"))),
@@ -33,6 +33,7 @@ class Entry:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()
+            crashes.check("the entry point", self.log.read_text(errors="replace"), process)
 
     @contextlib.contextmanager
     def serve(self, *command, **variables):

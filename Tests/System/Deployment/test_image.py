@@ -11,6 +11,7 @@ import shutil
 import subprocess
 
 import pytest
+from kit import Crashed
 from kit.certificates import Authority
 
 from .containers import Container
@@ -53,9 +54,17 @@ def test_recovery_and_a_crash_report_in_it(image, tmp_path):
                                             "--output=/tmp/future.db").stderr
         assert '"status":"SERVING"' in container.told()
         # The first process of a container cannot kill itself with a signal.
+        container.process.is_crashed_on_purpose = True
         subprocess.run(["runc", "kill", container.name, "QUIT"], check=True)
         assert container.process.wait(30) == 131
         assert "crash: SIGQUIT" in container.told() and "build ID" in container.told() and "\n  0x" in container.told()
+
+
+def test_a_crash_in_a_container_fails_its_test(image, tmp_path):
+    with pytest.raises(Crashed, match="SIGILL"), Container(image, tmp_path) as container:
+        container.eventually("apusctl", "put", "key", "value")
+        subprocess.run(["runc", "kill", container.name, "ILL"], check=True)
+        container.process.wait(30)
 
 
 def test_the_static_pod_of_kubeadm(image, tmp_path):
