@@ -24,7 +24,7 @@ import measure_flow
 from figures import number_in
 from kit import Cluster, Member, open_channel, protos
 from kit.load import BENCH, LARGE_QUOTA, NothingAnswered, bench
-from kit.relay import move_leader, relayed
+from kit.relay import relayed
 
 
 @contextlib.contextmanager
@@ -75,7 +75,7 @@ def snapshot_under_load(kind: str, scale: float) -> str:
         leader, behind = cluster.leader(), cluster.followers()[0]
         behind.stop()
         bench(leader.endpoint, "put", "--value-size=20000", f"--total={int(20_000 * scale)}", "--streams=64")
-        cluster.snapshot_rate.value = 20e6 * scale
+        cluster.proxy.limit_snapshots(20e6 * scale)
         with load(leader.endpoint, f"put --value-size=20000 --rate={1000 * scale} --streams=256"):
             time.sleep(2)
             behind.start()
@@ -139,7 +139,7 @@ def renew_all(leader_kind: str, follower_kind: str, count: int) -> str:
     """The rate of keepalives. Leases of 10 s, renewed three times in their life, need 0.3 times their number."""
     with relayed((leader_kind, follower_kind, follower_kind), round_trip=0.06) as cluster:
         leader, follower, _ = cluster.members
-        move_leader(cluster, leader)
+        cluster.move_leader(leader)
         bench(leader.endpoint, "lease-grant", f"--total={count}", "--connections=8", "--streams=512")
         try:
             report = bench(follower.endpoint, "lease-keepalive", f"--leases={count}", "--connections=8", "--streams=256",

@@ -172,7 +172,7 @@ class Client:
         return http2.frame(http2.HEADERS, http2.END_HEADERS, self.stream, b"\x83\x86" + block)
 
     def data(self, message, flags):
-        return http2.frame(http2.DATA, flags, self.stream, struct.pack(">BI", 0, len(message)) + message)
+        return http2.frame(http2.DATA, flags, self.stream, http2.prefixed(message))
 
     def send_calls(self, method, messages):
         self.socket.sendall(b"".join(self.headers(method) + self.data(message, http2.END_STREAM) for message in messages))
@@ -200,19 +200,16 @@ class Client:
             return False
         assert received, "the member has closed the connection"
         self.input += received
-        while len(self.input) >= (end := 9 + int.from_bytes(self.input[:3], "big")):
-            self.handle(*struct.unpack_from(">BBI", self.input, 3), self.input[9:end])
-            del self.input[:end]
+        for each in http2.take_frames(self.input):
+            self.handle(*each)
         return True
 
     def handle(self, kind, flags, stream, payload):
         if kind == http2.DATA:
             body = self.bodies.setdefault(stream, bytearray())
             body += payload
-            while len(body) >= (end := 5 + int.from_bytes(body[1:5], "big")):
-                self.responses.append(bytes(body[5:end]))
-                del body[:end]
-        elif kind in (http2.SETTINGS, http2.PING) and not flags & http2.ACK:
-            self.socket.sendall(http2.frame(kind, http2.ACK, 0, payload if kind == http2.PING else b""))
+            self.responses += http2.take_messages(body)
+        elif reply := http2.acknowledgement(kind, flags, payload):
+            self.socket.sendall(reply)
         elif kind == http2.RESET or (kind == http2.HEADERS and flags & http2.END_STREAM):
             assert stream in self.bodies, f"a call has failed: {payload}"

@@ -1,45 +1,16 @@
 """Two figures of operation: how long writes stop when a leader is killed, and what a slow follower costs."""
 
 import statistics
-import threading
 import time
 
-from kit import poll, protos
+from kit import Writer, poll
 
 from .injectors import FaultCluster
-from .recorder import Stubs
 
 ELECTION = 1.0  # seconds; the members' default
 KILLS = 20
-
-
-class Writer(threading.Thread):
-    """Puts one after another at one member; keeps when each was acknowledged and how long it took."""
-
-    def __init__(self, cluster, member, number, pause=0.0):
-        super().__init__(daemon=True)
-        self.api, self.member, self.number, self.pause = protos.load(), member, number, pause
-        self.calls, self.over = Stubs(self.api, member.endpoint), threading.Event()
-        self.done = []  # (returned, seconds)
-
-    def run(self):
-        count = 0
-        while not self.over.is_set():
-            count += 1
-            called = time.monotonic()
-            try:
-                # A call that is with a dead leader is lost; its client asks again soon.
-                self.calls.kv.Put(self.api.rpc.PutRequest(key=b"m%d" % self.number, value=b"%d" % count), timeout=0.25)
-                self.done.append((time.monotonic(), time.monotonic() - called))
-            except Exception:  # whatever it is, it was not acknowledged
-                time.sleep(0.005)
-            if self.pause:
-                time.sleep(self.pause)
-
-    def stop(self):
-        self.over.set()
-        self.join()
-        self.calls.channel.close()
+# A call that is with a dead leader is lost; its client asks again soon.
+PATIENCE = 0.25
 
 
 def failover(kills=KILLS):
@@ -48,8 +19,7 @@ def failover(kills=KILLS):
     with FaultCluster(3) as cluster:
         for _ in range(kills):
             leader = cluster.leader_now(20)
-            writers = [Writer(cluster, m, number) for number, m in enumerate(
-                [each for each in cluster.members if each is not leader] * 2)]
+            writers = [Writer(cluster, [m.endpoint], PATIENCE) for m in cluster.members * 2 if m is not leader]
             for each in writers:
                 each.start()
             time.sleep(0.5)
@@ -58,7 +28,7 @@ def failover(kills=KILLS):
             deadline = killed + 10
             # An answer that was on its way when the leader died says nothing of its successor.
             def first():
-                return min((done for w in writers for done, _ in w.done[-5:] if done > killed + 0.02), default=None)
+                return min((done for w in writers for done, _ in w.times[-5:] if done > killed + 0.02), default=None)
 
             times.append((poll(first, deadline - time.monotonic(), interval=0.001) or deadline) - killed)
             for each in writers:
@@ -74,13 +44,13 @@ def percentile(values, part):
 
 
 def load(cluster, members, seconds, count=8):
-    writers = [Writer(cluster, members[n % len(members)], n) for n in range(count)]
+    writers = [Writer(cluster, [members[n % len(members)].endpoint], PATIENCE) for n in range(count)]
     for each in writers:
         each.start()
     time.sleep(seconds)
     for each in writers:
         each.stop()
-    return [took for each in writers for _, took in each.done[len(each.done) // 20:]]
+    return [took for each in writers for _, took in each.times[len(each.times) // 20:]]
 
 
 def slow_follower(seconds=6, rounds=3):

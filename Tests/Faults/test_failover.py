@@ -3,14 +3,12 @@
 No test measures time. Where an election must come early, the election timeout is longer than the calls' deadlines.
 """
 
-import concurrent.futures
 import signal
-import threading
 import time
 
 import grpc
 import pytest
-from kit import Cluster, until
+from kit import Background, Cluster, until
 
 from .injectors import FaultCluster
 from .topology import API, DEADLINE, channel, links, roles, status
@@ -23,44 +21,37 @@ def patient(cluster):
     return cluster
 
 
-class Load:
+class Load(Background):
     """Threads whose every write would fail, or leave a trace, if it were applied twice."""
 
     def __init__(self, members, policy="round_robin", metadata=()):
+        super().__init__(threads=8)
         self.channel, self.options = channel(members, policy), {"timeout": DEADLINE, "metadata": metadata}
-        self.rounds, self.halt = [0] * 8, threading.Event()
-        self.pool = concurrent.futures.ThreadPoolExecutor(len(self.rounds))
 
     def __enter__(self):
-        self.workers = [self.pool.submit(self.work, number) for number in range(len(self.rounds))]
-        self.advance()
+        self.start().advance()
         return self
 
     def __exit__(self, *_):
-        self.halt.set()
-        self.pool.shutdown()
-        self.channel.close()
-        for worker in self.workers:
-            worker.result()
+        with self.channel:
+            self.stop()
 
     def advance(self):
         """Waits until every thread has done a whole round more."""
-        before = list(self.rounds)
-        until(lambda: all(now > then + 1 for now, then in zip(self.rounds, before)) or any(each.done() for each in self.workers), 60)
+        before = list(self.steps)
+        self.wait_until(lambda: all(now > then + 1 for now, then in zip(self.steps, before)))
 
-    def work(self, number):
+    def step(self, thread, _):
         rpc, kv, leases, options = API.rpc, API.grpc.KVStub(self.channel), API.grpc.LeaseStub(self.channel), self.options
-        key = b"%d/%d" % (id(self), number)
-        while not self.halt.is_set():
-            lease = leases.LeaseGrant(rpc.LeaseGrantRequest(TTL=60), **options).ID
-            put = rpc.PutRequest(key=key, lease=lease)
-            assert kv.Txn(rpc.TxnRequest(compare=[rpc.Compare(key=key, version=0)], success=[rpc.RequestOp(request_put=put)]), **options).succeeded
-            kv.Put(put, **options)
-            assert kv.Range(rpc.RangeRequest(key=key), **options).kvs[0].version == 2
-            assert leases.LeaseTimeToLive(rpc.LeaseTimeToLiveRequest(ID=lease), **options).grantedTTL == 60
-            assert kv.DeleteRange(rpc.DeleteRangeRequest(key=key), **options).deleted == 1
-            leases.LeaseRevoke(rpc.LeaseRevokeRequest(ID=lease), **options)
-            self.rounds[number] += 1
+        key = b"%d/%d" % (id(self), thread)
+        lease = leases.LeaseGrant(rpc.LeaseGrantRequest(TTL=60), **options).ID
+        put = rpc.PutRequest(key=key, lease=lease)
+        assert kv.Txn(rpc.TxnRequest(compare=[rpc.Compare(key=key, version=0)], success=[rpc.RequestOp(request_put=put)]), **options).succeeded
+        kv.Put(put, **options)
+        assert kv.Range(rpc.RangeRequest(key=key), **options).kvs[0].version == 2
+        assert leases.LeaseTimeToLive(rpc.LeaseTimeToLiveRequest(ID=lease), **options).grantedTTL == 60
+        assert kv.DeleteRange(rpc.DeleteRangeRequest(key=key), **options).deleted == 1
+        leases.LeaseRevoke(rpc.LeaseRevokeRequest(ID=lease), **options)
 
 
 @pytest.mark.parametrize("make", [

@@ -13,14 +13,17 @@ from kit.http2 import (
     END_STREAM,
     GOAWAY,
     HEADERS,
-    PING,
     PREFACE,
     RESET,
     SETTINGS,
     WINDOW,
+    acknowledgement,
     frame,
     head,
     literal,
+    prefixed,
+    take_frames,
+    take_messages,
 )
 
 # From RFC 9113.
@@ -62,8 +65,7 @@ class Stream:
         self.credit = self.received = 0
 
     def write(self, request, is_last=False):
-        data = request.SerializeToString()
-        self.output += struct.pack(">BI", 0, len(data)) + data
+        self.output += prefixed(request.SerializeToString())
         self.is_last = is_last
         if self.number in self.connection.streams:
             self.connection.sending[self.number] = self
@@ -76,9 +78,8 @@ class Stream:
 
     def receive(self, data):
         self.input += data
-        while len(self.input) >= (end := 5 + int.from_bytes(self.input[1:5])):
-            self.responses.put_nowait(self.parse(bytes(self.input[5:end])))
-            del self.input[:end]
+        for message in take_messages(self.input):
+            self.responses.put_nowait(self.parse(message))
         self.received += len(data)
         if self.received >= self.connection.window // 4:
             self.connection.output += frame(WINDOW, 0, self.number, self.received.to_bytes(4))
@@ -117,12 +118,12 @@ class Connection(asyncio.Protocol):
 
     def data_received(self, data):
         self.input += data
-        while len(self.input) >= (end := 9 + int.from_bytes(self.input[:3])):
-            self.receive(*struct.unpack_from(">BBI", self.input, 3), bytes(self.input[9:end]))
-            del self.input[:end]
+        for each in take_frames(self.input):
+            self.receive(*each)
         self.flush()
 
     def receive(self, kind, flags, number, payload):
+        self.output += acknowledgement(kind, flags, payload)
         stream = self.streams.get(number)
         if kind == DATA and stream:
             stream.receive(payload)
@@ -136,13 +137,10 @@ class Connection(asyncio.Protocol):
             stream.end("the stream was reset")
         elif kind == WINDOW and (stream or not number):
             (stream or self).credit += int.from_bytes(payload)
-        elif kind == PING and not flags & ACK:
-            self.output += frame(PING, ACK, 0, payload)
         elif kind == GOAWAY:
             self.is_usable = False
         elif kind == SETTINGS and not flags & ACK:
             self.settings.update(struct.iter_unpack(">HI", payload))
-            self.output += frame(SETTINGS, ACK, 0)
             if not self.has_answered.is_set():
                 self.slots = asyncio.Semaphore(self.settings.get(MAX_STREAMS, 1 << 31))
                 self.has_answered.set()

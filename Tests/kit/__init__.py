@@ -8,3 +8,4 @@ from .member import ALL_MEMBERS, Member
 from .paths import APUSCTL, APUSUTL, BUILD, ETCD_BIN, ETCDCTL, ETCDUTL, PATH, PROGRAMS, RELEASES, ROOT, UNPACKED
 from .ports import free_ports
 from .waiting import TimedOut, poll, until
+from .writer import Background, Writer

@@ -7,7 +7,7 @@ from . import protos
 from .channels import open_channel
 from .waiting import until
 
-QUICK_RECONNECT = [("grpc.initial_reconnect_backoff_ms", 50), ("grpc.max_reconnect_backoff_ms", 200)]
+OPTIONS = [("grpc.initial_reconnect_backoff_ms", 50), ("grpc.max_reconnect_backoff_ms", 200), ("grpc.max_receive_message_length", -1)]
 
 
 class Client:
@@ -15,7 +15,7 @@ class Client:
 
     def __init__(self, api, endpoint, credentials=None):
         self.api = api
-        self.channel = open_channel(endpoint, QUICK_RECONNECT, credentials)
+        self.channel = open_channel(endpoint, OPTIONS, credentials)
         self.kv = api.grpc.KVStub(self.channel)
         self.maintenance = api.grpc.MaintenanceStub(self.channel)
 

@@ -86,6 +86,14 @@ class Cluster:
         until(succeeds, timeout, "success", interval=0.3, details=lambda: done)
         return done
 
+    def wait_applied(self, timeout=60):
+        """Waits until each member that serves has applied all that any of them has committed. A response shows only
+        that one member has applied a change, so every function that changes the cluster calls this."""
+        committed = {member: index for member in self.members if (index := member.raft_index("committed")) is not None}
+        goal = max(committed.values(), default=0)
+        for member in committed:
+            until(lambda: (index := member.raft_index("applied")) is None or index >= goal, timeout, f"entry {goal:.0f} at {member.name}")
+
     def new_member(self, kind, name):
         """A member that is not part of the cluster yet."""
         return Member(self, kind, name, *free_ports(2))
@@ -101,6 +109,7 @@ class Cluster:
         told = dict(line.split("=", 1) for line in done.stdout.splitlines() if line.startswith("ETCD_"))
         member.state = told["ETCD_INITIAL_CLUSTER_STATE"].strip('"')
         member.initial_cluster = told["ETCD_INITIAL_CLUSTER"].strip('"')
+        self.wait_applied()
         self.members.append(member)
         member.start()
         return member
@@ -119,7 +128,22 @@ class Cluster:
         self.members = [m for m in self.members if m is not gone]
         if gone:
             self.former.append(gone)
+        self.wait_applied()
         return gone
+
+    def promote(self, name, timeout=20):
+        """Makes a learner a voter as soon as it is in sync."""
+        voters = [member.endpoint for member in self.members if member.name != name]
+        self.ctl_despite(["in sync"], "member", "promote", f"{self.listed(voters)[name]['ID']:x}", endpoints=voters, timeout=timeout)
+        self.wait_applied()
+        # It refuses calls until it has heard of its promotion.
+        own = [member.endpoint for member in self.members if member.name == name]
+        until(lambda: self.ctl("member", "list", endpoints=own).returncode == 0, what="promotion")
+
+    def move_leader(self, member):
+        if (leader := self.leader()) is not member:
+            self.ctl("move-leader", f"{member.status()['header']['member_id']:x}", endpoints=[leader.endpoint], check=True)
+            self.wait_applied()
 
     def leader(self, timeout=15):
         """The member that leads, once there is one that all reachable members agree on."""

@@ -12,6 +12,32 @@ def frame(kind, flags, stream, payload=b""):
     return struct.pack(">I", len(payload))[1:] + bytes([kind, flags]) + struct.pack(">I", stream) + payload
 
 
+def take_frames(buffer):
+    """Removes each complete frame from a bytearray, and yields its kind, flags, stream and payload."""
+    while len(buffer) >= (end := 9 + int.from_bytes(buffer[:3])):
+        parts = *struct.unpack_from(">BBI", buffer, 3), bytes(buffer[9:end])
+        del buffer[:end]
+        yield parts
+
+
+def acknowledgement(kind, flags, payload):
+    """What a client must send in reply to a frame, which is mostly nothing."""
+    return frame(kind, ACK, 0, payload if kind == PING else b"") if kind in (SETTINGS, PING) and not flags & ACK else b""
+
+
+def prefixed(message):
+    """A gRPC message with its length."""
+    return struct.pack(">BI", 0, len(message)) + message
+
+
+def take_messages(buffer):
+    """Removes each complete gRPC message from a bytearray, and yields it."""
+    while len(buffer) >= (end := 5 + int.from_bytes(buffer[1:5])):
+        message = bytes(buffer[5:end])
+        del buffer[:end]
+        yield message
+
+
 def literal(name, value):
     """A header that is not indexed."""
     return b"\0" + bytes([len(name)]) + name + bytes([len(value)]) + value
@@ -33,8 +59,7 @@ def hello(window=0):
 
 
 def request(stream, path, message, fields=b""):
-    body = b"\0" + struct.pack(">I", len(message)) + message
-    return frame(HEADERS, END_HEADERS, stream, head(path) + fields) + frame(DATA, END_STREAM, stream, body)
+    return frame(HEADERS, END_HEADERS, stream, head(path) + fields) + frame(DATA, END_STREAM, stream, prefixed(message))
 
 
 def json_request(stream, path, body):
@@ -46,20 +71,13 @@ class Connection:
         host, port = endpoint.rsplit(":", 1)
         self.socket = socket.create_connection((host, int(port)), timeout=20)
         self.socket.sendall(hello(1 << 30))
-        self.stream, self.buffer = -1, b""
+        self.stream, self.buffer = -1, bytearray()
 
     def frames(self):
         while True:
-            while len(self.buffer) >= 9:
-                size = int.from_bytes(self.buffer[:3], "big")
-                if len(self.buffer) < 9 + size:
-                    break
-                kind, flags = self.buffer[3], self.buffer[4]
-                payload, self.buffer = self.buffer[9:9 + size], self.buffer[9 + size:]
-                if kind == SETTINGS and not flags & ACK:
-                    self.socket.sendall(frame(SETTINGS, ACK, 0))
-                elif kind == PING and not flags & ACK:
-                    self.socket.sendall(frame(PING, ACK, 0, payload))
+            for kind, flags, _, payload in take_frames(self.buffer):
+                if reply := acknowledgement(kind, flags, payload):
+                    self.socket.sendall(reply)
                 elif kind == GOAWAY:
                     raise OSError("told to go away")
                 yield kind, flags

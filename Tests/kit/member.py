@@ -1,7 +1,11 @@
 """One process of Apus or etcd."""
 
+import contextlib
+import http.client
+import itertools
 import json
 import os
+import pathlib
 import re
 import signal
 import ssl
@@ -123,10 +127,13 @@ class Member:
     def log_since_start(self):
         return self.log_text()[self.started_at:]
 
-    def wait_ready(self, timeout=40, needs=()):
+    @property
+    def ready_line(self):
         # etcd 3.4 has no such line of its own.
-        self.wait_log("ready to serve client requests" if self.kind == "apus" else "serving client traffic",
-                      timeout, needs)
+        return "ready to serve client requests" if self.kind == "apus" else "serving client traffic"
+
+    def wait_ready(self, timeout=40, needs=()):
+        self.wait_log(self.ready_line, timeout, needs)
 
     def wait_log(self, text, timeout=20, needs=()):
         """Fails at once when this member has ended, or one of those that it `needs`."""
@@ -143,6 +150,9 @@ class Member:
         """Its page of metrics. Over TLS nobody's certificate is looked at."""
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        flags = dict(itertools.pairwise(self.cluster.ctl_flags))
+        if "--cert" in flags:
+            context.load_cert_chain(flags["--cert"], flags["--key"])
         with urllib.request.urlopen(f"{self.client_url}/metrics", timeout=10, context=context) as page:
             return page.read().decode()
 
@@ -151,6 +161,15 @@ class Member:
         values = re.findall(rf"^{series}.* (\S+)$", self.metrics(), re.MULTILINE)
         assert values, f"no metric {series}"
         return sum(map(float, values))
+
+    def raft_index(self, stage):
+        """The index of the last entry that is `committed` or `applied`, or None if the member does not serve.
+        Unlike `status`, this needs no login, and leaves no trace in the audit log."""
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            if self.running and self.ready_line in self.log_since_start():
+                is_paused = "\nState:\tT" in pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
+                return None if is_paused else self.metric(f"etcd_server_proposals_{stage}_total")
+        return None
 
     def status(self):
         rows = json.loads(self.cluster.ctl("endpoint", "status", "-w", "json",

@@ -20,11 +20,13 @@ class Link:
 
     def __init__(self, proxy, name):
         self.proxy, self.target, self.source = proxy, name, None
-        self.held = False
+        self.held = self.has_snapshot = False
         self.snapshot_left = None  # bytes until the fault of a snapshot on this connection
 
     async def run(self, reader, writer):
         try:
+            if self.proxy.round_trip:  # The handshake of TCP takes that long.
+                await asyncio.sleep(self.proxy.round_trip)
             head = await reader.read(65536)
             found = FROM.search(head)
             if b"/raft/snapshot " in head[:200]:
@@ -68,7 +70,7 @@ class Link:
         return self.proxy.rules.get((source, target), {})
 
     async def pump(self, reader, writer, source, target, data):
-        queue = asyncio.Queue(maxsize=256)
+        queue = asyncio.Queue(maxsize=self.proxy.chunks)
         loop = asyncio.get_running_loop()
 
         async def read():
@@ -77,10 +79,10 @@ class Link:
                 if chunk:
                     delay = self.rule(source, target).get("delay", [0, 0])
                     wait = max(0, random.gauss(*delay)) if delay[0] else 0
-                    await queue.put((loop.time() + wait, chunk))
+                    await queue.put((loop.time() + wait + self.proxy.round_trip / 2, chunk))
                 chunk = await reader.read(65536)
                 if not chunk:
-                    await queue.put((loop.time(), b""))
+                    await queue.put((loop.time() + self.proxy.round_trip / 2, b""))
                     return
 
         async def write():
@@ -106,8 +108,15 @@ class Link:
                     writer.write(chunk[:random.randrange(len(chunk))])
                     await asyncio.sleep(0)
                     raise OSError("reset in the middle of a frame")
+                is_request = writer is self.writers[1]
+                if is_request and self.proxy.records:
+                    self.proxy.requests[self.target] += chunk
                 writer.write(self.spoil(chunk, source, target))
                 await writer.drain()
+                # etcd sends a snapshot on a connection that has carried other requests.
+                self.has_snapshot |= chunk.startswith(b"POST /raft/snapshot ")
+                if is_request and self.has_snapshot and self.proxy.snapshot_rate:
+                    await asyncio.sleep(len(chunk) / self.proxy.snapshot_rate)
 
         await asyncio.gather(read(), write())
 
@@ -126,7 +135,12 @@ class Link:
 
 
 class Proxy:
-    def __init__(self, ports):
+    """`ports` has two for each name: where the proxy listens at `address`, and where the member listens at 127.0.0.1.
+    Each direction of a connection buffers `chunks` of up to 64 KiB."""
+
+    def __init__(self, ports, address="127.0.0.1", round_trip=0, chunks=256, records=False):
+        self.address, self.round_trip, self.chunks, self.records = address, round_trip, chunks, records
+        self.requests, self.snapshot_rate = {name: bytearray() for name in ports}, 0
         self.ports, self.names, self.rules, self.links = ports, {}, {}, set()
         self.reset_on_heal, self.counts = False, {}
 
@@ -136,7 +150,7 @@ class Proxy:
     async def serve(self):
         for name, (listen, _) in self.ports.items():
             await asyncio.start_server(
-                lambda reader, writer, name=name: Link(self, name).run(reader, writer), "127.0.0.1", listen)
+                lambda reader, writer, name=name: Link(self, name).run(reader, writer), self.address, listen, backlog=4096)
         print("ready", flush=True)
         loop = asyncio.get_running_loop()
         while line := await loop.run_in_executor(None, sys.stdin.readline):
@@ -153,14 +167,15 @@ class Proxy:
                     if link.is_refused():
                         self.count("refused")
                         link.abort()
-            print(json.dumps(self.counts), flush=True)
+            self.snapshot_rate = command.get("snapshot_rate", self.snapshot_rate)
+            print(json.dumps(self.requests[command["requests"]].hex() if "requests" in command else self.counts), flush=True)
 
 
 class ProxyProcess:
     """The proxy as its owner sees it."""
 
-    def __init__(self, ports):
-        self.process = subprocess.Popen([sys.executable, __file__, json.dumps(ports)], text=True,
+    def __init__(self, ports, **settings):
+        self.process = subprocess.Popen([sys.executable, __file__, json.dumps({"ports": ports} | settings)], text=True,
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         if self.process.stdout.readline() != "ready\n":
             raise RuntimeError("the proxy did not start")
@@ -171,10 +186,18 @@ class ProxyProcess:
         self.process.stdin.flush()
         return json.loads(self.process.stdout.readline())
 
+    def limit_snapshots(self, bytes_per_second):
+        """0 is no limit."""
+        self.command(snapshot_rate=bytes_per_second)
+
+    def requests_to(self, name):
+        """All that a proxy with `records` has passed to this member."""
+        return bytes.fromhex(self.command(requests=name))
+
     def close(self):
         self.process.kill()
         self.process.wait()
 
 
 if __name__ == "__main__":
-    asyncio.run(Proxy(json.loads(sys.argv[1])).serve())
+    asyncio.run(Proxy(**json.loads(sys.argv[1])).serve())

@@ -6,7 +6,6 @@ import json
 import os
 import re
 import subprocess
-import threading
 
 import grpc
 
@@ -15,6 +14,7 @@ from .channels import open_channel
 from .cluster import Cluster
 from .paths import PROGRAMS, RELEASES
 from .waiting import until
+from .writer import Background
 
 PATIENCE = 90
 ETCDS = ["etcd35", *RELEASES]
@@ -95,29 +95,17 @@ def rpc(member, method, request, password=None, timeout=10):
         return getattr(getattr(api.grpc, f"{service}Stub")(channel), name)(request, timeout=timeout, metadata=token)
 
 
-class Traffic:
+class Traffic(Background):
     """While entered, writes values of all sizes, some with leases, and compacts. It remembers what was acknowledged."""
 
     def __init__(self, members, password=None):
+        super().__init__(pause=0.02)
         self.members, self.password, self.messages = members, password, protos.load().rpc
-        self.acknowledged, self.attempts = {}, 0
-        self.stopping = threading.Event()
+        self.acknowledged = {}
 
-    def __enter__(self):
-        self.stopping.clear()
-        self.thread = threading.Thread(target=self._run)
-        self.thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self.stopping.set()
-        self.thread.join()
-
-    def _run(self):
-        while not self.stopping.wait(0.02):
-            self.attempts += 1
-            with contextlib.suppress(grpc.RpcError):
-                self._write(self.members[self.attempts % len(self.members)], self.attempts)
+    def step(self, _, number):
+        with contextlib.suppress(grpc.RpcError):
+            self._write(self.members[number % len(self.members)], number)
 
     def _write(self, member, number):
         def call(method, request):
@@ -134,7 +122,7 @@ class Traffic:
 
     def wait_for(self, writes):
         goal = len(self.acknowledged) + writes
-        until(lambda: len(self.acknowledged) >= goal, PATIENCE, "acknowledged writes")
+        self.wait_until(lambda: len(self.acknowledged) >= goal, PATIENCE)
 
     def _ask(self, member, method, request):
         return until(lambda: rpc(member, method, request, self.password), PATIENCE, despite=grpc.RpcError, interval=0.2)

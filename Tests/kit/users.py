@@ -21,6 +21,7 @@ def enable(cluster, version="3.5", **options):
     ctl(*ROOT, "role", "add", "app")
     ctl(*ROOT, "role", "grant-permission", "app", "readwrite", "app/", "--prefix")
     ctl(*ROOT, "user", "grant-role", "app", "app")
+    cluster.wait_applied()
 
 
 def check_rights(cluster, endpoint, version="3.5"):

@@ -12,7 +12,6 @@ import time
 import grpc
 import pytest
 from kit import ROOT, Cluster, open_channel, until
-from kit.relay import move_leader
 
 HERE = pathlib.Path(__file__).parent
 
@@ -293,7 +292,7 @@ def endless(first):
 def led_by_etcd():
     """Writes that are lost with an etcd leader cannot be proposed again, so they time out."""
     with Cluster(("etcd35", "apus", "apus")) as cluster:
-        move_leader(cluster, cluster.members[0])
+        cluster.move_leader(cluster.members[0])
         yield cluster
 
 

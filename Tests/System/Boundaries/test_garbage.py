@@ -8,7 +8,7 @@ import threading
 import time
 
 import grpc
-from kit import Cluster, free_ports, open_channel, poll, until
+from kit import Background, Cluster, free_ports, open_channel, poll, until
 from kit.certificates import Authority
 from kit.load import resident
 
@@ -42,15 +42,13 @@ def scanned_cluster(folder):
     return cluster, ports
 
 
-class Load:
+class Load(Background):
     """Clients of every member that put, read, and watch what they put."""
 
     def __init__(self, api, cluster):
+        super().__init__(len(cluster.members), pause=0.01)
         self.api, self.times, self.failures, self.seen, self.put = api, [], [], set(), set()
-        self.is_over = threading.Event()
         self.channels = [open_channel(member.endpoint) for member in cluster.members]
-        self.threads = [threading.Thread(target=self.work, args=(index, channel))
-                        for index, channel in enumerate(self.channels)]
         self.watching = api.grpc.WatchStub(self.channels[0]).Watch(self.questions())
         self.watcher = threading.Thread(target=self.watch)
         assert next(self.watching).created
@@ -58,7 +56,7 @@ class Load:
     def questions(self):
         rpc = self.api.rpc
         yield rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=b"load/", range_end=b"load0"))
-        self.is_over.wait()
+        self.stopping.wait()
 
     def watch(self):
         try:
@@ -67,31 +65,24 @@ class Load:
         except grpc.RpcError:
             pass
 
-    def work(self, index, channel):
-        rpc, kv, number = self.api.rpc, self.api.grpc.KVStub(channel), 0
-        key = b"load/%d" % index
-        while not self.is_over.is_set():
-            number += 1
-            for call in (lambda: kv.Put(rpc.PutRequest(key=key, value=b"%d" % number), timeout=CALL_SECONDS),
-                         lambda: kv.Range(rpc.RangeRequest(key=key), timeout=CALL_SECONDS)):
-                begun = time.monotonic()
-                try:
-                    call()
-                except grpc.RpcError as error:
-                    self.failures.append(error.details())
-                self.times.append(time.monotonic() - begun)
-            self.put.add((key, b"%d" % number))
-            time.sleep(0.01)
+    def step(self, thread, number):
+        rpc, kv, key = self.api.rpc, self.api.grpc.KVStub(self.channels[thread]), b"load/%d" % thread
+        for call in (lambda: kv.Put(rpc.PutRequest(key=key, value=b"%d" % number), timeout=CALL_SECONDS),
+                     lambda: kv.Range(rpc.RangeRequest(key=key), timeout=CALL_SECONDS)):
+            begun = time.monotonic()
+            try:
+                call()
+            except grpc.RpcError as error:
+                self.failures.append(error.details())
+            self.times.append(time.monotonic() - begun)
+        self.put.add((key, b"%d" % number))
 
     def __enter__(self):
-        for each in (self.watcher, *self.threads):
-            each.start()
-        return self
+        self.watcher.start()
+        return self.start()
 
     def __exit__(self, *_):
-        self.is_over.set()
-        for each in self.threads:
-            each.join()
+        self.stop()
         poll(lambda: self.seen >= self.put, 5)
         self.watching.cancel()
         self.watcher.join()

@@ -1,12 +1,15 @@
 """What all other tests count on."""
 
 import os
+import runpy
 import socket
 import subprocess
 import sys
 
 import pytest
-from kit import ROOT, Cluster, Crashed, crashes, poll, until
+from Faults.injectors import FaultCluster
+from Faults.topology import links, roles
+from kit import ROOT, Background, Cluster, Crashed, TimedOut, Writer, crashes, poll, until
 from kit.ports import BLOCKS, free_ports
 
 
@@ -26,6 +29,36 @@ def test_a_crash_that_no_assertion_notices_fails_its_test(is_restarted):
         crashes.plant(member.process)
         if is_restarted:
             member.start()
+
+
+def test_the_example_for_contributors(tmp_path):
+    (tmp_path / "example.py").write_text((ROOT / "CONTRIBUTING.md").read_text().split("```python")[1].split("```")[0])
+    runpy.run_path(str(tmp_path / "example.py"))["test_writes_survive_the_leader"]()
+
+
+def test_the_writer_notices_a_lost_key():
+    with Cluster(["apus"]) as cluster, Writer(cluster) as writer:
+        writer.wait_for(100)
+        writer.stop()
+        cluster.ctl("del", min(writer.acknowledged), check=True)
+        with pytest.raises(AssertionError, match="m1 lost 1 of"):
+            writer.expect_kept()
+
+
+def test_an_error_in_the_background_fails_its_test():
+    with pytest.raises(NotImplementedError), Background() as client:
+        until(lambda: client.errors)
+
+
+def test_a_change_is_awaited_at_a_member_that_lags():
+    with FaultCluster(3, proxied=True) as cluster:
+        leader, (behind, other) = roles(cluster.members)
+        with links(cluster, behind, [leader, other], "hold"):
+            until(lambda: cluster.ctl("put", "k", "v", endpoints=[leader.endpoint]).returncode == 0, 60)
+            with pytest.raises(TimedOut):
+                cluster.wait_applied(0.2)
+        cluster.wait_applied()
+        assert cluster.ctl("get", "k", "--consistency=s", endpoints=[behind.endpoint]).stdout == "k\nv\n"
 
 
 FAILING_TESTS = """

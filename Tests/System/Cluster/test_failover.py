@@ -6,47 +6,14 @@ import time
 
 import grpc
 import pytest
-from kit import Cluster, until
+from kit import Cluster, Writer, until
 from kit.client import Client, expect_equal_hashes
 from kit.load import bench
-
-
-class Writers(threading.Thread):
-    """Puts without pause through the given members, and remembers what was acknowledged."""
-
-    def __init__(self, api, endpoints, prefix=b"load"):
-        super().__init__(daemon=True)
-        self.clients = [Client(api, endpoint) for endpoint in endpoints]
-        self.prefix, self.acknowledged = prefix, {}
-        self.halt = threading.Event()
-
-    def run(self):
-        number = 0
-        while not self.halt.is_set():
-            client = self.clients[number % len(self.clients)]
-            key = b"%s/%d" % (self.prefix, number)
-            try:
-                client.put(key, b"%d" % number, timeout=0.4)
-                self.acknowledged[key] = b"%d" % number
-            except grpc.RpcError:
-                time.sleep(0.005)
-            number += 1
-
-    def finish(self):
-        self.halt.set()
-        self.join(10)
-
-    def wait_for(self, count, timeout=20):
-        """Until so many more are acknowledged."""
-        wanted = len(self.acknowledged) + count
-        until(lambda: len(self.acknowledged) >= wanted, timeout, "successful writes", interval=0.02)
 
 
 def expect_all(api, cluster, acknowledged):
     for member in cluster.members:
         client = Client(api, member.endpoint)
-        stored = {}
-        # gRPC's channels to one address share their waits after a refused connection.
         answer = client.kv.Range(api.rpc.RangeRequest(key=b"load/", range_end=b"load0"), timeout=20, wait_for_ready=True)
         stored = {kv.key: kv.value for kv in answer.kvs}
         missing = [key for key, value in acknowledged.items() if stored.get(key) != value]
@@ -58,21 +25,21 @@ def test_kill_leader_under_load(api):
     with Cluster() as cluster:
         leader = cluster.leader()
         survivors = [m for m in cluster.members if m is not leader]
-        writers = [Writers(api, [m.endpoint]) for m in survivors]
-        for number, each in enumerate(writers):
-            each.prefix = b"load/%d" % number
+        writers = [Writer(cluster, [m.endpoint], timeout=0.4) for m in survivors]
+        for each in writers:
             each.start()
-            each.wait_for(500)
+            each.wait_for(500, 20)
         leader.kill()
         # How soon is counted in ticks by ElectionTests, and measured by `scripts/faults --measure`.
         for each in writers:
-            each.wait_for(500)
+            each.wait_for(500, 20)
         leader.start()
         leader.wait_ready()
         for each in writers:
-            each.wait_for(200)
-            each.finish()
-        expect_all(api, cluster, {k: v for each in writers for k, v in each.acknowledged.items()})
+            each.wait_for(200, 20)
+            each.stop()
+        for each in writers:
+            each.expect_kept()
         expect_equal_hashes(api, cluster)
 
 
@@ -102,22 +69,23 @@ def test_puts_to_followers_wait_for_the_next_leader(api):
 
 def test_kill_all_at_once(api):
     with Cluster() as cluster:
-        writers = [Writers(api, [m.endpoint], b"load/%d" % n) for n, m in enumerate(cluster.members)]
+        writers = [Writer(cluster, [m.endpoint], timeout=0.4) for m in cluster.members]
         for each in writers:
             each.start()
         for each in writers:
-            each.wait_for(100)
+            each.wait_for(100, 20)
         for member in cluster.members:
             member.signal(signal.SIGKILL)
         for member in cluster.members:
             member.process.wait()
         for each in writers:
-            each.finish()
+            each.stop()
         for member in cluster.members:
             member.start()
         for member in cluster.members:
             member.wait_ready()
-        expect_all(api, cluster, {k: v for each in writers for k, v in each.acknowledged.items()})
+        for each in writers:
+            each.expect_kept()
         expect_equal_hashes(api, cluster)
 
 

@@ -1,75 +1,19 @@
 """Clusters grow, shrink and replace their members while they work; stock etcdctl asks for it."""
 
-import itertools
 import json
 import shutil
-import threading
 import time
 import urllib.error
 import urllib.request
 
 import grpc
 import pytest
-from kit import Cluster, open_channel, until
+from kit import Cluster, Writer, open_channel, until
 from kit.client import Client, expect_equal_hashes
 from kit.load import bench
 
 REMOVED = "the member has been permanently removed from the cluster"
 MUST_GO = "data-dir used by this member must be removed"
-
-
-class Load:
-    """Puts through whoever answers, and remembers what was acknowledged. Use as a context manager."""
-
-    def __init__(self, api, cluster):
-        self.api, self.cluster = api, cluster
-        self.acknowledged, self.failed, self.longest = {}, 0, 0.0
-        self.halt = threading.Event()
-        self.thread = threading.Thread(target=self.run, daemon=True)
-        self.clients = {}
-
-    def client(self, member):
-        if member.endpoint not in self.clients:
-            self.clients[member.endpoint] = Client(self.api, member.endpoint)
-        return self.clients[member.endpoint]
-
-    def run(self):
-        last = time.monotonic()
-        for number in itertools.count():
-            if self.halt.is_set():
-                return
-            members = list(self.cluster.members)
-            key = b"load/%d" % number
-            try:
-                self.client(members[number % len(members)]).put(key, b"%d" % number, timeout=1)
-                self.acknowledged[key] = b"%d" % number
-                self.longest = max(self.longest, time.monotonic() - last)
-                last = time.monotonic()
-            except grpc.RpcError:
-                self.failed += 1
-                time.sleep(0.01)
-
-    def __enter__(self):
-        self.thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self.halt.set()
-        self.thread.join(10)
-
-    def advance(self):
-        """Waits for 100 more acknowledged writes."""
-        wanted = len(self.acknowledged) + 100
-        until(lambda: len(self.acknowledged) >= wanted, 60, "writes")
-
-    def expect_kept(self):
-        assert len(self.acknowledged) > 100
-        for member in self.cluster.members:
-            answer = Client(self.api, member.endpoint).kv.Range(
-                self.api.rpc.RangeRequest(key=b"load/", range_end=b"load0"), timeout=20)
-            stored = {kv.key: kv.value for kv in answer.kvs}
-            missing = [key for key, value in self.acknowledged.items() if stored.get(key) != value]
-            assert not missing, f"{member.name} lost {len(missing)} of {len(self.acknowledged)}"
 
 
 def id_of(cluster, name, endpoints=None):
@@ -115,7 +59,7 @@ def answers_members(member):
 
 
 def test_one_three_five_three_under_load(api):
-    with Cluster(("apus",)) as cluster, Load(api, cluster) as load:
+    with Cluster(("apus",)) as cluster, Writer(cluster) as load:
         cluster.ctl("put", "before", "1", check=True)
         for name in ("m2", "m3", "m4", "m5"):
             cluster.add("apus", name).wait_ready()
@@ -127,7 +71,6 @@ def test_one_three_five_three_under_load(api):
             expect_removed(removed)
             cluster.ctl("put", f"without-{name}", "1", check=True)
         assert sorted(cluster.listed()) == ["m3", "m4", "m5"]
-        load.__exit__()
         load.expect_kept()
         expect_equal_hashes(api, cluster)
         # The remaining ones know the present membership after a restart, from their own data.
@@ -207,11 +150,11 @@ def test_leader_removes_itself(api, asked):
         others = [m for m in cluster.members if m is not leader]
         asked_member = leader if asked == "leader" else others[0]
         wait_until_changes_are_allowed(asked_member)
-        with Load(api, cluster) as load:
-            load.advance()
+        with Writer(cluster) as load:
+            load.wait_for()
             cluster.remove(leader.name, endpoints=[asked_member.endpoint])
             expect_removed(leader)
-            load.advance()
+            load.wait_for()
         load.expect_kept()
         assert cluster.leader() in others
 
@@ -405,15 +348,14 @@ def test_promotion_page():
 
 
 def test_dead_member_is_replaced(api):
-    with Cluster() as cluster, Load(api, cluster) as load:
-        load.advance()
+    with Cluster() as cluster, Writer(cluster) as load:
+        load.wait_for()
         dead = cluster.followers()[0]
         dead.kill()
         rest = [m.endpoint for m in cluster.members if m is not dead]
         cluster.remove(dead.name, endpoints=rest)
         new = cluster.add("apus", "m9")
         new.wait_ready()
-        load.__exit__()
         load.expect_kept()
         expect_equal_hashes(api, cluster)
         expect_equal_lists(cluster)
@@ -586,21 +528,11 @@ def test_members_of_either_kind_are_removed(leads):
         cluster.ctl("put", "k", "v", check=True)
 
 
-def promote(cluster, name, timeout=20):
-    """As soon as the learner is in sync."""
-    endpoints = [m.endpoint for m in cluster.members if m.name != name]
-    cluster.ctl_despite(["in sync"], "member", "promote", id_of(cluster, name, endpoints), endpoints=endpoints, timeout=timeout)
-    # It refuses calls until it has heard of its promotion.
-    own = next(m.endpoint for m in cluster.members if m.name == name)
-    until(lambda: cluster.ctl("member", "list", endpoints=[own]).returncode == 0, what="promotion")
-
-
 def lead_elsewhere(cluster, member):
     """Moves leadership away from a member that is about to go: etcd waits for an election otherwise."""
     if cluster.leader() is member:
         target = next(m for m in cluster.members if m.kind == "apus")
-        cluster.ctl("move-leader", id_of(cluster, target.name, [target.endpoint]), endpoints=[member.endpoint],
-                    check=True)
+        cluster.move_leader(target)
         until(lambda: cluster.leader() is target, what="leader")
 
 
@@ -608,15 +540,15 @@ def lead_elsewhere(cluster, member):
 @pytest.mark.parametrize("way", ["learner first", "remove first"])
 def test_rolling_migration_from_etcd(api, way, kind):
     """Three members of etcd become three of Apus, one at a time, under load (docs/deploy/migration.md)."""
-    with Cluster((kind, kind, kind)) as cluster, Load(api, cluster) as load:
-        load.advance()
+    with Cluster((kind, kind, kind)) as cluster, Writer(cluster) as load:
+        load.wait_for()
         last = cluster.leader()
         order = [m for m in cluster.members if m is not last] + [last]
         for number, old in enumerate(order, 1):
             name = f"a{number}"
             if way == "learner first":
                 cluster.add("apus", name, learner=True, endpoints=[last.endpoint], timeout=30).wait_ready(30)
-                promote(cluster, name)
+                cluster.promote(name)
             if old is last:
                 lead_elsewhere(cluster, old)
             rest = [m.endpoint for m in cluster.members if m is not old]
@@ -628,8 +560,7 @@ def test_rolling_migration_from_etcd(api, way, kind):
         until(lambda: json.loads(urllib.request.urlopen(
             f"http://{cluster.members[0].endpoint}/version", timeout=5).read())["etcdcluster"] == "3.7.0",
             20, "cluster version 3.7.0")
-        load.__exit__()
         load.expect_kept()
         expect_equal_hashes(api, cluster)
         expect_equal_lists(cluster)
-        print(f"acknowledged {len(load.acknowledged)}, failed {load.failed}, longest gap {load.longest:.2f} s")
+        print(f"acknowledged {len(load.acknowledged)}, longest gap {load.longest_gap:.2f} s")

@@ -4,7 +4,7 @@ import grpc
 import pytest
 from kit import Cluster, open_channel, until
 from kit.client import expect_equal_hashes
-from kit.relay import move_leader, relayed
+from kit.relay import relayed
 
 
 def put(api, member, count, size):
@@ -41,12 +41,12 @@ def test_one_snapshot_is_enough_however_much_is_written_meanwhile(api):
         behind.stop()
         put(api, leader, 100, 200_000)
         until(lambda: "saved snapshot" in leader.log_text())
-        cluster.snapshot_rate.value = 100_000
+        cluster.proxy.limit_snapshots(100_000)
         behind.start()
         until(lambda: 'snapshot_send_inflights_total{To="' in leader.metrics())
         put(api, leader, 300, 1_000_000)
         assert segments(leader) >= 4
-        cluster.snapshot_rate.value = 0
+        cluster.proxy.limit_snapshots(0)
         behind.wait_ready(60)
         # The follower serves before it has applied the 300 MB, and a read waits for all of them.
         until(lambda: expect_equal_hashes(api, cluster) or True, timeout=90, what="equal hashes", despite=(grpc.RpcError,))
@@ -61,7 +61,7 @@ def test_one_stream_renews_many_leases_at_a_distant_follower(api, leader_kind):
     leases = range(1, 601)
     with relayed((leader_kind, "apus"), round_trip=0.06) as cluster:
         leader, follower = cluster.members
-        move_leader(cluster, leader)
+        cluster.move_leader(leader)
         with open_channel(leader.endpoint) as channel:
             stub = api.grpc.LeaseStub(channel)
             grants = [stub.LeaseGrant.future(api.rpc.LeaseGrantRequest(ID=n, TTL=1000 + n), timeout=60) for n in leases if n % 100]

@@ -33,21 +33,8 @@ def running(command, **options):
 @contextlib.contextmanager
 def two_sites(kind):
     """A cluster and three further hosts. All peer links are long, also those within a site."""
-    cluster = Cluster([kind] * 3)
-    cluster.former = far = [cluster.new_member("apus", f"far{number}") for number in range(3)]
-    for member in cluster.members + far:
-        member.peer_host = relay.ADDRESS
-    cluster.initial_cluster = ",".join(f"{member.name}={member.peer_url}" for member in cluster.members)
-    ports, rate, listening = [each.peer_port for each in cluster.members + far], relay.PROCESSES.Value("d", 0), relay.PROCESSES.Event()
-    link = relay.PROCESSES.Process(target=relay.serve, args=(ports, ROUND_TRIP, rate, listening))
-    link.start()
-    try:
-        assert listening.wait(60)
-        with cluster:
-            yield cluster, far[:]
-    finally:
-        link.kill()
-        link.join()
+    with relay.relayed([kind] * 3, round_trip=ROUND_TRIP, spares=["far0", "far1", "far2"]) as cluster:
+        yield cluster, cluster.former[:]
 
 
 @contextlib.contextmanager

@@ -1,30 +1,16 @@
 """A rolling upgrade under load from an earlier release."""
 
-import itertools
 import json
 import os
 import pathlib
 import subprocess
-import threading
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from kit import PROGRAMS, ROOT, Cluster, until
+from kit import PROGRAMS, ROOT, Cluster, Writer, until
 
 RELEASED = "058d1a114c6ca94d0fd15fc4a24effd8cb7e540e"
 # Stored in the LMDB file, in a packed value file, and in a WAL segment.
 SIZES = (10, 2_000, 20_000)
-
-
-def write(cluster, acknowledged, stop):
-    for number in itertools.count():
-        if stop.is_set():
-            return
-        key, value = f"k{number:05}", str(number % 10) * SIZES[number % len(SIZES)]
-        endpoint = cluster.endpoints[number // len(SIZES) % len(cluster.endpoints)]
-        done = cluster.ctl("--dial-timeout=1s", "--command-timeout=1s", "put", key, value, endpoints=[endpoint])
-        if done.returncode == 0:
-            acknowledged[key] = value
 
 
 @pytest.fixture
@@ -47,29 +33,15 @@ def previous():
 def test_a_rolling_upgrade_loses_nothing(previous, monkeypatch):
     current = PROGRAMS["apus"]
     monkeypatch.setitem(PROGRAMS, "apus", previous)
-    acknowledged, stop = {}, threading.Event()
-
-    def wait_for_writes():
-        count = len(acknowledged)
-        until(lambda: len(acknowledged) >= count + 20, 60, "writes")
-
-    with Cluster(flags=["--snapshot-count", "20"]) as cluster, ThreadPoolExecutor(1) as pool:
+    with Cluster(flags=["--snapshot-count", "20"]) as cluster, Writer(cluster, pause=0.02, sizes=SIZES) as writer:
         monkeypatch.setitem(PROGRAMS, "apus", current)
-        writer = pool.submit(write, cluster, acknowledged, stop)
-        try:
-            # The second round restarts each member on the directory that the new release has written.
-            for number, member in enumerate(cluster.members * 2):
-                wait_for_writes()
-                member.kill() if number % 2 else member.stop()
-                wait_for_writes()
-                member.start().wait_ready()
-        finally:
-            stop.set()
-        writer.result()
-        for endpoint in cluster.endpoints:
-            words = cluster.ctl("get", "k", "--prefix", endpoints=[endpoint], check=True).stdout.split()
-            stored = dict(zip(words[::2], words[1::2], strict=True))
-            assert [key for key, value in acknowledged.items() if stored.get(key) != value] == []
+        # The second round restarts each member on the directory that the new release has written.
+        for number, member in enumerate(cluster.members * 2):
+            writer.wait_for(20)
+            member.kill() if number % 2 else member.stop()
+            writer.wait_for(20)
+            member.start().wait_ready()
+        writer.expect_kept()
 
         def hashes():
             rows = json.loads(cluster.ctl("endpoint", "hashkv", "-w", "json", check=True).stdout)

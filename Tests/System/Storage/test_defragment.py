@@ -1,11 +1,10 @@
 """Defragmentation while the member serves: what it gives back, whom it keeps waiting, and kills."""
 
 import os
-import threading
 import time
 
 import pytest
-from kit import Cluster, open_channel, until
+from kit import Background, Cluster, open_channel, until
 
 KEYS = 400
 VALUE = 64 << 10
@@ -23,21 +22,18 @@ def fill(stub, api, rounds=4):
         put(stub, api, range(KEYS))
 
 
-class Load(threading.Thread):
+class Load(Background):
     """Puts and gets at a steady rate; notes how long each takes."""
 
     def __init__(self, stub, api):
-        super().__init__(daemon=True)
-        self.stub, self.api = stub, api
-        self.ended = threading.Event()
-        self.times = []
+        super().__init__(pause=0.01)
+        self.stub, self.api, self.times = stub, api, []
 
-    def run(self):
-        while not self.ended.wait(0.01):
-            before = time.monotonic()
-            self.stub.Put(self.api.rpc.PutRequest(key=b"load", value=b"%d" % len(self.times)))
-            self.stub.Range(self.api.rpc.RangeRequest(key=b"load"))
-            self.times.append(time.monotonic() - before)
+    def step(self, *_):
+        before = time.monotonic()
+        self.stub.Put(self.api.rpc.PutRequest(key=b"load", value=b"%d" % len(self.times)), timeout=60)
+        self.stub.Range(self.api.rpc.RangeRequest(key=b"load"), timeout=60)
+        self.times.append(time.monotonic() - before)
 
 
 def wait_until_store_is_below(member, size):
@@ -78,8 +74,7 @@ def test_gives_space_back_while_it_serves(api):
             before = member.status()
             cluster.ctl("defrag", endpoints=[member.endpoint], check=True)
             after = member.status()
-            load.ended.set()
-            load.join(10)
+            load.stop()
         assert before["dbSize"] > 70 << 20
         assert after["dbSize"] < 52 << 20, "50 MiB are alive"
         assert sorted(name for name in os.listdir(member.store_tree.parent) if not name.startswith("values-")) == [
