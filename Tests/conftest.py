@@ -1,6 +1,8 @@
 import pytest
 from kit import protos
 
+pytest_plugins = ["kit.skips"]
+
 
 @pytest.fixture(scope="session")
 def api():

@@ -10,7 +10,7 @@ from .run import Result, run, table
 
 
 def main():
-    listing = "\n".join(f"  {each.name:<18} {each.rows:<12} {each.about}" for each in scenarios.ALL.values())
+    listing = "\n".join(f"  {each.name:<18} {each.about}" for each in scenarios.ALL.values())
     parser = argparse.ArgumentParser(
         prog="scripts/faults", formatter_class=argparse.RawDescriptionHelpFormatter,
         description="Breaks processes, links and disks of a cluster under load, records what its clients saw, "

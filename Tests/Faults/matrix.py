@@ -29,12 +29,12 @@ def row(result):
     scenario = scenarios.ALL[result.name]
     about = f"{scenario.about} ({result.kinds})" if result.kinds else scenario.about
     verdict = result.verdict if result.verdict != "pass" else f"pass{'; ' + result.notes if result.notes else ''}"
-    return (scenario.rows, f"`{result.name}`", about, result.size, sum(result.outcomes.values()),
+    return (f"`{result.name}`", about, result.size, sum(result.outcomes.values()),
             result.outcomes[OK], result.outcomes[UNKNOWN], result.faults, f"{result.gap:.2f}", verdict)
 
 
 def table(results):
-    head = ("rows", "scenario", "what happens", "members", "operations", "ok", "unknown", "faults", "longest gap, s",
+    head = ("scenario", "what happens", "members", "operations", "ok", "unknown", "faults", "longest gap, s",
             "verdict")
     lines = [head, ("---",) * len(head), *map(row, results)]
     return "\n".join("| " + " | ".join(str(cell).replace("|", "\\|") for cell in each) + " |" for each in lines)

@@ -15,7 +15,6 @@ ALL = {}
 @dataclasses.dataclass
 class Scenario:
     name: str
-    rows: str  # of the fault matrix
     step: object
     flags: tuple = ()
     proxied: bool = False
@@ -36,10 +35,10 @@ class Scenario:
         return self.step.__doc__.strip().split("\n")[0]
 
 
-def scenario(rows, **options):
+def scenario(**options):
     def add(step):
         name = step.__name__.replace("_", "-")
-        ALL[name] = Scenario(name, rows, step, **options)
+        ALL[name] = Scenario(name, step, **options)
         return step
     return add
 

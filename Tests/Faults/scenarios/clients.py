@@ -102,7 +102,7 @@ def idle_readers(ctx):
     return opened
 
 
-@scenario("F29")
+@scenario()
 def storm(ctx):
     """thousands of connections, broken frames, huge proposals, watches that nobody reads, calls given up"""
     before = {m.name: (resident(m), descriptors(m)) for m in ctx.members}
@@ -154,7 +154,7 @@ def count_leases(ctx, member):
         return None
 
 
-@scenario("F32")
+@scenario()
 def lease_storm(ctx):
     """100,000 leases run out within seconds while the leader changes: none early, each once, and soon"""
     if ctx.counts["leases"]:

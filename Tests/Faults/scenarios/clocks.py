@@ -11,7 +11,7 @@ from .processes import kill
 GROUPS = pathlib.Path("/sys/fs/cgroup")
 
 
-@scenario("F25", clocked=True)
+@scenario(clocked=True)
 def wall_clock(ctx):
     """wall clocks jump by up to an hour, once or ten times a second, on some or all members"""
     members = ctx.random.sample(ctx.members, ctx.random.randint(1, len(ctx.members)))
@@ -26,7 +26,7 @@ def wall_clock(ctx):
         member.set_clock(0)
 
 
-@scenario("F26", clocked=True, clock_error=0.1)
+@scenario(clocked=True, clock_error=0.1)
 def clock_rate(ctx):
     """the monotonic clock of each member runs up to a tenth too fast or too slow, leaders change"""
     for member in ctx.members:
@@ -58,7 +58,7 @@ def control_group(kind, member, limits):
             folder.rmdir()
 
 
-@scenario("F24")
+@scenario()
 def starved(ctx):
     """one or all members get 5 to 20 hundredths of a processor for some seconds"""
     members = list(ctx.members) if ctx.random.random() < 0.3 else [ctx.leader() if ctx.random.random() < 0.5 else ctx.any()]
@@ -79,7 +79,7 @@ def starved(ctx):
     ctx.wait(0.5, 1)
 
 
-@scenario("F24", exits=True, flags=SMALL_LOG)
+@scenario(exits=True, flags=SMALL_LOG)
 def out_of_memory(ctx):
     """a member needs more memory than its limit: the kernel kills it"""
     member = ctx.leader() if ctx.random.random() < 0.5 else ctx.any()

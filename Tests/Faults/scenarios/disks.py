@@ -41,13 +41,13 @@ def disk_fault(ctx, member, rule, must_end):
     ctx.wait(0.5, 1.5)
 
 
-@scenario("F15", shimmed=True, exits=True)
+@scenario(shimmed=True, exits=True)
 def sync_error(ctx):
     """fdatasync of the log fails once: the member must end and not acknowledge"""
     disk_fault(ctx, ctx.any(), ("sync", "/wal/", "errno", ctx.random.choice([EIO, ENOSPC]), 1), True)
 
 
-@scenario("F16", shimmed=True, exits=True)
+@scenario(shimmed=True, exits=True)
 def write_error(ctx):
     """a write to the log fails once, or is torn and the process killed"""
     rule = ctx.random.choice([("write", "/wal/", "errno", EIO, 1),
@@ -55,32 +55,32 @@ def write_error(ctx):
     disk_fault(ctx, ctx.leader() if ctx.random.random() < 0.5 else ctx.any(), rule, True)
 
 
-@scenario("F17", shimmed=True, exits=True)
+@scenario(shimmed=True, exits=True)
 def write_without_room(ctx):
     """a few writes to the log find no room: they are made again"""
     disk_fault(ctx, ctx.any(), ("write", "/wal/", "errno", ENOSPC, 3), False)
     disarm(ctx)
 
 
-@scenario("F16", shimmed=True, exits=True)
+@scenario(shimmed=True, exits=True)
 def short_write(ctx):
     """writes to the log come up short: nothing happens"""
     disk_fault(ctx, ctx.any(), ("write", "/wal/", "short", 0, 5), False)
 
 
-@scenario("F16", shimmed=True, exits=True)
+@scenario(shimmed=True, exits=True)
 def interrupted_write(ctx):
     """writes to and syncs of the log are interrupted (EINTR): nothing happens"""
     disk_fault(ctx, ctx.any(), ("write", "/wal/", "errno", 4, 3), False)
 
 
-@scenario("F15", shimmed=True, exits=True)
+@scenario(shimmed=True, exits=True)
 def store_error(ctx):
     """a write or sync of the store fails: the member must end"""
     disk_fault(ctx, ctx.any(), (ctx.random.choice(["write", "sync"]), "/store.", "errno", EIO, 1), True)
 
 
-@scenario("F23", shimmed=True)
+@scenario(shimmed=True)
 def slow_disk(ctx):
     """each sync of one member takes 50 to 400 ms"""
     member, delay = ctx.any(), ctx.random.choice([50, 150, 400])
@@ -91,7 +91,7 @@ def slow_disk(ctx):
     ctx.wait(0.5, 1)
 
 
-@scenario("F23", shimmed=True)
+@scenario(shimmed=True)
 def stalled_disk(ctx):
     """the syncs of one member, mostly the leader, stand still for three seconds"""
     member = ctx.leader() if ctx.random.random() < 0.7 else ctx.follower()
@@ -102,7 +102,7 @@ def stalled_disk(ctx):
     ctx.wait(3.5, 4.5)
 
 
-@scenario("F17", exits=True, tmpfs="600m")
+@scenario(exits=True, tmpfs="600m")
 def full_disk(ctx):
     """the file system of one member fills up; a follower's stops nobody; it is freed, and the member restarted"""
     member = ctx.leader() if ctx.random.random() < 0.4 else ctx.follower()
@@ -161,7 +161,7 @@ def segments(member):
     return sorted((member.data / "member" / "wal").glob("*.wal"))
 
 
-@scenario("F18")
+@scenario()
 def torn_tail(ctx):
     """after a killed member's last record stands the start of another one, of stale bytes or nothing"""
     member = ctx.any()
@@ -210,7 +210,7 @@ def give_back(ctx, member):
     ctx.wait(0.5, 1)
 
 
-@scenario("F19", exits=True)
+@scenario(exits=True)
 def flipped_bit(ctx):
     """a bit flips in the middle of a killed member's log: it must refuse to start, and is given its log back"""
     member = ctx.any()
@@ -234,7 +234,7 @@ def flipped_bit(ctx):
 KINDS = {"metadata": wal.METADATA, "entry": wal.ENTRY, "hard state": wal.STATE, "snapshot mark": wal.SNAPSHOT}
 
 
-@scenario("F20", exits=True, flags=SMALL_LOG)
+@scenario(exits=True, flags=SMALL_LOG)
 def flipped_field(ctx):
     """a bit flips in a length, a type, a checksum or the data of a log record of each kind: refused at start"""
     member = ctx.any()
@@ -265,7 +265,7 @@ def flipped_field(ctx):
     give_back(ctx, member)
 
 
-@scenario("F20", exits=True, flags=("--feature-gates", "InitialCorruptCheck=true", "--repair-attempts=0"))
+@scenario(exits=True, flags=("--feature-gates", "InitialCorruptCheck=true", "--repair-attempts=0"))
 def flipped_store(ctx):
     """a bit of a value flips in a killed member's store: it never serves that value, even without repair"""
     member = ctx.any()
@@ -296,7 +296,7 @@ def flipped_store(ctx):
     ctx.wait(0.5, 1)
 
 
-@scenario("F21", exits=True)
+@scenario(exits=True)
 def missing_segment(ctx):
     """the newest segment of a killed member's log is gone: it must not start with what is left"""
     member = ctx.any()
@@ -312,7 +312,7 @@ def missing_segment(ctx):
     give_back(ctx, member)
 
 
-@scenario("F21", exits=True)
+@scenario(exits=True)
 def old_data(ctx):
     """a follower comes back with an older copy of its data: it has forgotten what it acknowledged, and must end"""
     member = ctx.follower()
@@ -335,7 +335,7 @@ def old_data(ctx):
     give_back(ctx, member)
 
 
-@scenario("F22", exits=True)
+@scenario(exits=True)
 def wiped(ctx):
     """a member's data is gone, and it is started as if it were new: refused"""
     member = ctx.any()
@@ -363,7 +363,7 @@ def outrun(ctx, leader):
             each.exception()
 
 
-@scenario("F28", proxied=True, flags=SMALL_LOG)
+@scenario(proxied=True, flags=SMALL_LOG)
 def snapshot_transfer(ctx):
     """snapshots on their way to a follower are cut off or have a byte changed, several times in a row"""
     leader = ctx.leader()

@@ -112,7 +112,7 @@ def flip_at_random(ctx, member, is_running):
         os.close(file)
 
 
-@scenario("F19, F20", heals=True, flags=SMALL_LOG)
+@scenario(heals=True, flags=SMALL_LOG)
 def bit_rot(ctx):
     """a bit flips in any file of a member, running or not: it serves no wrong value, and heals itself"""
     ctx.wait(0.2, 0.7)
@@ -139,7 +139,7 @@ def bit_rot(ctx):
         ctx.ready(member)
 
 
-@scenario("F22", heals=True, flags=SMALL_LOG)
+@scenario(heals=True, flags=SMALL_LOG)
 def lost_disk(ctx):
     """a member's data is gone, and it is started with the same flags: it returns as a voter"""
     ctx.wait(0.2, 0.7)
@@ -151,7 +151,7 @@ def lost_disk(ctx):
     ctx.counts[wait_until_healed(ctx, member, since, what)] += 1
 
 
-@scenario("F13, F20", heals=True, powered=True, flags=SMALL_LOG)
+@scenario(heals=True, powered=True, flags=SMALL_LOG)
 def repair_power_cut(ctx):
     """the power is cut while a member repairs its store: it is healed all the same, under its own ID"""
     ctx.wait(0.2, 0.7)

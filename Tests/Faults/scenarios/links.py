@@ -18,7 +18,7 @@ def hold(ctx, text, chosen, low=1, high=6):
     ctx.wait(0.5, 3)
 
 
-@scenario("F6", proxied=True)
+@scenario(proxied=True)
 def partition(ctx):
     """a minority is cut off, with or without the leader"""
     ours = ctx.minority()
@@ -26,7 +26,7 @@ def partition(ctx):
     hold(ctx, "partition", pairs(ours, others) + pairs(others, ours))
 
 
-@scenario("F6", proxied=True, flags=SMALL_LOG)
+@scenario(proxied=True, flags=SMALL_LOG)
 def refused_leader(ctx):
     """the leader's connections are refused while it lives, several times in quick succession"""
     for _ in range(3):
@@ -38,7 +38,7 @@ def refused_leader(ctx):
         ctx.wait(0.1, 0.5)
 
 
-@scenario("F7, F8", proxied=True)
+@scenario(proxied=True)
 def one_way(ctx):
     """a member can send but not receive, or receive but not send; often the leader"""
     ours = [ctx.leader() if ctx.random.random() < 0.6 else ctx.any()]
@@ -46,14 +46,14 @@ def one_way(ctx):
     hold(ctx, "one way", pairs(ours, others) if ctx.random.random() < 0.5 else pairs(others, ours))
 
 
-@scenario("F9", proxied=True)
+@scenario(proxied=True)
 def bridge(ctx):
     """two members cannot talk to each other, all others can talk to both"""
     ours = ctx.random.sample(ctx.members, 2)
     hold(ctx, "bridge", pairs(ours, ours))
 
 
-@scenario("F10", proxied=True)
+@scenario(proxied=True)
 def flapping(ctx):
     """a member's links go up and down every 200 ms"""
     ours = [ctx.any()]
@@ -68,7 +68,7 @@ def flapping(ctx):
     ctx.wait(1)
 
 
-@scenario("F11", proxied=True)
+@scenario(proxied=True)
 def slow_links(ctx):
     """75 ms delay, 50 ms jitter on all links, a kill of the leader in the middle"""
     rule = {"delay": [0.075, 0.05]}
@@ -81,7 +81,7 @@ def slow_links(ctx):
     ctx.wait(0.5, 1)
 
 
-@scenario("F12", proxied=True, flags=SMALL_LOG)
+@scenario(proxied=True, flags=SMALL_LOG)
 def resets(ctx):
     """connections reset in the middle of frames, 2 of 100 chunks"""
     ctx.fault("resets on all links")
@@ -92,7 +92,7 @@ def resets(ctx):
     ctx.wait(0.5, 1)
 
 
-@scenario("F11, F12", flags=SMALL_LOG)
+@scenario(flags=SMALL_LOG)
 def packets(ctx):
     """3 to 30 of 100 packets between members are lost, some sent twice, late ones overtaken; a kill now and then"""
     loss, twice = ctx.random.choice([30, 100, 300]), ctx.random.choice([0, 50, 200])

@@ -111,7 +111,7 @@ def remove(ctx, gone, change):
         ctx.problems.append(f"{gone.name} does not say that it was removed: {gone.log_text()[-1500:]}")
 
 
-@scenario("F27")
+@scenario()
 def replace_member(ctx):
     """a member joins, as learner or voter, another one goes: leader, follower or dead; kills in between"""
     change = Change(ctx)
@@ -139,13 +139,13 @@ def replace_member(ctx):
     ctx.wait(0.5, 1)
 
 
-@scenario("F27", powered=True)
+@scenario(powered=True)
 def replace_member_power(ctx):
     """the same, and those that join lose what they did not sync"""
     replace_member(ctx)
 
 
-@scenario("F27")
+@scenario()
 def two_changes(ctx):
     """two learners announced at once, members die meanwhile: one at a time is let in, all agree on which"""
     changes = [Change(ctx), Change(ctx)]

@@ -27,7 +27,7 @@ MIXED = [kill_leader, kill_follower, kill_all, pause_leader, pause_follower, res
 MIXED_LINKS = [partition, one_way, bridge, flapping, slow_links, resets]
 
 
-@scenario("all of processes and links", proxied=True, flags=SMALL_LOG, compacts=True)
+@scenario(proxied=True, flags=SMALL_LOG, compacts=True)
 def mixed(ctx):
     """processes and links fail, often two things at once, with compaction and short logs"""
     if ctx.random.random() < 0.5:
@@ -45,7 +45,7 @@ EVERYTHING = [*MIXED, power_cut, power_cut, power_cut_all, sync_error, write_err
               interrupted_write, slow_disk, stalled_disk, wall_clock, clock_rate, starved]
 
 
-@scenario("all of processes, links, disks, power, clocks", proxied=True, powered=True, clocked=True, clock_error=0.1,
+@scenario(proxied=True, powered=True, clocked=True, clock_error=0.1,
           flags=SMALL_LOG, compacts=True, heals=True)
 def everything(ctx):
     """the same, and disks fail or are lost, bits flip, power is cut and clocks are wrong; for long runs"""

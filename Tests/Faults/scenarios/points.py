@@ -120,7 +120,7 @@ POINTS = {
 }
 
 
-@scenario("F3, F28", powered=True, exits=True, flags=(*SMALL_LOG, "--max-wals", "1"))
+@scenario(powered=True, exits=True, flags=(*SMALL_LOG, "--max-wals", "1"))
 def crash_points(ctx):
     """killed at each of some forty named points, every other time with a power cut"""
     left = [name for name in POINTS if not ctx.counts[name]] or list(POINTS)
@@ -165,7 +165,7 @@ def interrupted_starts(cluster, random):
         member.disk()
 
 
-@scenario("F3, F14", powered=True, prepare=interrupted_starts)
+@scenario(powered=True, prepare=interrupted_starts)
 def first_start(ctx):
     """the first start of every member is killed at random calls, with and without a power cut; later cuts of all"""
     if not ctx.injected:

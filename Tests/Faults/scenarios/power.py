@@ -43,7 +43,7 @@ def busy(ctx):
         time.sleep(ctx.random.uniform(0, 0.1))
 
 
-@scenario("F13", powered=True, flags=SMALL_LOG)
+@scenario(powered=True, flags=SMALL_LOG)
 def power_cut(ctx):
     """power cut of a minority: sectors and names that were not synced are lost or torn"""
     ctx.wait(0.2, 1.5)
@@ -52,7 +52,7 @@ def power_cut(ctx):
     ctx.wait(0.2, 1)
 
 
-@scenario("F14, F18", powered=True, flags=SMALL_LOG)
+@scenario(powered=True, flags=SMALL_LOG)
 def power_cut_all(ctx):
     """power cut of all members at a random moment"""
     ctx.wait(0.2, 1.5)
@@ -61,7 +61,7 @@ def power_cut_all(ctx):
     ctx.wait(0.1, 0.5)
 
 
-@scenario("F13, F14", image="400m", flags=SMALL_LOG)
+@scenario(image="400m", flags=SMALL_LOG)
 def power_cut_ext4(ctx):
     """power cut of ext4 itself (shut down without flushing its journal), of one, some or all members"""
     ctx.wait(0.2, 1.5)

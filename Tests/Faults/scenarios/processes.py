@@ -12,13 +12,13 @@ from ..recorder import Stubs
 from .base import SMALL_LOG, answered, scenario
 
 
-@scenario("F1")
+@scenario()
 def kill_leader(ctx):
     """kill -9 of the leader, restart after 0 to 3 s"""
     kill(ctx, ctx.leader())
 
 
-@scenario("F1")
+@scenario()
 def kill_follower(ctx):
     """kill -9 of a follower, restart after 0 to 3 s"""
     kill(ctx, ctx.follower())
@@ -32,7 +32,7 @@ def kill(ctx, member):
     ctx.wait(0.5, 2)
 
 
-@scenario("F2")
+@scenario()
 def kill_all(ctx):
     """kill -9 of all members at once"""
     ctx.fault("kill -9 all")
@@ -50,7 +50,7 @@ def kill_all(ctx):
     ctx.wait(1, 3)
 
 
-@scenario("F4")
+@scenario()
 def pause_leader(ctx):
     """SIGSTOP of the leader for 0.5 to 6 s"""
     leader = ctx.leader()
@@ -67,7 +67,7 @@ def pause_leader(ctx):
     pause(ctx, leader)
 
 
-@scenario("F5", flags=SMALL_LOG)
+@scenario(flags=SMALL_LOG)
 def pause_follower(ctx):
     """SIGSTOP of a follower for 0.5 to 6 s, with a log so short that it needs a snapshot"""
     pause(ctx, ctx.follower())
@@ -82,7 +82,7 @@ def pause(ctx, member):
     ctx.wait(0.3, 2)
 
 
-@scenario("F1, F2")
+@scenario()
 def restart_storm(ctx):
     """kills and starts of random members, not waiting for them"""
     for _ in range(10):
@@ -96,7 +96,7 @@ def restart_storm(ctx):
     ctx.wait(1)
 
 
-@scenario("F30")
+@scenario()
 def rolling(ctx):
     """SIGTERM, wait for the end, start: each member in turn"""
     for member in ctx.members:
@@ -112,7 +112,7 @@ def rolling(ctx):
         ctx.wait(0.1, 0.6)
 
 
-@scenario("F30")
+@scenario()
 def move_leader(ctx):
     """leadership given away every 0.3 s"""
     for _ in range(5):
@@ -125,7 +125,7 @@ def move_leader(ctx):
         ctx.wait(0.3)
 
 
-@scenario("F31", compacts=True)
+@scenario(compacts=True)
 def compaction(ctx):
     """compaction every 100 ms near the head, a kill or a pause now and then"""
     ctx.wait(2, 4)
@@ -136,7 +136,7 @@ def compaction(ctx):
         pause(ctx, member)
 
 
-@scenario("F32")
+@scenario()
 def leases(ctx):
     """120 leases with keys run out together while the leader changes"""
     rpc, recorder = ctx.api.rpc, ctx.recorder
@@ -165,7 +165,7 @@ def leases(ctx):
     ctx.wait(2)
 
 
-@scenario("F3", flags=("--snapshot-count", "200"))
+@scenario(flags=("--snapshot-count", "200"))
 def defragment(ctx):
     """defragment and snapshot save under load, with a kill in the middle of every third"""
     member = ctx.any()
@@ -192,7 +192,7 @@ def defragment(ctx):
     ctx.wait(0.3, 1)
 
 
-@scenario("F5, F28", flags=SMALL_LOG)
+@scenario(flags=SMALL_LOG)
 def lagging(ctx):
     """a follower is killed or paused past the log window and gets a snapshot, watches open on it"""
     member = ctx.follower()

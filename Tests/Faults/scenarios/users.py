@@ -8,7 +8,7 @@ from .processes import kill, pause
 GUESTS = ("ann", "bob")
 
 
-@scenario("E9", guests=GUESTS, flags=("--bcrypt-cost", "4", *SMALL_LOG))
+@scenario(guests=GUESTS, flags=("--bcrypt-cost", "4", *SMALL_LOG))
 def rights(ctx):
     """users are granted some keys and lose them again, while members are killed and paused: served exactly then"""
     if not hasattr(ctx, "administrator"):

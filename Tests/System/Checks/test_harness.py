@@ -82,6 +82,29 @@ def test_only_runs_of_etcd_and_unanswered_calls_are_repeated(tmp_path):
     assert (tmp_path / "tries").read_text().split() == ["alone"] * 3 + ["late"] * 3 + ["wrong"]
 
 
+SKIPPED_TESTS = """
+import pytest
+
+def test_listed():
+    pytest.skip("needs the whole suite")
+
+def test_unlisted():
+    pytest.skip("no browser")
+
+@pytest.mark.parametrize("sample", [])
+def test_without_samples(sample):
+    pass
+"""
+
+
+@pytest.mark.parametrize("strict, summary", [("1", "1 failed, 1 skipped, 1 error"), ("", "3 skipped")])
+def test_ci_skips_only_for_a_listed_reason(strict, summary, tmp_path):
+    (tmp_path / "test_skipped.py").write_text(SKIPPED_TESTS)
+    done = subprocess.run([sys.executable, "-m", "pytest", "-p", "conftest"], cwd=tmp_path, capture_output=True, text=True,
+                          env=os.environ | {"PYTHONPATH": str(ROOT / "Tests"), "APUS_STRICT_SKIPS": strict}, check=False)
+    assert summary in done.stdout and done.returncode == bool(strict)
+
+
 def test_another_process_never_gets_the_ports_of_this_one():
     ours = free_ports(2)
     everything = f"import kit; print(*kit.free_ports({len(BLOCKS) * len(BLOCKS[0])}))"

@@ -21,7 +21,7 @@ from kit.users import ROOT, check_rights, enable, login, put
 
 from .mixed_clusters import expect_agreement, lead_by, until
 
-# Of each run that only time makes stronger; an hour is what the fault matrix asks for: APUS_SOAK=3600.
+# Of each run that only time makes stronger. APUS_SOAK=3600 makes it an hour.
 SOAK = float(os.environ.get("APUS_SOAK", "5"))
 
 

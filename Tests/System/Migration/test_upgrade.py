@@ -8,7 +8,7 @@ import subprocess
 import pytest
 from kit import PROGRAMS, ROOT, Cluster, Writer, until
 
-RELEASED = "058d1a114c6ca94d0fd15fc4a24effd8cb7e540e"
+RELEASED = "53ff4f584130ca3c21b748bc2f8e0fdc02b4a8d1"  # 0.5.0
 # Stored in the LMDB file, in a packed value file, and in a WAL segment.
 SIZES = (10, 2_000, 20_000)
 
