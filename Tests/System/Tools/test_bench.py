@@ -122,7 +122,9 @@ def test_two_clusters_in_one_table(member):
         done = run(*words, "--prefix=free/")
         assert done.returncode == 0 and "error" not in done.stdout, done.stdout + done.stderr
         ours, theirs, ratio = re.search(r"^put, 1 x 1 +([\d,]+) +([\d,]+) +([\d.]+)x", done.stdout, re.MULTILINE).groups()
-        assert float(ratio) == pytest.approx(int(ours.replace(",", "")) / int(theirs.replace(",", "")), rel=0.1)
+        # The rates are rounded to whole numbers, and the ratio to hundredths. On a busy disk, either rate can be tiny.
+        ours, theirs = (int(rate.replace(",", "")) for rate in (ours, theirs))
+        assert (float(ratio) - 0.005) * (theirs - 0.5) <= ours + 0.5 and (float(ratio) + 0.005) * (theirs + 0.5) >= ours - 0.5
         assert other.ctl("get", "", "--prefix").stdout == "apus-bench/mine\nkept\n"
         assert other.ctl("lease", "list").stdout == "found 0 leases\n"
 
