@@ -14,23 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        command:
-          - scripts/test extended -k test_kubernetes.py
-          - scripts/test extended -k test_systemd.py
-          - scripts/test extended -k 'not test_kubernetes.py and not test_systemd.py'
-          - scripts/test faults -m extended
-          - APUS_IDLE=10000 scripts/test system -k test_idle_connections
-          - scripts/faults
-          - scripts/procedures
-          - scripts/procedures --seeds "${GITHUB_RUN_NUMBER}000..${GITHUB_RUN_NUMBER}299"
-          - scripts/places --seeds "${GITHUB_RUN_NUMBER}00..${GITHUB_RUN_NUMBER}99"
-          - >-
-            scripts/build simulate &&
-            printf '%s\n' core member backup autopilot | xargs -I LAYER .build/release/simulate --layer LAYER
-            --seeds "${GITHUB_RUN_NUMBER}00000..${GITHUB_RUN_NUMBER}99999" --jobs 4 --limit 1200
-          - scripts/sanitize address
-          - scripts/sanitize thread
-          - scripts/sanitize cluster
+        part: [faults, extended, upgrade, helm, systemd, procedures, seeds, simulation, fuzz, soak, thread, address]
     runs-on: ubuntu-latest
     timeout-minutes: 240
     env:
@@ -45,4 +29,4 @@ jobs:
           # The upgrade test builds the last release from the history.
           fetch-depth: 0
       - uses: ./.github/actions/prepare
-      - run: ${{ matrix.command }}
+      - run: scripts/test release ${{ matrix.part }}

@@ -8,15 +8,16 @@ import subprocess
 import sys
 import time
 
-from kit import BUILD
-from kit.backups import backup
+from kit import BUILD, until
 
 from . import routes
 from .calls import Calls
-from .cluster import BACKUP, AgeingCluster
+from .cluster import AgeingCluster
 from .growth import growing, risen
 
 BATCHES = 6
+# S3Target.parallelism. libcurl has a handle with three descriptors for each of these requests.
+S3_PARALLELISM = 8
 
 
 def scrape(cluster, count):
@@ -34,17 +35,32 @@ def kubernetes(cluster):
     assert done.returncode == 0, done
 
 
-def check_data(cluster, calls):
-    call = calls.connections[0]
-    call.log_in()
-    revision, hashes = call("KV.Put", key=b"last").header.revision, set()
-    for each in calls.connections:
-        each.token = call.token
-        each("KV.Range", key=b"last")
-        hashes.add(each("Maintenance.HashKV", revision=revision).hash)
-    assert len(hashes) == 1, hashes
-    done = backup("verify", BACKUP, environment=cluster.s3_settings)
-    assert done.returncode == 0, done
+def warm_up(cluster, calls):
+    """Fills each member's buffers for large requests, and its pool of connections to S3. Both have a limit, but would
+    otherwise grow at some random time in the run."""
+    requests = cluster.s3_requests
+    for number, call in enumerate(calls.connections):
+        print(f"warming up {cluster.members[number].name}", flush=True)
+        call.log_in()
+        calls.leader(call)("Maintenance.MoveLeader", targetID=calls.ids[number])
+        for each in calls.connections:
+            each.token = call.token
+            each("KV.Put", key=b"large", value=bytes(1_400_000))
+            each("KV.DeleteRange", key=b"large", prev_kv=True)
+
+        def fills_the_pool():
+            # Each put becomes a file of the backup. Later, the leader reads and deletes these in parallel.
+            call.log_in()
+            for _ in range(2 * S3_PARALLELISM):
+                call("KV.Put", key=b"last")
+                cluster.instruments.leap(2)
+                time.sleep(0.3)
+            cluster.pass_an_hour()
+            return requests.peak >= S3_PARALLELISM
+
+        requests.latency, requests.peak = 0.05, 0
+        until(fills_the_pool, 300, "parallel requests to S3")
+        requests.latency = 0
 
 
 def main():
@@ -58,6 +74,7 @@ def main():
     with AgeingCluster(peer_scheme="http" if options.plain_peers else "https") as cluster:
         cluster.authority.sign("root")
         calls = Calls(cluster)
+        warm_up(cluster, calls)
         for batch in range(BATCHES):
             # As in etcd, the ID of a removed member is kept for ever. That growth would hide others in the second half.
             calls.replaces_members = batch < BATCHES // 2
@@ -77,7 +94,7 @@ def main():
                 print(f"  {member.name}:", ", ".join(f"{figure:,} {kind}" for (name, kind), figure in measurements[-1].items()
                                                      if name == member.name), flush=True)
         print(json.dumps(jobs[-1], indent=2))
-        check_data(cluster, calls)
+        cluster.check_data(calls)
     if stopped := [job for job, count in jobs[-1].items() if count == jobs[-2][job] and not options.real_minutes]:
         sys.exit(f"these jobs have not run in the last batch: {stopped}")
     # The first half fills the caches.

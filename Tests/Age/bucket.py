@@ -7,7 +7,21 @@ import time
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 
-def handler(objects, clock):
+class Requests:
+    """Delays each response by `latency`, and counts how many have waited at once."""
+
+    def __init__(self):
+        self.latency, self.waiting, self.peak = 0, set(), 0
+
+    def delay(self, request):
+        if self.latency:
+            self.waiting.add(request)
+            self.peak = max(self.peak, len(self.waiting))
+            time.sleep(self.latency)
+            self.waiting.remove(request)
+
+
+def handler(objects, clock, requests):
     """`objects` gets the content and the time of each object by its name."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
@@ -18,6 +32,7 @@ def handler(objects, clock):
             return unquote(urlsplit(self.path).path)[1:].partition("/")[2]
 
         def respond(self, status, body=b"", headers=()):
+            requests.delay(self)
             self.send_response(status)
             for header in (("Content-Length", len(body)), *headers):
                 self.send_header(*header)

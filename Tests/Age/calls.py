@@ -170,10 +170,15 @@ class Calls:
         call("Election.Resign", leader=leader)
         call("Lease.LeaseRevoke", ID=holder)
 
-    def members(self, call, _):
-        # Raft drops a membership change that reaches the leader before it has applied the last one, so all begin there.
+    def leader(self, call):
+        """The connection to the leader, with the token of `call`."""
         leader = self.connections[self.ids.index(call("Maintenance.Status").leader)]
         leader.token = call.token
+        return leader
+
+    def members(self, call, _):
+        # Raft drops a membership change that reaches the leader before it has applied the last one, so all begin there.
+        leader = self.leader(call)
         if self.replaces_members:
             self.add_and_remove_a_learner(call, leader)
         leader("Maintenance.MoveLeader", targetID=self.ids[self.number % 2])

@@ -1,10 +1,11 @@
-"""A cluster under the instruments, with every feature that has a periodic job."""
+"""A cluster with every feature that has a periodic job."""
 
 import contextlib
 import ssl
 import time
 
 from kit import Cluster, s3_servers
+from kit.backups import backup
 from kit.certificates import Authority, peer_flags
 
 from . import bucket
@@ -25,21 +26,23 @@ FLAGS = [
     "--auto-compaction-retention=1h", "--backup-snapshot-interval=1h", f"--backup-to={BACKUP}"]
 
 
-class AgeingCluster(Cluster):
+class FullCluster(Cluster):
+    """Has mutual TLS, a backup to a mock of S3, and the way back to etcd."""
+
     def __init__(self, peer_scheme="http"):
         super().__init__(client_scheme="https", peer_scheme=peer_scheme)
-        self.instruments, self.authority = Instruments(self.folder), Authority(self.folder / "pki")
+        self.authority = Authority(self.folder / "pki")
         self.authority.sign("server")
         self.authority.sign("client", common_name="")
         self.tls, self.tls_for_http2 = self.context("http/1.1"), self.context("h2")
         self.ctl_flags = self.authority.ctl_flags("client")
-        self.objects, self.services = {}, contextlib.ExitStack()
-        endpoint = self.services.enter_context(s3_servers.serving(bucket.handler(self.objects, self.instruments.time)))
+        self.objects, self.s3_requests, self.services = {}, bucket.Requests(), contextlib.ExitStack()
+        endpoint = self.services.enter_context(s3_servers.serving(bucket.handler(self.objects, self.time, self.s3_requests)))
         self.s3_settings = s3_servers.KEYS | {"ETCD_BACKUP_S3_ENDPOINT": endpoint, "AWS_EC2_METADATA_DISABLED": "true"}
         self.flags = [*FLAGS, *self.authority.server_flags("server"), f"--trusted-ca-file={self.authority.root}", "--client-cert-auth",
                       *(peer_flags(self.authority) if peer_scheme == "https" else [])]
         for member in self.members:
-            member.environment |= self.instruments.environment | self.s3_settings
+            member.environment |= self.s3_settings
 
     def __exit__(self, *details):
         with self.services:
@@ -50,6 +53,34 @@ class AgeingCluster(Cluster):
         context.load_cert_chain(*self.authority.pair("client"))
         context.set_alpn_protocols([protocol])
         return context
+
+    def time(self):
+        return time.time()
+
+    def check_data(self, calls):
+        call = calls.connections[0]
+        call.log_in()
+        revision, hashes = call("KV.Put", key=b"last").header.revision, set()
+        for each in calls.connections:
+            each.token = call.token
+            each("KV.Range", key=b"last")
+            hashes.add(each("Maintenance.HashKV", revision=revision).hash)
+        assert len(hashes) == 1, hashes
+        done = backup("verify", BACKUP, environment=self.s3_settings)
+        assert done.returncode == 0, done
+
+
+class AgeingCluster(FullCluster):
+    """Runs under the instruments."""
+
+    def __init__(self, peer_scheme="http"):
+        super().__init__(peer_scheme)
+        self.instruments = Instruments(self.folder)
+        for member in self.members:
+            member.environment |= self.instruments.environment
+
+    def time(self):
+        return self.instruments.time()
 
     def pass_an_hour(self):
         self.instruments.leap(HOUR)

@@ -18,6 +18,7 @@ def main():
         epilog=f"scenarios:\n{listing}\n\nThe program under test is .build/release/apus, or the one in the "
                "folder that APUS_BUILD names. Exit code 1: a violation or a problem.")
     parser.add_argument("scenario", nargs="*", help="scenarios to run (default: all)")
+    parser.add_argument("--list", action="store_true", help="print the names of the scenarios")
     parser.add_argument("--seconds", type=float, default=20, help="seconds of fault injection per scenario (default: 20)")
     parser.add_argument("--steps", type=int, default=None, help="run this many steps of each scenario, regardless of time")
     parser.add_argument("--matrix", action="store_true",
@@ -33,6 +34,8 @@ def main():
     parser.add_argument("--kinds", default="apus",
                         help="comma-separated server kinds (apus, etcd34, etcd35), assigned to the members in rotation")
     arguments = parser.parse_args()
+    if arguments.list:
+        return print(*scenarios.ALL, sep="\n")
     unknown = set(arguments.scenario) - set(scenarios.ALL)
     if unknown:
         parser.error(f"no such scenario: {', '.join(sorted(unknown))}")
