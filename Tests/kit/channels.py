@@ -3,8 +3,8 @@
 import grpc
 
 
-def open_channel(target, options=(), credentials=None):
-    """Returns a channel with a connection of its own. By default, channels to one address share a connection, so a new one
-    would inherit the failure of another that is backing off."""
-    options = [("grpc.use_local_subchannel_pool", 1), *options]
+def open_channel(target, options=(), credentials=None, is_shared=False):
+    """Returns a channel with a connection of its own. Shared channels to one address use one connection, which is
+    gRPC's default, so a new one inherits the failure of another that is backing off."""
+    options = [("grpc.use_local_subchannel_pool", int(not is_shared)), *options]
     return grpc.secure_channel(target, credentials, options) if credentials else grpc.insecure_channel(target, options)

@@ -41,15 +41,16 @@ def check_rights(cluster, endpoint, version="3.5"):
 
 
 def login(endpoint, name="app", password="pw"):
+    """Concurrent calls of this and of `put` use one connection, as the threads of one client do."""
     api = protos.load()
-    with open_channel(endpoint) as channel:
+    with open_channel(endpoint, is_shared=True) as channel:
         return api.grpc.AuthStub(channel).Authenticate(
             api.rpc.AuthenticateRequest(name=name, password=password), timeout=60).token
 
 
 def put(endpoint, token):
     api = protos.load()
-    with open_channel(endpoint) as channel:
+    with open_channel(endpoint, is_shared=True) as channel:
         api.grpc.KVStub(channel).Put(api.rpc.PutRequest(key=b"app/k"), metadata=(("token", token),),
                                      timeout=30)
 
