@@ -70,6 +70,29 @@ private func edit(_ member: inout MemberFigures, _ change: (inout MemberFigures.
   #expect(checkup.json["checks"]?.elements?.count == 22)
 }
 
+@Test func withoutAMemberListTheEndpointsStandForTheMembers() {
+  let checkup = Checkup(
+    cluster {
+      $0.members = []
+      $0.endpoints = ["a", "b"].map {
+        EndpointFigures(address: $0, identity: .failure(Unseen("refused")))
+      }
+      $0.endpoints[0].metricsOnly = Metrics(
+        text: """
+          etcd_server_has_leader 0
+          etcd_network_known_peers{Local="1",Remote="1"} 1
+          etcd_network_known_peers{Local="1",Remote="2"} 1
+          etcd_network_known_peers{Local="1",Remote="removed"} 0
+          etcd_network_active_peers{Local="1",Remote="2"} 0
+          """)
+    })
+  #expect(
+    checkup.outcomes[0].findings.map(\.text) == [
+      "b does not answer: refused", "a is connected to 0 of 1 other member",
+    ])
+  #expect(checkup.outcomes.first { $0.check == "network" }?.state == .unseen)
+}
+
 private struct Case: CustomTestStringConvertible, Sendable {
   let check: String
   /// A part of what is said.

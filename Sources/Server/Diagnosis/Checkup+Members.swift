@@ -11,6 +11,7 @@ extension Checkup {
   private static let leaderChangesMax = 3.0
 
   static func members(_ figures: ClusterFigures) -> Outcome {
+    guard !figures.members.isEmpty else { return unlistedMembers(figures) }
     var outcome = Outcome("members")
     let voters = figures.members.filter { !$0.isLearner }
     let spare = voters.count(where: figures.isRunning) - (voters.count / 2 + 1)
@@ -69,6 +70,30 @@ extension Checkup {
       "\(figures.members.count(where: \.isResponsive)) of \(figures.members.count) answer"
     if let slowest = answers.compactMap(\.answerTime).max() {
       outcome.seen += " within \(NumberText.time(seconds: slowest))"
+    }
+    return outcome
+  }
+
+  /// Without a member list, the endpoints stand for the members, and metrics show their links.
+  private static func unlistedMembers(_ figures: ClusterFigures) -> Outcome {
+    var outcome = Outcome("members")
+    outcome.unseen = ["no endpoint serves the member list"]
+    for endpoint in figures.endpoints where endpoint.metricsOnly == nil {
+      guard case .failure(let error) = endpoint.identity else { continue }
+      outcome.warn(
+        "\(endpoint.address) does not answer: \(error.reason)",
+        "check that it is running and reachable from this host", isCritical: true)
+    }
+    for (name, metrics) in figures.reports where metrics["etcd_server_has_leader"] == 0 {
+      func peers(_ metric: String) -> Int {
+        metrics.series(metric).count { $0.value > 0 && $0["Remote"] != $0["Local"] }
+      }
+      let (known, active) = (peers("etcd_network_known_peers"), peers("etcd_network_active_peers"))
+      guard active < known else { continue }
+      outcome.warn(
+        "\(name) is connected to \(active) of \(counted(Double(known), "other member"))",
+        "writes and logins with a password need a quorum, so start the missing members; if they are "
+          + "lost, see docs/operate/disaster-recovery.md", isCritical: true)
     }
     return outcome
   }

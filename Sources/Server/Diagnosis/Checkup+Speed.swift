@@ -110,7 +110,11 @@ extension Checkup {
   static func network(_ figures: ClusterFigures) -> Outcome {
     var outcome = Outcome("network")
     guard figures.members.count > 1 else {
-      outcome.seen = "single-member cluster"
+      if figures.members.isEmpty {
+        outcome.unseen = ["no member answers"]
+      } else {
+        outcome.seen = "single-member cluster"
+      }
       return outcome
     }
     let timeout = figures.electionTimeout.inSeconds

@@ -33,6 +33,14 @@ struct ClusterProbe {
       return try? page.get().metrics
     }
 
+    /// A request that waits for a login only times out, whereas a scrape finds the port closed.
+    func reason(for error: EtcdClientError) -> String {
+      guard error.code == .deadlineExceeded, error.connectionError == nil,
+        case .failure(let scrape) = page
+      else { return error.reason }
+      return scrape.reason
+    }
+
     func isOf(_ member: UInt64, in cluster: UInt64) -> Bool {
       answer?.header.memberID == member && answer?.header.clusterID == cluster
     }
@@ -167,7 +175,7 @@ struct ClusterProbe {
   }
 
   private func figures(of found: Observation, isMemberURL: Bool) -> EndpointFigures {
-    let identity = found.status.mapError { Unseen($0.reason) }.map { status in
+    let identity = found.status.mapError { Unseen(found.reason(for: $0)) }.map { status in
       let id = status.header.memberID
       var identity = EndpointFigures.Identity(cluster: status.header.clusterID, member: id)
       identity.members = found.list.map { Set($0.members.map(\.id)) }
