@@ -24,6 +24,11 @@ public struct CommandFailure: Error, Equatable {
     self.notice = notice
   }
 
+  /// The same failure, with another sentence after its message.
+  public func adding(_ sentence: String) -> CommandFailure {
+    CommandFailure(code, message.map { "\($0). \(sentence)" }, notice: notice)
+  }
+
   public static func badArguments(_ message: String) -> CommandFailure {
     CommandFailure(Code.badArguments, message)
   }

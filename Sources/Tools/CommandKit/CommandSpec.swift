@@ -139,4 +139,10 @@ public struct Invocation: Sendable {
   public let path: [CommandSpec]
   /// Those that every command of the program has.
   public let globalFlags: [FlagSpec]
+
+  /// `$TMPDIR`, or else `/var/tmp` if it exists, because `/tmp` is often in memory.
+  public var temporaryDirectory: String {
+    if let given = environment["TMPDIR"], !given.isEmpty { return given }
+    return Path.isDirectory("/var/tmp") ? "/var/tmp" : "/tmp"
+  }
 }

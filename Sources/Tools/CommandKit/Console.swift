@@ -91,8 +91,14 @@ public struct Console: Sendable {
   }
 
   private static func writeAll(_ bytes: [UInt8], to descriptor: Int32) {
-    // A command line tool ends when nobody reads its output any more.
-    if !WholeFile.write(bytes, toDescriptor: descriptor) { exit(1) }
+    if WholeFile.write(bytes, toDescriptor: descriptor) { return }
+    // A tool ends silently when nobody reads its output any more, but a full disk must be named.
+    let code = errno
+    if code != EPIPE, descriptor == STDOUT_FILENO {
+      let line = "Error: the output is incomplete: \(SystemText.error(code))"
+      writeAll([UInt8](line: line), to: STDERR_FILENO)
+    }
+    exit(1)
   }
 
   private static func readStandardInput() -> [UInt8] {

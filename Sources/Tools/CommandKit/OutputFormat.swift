@@ -34,6 +34,11 @@ extension [UInt8] {
 public enum Shown {
   public static func hex(_ id: UInt64) -> String { String(id, radix: 16) }
 
+  /// `1 key`, `1,200 keys`.
+  public static func keys(_ count: Int) -> String {
+    count == 1 ? "1 key" : "\(NumberText.grouped(count)) keys"
+  }
+
   /// Sixteen digits.
   public static func lease(_ id: Int64) -> String { padded(UInt64(bitPattern: id), with: "0") }
 

@@ -30,6 +30,11 @@ public final class ProgressBar {
     due = start + Self.patience
   }
 
+  /// For work that prints as it goes. On a terminal, that output shows the progress instead.
+  public convenience init(_ title: String, total: Int, besideOutputOf console: Console?) {
+    self.init(title, total: total, write: console?.terminalWidth() == nil ? Self.terminal : nil)
+  }
+
   /// Standard error, if it is a terminal.
   public static var terminal: ((String) -> Void)? {
     isatty(STDERR_FILENO) == 1 ? { Console.standard.writeError(Array($0.utf8)) } : nil

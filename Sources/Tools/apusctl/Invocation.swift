@@ -12,8 +12,11 @@ extension Invocation {
   ///   - known: variables that the command itself reads.
   ///   - trimsEndpoints: blanks around endpoints are dropped, and DNS is asked for more if the flags
   ///     say so; endpoint commands take the list as it is.
+  ///   - limitsResponses: lowers the default of `--max-recv-bytes`, for a command that bounds its
+  ///     memory by requesting less when a response is refused.
   func connect(
-    knownVariables known: [String] = [], trimsEndpoints: Bool = true, toleratesOutage: Bool = false
+    knownVariables known: [String] = [], trimsEndpoints: Bool = true, toleratesOutage: Bool = false,
+    limitsResponses: Bool = false
   ) async throws(CommandFailure) -> Session {
     var flags = self.flags
     func report(_ level: String, _ message: String, variable: String) {
@@ -37,17 +40,22 @@ extension Invocation {
     try refuseEmptyPaths(flags)
     let identity = try identity(flags)
     let session = try Session(
-      flags: flags, console: console, trimsEndpoints: trimsEndpoints, identity: identity)
+      flags: flags, console: console, trimsEndpoints: trimsEndpoints, identity: identity,
+      limitsResponses: limitsResponses)
     // A wrong password is told before the command asks for anything.
-    try await reporting(code: CommandFailure.Code.badConnection) {
-      () async throws(EtcdClientError) in
-      guard case .password = identity else { return }
-      do throws(EtcdClientError) {
-        try await session.client.logIn(timeout: flags.duration("dial-timeout"))
-      } catch {
-        // A login needs a quorum, and `doctor` is needed most when there is none.
-        guard toleratesOutage, error.isOutage else { throw error }
+    guard case .password = identity else { return session }
+    do throws(EtcdClientError) {
+      try await session.client.logIn(timeout: flags.duration("dial-timeout"))
+    } catch {
+      // A login needs a quorum, and `doctor` is needed most when there is none.
+      if toleratesOutage, error.isOutage { return session }
+      var failure = CommandFailure(error, code: CommandFailure.Code.badConnection)
+      if error.isOutage, failure.notice == nil {
+        failure.notice =
+          "The login did not finish within --dial-timeout. A login with a password needs a quorum. "
+          + "Without one, apusctl doctor still works, and apusutl reads a stopped member's data."
       }
+      throw failure
     }
     return session
   }
@@ -67,7 +75,7 @@ extension Invocation {
     guard !user.isEmpty else { return nil }
     if !password.isEmpty { return .password(user: user, password: password) }
     guard let colon = user.firstIndex(of: ":") else {
-      let asked = PasswordPrompt.ask(prompt, console)
+      let asked = PasswordPrompt.ask(prompt, console, isLogin: true)
       return asked.isEmpty ? nil : .password(user: user, password: asked)
     }
     let inline = String(user[user.index(after: colon)...])

@@ -8,6 +8,8 @@ import EtcdClient
 import SwiftProtobuf
 
 struct Session: Sendable {
+  private static let limitedResponseBytes = 32 << 20
+
   let client: EtcdClient
   let endpoints: [Endpoint]
   let format: OutputFormat
@@ -20,7 +22,7 @@ struct Session: Sendable {
 
   init(
     flags: FlagValues, console: Console, trimsEndpoints: Bool,
-    identity: EtcdClient.Credentials? = nil
+    identity: EtcdClient.Credentials? = nil, limitsResponses: Bool = false
   ) throws(CommandFailure) {
     guard let format = OutputFormat(rawValue: flags.string("write-out")) else {
       throw CommandFailure(CommandFailure.Code.badFeature, "unsupported output format")
@@ -32,6 +34,9 @@ struct Session: Sendable {
     hasExplicitTimeout = flags.isSet("command-timeout")
     var options = try Self.options(flags)
     options.credentials = identity
+    if limitsResponses, flags.size("max-recv-bytes") <= 0 {
+      options.receiveMessageBytesMax = max(Self.limitedResponseBytes, options.sendMessageBytesMax)
+    }
     var texts = flags.list("endpoints")
     if trimsEndpoints {
       texts = texts.map(Self.trim)

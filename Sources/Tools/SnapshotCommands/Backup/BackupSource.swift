@@ -74,14 +74,13 @@ public final class BackupSource {
 
   /// Runs a replay with progress bars.
   ///
-  /// - Parameter directory: where the store is kept without `--work-dir`. The default is `$TMPDIR`
-  ///   or else `/var/tmp` if it exists, because `/tmp` is often in memory.
+  /// - Parameter directory: where the store is kept without `--work-dir`. The default is the
+  ///   temporary directory.
   public func replay<Result>(
     _ history: HistoryFiles, in directory: String? = nil, _ body: (HistoryReader) throws -> Result
   ) throws(CommandFailure) -> Result {
-    let choices = [call.flags.string("work-dir"), directory, call.environment["TMPDIR"]]
-    let standard = Path.isDirectory("/var/tmp") ? "/var/tmp" : "/tmp"
-    let parent = choices.compactMap(\.self).first { !$0.isEmpty } ?? standard
+    let choices = [call.flags.string("work-dir"), directory]
+    let parent = choices.compactMap(\.self).first { !$0.isEmpty } ?? call.temporaryDirectory
     let scratch = if let scratch { scratch } else { try ScratchDirectory(in: parent) }
     self.scratch = scratch
     let reader = HistoryReader(

@@ -1,5 +1,6 @@
 // The tree of commands.
 
+import ApusBase
 import ApusCommandKit
 
 enum Commands {
@@ -19,7 +20,8 @@ enum Commands {
 
   private static let keyValue = [
     GetCommand.spec, PutCommand.spec, DelCommand.spec, TxnCommand.spec, CompactionCommand.spec,
-    LeaseCommand.spec, UndoCommand.spec, WatchCommand.spec,
+    LeaseCommand.spec, UndoCommand.spec, WatchCommand.spec, ListCommand.spec, ExportCommand.spec,
+    ImportCommand.spec,
   ]
 
   private static let cluster = [
@@ -37,7 +39,8 @@ enum Commands {
     CommandSpec(
       "options", "", "Lists the flags that all commands accept", group: .utility, action: options),
     CommandSpec(
-      "version", "", "Prints the etcd release that this tool is compatible with", group: .utility,
+      "version", "", "Prints the Apus release, and the etcd release that it is compatible with",
+      group: .utility,
       action: version),
   ]
 
@@ -51,5 +54,7 @@ enum Commands {
   private static func version(_ call: Invocation) async throws(CommandFailure) {
     call.console.print("\(Apusctl.contractName) version: \(Program.version)")
     call.console.print("API version: \(Program.apiVersion)")
+    // Scripts read the lines above by position or by the word "version", which this one lacks.
+    if call.path.first?.name != Apusctl.contractName { call.console.print(ProductVersion.summary) }
   }
 }

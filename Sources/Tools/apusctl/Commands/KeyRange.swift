@@ -2,6 +2,7 @@
 
 import ApusBase
 import ApusCommandKit
+import EtcdAPI
 import EtcdClient
 import FoundationEssentials
 
@@ -16,5 +17,25 @@ extension KeyRange {
       return (key, isPrefix ? Self.end(ofPrefix: key) : zero)
     }
     return (key, Data(RawText.bytes(end ?? "")))
+  }
+}
+
+extension Etcdserverpb_RangeRequest {
+  init(prefix: Data, revision: Int64) {
+    self.init()
+    key = prefix.isEmpty ? KeyRange.zero : prefix
+    rangeEnd = KeyRange.end(ofPrefix: prefix)
+    self.revision = revision
+  }
+}
+
+extension EtcdClient {
+  /// A response with only a header and the number of keys.
+  func count(prefix: Data, revision: Int64) async throws(EtcdClientError)
+    -> Etcdserverpb_RangeResponse
+  {
+    var request = Etcdserverpb_RangeRequest(prefix: prefix, revision: revision)
+    request.countOnly = true
+    return try await range(request)
   }
 }

@@ -193,12 +193,15 @@ enum UserCommand {
 
 /// Asks for a password.
 enum PasswordPrompt {
-  static func ask(_ prompt: String, _ console: Console) -> String {
-    console.write(Array(prompt.utf8))
+  /// - Parameter isLogin: prompts on standard error, because any command may log in, also in a pipe
+  ///   or in `$(...)`. A new password is asked for on standard output, as in etcdctl.
+  static func ask(_ prompt: String, _ console: Console, isLogin: Bool = false) -> String {
+    let write = isLogin ? console.writeError : console.write
     console.hidesInput(true)
+    write(Array(prompt.utf8))
     let line = console.readLine()
     console.hidesInput(false)
-    console.print("")
+    write([UInt8](line: ""))
     return String(decoding: line.bytes, as: UTF8.self)
   }
 }

@@ -44,6 +44,13 @@ struct KeyChange: Equatable {
     if isFulfilled(by: present) { return nil }
   }
 
+  /// A put that applies only while the key has the pair's `mod_revision`.
+  init(put pair: Mvccpb_KeyValue) {
+    action = pair.modRevision == 0 ? .recreate : .revert
+    (key, value, lease, seenRevision) = (pair.key, pair.value, pair.lease, pair.modRevision)
+    (lacksOnlyLease, replaced) = (false, nil)
+  }
+
   /// Nil for a deletion.
   var newValue: Data? { action == .delete ? nil : value }
 

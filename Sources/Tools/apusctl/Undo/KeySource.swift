@@ -16,18 +16,17 @@ struct ClusterKeys: KeySource {
 
   private let client: EtcdClient
   private let survivesCompaction: Bool
-  private var request = Etcdserverpb_RangeRequest()
+  private var request: Etcdserverpb_RangeRequest
   private var isAtEnd = false
   /// The cluster's current revision when the last page was read.
   private(set) var clusterRevision: Int64 = 0
+  var compactionAdvice = "Give the cluster's backup with --from"
 
   /// - Parameter survivesCompaction: continues with the current keys if the revision is compacted.
   init(_ client: EtcdClient, prefix: Data, revision: Int64, survivesCompaction: Bool = false) {
     self.client = client
     self.survivesCompaction = survivesCompaction
-    request.key = prefix.isEmpty ? KeyRange.zero : prefix
-    request.rangeEnd = KeyRange.end(ofPrefix: prefix)
-    request.revision = revision
+    request = Etcdserverpb_RangeRequest(prefix: prefix, revision: revision)
     request.limit = 16
   }
 
@@ -35,11 +34,16 @@ struct ClusterKeys: KeySource {
     guard !isAtEnd else { return nil }
     let page: Etcdserverpb_RangeResponse
     do { page = try await client.range(request) } catch {
+      // Large values have followed small ones, and the response is above a limit on its size.
+      if error.code == .resourceExhausted, request.limit > 1 {
+        request.limit = max(request.limit / 16, 1)
+        return []
+      }
       guard error.reason == .compacted else { throw CommandFailure(error) }
       guard survivesCompaction else {
         throw CommandFailure(
           CommandFailure.Code.error,
-          "revision \(request.revision) has been compacted. Give the cluster's backup with --from")
+          "revision \(request.revision) has been compacted. \(compactionAdvice)")
       }
       request.revision = 0
       return []

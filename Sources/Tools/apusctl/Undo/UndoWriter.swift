@@ -49,6 +49,15 @@ final class UndoWriter {
     try await writeBatches(rest[...], of: &plan, progress)
   }
 
+  /// Writes a part of a plan that is too large for memory. Returns the outcome for each key.
+  func write(puts: [KeyChange], _ progress: ProgressBar) async throws(EtcdClientError) -> [KeyChange
+    .State]
+  {
+    var part = UndoPlan(revision: 0, startRevision: 0, dropsExpiredLeases: false, changes: puts)
+    try await writeBatches(ArraySlice(puts.indices), of: &part, progress)
+    return part.changes.map(\.state)
+  }
+
   private func writeBatches(
     _ order: ArraySlice<Int>, of plan: inout UndoPlan, _ progress: ProgressBar
   ) async throws(EtcdClientError) {
@@ -208,7 +217,7 @@ final class UndoWriter {
 
 extension EtcdClientError {
   /// gRPC refuses a message above its own limit before etcd sees it.
-  fileprivate var exceedsRequestLimit: Bool {
+  var exceedsRequestLimit: Bool {
     reason == .requestTooLarge || matches(.tooManyOperations)
       || code == .resourceExhausted && message.contains("larger than max")
   }
@@ -237,7 +246,7 @@ extension KeyChange {
     return operation
   }
 
-  fileprivate var read: Etcdserverpb_RequestOp {
+  var read: Etcdserverpb_RequestOp {
     var operation = Etcdserverpb_RequestOp()
     operation.requestRange.key = key
     return operation
