@@ -136,6 +136,49 @@ def test_a_user_sees_the_keys_that_their_roles_allow(page):
             page.wait_text(text, TIMEOUT)
 
 
+def wait_tree(page, *names):
+    page.wait(f"[...document.querySelectorAll('.tree .name')].map(each => each.textContent).join() === {json.dumps(','.join(names))}", TIMEOUT)
+
+
+def test_the_tree_shows_the_users_own_writes_without_polling(page):
+    with Cluster(("apus",)) as cluster:
+        show(page, cluster.members[0], "keys")
+        page.wait_text("There are no keys yet.", TIMEOUT)
+        page.run("void Object.defineProperty(document, 'hidden', {value: true})")  # A hidden page does not poll.
+        # In the second round, the address already names the key.
+        for _ in range(2):
+            page.click("button", "New key…")
+            page.click("dialog [name=key]")
+            page.type("/new/key")
+            page.click("dialog button", "Write")
+            wait_tree(page, "/new/", "key")
+            page.click("button", "Delete…")
+            page.click("dialog button", "Delete")
+            page.wait_text("There are no keys yet.", TIMEOUT)
+        page.click("button", "Show history")
+        page.click(".revisions button", "Restore…")
+        page.click("dialog button", "Restore")
+        wait_tree(page, "/new/", "key")
+
+
+def test_the_tree_follows_other_clients_and_keeps_its_place(page):
+    with Cluster(("apus",)) as cluster:
+        member, names = cluster.members[0], [f"{number:02}" for number in range(55)]
+        for name in names:
+            put(member, f"/a/{name}", "v")
+        show(page, member, "keys")
+        page.click(".name", "Show more")
+        page.click(".name", "52")
+        cluster.ctl("del", "/a/00", check=True)
+        for key in ("/a/53+", "/b/1"):
+            put(member, key, "v")
+        wait_tree(page, "/a/", *names[1:54], "53+", "54", "/b/")
+        assert page.run("[document.activeElement.textContent, document.activeElement.ariaSelected]") == ["52", "true"]
+        cluster.ctl("del", "--prefix", "/a/", check=True)
+        wait_tree(page, "/b/")
+        assert page.run("document.activeElement.textContent") == "/b/"
+
+
 def test_usage_shows_space_quotas_and_the_load_of_all_members(page):
     with Cluster() as cluster:
         put(cluster.members[0], "__apus/quota//b/", '{"keys": 5}')

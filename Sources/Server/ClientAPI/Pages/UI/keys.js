@@ -1,6 +1,6 @@
 // The store: a tree of its keys, a search, and the key that was picked.
 import { fromAddress, fromText, toAddress } from "./bytes.js";
-import { h, note, put } from "./dom.js";
+import { every, h, note, put } from "./dom.js";
 import { count } from "./format.js";
 import { editKey } from "./edit.js";
 import { shownKey } from "./text.js";
@@ -9,6 +9,7 @@ import { showValue } from "./value.js";
 import { beginning, containing } from "./walk.js";
 
 const hitsAtOnce = 50;
+const refreshMilliseconds = 3000;
 
 export function showKeys(root, signal, argument) {
   const choose = (key) => { location.hash = `#/keys/${toAddress(key)}`; };
@@ -24,12 +25,13 @@ export function showKeys(root, signal, argument) {
   root.append(
     h("section", { class: "browser", "aria-label": "Keys" },
       h("div", { class: "search" }, search,
-        h("button", { onclick: () => editKey(null).then((key) => key && choose(key)) }, "New key…")),
+        h("button", { onclick: () => editKey(null).then((key) => key && created(key)) }, "New key…")),
       hits, tree.element),
     detail);
 
   let timer = 0;
   let lookInside = null;
+  let showsPrefixHits = false;
   let asked = new AbortController();
   const later = () => {
     clearTimeout(timer);
@@ -45,6 +47,7 @@ export function showKeys(root, signal, argument) {
     hits.hidden = text === "";
     tree.element.hidden = text !== "";
     lookInside = null;
+    showsPrefixHits = text !== "";
     if (text === "") return;
     const { found, more } = await beginning(fromText(text), hitsAtOnce, mine);
     const list = h("ul", {}, found.map(link));
@@ -56,6 +59,7 @@ export function showKeys(root, signal, argument) {
     // Goes through the store, so only when asked to, and so many keys at a time.
     let [from, seen, hit] = [new Uint8Array(1), 0, 0];
     lookInside = async () => {
+      showsPrefixHits = false;
       if (seen === 0) list.replaceChildren();
       within.disabled = true;
       const result = await containing(text, from, { wanted: hitsAtOnce, most: 20000 }, mine);
@@ -66,6 +70,19 @@ export function showKeys(root, signal, argument) {
       within.textContent = "Continue";
       within.hidden = result.next === null;
     };
+  }
+
+  /** Shows the user's own write. A search inside names is not repeated, because it reads the whole store. */
+  function refresh() {
+    if (showsPrefixHits) later();
+    return tree.refresh().catch(report);
+  }
+
+  async function created(key) {
+    await refresh();
+    if (signal.aborted) return;
+    if (location.hash === `#/keys/${toAddress(key)}`) update(toAddress(key));
+    else choose(key);
   }
 
   let shown = new AbortController();
@@ -85,7 +102,7 @@ export function showKeys(root, signal, argument) {
     }
     const mine = shown.signal;
     tree.reveal(key).catch(() => {});
-    showValue(detail, key, mine).catch((error) => {
+    showValue(detail, key, () => refresh().then(() => mine.aborted || tree.reveal(key)).catch(report), mine).catch((error) => {
       if (!mine.aborted) detail.replaceChildren(h("p", { class: "empty" }, `The request failed: ${error.message}.`));
     });
   }
@@ -94,6 +111,15 @@ export function showKeys(root, signal, argument) {
     if (event.key === "Enter") lookInside?.().catch(report);
   });
   tree.load().catch(report);
+  // Polling costs only what is shown, whereas a watch would deliver every value that any client writes.
+  let due = performance.now() + refreshMilliseconds / 2;
+  every(refreshMilliseconds, signal, async () => {
+    const start = performance.now();
+    if (start < due || tree.element.hidden) return;
+    await tree.refresh().catch(() => {}); // The next round tries again.
+    // A large tree or a busy member is read less often.
+    due = start + Math.min(10 * (performance.now() - start), 60000);
+  });
   update(argument);
   return update;
 }

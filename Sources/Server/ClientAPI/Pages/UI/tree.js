@@ -16,6 +16,8 @@ export class Tree {
       onkeydown: (event) => this.pressed(event), onclick: (event) => this.clicked(event),
     });
     this.nodes = new WeakMap();
+    this.levels = new WeakMap();
+    this.addLevel(this.element, new Uint8Array(0), 0);
   }
 
   load() {
@@ -24,26 +26,60 @@ export class Tree {
   }
 
   async begin() {
-    this.element.replaceChildren();
-    await this.fill(this.element, { prefix: new Uint8Array(0), depth: 0 }, new Uint8Array(1));
-    const items = [...this.element.children];
-    if (items.length === 0) {
-      return this.element.append(h("li", { class: "empty" }, isRestricted() ? "There are no keys that you may read." : "There are no keys yet."));
-    }
-    items[0].tabIndex = 0;
-    if (items.length === 1 && this.nodes.get(items[0]).isFolder) await this.open(items[0]);
+    await this.read(this.element);
+    const [first, second] = this.element.children;
+    if (!second && this.nodes.get(first)?.isFolder) await this.open(first);
   }
 
-  /** Appends what is below a prefix, from a key on. */
-  async fill(list, { prefix, depth }, from) {
-    const { found, next } = await level(prefix, from, entriesAtOnce, this.signal);
-    for (const { bytes, isFolder } of found) {
-      const name = bytes.slice(prefix.length);
-      const item = this.item({ bytes, isFolder, depth }, name.length > 0 ? shown(name) : h("em", {}, "the prefix itself"));
-      if (isFolder) item.setAttribute("aria-expanded", "false");
-      list.append(item);
+  addLevel(list, prefix, depth) {
+    this.levels.set(list, { prefix, depth, found: [], next: null, wanted: entriesAtOnce, queue: Promise.resolve() });
+  }
+
+  /** Reads a list's entries again, or its next ones. Reads of one list run in turn, so that the newest is drawn last. */
+  read(list, { isMore = false } = {}) {
+    const state = this.levels.get(list);
+    state.queue = state.queue.catch(() => {}).then(async () => {
+      const from = isMore ? state.next : state.prefix.length > 0 ? state.prefix : new Uint8Array(1);
+      if (!from) return;
+      const { found, next } = await level(state.prefix, from, isMore ? entriesAtOnce : state.wanted, this.signal);
+      Object.assign(state, isMore ? { found: state.found.concat(found), wanted: state.wanted + entriesAtOnce } : { found }, { next });
+      this.draw(list, state);
+    });
+    return state.queue;
+  }
+
+  /** Brings all open folders up to date. */
+  async refresh() {
+    for (const list of [this.element, ...this.element.querySelectorAll("ul")]) {
+      if (list.isConnected) await this.read(list);
     }
-    if (next) list.append(this.item({ next, prefix, depth, isMore: true }, "Show more"));
+  }
+
+  /** Items that remain are not touched, so they keep their focus, their selection and their open folders. */
+  draw(list, { prefix, depth, found, next }) {
+    const hadFocus = list.contains(document.activeElement);
+    const identity = (node) => (node?.isMore ? "more" : node?.bytes.join());
+    const old = new Map([...list.children].map((item) => [identity(this.nodes.get(item)), item]));
+    const items = found.map((entry) => {
+      const name = entry.bytes.slice(prefix.length);
+      return old.get(identity(entry)) ?? this.item({ ...entry, depth }, name.length > 0 ? shown(name) : h("em", {}, "the prefix itself"));
+    });
+    if (next) items.push(old.get("more") ?? this.item({ depth, isMore: true }, "Show more"));
+    if (items.length === 0 && depth === 0) {
+      items.push(h("li", { class: "empty" }, isRestricted() ? "There are no keys that you may read." : "There are no keys yet."));
+    }
+    const kept = new Set(items);
+    for (const item of old.values()) if (!kept.has(item)) item.remove();
+    let following = list.firstChild;
+    for (const item of items) {
+      if (item === following) following = item.nextSibling;
+      else list.insertBefore(item, following);
+    }
+    // The keyboard needs one item to enter the tree by.
+    const entrance = list.closest('[role="treeitem"]') ?? list.querySelector('[role="treeitem"]');
+    if (!entrance || this.element.querySelector('[tabindex="0"]')) return;
+    entrance.tabIndex = 0;
+    if (hadFocus) entrance.focus({ preventScroll: true });
   }
 
   item(node, label) {
@@ -51,6 +87,7 @@ export class Tree {
     const item = h("li", { role: "treeitem", tabindex: "-1", class: kind, "aria-level": node.depth + 1 },
       h("span", { class: "name" }, label));
     item.firstChild.style.setProperty("--depth", node.depth);
+    if (node.isFolder) item.setAttribute("aria-expanded", "false");
     this.nodes.set(item, node);
     return item;
   }
@@ -58,7 +95,7 @@ export class Tree {
   async activate(item) {
     const node = this.nodes.get(item);
     this.focus(item);
-    if (node.isMore) return this.more(item, node);
+    if (node.isMore) return this.more(item);
     if (node.isFolder) return item.ariaExpanded === "true" ? this.close(item) : this.open(item);
     this.select(item);
     this.choose(node.bytes);
@@ -71,7 +108,7 @@ export class Tree {
 
   /** Opens the folders of a key, as far as they are among the entries that are shown. */
   async reveal(key) {
-    await this.loaded;
+    await this.loaded.catch(() => {}); // A refresh may have succeeded since.
     let list = this.element;
     while (list) {
       const item = [...list.children].find((each) => {
@@ -93,7 +130,8 @@ export class Tree {
     item.setAttribute("aria-expanded", "true");
     item.setAttribute("aria-busy", "true");
     try {
-      await this.fill(list, { prefix: node.bytes, depth: node.depth + 1 }, node.bytes);
+      this.addLevel(list, node.bytes, node.depth + 1);
+      await this.read(list);
       if (item.ariaExpanded === "true") item.append(list);
     } catch (error) {
       item.setAttribute("aria-expanded", "false");
@@ -108,11 +146,10 @@ export class Tree {
     item.querySelector(":scope > ul")?.remove();
   }
 
-  async more(item, node) {
+  async more(item) {
     const list = item.parentElement;
     const position = list.children.length - 1;
-    await this.fill(list, node, node.next);
-    item.remove();
+    await this.read(list, { isMore: true });
     if (list.children[position]) this.focus(list.children[position]);
   }
 

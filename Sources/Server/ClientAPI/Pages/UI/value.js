@@ -12,7 +12,8 @@ import { shown, shownKey } from "./text.js";
 /** More of a value is shown when it is asked for. */
 const bytesAtOnce = 32 << 10;
 
-export async function showValue(root, key, signal) {
+/** @param {() => void} written called after the user has changed the key. */
+export async function showValue(root, key, written, signal) {
   const { entries: [entry] } = await range(key, null, {}, signal);
   const back = h("a", { class: "back", href: "#/keys" }, "All keys");
   const title = h("h1", { class: "keyname", tabindex: "-1" }, shownKey(key));
@@ -20,7 +21,8 @@ export async function showValue(root, key, signal) {
   const whileShown = AbortSignal.any([signal, replaced.signal]);
   const again = () => {
     replaced.abort();
-    return showValue(root, key, signal);
+    written();
+    return showValue(root, key, written, signal);
   };
   if (!entry) {
     return root.replaceChildren(back, title, h("p", { class: "empty" }, "This key does not exist. It may have been deleted."),
