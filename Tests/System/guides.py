@@ -55,6 +55,7 @@ AFTER = {
     "automatic-membership#shrink-the-cluster": [on("n3", "until curl -sf 127.0.0.1:2379/readyz; do sleep 0.5; done")],
     "change-addresses#all-addresses-have-changed": [on("n1", "apusctl get example", "kept")],
     "disaster-recovery#force-a-new-cluster": [on("n1", "apusctl get example", "kept")],
+    "disaster-recovery#save-a-snapshot-without-a-login": [on("n1", "systemctl start apus; until apusctl endpoint health --cluster; do sleep 0.5; done")],
     # The new settings must let a member rejoin with an empty disk.
     "enable-tls#move-to-tls": [on("n3", "systemctl stop apus; rm -r /var/lib/apus/n3; echo ETCD_INITIAL_CLUSTER_STATE=existing >> /etc/default/apus"),
                                on("n1", """until apusctl member remove --name n3; do sleep 0.5; done
@@ -155,3 +156,14 @@ def follow_with_tls_and_users(hosts, page):
         assert "write `https://` wherever" in page.read_text()
     hosts.run(*(edited(block, "http://", "https://") for block in prerequisites(page, secured=True) + story(page)))
     assert "Status: true" in hosts["n4" if page.stem == "second-site" else "n1"].run("apusctl auth status")
+
+
+def typing_the_password(*blocks):
+    """The blocks as run by a reader who logs in as the page on connecting says, and answers every prompt."""
+    return [dataclasses.replace(block, text=f"export ETCDCTL_USER=root\n{{\n{block.text}}} < <(yes secret || true)\n") for block in blocks]
+
+
+def prerequisites_with_a_password(page):
+    # The lowest cost keeps the many logins short.
+    return [on(MEMBERS, "echo ETCD_BCRYPT_COST=4 >> /etc/default/apus"), *prerequisites(page),
+            on("n1", "apusctl user add root:secret; apusctl auth enable; ! apusctl get key", "user name is empty")]

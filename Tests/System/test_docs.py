@@ -35,6 +35,26 @@ def test_runbooks_work_with_tls_and_users(name, hosts):
     follow_with_tls_and_users(hosts, runbook(name))
 
 
+@pytest.mark.parametrize("name", ["undo", "corruption", *(pytest.param(name, marks=pytest.mark.extended) for name in (
+    "backup-restore", "point-in-time-restore", "membership", "second-site", "change-addresses", "troubleshooting"))])
+def test_runbooks_work_with_a_password(name, hosts):
+    hosts.run(*guides.prerequisites_with_a_password(runbook(name)), *guides.typing_the_password(*guides.story(runbook(name))))
+
+
+def test_a_lost_quorum_is_recovered_with_a_password(hosts):
+    page = runbook("disaster-recovery")
+    hosts.run(*guides.prerequisites_with_a_password(page), *guides.typing_the_password(
+        on("n1", "ETCDCTL_ENDPOINTS=$IP:2379 apusctl put example kept"),
+        on("n2 n3", "systemctl stop apus"),
+        on("n1", "until curl -s $IP:2379/metrics | grep '^etcd_server_has_leader 0'; do sleep 0.2; done"),
+        on("n1", "! apusctl doctor --interval=0s", "10.0.1.11:2379 does not answer: ...refused", "10.0.1.12:2379 does not answer: ...refused",
+           "10.0.1.10:2379 is connected to 0 of 2 other members", "network ... not checked"),
+        on("n1", "! ETCDCTL_ENDPOINTS=$IP:2379 apusctl snapshot save online.db", "A login with a password needs a quorum"),
+        on(MEMBERS, "SURVIVOR=n1"),
+        *manual.runnable(page),
+        on("n1", "apusutl snapshot status rescue.db -w json; apusctl get example; apusctl auth status", '"revision":2,', "kept", "Status: true")))
+
+
 def test_a_restore_after_a_recovery_at_the_second_site(hosts):
     follow_with_tls_and_users(hosts, runbook("second-site"))
     for block in guides.story(runbook("backup-restore")):
