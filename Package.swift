@@ -309,7 +309,8 @@ let package = Package(
       name: "ApusLauncher",
       dependencies: [
         "ApusActors", "ApusBase", "ApusTLS", "EtcdAPI", "EtcdClient", "ApusConfiguration",
-        "ApusCertificates", "ApusHTTP", "ApusHTTP1", "CApusCrash", arguments, protobuf,
+        "ApusCertificates", "ApusHTTP", "ApusHTTP1", "ApusObservability", "CApusCrash", arguments,
+        protobuf,
       ],
       path: "Sources/launcher", swiftSettings: settings + unoptimised),
     .executableTarget(

@@ -47,7 +47,7 @@ def test_the_launcher(tmp_path):
     instruments = Instruments(tmp_path, speed=20)
     with contextlib.closing(Local(1, "defaults:\n  unsafe-no-fsync: true")) as local:
         local.environment |= instruments.environment
-        local.start()
+        local.start("--timeout=1200")  # Its clock is 20 times as fast, and a late restart is a failure.
 
         def do_round():
             for words in ("status", "pause m1", "resume m1", "kill m1", "restart m1"):

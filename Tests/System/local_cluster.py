@@ -10,6 +10,7 @@ import signal
 import subprocess
 import tempfile
 import threading
+import urllib.request
 
 from harness import BUILD, PATH, Crashed, free_ports, poll, until
 
@@ -97,6 +98,11 @@ class Local:
         return until(lambda: rows if condition(rows := self.status()) else None, timeout, "such status",
                      interval=0.1, details=self.status)
 
+    def edit(self, old, new):
+        file = self.folder / "cluster.conf"
+        assert old in file.read_text()
+        file.write_text(file.read_text().replace(old, new))
+
     def pids(self):
         return [row["pid"] for row in self.status().values() if row["pid"]]
 
@@ -133,8 +139,18 @@ def alive(pid):
     return state != "Z"
 
 
-def apusctl(local, *words):
-    endpoints = ",".join(f"127.0.0.1:{port}" for port in local.ports[0::2])
+def fetch(url):
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=30) as response:
+        return response.read().decode()
+
+
+def quota_of(row):
+    """A setting that shows with which version of the file the member in this row of the status runs."""
+    return float(re.findall(r"^etcd_server_quota_backend_bytes (\S+)", fetch(row["client-url"] + "/metrics"), re.MULTILINE)[0])
+
+
+def apusctl(local, *words, endpoints=None):
+    endpoints = endpoints or ",".join(f"127.0.0.1:{port}" for port in local.ports[0::2])
     # Two of three members may need several elections, of which some are in vain.
     return subprocess.run([str(BUILD / "apusctl"), "--endpoints", endpoints, "--command-timeout=30s", *words],
                           capture_output=True, text=True, env=ENVIRONMENT, timeout=60, check=False)

@@ -11,8 +11,8 @@ import subprocess
 import time
 
 import pytest
-from harness import free_ports, until
-from local_cluster import ENVIRONMENT, LAUNCHER, Local, alive, apusctl
+from harness import BUILD, free_ports, until
+from local_cluster import ENVIRONMENT, LAUNCHER, MEMBER, Local, alive, apusctl, fetch
 
 
 def wait_gone(pids, timeout=10):
@@ -39,6 +39,10 @@ def test_table_names_a_leader(running):
     assert len(re.findall(r"^m\d +\d+ +http://\S+ +http://\S+ +(?:leader|follower) +data/m\d\r?$",
                           table, re.MULTILINE)) == 3
     assert len(re.findall(r" leader ", table)) == 1
+
+
+def test_the_web_ui_is_named(running):
+    assert "<title>" in fetch(re.findall(r"Web UI: (\S+)", running.text())[0])
 
 
 def test_status(running):
@@ -165,6 +169,20 @@ def test_ctrl_c_leaves_nothing_behind(local):
     # The same data serves again.
     local.start()
     local.process.terminate()
+    assert local.process.wait(40) == 0
+
+
+@pytest.mark.parametrize("wrapper, cause", [([], "SIGHUP"), (["env", "--ignore-signal=HUP"], "launcher stop")], ids=["plain", "nohup"])
+def test_a_hangup_ends_the_launcher_unless_it_is_ignored(local, monkeypatch, wrapper, cause):
+    """`env` ignores the signal as `nohup` does, but leaves the output on the terminal."""
+    words = local.arguments()
+    monkeypatch.setattr(local, "arguments", lambda: wrapper + words)
+    local.start()
+    local.process.send_signal(signal.SIGHUP)
+    if wrapper:
+        assert local.run("restart", "m1").returncode == 0
+        assert local.run("stop").returncode == 0
+    local.wait_for(f"{cause}: stopping the members")
     assert local.process.wait(40) == 0
 
 
@@ -380,6 +398,24 @@ def test_a_member_that_never_had_data_may_start_later(local):
     (local.folder / "cluster.conf").write_text(text)
     local.start()
     assert local.status()["m3"]["state"] == "running"
+
+
+def test_a_power_cut_in_the_first_start(local):
+    """m3 has been started but has no WAL yet. The others have served, which must be on record."""
+    slow = local.folder / "slow"
+    slow.write_text(f'#!/bin/sh\n[ "$1" = --name=m3 ] && exec sleep 600\nexec {MEMBER or BUILD / "apus"} "$@"\n')
+    slow.chmod(0o755)
+    local.start("--apus", str(slow), "--timeout=1")
+    local.wait_status(lambda rows: rows["m1"]["state"] == rows["m2"]["state"] == "running", 60)
+    pids = local.pids()
+    local.process.kill()
+    local.process.wait()
+    for pid in pids:
+        os.kill(pid, signal.SIGKILL)
+    wait_gone(pids)
+    shutil.rmtree(local.folder / "data" / "m1")
+    local.start()
+    assert [row["state"] for row in local.status().values()] == ["data is gone", "running", "running"]
 
 
 def test_replace_beside_a_learner(local):

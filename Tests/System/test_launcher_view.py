@@ -58,6 +58,7 @@ def test_a_failover_is_seen(window):
     frame = window.wait_frame(lambda text: "leads in term" in text and text.count("running") == 3)
     assert len(frame) == window.rows and all(len(line) < window.columns for line in frame)
     assert frame[2].split()[:5] == ["NAME", "STATE", "ROLE", "TERM", "WRITES/S"]
+    assert f"web UI: http://127.0.0.1:{window.ports[0]}/ui" in frame[0]
     leader, term = re.search(r"(m\d) leads in term (\d+)", frame[0]).groups()
     for index in range(40):
         assert apusctl(window, "put", "key", str(index)).returncode == 0

@@ -52,6 +52,15 @@ func badRepliesAreIgnored(_ line: String) {
     ])
 }
 
+@Test func aNarrowTerminalLosesColumns() {
+  let plain = Palette(isEnabled: false)
+  #expect(report.statusLines(plain, width: 87) == report.statusLines(plain))
+  #expect(
+    report.statusLines(plain, width: 86)[1]
+      == "m1    running     leader  8    1m05s   1         http://127.0.0.1:1")
+  #expect(report.startLines(plain, width: 45)[1] == "m1    8    http://127.0.0.1:1  leader")
+}
+
 @Test func jsonKeepsOrderAndEscapes() throws {
   let text = #"{"b":[1,-2.5e3,true,null],"a":{"x":"\u00e9\n\ud83d\ude00\"\\"},"c":""}"#
   let value = try #require(JSONValue(parsing: text))

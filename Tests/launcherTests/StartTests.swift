@@ -108,6 +108,43 @@ private func cluster(_ members: [MemberPlan], dataDirectory: String = "d") -> Cl
   #expect(excerpt.lines(for: .status(2), wasServing: false) == ["line 1"])
 }
 
+@Test func theReasonOfAnExitIsTheWholeFatalError() {
+  var excerpt = LogExcerpt()
+  #expect(excerpt.reason(for: .status(1), wasServing: false) == "it printed nothing")
+  let long = String(repeating: "x", count: 300)
+  excerpt.append(#"{"level":"fatal","msg":"no start","error":"\#(long)\u001b"}"#)
+  excerpt.append(#"{"level":"info","msg":"closed"}"#)
+  #expect(excerpt.reason(for: .status(1), wasServing: false) == "no start: \(long)\u{fffd}")
+}
+
+@Test func changedSettingsAreShownAsTextWithoutSecrets() {
+  func member(_ flags: KeyValuePairs<String, String>, line: Int) -> MemberPlan {
+    plan("m1", 10, flags: flags.map { MemberFlag(name: $0.key, value: $0.value, line: line) })
+  }
+  let changes = SettingChange.all(
+    from: member(["moved": "1", "gone": "2", "other": "3"], line: 1),
+    to: member(["other": "a\nb", "moved": "1", "backup-to": "s3://key:secret@b"], line: 2))
+  #expect(
+    changes.map(\.description) == [
+      "backup-to changes from the default to (hidden)", #"gone changes from "2" to the default"#,
+      #"other changes from "3" to "a\nb""#,
+    ])
+}
+
+@Test func theWebUIIsNamedOnlyWhereItIsServed() {
+  let file = cluster([plan("m1", 10)])
+  func address(_ program: String, _ environment: String...) -> String? {
+    MemberInvocation(
+      program: program, arguments: file.arguments(for: file.members[0]), environment: environment
+    ).webUI
+  }
+  #expect(address("bin/apus") == "http://127.0.0.1:10/ui")
+  #expect(address("bin/etcd") == nil)
+  #expect(address("apus", "ETCD_ENABLE_UI=false") == nil)
+  #expect(
+    address("apus", "ETCD_LISTEN_CLIENT_HTTP_URLS=http://0.0.0.0:7") == "http://127.0.0.1:7/ui")
+}
+
 @Test func processesAreRecognizedByTheirStart() throws {
   let line = "12 (a) b) S 1 12 12 0 -1 4 1 2 3 4 5 6 7 8 20 0 9 0 777 10 11"
   let status = try #require(ProcessStatus(parsing: line))

@@ -25,10 +25,10 @@ struct StatusCommand: ParsableCommand {
   @OptionGroup var cluster: ClusterOption
 
   func run() throws {
-    let file = try cluster.load()
+    let location = try cluster.locate()
     let reply: ControlReply
     do {
-      reply = try ControlClient.perform(ControlRequest(.status), cluster: file) { _ in }
+      reply = try ControlClient.perform(ControlRequest(.status), cluster: location) { _ in }
     } catch {
       throw failure(error.description)
     }
@@ -38,7 +38,8 @@ struct StatusCommand: ParsableCommand {
     switch output {
     case .json: print(report.json.prettyText())
     case .table:
-      for line in report.statusLines(Palette(descriptor: STDOUT_FILENO)) { print(line) }
+      let palette = Palette(descriptor: STDOUT_FILENO)
+      for line in report.statusLines(palette, width: TerminalScreen.size?.columns) { print(line) }
     }
   }
 }
@@ -60,7 +61,7 @@ struct StopCommand: ParsableCommand {
   @OptionGroup var selection: MemberSelection
   @OptionGroup var cluster: ClusterOption
 
-  func run() throws { try perform(selection.request(.stop), cluster) }
+  func run() throws { try perform(selection.request(.stop), cluster.locate()) }
 }
 
 struct KillCommand: ParsableCommand {
@@ -80,16 +81,17 @@ struct KillCommand: ParsableCommand {
   @OptionGroup var selection: MemberSelection
   @OptionGroup var cluster: ClusterOption
 
-  func run() throws { try perform(selection.request(.kill), cluster) }
+  func run() throws { try perform(selection.request(.kill), cluster.locate()) }
 }
 
 struct RestartCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "restart",
-    abstract: "Restart members.",
+    abstract: "Restart members with the settings that cluster.conf has now.",
     discussion: """
-      Also starts members that are down. Members are restarted one at a time, and the command \
-      waits until each serves clients.
+      Checks the file first, and prints each setting that changes. Members that are down start \
+      together. The others restart one at a time, each after the previous one serves clients. At \
+      the first failure, the command prints the member's reason and exits with 1.
 
       Examples:
 
@@ -101,7 +103,7 @@ struct RestartCommand: ParsableCommand {
   @OptionGroup var selection: MemberSelection
   @OptionGroup var cluster: ClusterOption
 
-  func run() throws { try perform(selection.request(.restart), cluster) }
+  func run() throws { try perform(selection.request(.restart), cluster.locate()) }
 }
 
 struct PauseCommand: ParsableCommand {
@@ -118,7 +120,7 @@ struct PauseCommand: ParsableCommand {
   @OptionGroup var selection: MemberSelection
   @OptionGroup var cluster: ClusterOption
 
-  func run() throws { try perform(selection.request(.pause), cluster) }
+  func run() throws { try perform(selection.request(.pause), cluster.locate()) }
 }
 
 struct ResumeCommand: ParsableCommand {
@@ -135,5 +137,5 @@ struct ResumeCommand: ParsableCommand {
   @OptionGroup var selection: MemberSelection
   @OptionGroup var cluster: ClusterOption
 
-  func run() throws { try perform(selection.request(.resume), cluster) }
+  func run() throws { try perform(selection.request(.resume), cluster.locate()) }
 }

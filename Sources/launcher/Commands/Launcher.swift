@@ -91,6 +91,26 @@ struct ClusterOption: ParsableArguments {
   var config = "cluster.conf"
 
   func load() throws -> ClusterFile { try ClusterFileLoader.load(config) }
+
+  /// Also finds a running cluster whose file has since been broken, deleted or given another
+  /// `data-dir`, so that an edit never locks the user out.
+  func locate() throws -> any ClusterLocation {
+    let file = (try? ClusterFileText.read(config)).flatMap {
+      ClusterFileParser.parse($0, path: config).file
+    }
+    if let file, Path.exists(file.socketPath) { return file }
+    guard let running = RunningCluster(startedFrom: config) else { return try load() }
+    guard let file else {
+      printError("launcher: warning: \(config) is not valid; see: launcher check \(config)")
+      return running
+    }
+    if Files.realPath(file.dataDirectory) != running.dataDirectory {
+      printError(
+        "launcher: warning: the data-dir in \(config) has changed; the running cluster uses "
+          + running.dataDirectory)
+    }
+    return running
+  }
 }
 
 /// On whose behalf the cluster is asked for a change of its members.
@@ -148,10 +168,12 @@ struct MemberSelection: ParsableArguments {
 }
 
 /// Sends a request and prints what has been done.
-func perform(_ request: ControlRequest, _ option: ClusterOption) throws {
-  let cluster = try option.load()
+func perform(_ request: ControlRequest, _ cluster: any ClusterLocation) throws {
   do {
-    _ = try ControlClient.perform(request, cluster: cluster) { print($0) }
+    // Notes are not buffered, so that they show progress in a pipe too, and precede an error.
+    _ = try ControlClient.perform(request, cluster: cluster) {
+      Files.writeAll(STDOUT_FILENO, $0 + "\n")
+    }
   } catch {
     throw failure(error.description)
   }

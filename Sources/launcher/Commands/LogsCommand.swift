@@ -1,7 +1,6 @@
 // launcher logs
 
 import ApusBase
-import ApusConfiguration
 import ArgumentParser
 import Glibc
 
@@ -43,11 +42,12 @@ struct LogsCommand: ParsableCommand {
   }
 
   func run() throws {
-    let file = try cluster.load()
-    let chosen = try select(file)
+    let location = try cluster.locate()
+    let names = location.memberNames
+    let chosen = try select(among: names)
     let formatter = LogFormatter(
-      names: file.members.map(\.name), style: log, palette: Palette(descriptor: STDOUT_FILENO))
-    var tails = chosen.map { LogTail(member: $0, path: file.logPath(of: file.members[$0])) }
+      names: names, style: log, palette: Palette(descriptor: STDOUT_FILENO))
+    var tails = chosen.map { LogTail(member: $0, path: location.logPath(of: names[$0])) }
     if !follow, !tails.contains(where: { Path.exists($0.path) }) {
       throw failure("there is no log yet: \(tails.map(\.path).joined(separator: ", "))")
     }
@@ -62,12 +62,12 @@ struct LogsCommand: ParsableCommand {
     }
   }
 
-  private func select(_ file: ClusterFile) throws -> [Int] {
-    if members.isEmpty { return Array(file.members.indices) }
+  private func select(among names: [String]) throws -> [Int] {
+    if members.isEmpty { return Array(names.indices) }
     return try members.map { name in
-      guard let index = file.members.firstIndex(where: { $0.name == name }) else {
-        let names = file.members.map(\.name).joined(separator: ", ")
-        throw failure("no member is named \"\(name)\"; the members are \(names)")
+      guard let index = names.firstIndex(of: name) else {
+        let list = names.joined(separator: ", ")
+        throw failure("no member is named \"\(name)\"; the members are \(list)")
       }
       return index
     }

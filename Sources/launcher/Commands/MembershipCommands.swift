@@ -40,7 +40,7 @@ struct AddCommand: ParsableCommand {
       ControlRequest(
         .add, members: [member], clientURL: clientURL, peerURL: peerURL, isLearner: learner,
         user: try user.named()),
-      cluster)
+      cluster.load())
   }
 }
 
@@ -65,7 +65,7 @@ struct RemoveCommand: ParsableCommand {
   @OptionGroup var cluster: ClusterOption
 
   func run() throws {
-    try perform(ControlRequest(.remove, members: [member], user: try user.named()), cluster)
+    try perform(ControlRequest(.remove, members: [member], user: try user.named()), cluster.load())
   }
 }
 
@@ -89,6 +89,6 @@ struct ReplaceCommand: ParsableCommand {
   @OptionGroup var cluster: ClusterOption
 
   func run() throws {
-    try perform(ControlRequest(.replace, members: [member], user: try user.named()), cluster)
+    try perform(ControlRequest(.replace, members: [member], user: try user.named()), cluster.load())
   }
 }

@@ -2,7 +2,6 @@
 
 import ApusActors
 import ApusBase
-import ApusConfiguration
 import Glibc
 
 /// Sends one request and waits for its answer.
@@ -13,7 +12,7 @@ enum ControlClient {
   /// - Returns: the final answer, never a note.
   /// - Throws: ``ControlError`` in words for the user, also if the launcher refuses.
   static func perform(
-    _ request: ControlRequest, cluster: ClusterFile, onNote: @escaping (String) -> Void
+    _ request: ControlRequest, cluster: any ClusterLocation, onNote: @escaping (String) -> Void
   ) throws(ControlError) -> ControlReply {
     let socket = try openSocket(cluster)
     let loop: EventLoop
@@ -31,12 +30,14 @@ enum ControlClient {
     }
   }
 
-  private static func openSocket(_ cluster: ClusterFile) throws(ControlError) -> ControlSocket {
+  private static func openSocket(_ cluster: any ClusterLocation) throws(ControlError)
+    -> ControlSocket
+  {
     guard Path.exists(cluster.socketPath) else { throw noLauncher(cluster) }
     return try ControlSocket(path: cluster.socketPath)
   }
 
-  private static func noLauncher(_ cluster: ClusterFile) -> ControlError {
+  private static func noLauncher(_ cluster: any ClusterLocation) -> ControlError {
     if let advice = ProcessRecord.advice(ProcessRecord.survivors(cluster)) {
       return ControlError(
         "no launcher is running for the cluster in \(cluster.dataDirectory), but \(advice)")

@@ -38,7 +38,7 @@ actor Demo {
 
   /// - Returns: the exit code.
   func run(showsSlowDisk: Bool) async -> Int32 {
-    for number in [SIGINT, SIGTERM, SIGHUP] {
+    for number in endSignals() {
       if let source = try? SignalSource(number, loop: loop, onSignal: { self.interrupt() }) {
         signals.append(source)
       }

@@ -45,7 +45,7 @@ struct ClusterIdentity: Equatable, Sendable {
   }
 
   /// What is kept beside a cluster's data; nil if there is nothing, or nothing readable.
-  static func kept(_ cluster: ClusterFile) -> ClusterIdentity? {
+  static func kept(_ cluster: any ClusterLocation) -> ClusterIdentity? {
     (try? Files.read(cluster.identityPath)).flatMap(ClusterIdentity.init(parsing:))
   }
 

@@ -6,7 +6,15 @@ import Glibc
 
 /// The right to run a cluster in a data folder. Given back when the process ends, however it ends.
 struct DataDirectoryLock: ~Copyable {
+  static let fileName = "launcher.lock"
+
   private let descriptor: Int32
+
+  /// The lock file names its owner, and the cluster.conf that the owner was started from.
+  static func text(pid: Int32, file: String) -> String {
+    // Only the directory is resolved, because the file may since have been replaced or deleted.
+    "\(pid)\n\(Path.join(Files.realPath(Path.directory(of: file)), Path.name(of: file)))\n"
+  }
 
   /// Takes the lock and leaves this process's id in it.
   ///
@@ -27,7 +35,7 @@ struct DataDirectoryLock: ~Copyable {
           + "\(cluster.dataDirectory); check it with: launcher status --config \(cluster.path)")
     }
     ftruncate(descriptor, 0)
-    Files.writeAll(descriptor, "\(getpid())\n")
+    Files.writeAll(descriptor, Self.text(pid: getpid(), file: cluster.path))
     self.descriptor = descriptor
   }
 
@@ -69,7 +77,7 @@ struct ProcessRecord: Equatable, Sendable {
   }
 
   /// Members of an earlier launcher that are still there.
-  static func survivors(_ cluster: ClusterFile) -> [Member] {
+  static func survivors(_ cluster: any ClusterLocation) -> [Member] {
     guard let text = try? Files.read(cluster.processesPath),
       let record = ProcessRecord(parsing: text)
     else { return [] }

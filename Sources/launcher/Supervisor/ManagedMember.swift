@@ -5,16 +5,15 @@ import ApusBase
 import ApusConfiguration
 
 struct ManagedMember: ~Copyable {
-  let plan: MemberPlan
-  let arguments: [String]
+  private(set) var plan: MemberPlan
+  private(set) var arguments: [String]
   let dataPath: String
-  let probeTarget: ProbeTarget
+  private(set) var probeTarget: ProbeTarget
+  var webUI: String?
   var log: MemberLog
   var phase = MemberPhase.notStarted
   /// It has never had data.
   var isNew: Bool
-  /// Whether this process began without data.
-  var startedAsNew = false
   let joins: Bool
   var child: ChildProcess?
   var identity: ProcessIdentity?
@@ -23,7 +22,13 @@ struct ManagedMember: ~Copyable {
   var starts = 0
   /// This process has served clients.
   var hasServed = false
+  /// This process has begun an election, so it has loaded its data.
+  var hasCampaigned = false
   var role = MemberRole.unknown
+  /// Unlike the role, this is remembered while the member is down.
+  var isLearner = false
+  /// Why the last process exited by itself, or could not be started.
+  var endReason = ""
   var output = LineSplitter()
   var errors = LineSplitter()
   var excerpt = LogExcerpt()
@@ -36,7 +41,7 @@ struct ManagedMember: ~Copyable {
   static func openingLog(
     _ plan: MemberPlan, of cluster: ClusterFile, isNew: Bool, joining: String? = nil
   ) throws(SystemCallError) -> Self {
-    let log = try MemberLog(path: cluster.logPath(of: plan))
+    let log = try MemberLog(path: cluster.logPath(of: plan.name))
     return Self(plan, cluster, log, isNew: isNew, joining: joining)
   }
 
@@ -55,11 +60,27 @@ struct ManagedMember: ~Copyable {
     planner = RestartPlanner(policy: cluster.restart)
   }
 
+  var hasFailedToStart: Bool {
+    if case .exited = phase { !hasServed } else { phase == .failed }
+  }
+
+  /// Takes the settings for the next start from an edited file.
+  mutating func adopt(_ plan: MemberPlan, of cluster: ClusterFile) {
+    // The cluster ID is derived from the initial cluster, so later members must not change it.
+    func isInitial(_ argument: String) -> Bool {
+      argument.hasPrefix("--initial-cluster=") || argument.hasPrefix("--initial-cluster-state=")
+    }
+    arguments = cluster.arguments(for: plan).filter { !isInitial($0) } + arguments.filter(isInitial)
+    probeTarget = ProbeTarget(plan, in: cluster)
+    self.plan = plan
+  }
+
   mutating func prepareRun(at now: Instant) {
     starts += 1
     startedAt = now
     role = .unknown
     hasServed = false
+    hasCampaigned = false
     output = LineSplitter()
     errors = LineSplitter()
     excerpt = LogExcerpt()

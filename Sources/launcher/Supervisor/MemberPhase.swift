@@ -1,6 +1,7 @@
 // The life of a member's process, as values.
 
 import ApusActors
+import ApusBase
 import ApusConfiguration
 
 /// Where a member's process is in its life.
@@ -124,5 +125,14 @@ struct LogExcerpt: Equatable, Sendable {
   func lines(for exit: ChildProcess.Exit, wasServing: Bool) -> [String] {
     let refusedFlags = exit == .status(2) && !wasServing && first.first?.hasPrefix("{") == false
     return refusedFlags ? Array(first.prefix(1)) : last
+  }
+
+  /// The one line that best explains the end, with its error in full.
+  func reason(for exit: ChildProcess.Exit, wasServing: Bool) -> String {
+    let lines = lines(for: exit, wasServing: wasServing)
+    let fatal = lines.last { [.fatal, .panic].contains(LogRecord(parsing: $0).level) }
+    guard let line = fatal ?? lines.last else { return "it printed nothing" }
+    let error = JSONValue(parsing: line)?["error"]?.text
+    return LogRecord(parsing: line).message + (error.map { ": " + LogRecord.printable($0) } ?? "")
   }
 }

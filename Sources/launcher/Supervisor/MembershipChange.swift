@@ -91,6 +91,7 @@ struct MembershipChange {
     try announced()
     say("was added to the cluster with ID \(hex(id))", plan.name, supervisor)
     let index = try admit(plan, in: file, joining: initialCluster(listed, plan), supervisor)
+    supervisor.members[index].isLearner = entry != .voter
     supervisor.spawn(index)
     let run = supervisor.members[index].starts
     let serves = await supervisor.wait(atMost: Self.joinTime) {
@@ -108,6 +109,7 @@ struct MembershipChange {
     case .voter: say("serves clients as a voter", plan.name, supervisor)
     case .learnerToBePromoted:
       try await client.promote(id)
+      supervisor.members[index].isLearner = false
       say("has caught up and serves clients as a voter", plan.name, supervisor)
     }
   }

@@ -39,7 +39,7 @@ final class MetricsProbe {
   static func ask(_ target: ProbeTarget, loop: EventLoop, completion: @escaping Completion) {
     let probe = MetricsProbe(completion)
     let url = target.url
-    let host = url.host == "0.0.0.0" ? "127.0.0.1" : url.host == "::" ? "::1" : url.host
+    let host = url.dialedHost
     // The callbacks keep the probe alive; the timer's is the last to let go.
     let timer = LoopTimer(loop: loop) { probe.finish(nil) }
     timer.schedule(after: timeout)

@@ -72,9 +72,13 @@ enum Preflight {
   /// The same for one member.
   static func checkPorts(_ cluster: ClusterFile, of member: MemberPlan) -> [String] {
     [
-      problem(member.clientURL, "client-url", member.clientURLLine, member, cluster),
+      checkClientPort(cluster, of: member),
       problem(member.peerURL, "peer-url", member.peerURLLine, member, cluster),
     ].compactMap(\.self)
+  }
+
+  static func checkClientPort(_ cluster: ClusterFile, of member: MemberPlan) -> String? {
+    problem(member.clientURL, "client-url", member.clientURLLine, member, cluster)
   }
 
   private static func problem(

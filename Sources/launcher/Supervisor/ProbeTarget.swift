@@ -39,3 +39,8 @@ struct ProbeTarget: Sendable {
     return settings
   }
 }
+
+extension EtcdURL {
+  /// The host at which this machine reaches a member that listens on this URL.
+  var dialedHost: String { host == "0.0.0.0" ? "127.0.0.1" : host == "::" ? "::1" : host }
+}

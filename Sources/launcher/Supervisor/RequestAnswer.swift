@@ -7,8 +7,6 @@ struct RequestAnswer {
   let request: ControlRequest
   let session: ControlSession
 
-  private static let serveTime: Duration = .seconds(30)
-
   /// Carries out a request and answers it.
   func give(by supervisor: isolated Supervisor) async {
     if supervisor.endIsRequested && request.verb != .status {
@@ -26,7 +24,7 @@ struct RequestAnswer {
         return supervisor.requestEnd("launcher stop")
       case .stop: for index in chosen { await stop(index, supervisor) }
       case .kill: for index in chosen { await kill(index, supervisor) }
-      case .restart: for index in chosen { try await restart(index, supervisor) }
+      case .restart: try await Restart.perform(chosen, for: session, supervisor)
       case .pause: for index in chosen { pause(index, supervisor) }
       case .resume: for index in chosen { resume(index, supervisor) }
       case .add: try await change.add(to: supervisor)
@@ -63,38 +61,6 @@ struct RequestAnswer {
     }
     supervisor.announce("killed on request (pid \(child.pid))", index)
     note("killed (pid \(child.pid))", index, supervisor)
-  }
-
-  private func restart(_ index: Int, _ supervisor: isolated Supervisor) async throws(ControlError) {
-    // One that runs still knows what it has acknowledged.
-    if supervisor.isEmptied(index) {
-      throw ControlError(
-        "\(supervisor.members[index].plan.name) \(supervisor.emptiedAdvice(index))")
-    }
-    cancelRestart(index, supervisor)
-    if supervisor.members[index].phase.isAlive {
-      supervisor.announce("is being restarted on request", index)
-      session.send(.note(await supervisor.stop(index)))
-    }
-    // Meanwhile somebody else may have started it, or asked for the end of everything.
-    guard !supervisor.endIsRequested, !supervisor.members[index].phase.isAlive else {
-      return note("was not restarted, because another request took precedence", index, supervisor)
-    }
-    supervisor.spawn(index)
-    let run = supervisor.members[index].starts
-    let serves = await supervisor.wait(atMost: Self.serveTime) {
-      $0.members[index].phase != .starting || $0.members[index].starts != run || $0.endIsRequested
-    }
-    let pid = supervisor.members[index].child.map { " (pid \($0.pid))" } ?? ""
-    if supervisor.members[index].phase == .running {
-      note("serves clients\(pid)", index, supervisor)
-    } else if serves {
-      note(
-        "is \(supervisor.members[index].phase.text); see: launcher logs \(supervisor.members[index].plan.name)",
-        index, supervisor)
-    } else {
-      note("was started\(pid) but is not ready yet", index, supervisor)
-    }
   }
 
   private func pause(_ index: Int, _ supervisor: isolated Supervisor) {

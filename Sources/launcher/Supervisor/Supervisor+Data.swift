@@ -41,28 +41,28 @@ extension Supervisor {
       + "restart \(name)\(configOption). \(other)"
   }
 
-  /// Sees to it that a member which starts without data has never had any; says so if it has.
-  ///
-  /// - Throws: ``SystemCallError`` if it cannot be noted that the member has data from here on.
-  func beginLife(_ index: Int) throws(SystemCallError) -> Bool {
-    if isEmptied(index) {
-      members[index].phase = .emptied
-      announce(emptiedAdvice(index), index, isBad: true)
-      return false
-    }
-    members[index].startedAsNew = members[index].isNew
-    if members[index].isNew {
-      members[index].isNew = false
-      try rememberMembers()
-    }
-    return true
+  /// If no member runs and none has data, all are new.
+  func beginAnewWithoutData() {
+    guard !present.contains(where: { members[$0].phase.isAlive || hasData($0) }) else { return }
+    for index in present { members[index].isNew = true }
   }
 
-  /// A first process that ended before it had made any data leaves the member as new as it was.
-  func endFirstLife(_ index: Int) {
-    guard members[index].startedAsNew, !members[index].hasServed, !hasData(index) else { return }
-    members[index].isNew = true
-    try? rememberMembers()
+  /// Records which new members have a WAL by now.
+  ///
+  /// The record must not be durable before the WAL is. Otherwise a power cut in between would make
+  /// a member that never had data look like one that has lost it.
+  func recordFirstData() {
+    let found = present.filter { members[$0].isNew && hasData($0) }
+    if found.isEmpty { return }
+    for index in found { members[index].isNew = false }
+    do {
+      for index in found {
+        try DurableDirectory.sync(cluster.acknowledgedPath(of: members[index].plan))
+      }
+      try rememberMembers()
+    } catch {
+      console.print("launcher: cannot record the first start of \(names(found)): \(error)")
+    }
   }
 
   /// What a later launcher compares the file and the members' data with.

@@ -7,6 +7,8 @@ import Glibc
 
 extension Supervisor {
   private static let readyText = "ready to serve client requests"
+  /// The end of both "became candidate at term" and "became pre-candidate at term".
+  private static let campaignText = "candidate at term"
 
   // MARK: Start
 
@@ -21,18 +23,16 @@ extension Supervisor {
       stateDidChange()
     }
     let run = members[index].starts
-    var (arguments, environment) = (members[index].arguments, options.environment)
-    if Path.exists(cluster.rehearsalPath) {
-      arguments.removeAll { $0.hasPrefix("--backup-") }
-      environment.removeAll { $0.hasPrefix("ETCD_BACKUP_") }
+    if isEmptied(index) {
+      members[index].phase = .emptied
+      return announce(emptiedAdvice(index), index, isBad: true)
     }
+    let invocation = invocation(members[index].arguments)
+    members[index].webUI = invocation.webUI
     do {
-      guard try beginLife(index) else { return }
       let child = try ChildProcess.spawn(
-        path: options.program, arguments: arguments,
-        environment: MemberEnvironment.entries(
-          from: environment, arguments: arguments, makesRoom: makesRoom),
-        loop: loop,
+        path: invocation.program, arguments: invocation.arguments,
+        environment: invocation.environment, loop: loop,
         onOutput: { kind, bytes in self.didPrint(index, run, kind, bytes) },
         onExit: { exit in self.didExit(index, run, exit) })
       members[index].child = child
@@ -40,15 +40,28 @@ extension Supervisor {
       members[index].phase = .starting
     } catch {
       members[index].phase = .failed
-      endFirstLife(index)
+      members[index].endReason = "\(error)"
       announce("cannot be started: \(error)", index, isBad: true)
     }
+  }
+
+  func invocation(_ arguments: [String]) -> MemberInvocation {
+    var (arguments, environment) = (arguments, options.environment)
+    if Path.exists(cluster.rehearsalPath) {
+      arguments.removeAll { $0.hasPrefix("--backup-") }
+      environment.removeAll { $0.hasPrefix("ETCD_BACKUP_") }
+    }
+    return MemberInvocation(
+      program: options.program, arguments: arguments,
+      environment: MemberEnvironment.entries(
+        from: environment, arguments: arguments, makesRoom: makesRoom))
   }
 
   private func didBecomeReady(_ index: Int) {
     guard members[index].phase == .starting else { return }
     members[index].phase = .running
     members[index].hasServed = true
+    recordFirstData()
     if isFollowing, let child = members[index].child {
       announce("serves clients (pid \(child.pid))", index)
     } else if !console.isTerminal {
@@ -81,8 +94,9 @@ extension Supervisor {
     var shown: [String] = []
     for line in lines {
       members[index].excerpt.append(line)
-      if members[index].phase == .starting, line.contains(Self.readyText) {
-        didBecomeReady(index)
+      if members[index].phase == .starting {
+        if line.contains(Self.campaignText) { members[index].hasCampaigned = true }
+        if line.contains(Self.readyText) { didBecomeReady(index) }
       }
       if isFollowing && !endIsRequested,
         let text = formatter.line(
@@ -123,8 +137,10 @@ extension Supervisor {
     members[index].identity = nil
     members[index].role = .unknown
     members[index].phase = before.ended(exit)
-    endFirstLife(index)
+    recordFirstData()
     if case .exited = members[index].phase {
+      members[index].endReason = members[index].excerpt.reason(
+        for: exit, wasServing: members[index].hasServed)
       let uptime = Clock.uptime(seconds: seconds)
       let reason =
         members[index].hasServed ? "exited by itself after \(uptime)" : "exited before it was ready"
@@ -219,14 +235,22 @@ extension Supervisor {
     return ClusterReport(launcherPID: getpid(), members: reports)
   }
 
-  /// Also notices a process that somebody else has stopped with SIGSTOP, or continued.
   private func stateText(_ index: Int) -> String {
-    if members[index].restartTimer != nil { return "waits to restart" }
+    members[index].restartTimer != nil ? "waits to restart" : state(of: index).text
+  }
+
+  /// Also notices a process that somebody else has stopped with SIGSTOP, or continued.
+  func state(of index: Int) -> MemberPhase {
     guard let child = members[index].child, members[index].phase.isAlive,
       let status = ProcessTable.status(of: child.pid)
-    else { return members[index].phase.text }
-    if status.state == "T" { return MemberPhase.paused.text }
-    return members[index].phase == .paused ? MemberPhase.running.text : members[index].phase.text
+    else { return members[index].phase }
+    if status.state == "T" { return .paused }
+    return members[index].phase == .paused ? .running : members[index].phase
+  }
+
+  /// The address of the web UI at a member that runs.
+  var webUI: String? {
+    present.filter { members[$0].phase == .running }.compactMap { members[$0].webUI }.first
   }
 }
 

@@ -9,6 +9,15 @@ extension Supervisor {
       && !present.contains { members[$0].phase == .running && members[$0].role == .unknown }
   }
 
+  var voters: [Int] { present.filter { !members[$0].isLearner } }
+
+  /// The voters that are down, paused or stopping.
+  var absentVoters: [Int] { voters.filter { ![.running, .starting].contains(state(of: $0)) } }
+
+  func hasQuorum(without absent: [Int]) -> Bool {
+    voters.filter { !absent.contains($0) }.count > voters.count / 2
+  }
+
   /// Asks every member for its role, unless a round is under way; tells the user of a new leader.
   func pollRoles() {
     guard !pollIsUnderWay, !endIsRequested else { return }
@@ -35,11 +44,14 @@ extension Supervisor {
     case .running, .starting: members[index].role = role ?? .unknown
     default: return
     }
-    if role != nil && role != .leaderless { didAnswerProbe(index) }
+    guard let role, role != .leaderless else { return }
+    members[index].isLearner = role == .learner
+    didAnswerProbe(index)
   }
 
   private func didFinishPoll() {
     pollIsUnderWay = false
+    recordFirstData()
     // Of two that claim to lead, the one that has just been seen to change is right.
     let leaders = members.indices.filter { members[$0].role == .leader }
     let found = leaders.first { $0 != leader } ?? leaders.first

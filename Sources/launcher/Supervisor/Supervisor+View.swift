@@ -27,16 +27,16 @@ extension Supervisor {
 
   /// Asks, draws and waits until the view is closed.
   private func watchMembers() async {
-    var client: (ClusterClient, names: [String])?
+    var client: (ClusterClient, plans: [MemberPlan])?
     defer { client?.0.close() }
     while watch != nil {
       let asked = present.filter { members[$0].phase == .running || members[$0].phase == .starting }
-      // One that has come later may have other certificates.
-      let names = present.map { members[$0].plan.name }
-      if client?.names != names {
+      // A member that was added or restarted may have another address or certificate.
+      let plans = present.map { members[$0].plan }
+      if client?.plans != plans {
         client?.0.close()
-        client = (try? ClusterClient(present.map { members[$0].plan }, in: cluster, user: nil))
-          .map { ($0, names) }
+        client = (try? ClusterClient(plans, in: cluster, user: nil))
+          .map { ($0, plans) }
       }
       if let client = client?.0 { await ask(asked, client) }
       guard watch != nil else { return }
@@ -68,9 +68,10 @@ extension Supervisor {
     let leads =
       watch.leader.map { "\(members[$0.member].plan.name) leads in term \($0.term)" }
       ?? "no leader"
+    let address = webUI.map { ", web UI: \($0)" } ?? ""
     console.show(
       ClusterView(
-        title: "\(count(rows.count, "member")), \(leads), up \(up)", rows: rows,
+        title: "\(count(rows.count, "member")), \(leads), up \(up)\(address)", rows: rows,
         writes: watch.writes,
         hint: "Ctrl-C stops the cluster. In another shell, try: launcher kill leader\(configOption)"
       ))

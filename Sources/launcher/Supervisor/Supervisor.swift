@@ -48,6 +48,7 @@ actor Supervisor {
   var isHurried = false
   /// Clients that asked for the end and are told about it.
   var farewells: [ControlSession] = []
+  var restartIsUnderWay = false
   var leader: Int?
   var leaderlessRounds = 0
   var pollIsUnderWay = false
@@ -80,6 +81,10 @@ actor Supervisor {
 
   /// Positions of the members that have not left.
   var present: [Int] { members.indices.filter { !departed.contains($0) } }
+
+  func names(_ indices: [Int], separator: String = ", ") -> String {
+    indices.map { members[$0].plan.name }.joined(separator: separator)
+  }
 
   // MARK: Course
 
@@ -126,10 +131,8 @@ actor Supervisor {
         let isNew = known?.first { $0.name == plan.name }?.isNew ?? false
         members.append(try ManagedMember.openingLog(plan, of: cluster, isNew: isNew))
       }
-      // Nobody has any data: all are new.
-      if !members.indices.contains(where: { hasData($0) }) {
-        for index in members.indices { members[index].isNew = true }
-      }
+      beginAnewWithoutData()
+      recordFirstData()
       try rememberMembers()
     } catch {
       throw ControlError("\(error)")
@@ -140,7 +143,7 @@ actor Supervisor {
       Task { await RequestAnswer(request: request, session: session).give(by: self) }
     }
     do {
-      for number in [SIGINT, SIGTERM, SIGHUP] {
+      for number in endSignals() {
         signals.append(try SignalSource(number, loop: loop) { self.didReceive(signal: number) })
       }
     } catch {
@@ -186,13 +189,13 @@ actor Supervisor {
       return supervisor.knowsAllRoles || supervisor.endIsRequested
     }
     let wait = Clock.wait(Instant.now - startedAt)
-    console.print(
-      lines: [""] + report().startLines(console.palette) + [""] + clientCertificateAdvice)
-    let config = cluster.path == "cluster.conf" ? "" : " --config \(cluster.path)"
+    let table = report().startLines(console.palette, width: TerminalScreen.size?.columns)
+    console.print(lines: [""] + table + [""] + clientCertificateAdvice)
+    if let webUI { console.print("Web UI: \(webUI)") }
     console.print(
       console.palette.paint(
         "Up after \(wait). Ctrl-C stops the cluster. In another shell, try: launcher "
-          + "status\(config)", .dim))
+          + "status\(configOption)", .dim))
     console.print()
     isFollowing = true
     let timer = LoopTimer(loop: loop) { self.pollRoles() }

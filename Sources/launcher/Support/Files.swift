@@ -58,6 +58,13 @@ enum Files {
     }
   }
 
+  /// The absolute path without symbolic links; the path itself if nothing is there.
+  static func realPath(_ path: String) -> String {
+    guard let resolved = realpath(path, nil) else { return path }
+    defer { free(resolved) }
+    return String(cString: resolved)
+  }
+
   /// The names in a folder, sorted; none if it cannot be read.
   static func entries(of path: String) -> [String] {
     (try? Directory.names(path)) ?? []

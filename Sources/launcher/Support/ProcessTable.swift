@@ -55,14 +55,16 @@ enum ProcessTable {
     }
     if inodes.isEmpty { return nil }
     let targets = inodes.map { "socket:[\($0)]" }
-    for pid in Files.entries(of: "/proc").compactMap({ Int32($0) }).sorted() {
-      let folder = "/proc/\(pid)/fd"
-      for entry in Files.entries(of: folder) {
-        guard let target = Files.linkTarget(folder + "/" + entry) else { continue }
-        if targets.contains(target) { return (pid, name(of: pid) ?? "?") }
-      }
-    }
-    return nil
+    return pids.first { openFiles(of: $0).contains(where: targets.contains) }
+      .map { ($0, name(of: $0) ?? "?") }
+  }
+
+  static var pids: [Int32] { Files.entries(of: "/proc").compactMap { Int32($0) }.sorted() }
+
+  /// The paths and sockets that a process has open; none if this user may not see them.
+  static func openFiles(of pid: Int32) -> [String] {
+    let folder = "/proc/\(pid)/fd"
+    return Files.entries(of: folder).compactMap { Files.linkTarget(folder + "/" + $0) }
   }
 
   /// Inodes of the listening sockets of `/proc/net/tcp` that are bound to a port.

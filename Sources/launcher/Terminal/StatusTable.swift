@@ -32,27 +32,24 @@ struct ClusterReport: Equatable, Sendable {
   let members: [MemberReport]
 
   /// The table that `start` prints.
-  func startLines(_ palette: Palette) -> [String] {
-    var table = TextTable(["NAME", "PID", "CLIENT URL", "PEER URL", "ROLE", "DATA"])
-    for (index, member) in members.enumerated() {
-      table.append([
+  func startLines(_ palette: Palette, width: Int? = nil) -> [String] {
+    lines(["NAME", "PID", "CLIENT URL", "PEER URL", "ROLE", "DATA"], palette, width) {
+      index, member in
+      [
         .init(member.name, member: index),
         .init(member.pid.map { String($0) } ?? "-"),
         .init(member.clientURL), .init(member.peerURL),
         member.pid == nil ? .init(member.state, .boldRed) : Self.cell(member.role),
         .init(member.dataPath),
-      ])
+      ]
     }
-    return table.lines(palette)
   }
 
   /// The table that `status` prints.
-  func statusLines(_ palette: Palette) -> [String] {
-    var table = TextTable([
-      "NAME", "STATE", "ROLE", "PID", "UPTIME", "RESTARTS", "CLIENT URL", "PEER URL",
-    ])
-    for (index, member) in members.enumerated() {
-      table.append([
+  func statusLines(_ palette: Palette, width: Int? = nil) -> [String] {
+    let titles = ["NAME", "STATE", "ROLE", "PID", "UPTIME", "RESTARTS", "CLIENT URL", "PEER URL"]
+    return lines(titles, palette, width) { index, member in
+      [
         .init(member.name, member: index),
         Self.cell(state: member.state),
         Self.cell(member.role),
@@ -60,9 +57,30 @@ struct ClusterReport: Equatable, Sendable {
         .init(member.uptimeSeconds.map { Clock.uptime(seconds: $0) } ?? "-"),
         .init(String(member.restarts)),
         .init(member.clientURL), .init(member.peerURL),
-      ])
+      ]
     }
-    return table.lines(palette)
+  }
+
+  /// The columns that a narrow terminal loses, in this order.
+  private static let optionalColumns = ["PEER URL", "RESTARTS", "DATA"]
+
+  /// - Parameter width: of the terminal; nil keeps all columns.
+  private func lines(
+    _ titles: [String], _ palette: Palette, _ width: Int?,
+    row: (Int, MemberReport) -> [TextTable.Cell]
+  ) -> [String] {
+    let rows = members.indices.map { row($0, members[$0]) }
+    var shown = Array(titles.indices)
+    func draw(_ palette: Palette) -> [String] {
+      var table = TextTable(shown.map { titles[$0] })
+      for cells in rows { table.append(shown.map { cells[$0] }) }
+      return table.lines(palette)
+    }
+    for title in Self.optionalColumns
+    where draw(Palette(isEnabled: false)).contains(where: { $0.count > width ?? .max }) {
+      shown.removeAll { titles[$0] == title }
+    }
+    return draw(palette)
   }
 
   static func cell(state: String) -> TextTable.Cell { .init(state, style(ofState: state)) }

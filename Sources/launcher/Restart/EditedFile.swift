@@ -1,0 +1,93 @@
+import ApusConfiguration
+
+/// The present cluster.conf, after a check that a restart can apply it to the running cluster.
+struct EditedFile {
+  let file: ClusterFile
+  /// The file's entry for each member, by the member's position in the supervisor.
+  let plans: [Int: MemberPlan]
+  /// Members that the file lists but that have not been added to the cluster.
+  let unadded: [MemberPlan]
+
+  /// - Throws: ``ControlError`` with one line for each mistake.
+  static func read(for supervisor: isolated Supervisor) throws(ControlError) -> EditedFile {
+    let path = supervisor.cluster.path
+    let outcome: ClusterFileOutcome
+    do throws(ConfigurationError) {
+      outcome = ClusterFileParser.parse(try ClusterFileText.read(path), path: path)
+    } catch {
+      throw refusal([error.description])
+    }
+    guard let file = outcome.file else {
+      throw refusal(outcome.mistakes.map { $0.description(path: path) })
+    }
+    var plans: [Int: MemberPlan] = [:]
+    for index in supervisor.present {
+      plans[index] = file.members.first { $0.name == supervisor.members[index].plan.name }
+    }
+    let edited = EditedFile(
+      file: file, plans: plans, unadded: file.members.filter { !plans.values.contains($0) })
+    try edited.checkCluster(supervisor)
+    let problems = supervisor.present.flatMap { edited.problems(of: $0, supervisor) }
+    guard problems.isEmpty else { throw refusal(problems) }
+    return edited
+  }
+
+  /// How the file differs from the settings with which a member was last started.
+  func changes(of index: Int, _ supervisor: isolated Supervisor) -> [SettingChange] {
+    guard let plan = plans[index] else { return [] }
+    return SettingChange.all(from: supervisor.members[index].plan, to: plan)
+  }
+
+  private static func refusal(_ lines: [String]) -> ControlError {
+    ControlError(
+      (["no member was restarted; correct the file first:"] + lines.map(LogRecord.printable))
+        .joined(separator: "\n"))
+  }
+
+  /// The members' data is bound to these settings, so a restart cannot change them.
+  private func checkCluster(_ supervisor: isolated Supervisor) throws(ControlError) {
+    let running = supervisor.cluster
+    let members = supervisor.present.map { supervisor.members[$0].plan } + unadded
+    var problems = ClusterIdentity(
+      token: running.token,
+      members: members.map { .init(name: $0.name, peerURL: $0.peerURL.description) },
+      makesRoom: supervisor.makesRoom
+    ).differences(from: file)
+    if file.dataDirectory != running.dataDirectory {
+      problems.append(
+        ClusterFileProblem(
+          file.dataDirectoryLine,
+          "data-dir was \(running.dataDirectory), now it is \(file.dataDirectory)"))
+    } else if file.certificateDirectory != running.certificateDirectory {
+      problems.append(ClusterFileProblem(0, "`tls` has changed"))
+    }
+    if problems.isEmpty { return }
+    throw Self.refusal(
+      problems.map { $0.description(path: file.path) } + [
+        "A restart cannot make these changes. To change the members, use launcher add and remove."
+      ])
+  }
+
+  private func problems(of index: Int, _ supervisor: isolated Supervisor) -> [String] {
+    guard let plan = plans[index], !changes(of: index, supervisor).isEmpty else { return [] }
+    let before = supervisor.members[index].plan
+    let place = "\(file.path):\(plan.line): member \(plan.name)"
+    var problems: [String] = []
+    if let refusal = supervisor.invocation(file.arguments(for: plan)).refusal {
+      problems.append("\(place) would not start: \(refusal)")
+    }
+    if plan.clientURL.port != before.clientURL.port,
+      let problem = Preflight.checkClientPort(file, of: plan)
+    {
+      problems.append(problem)
+    }
+    // A copy in the new place is not enough, because it may lack the latest entries.
+    let (oldWAL, newWAL) = (file.acknowledgedPath(of: before), file.acknowledgedPath(of: plan))
+    if Files.realPath(oldWAL) != Files.realPath(newWAL), supervisor.hasData(index) {
+      problems.append(
+        "\(place) has its WAL in \(oldWAL); to change wal-dir, stop the member and move that "
+          + "directory to \(newWAL)")
+    }
+    return problems
+  }
+}

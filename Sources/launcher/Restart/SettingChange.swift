@@ -1,0 +1,37 @@
+import ApusBase
+import ApusConfiguration
+
+/// One setting of a member that an edit of cluster.conf has changed.
+struct SettingChange: Equatable, CustomStringConvertible {
+  let name: String
+  /// Nil if the file did not set it.
+  let old: String?
+  /// Nil if the file no longer sets it.
+  let new: String?
+
+  /// Sorted by name. A line that has only moved is no change.
+  static func all(from old: MemberPlan, to new: MemberPlan) -> [SettingChange] {
+    let (before, after) = (settings(of: old), settings(of: new))
+    return Set(before.keys).union(after.keys).sorted()
+      .map { SettingChange(name: $0, old: before[$0], new: after[$0]) }
+      .filter { $0.old != $0.new }
+  }
+
+  private static func settings(of plan: MemberPlan) -> [String: String] {
+    var settings = ["client-url": plan.clientURL.description]
+    for flag in plan.flags { settings[flag.name] = flag.value }
+    return settings
+  }
+
+  var description: String {
+    "\(LogRecord.printable(name)) changes from \(shown(old)) to \(shown(new))"
+  }
+
+  private func shown(_ value: String?) -> String {
+    guard let value else { return "the default" }
+    let mayHoldSecret =
+      ["discovery-user", "discovery-password"].contains(name)
+      || value.contains("://") && value.contains { $0 == "@" || $0 == "?" }
+    return mayHoldSecret ? "(hidden)" : JSONValue.quoted(value, .terminal)
+  }
+}
