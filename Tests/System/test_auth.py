@@ -272,7 +272,8 @@ def test_apusctl():
         both("--user", "root:bad", "get", "k")
         both("--user", "u1:p1", "get", "zzz")
         both("--user", "root", "--password", "rootpw", "put", "k", "v")
-        both("--user", "root", "get", "k", stdin="rootpw\n")
+        asked = apusctl("--user", "root", "get", "k", stdin="rootpw\n")
+        assert (asked.returncode, asked.stdout, asked.stderr) == (0, "k\nv\n", "Password: \n")
         assert both("--user", "u1:p1", "get", "k").returncode == 0
         assert both("--user", "u1:p1", "put", "k", "w").returncode == 1
         assert apusctl(*ROOT, "user", "passwd", "u1", "--interactive=false", stdin="p2\n").stdout \
