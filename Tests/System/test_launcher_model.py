@@ -11,7 +11,8 @@ import re
 import pytest
 from local_cluster import Local, apusctl, quota_of
 
-SEEDS = [int(seed) for seed in os.environ.get("APUS_SEEDS", "49").split(",")]
+# The default seed draws every command, an invalid file, and rolling restarts that succeed and that fail.
+SEEDS = [int(seed) for seed in os.environ.get("APUS_SEEDS", "56").split(",")]
 STEPS = int(os.environ.get("APUS_STEPS", "36"))
 NAMES = ["m1", "m2", "m3"]
 FAILED = "exited (1)"
