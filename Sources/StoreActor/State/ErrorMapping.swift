@@ -59,3 +59,9 @@ extension EtcdError {
       }
   }
 }
+
+extension EtcdError {
+  public static func undecodable(_ error: any Error) -> EtcdError {
+    EtcdError(.internal, "grpc: error unmarshalling request: \(error)")
+  }
+}

@@ -226,7 +226,7 @@ public struct StateMachine<Records: RecordStore> {
         throw error
       } catch {
         // Every member fails to read the same bytes: the entry has no effect on any of them.
-        outcome = .failure(Self.unreadable(error))
+        outcome = .failure(.undecodable(error))
       }
       output.kind = envelope.kind
       if case .failure(let error) = outcome {
@@ -247,10 +247,6 @@ public struct StateMachine<Records: RecordStore> {
     } catch {
       throw UnknownEntry(index: entry.index, reason: "\(error)")
     }
-  }
-
-  private static func unreadable(_ error: any Error) -> EtcdError {
-    EtcdError(.internal, "grpc: error unmarshalling request: \(error)")
   }
 
   /// Replies only if this member received the request, because no client waits at the others.

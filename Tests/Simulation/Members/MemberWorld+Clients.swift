@@ -52,17 +52,15 @@ extension MemberWorld {
     -> SimulatedCall
   {
     trace.note(now, "client \(client) at \(node.id): \(command)")
-    let (kind, request) = Workload.encode(command)
-    // Admission reorders the writes of different clients. An unknown field makes equal commands
-    // differ, so that `proposed` finds the call that an entry belongs to.
-    var writer = ProtobufWriter(appendingTo: request)
-    writer.field(1000, UInt64(client) << 32 | clients[client].operation)
-    let body = writer.bytes
+    let (kind, body) = Workload.encode(command)
     let call = makeCall(.write(command, kind, body), on: node, client: client)
     calls[client] = call
     node.unproposed.append(call)
     let path = Workload.path(of: command)
-    if isLarge { announce(call, path, to: node) } else { send(call, path, body, to: node) }
+    // Every other request has an unknown field, which must not reach the log.
+    var sent = ProtobufWriter(appendingTo: body)
+    sent.field(1000, call.operation % 2)
+    if isLarge { announce(call, path, to: node) } else { send(call, path, sent.bytes, to: node) }
     return call
   }
 
@@ -127,7 +125,10 @@ extension MemberWorld {
     isLast: Bool = true
   ) {
     writeHistory.arrived(call)
-    reach(call, path, at: node) { server, rpc in server.receive(message, on: rpc, isLast: isLast) }
+    reach(call, path, at: node) { server, rpc in
+      server.receive(message, on: rpc, isLast: isLast)
+      call.writeID = rpc.writeID
+    }
   }
 
   /// Runs `body` on the server's executor, after beginning the call there if it is new.
@@ -172,16 +173,19 @@ extension MemberWorld {
 
   // MARK: - Answers
 
-  /// A server puts a write into the log: one that a client has asked for.
+  /// A server puts a write into the log for the first time.
   func proposed(_ id: UInt64, _ entry: Bytes, by node: MemberNode) throws(Violation) {
-    guard let payload = try? EntryPayload(entry), case .request(let envelope) = payload,
-      let position = node.unproposed.firstIndex(where: { call in
-        guard case .write(_, let kind, let body) = call.purpose else { return false }
-        return kind == envelope.kind && entry[envelope.payload] == body[...]
-      })
-    else { throw Violation(.clientAck, "\(node.id) proposes what no client has asked for") }
+    guard let position = node.unproposed.firstIndex(where: { $0.writeID ?? $0.rpc?.writeID == id })
+    else {
+      return try require(
+        noteOwnProposal(id, entry) || LockModel.request(in: entry) != nil, .clientAck,
+        "\(node.id) proposes what no client has asked for")
+    }
     let call = node.unproposed.remove(at: position)
-    guard case .write(let command, _, _) = call.purpose else { return }
+    guard case .write(let command, let kind, let body) = call.purpose,
+      case .request(let envelope) = try? EntryPayload(entry),
+      kind == envelope.kind, entry[envelope.payload] == body[...]
+    else { throw Violation(.clientAck, "\(node.id) does not propose a request in canonical form") }
     call.request = id
     writeHistory.add(call, id: id, connection: connection(of: call.client))
     oracle.operations[id] = Operation(

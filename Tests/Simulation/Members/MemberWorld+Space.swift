@@ -25,14 +25,12 @@ extension MemberWorld {
     actors.server.inbox.send(.propose(.alarm, (try? request.serializedBytes()) ?? []) { _ in })
   }
 
-  /// Tells the oracle of a proposal that no client has made. Returns false if it is a client's.
+  /// Tells the oracle of a proposal that no client has made. Returns false if members make no such proposals.
   func noteOwnProposal(_ id: UInt64, _ entry: Bytes) -> Bool {
     guard case .request(let envelope) = try? EntryPayload(entry) else { return false }
-    // Clients mark their requests with an unknown field.
     guard envelope.kind == .compaction,
       let request = try? Etcdserverpb_CompactionRequest(
-        serializedBytes: Bytes(entry[envelope.payload])),
-      request.unknownFields.data.isEmpty
+        serializedBytes: Bytes(entry[envelope.payload]))
     else { return envelope.kind == .alarm }
     oracle.operations[id] = Operation(
       command: .compact(request.revision), client: -1, invokedAt: now,

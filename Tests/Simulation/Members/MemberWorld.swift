@@ -256,11 +256,7 @@ public final class MemberWorld: SimulatedWorld {
     case .soft(let soft): try became(soft, node)
     case .proposed(let id, let entry):
       // A write may be proposed again. The oracle checks that it is committed only once.
-      if oracle.operations[id] == nil, !noteOwnProposal(id, entry),
-        LockModel.request(in: entry) == nil
-      {
-        try proposed(id, entry, by: node)
-      }
+      if oracle.operations[id] == nil { try proposed(id, entry, by: node) }
       try writeHistory.sent(id, now: now)
     case .persisted(let sequence):
       queue.add(

@@ -29,6 +29,8 @@ final class SimulatedCall: LocalCallOwner, @unchecked Sendable {
   private let outbox: MemberOutbox
   /// The server's end, once the call has reached it.
   var rpc: ServerCall?
+  /// The ID that its write got on arrival. It is nil if the server held the request back.
+  var writeID: UInt64?
   /// Under which the server has put it into the log.
   var request: UInt64?
   /// The deadline that the client sends, if it sends one.

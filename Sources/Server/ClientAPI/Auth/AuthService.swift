@@ -178,16 +178,11 @@ extension Membership {
 }
 
 extension InternalRequestEnvelope.Kind {
-  /// Members of etcd 3.7 cannot read an entry with a text that is no UTF-8, and no member can store a name
-  /// that is too long.
+  /// No member can store a name that is too long.
   fileprivate func checkNames(in request: AuthRequest) throws(EtcdError) {
     let isAboutTwoNames = self == .authUserGrantRole || self == .authUserRevokeRole
     for field in isAboutTwoNames ? [1, 2] : [1] {
-      let name = request.name(field)
-      guard name.isText else {
-        throw EtcdError(.internal, "grpc: error unmarshalling request: invalidUTF8")
-      }
-      guard name.fits else { throw .nameTooLong }
+      guard request.name(field).fits else { throw .nameTooLong }
     }
   }
 }

@@ -49,14 +49,3 @@ final class LegacyCallGuard {
       ("remote-addr", call.connection?.stream.peerAddress ?? ""), ("advice", advice))
   }
 }
-
-extension APIMethod {
-  fileprivate var legacyCall: LegacyCall? {
-    switch self {
-    case .memberList: .memberList
-    case .compact: .compact
-    case .status: .status
-    default: nil
-    }
-  }
-}

@@ -3,41 +3,16 @@ import EtcdAPI
 import RaftActor
 import StoreActor
 
-extension APIMethod {
-  enum RequiredRight {
-    case none
-    /// Anybody whose name is known.
-    case user
-    case root
-    /// Older etcd releases require nothing; see ``LegacyCallGuard``.
-    case tightened(needsRoot: Bool)
-  }
-
-  /// What a caller must be before the request is looked at. Rights to keys are asked where they are
-  /// read or written, and changes of users and roles where they are applied.
-  var requiredRight: RequiredRight {
-    switch self {
-    case .compact, .moveLeader, .downgrade: .tightened(needsRoot: true)
-    case .memberList, .status, .leaseRevoke, .leaseTimeToLive, .leaseLeases:
-      .tightened(needsRoot: false)
-    case .memberRemove, .memberUpdate, .memberPromote, .defragment, .hash, .hashKV, .snapshot,
-      .backupControl:
-      .root
-    case .backupHistory: .user
-    default: .none
-    }
-  }
-}
-
 /// Callers whose rights, or tokens, this member has yet to find out.
 extension Services {
   /// Refuses callers who may not make this call, whatever it asks for.
   func admit(_ call: Call) throws {
-    switch call.method.requiredRight {
-    case .none: break
+    switch call.method.properties.permission {
+    case .anybody, .keys, .whenApplied, .afterValidation: break
     case .user: try pipeline.callers.requireUser(call)
     case .root: try pipeline.callers.requireRoot(call)
-    case .tightened(let needsRoot): try pipeline.legacyCalls.admit(call, needsRoot: needsRoot)
+    case .tightenedToUser: try pipeline.legacyCalls.admit(call)
+    case .tightenedToRoot: try pipeline.legacyCalls.admit(call, needsRoot: true)
     }
   }
 
@@ -83,15 +58,5 @@ extension Services {
       }
     }
     if call.hasClientFinished, !call.isParked, !call.isOver { call.observer?.clientFinished() }
-  }
-}
-
-extension APIMethod {
-  /// Whether it changes users, roles or members.
-  fileprivate var changesAccess: Bool {
-    switch self {
-    case .memberAdd, .memberUpdate, .memberRemove, .memberPromote: true
-    default: concernsAccess && self != .authenticate
-    }
   }
 }

@@ -22,12 +22,7 @@ struct JSONRoute: Sendable {
   }
 
   /// The answer is a sequence of messages.
-  var isStreaming: Bool {
-    switch method {
-    case .watch, .leaseKeepAlive, .snapshot, .observe: true
-    default: false
-    }
-  }
+  var isStreaming: Bool { method.isStream }
 
   private init<Request: Message, Response: Message>(
     _ method: APIMethod, _ request: Request.Type, _ response: Response.Type

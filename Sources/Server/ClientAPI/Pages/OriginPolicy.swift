@@ -81,15 +81,3 @@ private struct WebOrigin: Equatable {
       authority.hasSuffix(defaultPort) ? authority.dropLast(defaultPort.count) : authority
   }
 }
-
-extension APIMethod {
-  var changesSomething: Bool {
-    switch self {
-    case .range, .rangeStream, .watch, .leaseTimeToLive, .leaseLeases, .memberList, .status, .hash,
-      .hashKV, .snapshot, .authStatus, .authenticate, .userGet, .userList, .roleGet, .roleList,
-      .leader, .observe, .healthCheck, .healthWatch, .healthList:
-      false
-    default: true
-    }
-  }
-}

@@ -1,5 +1,7 @@
 import ApusBase
+import ApusConfiguration
 import ApusHTTP
+import RaftActor
 
 /// The methods of etcd's API that a member knows, in the order of the session's routes.
 enum APIMethod: Int, CaseIterable {
@@ -17,102 +19,95 @@ enum APIMethod: Int, CaseIterable {
   case backupHistory, backupControl
   case usage
 
-  var path: String {
-    let (service, method) = name
-    return "/\(service)/\(method)"
+  /// The switch has no default, so a new method does not compile until it says who may call it.
+  private var row: MethodProperties {
+    switch self {
+    case .range: Row(.kv, "Range", .reads, .keys, atLearners: true)
+    case .rangeStream: Row(.kv, "RangeStream", .reads, .keys, shape: .stream)
+    case .put: Row(.kv, "Put", .writesKeys, .keys, entry: .put)
+    case .deleteRange: Row(.kv, "DeleteRange", .writesKeys, .keys, entry: .deleteRange)
+    case .txn: Row(.kv, "Txn", .writesKeys, .keys, entry: .txn)
+    case .compact: Row(.kv, "Compact", .administers, .tightenedToRoot(.compact), entry: .compaction)
+    case .watch: Row(.watch, "Watch", .reads, .keys, shape: .bidirectional)
+
+    case .leaseGrant: Row(.lease, "LeaseGrant", .writesLeases, .afterValidation, entry: .leaseGrant)
+    case .leaseRevoke:
+      Row(.lease, "LeaseRevoke", .writesLeases, .tightenedToUser(nil), entry: .leaseRevoke)
+    case .leaseKeepAlive: Row(.lease, "LeaseKeepAlive", .renewsLeases, .keys, shape: .bidirectional)
+    case .leaseTimeToLive: Row(.lease, "LeaseTimeToLive", .reads, .tightenedToUser(nil))
+    case .leaseLeases: Row(.lease, "LeaseLeases", .reads, .tightenedToUser(nil))
+
+    case .memberAdd: Row(.cluster, "MemberAdd", .changesMembers, .afterValidation)
+    case .memberRemove: Row(.cluster, "MemberRemove", .changesMembers, .root)
+    case .memberUpdate: Row(.cluster, "MemberUpdate", .changesMembers, .root)
+    case .memberList: Row(.cluster, "MemberList", .reads, .tightenedToUser(.memberList))
+    case .memberPromote: Row(.cluster, "MemberPromote", .changesMembers, .root)
+
+    case .alarm: Row(.maintenance, "Alarm", .administers, .afterValidation, entry: .alarm)
+    case .status: Row(.maintenance, "Status", .reads, .tightenedToUser(.status), atLearners: true)
+    case .defragment: Row(.maintenance, "Defragment", .administers, .root)
+    case .hash: Row(.maintenance, "Hash", .reads, .root)
+    case .hashKV: Row(.maintenance, "HashKV", .reads, .root, atLearners: true)
+    case .snapshot:
+      Row(.maintenance, "Snapshot", .exports, .root, shape: .lastingStream, atLearners: true)
+    case .moveLeader: Row(.maintenance, "MoveLeader", .administers, .tightenedToRoot(nil))
+    case .downgrade: Row(.maintenance, "Downgrade", .administers, .tightenedToRoot(nil))
+
+    case .authEnable: Row(.auth, "AuthEnable", .changesAccess, .whenApplied, entry: .authEnable)
+    case .authDisable: Row(.auth, "AuthDisable", .changesAccess, .whenApplied, entry: .authDisable)
+    case .authStatus: Row(.auth, "AuthStatus", .reads, .whenApplied)
+    case .authenticate: Row(.auth, "Authenticate", .logsIn, .anybody)
+    case .userAdd: Row(.auth, "UserAdd", .changesAccess, .whenApplied, entry: .authUserAdd)
+    case .userGet: Row(.auth, "UserGet", .reads, .whenApplied, entry: .authUserGet)
+    case .userList: Row(.auth, "UserList", .reads, .whenApplied, entry: .authUserList)
+    case .userDelete: Row(.auth, "UserDelete", .changesAccess, .whenApplied, entry: .authUserDelete)
+    case .userChangePassword:
+      Row(.auth, "UserChangePassword", .changesAccess, .whenApplied, entry: .authUserChangePassword)
+    case .userGrantRole:
+      Row(.auth, "UserGrantRole", .changesAccess, .whenApplied, entry: .authUserGrantRole)
+    case .userRevokeRole:
+      Row(.auth, "UserRevokeRole", .changesAccess, .whenApplied, entry: .authUserRevokeRole)
+    case .roleAdd: Row(.auth, "RoleAdd", .changesAccess, .whenApplied, entry: .authRoleAdd)
+    case .roleGet: Row(.auth, "RoleGet", .reads, .whenApplied, entry: .authRoleGet)
+    case .roleList: Row(.auth, "RoleList", .reads, .whenApplied, entry: .authRoleList)
+    case .roleDelete: Row(.auth, "RoleDelete", .changesAccess, .whenApplied, entry: .authRoleDelete)
+    case .roleGrantPermission:
+      Row(
+        .auth, "RoleGrantPermission", .changesAccess, .whenApplied, entry: .authRoleGrantPermission)
+    case .roleRevokePermission:
+      Row(
+        .auth, "RoleRevokePermission", .changesAccess, .whenApplied,
+        entry: .authRoleRevokePermission)
+
+    case .campaign: Row(.election, "Campaign", .writesKeys, .keys, shape: .lasting)
+    case .proclaim: Row(.election, "Proclaim", .writesKeys, .keys)
+    case .leader: Row(.election, "Leader", .reads, .keys)
+    case .observe: Row(.election, "Observe", .reads, .keys, shape: .lastingStream)
+    case .resign: Row(.election, "Resign", .writesKeys, .keys)
+    case .lock: Row(.lock, "Lock", .writesKeys, .keys, shape: .lasting)
+    case .unlock: Row(.lock, "Unlock", .writesKeys, .keys)
+
+    case .healthCheck: Row(.health, "Check", .reads, .anybody)
+    case .healthWatch: Row(.health, "Watch", .reads, .anybody, shape: .stream)
+    case .healthList: Row(.health, "List", .reads, .anybody)
+    case .backupHistory: Row(.backup, "History", .reads, .user, atLearners: true)
+    case .backupControl: Row(.backup, "Control", .administers, .root, atLearners: true)
+    case .usage: Row(.usage, "Report", .reads, .keys, atLearners: true)
+    }
   }
+
+  private typealias Row = MethodProperties
+  private static let table = allCases.map(\.row)
+
+  @inline(__always) var properties: MethodProperties { Self.table[rawValue] }
+
+  var name: (service: String, method: String) {
+    (properties.service.rawValue, "\(properties.name)")
+  }
+  var path: String { "/\(name.service)/\(name.method)" }
 
   /// Routes for the HTTP/2 session: a call's `route` is the raw value.
   static let routes = allCases.map(\.path)
-
-  var name: (service: String, method: String) {
-    switch self {
-    case .range: ("etcdserverpb.KV", "Range")
-    case .rangeStream: ("etcdserverpb.KV", "RangeStream")
-    case .put: ("etcdserverpb.KV", "Put")
-    case .deleteRange: ("etcdserverpb.KV", "DeleteRange")
-    case .txn: ("etcdserverpb.KV", "Txn")
-    case .compact: ("etcdserverpb.KV", "Compact")
-    case .watch: ("etcdserverpb.Watch", "Watch")
-    case .leaseGrant: ("etcdserverpb.Lease", "LeaseGrant")
-    case .leaseRevoke: ("etcdserverpb.Lease", "LeaseRevoke")
-    case .leaseKeepAlive: ("etcdserverpb.Lease", "LeaseKeepAlive")
-    case .leaseTimeToLive: ("etcdserverpb.Lease", "LeaseTimeToLive")
-    case .leaseLeases: ("etcdserverpb.Lease", "LeaseLeases")
-    case .memberAdd: ("etcdserverpb.Cluster", "MemberAdd")
-    case .memberRemove: ("etcdserverpb.Cluster", "MemberRemove")
-    case .memberUpdate: ("etcdserverpb.Cluster", "MemberUpdate")
-    case .memberList: ("etcdserverpb.Cluster", "MemberList")
-    case .memberPromote: ("etcdserverpb.Cluster", "MemberPromote")
-    case .alarm: ("etcdserverpb.Maintenance", "Alarm")
-    case .status: ("etcdserverpb.Maintenance", "Status")
-    case .defragment: ("etcdserverpb.Maintenance", "Defragment")
-    case .hash: ("etcdserverpb.Maintenance", "Hash")
-    case .hashKV: ("etcdserverpb.Maintenance", "HashKV")
-    case .snapshot: ("etcdserverpb.Maintenance", "Snapshot")
-    case .moveLeader: ("etcdserverpb.Maintenance", "MoveLeader")
-    case .downgrade: ("etcdserverpb.Maintenance", "Downgrade")
-    case .authEnable: ("etcdserverpb.Auth", "AuthEnable")
-    case .authDisable: ("etcdserverpb.Auth", "AuthDisable")
-    case .authStatus: ("etcdserverpb.Auth", "AuthStatus")
-    case .authenticate: ("etcdserverpb.Auth", "Authenticate")
-    case .userAdd: ("etcdserverpb.Auth", "UserAdd")
-    case .userGet: ("etcdserverpb.Auth", "UserGet")
-    case .userList: ("etcdserverpb.Auth", "UserList")
-    case .userDelete: ("etcdserverpb.Auth", "UserDelete")
-    case .userChangePassword: ("etcdserverpb.Auth", "UserChangePassword")
-    case .userGrantRole: ("etcdserverpb.Auth", "UserGrantRole")
-    case .userRevokeRole: ("etcdserverpb.Auth", "UserRevokeRole")
-    case .roleAdd: ("etcdserverpb.Auth", "RoleAdd")
-    case .roleGet: ("etcdserverpb.Auth", "RoleGet")
-    case .roleList: ("etcdserverpb.Auth", "RoleList")
-    case .roleDelete: ("etcdserverpb.Auth", "RoleDelete")
-    case .roleGrantPermission: ("etcdserverpb.Auth", "RoleGrantPermission")
-    case .roleRevokePermission: ("etcdserverpb.Auth", "RoleRevokePermission")
-    case .campaign: ("v3electionpb.Election", "Campaign")
-    case .proclaim: ("v3electionpb.Election", "Proclaim")
-    case .leader: ("v3electionpb.Election", "Leader")
-    case .observe: ("v3electionpb.Election", "Observe")
-    case .resign: ("v3electionpb.Election", "Resign")
-    case .lock: ("v3lockpb.Lock", "Lock")
-    case .unlock: ("v3lockpb.Lock", "Unlock")
-    case .healthCheck: ("grpc.health.v1.Health", "Check")
-    case .healthWatch: ("grpc.health.v1.Health", "Watch")
-    case .healthList: ("grpc.health.v1.Health", "List")
-    case .backupHistory: ("apuspb.Backup", "History")
-    case .backupControl: ("apuspb.Backup", "Control")
-    case .usage: ("apuspb.Usage", "Report")
-    }
-  }
-
-  /// Requests arrive as a stream that may stay open for days.
-  var isBidirectional: Bool { self == .watch || self == .leaseKeepAlive }
-
-  /// Requests or answers are a stream.
-  var isStream: Bool {
-    switch self {
-    case .watch, .leaseKeepAlive, .rangeStream, .snapshot, .observe, .healthWatch: true
-    default: false
-    }
-  }
-
-  /// Whether calls are expected to be long-running.
-  var mayLast: Bool {
-    switch self {
-    case .watch, .leaseKeepAlive, .snapshot, .campaign, .observe, .lock: true
-    default: false
-    }
-  }
-
-  /// A learner serves it, too. Of ranges those that are serializable, which their messages tell.
-  var isForLearners: Bool {
-    switch self {
-    case .range, .status, .snapshot, .usage, .hashKV, .backupHistory, .backupControl: true
-    default: false
-    }
-  }
-
-  private static let services = Set(allCases.map(\.name.service))
 
   /// What a call of an unknown method is told.
   static func unknown(path: String) -> GRPCStatus {
@@ -122,7 +117,7 @@ enum APIMethod: Int, CaseIterable {
     }
     // Either part may be empty: the last slash alone decides, as in Go.
     let service = String(name[..<slash])
-    return services.contains(service)
+    return MethodProperties.Service(rawValue: service) != nil
       ? GRPCStatus(
         .unimplemented, "unknown method \(name[name.index(after: slash)...]) for service \(service)"
       )

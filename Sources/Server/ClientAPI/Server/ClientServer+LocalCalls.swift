@@ -77,4 +77,7 @@ extension Services {
 extension ServerCall {
   /// Whether memory has been reserved for the request. An HTTP/2 client sees a wider window instead.
   public var hasReservation: Bool { (userData as? Call)?.upload != nil }
+
+  /// The request ID of the call's write, until that is settled.
+  package var writeID: UInt64? { (userData as? Call)?.write?.id }
 }

@@ -104,10 +104,7 @@ final class Services {
     if call.method.isStream, !call.method.isForLearners, pipeline.member.isLearner {
       return GRPCStatus(.learnerUnsupported)
     }
-    switch call.method {
-    case .healthCheck, .healthWatch, .healthList: return nil
-    default: break
-    }
+    if call.method.properties.service == .health { return nil }
     if !client.hasValidVersion { return GRPCStatus(.invalidClientAPIVersion) }
     if pipeline.member.isBacklogged { return GRPCStatus(.tooManyRequests) }
     if client.requiresLeader, pipeline.member.leader == 0 { return GRPCStatus(.noLeader) }
@@ -119,11 +116,39 @@ final class Services {
     guard call.method.isBidirectional || !call.hasRequest else {
       return call.fail(EtcdError(.internal, "grpc: a unary call takes one message"))
     }
-    if pipeline.audit != nil || call.method.concernsAccess, !call.hasRequest {
+    call.countReceived(bytes: message.count)
+    if let schema = call.method.properties.entry?.schema, !schema.isCanonical(message) {
+      return encodeAgain(message, as: schema, for: call)
+    }
+    route(call, message)
+  }
+
+  /// This happens on arrival, so that every check sees the very bytes that the members will apply.
+  @inline(never)
+  private func encodeAgain(
+    _ message: UnsafeRawBufferPointer, as schema: RequestSchema, for call: Call
+  ) {
+    do {
+      try schema.canonical(message).withUnsafeBytes { route(call, $0) }
+    } catch {
+      noteRequest(of: call, message)
+      call.audit?.identifyCaller(of: call)
+      call.fail(.undecodable(error))
+    }
+  }
+
+  @inline(__always)
+  private func noteRequest(of call: Call, _ message: UnsafeRawBufferPointer) {
+    guard !call.hasRequest else { return }
+    if pipeline.audit != nil || call.method.concernsAccess {
       call.audit = CallAudit(call.method, message)
     }
     call.hasRequest = true
-    call.countReceived(bytes: message.count)
+  }
+
+  @inline(__always)
+  private func route(_ call: Call, _ message: UnsafeRawBufferPointer) {
+    noteRequest(of: call, message)
     if call.method.mayWriteKeys {
       pipeline.writes.arrived(call, message, for: self)
     } else {
@@ -167,7 +192,7 @@ final class Services {
       if let api = call.method.streamName {
         pipeline.member.metrics.network.serverStreamFailures.series("receive", api).increment()
       }
-      call.fail(EtcdError(.internal, "grpc: error unmarshalling request: \(error)"))
+      call.fail(.undecodable(error))
     }
   }
 

@@ -47,7 +47,7 @@ final class Writes {
   /// The call's request has turned out to write no keys.
   func withdraw(_ call: Call) { if let write = call.write { queue.settle(write) } }
 
-  /// Proposes a client's request on its behalf, without encoding it again.
+  /// Proposes a client's request on its behalf. ``Services`` has made its encoding canonical.
   ///
   /// - Parameters:
   ///   - txn: what it writes. It is needed only if a prefix quota may concern it.
@@ -121,7 +121,8 @@ final class Writes {
   private func entry(
     _ kind: Kind, _ message: UnsafeRawBufferPointer, id: UInt64, by caller: AuthCaller
   ) -> Bytes {
-    InternalRequestEnvelope.wrap(
+    assert(kind.schema?.isCanonical(message) ?? true, "etcd may read this \(kind) differently")
+    return InternalRequestEnvelope.wrap(
       field: kind.rawValue, payload: message, requestID: id, username: caller.name.bytes,
       authRevision: caller.revisionInLog(under: member.storeStatus.rules))
   }

@@ -89,12 +89,3 @@ struct WrittenKeys {
 
   private mutating func add(key: Data) { keys.insert(Bytes(key)) }
 }
-
-extension APIMethod {
-  var mayWriteKeys: Bool {
-    switch self {
-    case .put, .deleteRange, .txn, .lock, .unlock, .campaign, .proclaim, .resign: true
-    default: false
-    }
-  }
-}
