@@ -429,7 +429,7 @@ let package = Package(
     .testTarget(
       name: "MemberTests",
       dependencies: [
-        "ApusMember", "ApusClientAPI", "ApusPeerTransport", "ApusConfiguration",
+        "ApusMember", "ApusBootstrap", "ApusClientAPI", "ApusPeerTransport", "ApusConfiguration",
         "ApusDataDirectory", "ApusObservability", "ApusBase", "ApusActors", "ApusHTTP", "RaftActor",
         "StoreActor", "EtcdAPI", "ApusTestSupport", protobuf,
       ],

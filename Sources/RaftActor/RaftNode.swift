@@ -23,8 +23,9 @@ public enum RaftInput: Sendable {
   case campaign
   /// Requests that only count if this member still leads in this term.
   case proposeAsLeader(Term, payloads: [Bytes])
-  /// An encoded ConfChange, and the id under which its caller waits.
-  case changeConfiguration(id: UInt64, payload: Bytes)
+  /// An encoded ConfChange, and the id under which its caller waits. See
+  /// ``RaftCore/proposeConfChange(_:checkedAt:)``.
+  case changeConfiguration(id: UInt64, payload: Bytes, checkedAt: LogIndex)
   /// Confirm that this member's view is current; `id` is unique among members and over time.
   case readIndex(id: UInt64)
   case messages([Message])
@@ -209,8 +210,8 @@ public actor RaftNode {
     case .resumeProposals(let id): proposer.askToResume(id: id)
     case .proposeAsLeader(let term, let payloads):
       if core.role == .leader, core.term == term { _ = core.propose(payloads) }
-    case .changeConfiguration(let id, let payload):
-      if case .dropped(let reason) = core.proposeConfChange(payload) {
+    case .changeConfiguration(let id, let payload, let index):
+      if case .dropped(let reason) = core.proposeConfChange(payload, checkedAt: index) {
         host?.proposalsDropped([id], reason)
       }
     case .readIndex(let id): core.readIndex(context: id.bigEndianBytes)
@@ -290,6 +291,7 @@ public actor RaftNode {
     for message in messages {
       core.step(message)
       proposer.heard(message, &core)
+      if message.kind == .changeRefusal { host?.proposalsDropped([message.index], .outdated) }
     }
   }
 

@@ -36,6 +36,8 @@ public protocol StoreHost: AnyObject, Sendable {
   /// The disk has no room: raise the alarm, unless it is raised already.
   func diskFull(_ alarmIsRaised: Bool, _ reason: String)
   func membershipChanged(_ membership: Membership)
+  /// The published status has other members, users, roles or alarms than before.
+  func statusChanged()
   func compactionFinished(_ compaction: FinishedCompaction)
   /// Asks for ``StoreInput/compactionPauseEnded`` after this time.
   func pauseCompaction(for time: Duration)

@@ -12,10 +12,10 @@ extension PeerTransportTests {
   @Suite struct OtherRequests {
     @Test func aRequestIsForwardedAndAnswered() throws {
       try withPeers(2) { peers in
-        peers[0].get(5, peers[1].member.urls[0], "/members?x=1")
+        peers[0].post(5, to: 2, [], path: "/members?x=1")
         peers[1].wait("a request") { $0.requests.count == 1 }
         let request = try #require(peers[1].news.requests.first)
-        #expect(request.method == "GET")
+        #expect(request.method == "POST")
         #expect(request.path == "/members")
         #expect(request.query == "x=1")
         #expect(request.headers.first("x-etcd-cluster-id") == TestPeer.clusterID.hex)
@@ -74,13 +74,13 @@ extension PeerTransportTests {
       }
     }
 
-    @Test func anUnreachableURLFails() throws {
+    @Test func aPostToAnUnreachableMemberFails() throws {
       let peer = try TestPeer(1)
       defer { peer.stop() }
-      peer.get(1, "http://127.0.0.1:\(freePort())", "/version")
-      peer.get(2, "nonsense", "/version")
-      peer.wait("both") { $0.responses.count == 2 }
-      #expect(peer.news.responses[2] == .failure(.badURL("nonsense")))
+      let absent = PeerMember(id: 2, urls: ["http://127.0.0.1:\(freePort())"])
+      peer.submit(.members([peer.member, absent], removed: []))
+      peer.post(1, to: 2, [])
+      peer.wait("the failure") { $0.responses.count == 1 }
       guard case .failure(.connection(let text)) = peer.news.responses[1] else {
         Issue.record("connected to nobody")
         return

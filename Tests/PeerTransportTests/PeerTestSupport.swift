@@ -110,13 +110,12 @@ final class TestPeer: Sendable {
   }
 
   /// Requests whose answers are put down as `responses[id]`.
-  func get(_ id: UInt64, _ url: String, _ path: String) {
-    transport.get(url, path: path, completion: note(id))
-  }
-
-  func post(_ id: UInt64, to member: MemberID, _ body: Bytes, isFrequent: Bool = false) {
+  func post(
+    _ id: UInt64, to member: MemberID, _ body: Bytes, path: String = "/leases",
+    isFrequent: Bool = false
+  ) {
     transport.post(
-      to: member, path: "/leases", body: body, contentType: "application/protobuf",
+      to: member, path: path, body: body, contentType: "application/protobuf",
       headers: [HTTPField("Authorization", "t")], isFrequent: isFrequent, completion: note(id))
   }
 

@@ -303,7 +303,7 @@ class Cluster:
         """Announces a new member with `member add`, and starts it as the answer says."""
         member = self.new_member(kind, name)
         flags = ["--learner"] if learner else []
-        # Members count as healthy once they have been connected for 5 s.
+        # After a restart, and always for etcd, members count as healthy once they have been connected for 5 s.
         done = self.ctl_despite(["unhealthy cluster", "not enough started", "too many learner"],
                                 "--command-timeout=15s", "member", "add", name, f"--peer-urls={member.peer_url}", *flags,
                                 endpoints=endpoints, version=version, timeout=timeout)

@@ -3,16 +3,19 @@
 import itertools
 import json
 import shutil
+import signal
 import threading
 import time
 import urllib.error
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 import pytest
 from harness import Cluster, until
 from load import bench
-from member_client import Client, expect_equal_hashes
+from member_client import Client, expect_equal_hashes, get
+from users import post
 
 REMOVED = "the member has been permanently removed from the cluster"
 MUST_GO = "data-dir used by this member must be removed"
@@ -77,7 +80,7 @@ def id_of(cluster, name, endpoints=None):
 
 
 def wait_until_changes_are_allowed(member):
-    """A member refuses changes until it has been connected for 5 s. Only then does it notice that a URL is in use."""
+    """A member refuses changes until its links are stable. Only then does it notice that a URL is in use."""
     def refusal():
         return member.cluster.ctl("member", "add", "x", f"--peer-urls={member.peer_url}", endpoints=[member.endpoint]).stderr
 
@@ -270,7 +273,7 @@ def test_refusals():
             "member", "remove", second)
 
 
-def test_a_change_waits_for_links_that_are_only_young():
+def test_links_that_have_never_broken_allow_a_change_at_once():
     with Cluster() as cluster:
         leader = cluster.leader()
         until(lambda: leader.metric("etcd_network_active_peers") == 2)
@@ -279,9 +282,6 @@ def test_a_change_waits_for_links_that_are_only_young():
 
 def test_unhealthy_cluster_is_not_changed():
     with Cluster() as cluster:
-        # With a later deadline, the call would wait until the links are old enough.
-        done = cluster.ctl("--command-timeout=1s", "member", "add", "x", "--peer-urls=http://127.0.0.1:1")
-        assert "etcdserver: unhealthy cluster" in done.stderr
         wait_until_changes_are_allowed(cluster.leader())
         victim, other = cluster.followers()
         victim.kill()
@@ -294,6 +294,45 @@ def test_unhealthy_cluster_is_not_changed():
         assert "etcdserver: unhealthy cluster" in done.stderr
         cluster.remove(victim.name, endpoints=asked)
         cluster.ctl("put", "k", "v", endpoints=asked, check=True)
+
+
+def together(path, requests):
+    """Sends each member its request at the same moment, and returns the errors, with None for a success."""
+    with ThreadPoolExecutor(len(requests)) as pool:
+        return list(pool.map(lambda each: post(each[0], path, **each[1]).get("message"), requests))
+
+
+@pytest.mark.parametrize("asked", [1, 3])
+def test_concurrent_changes_keep_the_quorum(asked):
+    with Cluster(flags=["--io-threads=4"]) as cluster:
+        for member in cluster.members:
+            wait_until_changes_are_allowed(member)
+        urls = [cluster.new_member("apus", "absent").peer_url for _ in range(6)]
+        errors = together("cluster/member/add", [(cluster.members[n % asked], {"peerURLs": [url]}) for n, url in enumerate(urls)])
+        added = {url for url, error in zip(urls, errors) if error is None}
+        first = cluster.members[0]
+        cluster.ctl("put", "k", "v", endpoints=[first.endpoint], check=True)
+        members = cluster.listed([first.endpoint])
+        assert len(added) == 2 and set(members) == {"m1", "m2", "m3", *added}, errors
+
+        # Of four voters of which one has not started, either m2 or m3 may go, but not both.
+        cluster.remove(added.pop(), endpoints=[first.endpoint])
+        errors = together("cluster/member/remove", [(first, {"ID": members[name]["ID"]}) for name in ("m2", "m3")])
+        assert errors.count(None) == 1, errors
+        until(lambda: cluster.ctl("put", "k", "w", endpoints=[first.endpoint]).returncode == 0, 30)
+
+
+def test_a_change_is_dropped_when_its_json_caller_has_left():
+    with Cluster(("apus", "apus"), flags=["--strict-reconfig-check=false"]) as cluster:
+        asked, other = cluster.members
+        request = {"peerURLs": [cluster.new_member("apus", "absent").peer_url]}
+        other.signal(signal.SIGSTOP)
+        until(lambda: asked.metric("etcd_server_has_leader") == 0)
+        with pytest.raises(TimeoutError):
+            get(asked.client_port, "/v3/cluster/member/add", "POST", body=json.dumps(request), timeout=0.5)
+        until(lambda: asked.metric("etcd_server_proposals_pending") == 0)
+        other.signal(signal.SIGCONT)
+        assert len(post(asked, "cluster/member/add", **request)["members"]) == 3
 
 
 def test_lax_check_lets_a_cluster_grow_at_once():

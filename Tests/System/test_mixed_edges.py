@@ -474,3 +474,18 @@ def test_a_member_restarts_at_version_3_0_while_a_founder_hangs():
             cluster.ctl("put", "k", "v", endpoints=[founders[0].endpoint], check=True)
     finally:
         cluster.__exit__()
+
+
+def test_a_silent_founder_does_not_keep_the_others_from_serving():
+    cluster = Cluster()
+    silent, *founders = cluster.members
+    try:
+        with socket.create_server(("127.0.0.1", silent.peer_port)):
+            for member in founders:
+                member.start()
+            for member in founders:
+                member.wait_ready()
+        silent.start().wait_ready()
+        wait_for_version(silent, "3.7")
+    finally:
+        cluster.__exit__()

@@ -66,6 +66,8 @@ extension RaftCore {
 
   public enum DropReason: Equatable, Sendable {
     case noLeader, transferInProgress, overloaded, notMember
+    /// A membership change has to be checked again.
+    case outdated
   }
 
   public enum ProposalOutcome: Equatable, Sendable {
@@ -90,6 +92,8 @@ extension RaftCore {
     public var inflightMessages: Int
     /// See ``AcknowledgementLag``.
     public var lagTicks = 0
+    /// Whether it has reported that its store is far behind its log. etcd never does.
+    public var isStoreBehind = false
   }
 
   /// Whether a member can still hide its slow WAL by applying entries that only others have synced.
@@ -125,5 +129,16 @@ extension RaftCore {
     public var reserve = Reserve.available
     /// The members that are known to be unfit to lead; filled in by ``RaftNode``.
     public var unfitToLead: [MemberID] = []
+    /// See ``OverdueIndex``.
+    var overdue: LogIndex = 0
+
+    /// On a leader: whether a learner could vote without holding up commits.
+    ///
+    /// etcd asks only for nine tenths of the log (`isLearnerReady` in etcdserver/server.go), which a
+    /// learner has as soon as it begins to install a snapshot.
+    public func hasCaughtUp(_ member: MemberID) -> Bool {
+      guard let peer = peers.first(where: { $0.id == member }) else { return false }
+      return !peer.isStoreBehind && peer.match >= max(overdue, durable - durable / 10)
+    }
   }
 }

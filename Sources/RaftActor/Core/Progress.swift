@@ -27,6 +27,8 @@ struct Progress: Sendable {
   /// Whether the member wants each commit index at once: its last acknowledgement did not carry
   /// `commitsCanWait`.
   var isObserved = false
+  /// As its last response has reported.
+  var isStoreBehind = false
   /// No append leaves until a response arrives.
   var paused = false
   /// The next flush sends an append even if it is empty.

@@ -81,6 +81,12 @@ extension RaftCore {
     log.bytes(after: applied) - log.bytes(after: commit) > configuration.maxUnappliedBytes
   }
 
+  /// The number of unapplied entries if a learner's store is far behind, and otherwise 0. It travels
+  /// in the commit index of responses, which etcd neither sets nor reads (`stepLeader` in raft.go).
+  private var storeLag: LogIndex {
+    (pendingSnapshot != 0 || applied < overdue.index) && !isVoter(id) ? commit - applied : 0
+  }
+
   private func isContiguous(_ message: Message) -> Bool {
     var index = message.index
     var term = message.logTerm
@@ -105,7 +111,7 @@ extension RaftCore {
     acknowledged = (term, index, canWaitForCommits)
     send(
       Message(
-        kind: .appendResponse, to: message.from, term: term, index: index,
+        kind: .appendResponse, to: message.from, term: term, index: index, commit: storeLag,
         context: canWaitForCommits ? Self.commitsCanWait : []))
   }
 
@@ -128,7 +134,8 @@ extension RaftCore {
     raiseCommit(to: message.commit)
     send(
       Message(
-        kind: .heartbeatResponse, to: message.from, term: term, rejectHint: extensions,
+        kind: .heartbeatResponse, to: message.from, term: term, commit: storeLag,
+        rejectHint: extensions,
         context: message.context))
   }
 

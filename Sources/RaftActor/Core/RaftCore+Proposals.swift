@@ -20,24 +20,40 @@ extension RaftCore {
 
   /// Proposes one membership change (an encoded ConfChange).
   ///
-  /// While another one is not applied, the leader puts an empty entry in its place: the proposer gets
-  /// no answer and times out, as with etcd.
-  public mutating func proposeConfChange(_ data: Bytes) -> ProposalOutcome {
+  /// - Parameter checkedAt: the applied index against which the change was checked. It is refused if
+  ///   the log may have another change after that. Without an index, or if the leader is etcd, a
+  ///   change that meets a pending one silently becomes an empty entry.
+  public mutating func proposeConfChange(_ data: Bytes, checkedAt: LogIndex = 0) -> ProposalOutcome
+  {
+    if checkedAt != 0, mayHaveChange(after: checkedAt) { return .dropped(.outdated) }
     let entry = Entry(term: 0, index: 0, kind: .configurationChange, data: data)
-    guard role == .leader else { return forward([entry]) }
+    guard role == .leader else { return forward([entry], checkedAt: checkedAt) }
     if let reason = refusal(bytes: RaftLog.bytes(of: entry)) { return .dropped(reason) }
     appendProposed(entry)
     return .appended(first: log.lastIndex, last: log.lastIndex)
   }
 
-  /// Proposals forwarded by a follower. Refused ones are dropped silently: the proposer times out.
+  private func mayHaveChange(after index: LogIndex) -> Bool {
+    role == .leader
+      ? pendingConfIndex > min(index, applied) : log.firstConfiguration(after: index) != nil
+  }
+
+  /// Proposals forwarded by a follower. It hears of a refusal only for a checked membership change.
   mutating func onProposal(_ message: Message) {
-    guard !message.entries.isEmpty else { return }
+    guard let first = message.entries.first else { return }
     guard role == .leader else {
-      if leader != message.from { _ = forward(message.entries, from: message.from) }
+      guard leader != message.from else { return }
+      _ = forward(message.entries, from: message.from, checkedAt: message.index)
       return
     }
-    appendForwarded(message)
+    guard first.kind == .configurationChange, message.index != 0 else {
+      return appendForwarded(message)
+    }
+    if case .dropped = proposeConfChange(first.data, checkedAt: message.index),
+      let change = try? ConfChange(decoding: first.data)
+    {
+      send(Message(kind: .changeRefusal, to: message.from, term: term, index: change.id))
+    }
   }
 
   private mutating func appendForwarded(_ message: Message) {
@@ -62,12 +78,15 @@ extension RaftCore {
     return waiting > 0 && waiting + bytes > configuration.maxUncommittedBytes ? .overloaded : nil
   }
 
-  private mutating func forward(_ entries: [Entry], from: MemberID = 0) -> ProposalOutcome {
+  /// etcd ignores the index of a proposal (`stepLeader` in raft.go).
+  private mutating func forward(_ entries: [Entry], from: MemberID = 0, checkedAt: LogIndex = 0)
+    -> ProposalOutcome
+  {
     guard role == .follower, leader != 0 else { return .dropped(.noLeader) }
     var rest = entries[...]
     while !rest.isEmpty {
       let chunk = takeMessage(from: &rest)
-      send(Message(kind: .proposal, to: leader, from: from, entries: chunk))
+      send(Message(kind: .proposal, to: leader, from: from, index: checkedAt, entries: chunk))
     }
     return .forwarded(to: leader)
   }

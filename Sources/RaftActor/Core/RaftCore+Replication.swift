@@ -117,6 +117,7 @@ extension RaftCore {
       return
     }
     members[slot].isObserved = configuration.announcesCommitLazily && message.context.isEmpty
+    members[slot].isStoreBehind = message.commit != 0
     let isNews = members[slot].acknowledge(message.index)
     let probe = members[slot].state == .probe && members[slot].match == message.index
     guard isNews || probe else { return }
@@ -149,6 +150,7 @@ extension RaftCore {
     guard let slot = memberSlot(message.from) else { return }
     members[slot].recentActive = true
     members[slot].paused = false
+    members[slot].isStoreBehind = message.commit != 0
     members[slot].setExtended(message.rejectHint & extensions != 0, configuration)
     if members[slot].match < log.lastIndex || members[slot].state == .probe {
       members[slot].appendDue = true

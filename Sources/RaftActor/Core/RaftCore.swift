@@ -102,6 +102,7 @@ public struct RaftCore: Sendable {
   var durableVote: MemberID
   /// For how long writes have been pending without any of them becoming durable.
   var stalledTicks = 0
+  var overdue = OverdueIndex()
 
   // Role.
   public internal(set) var role: Role = .follower
@@ -208,6 +209,7 @@ public struct RaftCore: Sendable {
   /// - Parameter unlikely: see ``reportGone(_:unlikely:)``.
   public mutating func tick(unlikely: [MemberID] = []) {
     observedTicks = max(0, observedTicks - 1)
+    overdue.tick(commit: commit, electionTicks: configuration.electionTicks)
     takeover?.ticksLeft -= 1
     if takeover?.ticksLeft == 0 { takeover = nil }
     if !pendingWrites.isEmpty { stalledTicks += 1 }
@@ -479,7 +481,7 @@ public struct RaftCore: Sendable {
     (status.commit, status.applied, status.durable) = (commit, applied, durable)
     (status.firstIndex, status.lastIndex) = (log.firstIndex, log.lastIndex)
     (status.pendingConfIndex, status.transferee) = (pendingConfIndex, transferee)
-    (status.isChosen, status.reserve) = (chosenTerm == term, reserve)
+    (status.isChosen, status.reserve, status.overdue) = (chosenTerm == term, reserve, overdue.index)
     guard status.peers.count == members.count else { return status.peers = members.map(\.status) }
     for slot in members.indices where status.peers[slot] != members[slot].status {
       status.peers[slot] = members[slot].status
@@ -491,6 +493,7 @@ extension Progress {
   fileprivate var status: RaftCore.PeerStatus {
     RaftCore.PeerStatus(
       id: id, isLearner: isLearner, match: match, next: next, state: state,
-      recentActive: recentActive, inflightMessages: inflight.count, lagTicks: lag.ticks)
+      recentActive: recentActive, inflightMessages: inflight.count, lagTicks: lag.ticks,
+      isStoreBehind: isStoreBehind)
   }
 }

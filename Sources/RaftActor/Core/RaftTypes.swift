@@ -114,6 +114,8 @@ public struct Message: Equatable, Sendable {
     case numberedProposal = 100
     /// The response to a numbered proposal without entries; see ``ProposalLedger/fenced(number:at:term:)``.
     case proposalFence
+    /// The leader has not appended the checked membership change whose request ID is in `index`.
+    case changeRefusal
   }
 
   /// Only the leader of a term sends these.

@@ -17,7 +17,7 @@ package protocol AutopilotHost: DelayMeter {
   /// See ``LeaderFitness/freeBytes``. It does not return while a file system hangs.
   func measureFreeBytes() async -> Int64?
   func send(_ input: RaftInput)
-  func propose(_ change: MembershipChange)
+  func propose(_ change: MembershipChange, checkedAt index: LogIndex)
 }
 
 /// The actor around ``Autopilot``: observes the member, exchanges reports, and passes decisions to
@@ -75,7 +75,7 @@ package actor AutopilotRunner: ProtocolActor {
           }
         }
         switch output.action {
-        case .change(let change): propose(change)
+        case .change(let change): propose(change, checkedAt: observation.applied)
         case .move(let move): begin(move)
         case nil: break
         }
@@ -189,7 +189,7 @@ package actor AutopilotRunner: ProtocolActor {
     host.send(successor == host.raft.id ? .handOverNow(to: successor) : .handOver(to: successor))
   }
 
-  private func propose(_ change: MembershipChange) {
+  private func propose(_ change: MembershipChange, checkedAt index: LogIndex) {
     let (kind, member, reason) =
       switch change {
       case .add(let member, _): ("add", member, "it has asked to join")
@@ -200,6 +200,6 @@ package actor AutopilotRunner: ProtocolActor {
       "changing the membership", ("change", kind), ("member-name", member.name),
       ("member-id", member.id.hex), ("is-learner", member.isLearner), ("reason", reason))
     metrics.changes.series(kind).increment()
-    host.propose(change)
+    host.propose(change, checkedAt: index)
   }
 }

@@ -18,15 +18,8 @@ public enum MembershipChange: Equatable, Sendable {
   /// The content of the Raft entry, still without a request ID.
   public var confChange: ConfChange {
     switch self {
-    case .add(let member, let isExtra):
-      ConfChange(
-        kind: member.isLearner ? .addLearnerNode : .addNode, nodeID: member.id,
-        context: MemberContext(record: member.record, isExtraLearner: isExtra).encoded())
-    case .promote(let member):
-      ConfChange(
-        kind: .addNode, nodeID: member.id,
-        context: MemberContext(record: MemberRecord(id: member.id, peerURLs: []), isPromote: true)
-          .encoded())
+    case .add(let member, let isExtra): .adding(member.record, isExtraLearner: isExtra)
+    case .promote(let member): .promoting(member.id)
     case .remove(let member, _): ConfChange(kind: .removeNode, nodeID: member.id)
     }
   }

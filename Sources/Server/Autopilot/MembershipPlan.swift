@@ -25,6 +25,7 @@ struct MembershipPlan {
   private let settings: AutopilotSettings
   private let leader: MemberID
   private let view: ClusterView
+  private let progress: [MemberID: Observation.Progress]
   private let health: FollowerHealth
   private let reports: Reports
 
@@ -35,6 +36,7 @@ struct MembershipPlan {
     self.settings = settings
     leader = observation.id
     view = observation.view
+    progress = observation.progress
     self.health = health
     self.reports = reports
     guard settings.isAutomatic else { return }
@@ -81,7 +83,9 @@ struct MembershipPlan {
       return removal(of: member, .leaving)
     }
     guard member.isLearner, member.isMeantToVote else { return nil }
-    guard health.isStable(member.id) else { return .wait(.catchUp) }
+    guard progress[member.id]?.hasCaughtUp == true, health.isStable(member.id) else {
+      return .wait(.catchUp)
+    }
     let voters = view.voters + [member]
     return health.hasQuorum(voters, of: voters.count)
       ? .change(.promote(member)) : .wait(.unhealthy)

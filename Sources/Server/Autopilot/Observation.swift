@@ -12,6 +12,7 @@ public struct Observation: Sendable {
     var isReplicating = false
     /// How long it has recently needed to acknowledge entries.
     var lagTicks = 0
+    var hasCaughtUp = true
   }
 
   var id: MemberID
@@ -20,6 +21,8 @@ public struct Observation: Sendable {
   var leader: MemberID = 0
   var term: Term = 0
   var commit: LogIndex = 0
+  /// The last entry that `view` includes.
+  var applied: LogIndex = 0
   /// Whether `view` includes every membership change in the Raft log, and no leadership transfer is
   /// in progress.
   var isSettled = false
@@ -55,7 +58,7 @@ extension Observation {
   ) {
     self.init(
       id: raft.id, view: ClusterView(cluster: cluster, membership), leader: raft.leader,
-      term: raft.term, commit: raft.commit)
+      term: raft.term, commit: raft.commit, applied: applied.index)
     guard raft.role == .leader else { return }
     isSettled =
       applied.term == raft.term && raft.pendingConfIndex <= min(applied.index, raft.applied)
@@ -64,7 +67,7 @@ extension Observation {
     for peer in raft.peers {
       progress[peer.id] = Progress(
         match: peer.match, isActive: peer.recentActive, isReplicating: peer.state == .replicate,
-        lagTicks: peer.lagTicks)
+        lagTicks: peer.lagTicks, hasCaughtUp: raft.hasCaughtUp(peer.id))
       if peer.match > 0, let slot = view.members.firstIndex(where: { $0.id == peer.id }) {
         view.members[slot].hasRun = true
       }

@@ -120,11 +120,6 @@ package actor PeerGuard: ProtocolActor, KinSource {
 
   package var allPeersStampLocks: Bool { peers().allSatisfy { stampsLocks[$0.id] == true } }
 
-  /// Whether a peer is known to run etcd. Its `/version` does not tell the newest one from Apus.
-  package var hasEtcdPeer: Bool {
-    peers().contains { states[$0.id].map { $0.history == nil } ?? false }
-  }
-
   package var report: HistoryReport {
     var report = HistoryReport(
       owner: host.owner, leader: host.raft.leader, lineage: committed,

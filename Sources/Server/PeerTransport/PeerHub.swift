@@ -63,7 +63,6 @@ final class PeerHub {
   private var lastConnection: UInt64 = 0
   private var pendingRequests: [UInt64: (connection: UInt64, slot: UInt64)] = [:]
   private var lastRequest: UInt64 = 0
-  private var calls: [PeerClientConnection] = []
   private var snapshotReceivers: [UInt64: SnapshotReceiver] = [:]
   private var lastSnapshotReceiver: UInt64 = 0
   private var fileExecutor: ThreadExecutor?
@@ -171,8 +170,6 @@ final class PeerHub {
     peers = []
     for remote in remotes { remote.pipeline.stop() }
     remotes = []
-    for call in calls { call.abort(.stopped) }
-    calls = []
     for connection in connections.values { connection.close() }
     for receiver in snapshotReceivers.values { receiver.abort() }
     // It has at most a few queued megabytes to finish.
@@ -186,7 +183,6 @@ final class PeerHub {
     hasOutput = true
     for peer in peers { peer.tick(now: now) }
     for remote in remotes { remote.pipeline.tick(now: now) }
-    for call in calls { call.tick(now: now) }
     for connection in connections.values { connection.tick(now: now) }
     if peers.contains(where: { $0.isGraceOver(now: now) }) {
       for peer in peers where peer.isGraceOver(now: now) {
@@ -246,7 +242,7 @@ final class PeerHub {
   private func handleStopped(_ input: PeerInput) {
     guard case .command(let command) = input else { return }
     switch command {
-    case .post(_, let question), .get(_, let question): question.completion(.failure(.stopped))
+    case .post(_, let question): question.completion(.failure(.stopped))
     case .send, .snapshotBody, .members, .peerVersionMin, .stop: break
     }
   }
@@ -260,7 +256,6 @@ final class PeerHub {
       setMembers(members, removed)
     case .peerVersionMin(let version): requireVersion(version)
     case .post(let member, let question): post(question, to: member)
-    case .get(let url, let question): get(question, from: url)
     case .stop: stop()
     }
   }
@@ -280,33 +275,14 @@ final class PeerHub {
     }
   }
 
-  private func call(_ method: String, _ question: PeerQuestion) -> PeerCall {
-    PeerCall(
-      method: method, target: question.path, headers: clusterHeaders + question.headers,
-      body: question.body,
-      timeout: configuration.requestTimeout,
-      completion: question.completion)
-  }
-
   private func post(_ question: PeerQuestion, to member: MemberID) {
     guard let peer = peer(member) else {
       return question.completion(.failure(.unknownMember(member)))
     }
-    peer.request(call("POST", question), isFrequent: question.isFrequent)
-  }
-
-  private func get(_ question: PeerQuestion, from url: String) {
-    guard let target = PeerURL(url) else { return question.completion(.failure(.badURL(url))) }
-    guard calls.count < Self.requestsPendingMax else {
-      return question.completion(.failure(.overloaded))
-    }
-    let connection = PeerClientConnection(url: target, hub: self) { [weak self] connection in
-      // Close the connection after one request, because the URL may never be used again.
-      connection.abort(.stopped)
-      self?.calls.removeAll { $0 === connection }
-    }
-    calls.append(connection)
-    connection.open(with: call("GET", question))
+    let call = PeerCall(
+      method: "POST", target: question.path, headers: clusterHeaders + question.headers,
+      body: question.body, timeout: configuration.requestTimeout, completion: question.completion)
+    peer.request(call, isFrequent: question.isFrequent)
   }
 
   // MARK: Membership

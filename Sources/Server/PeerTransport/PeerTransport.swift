@@ -70,18 +70,6 @@ public actor PeerTransport {
     submit(.post(to: member, question))
   }
 
-  /// Sends a GET request to any base URL, such as `http://10.0.0.7:2380`, with an optional body.
-  ///
-  /// - Parameter completion: as with `post`.
-  public nonisolated func get(
-    _ url: String, path: String, body: Bytes = [], headers: [HTTPField] = [],
-    completion: @escaping PeerQuestion.Completion
-  ) {
-    let question = PeerQuestion(path: path, headers: headers, body: body, completion: completion)
-    guard !inbox.isBacklogged else { return completion(.failure(.overloaded)) }
-    submit(.get(url: url, question))
-  }
-
   /// Answers a ``PeerRequest``, once. Any thread. Answers to vanished clients are dropped.
   ///
   /// - Parameter headers: without framing fields; `Content-Length` is added.

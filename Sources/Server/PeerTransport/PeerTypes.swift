@@ -19,8 +19,6 @@ public enum PeerCommand: Sendable {
   case peerVersionMin(String)
   /// See ``PeerTransport/post(to:path:body:contentType:headers:isFrequent:completion:)``.
   case post(to: MemberID, PeerQuestion)
-  /// See ``PeerTransport/get(_:path:body:headers:completion:)``.
-  case get(url: String, PeerQuestion)
   /// Closes everything. Later commands are ignored.
   case stop
 }

@@ -88,6 +88,9 @@ final class Applier {
       store.digests.applied(
         entry.index, leases: store.machine.lessor.digest, changesAuth: changesAuth)
       if changesAuth { accessChanged(by: entry) }
+      if changesAuth || result.alarmsChanged || result.membershipChanged {
+        store.hasStatusChanged = true
+      }
     }
     if !result.effects.changes.isEmpty {
       watches.notify(result.effects.changes)

@@ -72,6 +72,7 @@ final class SnapshotInstaller {
     compaction.storeReplaced()
     watches.storeReplaced()
     store.host.membershipChanged(store.machine.membership)
+    store.hasStatusChanged = true
     store.host.snapshotInstalled(store.machine.applied)
     store.host.stored(store.machine.applied)
     if let newer = next.take() { install(newer.snapshot, path: newer.path) }

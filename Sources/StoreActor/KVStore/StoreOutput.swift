@@ -73,6 +73,7 @@ final class StoreOutput {
     current.isWriteBufferFull = committer.isBufferFull
     current.commitWaitTicks = committer.waitTicks
     status.swap(with: &current)
+    if exchange(&store.hasStatusChanged, with: false) { store.host.statusChanged() }
     if !store.replies.isEmpty {
       let next = StoreReplies(sizedLike: store.replies)
       store.host.reply(exchange(&store.replies, with: next))

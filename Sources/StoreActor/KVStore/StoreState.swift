@@ -29,6 +29,8 @@ final class StoreState {
   var isInstalling = false
   /// See ``StoreStatus/lacksDiskSpace``.
   var lacksDiskSpace = false
+  /// Whether ``StoreHost/statusChanged()`` is due.
+  @exclusivity(unchecked) var hasStatusChanged = false
 
   init(
     machine: StateMachine<DiskRecords>, backend: Backend, backendInbox: Inbox<BackendInput>,

@@ -5,6 +5,11 @@ public struct Release: Comparable, Sendable, CustomStringConvertible {
   public var major: Int
   public var minor: Int
   public var patch: Int
+  /// Only ``Membership/oldestRelease`` may have the mark; see ``needsMark``. It is a suffix that
+  /// earlier releases of Apus ignore.
+  public var isMarked = false
+
+  private static let mark = "+present"
 
   public init(_ major: Int, _ minor: Int, _ patch: Int = 0) {
     self.major = major
@@ -18,6 +23,7 @@ public struct Release: Comparable, Sendable, CustomStringConvertible {
     }
     guard parts.count >= 2, let major = parts[0], let minor = parts[1] else { return nil }
     self.init(major, minor, parts.count > 2 ? parts[2] ?? 0 : 0)
+    isMarked = text.hasSuffix(Self.mark)
   }
 
   public static func < (left: Release, right: Release) -> Bool {
@@ -28,7 +34,8 @@ public struct Release: Comparable, Sendable, CustomStringConvertible {
     major == other.major && minor == other.minor - 1
   }
 
-  public var description: String { "\(major).\(minor).\(patch)" }
+  public var description: String { "\(major).\(minor).\(patch)\(isMarked ? Self.mark : "")" }
+  public var withoutMark: Release { Release(major, minor, patch) }
 }
 
 extension Release {

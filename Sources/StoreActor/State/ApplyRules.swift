@@ -9,10 +9,10 @@ public struct ApplyRules: Equatable, Sendable {
   public let heedsOneAlarm: Bool
   /// Permission checks are skipped while an alarm that was raised since startup is active.
   public let forgetsRightsUnderAlarm: Bool
-  /// An alarm of an unknown kind makes the member exit.
+  /// An alarm of an unknown kind makes a member of 3.5 exit, which a cluster of 3.4 may have.
   public let endsAtUnknownAlarms: Bool
   /// Permissions are also checked in nested transactions.
-  public let guardsNestedTxns: Bool
+  public fileprivate(set) var guardsNestedTxns: Bool
   /// Puts in a transaction also need permission for their lease and for the previous value.
   public let guardsPutsInTxns: Bool
   /// Root may revoke a lease even if the request carries an outdated auth revision.
@@ -26,6 +26,8 @@ public struct ApplyRules: Equatable, Sendable {
   /// Plaintext passwords, which etcd 3.4 proposes, are refused if they exceed bcrypt's length
   /// limit. Older releases truncate them.
   public let refusesLongPasswords: Bool
+  /// A learner stays one when its peer URLs are updated.
+  public let keepsLearnersInUpdates: Bool
 
   /// The rules of the newest release.
   public static let complete = ApplyRules(Release(3, 7, .max))
@@ -43,13 +45,14 @@ public struct ApplyRules: Equatable, Sendable {
     heedsOneAlarm = !began((6, 0))
     forgetsRightsUnderAlarm = !began((6, 0))
     endsAtUnknownAlarms = !began((6, 0))
-    guardsNestedTxns = began((4, 42), (5, 28), (6, 0))
+    guardsNestedTxns = began((4, 42), (5, 28), (6, 9))
     guardsPutsInTxns = began((4, 44), (5, 30), (6, 11))
     letsRootEndLeases = began((4, 27), (5, 10), (6, 0))
     refusesEmptyPermissions = began((4, 25), (5, 8), (6, 0))
     dropsUnaskedRanges = !began((7, 0))
     countsNestedPuts = began((5, 33), (6, 14), (7, 1))
-    refusesLongPasswords = began((4, 28), (5, 0))
+    refusesLongPasswords = began((4, 28), (5, 10))
+    keepsLearnersInUpdates = began((5, 31), (6, 12))
   }
 }
 
@@ -68,14 +71,25 @@ extension Membership {
   /// The rules of the oldest member's release if that is known, and otherwise of the cluster
   /// version.
   public var applyRules: ApplyRules {
-    guard let cluster = decidedVersion else {
-      return oldestRelease.map(ApplyRules.init) ?? .complete
-    }
+    guard let release = rulingRelease else { return .complete }
+    let etcd = release.newerMember ?? release
+    var rules = ApplyRules(etcd)
+    if etcd.needsMark, !release.isMarked { rules.guardsNestedTxns = true }
+    return rules
+  }
+
+  private var rulingRelease: Release? {
+    guard let cluster = decidedVersion else { return oldestRelease }
     // The recorded release may predate an upgrade, so it counts only if it matches the cluster
     // version.
-    if let oldestRelease, oldestRelease.minor == cluster.minor {
-      return ApplyRules(oldestRelease.newerMember ?? oldestRelease)
-    }
-    return cluster < Release(3, 7) ? ApplyRules(cluster) : .complete
+    if oldestRelease?.minor == cluster.minor { return oldestRelease }
+    return cluster < Release(3, 7) ? cluster : nil
   }
+}
+
+extension Release {
+  /// Apus up to 0.5.0 guards nested transactions under these releases, although they do not. Its logs
+  /// must replay as they were applied, and its members must agree with newer ones. So the true rule
+  /// holds only while the record has a mark, which says that such an etcd is a member.
+  public var needsMark: Bool { minor == 6 && !ApplyRules(self).guardsNestedTxns }
 }

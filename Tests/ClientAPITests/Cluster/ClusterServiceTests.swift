@@ -23,6 +23,23 @@ import Testing
     .with { $0.id = id }
   }
 
+  private func voter(_ url: String) -> Etcdserverpb_MemberAddRequest {
+    .with { $0.peerUrls = [url] }
+  }
+
+  /// Makes a call that must fail within the same iteration of the loop, without a proposal.
+  private func refusal(_ method: APIMethod, _ request: some SwiftProtobuf.Message) throws -> String?
+  {
+    let client = try server.call(method, request).client
+    #expect(server.takeRaftRequests().isEmpty)
+    return client.error
+  }
+
+  private func addUnstartedVoter(at server: TestServer) throws {
+    try server.member.storeStatus.membership.apply(
+      .adding(MemberRecord(id: 9, peerURLs: [])), maxLearners: 1)
+  }
+
   @Test func anAddedMemberIsInTheAnswer() throws {
     server.join(2, 3)
     let client = try server.call(.memberAdd, learner()).client
@@ -41,8 +58,6 @@ import Testing
     #expect(answer.member.id == new && answer.member.peerUrls == ["http://new:1"])
     #expect(answer.members.map(\.id) == [1, 2, 3, new])
     #expect(answer.header.revision == 0)
-    // The new member hears of it at once.
-    #expect(server.takeRaftRequests() == [.announceCommit])
     #expect(server.openRequests == 0)
   }
 
@@ -52,49 +67,80 @@ import Testing
         == EtcdError.memberURLsInvalid.message)
     server.join(2)
     server.receive(.linkChanged(2, isActive: false))
-    #expect(
-      try server.call(.memberAdd, learner()).client.error == "etcdserver: unhealthy cluster")
-    #expect(server.takeRaftRequests().isEmpty)
+    #expect(try refusal(.memberAdd, learner()) == "etcdserver: unhealthy cluster")
   }
 
-  @Test(arguments: [false, true], [false, true])
-  func aChangeWaitsForAYoungLinkThatHolds(removes: Bool, flaps: Bool) throws {
-    func reconnect() {
-      for isActive in [false, true] { server.receive(.linkChanged(2, isActive: isActive)) }
-    }
-    func change(within timeout: Duration) throws -> TestClient {
-      try removes
-        ? server.call(
-          .memberRemove, Etcdserverpb_MemberRemoveRequest.with { $0.id = 3 }, timeout: timeout
-        ).client
-        : server.call(.memberAdd, learner(), timeout: timeout).client
-    }
+  @Test func aLinkThatHasJustReturnedCausesARefusalAtOnce() throws {
     server.join(2, 3)
-    reconnect()
-    #expect(try change(within: .seconds(4)).error == EtcdError.unhealthy.message)
-    let client = try change(within: .seconds(60))
+    for isActive in [false, true] { server.receive(.linkChanged(2, isActive: isActive)) }
     server.wait(.seconds(4))
-    #expect(client.status == nil && server.takeRaftRequests().isEmpty)
-    if flaps { reconnect() }
+    #expect(try refusal(.memberAdd, learner()) == EtcdError.unhealthy.message)
     server.wait(.seconds(1))
-    #expect(client.error == (flaps ? EtcdError.unhealthy.message : nil))
-    #expect(server.takeRaftRequests().count == (flaps ? 0 : 1))
+    try server.call(.memberAdd, learner())
+    #expect(server.takeRaftRequests().count == 1)
   }
 
-  @Test func changesThatHaveWaitedAreCheckedOneAfterTheOther() throws {
-    server.join(2)
-    for isActive in [false, true] { server.receive(.linkChanged(2, isActive: isActive)) }
-    let clients = try ["http://a:1", "http://b:1"].map { url in
-      try server.call(.memberAdd, Etcdserverpb_MemberAddRequest.with { $0.peerUrls = [url] }).client
-    }
-    server.wait(.seconds(5))
+  @Test(arguments: [false, true]) func aChangeIsCheckedWhenItsTurnComes(onOtherThread: Bool) throws
+  {
+    let queue = server.pipeline.member.settings.membershipQueue
+    let other = try onOtherThread ? TestServer { $0.membershipQueue = queue } : server
+    for each in [server, other] { each.join(2) }
+    // Real servers make different IDs.
+    _ = other.pipeline.member.ids.next()
+    try server.call(.memberAdd, voter("http://a:1"))
     let first = try #require(server.takeRaftRequests().first?.id)
-    let members = server.member.storeStatus.membership.members + [MemberRecord(id: 9, peerURLs: [])]
-    server.member.storeStatus.membership = Membership(
-      members: members, removed: [], clusterVersion: "3.7.0")
+    let second = try other.call(.memberAdd, voter("http://b:1")).client
+    #expect(other.takeRaftRequests().isEmpty && second.status == nil)
+    try addUnstartedVoter(at: other)
     server.succeed(first)
-    server.receive(.tick)
-    #expect(clients[1].error == EtcdError.notEnoughStartedMembers.message)
+    #expect(other.takeRaftRequests().isEmpty)
+    #expect(second.error == EtcdError.notEnoughStartedMembers.message)
+  }
+
+  /// An Apus leader says that it has refused a change. etcd does not, so the outcome is unknown.
+  @Test(arguments: [false, true]) func anOvertakenChangeIsCheckedAgain(isTold: Bool) throws {
+    server.join(2)
+    server.follow(2)
+    let client = try server.call(.memberAdd, voter("http://a:1")).client
+    let id = try #require(server.takeRaftRequests().first?.id)
+    try addUnstartedVoter(at: server)
+    if isTold { server.receive(.proposalsDropped([id], .outdated)) }
+    for _ in 0..<8 {
+      server.wait(.seconds(1))
+      #expect(server.takeRaftRequests().isEmpty)
+    }
+    #expect(client.error == (isTold ? EtcdError.notEnoughStartedMembers : .timeout).message)
+    #expect(server.openRequests == 0)
+  }
+
+  @Test(arguments: [false, true]) func aChangeIsDroppedOnceItsCallerHasLeft(cancels: Bool) throws {
+    server.join(2, 3)
+    server.follow(0)
+    let rpc = try server.call(.memberAdd, learner(), timeout: cancels ? nil : .seconds(2)).rpc
+    #expect(server.takeRaftRequests().isEmpty)
+    if cancels { server.cancel(rpc) } else { server.wait(.seconds(2)) }
+    server.follow(2)
+    #expect(server.takeRaftRequests().isEmpty && server.openRequests == 0)
+  }
+
+  @Test func tooManyChangesAreRefused() throws {
+    server.join(2, 3)
+    server.follow(0)
+    for _ in 0..<MembershipGate.changesMax { #expect(try refusal(.memberAdd, learner()) == nil) }
+    #expect(try refusal(.memberAdd, learner()) == EtcdError.tooManyRequests.message)
+  }
+
+  @Test(arguments: [
+    (Release(3, 5, 31), false), (Release(3, 6, 11), false), (Release(3, 6, 12), true),
+  ])
+  func aLearnerIsUpdatedOnlyIfItStaysOne(oldest: Release, isProposed: Bool) throws {
+    server.join(2, learners: [3])
+    server.member.storeStatus.membership.clusterVersion = oldest.withoutPatch.description
+    server.member.storeStatus.membership.oldestRelease = oldest
+    try server.call(
+      .memberUpdate,
+      Etcdserverpb_MemberUpdateRequest.with { ($0.id, $0.peerUrls) = (3, ["http://b:1"]) })
+    #expect(server.takeRaftRequests().isEmpty != isProposed)
   }
 
   @Test func aSecondChangeWaitsForTheFirst() throws {
@@ -122,24 +168,28 @@ import Testing
     #expect(client.error == "etcdserver: too many requests")
   }
 
-  @Test func aChangeWhoseClientHasGoneHoldsUpNobody() throws {
+  @Test func aChangeWhoseClientHasGoneHoldsUpOthersUntilItIsTakenForLost() throws {
     server.join(2, 3)
     let rpc = try server.call(.memberAdd, learner()).rpc
     try server.call(.memberAdd, learner("http://newer:1"))
     _ = server.takeRaftRequests()
     server.cancel(rpc)
-    server.receive(.tick)
+    #expect(server.takeRaftRequests().isEmpty)
+    server.wait(.seconds(1))
     #expect(server.takeRaftRequests().count == 1)
+    server.services.flush()
     #expect(server.openRequests == 1)
   }
 
-  @Test func aLeaderThatIsToGoStepsDownFirst() throws {
+  @Test(arguments: [false, true]) func aLeaderThatIsToGoIsAskedToStepDownFirst(stepsDown: Bool)
+    throws
+  {
     server.join(2, 3)
     try server.call(.memberRemove, Etcdserverpb_MemberRemoveRequest.with { $0.id = TestMember.id })
     #expect(server.takeRaftRequests() == [.replaceLeader])
     server.receive(.tick)
     #expect(server.takeRaftRequests().isEmpty)
-    server.follow(3)
+    if stepsDown { server.follow(3) } else { server.wait(.seconds(2)) }
     let requests = server.takeRaftRequests()
     guard case .change(_, .removeNode, TestMember.id)? = requests.first else {
       Issue.record("the leader was not removed: \(requests)")
@@ -153,12 +203,15 @@ import Testing
     server.join(2, learners: [3])
     server.member.raftStatus.peers[2].match = 8
     #expect(
-      try server.call(.memberPromote, promotion(of: 3)).client.error
+      try refusal(.memberPromote, promotion(of: 3))
         == EtcdError.learnerNotReady.message)
     #expect(
-      try server.call(.memberPromote, promotion(of: 4)).client.error
+      try refusal(.memberPromote, promotion(of: 4))
         == EtcdError.memberNotFound.message)
     server.member.raftStatus.peers[2].match = 9
+    server.member.raftStatus.peers[2].isStoreBehind = true
+    #expect(try refusal(.memberPromote, promotion(of: 3)) == EtcdError.learnerNotReady.message)
+    server.member.raftStatus.peers[2].isStoreBehind = false
     try server.call(.memberPromote, promotion(of: 3))
     #expect(server.takeRaftRequests().count == 1)
   }
@@ -167,11 +220,13 @@ import Testing
     server.join(2, learners: [3])
     server.follow(2)
     let client = try server.call(.memberPromote, promotion(of: 3)).client
+    server.services.flush()
     let first = try #require(server.member.posts.first)
     #expect(first.member == 2 && first.path == "/members/promote/3")
     // No answer: it is asked again.
     server.receive(.peerResponse(id: first.id, status: nil, body: []))
-    server.receive(.tick)
+    server.wait(.milliseconds(100))
+    server.services.flush()
     try #require(server.member.posts.count == 2)
     let reason = Bytes(EtcdError.learnerNotReady.message.utf8)
     server.receive(.peerResponse(id: server.member.posts[1].id, status: 412, body: reason))
@@ -183,8 +238,10 @@ import Testing
     server.follow(0)
     let client = try server.call(.memberPromote, promotion(of: 3)).client
     server.wait(.seconds(6))
+    server.services.flush()
     #expect(client.status == nil)
     server.wait(.seconds(1))
+    server.services.flush()
     #expect(client.error == "etcdserver: request timed out")
     #expect(server.member.posts.isEmpty)
   }
@@ -195,11 +252,14 @@ import Testing
     let id = try #require(server.takeRaftRequests().first?.id)
     // One change at a time: the other member asks again.
     server.receive(.promote(request: 6, 3))
+    server.wait(.milliseconds(100))
+    server.services.flush()
     #expect(server.member.peerAnswers.map(\.request) == [6])
     server.succeed(id)
     #expect(server.member.peerAnswers.map(\.request) == [6, 5])
     server.follow(2)
     server.receive(.promote(request: 7, 3))
+    server.services.flush()
     guard case .failure(.notLeader)? = server.member.peerAnswers.last?.outcome else {
       Issue.record("a follower promoted a learner")
       return

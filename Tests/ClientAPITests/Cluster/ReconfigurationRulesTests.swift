@@ -7,7 +7,7 @@ import Testing
 @testable import ApusClientAPI
 
 @Suite struct ReconfigurationRulesTests {
-  /// Rules of member 1. `connected` says for how many seconds each other member has been.
+  /// Rules of member 1. `connected` says for how many seconds each link has held since it broke.
   private func rules(
     started: [MemberID], unstarted: [MemberID] = [], learners: [MemberID] = [],
     connected: [MemberID: UInt64] = [:], strict: Bool = true
@@ -15,6 +15,7 @@ import Testing
     let now: Instant = 100_000_000_000
     var links = LinkTimes()
     for (id, seconds) in connected {
+      links.changed(id, isActive: false, now: 0)
       links.changed(id, isActive: true, now: Instant(nanoseconds: (100 - seconds) * 1_000_000_000))
     }
     func record(_ id: MemberID, name: String, isLearner: Bool = false) -> MemberRecord {
@@ -121,23 +122,19 @@ import Testing
     #expect(check(rules(started: [1], unstarted: [3, 4], learners: [2], strict: false)) == nil)
   }
 
-  @Test func nineTenthsOfTheLogAreInSync() {
-    #expect(ReconfigurationRules.isInSync(learner: 90, leader: 100))
-    #expect(!ReconfigurationRules.isInSync(learner: 89, leader: 100))
-    #expect(ReconfigurationRules.isInSync(learner: 0, leader: 0))
-  }
-
-  @Test func aConnectionCountsFromItsLastBeginning() {
+  @Test func onlyALinkThatHasBrokenNeedsTime() {
     var links = LinkTimes()
+    links.changed(2, isActive: false, isStarted: false, now: 5)
+    #expect(!links.isStable(2, now: 5))
     links.changed(2, isActive: true, now: 10)
-    links.changed(2, isActive: true, now: 50)
-    #expect(links.isConnected(2, for: .nanoseconds(40), now: 50))
+    #expect(links.isStable(2, now: 10))
     links.changed(2, isActive: false, now: 60)
     #expect(!links.isConnected(2))
     links.changed(2, isActive: true, now: 70)
+    links.changed(2, isActive: true, now: 90)
     #expect(links.isConnected(2))
-    #expect(!links.isConnected(2, for: .nanoseconds(40), now: 109))
-    #expect(links.isConnected(2, for: .nanoseconds(40), now: 110))
+    #expect(!links.isStable(2, now: 5_000_000_069))
+    #expect(links.isStable(2, now: 5_000_000_070))
   }
 
   @Test(arguments: [

@@ -29,6 +29,7 @@ final class TestMember: ServerHost, @unchecked Sendable {
   private var toStreamer: [StreamerInput] = []
 
   var now: Instant = 100_000_000_000
+  let unixTime: Int64 = 1
   private(set) lazy var leases = SharedLeases { [unowned self] in now }
   let quotas = SharedQuotas()
   let load = SharedLoad()

@@ -41,14 +41,13 @@ extension TestServer {
 
   /// What went to Raft besides proposals and reads.
   func takeRaftRequests() -> [RaftRequest] {
-    pipeline.flush()
+    services.flush()
     return member.takeRaftInputs().compactMap { input in
       switch input {
-      case .changeConfiguration(let id, let payload):
+      case .changeConfiguration(let id, let payload, _):
         (try? ConfChange(decoding: payload)).map { .change(id, $0.kind, $0.nodeID) }
       case .transferLeader(let member): .transfer(member)
       case .replaceLeader: .replaceLeader
-      case .announceCommit: .announceCommit
       default: nil
       }
     }
@@ -58,7 +57,6 @@ extension TestServer {
     case change(UInt64, ConfChange.Kind, MemberID)
     case transfer(MemberID)
     case replaceLeader
-    case announceCommit
 
     var id: UInt64? { if case .change(let id, _, _) = self { id } else { nil } }
   }

@@ -2,6 +2,7 @@ import ApusConfiguration
 import StoreActor
 import Testing
 
+@testable import ApusBootstrap
 @testable import ApusClientAPI
 @testable import ApusMember
 
@@ -52,7 +53,7 @@ import Testing
     #expect(cluster("3.5.0").oldestReleaseToRecord(among: [.own, .own]) == nil)
   }
 
-  @Test(arguments: [Release(3, 6, 6), .own]) func theRulesFollowANewerEtcd(_ etcd: Release) {
+  @Test(arguments: [Release(3, 6, 9), .own]) func theRulesFollowANewerEtcd(_ etcd: Release) {
     let ours = Release(3, 5).imitated
     let (before, after) = (
       cluster("3.5.0", oldest: ours), cluster("3.5.0", oldest: ours.recording(etcd))
@@ -66,6 +67,21 @@ import Testing
     #expect(after.oldestReleaseToRecord(among: [ours, etcd]) == nil)
     #expect(after.oldestReleaseToRecord(among: [ours]) == nil)
     #expect(after.oldestReleaseToRecord(among: [ours, ours]) == ours)
+  }
+
+  @Test(arguments: [5, 6]) func nestedTransactionsAreUnguardedOnlyBesideAnEarly36(minor: Int) throws
+  {
+    let (ours, etcd) = (Release(3, minor).imitated, Release(3, 6, 8))
+    var membership = cluster("3.\(minor).0", oldest: ours.recording(etcd))
+    #expect(membership.applyRules.guardsNestedTxns, "as release 0.5.0 has applied its log")
+    let marked = try #require(membership.oldestReleaseToRecord(among: [ours, etcd]))
+    #expect(marked.withoutMark == membership.oldestRelease, "so that 0.5.0 leaves it as it is")
+    membership.oldestRelease = Release(marked.description)
+    #expect(membership.applyRules == ApplyRules(etcd))
+    #expect(membership.oldestReleaseToRecord(among: [ours, etcd]) == nil)
+    #expect(membership.oldestReleaseToRecord(among: [ours]) == nil)
+    membership.oldestRelease = try #require(membership.oldestReleaseToRecord(among: [ours, ours]))
+    #expect(membership.applyRules.guardsNestedTxns)
   }
 
   @Test func aDowngradeEndsWhenEverybodyIsOfTheOlderRelease() {

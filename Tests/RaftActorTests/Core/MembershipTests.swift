@@ -60,6 +60,58 @@ import Testing
     #expect(group.core(2).confState == ConfState(voters: [1, 2, 3]))
   }
 
+  @Test func aCheckedChangeIsRefusedIfAnotherHasFollowedTheCheck() {
+    var group = CoreGroup([1, 2, 3])
+    group.elect(1)
+    let late = ConfChange(id: 7, kind: .removeNode, nodeID: 2).encoded()
+    group.drops = { $0.to == 3 }
+    _ = group.with(2) { $0.proposeConfChange(change(.addLearnerNode, 4), checkedAt: 1) }
+    group.settle()
+    for id in [1, 2] as [MemberID] {
+      #expect(group.with(id) { $0.proposeConfChange(late, checkedAt: 1) } == .dropped(.outdated))
+    }
+    group.drops = { _ in false }
+    #expect(group.with(3) { $0.proposeConfChange(late, checkedAt: 1) } == .forwarded(to: 1))
+    group.settle()
+    #expect(group.sent.contains { $0.kind == .changeRefusal && $0.to == 3 && $0.index == 7 })
+    #expect(
+      group.with(1) { $0.proposeConfChange(late, checkedAt: 2) } == .appended(first: 3, last: 3))
+  }
+
+  @Test func aLearnerHasNotCaughtUpWhileItInstallsItsSnapshot() throws {
+    var group = CoreGroup([])
+    group.add(1, members: [1], learners: [2])
+    group.elect(1)
+    var (leader, learner) = (group.core(1), makeCore(2, members: []))
+    func deliver(_ message: Message) throws {
+      learner.step(message)
+      let effects = try #require(take(&learner))
+      for response in effects.sendNow + effects.sendAfterSync { leader.step(response) }
+    }
+    let metadata = SnapshotMetadata(index: 1, term: leader.term, confState: leader.confState)
+    try deliver(
+      Message(
+        kind: .snapshot, to: 2, from: 1, term: leader.term, snapshot: Snapshot(metadata: metadata)))
+    #expect(leader.status.peers[1].match == 1 && !leader.status.hasCaughtUp(2))
+    learner.snapshotInstalled(1)
+    try deliver(Message(kind: .heartbeat, to: 2, from: 1, term: leader.term))
+    #expect(leader.status.hasCaughtUp(2))
+  }
+
+  @Test func nineTenthsOfTheLogAreNotEnoughIfTheRestIsOld() {
+    var group = CoreGroup([])
+    for id in [1, 2] as [MemberID] { group.add(id, members: [1], learners: [2]) }
+    group.elect(1)
+    _ = group.with(1) { $0.propose(Array(repeating: [1], count: 99)) }
+    group.settle()
+    group.drops = { $0.to == 2 }
+    _ = group.with(1) { $0.propose([[2]]) }
+    group.tick(1, times: 29)
+    #expect(group.core(1).status.hasCaughtUp(2))
+    group.tick(1, times: 32)
+    #expect(!group.core(1).status.hasCaughtUp(2))
+  }
+
   @Test func smallerQuorumCommitsWhatWaited() {
     var group = CoreGroup([1, 2])
     group.elect(1)

@@ -45,7 +45,9 @@ extension AutopilotWorld {
     let autopilot = AutopilotRunner(
       process.settings, host: host, metrics: machine.metrics.autopilot, runtime: process,
       needsRepair: { damage.assumeIsolated { $0.needsRepair } })
-    (machine.member, machine.actors) = (member, (peerGuard, damage, autopilot))
+    let publisher = Publisher(host: host, peerGuard: peerGuard, runtime: process)
+    (machine.member, machine.actors) = (member, (peerGuard, damage, autopilot, publisher))
+    process.spawn { try await publisher.run() }
     process.spawn { try await peerGuard.run() }
     process.spawn { try await damage.run() }
     process.spawn { try await autopilot.run() }
@@ -61,24 +63,17 @@ extension AutopilotWorld {
       _ = member.core.propose([[0] + random.next().bigEndianBytes])
     }
     try deliverEffects(machine, member)
-    if let change = plantedChange(by: member) { try propose(change, machine, member) }
+    if let change = plantedChange(by: member) {
+      try propose(change, checkedAt: member.core.applied, machine, member)
+    }
     try require(
       oracle.mayHaveForked || machine.metrics.damage.historiesDiffer.value == 0,
       .logMatching, "\(machine.name) takes a member of its own history for a stranger")
     if member.ticks % 3 == 0 {
       machine.data?.stored = (member.lineage, member.membership)
-      publish(machine, member)
       dialPeers(machine, member)
     }
     try deliverEffects(machine, member)
-  }
-
-  private func publish(_ machine: Machine, _ member: Machine.Member) {
-    guard member.core.leader != 0, member.membership[id: member.core.id]?.clientURLs.isEmpty == true
-    else { return }
-    machine.actors?.peerGuard.assumeIsolated { $0.willPublish() }
-    let published = PublishedMember(id: member.core.id, name: machine.name, clientURLs: ["client"])
-    _ = member.core.propose([[1] + random.next().bigEndianBytes + published.encoded])
   }
 
   /// A stream request tells a process without data that a cluster exists, and its response tells a
@@ -99,6 +94,7 @@ extension AutopilotWorld {
           }
         } else if !isOfOtherCluster, called.connections.updateValue(run, forKey: id) != run {
           peerGuard(of: peer)?.assumeIsolated { $0.examine(id) }
+          peer.actors?.publisher.assumeIsolated { $0.linkChanged(to: id) }
         }
       }
     }
@@ -122,7 +118,10 @@ extension AutopilotWorld {
     plant == .strangerObeyed ? nil : machine.actors?.peerGuard
   }
 
-  func propose(_ change: MembershipChange, _ machine: Machine, _ member: Machine.Member) throws {
+  func propose(
+    _ change: MembershipChange, checkedAt index: LogIndex, _ machine: Machine,
+    _ member: Machine.Member
+  ) throws {
     note(machine, "proposes \(change)")
     let responsive = member.heardAt.filter { now - $0.value < 4 * options.electionTimeout }
     try oracle.check(
@@ -130,7 +129,7 @@ extension AutopilotWorld {
       among: machines)
     var entry = planted(change)
     entry.id = random.next()
-    _ = member.core.proposeConfChange(entry.encoded())
+    _ = member.core.proposeConfChange(entry.encoded(), checkedAt: index)
     try deliverEffects(machine, member)
   }
 
@@ -149,6 +148,9 @@ extension AutopilotWorld {
         try oracle.elected(member.core.id, in: state.term, log: machine.data?.entries ?? [])
       }
       for entry in effects.committed { try apply(entry, machine, member) }
+      if effects.softState != nil || effects.committed.contains(where: { $0.data.first != 0 }) {
+        machine.actors?.publisher.assumeIsolated { $0.review() }
+      }
       for message in effects.sendNow { send(message, from: machine) }
       if effects.mustSync { member.syncTimer.asked(effects.sequence) }
       member.unsynced.append((effects.sequence, effects.mustSync, effects.sendAfterSync))
@@ -217,10 +219,8 @@ extension AutopilotWorld {
       if let urls = member.membership[id: change.nodeID]?.peerURLs {
         homes[change.nodeID] = machines.first { [$0.url] == urls }
       }
-    } else if entry.data.first == 1,
-      let told = try? PublishedMember(decoding: Bytes(entry.data.dropFirst(9)))
-    {
-      member.membership.publish(id: told.id, name: told.name, clientURLs: told.clientURLs)
+    } else if entry.data.first != 0 {
+      try applyAnnouncement(entry, machine, member)
     }
     member.lineage.follow(entry)
     member.core.applied(through: entry.index)

@@ -13,7 +13,9 @@ extension AutopilotWorld {
     _ query: PeerQuery, from sender: Machine,
     completion: @escaping (Result<PeerResponse, PeerError>) -> Void
   ) {
-    guard let receiver = machines.first(where: { $0.url == query.url }), receiver.isListening else {
+    guard let receiver = machines.first(where: { $0.url == query.url }),
+      receiver.isListening || receiver.hasProxy
+    else {
       return after(World.millisecond, in: sender) { completion(.failure(.connection("refused"))) }
     }
     let deadline = now + UInt64(query.timeout.wholeNanoseconds)
@@ -40,7 +42,11 @@ extension AutopilotWorld {
     case Report.path: reply(actors.autopilot.assumeIsolated { $0.respond(to: query.body) })
     case HistoryReport.path:
       reply(PeerResponse(json: actors.peerGuard.assumeIsolated { $0.report }))
-    case "/version": reply(PeerResponse(json: ["etcdcluster": ProductVersion.etcdMinor]))
+    case "/version":
+      reply(
+        PeerResponse(json: [
+          "etcdserver": "\(machine.release)", "etcdcluster": ProductVersion.etcdMinor,
+        ]))
     case "/members":
       let headers = [
         HTTPField("X-Etcd-Cluster-ID", data.cluster.hex), HTTPField(PeerState.originHeader, "0"),

@@ -64,6 +64,7 @@ final class AutopilotWorld: RandomWorld {
     if plant == .operatorChoiceForgotten || plant == nil && seed % 16 == 6 {
       return try runRegions()
     }
+    if plant == .silentPeerAwaited || plant == nil && seed % 16 == 14 { return try runVersions() }
     hazards = drawHazards()
     // Hazards need data to act on.
     if !hazards.isEmpty { options.lostDisk /= 10 }

@@ -28,6 +28,9 @@ final class Machine {
     /// The last two probes of each peer.
     var roundTrips: [MemberID: [Duration]] = [:]
     var unfitToLead: [MemberID] = []
+    /// The request IDs of its publisher's proposals that it has not applied.
+    var announcements: Set<UInt64> = []
+    var isServing = false
     var stoodAt: UInt64 = 0
 
     init(core: RaftCore, _ data: MemberFiles, peers: JoiningPeers, syncTimer: SyncTimer) {
@@ -52,6 +55,10 @@ final class Machine {
   var isDiskFull = false
   var hasForceFlag = false
   var isSwitchedOff = false
+  /// Whether its peer port accepts connections while no process runs, like a proxy.
+  var hasProxy = false
+  /// What it answers at `/version`.
+  var release = Release.own
   let metrics = MemberMetrics()
   /// The last ID that it has offered to give up.
   var offeredID: MemberID?
@@ -63,7 +70,8 @@ final class Machine {
   var start: MemberStart?
   /// Both are set while it runs as a member.
   var member: Member?
-  var actors: (peerGuard: PeerGuard, damage: DamageMonitor, autopilot: AutopilotRunner)?
+  var actors:
+    (peerGuard: PeerGuard, damage: DamageMonitor, autopilot: AutopilotRunner, publisher: Publisher)?
   /// Counts the processes, so that none gets the events of an earlier one.
   var run = 0
   var pausedUntil: UInt64 = 0

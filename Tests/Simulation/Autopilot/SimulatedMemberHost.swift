@@ -103,9 +103,25 @@ struct SimulatedMemberHost: PeerGuardHost, AutopilotHost, AppliedState, @uncheck
   func takeSyncTime() -> Duration? { member.syncTimer.take() }
   func roundTrip(to peer: MemberID) -> Duration? { member.roundTrips[peer]?.min() }
 
-  func propose(_ change: MembershipChange) {
-    process.later { try world.propose(change, machine, member) }
+  func propose(_ change: MembershipChange, checkedAt index: LogIndex) {
+    process.later { try world.propose(change, checkedAt: index, machine, member) }
   }
+}
+
+extension SimulatedMemberHost: PublisherHost {
+  var ownVersion: Release { machine.release }
+
+  func propose(_ announcement: Announcement.Encoded) async throws -> Bool {
+    let (id, deadline) = (process.random(), process.now + configuration.requestTimeout)
+    member.announcements.insert(id)
+    process.later { try world.propose(announcement, id: id, process, member) }
+    while member.announcements.contains(id), process.now < deadline {
+      try await process.sleep(for: configuration.heartbeatInterval)
+    }
+    return member.announcements.remove(id) == nil
+  }
+
+  func published() { member.isServing = true }
 }
 
 extension SimulatedMemberHost: ServingDisk {

@@ -24,6 +24,8 @@ final class SimulatedProcess: ProtocolRuntime, @unchecked Sendable {
   let executor: any ActorExecutor
   let settings: AutopilotSettings
   var configuration = defaults
+  /// The peers that have answered or refused a query in time.
+  private(set) var respondedURLs: Set<String> = []
   /// Cancels each wait, by its number.
   private var waits: [Int: () -> Void] = [:]
   private var waitCount = 0
@@ -35,6 +37,7 @@ final class SimulatedProcess: ProtocolRuntime, @unchecked Sendable {
     settings = machine.flags
     configuration.name = machine.name
     configuration.advertisePeerURLs = [try EtcdURL(machine.url)]
+    configuration.advertiseClientURLs = [try EtcdURL("http://\(machine.name):2379")]
     configuration.initialCluster = try settings.listed.map {
       .init(name: $0.name, peerURLs: try $0.peerURLs.map { try EtcdURL($0) })
     }
@@ -54,7 +57,10 @@ final class SimulatedProcess: ProtocolRuntime, @unchecked Sendable {
   }
 
   func send(_ query: PeerQuery) async throws -> Result<PeerResponse, PeerError> {
-    try await wait { world.send(query, from: machine, completion: $0) }
+    let result = try await wait { world.send(query, from: machine, completion: $0) }
+    if case .failure(.timeout) = result { return result }
+    respondedURLs.insert(query.url)
+    return result
   }
 
   /// Runs a protocol in a task, and then its sequel as an event of the world.

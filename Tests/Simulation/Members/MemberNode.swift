@@ -14,6 +14,7 @@ enum MemberOutput: Sendable {
   case soft(RaftCore.SoftState)
   /// A client's write goes into the log under this id.
   case proposed(UInt64, Bytes)
+  case changeProposed(Bytes)
   case persisted(UInt64)
   case logFailed(String)
   /// The store has found no room.

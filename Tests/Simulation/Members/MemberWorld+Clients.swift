@@ -159,6 +159,7 @@ extension MemberWorld {
     guard call.isOpen else { return }
     call.isCancelled = true
     if plant == .cancelledWriteSent, case .write = call.purpose, !call.isUnsent { return }
+    if plant == .abandonedChangeSent, case .membershipChange = call.purpose { return }
     call.node.onServer { server in if let rpc = call.rpc { server.cancel(rpc) } }
     collect(call.node)
   }
@@ -206,7 +207,7 @@ extension MemberWorld {
       }
       try take(response, watcher: number, node)
     case .keepAlive(let lease): try checkRenewal(message, of: lease, call, node)
-    case .lock, .inspection: break
+    case .lock, .membershipChange, .inspection: break
     }
   }
 
@@ -219,7 +220,7 @@ extension MemberWorld {
       streams[number] = nil
       watchers[number].node = nil
       return
-    case .lock: return call.end = (status, now)
+    case .lock, .membershipChange: return call.end = (status, now)
     case .inspection: return
     default: break
     }

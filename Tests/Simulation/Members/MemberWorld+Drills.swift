@@ -7,7 +7,7 @@ import StoreActor
 /// Random faults overlap, so no tight bound holds while they last. A drill runs after they have ended.
 public enum Drill: String, CaseIterable, Sendable {
   case hungLeader, slowSnapshot, resumingWatchers, abandonedReads, overload, slowedDisks, tenants
-  case killedLeader, deposedLeader, brokenLink, impatientClients, slowMember, handovers
+  case killedLeader, deposedLeader, brokenLink, impatientClients, slowMember, handovers, operators
 }
 
 extension MemberWorld {
@@ -33,6 +33,7 @@ extension MemberWorld {
     case .slowMember:
       if let follower, voters.count >= 3 { try stallDisk(of: chance(1, of: 2) ? leader : follower) }
     case .handovers: if voters.count >= 3 { try handOverRepeatedly(from: leader) }
+    case .operators: if voters.count >= 3 { try runOperators(under: leader) }
     case .slowSnapshot: if let follower, voters.count >= 3 { try restart(follower, under: leader) }
     }
   }

@@ -117,7 +117,7 @@ extension MemberWorld {
       return
     }
     trace.note(now, "\(node.id) proposes \(change.kind) \(change.nodeID)")
-    inbox.send(.changeConfiguration(id: 0, payload: change.encoded()))
+    inbox.send(.changeConfiguration(id: 0, payload: change.encoded(), checkedAt: 0))
   }
 
   // MARK: - Healing

@@ -24,6 +24,7 @@ extension SimulationOptions {
     // would replace the quotas of the tenants.
     case .impatientClients, .tenants:
       (flow.isMixed, flow.retainedLogBytes, entriesBetween) = (false, nil, 100_000)
+    case .operators: (preVote, membership) = (true, 0)
     case .slowedDisks: flow.writeWindowBytes = nil
     }
     flow.memoryBytes = .max

@@ -31,7 +31,7 @@ extension MemberWorld {
     guard envelope.kind == .compaction,
       let request = try? Etcdserverpb_CompactionRequest(
         serializedBytes: Bytes(entry[envelope.payload]))
-    else { return envelope.kind == .alarm }
+    else { return envelope.kind == .alarm || envelope.kind == .clusterMemberAttributesSet }
     oracle.operations[id] = Operation(
       command: .compact(request.revision), client: -1, invokedAt: now,
       commitAtInvocation: oracle.highestCommit)

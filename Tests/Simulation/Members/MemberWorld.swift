@@ -64,6 +64,7 @@ public final class MemberWorld: SimulatedWorld {
   var streams: [Int: SimulatedCall] = [:]
   /// Of the current operation of each client that sends one.
   var deadlines: [Int: UInt64] = [:]
+  var operatorCalls: [(call: SimulatedCall, wish: OperatorWish)] = []
   /// What members have asked each other.
   var questions: [Question] = []
   var isHealing = false
@@ -132,6 +133,7 @@ public final class MemberWorld: SimulatedWorld {
       node.actors?.store.inbox.send(.tick)
       node.actors?.server.inbox.send(.tick)
       tickSpace(of: node)
+      if let change = node.bugs?.refusedChanges.popLast() { node.actors?.raft.inbox.send(change) }
       if let held = node.bugs?.nextWatcher() { node.actors?.store.inbox.send(held) }
       collect(node)
     case .deliver(let packet): try deliver(packet, event)
@@ -258,6 +260,7 @@ public final class MemberWorld: SimulatedWorld {
       // A write may be proposed again. The oracle checks that it is committed only once.
       if oracle.operations[id] == nil { try proposed(id, entry, by: node) }
       try writeHistory.sent(id, now: now)
+    case .changeProposed(let payload): try checkCaller(ofChange: payload, at: node)
     case .persisted(let sequence):
       queue.add(
         .persisted(node.slot, incarnation: node.incarnation, sequence: sequence),

@@ -18,11 +18,15 @@ final class PlantedBugs: @unchecked Sendable {
   private var leaked: [StoreReplies] = []
   private var heldCommands: [WatchCommand] = []
   private var proposed: Set<UInt64> = []
+  private var changes: [UInt64: Bytes] = [:]
+  /// They go to Raft again with the next tick, without the server.
+  var refusedChanges: [RaftInput] = []
   var isLeaderHung = false
 
   init(_ plant: Plant) { self.plant = plant }
 
   func toRaft(_ input: RaftInput) -> RaftInput {
+    if case .changeConfiguration(let id, let payload, _) = input { changes[id] = payload }
     guard case .propose(let ids, let payloads) = input else { return input }
     lastProposal = (ids, payloads)
     defer { proposed.formUnion(ids) }
@@ -74,8 +78,14 @@ final class PlantedBugs: @unchecked Sendable {
     return .watch(commands)
   }
 
-  /// A server that misses the change of leader does not release the window of lost writes.
   func hides(_ input: ServerInput) -> Bool {
+    if plant == .changeCheckedOnce, case .proposalsDropped(let ids, _) = input,
+      let payload = changes[ids[0]]
+    {
+      refusedChanges.append(.changeConfiguration(id: ids[0], payload: payload, checkedAt: 0))
+      return true
+    }
+    // A server that misses the change of leader does not release the window of lost writes.
     guard case .softState = input else { return false }
     return plant == .lostWritesKeepWindow && isLeaderHung
   }

@@ -14,6 +14,7 @@ final class SimulatedCall: LocalCallOwner, @unchecked Sendable {
     case watch(Int)
     /// Lock or Unlock.
     case lock
+    case membershipChange
     /// A look at a member after the faults.
     case inspection
   }

@@ -66,7 +66,7 @@ public enum Invariant: Int, CaseIterable, Sendable {
   case recoveryTime
   /// A connection's writes to one key are committed in the order of their arrival.
   case writeOrder
-  /// No write is sent after its member can know that the caller has left.
+  /// No write or membership change is sent after its member can know that the caller has left.
   case lateWrite
   /// The key of a client that holds a lock is at the front of the queue.
   case oneHolder
@@ -74,6 +74,10 @@ public enum Invariant: Int, CaseIterable, Sendable {
   case orphanedLock
   /// No repair, rejoin or forced start gives up an acknowledged write that the new data lacks.
   case lastCopy
+  /// Membership changes end as some sequence of them would, so they leave a quorum of started voters.
+  case changeOrder
+  /// No member gets an entry or a cluster version that is too new for its release.
+  case versions
 }
 
 /// Something that must never happen, and did.

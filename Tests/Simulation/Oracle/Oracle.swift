@@ -123,6 +123,7 @@ struct Oracle {
     guard let payload = try? EntryPayload(entry.data), case .request(let envelope) = payload else {
       return
     }
+    if envelope.kind == .clusterMemberAttributesSet { return }
     if envelope.kind == .alarm,
       let request = try? Etcdserverpb_AlarmRequest(
         serializedBytes: Bytes(entry.data[envelope.payload]))

@@ -79,6 +79,10 @@ public enum Plant: String, CaseIterable, Sendable {
   case applyWaitsForOwnDisk
   /// Every handover gives all leases their whole TTL again.
   case handoverRenewsLeases
+  /// A membership change that has had to wait for another is not checked again.
+  case changeCheckedOnce
+  /// A membership change is proposed although its caller has left.
+  case abandonedChangeSent
 
   // Of continuous backup.
   /// A snapshot is read later than the position in its name (gardener/etcd-backup-restore #1044).
@@ -109,6 +113,8 @@ public enum Plant: String, CaseIterable, Sendable {
   case lateMountRemembered
   /// A member takes every peer with its cluster ID for one of its own history.
   case strangerObeyed
+  /// A member publishes itself only when every peer has answered or refused its question.
+  case silentPeerAwaited
 
   // Of leadership.
   /// A candidate waits for votes no longer than its first timeout, however slow the disks are.
@@ -124,12 +130,13 @@ public enum Plant: String, CaseIterable, Sendable {
       .logDroppedDuringSnapshot, .watchersScanAlone, .abandonedReadKept, .deadlinesIgnored,
       .windowNeverAges, .proposalOutlivesTerm, .leasesNotExtended, .lostWritesSentLast,
       .cancelledWriteSent, .cleanUpIgnoresOwner, .cleanUpNotRepeated, .storeAheadOfWAL,
-      .applyWaitsForOwnDisk, .handoverRenewsLeases:
+      .applyWaitsForOwnDisk, .handoverRenewsLeases, .changeCheckedOnce, .abandonedChangeSent:
       .member
     case .snapshotAheadOfItsName, .lateEntriesKeepTheirTime, .lostBackupIsForgotten: .backup
     case .foundingOnSilence, .emptiedMemberKeepsID, .removedMemberReturns, .silentMemberRemoved,
       .deadMemberKept, .everyLearnerPromoted, .outvotedMemberRepaired, .removedOnOnesWord,
-      .lateMountRemembered, .strangerObeyed, .lateVotesDiscarded, .operatorChoiceForgotten:
+      .lateMountRemembered, .strangerObeyed, .lateVotesDiscarded, .operatorChoiceForgotten,
+      .silentPeerAwaited:
       .autopilot
     default: .core
     }

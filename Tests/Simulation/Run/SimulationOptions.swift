@@ -141,6 +141,8 @@ public struct SimulationOptions: Sendable {
     case .storeAheadOfWAL, .applyWaitsForOwnDisk:
       (members, seconds, flow.drill) = (3, 1, .slowMember)
     case .handoverRenewsLeases: (members, seconds, flow.drill) = (3, 1, .handovers)
+    case .changeCheckedOnce, .abandonedChangeSent:
+      (members, seconds, flow.drill) = (3, 1, .operators)
     case .leasesNotExtended: (members, drift, flow.drill) = (3, 0, .deposedLeader)
     case .renewalWithoutLeader:
       members = 3

@@ -22,6 +22,7 @@ final class StoreHarness {
     var pieces: [AnswerPieces] = []
     var deliveries: [WatchDelivery] = []
     var compactionPauses = 0
+    var statusChanges = 0
     /// Calls that may take as long as they want.
     var deferred: [UInt64] = []
     var proposals: [(Term, InternalRequestEnvelope.Kind, Bytes)] = []
@@ -295,6 +296,7 @@ private final class RecordingHost: StoreHost {
   func raiseNoSpace(_ alarmIsRaised: Bool) {}
   func diskFull(_ alarmIsRaised: Bool, _ reason: String) {}
   func membershipChanged(_ membership: Membership) {}
+  func statusChanged() { told.value.withLock { $0.statusChanges += 1 } }
   func compactionFinished(_ compaction: FinishedCompaction) {}
   func applyTook(
     _ kind: InternalRequestEnvelope.Kind, _ succeeded: Bool, _ took: Duration

@@ -59,6 +59,10 @@ private func nested(_ operation: Etcdserverpb_RequestOp, levels: Int) -> Etcdser
     ("3.6.13", "3.6.14", \.countsNestedPuts),
     ("3.7.0", "3.7.1", \.countsNestedPuts),
     ("3.4.27", "3.4.28", \.refusesLongPasswords),
+    ("3.5.9", "3.5.10", \.refusesLongPasswords),
+    ("3.6.8", "3.6.9", \.guardsNestedTxns),
+    ("3.5.30", "3.5.31", \.keepsLearnersInUpdates),
+    ("3.6.11", "3.6.12", \.keepsLearnersInUpdates),
   ])
   func rulesBeganWithReleases(
     _ last: String, _ first: String, _ rule: any KeyPath<ApplyRules, Bool> & Sendable
@@ -78,7 +82,8 @@ private func nested(_ operation: Etcdserverpb_RequestOp, levels: Int) -> Etcdser
     #expect(membership.applyRules == ApplyRules(Release(3, 5, 9)))
     // What was said of the members is older than the cluster's version.
     membership.clusterVersion = "3.6.0"
-    #expect(membership.applyRules == ApplyRules(Release(3, 6, 0)))
+    // Without a mark in the record, nested transactions are guarded.
+    #expect(membership.applyRules == ApplyRules(Release(3, 6, 9)))
     membership.clusterVersion = "3.7.0"
     #expect(membership.applyRules == .complete)
   }

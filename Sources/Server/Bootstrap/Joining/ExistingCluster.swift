@@ -114,7 +114,9 @@ extension ExistingCluster {
       runtime.log.warn("the running cluster does not fit this member", ("versions", bodies))
       throw ConfigurationError(ClusterVersionWindow.refusal(bodies))
     }
-    oldestRelease = bodies.compactMap(Release.server).min()
+    let oldest = bodies.compactMap(Release.server).min()
+    oldestRelease = oldest
+    oldestRelease?.isMarked = oldest?.needsMark == true
   }
 }
 
@@ -150,7 +152,7 @@ enum ClusterVersionWindow {
 
 extension Release {
   /// The server's version in the body of `/version`.
-  package static func server(in body: String) -> Release? {
+  static func server(in body: String) -> Release? {
     struct Answer: Decodable { var etcdserver: String }
     return Answer(peerJSON: Bytes(body.utf8)).flatMap { Release($0.etcdserver) }
   }

@@ -14,19 +14,24 @@ struct AuthService {
 
   // MARK: - Methods
 
+  /// etcd proposes this request, but such an entry would end members of etcd 3.4.0 to 3.4.30. Without
+  /// a leader, the member reports what it knows.
   func status(_ call: Call) throws {
-    guard pipeline.member.storeStatus.membership.release >= Release(3, 5) else {
-      return try pipeline.writes.propose(.authStatus, [], for: call)
-    }
-    // An entry of this kind would end every member of etcd 3.4, and 3.0 may turn out to be that.
     _ = try pipeline.callers.caller(of: call)
-    let auth = pipeline.member.storeStatus.auth
-    call.reply(
-      Etcdserverpb_AuthStatusResponse.with {
-        $0.header = pipeline.member.header()
-        $0.enabled = auth.isEnabled
-        $0.authRevision = auth.revision
-      })
+    func reply() {
+      let auth = pipeline.member.storeStatus.auth
+      call.reply(
+        Etcdserverpb_AuthStatusResponse.with {
+          $0.header = pipeline.member.header()
+          $0.enabled = auth.isEnabled
+          $0.authRevision = auth.revision
+        })
+    }
+    if pipeline.member.leader == 0 {
+      reply()
+    } else {
+      pipeline.reads.catchUp(for: call, then: reply)
+    }
   }
 
   func addUser(_ call: Call, _ message: UnsafeRawBufferPointer) throws {

@@ -2,11 +2,18 @@ import ApusBase
 
 /// Since when this member has been connected to each other one.
 struct LinkTimes {
-  private var since: [MemberID: Instant] = [:]
+  /// A link that has broken must hold for this long, as every link must in etcd (`HealthInterval`).
+  private static let stableAfter: Duration = .seconds(5)
 
-  mutating func changed(_ member: MemberID, isActive: Bool, now: Instant) {
+  private var since: [MemberID: Instant] = [:]
+  private var broken: Set<MemberID> = []
+
+  /// - Parameter isStarted: whether the member has published itself. While it is still joining, a
+  ///   failed connection is no sign of flapping.
+  mutating func changed(_ member: MemberID, isActive: Bool, isStarted: Bool = true, now: Instant) {
     if !isActive {
       since[member] = nil
+      if isStarted { broken.insert(member) } else { broken.remove(member) }
     } else if since[member] == nil {
       since[member] = now
     }
@@ -19,8 +26,8 @@ struct LinkTimes {
     self.since[member].map { $0 <= time } ?? false
   }
 
-  /// Whether the connection has held for at least `duration`.
-  func isConnected(_ member: MemberID, for duration: Duration, now: Instant) -> Bool {
-    since[member].map { $0 + duration <= now } ?? false
+  /// Whether the member is connected, and its link is not flapping.
+  func isStable(_ member: MemberID, now: Instant) -> Bool {
+    since[member].map { !broken.contains(member) || $0 + Self.stableAfter <= now } ?? false
   }
 }

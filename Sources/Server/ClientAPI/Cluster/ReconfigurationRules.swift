@@ -1,6 +1,7 @@
 import ApusBase
 import ApusConfiguration
 import EtcdAPI
+import RaftActor
 public import StoreActor
 
 /// What a member checks before it puts a membership change into the log: that the change leaves a
@@ -9,9 +10,6 @@ public import StoreActor
 /// The rules are etcd's (`--strict-reconfig-check`). They read one member's view and may be wrong a
 /// moment later; what makes a change valid is decided when it is applied.
 struct ReconfigurationRules {
-  /// Connections younger than this do not count: they may be flapping.
-  static let healthyAfter: Duration = .seconds(5)
-
   var isStrict: Bool
   /// The member that checks.
   var local: MemberID
@@ -20,6 +18,20 @@ struct ReconfigurationRules {
   var now: Instant
 
   private var voters: [MemberRecord] { membership.members.filter { !$0.isLearner } }
+
+  /// - Parameter raft: must be that of the leader for a promotion.
+  func check(_ request: MembershipRequest, _ raft: RaftCore.Status) throws(EtcdError) {
+    switch request {
+    case .add(let record): try checkAdd(isLearner: record.isLearner)
+    case .remove(let id, _): try checkRemove(id)
+    case .update(let record): try checkUpdate(record.id)
+    case .promote(let id):
+      guard membership[id: id] != nil else { throw .memberNotFound }
+      guard raft.hasCaughtUp(id) else { throw .learnerNotReady }
+      try checkPromote()
+    case .automatic: break
+    }
+  }
 
   /// A learner needs no quorum of started members, but a healthy cluster.
   func checkAdd(isLearner: Bool) throws(EtcdError) {
@@ -59,17 +71,21 @@ struct ReconfigurationRules {
     }
   }
 
-  /// Whether a learner has at least nine tenths of the leader's log.
-  static func isInSync(learner: LogIndex, leader: LogIndex) -> Bool {
-    Double(learner) >= Double(leader) * 0.9
+  private func checkUpdate(_ id: MemberID) throws(EtcdError) {
+    // The oldest member may have the fix while a newer minor version lacks it.
+    let isSafe = membership.release >= Release(3, 6) && membership.applyRules.keepsLearnersInUpdates
+    guard membership.isLearner(id), !isSafe else { return }
+    throw EtcdError(
+      .failedPrecondition,
+      "apus: cannot change the peer URLs of a learner while the cluster has a member of etcd "
+        + "3.6.11 or older, which would then treat it as a voter; promote the learner first, or "
+        + "remove it and add it again")
   }
 
   private static func quorum(_ count: Int) -> Int { count / 2 + 1 }
 
   private func healthy(_ voters: [MemberRecord]) -> Int {
-    voters.count { voter in
-      voter.id == local || links.isConnected(voter.id, for: Self.healthyAfter, now: now)
-    }
+    voters.count { $0.id == local || links.isStable($0.id, now: now) }
   }
 }
 

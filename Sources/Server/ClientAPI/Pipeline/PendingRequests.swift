@@ -25,15 +25,8 @@ final class PendingRequests {
   }
 
   /// Registers `step` for the result of the membership change `id`.
-  ///
-  /// - Parameter isLimited: whether the request timeout applies.
-  func expect(
-    _ id: UInt64, for call: Call? = nil, isLimited: Bool = true,
-    then step: @escaping (StoreReply.Outcome) -> Void
-  ) {
-    waiting.add(
-      id, .step(call, step), isWrite: true, now: member.now,
-      deadline: isLimited ? member.deadline : nil)
+  func expect(_ id: UInt64, then step: @escaping (StoreReply.Outcome) -> Void) {
+    waiting.add(id, .step(nil, step), isWrite: true, now: member.now, deadline: nil)
   }
 
   // MARK: - Answers

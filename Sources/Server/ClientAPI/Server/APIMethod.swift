@@ -55,7 +55,7 @@ enum APIMethod: Int, CaseIterable {
 
     case .authEnable: Row(.auth, "AuthEnable", .changesAccess, .whenApplied, entry: .authEnable)
     case .authDisable: Row(.auth, "AuthDisable", .changesAccess, .whenApplied, entry: .authDisable)
-    case .authStatus: Row(.auth, "AuthStatus", .reads, .whenApplied)
+    case .authStatus: Row(.auth, "AuthStatus", .reads, .anybody)
     case .authenticate: Row(.auth, "Authenticate", .logsIn, .anybody)
     case .userAdd: Row(.auth, "UserAdd", .changesAccess, .whenApplied, entry: .authUserAdd)
     case .userGet: Row(.auth, "UserGet", .reads, .whenApplied, entry: .authUserGet)

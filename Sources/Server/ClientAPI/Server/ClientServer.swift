@@ -135,11 +135,11 @@ public actor ClientServer {
   }
 
   private func endTurn() {
-    pipeline.flush()
+    services.flush()
     if connections.haveOutput {
       connections.flush()
       // Flushing may admit queued calls and unblock watch streams, so send those requests at once.
-      pipeline.flush()
+      services.flush()
     }
     // Keep the loop from blocking, so that the remaining output is sent in the next iteration.
     if connections.haveOutput { executor.execute {} }

@@ -16,6 +16,8 @@ public protocol ServerHost: Sendable {
   var quotas: SharedQuotas { get }
   var load: SharedLoad { get }
   var now: Instant { get }
+  /// In seconds. The ID of a new member is derived from it.
+  var unixTime: Int64 { get }
 
   /// Posts to the peer port of another member, which answers with ``ServerInput/peerResponse(id:status:body:)``.
   func post(id: UInt64, to member: MemberID, path: String, body: Bytes, headers: [HTTPField])

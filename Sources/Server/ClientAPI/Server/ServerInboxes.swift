@@ -32,10 +32,11 @@ public struct ServerInboxes: Sendable {
       .decodedJSON(let id, _), .worked(let id, _, _), .proposalsResumed(let id):
       inboxes[owner(of: id)].send(input)
     case .pieces(let answer): inboxes[owner(of: answer.id)].send(input)
-    case .forwarded, .renewals, .relayed, .promote, .propose, .proposeAsRoot, .proposeLegacy, .read:
+    case .forwarded, .renewals, .relayed, .promote, .changeMembership, .propose, .proposeAsRoot,
+      .proposeLegacy, .read:
       inboxes[0].send(input)
     case .softState, .linkChanged, .spaceAlarmSettled, .tokensCountFromEntry, .allMembersStampLocks,
-      .linksCongested, .tick, .serve, .shutdown:
+      .linksCongested, .tick, .wake, .serve, .shutdown:
       for inbox in inboxes { inbox.send(input) }
     }
   }

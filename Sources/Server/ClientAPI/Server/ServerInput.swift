@@ -31,6 +31,8 @@ public enum ServerInput: Sendable {
   case renewals(request: UInt64, [LeaseID])
   /// The promotion of a learner that another member asks the leader for.
   case promote(request: UInt64, MemberID)
+  /// A change that automatic membership has checked against the state at this index.
+  indirect case changeMembership(ConfChange, checkedAt: LogIndex)
   /// A client's call that another member relays to this one.
   case relayed(RelayedCall)
   case linkChanged(MemberID, isActive: Bool)
@@ -53,6 +55,8 @@ public enum ServerInput: Sendable {
   case read(StoreRead.Kind, linearizable: Bool, @Sendable (StoreReply.Outcome) -> Void)
   /// One heartbeat interval has passed.
   case tick
+  /// Makes the server read the member's status again, and look at its membership changes.
+  case wake
   /// The member has joined: start to serve.
   case serve
   case shutdown

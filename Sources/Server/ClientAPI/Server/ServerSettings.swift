@@ -7,6 +7,7 @@ public import ApusScheduling
 public struct ServerSettings: Sendable {
   /// Shared by the servers of this member.
   public var threads = ClientThreads(wanted: 1, processors: 1)
+  var membershipQueue = MembershipQueue()
   /// Nil where no member is behind the server, as in the simulator.
   public var backup: (any BackupService)?
   public var member: MemberID

@@ -54,7 +54,7 @@ final class Services {
     kv = KVService(pipeline: pipeline)
     watch = WatchService(pipeline)
     lease = LeaseService(pipeline)
-    cluster = ClusterService(pipeline)
+    cluster = ClusterService(pipeline: pipeline, gate: MembershipGate(pipeline, inbox: inbox))
     downgrades = DowngradeRequests(pipeline: pipeline)
     maintenance = MaintenanceService(pipeline)
     passwords = PasswordJobs(pipeline, workers: auth.workers, inbox: inbox)
@@ -216,6 +216,14 @@ final class Services {
 
   // MARK: - The member
 
+  /// Sends the requests of this iteration of the event loop.
+  func flush() {
+    // The process may have been paused since the time was cached.
+    if !cluster.gate.changes.isEmpty { pipeline.member.refreshTime() }
+    pipeline.flush()
+    cluster.gate.flush()
+  }
+
   func handle(_ input: ServerInput) {
     switch input {
     case .replies(let replies): for reply in replies { pipeline.answer(reply) }
@@ -240,8 +248,12 @@ final class Services {
       pipeline.servedRenewals.serve(request, renewing: leases)
     case .relayed(let call): relay.serve(call)
     case .promote(let request, let member): cluster.promote(member, forPeer: request)
+    case .changeMembership(let change, let index):
+      cluster.gate.submit(.automatic(change, checkedAt: index), for: nil) { _ in }
     case .linkChanged(let member, let isActive):
-      pipeline.member.links.changed(member, isActive: isActive, now: pipeline.member.now)
+      let isStarted = pipeline.member.storeStatus.membership[id: member]?.isStarted ?? false
+      pipeline.member.links.changed(
+        member, isActive: isActive, isStarted: isStarted, now: pipeline.member.now)
     case .linksCongested(let are): pipeline.writes.queue.window.areLinksCongested = are
     case .spaceAlarmSettled: pipeline.space.alarmSettled()
     case .worked(let id, let worker, let result): passwords.finished(id, by: worker, result)
@@ -255,7 +267,7 @@ final class Services {
       // The hash of a large store takes longer than a request may.
       pipeline.reads.read(kind, linearizable ? .linearizable : .local, isLimited: false, then: done)
     case .tick: tick()
-    case .serve: break
+    case .serve, .wake: break
     case .shutdown: shutDown()
     }
   }
@@ -273,7 +285,7 @@ final class Services {
 
   private func answeredByPeer(_ id: UInt64, _ status: Int?, _ body: Bytes) {
     if !relay.answered(id, status: status, body),
-      !cluster.leaderAnswered(id, status: status, body)
+      !cluster.gate.leaderAnswered(id, status: status, body)
     {
       pipeline.peers.leaderAnswered(id, status: status, body)
     }
@@ -286,7 +298,6 @@ final class Services {
     (ledTerm, leaderlessTicks) = (term, 0)
     pipeline.reads.leaderChanged()
     maintenance.tick()
-    cluster.tick()
     lease.retry(leaderChanged: true)
     endWaitForLeader()
   }
@@ -303,11 +314,10 @@ final class Services {
   }
 
   private func dropped(_ ids: [UInt64], _ reason: RaftCore.DropReason) {
-    for id in ids where !cluster.dropped(id, reason) {
+    for id in ids where !cluster.gate.dropped(id, reason) {
       pipeline.member.metrics.server.proposalsFailed.increment()
       let error: EtcdError = reason == .overloaded ? .tooManyRequests : .timeout
       pipeline.writes.dropped(id, error)
-      pipeline.pending.fail(id, error)
     }
   }
 
@@ -327,7 +337,6 @@ final class Services {
       concurrency.endLeaderlessObservers()
     }
     maintenance.tick()
-    cluster.tick()
     lease.retry()
     concurrency.tick()
     // A call that was still entering its queue has begun to wait by now.

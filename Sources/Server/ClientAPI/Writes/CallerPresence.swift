@@ -1,7 +1,7 @@
 import ApusActors
 import ApusBase
 
-/// Decides whether the caller of a write still waits for it.
+/// Decides whether the caller of a write or a membership change still waits for it.
 ///
 /// After a pause of the event loop, a socket can hold a request and, far behind it, its
 /// cancellation. So a connection's next writes are sent only once its socket has been read to its
@@ -59,6 +59,11 @@ struct CallerPresence {
 
   func check(_ write: Write, now: Instant) -> Verdict {
     guard let call = write.call else { return now < write.time.sendBy ? .waits : .left }
+    return check(call, hasWaited: write.seat.admittedAt != write.time.start, now: now)
+  }
+
+  @inline(__always)
+  func check(_ call: Call, hasWaited: @autoclosure () -> Bool, now: Instant) -> Verdict {
     if call.isOver || call.deadline ?? .never <= now { return .left }
     guard let connection = call.connection else { return .waits }
     if connection.stream.hasHungUp, connection.session != nil { return .left }
@@ -67,7 +72,7 @@ struct CallerPresence {
     // A client that has closed its connection looks like one that has only finished sending, as
     // `nc -N` does. It gets one immediate attempt, and no later one.
     if let closedAt = connection.halfClosedAt {
-      return !mayHaveBacklog && isImmediate(write, of: call, closedAt: closedAt, now: now)
+      return !mayHaveBacklog && !hasWaited() && isImmediate(call, closedAt: closedAt, now: now)
         ? .waits : .left
     }
     return mayHaveBacklog ? check(&connection.backlog, of: connection.stream) : .waits
@@ -84,14 +89,11 @@ struct CallerPresence {
     return .unknown
   }
 
-  private func isImmediate(_ write: Write, of call: Call, closedAt: Instant, now: Instant)
-    -> Bool
-  {
+  private func isImmediate(_ call: Call, closedAt: Instant, now: Instant) -> Bool {
     // Hashing a password can take longer than a tick on an idle member.
     let isHashed = call.method == .userAdd || call.method == .userChangePassword
     // A pipelined request starts only when the one before it has been answered.
     let since = min(call.startedAt, closedAt)
-    return since > resumedAt && write.seat.admittedAt == write.time.start
-      && (isHashed || now < since + tickInterval)
+    return since > resumedAt && (isHashed || now < since + tickInterval)
   }
 }

@@ -5,7 +5,7 @@ import ApusBase
 /// The caller of a write is checked at the moment of sending. A client that has left may have sent
 /// a newer write to another member, which the old one must not overwrite.
 struct Outbox: ~Copyable {
-  private var presence: CallerPresence
+  private(set) var presence: CallerPresence
   private var unsent: [Write] = []
   private var lastPosition: UInt64 = 0
   /// Nothing is sent from when Raft returns a write until it asks for writes again.

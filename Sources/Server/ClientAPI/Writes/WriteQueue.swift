@@ -222,6 +222,11 @@ struct WriteQueue: ~Copyable {
     return batch
   }
 
+  /// Applies the rule for the callers of writes to a request that does not pass through this queue.
+  func presence(of call: Call, hasWaited: Bool) -> CallerPresence.Verdict {
+    outbox.presence.check(call, hasWaited: hasWaited, now: member.now)
+  }
+
   /// Raft has not sent these writes, or has proved that they are lost.
   ///
   /// - Returns: whether Raft has to be asked to call for writes again.

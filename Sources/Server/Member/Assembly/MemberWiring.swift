@@ -64,7 +64,7 @@ struct MemberWiring {
     let compactor = makeCompactor()
     let quota = makeQuotaMonitor()
     let authFile = try authPlan.map { try AuthFileApplier($0, self, store) }
-    let controller = MemberController(self, peers, protocols.peerGuard, authFile)
+    let controller = MemberController(self, protocols, authFile)
     let services = PeerServices(self, store, peers)
     let fullDisk = FullDiskMonitor(self, raft, store, logWriter, protocols.autopilot)
     let wayBack = WayBackKeeper(self, store, logWriter)

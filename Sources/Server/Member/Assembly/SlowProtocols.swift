@@ -11,6 +11,7 @@ import StoreActor
 /// The actors of a running member whose work is written as `async` functions. All run on the loop.
 final class SlowProtocols: Sendable {
   let peerGuard: PeerGuard
+  let publisher: Publisher
   let autopilot: AutopilotRunner
   /// Nil without `--permanent-learner`.
   let learner: LearnerMonitor?
@@ -29,6 +30,7 @@ final class SlowProtocols: Sendable {
     let (host, main) = (MemberProtocolHost(wiring, raft, store, peerMetrics), runtime(wiring.log))
     self.peers = peers
     peerGuard = PeerGuard(wiring.storage.start, host: host, runtime: main)
+    publisher = Publisher(host: host, peerGuard: peerGuard, runtime: main)
     damage = DamageMonitor(
       host: host, disk: ServingFiles(wiring.storage.backend, host: host, runtime: host.files),
       kin: peerGuard, runtime: main)
@@ -43,6 +45,7 @@ final class SlowProtocols: Sendable {
       host: host, kin: peerGuard, runtime: runtime(wiring.log.named("corruption")))
     main.spawn { [peerGuard] in try await peerGuard.run() }
     tasks = [
+      main.spawn { [publisher] in try await publisher.run() },
       main.spawn { [damage] in try await damage.run() },
       main.spawn { [autopilot] in try await autopilot.run() },
       main.spawn { try await corruption.run() },

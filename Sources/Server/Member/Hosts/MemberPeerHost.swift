@@ -108,6 +108,7 @@ final class MemberPeerHost: PeerHost {
 
   func peerChanged(_ member: MemberID, isActive: Bool) {
     servers.send(.linkChanged(member, isActive: isActive))
+    protocols.publisher.assumeIsolated { $0.linkChanged(to: member) }
     guard isActive else { return }
     protocols.peerGuard.assumeIsolated { $0.examine(member) }
     raft.send(.peerConnected)

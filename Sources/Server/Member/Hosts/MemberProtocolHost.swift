@@ -12,7 +12,6 @@ import ApusStorage
 import EtcdAPI
 import RaftActor
 import StoreActor
-import Synchronization
 
 /// Gives the ``SlowProtocols`` their access to Raft, the store and the process.
 final class MemberProtocolHost: IntegrityHost {
@@ -25,13 +24,12 @@ final class MemberProtocolHost: IntegrityHost {
   private let keyValueStore: KVStore
   private let backend: Backend
   private let servers: ServerInboxes
+  private let controller: Inbox<ControllerInput>
   private let process: MemberProcessHost
   private let peerMetrics: PeerMetrics
   private let syncTimer: SyncTimer
   private let loop: EventLoop
   private let log: EtcdLogger
-  /// No client waits for these IDs, but a change without one would mark the start of a new cluster.
-  private let changeIDs: Mutex<RequestIDGenerator>
 
   init(_ wiring: MemberWiring, _ raft: RaftNode, _ store: KVStore, _ peerMetrics: PeerMetrics) {
     self.peerMetrics = peerMetrics
@@ -47,9 +45,8 @@ final class MemberProtocolHost: IntegrityHost {
     keyValueStore = store
     backend = wiring.storage.backend
     servers = wiring.servers
+    controller = wiring.controllerInbox
     process = wiring.process
-    changeIDs = Mutex(
-      RequestIDGenerator(member: ~owner.nodeID, startedAt: WallClock.now, origin: 1))
   }
 
   var raft: RaftCore.Status { raftNode.status }
@@ -150,9 +147,23 @@ extension MemberProtocolHost: AutopilotHost {
     return await files.executor.perform { paths.compactMap { Directory.freeBytes(at: $0) }.min() }
   }
 
-  func propose(_ change: MembershipChange) {
-    var entry = change.confChange
-    entry.id = changeIDs.withLock { $0.next() }
-    send(.changeConfiguration(id: entry.id, payload: entry.encoded()))
+  func propose(_ change: MembershipChange, checkedAt index: LogIndex) {
+    servers.send(.changeMembership(change.confChange, checkedAt: index))
   }
+}
+
+extension MemberProtocolHost: PublisherHost {
+  var ownVersion: Release { configuration.wayBack.target.reportedVersion(in: store.membership) }
+
+  func propose(_ announcement: Announcement.Encoded) async -> Bool {
+    await withUnsafeContinuation { task in
+      let done: @Sendable (StoreReply.Outcome) -> Void = { task.resume(returning: $0.isMessage) }
+      switch announcement {
+      case .legacy(let request): servers.send(.proposeLegacy(request, done))
+      case .request(let kind, let payload): servers.send(.propose(kind, payload, done))
+      }
+    }
+  }
+
+  func published() { controller.send(.published) }
 }

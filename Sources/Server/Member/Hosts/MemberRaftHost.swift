@@ -85,7 +85,7 @@ final class MemberRaftHost: RaftHost {
     for line in electionLines.withLock({ $0.lines(for: state) }) { log.info(line) }
     store.inbox.send(.role(state))
     servers.send(.softState(state))
-    controller.send(.softState(state))
+    controller.send(.statusChanged)
     supervisor.send(.softState(state))
     backup?.inbox.send(.step(.leader(state.leader)))
   }

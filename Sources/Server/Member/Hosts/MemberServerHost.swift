@@ -30,6 +30,7 @@ struct MemberServerHost: ServerHost {
   var quotas: SharedQuotas { keyValueStore.settings.quotas }
   var load: SharedLoad { keyValueStore.settings.load }
   var now: Instant { .now }
+  var unixTime: Int64 { WallClock.seconds }
 
   func post(id: UInt64, to member: MemberID, path: String, body: Bytes, headers: [HTTPField]) {
     peers.post(

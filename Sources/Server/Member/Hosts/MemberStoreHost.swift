@@ -142,6 +142,14 @@ final class MemberStoreHost: StoreHost {
     if membership.removed.contains(joining.local) { supervisor.send(.removalApplied) }
   }
 
+  /// A client may turn to any member as soon as it has its response. So followers do not wait for
+  /// further entries to learn of the commit, and servers do not keep their copy of the status.
+  func statusChanged() {
+    raft.send(.announceCommit)
+    servers.send(.wake)
+    controller.send(.statusChanged)
+  }
+
   func pauseCompaction(for time: Duration) {
     loop.execute { [self] in compactionPause.schedule(after: max(time, .milliseconds(1))) }
   }

@@ -34,6 +34,9 @@ final class SimulatedServerHost: ServerHost {
         if case .propose(let ids, let payloads) = input {
           for (id, payload) in zip(ids, payloads) { outbox.add(.proposed(id, payload)) }
         }
+        if case .changeConfiguration(_, let payload, _) = input {
+          outbox.add(.changeProposed(payload))
+        }
         toRaft.send(input)
       }
     }
@@ -49,6 +52,7 @@ final class SimulatedServerHost: ServerHost {
   var load: SharedLoad { keyValues.settings.load }
   var memory: MemoryBudget { keyValues.settings.memory }
   var now: Instant { clock.now }
+  var unixTime: Int64 { Int64(now.nanoseconds / World.second) }
 
   func post(id: UInt64, to member: MemberID, path: String, body: Bytes, headers: [HTTPField]) {
     outbox.add(.ask(PeerQuestion(id: id, member: member, path: path, body: body)))
@@ -97,7 +101,7 @@ extension ClientServer {
       reportedQuota: 0,
       requestTimeout: .nanoseconds(options.requestTimeout),
       electionTicks: electionTicks, tickInterval: .microseconds(options.tick),
-      strictReconfigCheck: false,
+      strictReconfigCheck: true,
       keepaliveMinTime: .zero, keepaliveInterval: .zero, keepaliveTimeout: .zero,
       slowRequest: .seconds(Int64.max), slowApply: .seconds(Int64.max), connectionsMax: 1,
       http: HTTPSettings())

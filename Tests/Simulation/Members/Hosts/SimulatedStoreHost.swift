@@ -57,6 +57,10 @@ final class SimulatedStoreHost: StoreHost {
   // MARK: - The member
 
   func membershipChanged(_ membership: Membership) { outbox.add(.membership(membership)) }
+  func statusChanged() {
+    raft.send(.announceCommit)
+    server.send(.wake)
+  }
   func compactionFinished(_ compaction: FinishedCompaction) { outbox.add(.compacted) }
   func pauseCompaction(for time: Duration) { outbox.add(.compactionPause(time)) }
   func failed(_ reason: String) -> Never {

@@ -29,22 +29,35 @@ extension Membership {
   /// - Parameter versions: what the members have reported. Some may be unreachable.
   /// - Parameter hasEtcd: whether one of them is known to run etcd.
   func oldestReleaseToRecord(among versions: [Release], hasEtcd: Bool = false) -> Release? {
+    let recorded = oldestRelease?.withoutMark
+    guard
+      var wanted = newOldestRelease(among: versions, hasEtcd: hasEtcd, replacing: recorded)
+        ?? recorded
+    else { return nil }
+    let etcd = wanted.newerMember ?? wanted
+    let mayBePresent =
+      versions.contains(etcd) || versions.count < members.count && oldestRelease?.isMarked == true
+    wanted.isMarked = etcd.needsMark && mayBePresent
+    return wanted == oldestRelease ? nil : wanted
+  }
+
+  private func newOldestRelease(
+    among versions: [Release], hasEtcd: Bool, replacing recorded: Release?
+  ) -> Release? {
     let isComplete = versions.count == members.count
     let real = versions.filter { !$0.isImitated }
     let etcd = real.filter { $0 != .own }.min()
     guard let cluster = decidedVersion, versions.contains(cluster.imitated) else {
-      guard isComplete || oldestRelease == nil else { return nil }
-      return etcd.flatMap { $0 < .own && $0 != oldestRelease ? $0 : nil }
+      guard let etcd, etcd < .own else { return nil }
+      return isComplete || etcd < recorded ?? .own ? etcd : nil
     }
     if let seen = (etcd ?? (hasEtcd ? real.first : nil)).map(cluster.recording) {
       // An unreachable member may be an older etcd.
-      let isOldest = oldestRelease.map { $0.isImitated || seen < $0 } ?? (seen.newerMember == nil)
-      return (isComplete || isOldest) && seen != oldestRelease ? seen : nil
+      let isOldest = recorded.map { $0.isImitated || seen < $0 } ?? (seen.newerMember == nil)
+      return isComplete || isOldest ? seen : nil
     }
     // The release that has left the cluster is the one that a rollback brings back, unless it is newer.
-    // A member that has not examined its peers yet does not undo what another one has recorded.
-    let hasNewerLeft = oldestRelease?.newerMember.map { !real.contains($0) } ?? false
-    return isComplete && (hasNewerLeft || oldestRelease?.minor != cluster.minor)
-      ? cluster.imitated : nil
+    let hasNewerLeft = recorded?.newerMember.map { !real.contains($0) } ?? false
+    return isComplete && (hasNewerLeft || recorded?.minor != cluster.minor) ? cluster.imitated : nil
   }
 }

@@ -1,0 +1,83 @@
+import ApusBase
+import StoreActor
+
+/// Each peer's latest answer to `/version`, and what follows from those answers.
+struct PeerVersions {
+  struct Answer {
+    let release: Release
+    /// Whether it is etcd, although it reports the same version as Apus.
+    var isNewestEtcd = false
+    let askedAt: Instant
+  }
+
+  struct Peer {
+    private(set) var answer: Answer?
+    /// When the latest question was asked that has ended, with or without an answer.
+    private var endedQuestion: Instant?
+    /// Questions from before this time may have had another answer.
+    var changedAt = Instant.zero
+
+    mutating func ended(questionOf time: Instant, with new: Answer?) {
+      if let new, time >= answer?.askedAt ?? .zero { answer = new }
+      endedQuestion = max(time, endedQuestion ?? .zero)
+    }
+
+    var isAwaited: Bool { endedQuestion.map { $0 < changedAt } ?? true }
+
+    /// Nil if the peer may have been restarted with another program since it answered.
+    var current: Release? { !isAwaited && answer?.askedAt == endedQuestion ? answer?.release : nil }
+  }
+
+  var own = Release.own
+  private(set) var membership = Membership()
+  /// All other members.
+  var peers: [MemberID: Peer] = [:]
+
+  mutating func follow(_ new: Membership, as local: MemberID) {
+    membership = new
+    let others = new.members.filter { $0.id != local }
+    peers = Dictionary(uniqueKeysWithValues: others.map { ($0.id, peers[$0.id] ?? Peer()) })
+  }
+
+  private var latest: [Release] { [own] + peers.values.compactMap(\.answer?.release) }
+  private var current: [Release] { [own] + peers.values.compactMap(\.current) }
+
+  /// Whether an answer that may still come could show that a member runs etcd 3.4.
+  var isUndecided: Bool {
+    membership.decidedVersion == nil && peers.values.contains(where: \.isAwaited)
+  }
+
+  var hasEtcd34: Bool {
+    let known = membership.decidedVersion.map { [$0] + current } ?? latest
+    return known.contains { !$0.isImitated && $0 < Release(3, 5) }
+  }
+
+  /// etcd 3.5.0 to 3.5.2 number auth tokens differently.
+  var countsTokensFromEntry: Bool {
+    membership.decidedVersion ?? Release(3, 5) <= Release(3, 5)
+      && latest.contains { (Release(3, 5)..<Release(3, 5, 3)).contains($0) }
+  }
+
+  /// The leader's next step. The first cluster version is the lowest of all members, or 3.0.0 if one
+  /// is unreachable. Later it changes only if all members respond.
+  var versionChange: Announcement? {
+    let (all, version) = (current, membership.clusterVersion.flatMap(Release.init))
+    guard all.count > peers.count, let lowest = all.min()?.withoutPatch else {
+      return version == nil ? .clusterVersion(Release(3, 0)) : nil
+    }
+    guard let version else { return .clusterVersion(lowest) }
+    if let downgrade = membership.downgrade, version.isEnd(of: downgrade, for: all) {
+      return .endOfDowngrade
+    }
+    return version.successor(lowest: lowest, downgrade: membership.downgrade).map {
+      .clusterVersion($0)
+    }
+  }
+
+  /// A silent peer counts with its latest answer, unless that is older than `time`.
+  func oldestReleaseToRecord(since time: Instant) -> Release? {
+    let answers = peers.values.compactMap(\.answer).filter { $0.askedAt >= time }
+    return membership.oldestReleaseToRecord(
+      among: [own] + answers.map(\.release), hasEtcd: answers.contains(where: \.isNewestEtcd))
+  }
+}

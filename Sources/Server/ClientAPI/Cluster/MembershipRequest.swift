@@ -1,0 +1,30 @@
+import ApusBase
+import RaftActor
+import StoreActor
+
+/// A membership change that a client, a peer or automatic membership asks for.
+enum MembershipRequest {
+  case add(MemberRecord)
+  case remove(MemberID, barsName: Bool)
+  case update(MemberRecord)
+  case promote(MemberID)
+  /// Automatic membership has judged it by its own rules, against the state at this index.
+  case automatic(ConfChange, checkedAt: LogIndex)
+
+  func confChange(id: UInt64) -> ConfChange {
+    var change: ConfChange =
+      switch self {
+      case .add(let record): .adding(record)
+      case .remove(let member, let barsName):
+        ConfChange(
+          kind: .removeNode, nodeID: member, context: barsName ? Membership.barringContext : [])
+      case .update(let record):
+        ConfChange(
+          kind: .updateNode, nodeID: record.id, context: MemberContext(record: record).encoded())
+      case .promote(let member): .promoting(member)
+      case .automatic(let change, _): change
+      }
+    change.id = id
+    return change
+  }
+}

@@ -1,0 +1,59 @@
+import ApusBase
+import StoreActor
+import Testing
+
+@testable import ApusBootstrap
+
+@Suite final class PeerVersionsTests {
+  private var versions = PeerVersions()
+
+  private func found(version: String?, oldest: Release? = nil) {
+    let members = [1, 2, 3].map { MemberRecord(id: $0, peerURLs: []) }
+    versions.follow(
+      Membership(members: members, removed: [], clusterVersion: version, oldestRelease: oldest),
+      as: 1)
+  }
+
+  private func answer(_ peer: MemberID, _ release: Release?, askedAt: UInt64, isEtcd: Bool = false)
+  {
+    let time = Instant(nanoseconds: askedAt)
+    let answer = release.map {
+      PeerVersions.Answer(release: $0, isNewestEtcd: isEtcd, askedAt: time)
+    }
+    versions.peers[peer]?.ended(questionOf: time, with: answer)
+  }
+
+  @Test func theFirstVersionIs30IfAMemberIsUnreachable() {
+    found(version: nil)
+    answer(2, Release(3, 4, 23), askedAt: 1)
+    #expect(versions.isUndecided)
+    answer(2, nil, askedAt: 2)
+    answer(3, .own, askedAt: 1)
+    #expect(!versions.isUndecided && versions.hasEtcd34)
+    #expect(versions.versionChange == .clusterVersion(Release(3, 0)))
+  }
+
+  @Test func theVersionRisesOnlyOnAnswersThatAreStillTrue() {
+    found(version: "3.5.0")
+    answer(2, .own, askedAt: 1)
+    versions.peers[2]?.changedAt = Instant(nanoseconds: 3)
+    answer(3, .own, askedAt: 4)
+    #expect(versions.versionChange == nil)
+    answer(2, nil, askedAt: 4)
+    #expect(versions.versionChange == nil)
+    answer(2, Release(3, 6, 1), askedAt: 5)
+    // The response to an older question arrives last.
+    answer(2, .own, askedAt: 2)
+    #expect(versions.versionChange == .clusterVersion(Release(3, 6)))
+  }
+
+  @Test func aSilentPeerDoesNotDelayWhatAnotherHasSaid() {
+    found(version: "3.5.0", oldest: Release(3, 5, 1))
+    versions.own = Release(3, 5).imitated
+    answer(2, versions.own, askedAt: 1)
+    answer(2, nil, askedAt: 3)
+    answer(3, .own, askedAt: 3, isEtcd: true)
+    #expect(versions.oldestReleaseToRecord(since: .zero)?.newerMember == .own)
+    #expect(versions.oldestReleaseToRecord(since: Instant(nanoseconds: 2)) == nil)
+  }
+}
