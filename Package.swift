@@ -309,7 +309,8 @@ let package = Package(
       name: "ApusLauncher",
       dependencies: [
         "ApusActors", "ApusBase", "ApusTLS", "EtcdAPI", "EtcdClient", "ApusConfiguration",
-        "ApusCertificates", "ApusHTTP", "ApusHTTP1", "CApusCrash", arguments, protobuf,
+        "ApusCertificates", "ApusHTTP", "ApusHTTP1", "ApusObservability", "CApusCrash", arguments,
+        protobuf,
       ],
       path: "Sources/launcher", swiftSettings: settings + unoptimised),
     .executableTarget(
@@ -428,7 +429,7 @@ let package = Package(
     .testTarget(
       name: "MemberTests",
       dependencies: [
-        "ApusMember", "ApusClientAPI", "ApusPeerTransport", "ApusConfiguration",
+        "ApusMember", "ApusBootstrap", "ApusClientAPI", "ApusPeerTransport", "ApusConfiguration",
         "ApusDataDirectory", "ApusObservability", "ApusBase", "ApusActors", "ApusHTTP", "RaftActor",
         "StoreActor", "EtcdAPI", "ApusTestSupport", protobuf,
       ],

@@ -54,7 +54,7 @@ final class Services {
     kv = KVService(pipeline: pipeline)
     watch = WatchService(pipeline)
     lease = LeaseService(pipeline)
-    cluster = ClusterService(pipeline)
+    cluster = ClusterService(pipeline: pipeline, gate: MembershipGate(pipeline, inbox: inbox))
     downgrades = DowngradeRequests(pipeline: pipeline)
     maintenance = MaintenanceService(pipeline)
     passwords = PasswordJobs(pipeline, workers: auth.workers, inbox: inbox)
@@ -104,10 +104,7 @@ final class Services {
     if call.method.isStream, !call.method.isForLearners, pipeline.member.isLearner {
       return GRPCStatus(.learnerUnsupported)
     }
-    switch call.method {
-    case .healthCheck, .healthWatch, .healthList: return nil
-    default: break
-    }
+    if call.method.properties.service == .health { return nil }
     if !client.hasValidVersion { return GRPCStatus(.invalidClientAPIVersion) }
     if pipeline.member.isBacklogged { return GRPCStatus(.tooManyRequests) }
     if client.requiresLeader, pipeline.member.leader == 0 { return GRPCStatus(.noLeader) }
@@ -119,11 +116,39 @@ final class Services {
     guard call.method.isBidirectional || !call.hasRequest else {
       return call.fail(EtcdError(.internal, "grpc: a unary call takes one message"))
     }
-    if pipeline.audit != nil || call.method.concernsAccess, !call.hasRequest {
+    call.countReceived(bytes: message.count)
+    if let schema = call.method.properties.entry?.schema, !schema.isCanonical(message) {
+      return encodeAgain(message, as: schema, for: call)
+    }
+    route(call, message)
+  }
+
+  /// This happens on arrival, so that every check sees the very bytes that the members will apply.
+  @inline(never)
+  private func encodeAgain(
+    _ message: UnsafeRawBufferPointer, as schema: RequestSchema, for call: Call
+  ) {
+    do {
+      try schema.canonical(message).withUnsafeBytes { route(call, $0) }
+    } catch {
+      noteRequest(of: call, message)
+      call.audit?.identifyCaller(of: call)
+      call.fail(.undecodable(error))
+    }
+  }
+
+  @inline(__always)
+  private func noteRequest(of call: Call, _ message: UnsafeRawBufferPointer) {
+    guard !call.hasRequest else { return }
+    if pipeline.audit != nil || call.method.concernsAccess {
       call.audit = CallAudit(call.method, message)
     }
     call.hasRequest = true
-    call.countReceived(bytes: message.count)
+  }
+
+  @inline(__always)
+  private func route(_ call: Call, _ message: UnsafeRawBufferPointer) {
+    noteRequest(of: call, message)
     if call.method.mayWriteKeys {
       pipeline.writes.arrived(call, message, for: self)
     } else {
@@ -167,7 +192,7 @@ final class Services {
       if let api = call.method.streamName {
         pipeline.member.metrics.network.serverStreamFailures.series("receive", api).increment()
       }
-      call.fail(EtcdError(.internal, "grpc: error unmarshalling request: \(error)"))
+      call.fail(.undecodable(error))
     }
   }
 
@@ -190,6 +215,14 @@ final class Services {
   }
 
   // MARK: - The member
+
+  /// Sends the requests of this iteration of the event loop.
+  func flush() {
+    // The process may have been paused since the time was cached.
+    if !cluster.gate.changes.isEmpty { pipeline.member.refreshTime() }
+    pipeline.flush()
+    cluster.gate.flush()
+  }
 
   func handle(_ input: ServerInput) {
     switch input {
@@ -215,8 +248,12 @@ final class Services {
       pipeline.servedRenewals.serve(request, renewing: leases)
     case .relayed(let call): relay.serve(call)
     case .promote(let request, let member): cluster.promote(member, forPeer: request)
+    case .changeMembership(let change, let index):
+      cluster.gate.submit(.automatic(change, checkedAt: index), for: nil) { _ in }
     case .linkChanged(let member, let isActive):
-      pipeline.member.links.changed(member, isActive: isActive, now: pipeline.member.now)
+      let isStarted = pipeline.member.storeStatus.membership[id: member]?.isStarted ?? false
+      pipeline.member.links.changed(
+        member, isActive: isActive, isStarted: isStarted, now: pipeline.member.now)
     case .linksCongested(let are): pipeline.writes.queue.window.areLinksCongested = are
     case .spaceAlarmSettled: pipeline.space.alarmSettled()
     case .worked(let id, let worker, let result): passwords.finished(id, by: worker, result)
@@ -230,7 +267,7 @@ final class Services {
       // The hash of a large store takes longer than a request may.
       pipeline.reads.read(kind, linearizable ? .linearizable : .local, isLimited: false, then: done)
     case .tick: tick()
-    case .serve: break
+    case .serve, .wake: break
     case .shutdown: shutDown()
     }
   }
@@ -248,7 +285,7 @@ final class Services {
 
   private func answeredByPeer(_ id: UInt64, _ status: Int?, _ body: Bytes) {
     if !relay.answered(id, status: status, body),
-      !cluster.leaderAnswered(id, status: status, body)
+      !cluster.gate.leaderAnswered(id, status: status, body)
     {
       pipeline.peers.leaderAnswered(id, status: status, body)
     }
@@ -261,7 +298,6 @@ final class Services {
     (ledTerm, leaderlessTicks) = (term, 0)
     pipeline.reads.leaderChanged()
     maintenance.tick()
-    cluster.tick()
     lease.retry(leaderChanged: true)
     endWaitForLeader()
   }
@@ -278,11 +314,10 @@ final class Services {
   }
 
   private func dropped(_ ids: [UInt64], _ reason: RaftCore.DropReason) {
-    for id in ids where !cluster.dropped(id, reason) {
+    for id in ids where !cluster.gate.dropped(id, reason) {
       pipeline.member.metrics.server.proposalsFailed.increment()
       let error: EtcdError = reason == .overloaded ? .tooManyRequests : .timeout
       pipeline.writes.dropped(id, error)
-      pipeline.pending.fail(id, error)
     }
   }
 
@@ -302,7 +337,6 @@ final class Services {
       concurrency.endLeaderlessObservers()
     }
     maintenance.tick()
-    cluster.tick()
     lease.retry()
     concurrency.tick()
     // A call that was still entering its queue has begun to wait by now.
