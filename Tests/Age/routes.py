@@ -9,12 +9,12 @@ import ssl
 import struct
 
 from kit import http2
-from kit.boundaries import source
+from kit.boundaries import methods, source
 
 from .calls import TIMEOUT
 
 # From the member's own tables, so that a new method or route cannot be left out.
-RPCS = [f"/{service}/{method}" for service, method in re.findall(r'\("([\w.]+)", "(\w+)"\)', source("**/APIMethod.swift"))]
+RPCS = [f"/{service}/{method}" for _, service, method in methods()]
 GATEWAY = ["apus/usage", *(("lease/" if prefix else "") + path
                            for prefix, path in re.findall(r'route\(\s*(prefix \+ )?"([\w/]+)"', source("**/JSONRoute.swift")))]
 PAGES = sorted({*re.findall(r'"(/[a-z][\w/]*)"', source("Server/ClientAPI/Pages/*.swift", "**/HealthPages*.swift")),

@@ -1,5 +1,5 @@
-// Runs what the pages of EtcdClient show, against a cluster. Tests/System/API/test_client.py compares
-// what it prints.
+// Runs what the pages of EtcdClient show, against a cluster. Tests/System/API/test_client.py
+// compares what it prints.
 
 import EtcdClient
 import Glibc

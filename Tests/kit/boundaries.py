@@ -43,6 +43,14 @@ def source(*patterns):
     return "".join(path.read_text() for pattern in patterns for path in sorted((ROOT / "Sources").glob(pattern)))
 
 
+def methods():
+    """The case, the service and the name of each RPC in the member's table."""
+    services = dict(re.findall(r'case (\w+) = "([\w.]+)"', source("**/MethodProperties.swift")))
+    rows = re.findall(r'case \.(\w+):\s+Row\(\s*\.(\w+), "(\w+)"', table := source("**/APIMethod.swift"))
+    assert 0 < len(rows) == table.count(" Row("), "the table in APIMethod.swift has another form now: adapt this function"
+    return [(case, services[service], name) for case, service, name in rows]
+
+
 @contextlib.contextmanager
 def own_network():
     """Gives this thread, and what it starts, a network with only a loopback interface. A program that falls back to

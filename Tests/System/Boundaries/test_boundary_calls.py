@@ -10,10 +10,9 @@ import grpc
 import pytest
 from google.protobuf import descriptor_pool, duration_pb2, json_format, message_factory, wrappers_pb2
 from kit import Cluster, open_channel
-from kit.boundaries import ADDRESSES, INT64_MAX, INTEGERS, QUICK, call, naming, populate, source
+from kit.boundaries import ADDRESSES, INT64_MAX, INTEGERS, QUICK, call, methods, naming, populate, source
 
-METHODS = {f"{service}.{method}": case for case, service, method
-           in re.findall(r'case \.(\w+): \("([\w.]+)", "(\w+)"\)', source("**/APIMethod.swift"))}
+METHODS = {f"{service}.{method}": case for case, service, method in methods()}
 GATEWAY = {case: ("lease/" if prefix else "") + path for prefix, path, case
            in re.findall(r'route\(\s*(prefix \+ )?"([\w/]+)",\s+\.(\w+)', source("**/JSONRoute.swift"))}
 
