@@ -51,7 +51,8 @@ public struct ApplyRules: Equatable, Sendable {
     refusesEmptyPermissions = began((4, 25), (5, 8), (6, 0))
     dropsUnaskedRanges = !began((7, 0))
     countsNestedPuts = began((5, 33), (6, 14), (7, 1))
-    refusesLongPasswords = began((4, 28), (5, 10))
+    // etcd has this from 3.5.10 on. But only 3.4 proposes such entries, and old logs must apply as before.
+    refusesLongPasswords = began((4, 28), (5, 0))
     keepsLearnersInUpdates = began((5, 31), (6, 12))
   }
 }
@@ -89,7 +90,7 @@ extension Membership {
 
 extension Release {
   /// Apus up to 0.5.0 guards nested transactions under these releases, although they do not. Its logs
-  /// must replay as they were applied, and its members must agree with newer ones. So the true rule
-  /// holds only while the record has a mark, which says that such an etcd is a member.
+  /// must replay as they were applied, and once etcd has left, it must agree with newer members. So
+  /// the true rule holds only while the record has a mark, which says that such an etcd is a member.
   public var needsMark: Bool { minor == 6 && !ApplyRules(self).guardsNestedTxns }
 }

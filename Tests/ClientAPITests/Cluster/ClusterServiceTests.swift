@@ -216,6 +216,12 @@ import Testing
     #expect(server.takeRaftRequests().count == 1)
   }
 
+  @Test func aDeadLearnerIsNotPromotedIfTheQuorumWouldNeedIt() throws {
+    server.join(learners: [3])
+    server.receive(.linkChanged(3, isActive: false))
+    #expect(try refusal(.memberPromote, promotion(of: 3)) == EtcdError.learnerNotReady.message)
+  }
+
   @Test func aFollowerAsksTheLeaderForAPromotion() throws {
     server.join(2, learners: [3])
     server.follow(2)

@@ -58,9 +58,11 @@ import Testing
       let (canonical, isCanonical) = try message.withUnsafeBytes {
         (try schema.canonical($0), schema.isCanonical($0))
       }
-      try #require(canonical == reference(kind, message), "\(message)")
+      let expected = try reference(kind, message)
+      try #require(canonical == expected, "\(message)")
       try #require(isCanonical == (message == canonical), "\(message)")
-      try #require(canonical.withUnsafeBytes(schema.isCanonical))
+      let isRecognised = canonical.withUnsafeBytes(schema.isCanonical)
+      try #require(isRecognised)
     }
   }
 
@@ -72,7 +74,7 @@ import Testing
       (.put, [0x7b]), (.put, [0x7b, 0x74]), (.empty, [0]),
     ] as [(RequestSchema, Bytes)])
   func whatEtcdCannotDecodeIsRefused(schema: RequestSchema, message: Bytes) {
-    #expect(!message.withUnsafeBytes(schema.isCanonical))
+    #expect(message.withUnsafeBytes(schema.isCanonical) == false)
     #expect(throws: (any Error).self) { try message.withUnsafeBytes(schema.canonical) }
   }
 
@@ -80,7 +82,7 @@ import Testing
     let grouped: Bytes = [0x08, 1, 0x7b, 0x08, 2, 0x7c]
     let tooLong: Bytes = [0x08, 0x81] + Bytes(repeating: 0x80, count: 8) + [2]
     for message in [grouped, tooLong] {
-      #expect(!message.withUnsafeBytes(RequestSchema.leaseRevoke.isCanonical))
+      #expect(message.withUnsafeBytes(RequestSchema.leaseRevoke.isCanonical) == false)
       #expect(try message.withUnsafeBytes(RequestSchema.leaseRevoke.canonical) == [0x08, 1])
     }
   }

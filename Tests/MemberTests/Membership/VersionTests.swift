@@ -80,7 +80,8 @@ import Testing
     #expect(membership.applyRules == ApplyRules(etcd))
     #expect(membership.oldestReleaseToRecord(among: [ours, etcd]) == nil)
     #expect(membership.oldestReleaseToRecord(among: [ours]) == nil)
-    membership.oldestRelease = try #require(membership.oldestReleaseToRecord(among: [ours, ours]))
+    let unmarked = try #require(membership.oldestReleaseToRecord(among: [ours, ours]))
+    membership.oldestRelease = unmarked
     #expect(membership.applyRules.guardsNestedTxns)
   }
 

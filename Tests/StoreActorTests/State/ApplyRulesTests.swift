@@ -59,7 +59,6 @@ private func nested(_ operation: Etcdserverpb_RequestOp, levels: Int) -> Etcdser
     ("3.6.13", "3.6.14", \.countsNestedPuts),
     ("3.7.0", "3.7.1", \.countsNestedPuts),
     ("3.4.27", "3.4.28", \.refusesLongPasswords),
-    ("3.5.9", "3.5.10", \.refusesLongPasswords),
     ("3.6.8", "3.6.9", \.guardsNestedTxns),
     ("3.5.30", "3.5.31", \.keepsLearnersInUpdates),
     ("3.6.11", "3.6.12", \.keepsLearnersInUpdates),

@@ -76,7 +76,10 @@ package actor Publisher: ProtocolActor {
       !versions.isUndecided || runtime.now >= patienceEnds
     else { return }
     if isCurrentLeader, let change = versions.versionChange { announce(change, about: .cluster) }
-    let release = isPublished ? versions.oldestReleaseToRecord(since: contradictedAt) : nil
+    // Until it is published, a member may be replaying an outdated membership. But without a cluster
+    // version, only the record keeps it from logging password hashes beside etcd 3.4.
+    let mayRecord = isPublished || versions.membership.decidedVersion == nil && versions.hasEtcd34
+    let release = mayRecord ? versions.oldestReleaseToRecord(since: contradictedAt) : nil
     guard !isPublished || release != nil else { return }
     // The release travels with this member's attributes, because etcd understands that request.
     let own = PublishedMember(
@@ -137,8 +140,9 @@ package actor Publisher: ProtocolActor {
     versions.peers[peer.id]?.ended(questionOf: time, with: answer)
     questions[peer.id]?.open -= 1
     // At the newest cluster version, only a restart can change an answer.
-    if questions[peer.id]?.open == 0, !versions.membership.excludesOlderReleases {
-      ask(peer.id, by: time + (answer == nil ? retryInterval : pollInterval))
+    let mayChange = !versions.membership.excludesOlderReleases
+    if questions[peer.id]?.open == 0, mayChange || answer == nil {
+      ask(peer.id, by: time + (mayChange && answer == nil ? retryInterval : pollInterval))
     }
     review()
   }

@@ -36,6 +36,11 @@ struct AuthService {
 
   func addUser(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     var request = try Etcdserverpb_AuthUserAddRequest(copying: message)
+    try checkReadable(hash: request.hashedPassword)
+    // Without options, etcd 3.4.0 to 3.4.3 store no password (`UserAdd` in auth/store.go).
+    if pipeline.member.storeStatus.membership.hasOldAuth, !request.hasOptions {
+      request.options = .init()
+    }
     guard request.options.noPassword else {
       return try proposeHashed(
         .authUserAdd, request, password: \.password, hash: \.hashedPassword, for: call)
@@ -46,6 +51,7 @@ struct AuthService {
 
   func changePassword(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     let request = try Etcdserverpb_AuthUserChangePasswordRequest(copying: message)
+    try checkReadable(hash: request.hashedPassword)
     guard !request.password.isEmpty else {
       return try propose(.authUserChangePassword, Bytes(message), for: call)
     }
@@ -150,6 +156,14 @@ struct AuthService {
     }
   }
 
+  /// etcd 3.4 does not know the field, and would set the empty password.
+  private func checkReadable(hash: String) throws(EtcdError) {
+    guard !hash.isEmpty, pipeline.member.storeStatus.membership.hasOldAuth else { return }
+    throw EtcdError(
+      .failedPrecondition,
+      "apus: members of etcd 3.4 cannot read a hashed password; send the password itself")
+  }
+
   private static func checkHashable(_ password: String) throws(EtcdError) {
     guard password.utf8.count <= Bcrypt.passwordBytesMax else { throw .passwordTooLong }
     guard Bcrypt.isHashable(password) else {
@@ -179,7 +193,7 @@ extension StoreStatus {
 
 extension Membership {
   /// Members of etcd 3.4 are there, which know less of users.
-  var hasOldAuth: Bool { release == Release(3, 4) }
+  var hasOldAuth: Bool { (decidedVersion ?? oldestRelease)?.withoutPatch == Release(3, 4) }
 }
 
 extension InternalRequestEnvelope.Kind {

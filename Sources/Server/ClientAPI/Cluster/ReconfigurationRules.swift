@@ -27,7 +27,7 @@ struct ReconfigurationRules {
     case .update(let record): try checkUpdate(record.id)
     case .promote(let id):
       guard membership[id: id] != nil else { throw .memberNotFound }
-      guard raft.hasCaughtUp(id) else { throw .learnerNotReady }
+      guard raft.hasCaughtUp(id), !isDownButNeeded(learner: id) else { throw .learnerNotReady }
       try checkPromote()
     case .automatic: break
     }
@@ -69,6 +69,12 @@ struct ReconfigurationRules {
     guard voters.count(where: \.isStarted) + 1 >= Self.quorum(voters.count + 1) else {
       throw .notEnoughStartedMembers
     }
+  }
+
+  /// In an idle cluster, a learner still has the whole log long after it has died.
+  private func isDownButNeeded(learner: MemberID) -> Bool {
+    let connected = voters.count { $0.id == local || links.isConnected($0.id) }
+    return isStrict && !links.isConnected(learner) && connected < Self.quorum(voters.count + 1)
   }
 
   private func checkUpdate(_ id: MemberID) throws(EtcdError) {
