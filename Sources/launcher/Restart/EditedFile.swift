@@ -1,3 +1,4 @@
+import ApusBase
 import ApusConfiguration
 
 /// The present cluster.conf, after a check that a restart can apply it to the running cluster.
@@ -27,6 +28,7 @@ struct EditedFile {
     let edited = EditedFile(
       file: file, plans: plans, unadded: file.members.filter { !plans.values.contains($0) })
     try edited.checkCluster(supervisor)
+    try edited.checkWALsAreSeparate(supervisor)
     let problems = supervisor.present.flatMap { edited.problems(of: $0, supervisor) }
     guard problems.isEmpty else { throw refusal(problems) }
     return edited
@@ -68,11 +70,30 @@ struct EditedFile {
       ])
   }
 
+  /// A member's present directory counts too, because it stays in use until that member restarts.
+  private func checkWALsAreSeparate(_ supervisor: isolated Supervisor) throws(ControlError) {
+    func directory(_ plan: MemberPlan) -> String {
+      Files.realPath(Path.withoutTrailingSlashes(file.acknowledgedPath(of: plan)))
+    }
+    let all = file.members + supervisor.present.map { supervisor.members[$0].plan }
+    for plan in file.members {
+      guard let flag = plan.flags.first(where: { $0.name == "wal-dir" }) else { continue }
+      let names = Set(all.filter { directory($0) == directory(plan) }.map(\.name)).sorted()
+      guard names.count > 1 else { continue }
+      throw Self.refusal([
+        "\(file.path):\(flag.line): members \(names.joined(separator: ", ")) would share the "
+          + "wal-dir \(flag.value); give each member its own"
+      ])
+    }
+  }
+
   private func problems(of index: Int, _ supervisor: isolated Supervisor) -> [String] {
     guard let plan = plans[index], !changes(of: index, supervisor).isEmpty else { return [] }
     let before = supervisor.members[index].plan
     let place = "\(file.path):\(plan.line): member \(plan.name)"
-    var problems: [String] = []
+    var problems = changes(of: index, supervisor).compactMap { change in
+      change.refusal.map { "\(place) cannot be restarted with \(change.name), because \($0)" }
+    }
     if let refusal = supervisor.invocation(file.arguments(for: plan)).refusal {
       problems.append("\(place) would not start: \(refusal)")
     }

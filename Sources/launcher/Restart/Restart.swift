@@ -21,16 +21,6 @@ struct Restart {
   static func perform(
     _ chosen: [Int], for session: ControlSession, _ supervisor: isolated Supervisor
   ) async throws(ControlError) {
-    // Two rolling restarts at once would stop two members at once.
-    while supervisor.restartIsUnderWay {
-      session.send(.note("waiting for another restart to finish"))
-      await supervisor.wait { !$0.restartIsUnderWay }
-    }
-    supervisor.restartIsUnderWay = true
-    defer {
-      supervisor.restartIsUnderWay = false
-      supervisor.stateDidChange()
-    }
     var restart = Restart(session: session, edited: try EditedFile.read(for: supervisor))
     try restart.adoptFile(supervisor)
     try await restart.run(chosen, supervisor)
@@ -53,7 +43,8 @@ struct Restart {
       supervisor.members[index].planner = RestartPlanner(policy: file.restart)
     }
     if !outdated.isEmpty { note("restart changes to \"\(file.restart.rawValue)\" for all members") }
-    for plan in edited.unadded {
+    // An add or a replace that is under way may be about to start that member.
+    for plan in edited.unadded where !supervisor.turns.contains(.membershipChange) {
       note(
         "\(plan.name) is in \(file.path) but not in the cluster; to add it, run: launcher add "
           + "\(plan.name)\(supervisor.configOption)")
@@ -133,7 +124,8 @@ struct Restart {
   private mutating func start(_ index: Int, _ supervisor: isolated Supervisor) throws(ControlError)
   {
     guard !supervisor.endIsRequested, !supervisor.members[index].phase.isAlive,
-      !supervisor.departed.contains(index), let plan = edited.plans[index]
+      !supervisor.departed.contains(index), supervisor.departing != index,
+      let plan = edited.plans[index]
     else {
       throw ControlError(
         "\(supervisor.names([index])) was not restarted, because another request took precedence")

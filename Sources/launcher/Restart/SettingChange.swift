@@ -23,6 +23,21 @@ struct SettingChange: Equatable, CustomStringConvertible {
     return settings
   }
 
+  /// What to do instead, if the new value would take members out of the cluster. The launcher would
+  /// go on running them, and counting them for the quorum.
+  var refusal: String? {
+    guard let new else { return nil }
+    switch name {
+    case "force-new-cluster" where (try? GoNumber.bool(new)) != false:
+      return
+        "it would split the cluster. If a majority is lost for good, see \"Recover from a lost "
+        + "quorum\" in docs/launcher.md"
+    case "leaving-members" where !new.isEmpty:
+      return "it would remove members. Use launcher remove instead"
+    default: return nil
+    }
+  }
+
   var description: String {
     "\(LogRecord.printable(name)) changes from \(shown(old)) to \(shown(new))"
   }

@@ -84,6 +84,10 @@ struct ManagedMember: ~Copyable {
     output = LineSplitter()
     errors = LineSplitter()
     excerpt = LogExcerpt()
+    cancelRestart()
+  }
+
+  mutating func cancelRestart() {
     restartTimer?.cancel()
     restartTimer = nil
   }

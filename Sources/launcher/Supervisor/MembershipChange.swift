@@ -228,8 +228,7 @@ struct MembershipChange {
     _ supervisor: isolated Supervisor
   ) async throws(ControlError) {
     let plan = supervisor.members[index].plan
-    supervisor.members[index].restartTimer?.cancel()
-    supervisor.members[index].restartTimer = nil
+    supervisor.members[index].cancelRestart()
     if let known {
       // It ends by itself when it hears of it; that is no reason to start it again.
       let phase = supervisor.members[index].phase
@@ -242,7 +241,12 @@ struct MembershipChange {
       }
       say("is no longer a member of the cluster (ID \(hex(known.id)))", plan.name, supervisor)
     }
+    // A restart may have started it meanwhile, to give the removal its quorum.
+    supervisor.departing = index
+    defer { supervisor.departing = nil }
+    supervisor.members[index].cancelRestart()
     if supervisor.members[index].phase.isAlive {
+      supervisor.members[index].phase = .stopping
       await supervisor.wait(atMost: Self.leaveTime) {
         plan.rejoins || !$0.members[index].phase.isAlive
       }

@@ -4,7 +4,7 @@ import ApusConfiguration
 
 /// What a member may be called beside its name. A member that has such a name is meant first.
 enum MemberWord: String, CaseIterable, Sendable {
-  /// Who leads when the request comes; an election is waited for.
+  /// Who leads when the request has its turn; an election is waited for.
   case leader
   /// One of them.
   case follower
@@ -36,9 +36,7 @@ extension RequestAnswer {
   private func members(
     called name: String, _ supervisor: isolated Supervisor
   ) async throws(ControlError) -> [Int] {
-    if let index = supervisor.present.first(where: { supervisor.members[$0].plan.name == name }) {
-      return [index]
-    }
+    if let index = supervisor.index(named: name) { return [index] }
     switch MemberWord(rawValue: name) {
     case .leader: return [try await running(as: .leader, supervisor)]
     case .follower: return [try await running(as: .follower, supervisor)]

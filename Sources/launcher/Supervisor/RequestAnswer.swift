@@ -9,6 +9,8 @@ struct RequestAnswer {
 
   /// Carries out a request and answers it.
   func give(by supervisor: isolated Supervisor) async {
+    await takeTurn(supervisor)
+    defer { endTurn(supervisor) }
     if supervisor.endIsRequested && request.verb != .status {
       return session.send(.failed("the launcher is already stopping the cluster"))
     }
@@ -96,8 +98,7 @@ struct RequestAnswer {
   }
 
   private func cancelRestart(_ index: Int, _ supervisor: isolated Supervisor) {
-    supervisor.members[index].restartTimer?.cancel()
-    supervisor.members[index].restartTimer = nil
+    supervisor.members[index].cancelRestart()
     supervisor.stateDidChange()
   }
 

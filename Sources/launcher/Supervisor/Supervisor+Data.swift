@@ -17,18 +17,26 @@ extension Supervisor {
   /// any, the cluster begins anew. A member that rejoins by itself may always start.
   func isEmptied(_ index: Int) -> Bool {
     !members[index].isNew && !members[index].plan.rejoins && !hasData(index)
-      && present.contains { hasData($0) }
+      && (!membersWithData.isEmpty || Preflight.holdsData(cluster))
   }
 
-  func hasData(_ index: Int) -> Bool {
-    Files.entries(of: cluster.acknowledgedPath(of: members[index].plan))
+  func hasData(_ index: Int) -> Bool { hasWAL(members[index].plan) }
+
+  /// Includes those whose WAL has been moved to a `wal-dir` that they have yet to start with.
+  private var membersWithData: [Int] {
+    let listed = cluster.members.filter { hasWAL($0) }.map(\.name)
+    return present.filter { hasData($0) || listed.contains(members[$0].plan.name) }
+  }
+
+  private func hasWAL(_ plan: MemberPlan) -> Bool {
+    Files.entries(of: cluster.acknowledgedPath(of: plan))
       .contains { $0.hasSuffix(".wal") }
   }
 
   /// What the operator can do for such a member.
   func emptiedAdvice(_ index: Int) -> String {
     let name = members[index].plan.name
-    let rest = present.filter { hasData($0) }.count
+    let rest = membersWithData.count
     let other =
       rest > present.count / 2
       ? "Or replace it with a new, empty member: launcher replace \(name)\(configOption)"
@@ -43,7 +51,9 @@ extension Supervisor {
 
   /// If no member runs and none has data, all are new.
   func beginAnewWithoutData() {
-    guard !present.contains(where: { members[$0].phase.isAlive || hasData($0) }) else { return }
+    guard membersWithData.isEmpty, !present.contains(where: { members[$0].phase.isAlive }) else {
+      return
+    }
     for index in present { members[index].isNew = true }
   }
 

@@ -37,6 +37,8 @@ actor Supervisor {
   /// In order of their coming; positions stay. Those that have left are in `departed`.
   var members = MemberList()
   var departed: Set<Int> = []
+  /// The member that is out of the cluster, and whose data is about to be moved aside.
+  var departing: Int?
   /// As the file says now.
   var cluster: ClusterFile
   /// See ``ClusterIdentity/makesRoom``.
@@ -48,7 +50,8 @@ actor Supervisor {
   var isHurried = false
   /// Clients that asked for the end and are told about it.
   var farewells: [ControlSession] = []
-  var restartIsUnderWay = false
+  /// The kinds of request that are under way.
+  var turns: Set<Turn> = []
   var leader: Int?
   var leaderlessRounds = 0
   var pollIsUnderWay = false
@@ -81,6 +84,8 @@ actor Supervisor {
 
   /// Positions of the members that have not left.
   var present: [Int] { members.indices.filter { !departed.contains($0) } }
+
+  func index(named name: String) -> Int? { present.first { members[$0].plan.name == name } }
 
   func names(_ indices: [Int], separator: String = ", ") -> String {
     indices.map { members[$0].plan.name }.joined(separator: separator)
@@ -243,10 +248,7 @@ actor Supervisor {
   /// - Returns: false if a process is left.
   private func stopAll() async -> Bool {
     let order = members.indices.filter { $0 != leader } + members.indices.filter { $0 == leader }
-    for index in order {
-      members[index].restartTimer?.cancel()
-      members[index].restartTimer = nil
-    }
+    for index in order { members[index].cancelRestart() }
     for index in order where members[index].phase.isAlive {
       let text = await stop(index)
       console.print("  " + text)
