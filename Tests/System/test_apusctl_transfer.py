@@ -188,6 +188,19 @@ def test_keys_are_overwritten_only_on_request(store):
     assert store.contents() == {b"a": b"1", b"b": b"old"}
     assert "0 created, 1 overwritten, 1 unchanged" in store.load(text, "--overwrite")
     assert store.contents() == {b"a": b"1", b"b": b"new"}
+    store.put({b"empty": b""})
+    text = store.ctl("get", "a", "-w", "json") + store.ctl("get", "empty", "-w", "json")
+    store.put({b"a": b"2"})
+    assert "1 overwritten, 1 unchanged" in store.load(text, "--overwrite")
+    assert "would erase" in store.load(text + store.ctl("get", "b", "--keys-only", "-w", "json"), "--overwrite", code=3)
+
+
+def test_a_full_store_is_not_blamed_on_a_line(api):
+    with Cluster(("etcd35",), ["--quota-backend-bytes=1"]) as cluster:
+        store = Store(api, cluster)
+        store.ctl("put", "a", "1", code=1)
+        error = store.load(GOOD, "--dry-run", code=1)
+        assert "NOSPACE alarm" in error and "line 1" not in error
 
 
 def test_a_key_that_the_member_refuses_is_named(store):
@@ -211,6 +224,8 @@ def test_leases_are_kept_skipped_or_dropped(store):
     store.load(text, "--leases=skip")
     assert store.contents("lease") == {b"a": 0}
     store.load(text, "--leases=drop")
+    assert "1 skipped" in store.load(text, "--skip-existing")
+    assert "has the lease" in store.load(text, "--overwrite", code=1)
     assert store.contents("lease") == {b"a": 0, b"lock": 0}
 
 
@@ -233,8 +248,10 @@ def test_a_write_of_another_client_during_an_import_survives(api, tmp_path):
         store = Store(api, cluster)
         # The rate holds the import between its comparison and its last key.
         store.ctl("quota", "set", "a", "--write-rate=1000")
+        revision = int(store.ctl("get", "a", "--print-revision-only"))
         with subprocess.Popen(store.command("import", tmp_path / "keys", "--overwrite"), stderr=subprocess.PIPE) as process:
             assert b"spreads these writes" in process.stderr.readline()
+            assert process.stderr.readline() == b"The revision before this import is %d.\n" % revision
             store.put({b"z": b"newer"})
             store.ctl("quota", "remove", "a")
             assert b'line 201: "z" was changed by another client' in process.stderr.read()

@@ -49,7 +49,8 @@ def test_a_lost_quorum_is_recovered_with_a_password(hosts):
         on("n1", "until curl -s $IP:2379/metrics | grep '^etcd_server_has_leader 0'; do sleep 0.2; done"),
         on("n1", "! apusctl doctor --interval=0s", "10.0.1.11:2379 does not answer: ...refused", "10.0.1.12:2379 does not answer: ...refused",
            "10.0.1.10:2379 is connected to 0 of 2 other members", "network ... not checked"),
-        on("n1", "! ETCDCTL_ENDPOINTS=$IP:2379 apusctl snapshot save online.db", "A login with a password needs a quorum"),
+        on("n1", "! apusctl doctor --interval=0s", "10.0.1.10:2379 ... has no leader"),
+        on("n1", "! ETCDCTL_ENDPOINTS=$IP:2379 apusctl snapshot save online.db", "A login with a password needs a quorum...slow or hung"),
         on(MEMBERS, "SURVIVOR=n1"),
         *manual.runnable(page),
         on("n1", "apusutl snapshot status rescue.db -w json; apusctl get example; apusctl auth status", '"revision":2,', "kept", "Status: true")))

@@ -52,8 +52,9 @@ extension Invocation {
       var failure = CommandFailure(error, code: CommandFailure.Code.badConnection)
       if error.isOutage, failure.notice == nil {
         failure.notice =
-          "The login did not finish within --dial-timeout. A login with a password needs a quorum. "
-          + "Without one, apusctl doctor still works, and apusutl reads a stopped member's data."
+          "The login did not finish within --dial-timeout. A login with a password needs a quorum, "
+          + "but the member may also be slow or hung. Try again with a longer --dial-timeout, such "
+          + "as 30s. Then run apusctl doctor, which needs no login to tell if a member has no leader."
       }
       throw failure
     }

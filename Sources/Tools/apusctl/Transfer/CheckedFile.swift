@@ -35,7 +35,8 @@ struct CheckedFile {
       call.console.printError("Warning: get has left keys out of this file, because of --limit.")
     }
     if reader.lacksValues {
-      call.console.printError("Warning: the keys have no values, as after get --keys-only.")
+      call.console.printError(
+        "Warning: a response has no values. They are empty, or get was run with --keys-only.")
     }
     (self.entries, self.prefix, lacksValues) = (entries, prefix, reader.lacksValues)
   }

@@ -73,10 +73,11 @@ enum ImportCommand {
         "\(first.place) exists with another value or lease (\(Shown.keys(plan.counts[.conflict] ?? 0)) "
           + "in all, which --dry-run lists). Add --skip-existing or --overwrite")
     }
-    if file.lacksValues, plan.counts[.overwrite] != nil {
+    if file.lacksValues, let first = plan.firstErasure {
       throw CommandFailure(
         CommandFailure.Code.invalidInput,
-        "this would erase the values of existing keys. Create the file with export instead")
+        "\(first.place) has no value, which would erase the existing one. Create the file with "
+          + "export instead")
     }
   }
 
@@ -94,8 +95,5 @@ enum ImportCommand {
     let text = counts.map { "\(NumberText.grouped($0.count)) \($0.word)" }.joined(separator: ", ")
     session.console.print(
       isDryRun ? "Nothing was written. The result would be: \(text)." : "Imported: \(text).")
-    if plan.written > 0 {
-      session.console.print("The revision before this import was \(plan.revision).")
-    }
   }
 }

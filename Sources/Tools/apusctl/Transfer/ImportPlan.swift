@@ -22,6 +22,8 @@ struct ImportPlan {
   private(set) var quotas: QuotaForecast
   private(set) var counts: [Action: Int] = [:]
   private(set) var firstConflict: KeySpool.Entry?
+  /// The first that overwrites a value with an empty one.
+  private(set) var firstErasure: KeySpool.Entry?
   private(set) var written = 0
   /// The cluster's revision at the end of the comparison.
   private(set) var revision: Int64 = 0
@@ -40,15 +42,17 @@ struct ImportPlan {
     defer { progress.clear() }
     var offset = 0
     while let entries = try file.entries.batch(at: &offset) {
-      if leases == .keep { try await checkLeases(of: entries) }
+      var wanted: [KeySpool.Entry] = []
       var text = TextBuffer()
       for (entry, present) in zip(entries, try await read(entries[...])) {
         let action = try add(entry, present: present)
         counts[action, default: 0] += 1
+        if action != .skip, action != .unchanged { wanted.append(entry) }
         if listsKeys, action != .unchanged {
           text.line(action.rawValue.padded(to: 10) + GoText.quote(entry.pair.key))
         }
       }
+      if leases == .keep { try await checkLeases(of: wanted) }
       session.console.write(text.bytes)
       progress.advance(entries.count)
     }
@@ -66,6 +70,9 @@ struct ImportPlan {
     let action = present == nil ? .create : whenDifferent
     if action == .conflict { firstConflict = firstConflict ?? entry }
     guard action == .create || action == .overwrite else { return action }
+    if change.value.isEmpty, present?.value.isEmpty == false {
+      firstErasure = firstErasure ?? entry
+    }
     guard change.key.count + change.value.count < session.client.configuration.sendMessageBytesMax
     else { throw Self.failure(entry, .tooLarge) }
     let record = QuotaForecast.Record(
@@ -96,6 +103,12 @@ struct ImportPlan {
       revision = response.header.revision
       return response.responses.map(\.responseRange.kvs.first)
     } catch {
+      // With a full store, etcd 3.5.1 refuses even a transaction that only reads.
+      if error.matches(.noSpace) {
+        throw CommandFailure(
+          CommandFailure.Code.error,
+          "\(error.message). Free space and disarm the NOSPACE alarm (see docs/operate/space.md)")
+      }
       guard
         error.exceedsRequestLimit || [.resourceExhausted, .permissionDenied].contains(error.code)
       else { throw CommandFailure(error) }
@@ -111,8 +124,12 @@ struct ImportPlan {
 
   /// Stops after the first batch with a key that cannot be written.
   mutating func write() async throws(CommandFailure) {
+    let total = puts.count + quotaDefinitions.count
+    if total == 0 { return }
+    // This comes first, because an import that is killed cannot print it afterwards.
+    session.console.printError("The revision before this import is \(revision).")
     let writer = UndoWriter(session.client, UndoPlan.Schedule(), under: quotas)
-    let progress = ProgressBar("writing", total: puts.count + quotaDefinitions.count)
+    let progress = ProgressBar("writing", total: total)
     defer { progress.clear() }
     for spool in [puts, quotaDefinitions] {
       var offset = 0
