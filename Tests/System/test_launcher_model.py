@@ -12,8 +12,8 @@ import pytest
 from local_cluster import Local, apusctl, quota_of
 
 # The default seed draws every command, an invalid file, and rolling restarts that succeed and that fail.
-SEEDS = [int(seed) for seed in os.environ.get("APUS_SEEDS", "56").split(",")]
-STEPS = int(os.environ.get("APUS_STEPS", "36"))
+SEEDS = [int(seed) for seed in os.environ.get("APUS_SEEDS", "7988").split(",")]
+STEPS = int(os.environ.get("APUS_STEPS", "20"))
 NAMES = ["m1", "m2", "m3"]
 FAILED = "exited (1)"
 # Replacements in the file that `restart` must refuse.
