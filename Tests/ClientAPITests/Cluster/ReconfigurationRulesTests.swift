@@ -124,7 +124,7 @@ import Testing
 
   @Test func onlyALinkThatHasBrokenNeedsTime() {
     var links = LinkTimes()
-    links.changed(2, isActive: false, isStarted: false, now: 5)
+    links.changed(2, isActive: false, hasRun: false, now: 5)
     #expect(!links.isStable(2, now: 5))
     links.changed(2, isActive: true, now: 10)
     #expect(links.isStable(2, now: 10))

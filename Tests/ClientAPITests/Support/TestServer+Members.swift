@@ -13,7 +13,7 @@ extension TestServer {
     member.storeStatus.membership = Membership(
       members: ids.map { id in
         MemberRecord(
-          id: id, peerURLs: ["http://m\(id):1"], name: "m\(id)", clientURLs: [],
+          id: id, peerURLs: ["http://m\(id):1"], name: "m\(id)", clientURLs: ["http://m\(id):2"],
           isLearner: learners.contains(id))
       }, removed: [], clusterVersion: "3.7.0")
     member.raftStatus.peers = ids.map { id in

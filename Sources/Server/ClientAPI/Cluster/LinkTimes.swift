@@ -8,12 +8,12 @@ struct LinkTimes {
   private var since: [MemberID: Instant] = [:]
   private var broken: Set<MemberID> = []
 
-  /// - Parameter isStarted: whether the member has published itself. While it is still joining, a
-  ///   failed connection is no sign of flapping.
-  mutating func changed(_ member: MemberID, isActive: Bool, isStarted: Bool = true, now: Instant) {
+  /// - Parameter hasRun: whether the member has published its client URLs. While it founds or joins
+  ///   the cluster, a failed connection is no sign of flapping.
+  mutating func changed(_ member: MemberID, isActive: Bool, hasRun: Bool = true, now: Instant) {
     if !isActive {
       since[member] = nil
-      if isStarted { broken.insert(member) } else { broken.remove(member) }
+      if hasRun { broken.insert(member) } else { broken.remove(member) }
     } else if since[member] == nil {
       since[member] = now
     }

@@ -251,9 +251,9 @@ final class Services {
     case .changeMembership(let change, let index):
       cluster.gate.submit(.automatic(change, checkedAt: index), for: nil) { _ in }
     case .linkChanged(let member, let isActive):
-      let isStarted = pipeline.member.storeStatus.membership[id: member]?.isStarted ?? false
+      let hasRun = pipeline.member.storeStatus.membership[id: member]?.clientURLs.isEmpty == false
       pipeline.member.links.changed(
-        member, isActive: isActive, isStarted: isStarted, now: pipeline.member.now)
+        member, isActive: isActive, hasRun: hasRun, now: pipeline.member.now)
     case .linksCongested(let are): pipeline.writes.queue.window.areLinksCongested = are
     case .spaceAlarmSettled: pipeline.space.alarmSettled()
     case .worked(let id, let worker, let result): passwords.finished(id, by: worker, result)
