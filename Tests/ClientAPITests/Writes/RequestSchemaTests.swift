@@ -31,7 +31,7 @@ import Testing
       let drawn = Int.random(in: 1...(Bool.random(using: &random) ? 4 : 16), using: &random)
       let number = drawn == 16 ? 64 : drawn
       let field =
-        RequestSchema.Table.shared[schema, number]
+        schema.fields[number]
         ?? (Bool.random(using: &random) ? .bytes : .integer)
       let choice = Int.random(in: 0..<7, using: &random)
       if field.content == .message {

@@ -17,38 +17,74 @@ extension RequestSchema {
   /// True for nearly all requests of stock clients, whose bytes can then be logged as they are.
   func isCanonical(_ message: UnsafeRawBufferPointer) -> Bool {
     guard let start = message.baseAddress else { return true }
-    return isCanonical(from: start, to: start + message.count, .shared, depthLeft: Self.depthMax)
+    return isCanonical(from: start, to: start + message.count, Self.rules, depthLeft: Self.depthMax)
+  }
+
+  /// What one tag of a schema allows. It is worked out in advance, because every write is checked.
+  private struct Rule {
+    /// Nil for an unknown field or a wrong wire type.
+    var content: Content?
+    var nested = RequestSchema.empty
+    /// The smallest value or length that is written.
+    var valueMin: UInt8 = 0
+    var nextTagMin: UInt32 = 0
+  }
+
+  /// The highest field number is 64.
+  private static var tagCount: Int { 65 << 3 }
+
+  private static let rules: [Rule] = allCases.flatMap { schema in
+    var rules = Array(repeating: Rule(), count: tagCount)
+    let lastChoice = schema.fields.filter { $1.presence == .choice }.keys.max() ?? 0
+    for (number, field) in schema.fields {
+      let nextNumber =
+        switch field.presence {
+        case .single: number + 1
+        case .list: number
+        case .choice: lastChoice + 1
+        }
+      rules[number << 3 | (field.isVarint ? 0 : 2)] = Rule(
+        content: field.content, nested: field.nested,
+        valueMin: field.presence == .single && field.content != .message ? 1 : 0,
+        nextTagMin: UInt32(nextNumber << 3))
+    }
+    return rules
   }
 
   private func isCanonical(
-    from start: UnsafeRawPointer, to end: UnsafeRawPointer, _ table: Table, depthLeft: Int
+    from start: UnsafeRawPointer, to end: UnsafeRawPointer, _ rules: [Rule], depthLeft: Int
   ) -> Bool {
-    var (next, numberMin, hasChosen) = (start, 1, false)
+    var (next, row, tagMin, depthLeft) = (start, rawValue &* Self.tagCount, UInt64(0), depthLeft)
     while next < end {
-      guard let tag = Self.shortestVarint(at: &next, end),
+      guard let tag = Self.shortestVarint(at: &next, end), tag >= tagMin,
+        tag < UInt64(Self.tagCount),
         let value = Self.shortestVarint(at: &next, end)
       else { return false }
-      let number = Int(truncatingIfNeeded: tag >> 3)
-      guard number >= numberMin, let field = table[self, number] else { return false }
-      numberMin = number &+ 1
-      switch field.presence {
-      case .single: if value == 0, field.content != .message { return false }
-      case .list: numberMin = number
-      case .choice: if exchange(&hasChosen, with: true) { return false }
-      }
-      if field.isVarint {
-        guard tag & 7 == 0, field.normalised(value) == value else { return false }
+      let rule = rules[row &+ Int(truncatingIfNeeded: tag)]
+      guard value >= UInt64(rule.valueMin) else { return false }
+      tagMin = UInt64(rule.nextTagMin)
+      guard tag & 2 != 0 else {
+        if rule.content?.normalised(value) != value { return false }
         continue
       }
-      guard tag & 7 == 2, value <= UInt64(truncatingIfNeeded: end - next) else { return false }
+      guard value <= UInt64(truncatingIfNeeded: end - next) else { return false }
       let content = next
       next += Int(truncatingIfNeeded: value)
-      if field.content == .message {
-        guard depthLeft > 0,
-          field.nested.isCanonical(from: content, to: next, table, depthLeft: depthLeft &- 1)
-        else { return false }
-      } else if field.content == .text, !Self.isText(.init(start: content, count: next - content)) {
-        return false
+      switch rule.content {
+      case .bytes: break
+      case .message where depthLeft > 0:
+        if next == end {
+          // Nothing follows the nested message, so the loop can descend without a call.
+          (next, row, tagMin, depthLeft) = (
+            content, rule.nested.rawValue &* Self.tagCount, 0, depthLeft &- 1
+          )
+        } else if !rule.nested.isCanonical(
+          from: content, to: next, rules, depthLeft: depthLeft &- 1)
+        {
+          return false
+        }
+      case .text where Self.isText(.init(start: content, count: next - content)): break
+      default: return false
       }
     }
     return true
@@ -69,7 +105,7 @@ extension RequestSchema {
       let byte = UInt64(next.load(as: UInt8.self))
       next += 1
       value |= (byte & 0x7f) &<< shift
-      if byte < 0x80 { return byte != 0 && value &>> shift == byte ? value : nil }
+      if byte < 0x80 { return byte != 0 && (shift < 63 || byte == 1) ? value : nil }
       shift &+= 7
     }
     return nil
@@ -95,9 +131,9 @@ extension RequestSchema {
     guard depthLeft >= 0 else { throw BinaryDecodingError.messageDepthLimit }
     var writer = ProtobufWriter()
     for (number, found) in try knownFields(in: parts).sorted(by: { $0.key < $1.key }) {
-      guard let field = Table.shared[self, number], let last = found.last else { continue }
+      guard let field = fields[number], let last = found.last else { continue }
       if field.isVarint {
-        let value = field.normalised(try last.uint64())
+        let value = field.content.normalised(try last.uint64())
         if value != 0 || field.presence == .choice { writer.field(number, always: value) }
       } else if field.content == .message {
         let contents = try found.map { try $0.buffer() }
@@ -126,7 +162,7 @@ extension RequestSchema {
     for part in parts {
       var reader = ProtobufReader(part)
       while let next = try nextOutsideGroups(&reader) {
-        guard let field = Table.shared[self, next.number] else { continue }
+        guard let field = fields[next.number] else { continue }
         if field.isVarint { _ = try next.uint64() } else { _ = try next.range() }
         if field.presence == .choice, chosen != next.number {
           found[exchange(&chosen, with: next.number)] = nil
@@ -147,7 +183,7 @@ extension RequestSchema {
         if open.isEmpty { return field }
         if field == nil { throw BinaryDecodingError.truncated }
       } catch ProtobufError.badTag(let tag) {
-        if tag & 7 == 3, !open.isEmpty || Table.shared[self, Int(tag >> 3)] == nil {
+        if tag & 7 == 3, !open.isEmpty || fields[Int(tag >> 3)] == nil {
           open.append(tag)
         } else if open.popLast() != tag &- 1 {
           throw ProtobufError.badTag(tag)
@@ -157,11 +193,11 @@ extension RequestSchema {
   }
 }
 
-extension RequestSchema.Field {
+extension RequestSchema.Content {
   /// The varint that an encoder writes for what a decoder reads from `value`.
   @inline(__always)
   fileprivate func normalised(_ value: UInt64) -> UInt64 {
-    switch content {
+    switch self {
     case .bool: min(value, 1)
     case .enumeration: UInt64(truncatingIfNeeded: Int32(truncatingIfNeeded: value))
     default: value

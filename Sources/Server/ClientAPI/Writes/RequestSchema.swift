@@ -13,7 +13,8 @@ enum RequestSchema: Int, CaseIterable {
     /// Once, unless it is a scalar with the default value.
     case single
     case list
-    /// It belongs to the message's `oneof`, whose chosen field is written even if it is zero.
+    /// It belongs to the message's `oneof`, whose chosen field is written even if it is zero. The
+    /// fields of a `oneof` must have consecutive numbers.
     case choice
   }
 
@@ -37,23 +38,12 @@ enum RequestSchema: Int, CaseIterable {
     var isVarint: Bool { content == .integer || content == .enumeration || content == .bool }
   }
 
-  /// The fields of all schemas in one array, because every write looks up each of its fields.
-  struct Table {
-    static let shared = Table()
-    private static var width: Int { 128 }
+  private static let definitions = allCases.map(\.definition)
 
-    private let cells: [Field?] = allCases.flatMap { schema in
-      let fields = schema.fields
-      return (0..<width).map { fields[$0] }
-    }
+  /// By their numbers.
+  var fields: [Int: Field] { Self.definitions[rawValue] }
 
-    /// Nil for an unknown field.
-    @inline(__always) subscript(schema: RequestSchema, number: Int) -> Field? {
-      number < Self.width ? cells[schema.rawValue &* Self.width &+ number] : nil
-    }
-  }
-
-  private var fields: [Int: Field] {
+  private var definition: [Int: Field] {
     switch self {
     case .range:
       [
