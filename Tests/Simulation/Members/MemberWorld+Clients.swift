@@ -176,16 +176,23 @@ extension MemberWorld {
 
   /// A server puts a write into the log for the first time.
   func proposed(_ id: UInt64, _ entry: Bytes, by node: MemberNode) throws(Violation) {
-    guard let position = node.unproposed.firstIndex(where: { $0.writeID ?? $0.rpc?.writeID == id })
-    else {
+    func isRequest(of call: SimulatedCall) -> Bool {
+      guard case .write(_, let kind, let body) = call.purpose,
+        case .request(let envelope) = try? EntryPayload(entry)
+      else { return false }
+      return kind == envelope.kind && entry[envelope.payload] == body[...]
+    }
+    // The gateway hides its calls, but the requests of JSON clients are all different.
+    let position =
+      node.unproposed.firstIndex { $0.writeID ?? $0.rpc?.writeID == id }
+      ?? node.unproposed.firstIndex { $0.client < 0 && isRequest(of: $0) }
+    guard let position else {
       return try require(
         noteOwnProposal(id, entry) || LockModel.request(in: entry) != nil, .clientAck,
         "\(node.id) proposes what no client has asked for")
     }
     let call = node.unproposed.remove(at: position)
-    guard case .write(let command, let kind, let body) = call.purpose,
-      case .request(let envelope) = try? EntryPayload(entry),
-      kind == envelope.kind, entry[envelope.payload] == body[...]
+    guard case .write(let command, _, _) = call.purpose, isRequest(of: call)
     else { throw Violation(.clientAck, "\(node.id) does not propose a request in canonical form") }
     call.request = id
     writeHistory.add(call, id: id, connection: connection(of: call.client))

@@ -74,7 +74,8 @@ struct ReconfigurationRules {
   /// In an idle cluster, a learner still has the whole log long after it has died.
   private func isDownButNeeded(learner: MemberID) -> Bool {
     let connected = voters.count { $0.id == local || links.isConnected($0.id) }
-    return isStrict && !links.isConnected(learner) && connected < Self.quorum(voters.count + 1)
+    return isStrict && membership.isLearner(learner) && !links.isConnected(learner)
+      && connected < Self.quorum(voters.count + 1)
   }
 
   private func checkUpdate(_ id: MemberID) throws(EtcdError) {
