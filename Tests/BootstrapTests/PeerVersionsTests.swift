@@ -47,6 +47,15 @@ import Testing
     #expect(versions.versionChange == .clusterVersion(Release(3, 6)))
   }
 
+  @Test(arguments: [false, true]) func aPeerThatHasNeverAnsweredMayRunTheRecordedRelease(
+    hasLeft: Bool
+  ) {
+    found(version: "3.5.0", oldest: Release(hasLeft ? "3.5.1+left" : "3.5.1"))
+    versions.own = Release(3, 5).imitated
+    answer(3, .own, askedAt: 1, isEtcd: true)
+    #expect(versions.oldestReleaseToRecord(since: .zero)?.newerMember == (hasLeft ? .own : nil))
+  }
+
   @Test func aSilentPeerDoesNotDelayWhatAnotherHasSaid() {
     found(version: "3.5.0", oldest: Release(3, 5, 1))
     versions.own = Release(3, 5).imitated

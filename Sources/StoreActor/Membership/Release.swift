@@ -5,11 +5,16 @@ public struct Release: Comparable, Sendable, CustomStringConvertible {
   public var major: Int
   public var minor: Int
   public var patch: Int
-  /// Only ``Membership/oldestRelease`` may have the mark; see ``needsMark``. It is a suffix that
-  /// earlier releases of Apus ignore.
-  public var isMarked = false
+  /// Only ``Membership/oldestRelease`` may have one.
+  public var mark: Mark?
 
-  private static let mark = "+present"
+  /// A suffix that says whether a member runs this release. Apus up to 0.5.0 ignores it.
+  public enum Mark: String, CaseIterable, Sendable {
+    /// See ``Release/needsMark``.
+    case present = "+present"
+    /// Its rules are kept for a rollback, but a silent member need not be taken for it.
+    case left = "+left"
+  }
 
   public init(_ major: Int, _ minor: Int, _ patch: Int = 0) {
     self.major = major
@@ -23,7 +28,7 @@ public struct Release: Comparable, Sendable, CustomStringConvertible {
     }
     guard parts.count >= 2, let major = parts[0], let minor = parts[1] else { return nil }
     self.init(major, minor, parts.count > 2 ? parts[2] ?? 0 : 0)
-    isMarked = text.hasSuffix(Self.mark)
+    mark = Mark.allCases.first { text.hasSuffix($0.rawValue) }
   }
 
   public static func < (left: Release, right: Release) -> Bool {
@@ -34,7 +39,7 @@ public struct Release: Comparable, Sendable, CustomStringConvertible {
     major == other.major && minor == other.minor - 1
   }
 
-  public var description: String { "\(major).\(minor).\(patch)\(isMarked ? Self.mark : "")" }
+  public var description: String { "\(major).\(minor).\(patch)\(mark?.rawValue ?? "")" }
   public var withoutMark: Release { Release(major, minor, patch) }
 }
 

@@ -75,7 +75,7 @@ extension Membership {
     guard let release = rulingRelease else { return .complete }
     let etcd = release.newerMember ?? release
     var rules = ApplyRules(etcd)
-    if etcd.needsMark, !release.isMarked { rules.guardsNestedTxns = true }
+    if etcd.needsMark, release.mark != .present { rules.guardsNestedTxns = true }
     return rules
   }
 
@@ -91,6 +91,6 @@ extension Membership {
 extension Release {
   /// Apus up to 0.5.0 guards nested transactions under these releases, although they do not. Its logs
   /// must replay as they were applied, and once etcd has left, it must agree with newer members. So
-  /// the true rule holds only while the record has a mark, which says that such an etcd is a member.
+  /// the true rule holds only while the record's mark says that such an etcd is a member.
   public var needsMark: Bool { minor == 6 && !ApplyRules(self).guardsNestedTxns }
 }

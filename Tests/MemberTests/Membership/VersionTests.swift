@@ -47,7 +47,14 @@ import Testing
   @Test func theRulesStayThoseOfTheEtcdThatHasLeft() {
     let (ours, etcd) = (Release(3, 5).imitated, Release(3, 5, 21))
     #expect(cluster("3.5.0", oldest: ours).oldestReleaseToRecord(among: [ours, etcd]) == etcd)
-    #expect(cluster("3.5.0", oldest: etcd).oldestReleaseToRecord(among: [ours, ours]) == nil)
+    let left = cluster("3.5.0", oldest: Release("3.5.21+left"))
+    #expect(
+      cluster("3.5.0", oldest: etcd).oldestReleaseToRecord(among: [ours, ours])
+        == left.oldestRelease)
+    #expect(left.applyRules == ApplyRules(etcd))
+    #expect(left.oldestReleaseToRecord(among: [ours, ours]) == nil)
+    #expect(left.oldestReleaseToRecord(among: [ours]) == nil)
+    #expect(left.oldestReleaseToRecord(among: [ours, etcd]) == etcd)
     #expect(cluster("3.5.0").oldestReleaseToRecord(among: [ours, .own]) == ours)
     #expect(cluster("3.5.0").oldestReleaseToRecord(among: [ours]) == nil)
     #expect(cluster("3.5.0").oldestReleaseToRecord(among: [.own, .own]) == nil)

@@ -114,9 +114,8 @@ extension ExistingCluster {
       runtime.log.warn("the running cluster does not fit this member", ("versions", bodies))
       throw ConfigurationError(ClusterVersionWindow.refusal(bodies))
     }
-    let oldest = bodies.compactMap(Release.server).min()
-    oldestRelease = oldest
-    oldestRelease?.isMarked = oldest?.needsMark == true
+    oldestRelease = bodies.compactMap(Release.server).min()
+    if oldestRelease?.needsMark == true { oldestRelease?.mark = .present }
   }
 }
 

@@ -29,35 +29,38 @@ extension Membership {
   /// - Parameter versions: what the members have reported. Some may be unreachable.
   /// - Parameter hasEtcd: whether one of them is known to run etcd.
   func oldestReleaseToRecord(among versions: [Release], hasEtcd: Bool = false) -> Release? {
-    let recorded = oldestRelease?.withoutMark
-    guard
-      var wanted = newOldestRelease(among: versions, hasEtcd: hasEtcd, replacing: recorded)
-        ?? recorded
-    else { return nil }
-    let etcd = wanted.newerMember ?? wanted
-    let mayBePresent =
-      versions.contains(etcd) || versions.count < members.count && oldestRelease?.isMarked == true
-    wanted.isMarked = etcd.needsMark && mayBePresent
+    guard var wanted = newOldestRelease(among: versions, hasEtcd: hasEtcd) ?? oldestRelease else {
+      return nil
+    }
+    let etcd = wanted.newerMember ?? wanted.withoutMark
+    if versions.contains(etcd) {
+      wanted.mark = etcd.needsMark ? .present : nil
+    } else if versions.count == members.count,
+      versions.contains(etcd.imitated) || wanted.mark != nil
+    {
+      wanted.mark = .left
+    }
     return wanted == oldestRelease ? nil : wanted
   }
 
-  private func newOldestRelease(
-    among versions: [Release], hasEtcd: Bool, replacing recorded: Release?
-  ) -> Release? {
+  private func newOldestRelease(among versions: [Release], hasEtcd: Bool) -> Release? {
     let isComplete = versions.count == members.count
     let real = versions.filter { !$0.isImitated }
     let etcd = real.filter { $0 != .own }.min()
     guard let cluster = decidedVersion, versions.contains(cluster.imitated) else {
       guard let etcd, etcd < .own else { return nil }
-      return isComplete || etcd < recorded ?? .own ? etcd : nil
+      return isComplete || etcd < oldestRelease ?? .own ? etcd : nil
     }
     if let seen = (etcd ?? (hasEtcd ? real.first : nil)).map(cluster.recording) {
       // An unreachable member may be an older etcd.
-      let isOldest = recorded.map { $0.isImitated || seen < $0 } ?? (seen.newerMember == nil)
+      let isOldest =
+        oldestRelease.map { $0.isImitated || $0.mark == .left || seen < $0 }
+        ?? (seen.newerMember == nil)
       return isComplete || isOldest ? seen : nil
     }
     // The release that has left the cluster is the one that a rollback brings back, unless it is newer.
-    let hasNewerLeft = recorded?.newerMember.map { !real.contains($0) } ?? false
-    return isComplete && (hasNewerLeft || recorded?.minor != cluster.minor) ? cluster.imitated : nil
+    let hasNewerLeft = oldestRelease?.newerMember.map { !real.contains($0) } ?? false
+    return isComplete && (hasNewerLeft || oldestRelease?.minor != cluster.minor)
+      ? cluster.imitated : nil
   }
 }
