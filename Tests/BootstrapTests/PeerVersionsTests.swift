@@ -54,6 +54,10 @@ import Testing
     versions.own = Release(3, 5).imitated
     answer(3, .own, askedAt: 1, isEtcd: true)
     #expect(versions.oldestReleaseToRecord(since: .zero)?.newerMember == (hasLeft ? .own : nil))
+    versions.own = .own
+    answer(3, Release(3, 5, 30), askedAt: 2)
+    let expected: Release? = hasLeft ? Release(3, 5, 30) : nil
+    #expect(versions.oldestReleaseToRecord(since: .zero) == expected)
   }
 
   @Test func aSilentPeerDoesNotDelayWhatAnotherHasSaid() {

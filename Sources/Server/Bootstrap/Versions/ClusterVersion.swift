@@ -49,7 +49,7 @@ extension Membership {
     let etcd = real.filter { $0 != .own }.min()
     guard let cluster = decidedVersion, versions.contains(cluster.imitated) else {
       guard let etcd, etcd < .own else { return nil }
-      return isComplete || etcd < oldestRelease ?? .own ? etcd : nil
+      return isComplete || oldestRelease?.mark == .left || etcd < oldestRelease ?? .own ? etcd : nil
     }
     if let seen = (etcd ?? (hasEtcd ? real.first : nil)).map(cluster.recording) {
       // An unreachable member may be an older etcd.
