@@ -154,7 +154,11 @@ class Member:
         if "--cert" in flags:
             context.load_cert_chain(flags["--cert"], flags["--key"])
         with urllib.request.urlopen(f"{self.client_url}/metrics", timeout=10, context=context) as page:
-            return page.read().decode()
+            try:
+                return page.read().decode()
+            except http.client.IncompleteRead as error:
+                # Callers that poll across a restart expect an OSError, wherever the connection breaks.
+                raise ConnectionError(f"{self.name} closed the connection during its metrics") from error
 
     def metric(self, series):
         """The sum of the metrics that begin like this pattern."""
