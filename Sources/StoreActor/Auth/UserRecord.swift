@@ -24,7 +24,12 @@ public struct UserRecord: Equatable, Sendable {
       case 1: name = AuthName(try field.bytes())
       case 2: password = try field.bytes()
       case 3: roles.append(AuthName(try field.bytes()))
-      case 4: hasNoPassword = try UserOptions(decoding: try field.buffer()).hasNoPassword
+      case 4:
+        // etcd stores the options as the client has sent them.
+        hasNoPassword = try RequestSchema.userOptions.knownPart(of: field.buffer()).withUnsafeBytes
+        {
+          try UserOptions(decoding: $0).hasNoPassword
+        }
       default: break
       }
     }

@@ -225,6 +225,9 @@ public struct StateMachine<Records: RecordStore> {
       } catch let error as UnknownEntry {
         throw error
       } catch {
+        if let known = entry.withoutUnknownFields {
+          return try applyNormal(known, hasSpace: hasSpace, output: &output)
+        }
         // Every member fails to read the same bytes: the entry has no effect on any of them.
         outcome = .failure(.undecodable(error))
       }

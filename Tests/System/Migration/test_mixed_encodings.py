@@ -6,6 +6,7 @@ import random
 import grpc
 import pytest
 from kit import RELEASES, Cluster, open_channel
+from kit.swaps import minor_version, swap
 
 from .mixed_clusters import expect_agreement
 
@@ -15,8 +16,14 @@ SEED = int(os.environ.get("APUS_SEED", "1"))
 class Encoder:
     """Writes a message in one of the many ways that protobuf allows."""
 
+    splits_messages = True
+
     def __init__(self, chance):
         self.chance = chance
+
+    def unknown(self, message):
+        group = self.varint(99 << 3 | 3) + self.field(1, b"inside") + self.varint(99 << 3 | 4)
+        return [self.field(99, 7), self.field(99, b"unknown"), self.varint(99 << 3 | 5) + bytes(4), group]
 
     def varint(self, number):
         number %= 1 << 64
@@ -32,13 +39,15 @@ class Encoder:
 
     def pieces(self, message):
         """The fields in a random order, each with all its occurrences."""
-        pieces = [self.field(99, self.chance.choice([7, b"unknown"]))] * self.chance.randrange(2)
+        pieces = [self.chance.choice(self.unknown(message))] * self.chance.randrange(2)
         for field in message.DESCRIPTOR.fields:
             value = getattr(message, field.name)
             if hasattr(value, "add"):
                 values = [self.encode(each) for each in value]
             elif (field.message_type or field.containing_oneof) and not message.HasField(field.name):
                 continue
+            elif field.message_type and not self.splits_messages:
+                values = [self.encode(value)]
             elif field.message_type:
                 parts = self.pieces(value)
                 cut = self.chance.randint(0, len(parts))
@@ -52,9 +61,25 @@ class Encoder:
     def encode(self, message):
         return b"".join(self.pieces(message))
 
-    def with_wrong_type(self, message):
+    def wrong_type(self, message):
         field = self.chance.choice(list(message.DESCRIPTOR.fields))
-        return self.encode(message) + self.field(field.number, b"" if isinstance(getattr(message, field.name), int) else 1)
+        return self.field(field.number, b"" if isinstance(getattr(message, field.name), int) else 1)
+
+
+class EncoderForEtcd(Encoder):
+    """Adds the unknown fields that only etcd accepts, and which it then logs."""
+
+    # Up to 3.6, etcd does not merge the parts of a message in a oneof.
+    splits_messages = False
+
+    def __init__(self, chance, release):
+        super().__init__(chance)
+        self.release = release
+
+    def unknown(self, message):
+        if self.release >= "3.7":
+            return super().unknown(message) + [self.wrong_type(message) for _ in message.DESCRIPTOR.fields]
+        return [*super().unknown(message), self.varint(1 << 35 | 99 << 3) + b"\1", self.varint(99 << 3 | 3) + self.varint(98 << 3 | 4)]
 
 
 def requests(rpc, chance, number):
@@ -121,7 +146,7 @@ def test_members_agree_whatever_the_encoding(api, etcd):
                 call = to_mixed.unary_unary(f"/etcdserverpb.{method}")
                 if request.DESCRIPTOR.fields:
                     with pytest.raises(grpc.RpcError, match="error unmarshalling request"):
-                        call(encoder.with_wrong_type(request), timeout=30)
+                        call(encoder.encode(request) + encoder.wrong_type(request), timeout=30)
                 call(encoder.encode(request), timeout=30)
                 to_plain.unary_unary(f"/etcdserverpb.{method}")(request.SerializeToString(), timeout=30)
         expected = state(api, plain.members[0])
@@ -129,3 +154,20 @@ def test_members_agree_whatever_the_encoding(api, etcd):
         for member in mixed.members:
             assert state(api, member) == expected, member.kind
         expect_agreement(mixed)
+
+
+@pytest.mark.parametrize("etcd", ["etcd35", *RELEASES])
+def test_apus_ignores_the_unknown_fields_that_etcd_logs(api, etcd):
+    chance = random.Random(SEED)
+    encoder = EncoderForEtcd(chance, minor_version(etcd))
+    with Cluster((etcd, "apus"), ["--bcrypt-cost=4"]) as mixed, open_channel(mixed.endpoints[0]) as to_etcd:
+        for number in range(5):
+            for method, request in requests(api.rpc, chance, number):
+                to_etcd.unary_unary(f"/etcdserverpb.{method}")(encoder.encode(request), timeout=30)
+        expected = state(api, mixed.members[0])
+        assert expected["keys"] and len(expected["users"]) == 5
+        assert state(api, mixed.members[1]) == expected
+        expect_agreement(mixed)
+        # etcd has also stored some of these fields.
+        swap(mixed.members[0], "apus")
+        assert state(api, mixed.members[0]) == expected

@@ -5,7 +5,7 @@ import RaftActor
 import SwiftProtobuf
 import Testing
 
-@testable import ApusClientAPI
+@testable import StoreActor
 
 /// Compares the schemas and their encoder with swift-protobuf's generated code.
 @Suite struct RequestSchemaTests {
@@ -76,6 +76,20 @@ import Testing
   func whatEtcdCannotDecodeIsRefused(schema: RequestSchema, message: Bytes) {
     #expect(message.withUnsafeBytes(schema.isCanonical) == false)
     #expect(throws: (any Error).self) { try message.withUnsafeBytes(schema.canonical) }
+  }
+
+  @Test(
+    arguments: [
+      [0x78, 1], [0x7b, 0x0a, 1, 0x62, 0x74], [0x08, 1], [0xf8, 0x80, 0x80, 0x80, 0x80, 0, 1],
+    ] as [Bytes])
+  func whatEtcdKeepsAsUnknownIsCutOffAtEveryLevel(unknown: Bytes) throws {
+    func txn(ending: Bytes) -> Bytes {
+      (0..<2).reduce([0x0a, 1, 0x61] + ending) { inner, _ in
+        [0x12, UInt8(inner.count)] + inner + ending
+      }
+    }
+    let known = try txn(ending: unknown).withUnsafeBytes { try RequestSchema.txn.knownPart(of: $0) }
+    #expect(known == txn(ending: []))
   }
 
   @Test func anUnknownGroupAndTheExcessOfAVarintAreDropped() throws {

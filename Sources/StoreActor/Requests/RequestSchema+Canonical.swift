@@ -1,5 +1,4 @@
-import ApusBase
-import StoreActor
+public import ApusBase
 import SwiftProtobuf
 
 /// The one encoding of a request that every release of etcd and Apus reads alike.
@@ -9,13 +8,13 @@ import SwiftProtobuf
 /// empty for "up to the last key", because only an absent one is nil (`treeIndex.Range` in
 /// mvcc/index.go).
 extension RequestSchema {
-  /// ``WrappedTxn`` adds one level to what a client may send.
+  /// `WrappedTxn` adds one level to what a client may send.
   private static var depthMax: Int { Txn.messageDepth(levels: Txn.requestLevelsMax + 1) }
 
   // MARK: - Recognising it
 
   /// True for nearly all requests of stock clients, whose bytes can then be logged as they are.
-  func isCanonical(_ message: UnsafeRawBufferPointer) -> Bool {
+  public func isCanonical(_ message: UnsafeRawBufferPointer) -> Bool {
     guard let start = message.baseAddress else { return true }
     return isCanonical(from: start, to: start + message.count, Self.rules, depthLeft: Self.depthMax)
   }
@@ -123,7 +122,7 @@ extension RequestSchema {
   ///
   /// swift-protobuf is not used, because it would silently drop a field with the wrong wire type,
   /// which may be a transaction's condition.
-  func canonical(_ message: UnsafeRawBufferPointer) throws -> Bytes {
+  public func canonical(_ message: UnsafeRawBufferPointer) throws -> Bytes {
     try encode(merging: [message], depthLeft: Self.depthMax)
   }
 

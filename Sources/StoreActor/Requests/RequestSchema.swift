@@ -1,7 +1,7 @@
-import RaftActor
+public import RaftActor
 
 /// The fields of the protobuf messages that travel from a client into the Raft log (protos/rpc.proto).
-enum RequestSchema: Int, CaseIterable {
+public enum RequestSchema: Int, CaseIterable, Sendable {
   case range, put, deleteRange, txn, comparison, operation, compaction
   case leaseGrant, leaseRevoke, alarm
   case empty, name, userAndRole, newUser, userOptions, newPassword, grant, permission, revocation
@@ -86,7 +86,7 @@ enum RequestSchema: Int, CaseIterable {
 
 extension InternalRequestEnvelope.Kind {
   /// Nil for the requests that only members write.
-  var schema: RequestSchema? {
+  public var schema: RequestSchema? {
     switch self {
     case .range: .range
     case .put: .put
