@@ -314,7 +314,7 @@ def downgrade(cluster, *arguments):
 
 
 @pytest.mark.parametrize("etcd", [kind for kind in ETCDS if minor_version(kind) != "3.7"])
-def test_a_downgrade_brings_an_older_etcd_back_without_an_outage(etcd):
+def test_a_downgrade_brings_an_older_etcd_back_without_an_outage(api, etcd):
     release = minor_version(etcd)
     with Cluster(flags=[*TIMERS, "--election-timeout=2000"]) as cluster:
         wait_for_version(cluster.members[0], "3.7")
@@ -328,6 +328,8 @@ def test_a_downgrade_brings_an_older_etcd_back_without_an_outage(etcd):
                       PATIENCE, interval=0.5)
                 until(lambda: all(versions(member)["storage"] == f"{step}.0" for member in cluster.members), PATIENCE)
             if release == "3.5":  # It would exit if it were sent the entry that once set the version to 3.7.
+                # As in a cluster of etcd, the older release cannot join while a downgrade is enabled.
+                until(lambda: not rpc(cluster.members[0], "Maintenance.Status", api.rpc.StatusRequest()).downgradeInfo.enabled, PATIENCE)
                 cluster.add(etcd, "new", timeout=PATIENCE).wait_ready(PATIENCE)
             for member in cluster.members[:3]:
                 swap(member, etcd)
