@@ -379,6 +379,7 @@ private let cases: [Case] = [
       """)
   },
   Case("reserve", "a disk of m2 refuses writes") { $0.members[1] = member(2, "apus_disk_full 1") },
+  Case("reserve", "a disk of m2 hangs") { $0.members[1] = member(2, "apus_disk_hung 1") },
   Case("lag", "m2 is 20,000 entries behind") {
     edit(&$0.members[1]) { $0.appliedIndex -= 20_000 }
   },

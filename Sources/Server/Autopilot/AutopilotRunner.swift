@@ -140,6 +140,8 @@ package actor AutopilotRunner: ProtocolActor {
     fitness.isDiskUnresponsive = runtime.now > measurementDeadline
     fitness.hasRefusedWrite = host.lacksDiskSpace || runtime.now < lacksSpaceUntil
     metrics.isDiskFull.set(fitness.hasRefusedWrite)
+    let isStalled = fitness.isStoreStalled || host.observation.reserve == .timedOut
+    metrics.isDiskHung.set(isStalled && !fitness.hasRefusedWrite)
     guard fitness.objection != objection else { return }
     objection = fitness.objection
     guard let objection else { return log.info("this member is fit to lead again") }

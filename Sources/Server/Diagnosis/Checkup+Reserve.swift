@@ -8,7 +8,7 @@ extension Checkup {
     "network": ("the network", "check its links to the other members for congestion and loss"),
   ]
 
-  /// Clients hardly notice one slow or full member, until another member fails.
+  /// Clients hardly notice one slow, hung or full member, until another member fails.
   static func reserve(_ figures: ClusterFigures) -> Outcome {
     var outcome = Outcome("reserve")
     for member in figures.members {
@@ -20,6 +20,11 @@ extension Checkup {
         outcome.warn(
           "a disk of \(member.label) refuses writes for lack of space",
           "enlarge the volume, or raise its disk quota, before the member's buffer is full")
+      }
+      if metrics.isSet("apus_disk_hung") {
+        outcome.warn(
+          "a disk of \(member.label) hangs, so the member cannot help to commit writes",
+          "check its volume before you stop any member; see docs/operate/slow-members.md")
       }
       guard let cause = metrics.series("apus_member_slow").first(where: { $0.value > 0 })?["cause"],
         let (resource, advice) = slowCauses[cause]

@@ -10,6 +10,7 @@ public struct AutopilotMetrics: Sendable {
   public let delayMilliseconds: Labelled<Gauge>
   public let lacksReserve: Gauge
   public let isDiskFull: Gauge
+  public let isDiskHung: Gauge
   private let waiting: Labelled<Gauge>
 
   init(_ registry: MetricsRegistry) {
@@ -36,6 +37,8 @@ public struct AutopilotMetrics: Sendable {
     isDiskFull = registry.gauge(
       "apus_disk_full", "1 if a disk of this member has recently refused a write for lack of space."
     )
+    isDiskHung = registry.gauge(
+      "apus_disk_hung", "1 if a write to a disk of this member has waited for the request timeout.")
   }
 
   /// The series of an earlier reason falls to 0.
