@@ -22,6 +22,7 @@ from kit.proxy import ProxyProcess
 
 from .packets import PacketFilter
 from .powercut import Disk
+from .recovery import job_flags
 
 EIO, ENOSPC = 5, 28
 
@@ -89,7 +90,7 @@ class FaultMember(Member):
         """Flags as this kind of server knows them."""
         flags = super().further_flags()
         if self.kind == "apus":
-            return flags
+            return flags + (job_flags(self) if self.cluster.has_jobs else [])
         if "--snapshot-catchup-entries" in flags:  # later etcd's
             at = flags.index("--snapshot-catchup-entries")
             del flags[at:at + 2]
@@ -147,6 +148,8 @@ class FaultMember(Member):
 class FaultCluster(Cluster):
     """`proxied`, `shimmed`, `clocked` and `powered` say what can be made to fail: links, file calls, clocks, and
     the power of each machine."""
+
+    has_jobs = False  # an audit log, a backup and the way back
 
     def __init__(self, size=3, flags=(), proxied=False, shimmed=False, clocked=False, powered=False,
                  kinds=("apus",)):

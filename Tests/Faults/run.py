@@ -21,6 +21,7 @@ from .filesystems import file_systems
 from .history import OK, REFUSED, UNKNOWN, History
 from .injectors import FaultCluster
 from .recorder import Guest, Recorder, Stubs, StubsByMember, Watcher, Worker
+from .recovery import LAST_KEY, QuietWatch, stopped_jobs
 from .rights import Guard
 from .scenarios.healing import SELF_HEALING, require_no_false_alarm
 
@@ -108,6 +109,7 @@ def run(scenario, size=3, seconds=20, seed=1, workers=6, watchers=4, pace=0.012,
     flags = (*scenario.flags, *(SELF_HEALING if scenario.heals and set(kinds) == {"apus"} else ()))
     cluster = FaultCluster(size, flags, scenario.proxied, scenario.shimmed, scenario.clocked,
                            scenario.powered, kinds)
+    cluster.has_jobs = set(kinds) == {"apus"}
     with file_systems(cluster, scenario), prepared(cluster, scenario, chance), cluster:
         if scenario.guests:
             Guard().enable(cluster, scenario.guests)
@@ -129,6 +131,7 @@ def run(scenario, size=3, seconds=20, seed=1, workers=6, watchers=4, pace=0.012,
         deadline = time.monotonic() + seconds
         ctx = scenarios.Context(cluster, recorder, chance, deadline, scenario)
         ctx.collectors = collectors
+        ctx.quiet_watches = [QuietWatch(member) for member in cluster.members if member.kind == "apus"]
         ctx.wait(1)
         if not recorder.acknowledged:
             ctx.wait(3)
@@ -209,11 +212,12 @@ def finish(ctx, collectors, others):
         # A new identity each time, as the outcome of the one before is unknown.
         client = next(recorder.client_ids)
         op = recorder.call(client, ctx.members[0], first, "put",
-                           rpc.PutRequest(key=b"tombstone", value=b"%d:last" % client), 3)
+                           rpc.PutRequest(key=LAST_KEY, value=b"%d:last" % client), 3)
         return op.response.header.revision if op.outcome == OK else 0
 
+    before = retry(ctx.members[0].status, 30)
     revision = retry(last_write, 30)
-    if not revision:
+    if not revision or not before:
         ctx.problems.append("no write succeeds after all was healed")
         return
     for each in collectors:
@@ -235,6 +239,10 @@ def finish(ctx, collectors, others):
         recorder.history.finals[member.name] = final(calls[member.name], rpc, revision)
     for each in calls.values():
         each.channel.close()
+    ctx.problems += [f"a quiet watch at {each.member.name} gets neither its event nor an error"
+                     for each in ctx.quiet_watches if each.is_silent()]
+    if ctx.cluster.has_jobs:
+        ctx.problems += stopped_jobs(ctx, before.raftAppliedIndex + 1)
 
 
 def final(calls, rpc, revision):

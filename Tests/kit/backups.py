@@ -43,8 +43,10 @@ def backup_json(*arguments, **settings):
 
 def wait_archived(member, url, *flags, timeout=60):
     """Waits until all that `member` has applied can be restored. Returns the newest point."""
-    index = member.status()["raftAppliedIndex"]
+    return wait_for_entry(member.status()["raftAppliedIndex"], url, *flags, timeout=timeout)
 
+
+def wait_for_entry(index, url, *flags, timeout=60):
     def newest_point():
         histories = backup_json("list", url, "--history=newest", *flags)[0]["histories"]
         points = [each["last"] for history in histories for each in history["ranges"]]

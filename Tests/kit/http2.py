@@ -80,7 +80,7 @@ class Connection:
                     self.socket.sendall(reply)
                 elif kind == GOAWAY:
                     raise OSError("told to go away")
-                yield kind, flags
+                yield kind, flags, payload
             got = self.socket.recv(1 << 18)
             if not got:
                 raise OSError("closed")
@@ -99,7 +99,7 @@ class Connection:
         self.socket.sendall(out)
 
     def await_answers(self, left):
-        for kind, flags in self.frames():
+        for kind, flags, _ in self.frames():
             left -= kind == RESET or (kind in (HEADERS, DATA) and flags & END_STREAM)
             if left == 0:
                 return

@@ -1,5 +1,7 @@
 """Links between members held back, slowed down and cut."""
 
+import contextlib
+
 from .base import SMALL_LOG, scenario
 from .processes import kill
 
@@ -24,6 +26,17 @@ def partition(ctx):
     ours = ctx.minority()
     others = [m for m in ctx.members if m not in ours]
     hold(ctx, "partition", pairs(ours, others) + pairs(others, ours))
+
+
+@scenario(proxied=True, flags=SMALL_LOG)
+def long_outage(ctx):
+    """for 45 to 90 s, no packet reaches the quiet watchers, and a minority or every member is cut off"""
+    ours = ctx.random.choice([ctx.minority(), ctx.members])
+    with contextlib.ExitStack() as outage:
+        for watch in ctx.quiet_watches:
+            outage.enter_context(watch.cut_off())
+        hold(ctx, "long outage", pairs(ours, ctx.members) + pairs(ctx.members, ours), 45, 90)
+    ctx.wait(10)  # A run is void if most of its calls have failed.
 
 
 @scenario(proxied=True, flags=SMALL_LOG)

@@ -113,7 +113,7 @@ def send_over_http2(member, fields, body):
     with naming(member, fields), contextlib.closing(http2.Connection(member.endpoint)) as connection, contextlib.suppress(OSError):
         connection.socket.sendall(http2.frame(http2.HEADERS, http2.END_HEADERS, 1, block)
                                   + http2.frame(http2.DATA, http2.END_STREAM, 1, body))
-        next(kind for kind, _ in connection.frames() if kind in (http2.HEADERS, http2.RESET))
+        next(kind for kind, *_ in connection.frames() if kind in (http2.HEADERS, http2.RESET))
 
 
 @BREADTHS

@@ -64,7 +64,7 @@ def test_a_small_response_passes_a_list_on_its_connection(api, filled):
             connection.send_all(b"/etcdserverpb.KV/Range", [request.SerializeToString()])
             time.sleep(0.5)
         ahead = 0
-        for kind, flags in connection.frames():
+        for kind, flags, _ in connection.frames():
             if kind == HEADERS and flags & END_STREAM:
                 break
             ahead += kind == DATA
