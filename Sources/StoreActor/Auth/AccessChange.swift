@@ -13,6 +13,7 @@ public struct AccessChange: Sendable {
 
   /// - Parameter auth: the state after the entry.
   init?(_ entry: Entry, _ auth: AuthState) {
+    let entry = entry.withoutUnknownFields ?? entry
     guard case .request(let envelope) = try? EntryPayload(entry.data), let kind = envelope.kind,
       let request = try? AuthRequest(Bytes(entry.data[envelope.payload]))
     else { return nil }

@@ -1,5 +1,5 @@
 import ApusBase
-public import RaftActor
+import RaftActor
 import SwiftProtobuf
 
 extension Entry {
@@ -8,7 +8,7 @@ extension Entry {
   /// Since 3.5, etcd logs the fields of a client's request that it does not know, and 3.7 counts those
   /// with a wrong wire type among them. Our quick decoders reject some of these. No release of Apus
   /// proposes what its decoders reject, so such an entry is always one that etcd has encoded.
-  public var withoutUnknownFields: Entry? {
+  var withoutUnknownFields: Entry? {
     guard kind == .normal, case .request(let envelope)? = try? EntryPayload(data),
       let kind = envelope.kind, let schema = kind.schema,
       let known = try? data[envelope.payload].withUnsafeBytes({ try schema.knownPart(of: $0) }),

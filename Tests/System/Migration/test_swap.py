@@ -22,6 +22,7 @@ from kit.swaps import (
     frozen_database,
     minor_version,
     put,
+    rpc,
     swap,
     versions,
     wait_for_version,
