@@ -6,10 +6,10 @@ import random
 from time import monotonic
 
 from kit import protos
+from kit.link import open_link
 
 from .channel import CallError, Channel
 from .gateway import GatewayChannel
-from .link import open_link
 
 API = protos.load()
 RPC = API.rpc

@@ -7,12 +7,12 @@ from collections import defaultdict
 from time import monotonic
 
 from kit.haproxy import haproxy
+from kit.link import caller, open_link
 from kit.slow_syncs import SlowSyncs
 
 from . import events
 from .channel import CallError
 from .clients import RPC, Session, insist
-from .link import caller, open_link
 from .place import Client
 from .verdict import Record, Records, p90
 

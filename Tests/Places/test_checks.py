@@ -6,9 +6,9 @@ from collections import Counter
 from types import SimpleNamespace
 
 import pytest
+from kit.link import caller
 
 from .comparison import FAILED, NOT_JUDGED, PASSED, PROCESSES, judge, report, run, verdict_of
-from .link import caller
 from .place import EVENTS, Client, Host, Place, draw
 from .verdict import Record, Records, payers
 

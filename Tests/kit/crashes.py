@@ -24,6 +24,13 @@ def check(name, output, process=None):
         raise Crashed(f"{name} has reported a crash:\n{output[max(0, report.start() - 1000):report.end() + 12_000]}")
 
 
+def kill(process):
+    """Ends a program that a test has started by itself, and raises Crashed if it had crashed before."""
+    process.kill()
+    process.wait()
+    check(process.args[0], "", process)
+
+
 def crash_in(output):
     """The crash report in a program's output, or an empty text."""
     found = re.search(r"^(.*Fatal error.*|crash: SIG.*)(\n.*){0,8}", output, re.MULTILINE)

@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 
 import pytest
-from kit import PROGRAMS, Cluster, free_ports, until
+from kit import PROGRAMS, Cluster, crashes, free_ports, until
 from kit.client import get
 from kit.websocket_client import WebSocket
 
@@ -172,8 +172,7 @@ def test_service_manager_is_told(abstract):
             assert manager.recv(100) == b"READY=1"
             assert get(client, "/health")[0] == 200
         finally:
-            process.kill()
-            process.wait()
+            crashes.kill(process)
 
 
 def test_websocket(single):

@@ -12,7 +12,7 @@ import time
 import urllib.request
 
 import pytest
-from kit import PROGRAMS, Cluster, fill_disk, free_ports, until
+from kit import PROGRAMS, Cluster, crashes, fill_disk, free_ports, until
 
 APUS = str(PROGRAMS["apus"])
 ENVIRONMENT = {"PATH": "/usr/bin:/bin"}
@@ -20,8 +20,10 @@ ENVIRONMENT = {"PATH": "/usr/bin:/bin"}
 
 def run(*arguments, environment=ENVIRONMENT, timeout=20, **more):
     """A member that is expected to end by itself."""
-    return subprocess.run([APUS, *map(str, arguments)], capture_output=True, text=True, timeout=timeout,
+    done = subprocess.run([APUS, *map(str, arguments)], capture_output=True, text=True, timeout=timeout,
                           env=environment, **more, check=False)
+    crashes.check("apus", done.stderr)
+    return done
 
 
 def flags(folder, name="n1"):
@@ -281,8 +283,7 @@ def test_settings_through_a_pipe(tmp_path, way):
         with urllib.request.urlopen(f"{words[5]}/health", timeout=5) as answer:
             assert json.load(answer)["health"] == "true"
     finally:
-        member.kill()
-        member.wait()
+        crashes.kill(member)
 
 
 def test_data_of_another_process_or_none(tmp_path):
@@ -298,7 +299,7 @@ def test_data_of_another_process_or_none(tmp_path):
         assert done.returncode == 1 and level == "fatal" and f"process {first.pid}" in text, text
     finally:
         first.terminate()
-        first.wait(10)
+        crashes.check("apus", first.communicate(timeout=10)[1], first)
     # Half of the data is worse than none.
     os.rename(tmp_path / "n1" / "member" / "store", tmp_path / "elsewhere")
     done = run(*arguments)
