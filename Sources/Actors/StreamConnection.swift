@@ -284,10 +284,21 @@ public final class StreamConnection: LoopResource, @unchecked Sendable {
   /// Has the kernel take no more while it holds this many bytes that it has not sent yet. Bytes in
   /// flight do not count, so a long link stays full (Linux's ip-sysctl.rst, `tcp_notsent_lowat`).
   public func limitUnsent(to bytes: Int) {
+    setTCPOption(TCP_NOTSENT_LOWAT, to: Int32(bytes))
+  }
+
+  /// Gives a silent peer five minutes, as etcd's listener intends (transport/keepalive_listener.go),
+  /// instead of libuv's ten probes a second apart. A client that only waits would never learn that we
+  /// gave up during an outage. The side that dials needs no such patience, because it dials again.
+  func outlastOutages() {
+    setTCPOption(TCP_KEEPINTVL, to: 30)
+    setTCPOption(TCP_KEEPCNT, to: 9)
+  }
+
+  private func setTCPOption(_ name: Int32, to value: Int32) {
     guard network == "tcp" else { return }
-    var value = Int32(bytes)
-    let size = socklen_t(MemoryLayout<Int32>.size)
-    setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_NOTSENT_LOWAT, &value, size)
+    var value = value
+    setsockopt(descriptor, Int32(IPPROTO_TCP), name, &value, socklen_t(MemoryLayout<Int32>.size))
   }
 
   /// All bytes that the kernel has taken so far.

@@ -38,6 +38,7 @@ public final class StreamReceiver: @unchecked Sendable {
   private func adopt(_ descriptor: Int32, isTCP: Bool) {
     guard let stream = openStream(descriptor, isTCP: isTCP, loop: loop) else { return }
     let connection = StreamConnection(loop: loop, stream: stream)
+    connection.outlastOutages()
     guard let security else { return onAccept(connection) }
     security.secure(connection) { [self] error in
       if error == nil { onAccept(connection) }

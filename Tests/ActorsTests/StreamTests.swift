@@ -5,6 +5,24 @@ import Testing
 
 extension ActorsSuite {
   @Suite struct StreamTests {
+    @Test func anAcceptedConnectionOutlastsMinutesOfSilence() throws {
+      let loop = try EventLoop()
+      var probing: [Int32] = []
+      let listener = try Listener.listen(on: .tcp(host: "127.0.0.1", port: 0), loop: loop) {
+        server in
+        for option in [TCP_KEEPINTVL, TCP_KEEPCNT] {
+          var (value, size) = (Int32(0), socklen_t(4))
+          getsockopt(server.descriptor, Int32(IPPROTO_TCP), option, &value, &size)
+          probing.append(value)
+        }
+        loop.stop()
+      }
+      let target = ConnectAddress.tcp(host: "127.0.0.1", port: listener.boundPort)
+      Connector.connect(to: target, timeout: .seconds(10), loop: loop) { _ in }
+      withExtendedLifetime(listener) { run(loop) }
+      #expect(probing == [30, 9])
+    }
+
     /// The sender has gone by then: its end must not overtake what is left.
     @Test(arguments: [100, 16_384, 60_000]) func limitedConnectionIsReadOnceInATurn(total: Int)
       throws

@@ -16,3 +16,13 @@ static inline void apus_interleave_stream(nghttp2_session *session, int32_t stre
   nghttp2_session_change_extpri_stream_priority(session, stream, &priority, 1);
 #endif
 }
+
+// Weak, because the library at run time may be older or newer than these headers.
+void nghttp2_option_set_glitch_rate_limit(nghttp2_option *option, uint64_t burst, uint64_t rate)
+    __attribute__((weak));
+
+// Newer releases close a connection after 1,000 "glitches" (nghttp2.h of 1.68). They count each DATA
+// frame that was under way when its stream was refused or cancelled, which no peer can avoid.
+static inline void apus_allow_glitches(nghttp2_option *option) {
+  if (nghttp2_option_set_glitch_rate_limit) nghttp2_option_set_glitch_rate_limit(option, INT64_MAX, 1);
+}

@@ -108,6 +108,7 @@ struct HTTP2Connection: ~Copyable {
     nghttp2_option_set_no_http_messaging(option, role == .server ? 1 : 0)
     // nghttp2's own reset limit reads the clock; ours takes time from the caller.
     nghttp2_option_set_stream_reset_rate_limit(option, UInt64(Int64.max), 1)
+    apus_allow_glitches(option)
     var session: OpaquePointer?
     switch role {
     case .server: nghttp2_session_server_new2(&session, callbacks, nil, option)

@@ -1,14 +1,16 @@
 """Connections that end, half or whole, and what is said to whom about it."""
 
+import contextlib
 import signal
 import socket
+import subprocess
 import threading
 import urllib.error
 import urllib.request
 
 import grpc
 import pytest
-from kit import Cluster, open_channel, until
+from kit import ROOT, Cluster, http2, open_channel, until
 
 
 def post(path, body):
@@ -127,3 +129,16 @@ def test_a_promoted_learner_serves_at_once(api):
 
             until(is_promoted, 30, "promotion")
             assert kv.Put(put, timeout=5).header.revision == 2
+
+
+@pytest.mark.extended
+def test_frames_of_ended_streams_do_not_end_the_connection_with_a_newer_nghttp2():
+    programs = subprocess.check_output([ROOT / "scripts" / "install-programs", "libnghttp2"], text=True).strip()
+    library = (ROOT / programs).with_name("lib") / "libnghttp2.so.14"
+    assert library.exists()
+    cluster = Cluster(["apus"])
+    cluster.members[0].environment["LD_PRELOAD"] = str(library)
+    with cluster, contextlib.closing(http2.Connection(cluster.endpoints[0])) as connection:
+        connection.call_all(b"/etcdserverpb.KV/Put", [b""])
+        connection.socket.sendall(http2.frame(http2.DATA, 0, 1, b"late") * 3000)
+        connection.call_all(b"/etcdserverpb.KV/Put", [b""])
