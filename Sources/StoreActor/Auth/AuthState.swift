@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusStorage
 public import EtcdAPI
 import FoundationEssentials
 import SwiftProtobuf
@@ -95,13 +96,24 @@ public struct AuthState: Sendable {
   }
 
   /// Whether the password with which a signed token was obtained is known to be changed or deleted.
-  public func hasRevoked(tokenOf caller: AuthCaller) -> Bool {
-    caller.revision < revision && caller.revision < users[caller.name]?.passwordSince ?? .max
+  ///
+  /// - Parameter passwordID: as the token names it, which those of etcd do not. It decides only about
+  ///   changes that this member has not seen, because etcd 3.4 left a different salt on each member.
+  public func hasRevoked(tokenOf caller: AuthCaller, passwordID: String?) -> Bool {
+    guard caller.revision < revision else { return false }
+    guard let since = users[caller.name]?.passwordSince, since <= caller.revision else {
+      return true
+    }
+    guard caller.revision < loadedRevision, let passwordID else { return false }
+    return passwordID != self.passwordID(of: caller.name)
   }
 
-  /// Whether a signed token is older than what this member knows about passwords.
-  public func cannotVouch(for caller: AuthCaller) -> Bool {
-    caller.proof == .revision && !caller.isAnonymous && caller.revision < loadedRevision
+  /// Changes whenever a password is set. It depends only on the salt, so nobody can test guesses
+  /// against it, and it needs no key, which a member that only verifies tokens would lack.
+  public func passwordID(of name: AuthName) -> String {
+    // bcrypt's text ends with 31 characters that depend on the password.
+    let salt = (users[name]?.record.password ?? []).dropLast(31)
+    return Bytes(salt.withUnsafeBytes { SHA256Stream.hash($0) }.prefix(12)).base64
   }
 
   /// What a login needs to know of a user.

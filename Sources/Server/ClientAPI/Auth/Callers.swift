@@ -28,15 +28,9 @@ final class Callers {
       guard !call.showsToken, let name = call.certificateName else { return .anonymous }
       return authenticator.caller(certified: name, revision: member.storeStatus.auth.revision)
     }
-    let caller = try authenticator.caller(
+    return try authenticator.caller(
       Credentials(of: call), state: member.storeStatus.auth, applied: member.storeStatus.applied,
       now: member.now)
-    switch call.method {
-    // A restart must not cost a client its leases merely because its token may have been revoked.
-    case .leaseGrant, .leaseKeepAlive, .leaseTimeToLive, .status, .memberList: break
-    default: if member.storeStatus.auth.cannotVouch(for: caller) { throw EtcdError.authRevisionOld }
-    }
-    return caller
   }
 
   func requireUser(_ call: Call) throws {
@@ -51,7 +45,7 @@ final class Callers {
     guard let token = exchange.headers.first("authorization") else { throw .userEmpty }
     let caller = try? authenticator.caller(
       Credentials(token: token), state: status.auth, applied: status.applied, now: member.now)
-    guard let caller, !status.auth.cannotVouch(for: caller) else { throw .invalidAuthToken }
+    guard caller != nil else { throw .invalidAuthToken }
   }
 
   func requireRoot(_ call: Call) throws {

@@ -76,11 +76,15 @@ public struct JSONWebTokens: Sendable {
   // MARK: - Tokens
 
   /// - Parameter now: seconds since 1970.
-  func sign(user: String, revision: UInt64, now: Int64) throws(EtcdError) -> String {
+  func sign(user: String, revision: UInt64, passwordID: String? = nil, now: Int64) throws(EtcdError)
+    -> String
+  {
     if case .pair(let key) = key, !key.canSign { throw .tokenVerifyOnly }
     let header: JSONValue = ["alg": .string(method.rawValue), "typ": .string("JWT")]
     let claims: JSONValue = [
       "exp": .int(now + ttl), "revision": .int(revision), "username": .string(user),
+      // etcd ignores claims that it does not know (`info` in auth/jwt.go).
+      "passwordID": passwordID.map(JSONValue.string),
     ]
     let text = Self.encode(header.encoded) + "." + Self.encode(claims.encoded)
     let message = Bytes(text.utf8)
@@ -100,6 +104,7 @@ public struct JSONWebTokens: Sendable {
     var caller: AuthCaller
     /// Seconds since 1970.
     var expires: Double
+    var passwordID: String?
   }
 
   /// - Parameter now: seconds since 1970.
@@ -111,6 +116,7 @@ public struct JSONWebTokens: Sendable {
       var revision: Double
       var exp: Double?
       var nbf: Double?
+      var passwordID: String?
     }
     let parts = token.split(separator: ".", omittingEmptySubsequences: false)
     guard parts.count == 3, let signature = Self.decode(parts[2]),
@@ -131,7 +137,7 @@ public struct JSONWebTokens: Sendable {
     guard Double(now) < expires, claims.nbf ?? 0 <= Double(now) else { return nil }
     return Verified(
       caller: AuthCaller(username: claims.username, revision: UInt64(saturating: claims.revision)),
-      expires: expires)
+      expires: expires, passwordID: claims.passwordID)
   }
 
   private static func areEqual(_ left: Bytes, _ right: Bytes) -> Bool {

@@ -70,7 +70,9 @@ final class Logins {
       if !countsFromEntry { response.token = SimpleTokens.countedBeforeEntry(response.token) }
       login.call.reply(response)
     case .jwt(let tokens):
-      try passwords.run(.sign(tokens, user: login.name, revision: revision)) { result in
+      let id = pipeline.member.storeStatus.auth.passwordID(of: AuthName(login.name))
+      try passwords.run(.sign(tokens, user: login.name, revision: revision, passwordID: id)) {
+        result in
         guard case .signed(let signed) = result else { return }
         login.call.attempt {
           response.token = try signed.get()

@@ -7,7 +7,7 @@ import StoreActor
 enum PasswordJob: Sendable {
   case verify(password: String, hash: Bytes)
   case hash(password: String, cost: Int)
-  case sign(JSONWebTokens, user: String, revision: UInt64)
+  case sign(JSONWebTokens, user: String, revision: UInt64, passwordID: String)
 
   /// Short work goes before hashes, which take a hundred times as long.
   var isUrgent: Bool {
@@ -99,10 +99,12 @@ public struct PasswordWorkers: Sendable {
         UInt8.random(in: .min ... .max, using: &random)
       }
       return .hashed(Bcrypt.hash(password, cost: cost, salt: salt))
-    case .sign(let tokens, let user, let revision):
+    case .sign(let tokens, let user, let revision, let passwordID):
       do throws(EtcdError) {
         return .signed(
-          .success(try tokens.sign(user: user, revision: revision, now: WallClock.seconds)))
+          .success(
+            try tokens.sign(
+              user: user, revision: revision, passwordID: passwordID, now: WallClock.seconds)))
       } catch {
         return .signed(.failure(error))
       }

@@ -103,23 +103,27 @@ struct Authenticator {
       case .invalid: throw EtcdError.invalidAuthToken
       }
     case .jwt(let tokens):
-      let caller = try verify(token, with: tokens)
+      let claims = try verify(token, with: tokens)
       // etcd compares the revision only for access to keys (`IsAdminPermitted` in auth/store.go does
       // not). Scripts rely on that to make several changes, so other changes leave the token valid.
-      guard !state.hasRevoked(tokenOf: caller) else { throw EtcdError.authRevisionOld }
-      return caller
+      guard !state.hasRevoked(tokenOf: claims.caller, passwordID: claims.passwordID) else {
+        throw EtcdError.authRevisionOld
+      }
+      return claims.caller
     }
   }
 
-  private mutating func verify(_ token: String, with tokens: JSONWebTokens) throws -> AuthCaller {
+  private mutating func verify(_ token: String, with tokens: JSONWebTokens) throws
+    -> JSONWebTokens.Verified
+  {
     let seconds = WallClock.seconds
     if let known = verified[token] {
-      if Double(seconds) < known.expires { return known.caller }
+      if Double(seconds) < known.expires { return known }
       verified[token] = nil
     }
     guard let new = tokens.verify(token, now: seconds) else { throw EtcdError.invalidAuthToken }
     if verified.count >= Self.verifiedMax { verified.removeAll(keepingCapacity: true) }
     verified[token] = new
-    return new.caller
+    return new
   }
 }
