@@ -30,13 +30,12 @@ public final class AuditLog: Sendable {
     var status = stat()
     let isPlain = lstat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG
     // A pipe, or a link such as /dev/stdout, must be neither renamed nor restricted.
-    guard isPlain else { return .descriptor(try LogOutput.openFile(path, mode: 0o600)) }
-    let file = try RotatingLogFile(path: path, rotation: rotation)
-    guard status.st_mode & 0o077 == 0 || chmod(path, 0o600) == 0 else {
+    let output = try LogOutput.open(path: path, mode: 0o600, rotation: isPlain ? rotation : nil)
+    guard !isPlain || status.st_mode & 0o077 == 0 || chmod(path, 0o600) == 0 else {
       throw LogSinkError(
         description: "cannot make the audit log \(path) private: \(SystemText.error(errno)); "
           + "give the file to the member's user")
     }
-    return .rotating(file)
+    return output
   }
 }

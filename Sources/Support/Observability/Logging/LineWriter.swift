@@ -69,6 +69,7 @@ final class LineWriter: Sendable {
 
   private func write() {
     while let (lines, dropped) = take() {
+      if case .file(let file) = output { file.followPath() }
       let refused = lines.count { !output.write($0) }
       lostLines?.increment(by: UInt64(refused))
       var lost = dropped + refused

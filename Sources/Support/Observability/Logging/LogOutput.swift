@@ -1,11 +1,11 @@
 import ApusBase
 import Glibc
 
-/// One open destination. Descriptors stay open as long as the process.
+/// One open destination.
 public enum LogOutput: Sendable {
   case descriptor(Int32)
   case journal(LogJournal)
-  case rotating(RotatingLogFile)
+  case file(LogFile)
 
   public static func isFile(_ name: String) -> Bool {
     !["default", "stderr", "stdout", "systemd/journal", "/dev/null"].contains(name)
@@ -23,39 +23,34 @@ public enum LogOutput: Sendable {
     }
     let rotated = rotation == nil ? nil : names.first(where: isFile)
     var outputs: [LogOutput] = []
-    if let rotation, let rotated {
-      outputs.append(.rotating(try RotatingLogFile(path: rotated, rotation: rotation)))
-    }
-    var descriptors: [Int32] = []
-    var opened: [String] = []
-    for name in names where name != rotated && !opened.contains(name) {
-      opened.append(name)
-      let descriptor: Int32
+    var opened: Set<String> = []
+    for name in names where opened.insert(name == "default" ? "stderr" : name).inserted {
       switch name {
-      case "default", "stderr": descriptor = STDERR_FILENO
-      case "stdout": descriptor = STDOUT_FILENO
-      default: descriptor = try openFile(name)
+      case "default", "stderr": outputs.append(.descriptor(STDERR_FILENO))
+      case "stdout": outputs.append(.descriptor(STDOUT_FILENO))
+      case rotated: outputs.append(try open(path: name, mode: 0o600, rotation: rotation))
+      default: outputs.append(try open(path: name, mode: 0o666, rotation: nil))
       }
-      if !descriptors.contains(descriptor) { descriptors.append(descriptor) }
     }
-    return outputs + descriptors.map { .descriptor($0) }
+    return outputs
   }
 
-  static func openFile(_ name: String, mode: mode_t = 0o666) throws(LogSinkError) -> Int32 {
-    let descriptor = Glibc.open(name, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, mode)
-    guard descriptor >= 0 else {
-      throw LogSinkError(
-        description: "couldn't open sink \(name.goQuoted): open \(name): \(SystemText.error(errno))"
-      )
+  static func open(path: String, mode: mode_t, rotation: LogRotation?) throws(LogSinkError)
+    -> LogOutput
+  {
+    // `/dev/stdout` cannot be opened if it is a socket, as under systemd, or another user's pipe.
+    if let named = FileFacts(path: path), named.kind != S_IFREG {
+      for standard in [STDOUT_FILENO, STDERR_FILENO]
+      where named.isSame(as: FileFacts(descriptor: standard)) { return .descriptor(standard) }
     }
-    return descriptor
+    return .file(try LogFile(path: path, mode: mode, rotation: rotation))
   }
 
   /// Writes the whole line, and waits for that as long as it takes; false if the output is broken or full.
   public func write(_ line: LogLine) -> Bool {
     switch self {
     case .journal(let journal): journal.write(line.bytes, level: line.level)
-    case .rotating(let file): file.write(line.bytes, at: line.time)
+    case .file(let file): file.write(line.bytes, at: line.time)
     case .descriptor(let descriptor):
       line.bytes.withUnsafeBytes { Self.write($0, to: descriptor) }
     }

@@ -115,12 +115,14 @@ public final class LogSink: Sendable {
   /// Writes one line. `fields` adds its fields through the encoder, in order.
   public func write(
     level: LogLevel, logger: String, file: String, line: UInt, message: String,
-    fields: (inout LogLineEncoder) -> Void
+    isSampled: Bool = true, fields: (inout LogLineEncoder) -> Void
   ) {
     guard level >= self.level, !outputs.isEmpty else { return }
     let time = clock()
     state.withLock { state in
-      if sampling, !state.sampler.admits(message, level: level, second: time.seconds) { return }
+      if sampling, isSampled, !state.sampler.admits(message, level: level, second: time.seconds) {
+        return
+      }
       Self.encode(
         into: &state.encoder, format, level, time, logger, file, line, message, fields)
       let line = LogLine(bytes: state.encoder.bytes, level: level, time: time)

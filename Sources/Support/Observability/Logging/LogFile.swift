@@ -3,54 +3,109 @@ import ApusBase
 import ApusHTTP
 import Glibc
 
-/// A log file that is put aside when it has grown to its limit: `name-<time>.ext`, and a new one begun.
+/// The file or named pipe at a path. If somebody removes or replaces it, the path is opened again.
 ///
-/// A disk that refuses a rotation keeps the present file: lines are worth more than the limit. Unchecked: its
+/// With a rotation, a file that has grown to its limit is put aside as `name-<time>.ext`. A disk that
+/// refuses that keeps the present file: lines are worth more than the limit. Unchecked: its
 /// ``LineWriter``'s thread alone writes.
-public final class RotatingLogFile: @unchecked Sendable {
+public final class LogFile: @unchecked Sendable {
   private let path: String
-  private let rotation: LogRotation
-  private var descriptor: Int32
-  private var bytes: Int
+  private let mode: mode_t
+  /// False for a pipe or a device, whose place no file may take.
+  private let isRegular: Bool
+  private let rotation: LogRotation?
+  /// Negative while there is nothing to write to.
+  private var descriptor: Int32 = -1
+  private var bytes = 0
+  /// Whether the file ends within a line, as it can after a power cut.
+  private var isTorn = false
   /// Compressing takes seconds, in which lines would pile up.
   private let compressor: ThreadExecutor?
 
   /// - Throws: ``LogSinkError`` if the file cannot be opened for appending.
-  public init(path: String, rotation: LogRotation) throws(LogSinkError) {
+  init(path: String, mode: mode_t, rotation: LogRotation?) throws(LogSinkError) {
+    let isRegular = FileFacts(path: path).map { $0.kind == S_IFREG } ?? true
     self.path = path
-    self.rotation = rotation
-    descriptor = try LogOutput.openFile(path, mode: 0o600)
-    bytes = Int(lseek(descriptor, 0, SEEK_END))
-    compressor = rotation.compresses ? try? ThreadExecutor(name: "apus-log-gzip") : nil
+    self.mode = mode
+    self.isRegular = isRegular
+    self.rotation = isRegular ? rotation : nil
+    compressor = rotation?.compresses == true ? try? ThreadExecutor(name: "apus-log-gzip") : nil
+    if let error = reopen(), !lacksReader(error) {
+      throw LogSinkError(
+        description: "couldn't open sink \(path.goQuoted): open \(path): \(SystemText.error(error))"
+      )
+    }
   }
 
-  deinit { close(descriptor) }
+  deinit { if descriptor >= 0 { close(descriptor) } }
+
+  /// Makes sure that the next lines go where the path leads. It waits for the first reader of a pipe.
+  func followPath() {
+    let held = FileFacts(descriptor: descriptor)
+    if let named = FileFacts(path: path), named.isSame(as: held) {
+      // logrotate's `copytruncate` empties the file in place.
+      bytes = named.bytes
+      return
+    }
+    // A renamed file is better than none, but lines in a removed one would be lost uncounted.
+    if isRegular, held?.isRemoved == true { close(exchange(&descriptor, with: -1)) }
+    while let error = reopen(), lacksReader(error) { blockThread(for: .milliseconds(100)) }
+  }
 
   /// Writes a line, into a new file if this one would grow beyond its limit.
   /// False if the disk did not take it whole.
-  public func write(_ line: [UInt8], at time: LogTime) -> Bool {
-    if bytes > 0, bytes + line.count > rotation.fileBytesMax { rotate(at: time) }
+  func write(_ line: [UInt8], at time: LogTime) -> Bool {
+    guard descriptor >= 0 else { return false }
+    if let rotation, bytes > 0, bytes + line.count > rotation.fileBytesMax {
+      rotate(rotation, at: time)
+    }
+    let line = isTorn ? [UInt8(ascii: "\n")] + line : line
     guard line.withUnsafeBytes({ LogOutput.write($0, to: descriptor) }) else {
-      // A partial line would make the next one unreadable too.
+      // Only a file that we rotate is surely ours alone, so that a partial line can be taken back.
       let partial = Int(lseek(descriptor, 0, SEEK_END)) - bytes
-      if partial > 0, partial < line.count { _ = ftruncate(descriptor, off_t(bytes)) }
-      bytes = Int(lseek(descriptor, 0, SEEK_END))
+      if rotation != nil, partial > 0, partial < line.count {
+        _ = ftruncate(descriptor, off_t(bytes))
+      }
+      examineEnd()
       return false
     }
     bytes += line.count
+    isTorn = false
     return true
   }
 
-  private func rotate(at time: LogTime) {
+  /// - Returns: the error number, if the previous descriptor stays.
+  private func reopen() -> Int32? {
+    let fresh = open(
+      path, O_WRONLY | O_APPEND | O_CLOEXEC | (isRegular ? O_CREAT : O_NONBLOCK), mode)
+    guard fresh >= 0 else { return errno }
+    if descriptor >= 0 { close(descriptor) }
+    descriptor = fresh
+    examineEnd()
+    return nil
+  }
+
+  /// See fifo(7).
+  private func lacksReader(_ error: Int32) -> Bool {
+    error == ENXIO && FileFacts(path: path)?.kind == S_IFIFO
+  }
+
+  private func examineEnd() {
+    guard isRegular else { return }
+    (bytes, isTorn) = (Int(lseek(descriptor, 0, SEEK_END)), false)
+    let reader = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
+    guard reader >= 0 else { return }
+    defer { close(reader) }
+    var last: UInt8 = 0
+    isTorn =
+      bytes > 0 && pread(reader, &last, 1, off_t(bytes - 1)) == 1 && last != UInt8(ascii: "\n")
+  }
+
+  private func rotate(_ rotation: LogRotation, at time: LogTime) {
     let names = LogFileNames(path: path)
     let backup = names.backup(at: time, isLocal: rotation.usesLocalTime)
     guard rename(path, backup) == 0 else { return }
-    do throws(LogSinkError) {
-      let fresh = try LogOutput.openFile(path, mode: 0o600)
-      close(descriptor)
-      descriptor = fresh
-      bytes = 0
-    } catch {
+    guard reopen() == nil else {
       _ = rename(backup, path)
       return
     }
