@@ -92,7 +92,7 @@ public enum WatchCaller: Sendable {
 
 /// A request of a watch stream. Stream ids are the client server's, unique while the process runs.
 public enum WatchCommand: Sendable {
-  case open(UInt64)
+  case open(UInt64, clientAddress: String = "")
   case close(UInt64)
   case create(UInt64, WatchCreate, WatchCaller = .member)
   case cancel(UInt64, watchID: Int64)
@@ -191,6 +191,8 @@ public enum StoreMeasure: Sendable {
   case slowApply(took: Duration, request: String, failure: EtcdError?)
   case expired(leases: Int)
   indirect case access(AccessChange)
+  indirect case watchPause(WatchPause)
+  indirect case leaseEnded(LeaseEnd)
   /// One slice of a compaction.
   case compactionStep(took: Duration)
   case defragmentationBegan
@@ -203,6 +205,15 @@ public enum StoreMeasure: Sendable {
   case learnerExceedsQuota(usedBytes: Int64, quotaBytes: Int64)
   /// The store starts an automatic defragmentation.
   case givesBackSpace(freeBytes: Int64, sizeBytes: Int64)
+}
+
+/// An applied revocation of a lease, which a client or an expiry has caused.
+public struct LeaseEnd: Sendable {
+  public let lease: LeaseID
+  /// Shows who has proposed it.
+  public let requestID: UInt64
+  public let revision: Int64
+  public let deletions: [Change]
 }
 
 /// A compaction that has removed everything it had to.

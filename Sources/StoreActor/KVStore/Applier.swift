@@ -76,6 +76,16 @@ final class Applier {
     if let change = AccessChange(entry, store.machine.auth) { store.host.measured(.access(change)) }
   }
 
+  @inline(never)
+  private func leaseEnded(_ lease: LeaseID, by entry: Entry) {
+    leases.revoked(lease)
+    guard case .request(let envelope) = try? EntryPayload(entry.data) else { return }
+    let end = LeaseEnd(
+      lease: lease, requestID: envelope.requestID, revision: store.machine.kv.currentRevision,
+      deletions: result.effects.changes)
+    store.host.measured(.leaseEnded(end))
+  }
+
   private func passOnEffects(of entry: Entry) {
     if entry.data.count >= EntryPlaces.longBytes {
       store.buffers.noteOrigin(entry, ofLast: result.effects.changes.count)
@@ -113,7 +123,7 @@ final class Applier {
       compaction.replyWhenFinished(reply.encoded)
     }
     if !result.changedLeases.isEmpty { leases.share(result.changedLeases) }
-    if let revoked = result.revokedLease { leases.revoked(revoked) }
+    if let revoked = result.revokedLease { leaseEnded(revoked, by: entry) }
     if !result.clearedCheckpoints.isEmpty { leases.checkpointsCleared(result.clearedCheckpoints) }
     if let deferred = result.deferred { longReads.answerLater(deferred) }
     store.appliedCost += max(entry.data.count, Limits.operationCost)

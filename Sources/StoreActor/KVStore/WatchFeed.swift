@@ -40,7 +40,7 @@ final class WatchFeed: StoreJob {
 
   func handle(_ command: WatchCommand) {
     switch command {
-    case .open(let stream): hub.openStream(id: stream)
+    case .open(let stream, let address): hub.openStream(id: stream, clientAddress: address)
     case .close(let stream):
       hub.closeStream(id: stream)
       flows.removeAndShrink(stream)
@@ -49,7 +49,9 @@ final class WatchFeed: StoreJob {
       let refusal = store.refusal(of: request, caller).map {
         "rpc error: code = \($0.code.name) desc = \($0.message)"
       }
-      hub.create(stream: stream, request: request, refusal: refusal, owner: caller.user)
+      hub.create(
+        stream: stream, request: request, refusal: refusal, owner: caller.user,
+        isAuthEnabled: store.machine.auth.isEnabled)
     case .cancel(let stream, let watchID): hub.cancel(stream: stream, watchID: watchID)
     case .progress(let stream): hub.requestProgress(stream: stream)
     case .sent(let stream, let receipt):
@@ -106,9 +108,11 @@ final class WatchFeed: StoreJob {
 
   func permissionsChanged() {
     let auth = store.machine.auth
-    hub.checkPermissions(now: store.clock()) { user, range in
+    let pauses = hub.checkPermissions(now: store.clock(), isAuthEnabled: auth.isEnabled) {
+      user, range in
       (try? auth.check(AuthCaller(established: user), .read, range)) != nil
     }
+    for pause in pauses { store.host.measured(.watchPause(pause)) }
     mayCatchUp = true
   }
 

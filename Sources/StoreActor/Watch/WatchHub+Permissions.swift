@@ -6,13 +6,25 @@ extension WatchHub {
   static let suspensionMax: Duration = .seconds(60)
 
   /// Must be called after each change of users or roles, before the next revision is announced.
-  mutating func checkPermissions(now: Instant, mayRead: (AuthName, KeyRange) -> Bool) {
-    var hasChanged = false
+  /// - Returns: the changes, with each kind at most once for each stream.
+  @discardableResult
+  mutating func checkPermissions(
+    now: Instant, isAuthEnabled: Bool = true, mayRead: (AuthName, KeyRange) -> Bool
+  ) -> [WatchPause] {
+    var changes: [WatchPause] = []
+    var reportedStreams: [Bool: Set<Int>] = [:]
     for slot in watchers.indices {
       guard let owner = watchers[slot].owner else { continue }
-      let isDenied = !mayRead(owner, watchers[slot].range)
+      let isPermitted = mayRead(owner, watchers[slot].range)
+      if isPermitted, isAuthEnabled { watchers[slot].wasPermitted = true }
+      let isDenied = !isPermitted && watchers[slot].wasPermitted
       guard isDenied != watchers[slot].isSuspended else { continue }
-      hasChanged = true
+      if reportedStreams[isDenied, default: []].insert(watchers[slot].stream).inserted {
+        changes.append(
+          WatchPause(
+            user: owner, clientAddress: streams[watchers[slot].stream].clientAddress,
+            key: watchers[slot].range.start, hasEnded: !isDenied))
+      }
       watchers[slot].suspendedUntil = isDenied ? now + Self.suspensionMax : Instant.never
       if isDenied {
         if watchers[slot].isSynced {
@@ -25,11 +37,12 @@ extension WatchHub {
         lagging.append(reference(to: slot))
       }
     }
-    guard hasChanged else { return }
+    guard !changes.isEmpty else { return [] }
     lagging = lagging.filter { !isSuspended($0) }
     for position in streams.indices {
       streams[position].parked = streams[position].parked.filter { !isSuspended($0) }
     }
+    return changes
   }
 
   /// Cancels the watchers whose permission has not returned in time.

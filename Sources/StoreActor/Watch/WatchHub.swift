@@ -23,6 +23,7 @@ public struct WatchHub: Sendable {
   /// One client stream.
   struct Stream: Sendable {
     var id: StreamID
+    var clientAddress = ""
     /// Slot of each watcher by its id, `reserved` for an id whose watcher a compaction ended.
     var watchers: [Int64: Int] = [:]
     var nextID: Int64 = 0
@@ -72,6 +73,9 @@ public struct WatchHub: Sendable {
     var batch = OpenBatch()
     /// The user whose read permission it depends on, if any.
     var owner: AuthName?
+    /// Only a permission that the owner has had can be lost. While authentication is off, the owner is
+    /// the name in a certificate, although the client may have another user's password.
+    var wasPermitted: Bool
     /// Set while it lacks that permission. It then counts as lagging, but is neither in `lagging` nor
     /// parked.
     var suspendedUntil = Instant.never
@@ -135,7 +139,7 @@ public struct WatchHub: Sendable {
 
   // MARK: Streams
 
-  public mutating func openStream(id: StreamID) {
+  public mutating func openStream(id: StreamID, clientAddress: String = "") {
     precondition(streamSlots[id] == nil, "watch stream opened twice")
     let slot = freeStreams.popLast() ?? streams.count
     if slot == streams.count {
@@ -143,6 +147,7 @@ public struct WatchHub: Sendable {
     } else {
       streams[slot] = Stream(id: id)
     }
+    streams[slot].clientAddress = clientAddress
     streamSlots[id] = slot
   }
 
@@ -182,7 +187,8 @@ public struct WatchHub: Sendable {
   /// - Parameter refusal: why authorization failed, if it did. It is passed in because that error
   ///   must be reported after one of the checks here and before the others.
   public mutating func create(
-    stream id: StreamID, request: WatchCreate, refusal: String? = nil, owner: AuthName? = nil
+    stream id: StreamID, request: WatchCreate, refusal: String? = nil, owner: AuthName? = nil,
+    isAuthEnabled: Bool = true
   ) {
     guard let position = streamSlots[id] else { return }
     if request.startRevision < 0 {
@@ -205,7 +211,7 @@ public struct WatchHub: Sendable {
       wantsPuts: !request.noPut, wantsDeletes: !request.noDelete, wantsPrevious: request.prevKV,
       wantsProgress: request.progressNotify, fragment: request.fragment,
       next: request.startRevision > 0 ? request.startRevision : currentRevision + 1,
-      isSynced: true, owner: owner)
+      isSynced: true, owner: owner, wasPermitted: isAuthEnabled)
     let slot = add(watcher)
     if isPast { markLagging(slot, next: request.startRevision) }
   }

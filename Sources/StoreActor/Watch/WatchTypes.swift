@@ -127,6 +127,15 @@ public struct WatchDelivery: Sendable {
   }
 }
 
+/// A client's watchers have lost their permission, or have got it back.
+public struct WatchPause: Sendable {
+  public let user: AuthName
+  public let clientAddress: String
+  /// Of the first of these watchers.
+  public let key: Bytes
+  public let hasEnded: Bool
+}
+
 /// A slice of history that lagging watchers need. The owner reads it and calls `catchUp`.
 public struct CatchUpRequest: Sendable {
   /// First revision needed.

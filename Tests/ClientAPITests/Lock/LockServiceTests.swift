@@ -47,7 +47,7 @@ import Testing
     try answerProposal(Etcdserverpb_TxnResponse.entered(at: 7, oldest: ("q/1", 3)))
     try answerRead(.line(at: 9, before: ("q/1", 3), own: ("q/2a", 7)))
     let opened = watchCommands().compactMap { command in
-      if case .open(let stream) = command { stream } else { nil }
+      if case .open(let stream, _) = command { stream } else { nil }
     }
     return try #require(opened.first)
   }

@@ -148,7 +148,7 @@ final class TestServer: @unchecked Sendable {
   func takeWatchStream() -> UInt64? {
     pipeline.flush()
     for case .watch(let commands) in member.takeStoreInputs() {
-      for case .open(let id) in commands { return id }
+      for case .open(let id, _) in commands { return id }
     }
     return nil
   }

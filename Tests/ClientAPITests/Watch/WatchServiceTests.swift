@@ -45,6 +45,32 @@ import Testing
     #expect(told(server) == ["close"])
   }
 
+  @Test(arguments: [
+    WatchOutput.denied(watchID: 0), .damaged(watchID: 0), .refused(reason: "no", revision: 1),
+  ])
+  func aStreamFailsIfItsClientIgnoresTheEndOfAWatcher(_ output: WatchOutput) throws {
+    let server = try TestServer()
+    let (_, rpc) = try server.call(.watch, create("a"))
+    let stream = try #require(server.takeWatchStream())
+    server.receive(.watch([WatchDelivery(stream: stream, outputs: [output])]))
+    server.wait(.seconds(4))
+    #expect(!rpc.isFinished)
+    server.wait(.seconds(57))
+    #expect(rpc.isFinished)
+  }
+
+  @Test func aStreamOutlastsANoticedEndAndARefusalBesideOtherWatchers() throws {
+    let server = try TestServer()
+    let (_, rpc) = try server.call(.watch, create("a"))
+    let stream = try #require(server.takeWatchStream())
+    let refusal = WatchOutput.refused(reason: "no", revision: 1)
+    let outputs = [refusal, .created(watchID: 3, revision: 1), refusal, .denied(watchID: 3)]
+    server.receive(.watch([WatchDelivery(stream: stream, outputs: outputs)]))
+    try server.send(Etcdserverpb_WatchRequest.with { $0.cancelRequest.watchID = 3 }, to: rpc)
+    server.wait(.seconds(61))
+    #expect(!rpc.isFinished)
+  }
+
   @Test func eventsWaitUntilTheClientTakesThem() throws {
     let server = try TestServer()
     let (client, rpc) = try server.call(.watch, create("a"))

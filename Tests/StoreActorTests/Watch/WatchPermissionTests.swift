@@ -46,6 +46,21 @@ struct WatchPermissionTests {
     expect(["events 0 @3: +k/2 +k/3"], at: 200)
   }
 
+  @Test mutating func onlyAPermissionThatTheOwnerHasHadCanBeLost() {
+    store.hub.closeStream(id: 1)
+    store.hub.openStream(id: 1)
+    store.hub.create(stream: 1, request: WatchCreate("k"), owner: "host", isAuthEnabled: false)
+    _ = store.take()
+    store.hub.checkPermissions(now: .zero, isAuthEnabled: false) { _, _ in true }
+    permit(false)
+    store.writeMany(1, key: "k")
+    expect(["events 0 @2: +k/2"])
+    permit(true)
+    permit(false)
+    store.writeMany(1, key: "k")
+    expect(["denied 0"], at: 60)
+  }
+
   @Test mutating func aParkedWatcherResumesOnce() {
     store.hub.streamBlocked(id: 1)
     store.writeMany(1, key: "k")

@@ -4,8 +4,10 @@ import base64
 import json
 import os
 import resource
+import shutil
 import signal
 import subprocess
+from socket import create_server
 
 import pytest
 from kit import BUILD, Cluster, open_channel, until
@@ -125,7 +127,7 @@ def test_keys_stay_text_and_a_transaction_shows_its_branch(tmp_path):
                  failure=[{"request_txn": {"success": [{"request_delete_range": {"key": b"k"}}]}}])
         line(member, succeeded=True, revision=5,
              keys=keys("put", "k", lease=f"{255:016x}") + keys("get", "a", **{"range-end": "\0"}) + keys("compare", "k"))
-        line(member, succeeded=False, revision=6, keys=keys("delete", "k", nested=True) + keys("compare", "k"))
+        line(member, succeeded=False, revision=6, deleted=1, keys=keys("delete", "k", nested=True) + keys("compare", "k"))
         post(member, "kv/deleterange", key=b"a", range_end=b"\0", prev_kv=True)
         line(member, method="DeleteRange", deleted=3, revision=7)
         post(member, "kv/put", key=b"k", lease=1)
@@ -188,7 +190,7 @@ def test_a_full_disk_leaves_no_partial_line(tmp_path):
     """A limit on the size of files stands for the disk. The file is sparse, and larger than all others of the member."""
     size = 1 << 40
     with open(tmp_path / "m1.audit", "w+b") as file:
-        file.truncate(size)
+        os.pwrite(file.fileno(), b"\n", size - 1)
         with audited(tmp_path, '--log-rotation-config-json={"maxsize": 2000000}') as cluster:
             (member,) = cluster.members
             for key, limit in ((b"lost", size + 20), (b"kept", resource.RLIM_INFINITY)):
@@ -200,6 +202,47 @@ def test_a_full_disk_leaves_no_partial_line(tmp_path):
         file.seek(size)
         kept, notice = map(json.loads, file)
     assert kept["keys"] == keys("put", "kept") and notice["lost-lines"] == 1
+
+
+def test_the_log_follows_its_path(tmp_path):
+    folder = tmp_path / "logs"
+    folder.mkdir()
+    (folder / "m1.audit").write_text('{"time":"torn')
+    with audited(folder) as cluster:
+        (member,) = cluster.members
+        post(member, "kv/put", key=b"k")
+        until(lambda: member.audit.read_text().startswith('{"time":"torn\n{"time"'))
+        for revision, take_away in enumerate((member.audit.unlink, lambda: member.audit.rename(folder / "old")), 3):
+            take_away()
+            post(member, "kv/put", key=b"k")
+            until(member.audit.exists)
+            line(member, revision=revision)
+            assert member.audit.stat().st_mode & 0o777 == 0o600
+        shutil.rmtree(folder)
+        post(member, "kv/put", key=b"lost")
+        until(lambda: member.metric(LOST) == 1)
+        folder.mkdir()
+        post(member, "kv/put", key=b"k")
+        until(member.audit.exists)
+        line(member, **{"lost-lines": 1})
+
+
+def test_lines_wait_for_the_first_reader_of_a_pipe(tmp_path):
+    os.mkfifo(tmp_path / "m1.audit")
+    with audited(tmp_path) as cluster:
+        post(cluster.members[0], "kv/put", key=b"early")
+        with open(os.open(tmp_path / "m1.audit", os.O_RDONLY | os.O_NONBLOCK), "rb") as pipe:
+            assert json.loads(until(pipe.read))["keys"] == keys("put", "early")
+
+
+def test_standard_output_may_be_a_socket_as_under_systemd():
+    with create_server(("127.0.0.1", 0)) as journal:
+        cluster = Cluster(["apus"], ["--audit-log=/dev/stdout"])
+        cluster.prefix = ["bash", "-c", f'exec "$@" > /dev/tcp/127.0.0.1/{journal.getsockname()[1]}', "bash"]
+        with cluster, journal.accept()[0] as output:
+            post(cluster.members[0], "kv/put", key=b"k")
+            output.settimeout(60)
+            assert json.loads(output.makefile().readline())["keys"] == keys("put", "k")
 
 
 @pytest.mark.parametrize("flags, error", [

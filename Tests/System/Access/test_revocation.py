@@ -2,6 +2,7 @@
 
 import http.client
 import json
+import re
 import signal
 import ssl
 
@@ -30,12 +31,12 @@ def test_a_signed_token_ends_with_its_password(tmp_path):
             if restarts:
                 member.stop()
                 member.start().wait_ready()
-            for path in ("maintenance/snapshot", "auth/disable", "auth/user/list", "maintenance/defragment"):
+            for path in ("maintenance/snapshot", "auth/disable", "auth/user/list", "maintenance/defragment", "lease/grant"):
                 assert OLD in str(post(member, path, root))
             assert post(member, "auth/user/list", fresh)["users"] == ["app", "root"]
 
 
-def test_a_restart_costs_a_valid_token_no_lease(tmp_path):
+def test_a_token_outlasts_an_unrelated_change_and_a_restart(tmp_path):
     with Cluster(["apus"], flags=["--bcrypt-cost=4", jwt_flag(tmp_path)]) as cluster:
         (member,) = cluster.members
         enable(cluster)
@@ -45,6 +46,21 @@ def test_a_restart_costs_a_valid_token_no_lease(tmp_path):
         member.stop()
         member.start().wait_ready()
         assert post(member, "lease/keepalive", root, ID=lease)["result"]["TTL"] == "600"
+        assert "blob" in post(member, "maintenance/snapshot", root)["result"]
+
+
+def test_tokens_pass_between_etcd_and_apus(tmp_path):
+    with Cluster(["apus", "etcd35"], flags=["--bcrypt-cost=4", jwt_flag(tmp_path)]) as cluster:
+        apus = cluster.members[0]
+        enable(cluster)
+        tokens = [login(endpoint, "root", "rootpw") for endpoint in cluster.endpoints]
+        assert "header" in post(apus, "auth/role/add", tokens[1], name="unrelated")
+        apus.stop()
+        apus.start().wait_ready()
+        for token in tokens:
+            assert all("hash" in post(member, "maintenance/hash", token) for member in cluster.members)
+        assert "header" in post(apus, "auth/user/changepw", tokens[0], name="root", password="new")
+        assert [post(apus, "auth/role/add", token, name="late").get("message") for token in tokens] == [OLD, OLD]
 
 
 def test_a_lagging_member_refuses_a_revoked_token(tmp_path):
@@ -91,6 +107,9 @@ def test_watchers_wait_for_their_permission_and_miss_nothing(watched):
     cluster.ctl(*ROOT, "user", "grant-role", "app", "app", check=True)
     assert [event.kv.value for event in next(watch).events] == [b"2", b"3"]
     assert [next(observer).kv.value for _ in range(2)] == [b"2", b"3"]
+    for message in ("paused a watch", "resumed a watch"):
+        pattern = message + r'.*"user":"app","remote-addr":"127.0.0.1:\d+","key":"app/e/1"'
+        until(lambda pattern=pattern: len(re.findall(pattern, member.log_text())) == 2, what=message)
 
 
 @pytest.mark.extended
@@ -100,6 +119,9 @@ def test_the_watchers_of_a_deleted_user_are_cancelled(watched):
     cluster.ctl(*ROOT, "put", "app/e/1", "2", check=True)
     response = next(watch)
     assert (response.canceled, response.cancel_reason, len(response.events)) == (True, DENIED, 0)
+    with pytest.raises(grpc.RpcError) as ended:
+        next(watch)
+    assert (ended.value.code(), ended.value.details()) == (grpc.StatusCode.UNAVAILABLE, DENIED)
     with pytest.raises(grpc.RpcError) as ended:
         next(observer)
     assert ended.value.code() == grpc.StatusCode.UNKNOWN

@@ -17,6 +17,7 @@ struct AuditedOutcome {
   var revision: Int64 = 0
   /// Field 2 of the response, whose meaning depends on the method.
   private var number: Int64 = 0
+  private var deletedByTxn: Int64?
 
   init(error: EtcdError? = nil, revision: Int64 = 0) {
     (self.error, self.revision) = (error, revision)
@@ -36,6 +37,27 @@ struct AuditedOutcome {
       revision = (try? ProtobufReader.int64(3, in: header.buffer())) ?? 0
       if let next = try? reader.next(), next.number == 2 { number = (try? next.int64()) ?? 0 }
     }
+  }
+
+  mutating func countDeletions(in response: Bytes) {
+    guard !response.isEmpty else { return }
+    deletedByTxn = try? response.withUnsafeBytes(Self.deletions)
+  }
+
+  /// The field numbers are those of `TxnResponse`, `ResponseOp` and `DeleteRangeResponse`.
+  private static func deletions(in response: UnsafeRawBufferPointer) throws -> Int64 {
+    var (unread, count) = ([response], Int64(0))
+    while let txn = unread.popLast() {
+      var reader = ProtobufReader(txn)
+      while let field = try reader.next() {
+        guard field.number == 3 else { continue }
+        var operation = ProtobufReader(try field.buffer())
+        guard let result = try operation.next() else { continue }
+        if result.number == 3 { count += try ProtobufReader.int64(2, in: result.buffer()) }
+        if result.number == 4 { unread.append(try result.buffer()) }
+      }
+    }
+    return count
   }
 
   /// Which branch has run, if the call was a transaction that got a response.
@@ -67,7 +89,9 @@ struct AuditedOutcome {
     if revision != 0 { line.add("revision", revision) }
     if let errorText { return line.add("error", errorText) }
     switch method {
-    case .txn: line.add("succeeded", number != 0)
+    case .txn:
+      line.add("succeeded", number != 0)
+      if let deletedByTxn { line.add("deleted", deletedByTxn) }
     case .deleteRange: line.add("deleted", number)
     case .leaseGrant: line.add("lease", number.leaseText)
     default: break

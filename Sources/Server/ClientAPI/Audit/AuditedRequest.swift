@@ -21,6 +21,7 @@ struct AuditedRequest {
 
   private(set) var level: AuditLevel
   private(set) var fields: [(name: StaticString, value: String)] = []
+  private(set) var mayDelete = false
   private var keys: [Key] = []
 
   /// An unreadable request has no details, and its service refuses it.
@@ -151,7 +152,7 @@ struct AuditedRequest {
       level = .writes
     case .deleteRange(let range):
       key = Key(operation: "delete", key: Bytes(range.key), rangeEnd: Bytes(range.rangeEnd))
-      level = .writes
+      (level, mayDelete) = (.writes, true)
     case .txn(let nested): return add(nested, within: branch)
     case .empty: return
     }

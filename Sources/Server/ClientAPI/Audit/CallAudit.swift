@@ -30,6 +30,7 @@ final class CallAudit {
 
   func responded(_ first: Bytes, rest: ArraySlice<Bytes>, to call: Call) {
     outcome.read(first, rest: rest, of: call.method)
+    if request.mayDelete, call.method == .txn, rest.isEmpty { outcome.countDeletions(in: first) }
   }
 
   func ended(_ call: Call, code: Int, failure: String?) {
@@ -135,7 +136,7 @@ final class CallAudit {
 
 extension Call {
   /// Only a call that another member has relayed has no connection, so no client can forge this.
-  fileprivate var clientAddress: String {
+  var clientAddress: String {
     connection?.stream.peerAddress ?? metadata(RelayedCall.addressHeader) ?? ""
   }
 }

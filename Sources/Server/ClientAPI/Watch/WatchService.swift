@@ -25,7 +25,7 @@ final class WatchService {
   func open(_ call: Call, consumer: ((Bytes) -> Void)? = nil) -> WatchStream {
     let stream = WatchStream(id: pipeline.member.ids.next(), call, self, consumer)
     streams[stream.id] = stream
-    tell(.open(stream.id))
+    tell(.open(stream.id, clientAddress: call.clientAddress))
     return stream
   }
 
@@ -43,6 +43,7 @@ final class WatchService {
         add(WatchCreate(create), to: stream, .refused(error))
       }
     case .cancelRequest(let cancel):
+      stream.unnoticed.clientCancelled(cancel.watchID)
       tell(.cancel(stream.id, watchID: cancel.watchID))
     case .progressRequest: tell(.progress(stream.id))
     case nil: break
@@ -76,8 +77,9 @@ final class WatchService {
         case .progress: progress += 1
         default:
           control += 1
-          if let call = streams[delivery.stream]?.call {
-            call.audit?.watcherAnswered(output, on: call)
+          if let stream = streams[delivery.stream] {
+            stream.unnoticed.note(output, now: pipeline.member.now)
+            stream.call.audit?.watcherAnswered(output, on: stream.call)
           }
         }
       }
@@ -101,17 +103,18 @@ final class WatchService {
 
   func tick() {
     for stream in inOrder(where: \.awaitsMemory) { stream.becameWritable() }
-    end(.deadlineExceeded) { ($0.deadline ?? .never) <= pipeline.member.now }
+    let now = pipeline.member.now
+    end { ($0.call.deadline ?? .never) <= now ? .deadlineExceeded : $0.unnoticed.failure(now: now) }
   }
 
   /// Ends the streams that require a leader, after a long time without one.
-  func endLeaderless() { end(.noLeader) { $0.needsLeader } }
+  func endLeaderless() { end { $0.call.needsLeader ? .noLeader : nil } }
 
-  func shutDown() { end(.stopped) { _ in true } }
+  func shutDown() { end { _ in .stopped } }
 
-  private func end(_ error: EtcdError, where isMeant: (Call) -> Bool) {
-    for stream in inOrder(where: { $0.call.method == .watch && isMeant($0.call) }) {
-      stream.call.fail(error)
+  private func end(with failure: (WatchStream) -> EtcdError?) {
+    for stream in inOrder(where: { $0.call.method == .watch && failure($0) != nil }) {
+      if let error = failure(stream) { stream.call.fail(error) }
     }
   }
 

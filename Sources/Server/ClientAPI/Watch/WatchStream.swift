@@ -21,6 +21,7 @@ final class WatchStream: CallObserver {
   private var hasEnded = false
   private(set) var awaitsMemory = false
   private(set) var lentAt = Instant.zero
+  var unnoticed = UnnoticedEnds()
 
   init(id: UInt64, _ call: Call, _ service: WatchService, _ consumer: ((Bytes) -> Void)?) {
     (self.id, self.call, self.service, self.consumer) = (id, call, service, consumer)

@@ -32,9 +32,10 @@ final class MemberStoreHost: StoreHost {
   private let fatal: FatalExit
   private let storedIndex: Atomic<LogIndex>
   private let snapshotDirectory: String
-  /// Nobody waits for what the store proposes, so its ids carry no member's bits that anybody looks for.
+  /// Nobody waits for what the store proposes, so its ids carry the member's bits inverted (``LeaseAudit``).
   /// They do carry the time, because the backup tells clusters apart by their requests (`EntryMark`).
   private let ids: Mutex<RequestIDGenerator>
+  private let leaseAudit: LeaseAudit?
 
   init(
     _ wiring: MemberWiring, _ raft: Inbox<RaftInput>, _ peers: PeerTransport,
@@ -58,6 +59,7 @@ final class MemberStoreHost: StoreHost {
     fatal = wiring.fatal
     storedIndex = Atomic(wiring.storage.applied)
     snapshotDirectory = wiring.snapshotDirectory
+    leaseAudit = wiring.audit.map { LeaseAudit($0, member: wiring.storage.member) }
     ids = Mutex(RequestIDGenerator(member: ~wiring.storage.member, startedAt: WallClock.now))
   }
 
@@ -165,6 +167,7 @@ final class MemberStoreHost: StoreHost {
       let stored = storedIndex.load(ordering: .relaxed)
       ReceivedStore.removeOvertaken(in: snapshotDirectory, stored: stored)
     }
+    if case .leaseEnded(let end) = measure { leaseAudit?.log(end) }
     measures.add(measure)
   }
 

@@ -51,6 +51,8 @@ struct StoreMeasures: Sendable {
         for (name, value) in change.fields { line.add(name, value) }
         if let roles = change.roles { line.add(roles.name, roles.value) }
       }
+    case .watchPause(let pause): log.report(pause)
+    case .leaseEnded: break
     case .compactionStep(let took):
       metrics.mvcc.compactionPause.observe(took.inSeconds * 1000)
       // The same step removes revisions from the index.
@@ -126,6 +128,22 @@ extension MemberMetrics {
 }
 
 extension EtcdLogger {
+  /// Not sampled, because one change of a role can concern hundreds of clients.
+  fileprivate func report(_ pause: WatchPause) {
+    let message =
+      pause.hasEnded
+      ? "resumed a watch because its user has the permission again"
+      : "paused a watch because its user has lost the permission; it is cancelled in a minute"
+    sink.write(
+      level: pause.hasEnded ? .info : .warn, logger: name, file: #fileID, line: #line,
+      message: message, isSampled: false
+    ) { line in
+      line.add("user", pause.user.text)
+      line.add("remote-addr", pause.clientAddress)
+      line.add("key", String(decoding: pause.key.prefix(256), as: UTF8.self))
+    }
+  }
+
   fileprivate func finished(_ compaction: FinishedCompaction) {
     let size = ("current-db-size-bytes", compaction.sizeBytes)
     let inUse = ("current-db-size-in-use-bytes", compaction.sizeInUseBytes)

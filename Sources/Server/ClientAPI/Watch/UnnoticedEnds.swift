@@ -1,0 +1,43 @@
+import ApusBase
+import EtcdAPI
+import StoreActor
+
+/// The watchers of a stream that the member has ended, and whose client has not reacted.
+///
+/// Go's client reacts to `canceled` by cancelling the watcher or the stream (`run` in clientv3's
+/// watch.go). Python's ignore it (`_handle_response` in python-etcd3 and aetcd), but report a failed
+/// stream. It fails as UNAVAILABLE, on which clients that can resume their other watchers do so.
+struct UnnoticedEnds {
+  private static let reactionTime: Duration = .seconds(5)
+  /// Longer, because a client may keep such a stream for its next watcher, as it can with etcd.
+  private static let refusalReactionTime: Duration = .seconds(60)
+  /// The ID in the response to a refused creation.
+  private static let refusedID: Int64 = -1
+
+  private var ends: [Int64: (deadline: Instant, reason: String)] = [:]
+  private var hasHadWatcher = false
+
+  mutating func note(_ output: WatchOutput, now: Instant) {
+    switch output {
+    case .denied(let id): ends[id] = (now + Self.reactionTime, EtcdError.permissionDenied.message)
+    case .damaged(let id):
+      ends[id] = (now + Self.reactionTime, EtcdError(KVError.damagedValue).message)
+    // This is where a client arrives that tries again before its permission has returned.
+    case .refused(let reason, _) where !hasHadWatcher:
+      ends[Self.refusedID] = (now + Self.refusalReactionTime, reason)
+    case .created:
+      hasHadWatcher = true
+      ends[Self.refusedID] = nil
+    default: break
+    }
+  }
+
+  mutating func clientCancelled(_ watchID: Int64) { ends[watchID] = nil }
+
+  /// The error with which the stream must end now, if any.
+  func failure(now: Instant) -> EtcdError? {
+    guard !ends.isEmpty, let first = ends.values.min(by: { $0 < $1 }), first.deadline <= now
+    else { return nil }
+    return EtcdError(.unavailable, first.reason)
+  }
+}
