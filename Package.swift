@@ -302,7 +302,7 @@ let package = Package(
         "ApusCommandKit", "ApusSnapshotCommands", "ApusDataDirectory", "ApusConfiguration",
         "ApusCertificates", "ApusTLS", "ApusObservability", "ApusBackup", "RaftActor",
         "ApusStorage", "StoreActor", "EtcdAPI", "ApusBase", "ApusActors", "ApusPeerTransport",
-        protobuf,
+        "CApusZlib", protobuf,
       ],
       path: "Sources/Tools/apusutl", swiftSettings: settings),
     .executableTarget(

@@ -52,7 +52,7 @@ extension KeyChange {
   }
 
   /// Quotes what could be taken for another cell, another line, an empty cell or a control sequence.
-  private static func cell(_ bytes: Bytes) -> String {
+  static func cell(_ bytes: Bytes) -> String {
     let isPlain = bytes.allSatisfy { (0x21...0x7E).contains($0) && $0 != UInt8(ascii: "\"") }
     return isPlain && bytes != [UInt8(ascii: "-")]
       ? String(decoding: bytes, as: UTF8.self) : GoText.quote(bytes)

@@ -21,7 +21,7 @@ enum Commands {
         CommandSpec(
           "snapshot", "", "Saves, checks and restores snapshot files",
           subcommands: [RestoreCommand.spec, SaveCommand.spec, SnapshotStatusCommand.spec]),
-        BackupCommand.spec, CertCommand.spec,
+        AuditCommand.spec, BackupCommand.spec, CertCommand.spec,
         CheckCommand.spec, CompletionCommand.spec(others: [Apusutl.contractName]),
         CompletionCommand.candidates, DefragCommand.spec, DumpCommand.spec, ExportCommand.spec,
         HashKVCommand.spec, HelpCommand.spec(), ManualPage.command, MigrateCommand.spec,
