@@ -103,3 +103,13 @@ def test_a_copy_that_fails_does_not_replace_the_store(call, code):
         cluster.ctl("defrag", check=True)
         assert file.stat().st_ino != before
         assert keys(cluster) == {"after", *(f"key{number}" for number in range(5))}
+
+
+def test_a_restart_needs_no_new_blocks_for_the_table_of_readers():
+    """A full XFS refuses to preallocate blocks that a file has already."""
+    with FaultCluster(1, shimmed=True) as cluster:
+        member, = cluster.members
+        member.stop()
+        member.disk(("allocate", "/", "errno", errno.ENOSPC, -1))
+        member.start().wait_ready()
+        assert member.disk_hits()

@@ -46,16 +46,21 @@ public struct DirectoryBuilder {
 
   /// Refuses a place where something is already.
   public func checkPlace() throws(CommandFailure) {
-    let leftover = target.unfinished.dropFirst(target.path.count + 1)
+    let stranded = strandedWAL
+    func isLeftover(_ name: String) -> Bool {
+      if name == Path.name(of: target.unfinished) { return true }
+      guard let stranded else { return false }
+      return "\(stranded)/".hasPrefix("\(Self.resolved(target.path))/\(name)/")
+    }
     if files.exists(target.path) {
       let names = try? files.list(target.path)
-      guard let names, names.allSatisfy({ $0 == leftover }) else {
+      guard let names, names.allSatisfy(isLeftover) else {
         throw CommandFailure(
           CommandFailure.Code.error,
           "data-dir \(GoText.quote(target.path)) not empty or could not be read")
       }
     }
-    if let wal = target.walDirectory, files.exists(wal) {
+    if let wal = target.walDirectory, files.exists(wal), stranded == nil {
       throw CommandFailure(CommandFailure.Code.error, "wal-dir \(GoText.quote(wal)) exists")
     }
   }
@@ -88,6 +93,9 @@ public struct DirectoryBuilder {
   /// The log goes first if it has a place of its own: without a store beside it no member starts.
   private func putInPlace() throws(CommandFailure) {
     if let wal = separateWAL {
+      try attempt("write", walRecord) { () throws(SystemCallError) in
+        try WholeFile.replace(walRecord, with: Self.digest(ofWAL: unfinished.wal) ?? Bytes())
+      }
       try attempt("mkdir", wal) { () throws(SystemCallError) in
         try files.makeDirectory(Path.directory(of: wal))
       }
@@ -101,11 +109,31 @@ public struct DirectoryBuilder {
     try? removeUnfinished()
   }
 
+  private var walRecord: String { target.unfinished + "/wal-digest" }
+
+  /// The WAL that an interrupted build has put in place without its store, if it is unchanged.
+  private var strandedWAL: String? {
+    guard let wal = separateWAL, files.exists(unfinished.member), !files.exists(unfinished.wal),
+      let recorded = try? WholeFile.read(walRecord), recorded == Self.digest(ofWAL: wal)
+    else { return nil }
+    return wal
+  }
+
+  /// The names and checksums of its files; nil if one cannot be read.
+  private static func digest(ofWAL wal: String) -> Bytes? {
+    try? Directory.names(wal).flatMap { name -> Bytes in
+      let checksum = CRC32C.extend(0, try WholeFile.read(wal + "/" + name))
+      return Bytes("\(name) \(checksum)\n".utf8)
+    }
+  }
+
   private func move(_ path: String, to place: String) throws(CommandFailure) {
     try attempt("rename", path) { () throws(SystemCallError) in try files.move(path, to: place) }
   }
 
   private func removeUnfinished() throws(CommandFailure) {
+    // It leaves its place in one step, because half of it would no longer match the digest.
+    if let wal = strandedWAL { try move(wal, to: unfinished.wal) }
     for path in [target.unfinished, unfinished.wal, unfinished.wal + ".tmp"] {
       do throws(SystemCallError) { try Directory.removeAll(path) } catch {
         throw .system(error.call, error.subject, error.errno)

@@ -2,7 +2,7 @@
 
    FAULT_RULES    File calls fail, come up short, take long or are the process's last, as a file of rules says.
      A rule is a line "call path-part action number times": call is write, sync, dirsync,
-     create, truncate, rename, link, unlink or any; action is errno, short, delay (milliseconds), torn (that many new bytes, then SIGKILL),
+     create, truncate, rename, link, unlink, any of these, or allocate; action is errno, short, delay (milliseconds), torn (that many new bytes, then SIGKILL),
      kill (SIGKILL before the call, after letting `number` such calls pass) or killed (the same, after the
      call); times < 0 means always. The path of a rename or link is "from>to". Rules are read again whenever the file
      changes. Each hit adds a line to "<rules>.hits".
@@ -147,7 +147,7 @@ static void load_rules(void) {
 
 static int fits(struct rule *rule, const char *call, const char *path) {
   if (rule->times == 0 || !strstr(path, rule->part)) return 0;
-  if (strcmp(rule->call, "any") && strcmp(rule->call, call)) return 0;
+  if ((strcmp(rule->call, "any") || !strcmp(call, "allocate")) && strcmp(rule->call, call)) return 0;
   if (!strncmp(rule->action, "kill", 4) && rule->number > 0) { rule->number--; return 0; }
   if (rule->times > 0) rule->times--;
   return 1;
@@ -396,6 +396,8 @@ int ftruncate(int file, off_t size) {
 int ftruncate64(int file, off_t size) { return ftruncate(file, size); }
 
 int posix_fallocate(int file, off_t at, off_t size) {
+  struct rule rule;
+  if (hit("allocate", file, &rule)) return (int)rule.number;
   int result = REAL(posix_fallocate)(file, at, size);
   if (result == 0 && kind_of(file)) note('R', 0, NULL, number_of(file), (uint64_t)at, (uint64_t)size, 0, NULL, 0);
   return result;

@@ -86,7 +86,14 @@ struct ReaderTable {
 
   private static func allocate(_ path: String, _ byteCount: Int) throws(BackendError) {
     let file = try OwnedFile(path: path, flags: O_RDWR | O_CREAT | O_NOFOLLOW)
+    // A full XFS refuses to preallocate even the blocks that a file already has.
+    var status = stat()
+    let hasBlocks =
+      fstat(file.descriptor, &status) == 0
+      && status.st_size >= byteCount && status.st_blocks * 512 >= byteCount
     let code = posix_fallocate(file.descriptor, 0, off_t(byteCount))
-    guard code == 0 else { throw .system(path, "allocate", code) }
+    guard code == 0 || hasBlocks && FileFailure(errno: code) == .noRoom else {
+      throw .system(path, "allocate", code)
+    }
   }
 }
