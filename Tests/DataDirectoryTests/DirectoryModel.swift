@@ -20,6 +20,11 @@ struct DirectoryModel {
   /// What the steps have deleted or overwritten.
   private(set) var destroyed: [Content] = []
 
+  /// What lies in each directory that a repair or a rejoin has set aside.
+  private(set) var kept: [String: [Content]] = [:]
+  /// The database that a repair takes along with the store.
+  private var databaseSetAside: Content?
+
   var store: Content? { files.store.map { Content(isForeign: isStoreForeign, index: $0.index) } }
   var database: Content? {
     files.database.map { Content(isForeign: isDatabaseForeign, index: $0.index) }
@@ -47,7 +52,9 @@ struct DirectoryModel {
     files.wal?.shortfall = nil
     switch step {
     case .setStoreAside: (files.store, files.isMaintained, files.hasDiverged) = (nil, false, false)
-    case .setDamagedStoreAside:
+    case .setDamagedStoreAside(let copy):
+      keep([store, databaseSetAside], as: "damaged", copy)
+      isStoreForeign = false
       files.store = survey.database?.isExport == false ? nil : Survey.Store()
     case .importDatabase:
       // Nobody knows what a damaged store holds.
@@ -62,16 +69,41 @@ struct DirectoryModel {
       files.database?.origin = .export
     case .removeDatabase(let proof), .publishDraft(let proof):
       if let database, proof != nil { destroyed.append(database) }
+      if proof == nil { databaseSetAside = database }
       files.database = nil
     case .stopMaintainingDatabase: files.isMaintained = false
-    case .installReceived(let index, _): files.store = Self.store(index, run: nil)
+    case .installReceived(let index, _):
+      (files.store, isStoreForeign) = (Self.store(index, run: nil), false)
     case .dropReceived: files.wal?.hasReceivedSnapshot = false
     case .continueFromStore:
       let end = SnapshotMetadata(index: store?.index ?? 0, term: files.store?.term ?? 0)
       files.wal?.base = end
       files.wal?.terms = []
-    case .restoreLostValues, .adoptDownload, .removeMember, .dropKept: break
+    case .adoptDownload(let snapshot, let hardState):
+      guard var wal = files.wal else { return }
+      wal.terms = Array(wal.terms.dropFirst(Int(snapshot.index - wal.base.index)))
+      (wal.base, wal.newestSnapshot) = (snapshot, snapshot.index)
+      (wal.hardState, wal.hasReceivedSnapshot) = (hardState, true)
+      files.wal = wal
+    case .removeMember(let copy, let proof):
+      let contents = [store, database, files.wal.map { Content(index: $0.lastIndex) }]
+      files = Survey(described: files.described)
+      if proof == nil {
+        keep(contents, as: "replaced", copy)
+      } else {
+        destroyed += contents.compactMap { $0 }
+      }
+    case .dropKept(let name, _):
+      destroyed += kept.removeValue(forKey: name) ?? []
+      files.described[name] = nil
+    // It only writes values, which the model does not have.
+    case .restoreLostValues: break
     }
+  }
+
+  private mutating func keep(_ contents: [Content?], as name: String, _ copy: DataCopy?) {
+    kept[name] = contents.compactMap { $0 }
+    files.described[name] = copy
   }
 }
 
@@ -97,6 +129,34 @@ extension DirectoryModel {
   }
 
   private static func term(_ index: LogIndex) -> Term { index == 0 ? 0 : index <= 3 ? 1 : 2 }
+
+  /// The foreign history has the same terms, and other requests.
+  static func entries(through last: LogIndex, isForeign: Bool = false) -> [Entry] {
+    (0..<last).map {
+      Entry(term: term($0 + 1), index: $0 + 1, data: $0 < 4 ? [] : [0, isForeign ? 2 : 1])
+    }
+  }
+
+  static func lineage(of content: Content) -> Lineage {
+    Lineage().following(entries(through: content.index, isForeign: content.isForeign))
+  }
+
+  var recovered: WALRecovered? {
+    files.wal.map {
+      WALRecovered(
+        metadata: $0.owner, hardState: $0.hardState, snapshot: $0.base,
+        entries: Self.entries(through: $0.lastIndex).suffix($0.terms.count))
+    }
+  }
+
+  /// What `DataCopy(reading:)` finds.
+  var dataCopy: DataCopy {
+    let readable = store ?? (database == nil ? Content(index: 0) : nil)
+    return DataCopy(
+      store: files.store?.damage == nil ? readable.map(Self.lineage) : nil,
+      storeOwner: files.store?.tie?.owner, members: [], wal: recovered,
+      isWALWhole: files.wal != nil && files.wal?.shortfall == nil)
+  }
 
   /// Every combination of absent, old, new, damaged and foreign files, and of the marks.
   static var all: [DirectoryModel] {

@@ -33,6 +33,11 @@ import Testing
     {
       return "gives up a store that etcd has not passed"
     }
+    if plan.verdict == .etcd, survey.canResumeStore, survey.store?.tie != nil,
+      survey.store?.isDamaged == false, !survey.hasDiverged, before.isDatabaseForeign
+    {
+      return "gives up a store for a database that contradicts it"
+    }
     let result = plan.steps.reduce(into: before) { $0.apply($1) }.served
     let mustStayOpen =
       keepsWayBack && !isForced && survey.canResumeDatabase && before.database?.index != 0

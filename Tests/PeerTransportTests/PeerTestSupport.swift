@@ -54,6 +54,7 @@ final class TestPeer: Sendable {
     func snapshotSent(to member: MemberID, succeeded: Bool) {
       news.withLock { $0.snapshotsSent.append(succeeded) }
     }
+    func snapshotBegan() {}
     func snapshotReceived(_ message: Message, path: String) {
       news.withLock { $0.snapshots.append((message, path)) }
     }

@@ -79,6 +79,14 @@ public struct EtcdFiles: Sendable {
     }
   }
 
+  /// Reads all of `snap/db`, and returns what is wrong with it.
+  public func findDamage() -> String? {
+    do throws(BackendError) { try BoltReader(path: layout.etcdStore).verifyChecksum() } catch {
+      if !error.isPassing { return error.description }
+    }
+    return nil
+  }
+
   /// Whether a database holds the same entries as an export, as it does after `etcdutl defrag`.
   func isRecorded(_ found: Fingerprint?) -> Bool {
     guard let found else { return false }

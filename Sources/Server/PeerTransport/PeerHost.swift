@@ -16,6 +16,8 @@ public protocol PeerHost: AnyObject, Sendable {
   func peerGone(_ member: MemberID, inactive: [MemberID])
   /// How sending a snapshot has ended: exactly one call per snapshot message.
   func snapshotSent(to member: MemberID, succeeded: Bool)
+  /// A snapshot begins to arrive, and needs disk space.
+  func snapshotBegan()
   /// A snapshot message whose file is durable under the given path.
   func snapshotReceived(_ message: Message, path: String)
   /// To be answered with ``PeerTransport/respond(id:status:headers:body:)``.

@@ -108,6 +108,7 @@ def served(member):
     ("bad-record", False, None),
     ("cut-export", False, "snap/db.obsolete"),
     ("etcd cut-export", False, "snap/db.obsolete"),
+    ("bad-export etcd", False, "snap/db.obsolete"),
     ("etcd", True, None),
     ("compact etcd", True, None),
     ("etcd bad-snap", True, None),
@@ -131,19 +132,12 @@ def test_a_start_serves_every_write_and_leaves_the_way_back_open(member, events,
     assert "etcd" not in events or get(member, "by-etcd") == "value"
 
 
-@pytest.mark.parametrize("events", ["bad-export etcd"])
-def test_the_store_is_kept_if_etcd_has_continued_a_damaged_export(member):
-    swap(member, "apus")
-    assert "may be damaged" in member.log_since_start()
-    assert b"balance=1000" in (member.data / "member/store.obsolete/store.lmdb").read_bytes()
-    assert "store.obsolete" in doctor(member.cluster)[1]["copies"]["seen"]
-
-
 @pytest.mark.parametrize("events", ["role etcd", "role bad-role etcd"])
-def test_the_store_is_kept_if_a_role_differs_that_etcd_has_not_changed(member, events):
+def test_the_store_wins_if_a_role_differs_that_etcd_has_not_changed(member, events):
     swap(member, "apus")
-    assert (member.data / "member/store.obsolete").exists() == ("bad-role" in events)
-    assert ("may be damaged" in member.log_since_start()) == ("bad-role" in events)
+    assert "tenant-1" in member.cluster.ctl("role", "get", "reader", check=True).stdout
+    assert ("db.obsolete" in str(doctor(member.cluster)[1])) == ("bad-role" in events)
+    assert ("may have served damaged data" in member.log_since_start()) == ("bad-role" in events)
 
 
 @pytest.mark.parametrize("events", ["bad-export"])

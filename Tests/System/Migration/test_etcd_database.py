@@ -1,5 +1,6 @@
 """member/snap/db follows the store by appending, and etcd finds the same data in it."""
 
+import os
 import random
 import shutil
 
@@ -7,7 +8,19 @@ import pytest
 from kit import ETCDUTL, Cluster, protos, until
 from kit.damaged_members import get
 from kit.snapshots import run
-from kit.swaps import ETCDS, PATIENCE, TIMERS, compatible, database, minor_version, put, rpc, swap, wait_for_version
+from kit.swaps import (
+    ETCDS,
+    PATIENCE,
+    TIMERS,
+    compatible,
+    database,
+    minor_version,
+    put,
+    rpc,
+    swap,
+    wait_for_version,
+    wait_until_open,
+)
 
 
 def restored_by_etcd(file, etcd):
@@ -83,3 +96,58 @@ def test_a_defragmentation_erases_compacted_values_from_the_file():
         cluster.ctl("compact", "--physical", "4", check=True)
         cluster.ctl("defrag", check=True)
         until(lambda: b"top secret" not in database(member).read_bytes(), PATIENCE)
+
+
+def test_the_file_shrinks_after_a_clean_up():
+    with compatible(["apus"], ETCD_QUOTA_BACKEND_BYTES="5000000") as cluster:
+        (member,) = cluster.members
+        for number in range(4):
+            put(member, f"old/{number}", "x" * 1_000_000)
+        swap(member, "apus")
+        until(lambda: member.metric("apus_etcd_db_size_bytes") > 4_000_000, PATIENCE)
+        cluster.ctl("del", "--prefix", "old/", check=True)
+        put(member, "key")
+        cluster.ctl("compact", "--physical", "7", check=True)
+        until(lambda: database(member).stat().st_size < 1_000_000, PATIENCE)
+        assert "defragmenting" not in member.log_since_start()
+
+
+def test_a_flipped_bit_is_found_and_the_file_is_written_anew():
+    with compatible(["apus"], ETCD_SCRUB_INTERVAL="200ms", ETCD_ETCD_DB_MAX_AGE="100ms") as cluster:
+        (member,) = cluster.members
+        put(member, "account", "balance=1000")
+
+        def flip_until_noticed():
+            # An ordinary rewrite may replace the file before it is verified.
+            if "fails verification" in member.log_text():
+                return True
+            with database(member).open("r+b") as file:
+                if (at := file.read().rfind(b"balance=1000")) >= 0:
+                    os.pwrite(file.fileno(), b"c", at)
+            return False
+
+        until(flip_until_noticed, PATIENCE, despite=FileNotFoundError)
+        until(lambda: b"calance=1000" not in database(member).read_bytes(), PATIENCE)
+        swap(member, "etcd35")
+        assert get(member, "account") == "balance=1000"
+
+
+@pytest.mark.extended
+def test_a_tight_disk_keeps_the_file_until_a_defragmentation_needs_its_space(disk):
+    assert run("mount", "-o", "remount,size=900m", disk)[0] == 0
+    cluster = compatible(["apus"], ETCD_ETCD_DB_MAX_AGE="100ms")
+    (member,) = cluster.members
+    member.data = disk / "data"
+    with cluster:
+        for number in range(170):
+            put(member, f"large/{number}", "x" * 1_000_000)
+        swap(member, "apus")
+        wait_until_open(member, "3.5")
+        with open(disk / "ballast", "wb") as ballast:
+            os.posix_fallocate(ballast.fileno(), 0, shutil.disk_usage(disk).free - 155_000_000)
+        appends = member.metric("apus_etcd_db_appends_total")
+        put(member, "key")
+        until(lambda: member.metric("apus_etcd_db_appends_total") > appends, PATIENCE)
+        assert "removed etcd's database" not in member.log_text()
+        cluster.ctl("--command-timeout=60s", "defrag", check=True)
+        member.wait_log("removed etcd's database", PATIENCE)

@@ -69,13 +69,15 @@ struct DirectoryPlan: Equatable, Sendable {
       start(survey, isForced: isForced, keepsWayBack: keepsWayBack)
     case .repair(let copy, let snapshot, let hardState, let lineage, let cluster):
       // The store is damaged, so its export may be the last intact copy of what it held.
-      close(survey, copy.isRedundant(beside: lineage, of: cluster) ? exported : nil)
-      // Being outvoted does not prove that the majority's data is the right one.
+      let isRedundant =
+        survey.isDatabaseCovered(by: copy) && copy.isRedundant(beside: lineage, of: cluster)
+      close(survey, isRedundant ? exported : nil)
       steps += [
-        .adoptDownload(snapshot, hardState), .setDamagedStoreAside(survey.hasDiverged ? nil : copy),
+        .adoptDownload(snapshot, hardState),
+        .setDamagedStoreAside(survey.isDescribed(by: copy) ? copy : nil),
       ]
     case .rejoin(let copy):
-      let isDescribed = !survey.hasUndescribedFiles && (survey.database == nil || exported != nil)
+      let isDescribed = !survey.hasUndescribedFiles && survey.isDescribed(by: copy)
       let proof = isDescribed && !copy.holdsWrites ? Proof("no client has written to it") : nil
       steps = [.removeMember(isDescribed ? copy : nil, proof)]
     case .freeSpace(let lineage, let cluster):
@@ -112,8 +114,7 @@ struct DirectoryPlan: Equatable, Sendable {
       ExportSpace.bytes(forCopyOf: database.bytes), proof == nil ? 0 : survey.storeBytes
     )
     let needed = max(copy, ExportSpace.bytes(forTakeoverOf: database.bytes) - freed)
-    let isContinued = proof != nil || Self.isStoreContinued(survey) && database.comparison == .lacks
-    if !keepsWayBack, survey.freeBytes < copy, isContinued, survey.store?.tie != nil {
+    if !keepsWayBack, survey.freeBytes < copy, proof != nil, survey.store?.tie != nil {
       verdict = .own
       return resume(survey, keepsWayBack: false, isForced: false)
     }
@@ -177,5 +178,18 @@ struct DirectoryPlan: Equatable, Sendable {
 
   private static func dropReceived(through index: LogIndex) -> Step {
     .dropReceived(through: index, Proof("the store has passed it"))
+  }
+}
+
+extension Survey {
+  /// An export may hold entries that a damaged store and a shortened WAL no longer show.
+  fileprivate func isDatabaseCovered(by copy: DataCopy) -> Bool {
+    database.map { $0.origin == .export && $0.index <= copy.commit } ?? true
+  }
+
+  /// Whether a history that holds the entries of `copy` makes the files redundant. Being outvoted does
+  /// not prove that the majority's data is the right one.
+  fileprivate func isDescribed(by copy: DataCopy) -> Bool {
+    !hasDiverged && isDatabaseCovered(by: copy)
   }
 }

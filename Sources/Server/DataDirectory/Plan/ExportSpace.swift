@@ -4,7 +4,8 @@ import RaftActor
 
 /// Divides the free disk space between etcd's files and the member, which comes first.
 public struct ExportSpace: Sendable {
-  private static let reserveBytes = Int64(WriteAheadLog.Options().segmentBytes) / 4
+  private static let segmentBytes = Int64(WriteAheadLog.Options().segmentBytes)
+  private static let reserveBytes = segmentBytes / 4
 
   private let storeBytes: Int64
   public let freeBytes: Int64
@@ -24,9 +25,14 @@ public struct ExportSpace: Sendable {
     2 * Self.bytes(forCopyOf: bytes) + bytes / 8 + 2 * reserveBytes
   }
 
-  /// Whether etcd's files must go. A defragmentation and a snapshot from the leader each need space
-  /// for a second store.
-  public var isNeededByMember: Bool { freeBytes < storeBytes || walFreeBytes < Self.reserveBytes }
+  /// Whether etcd's files must go, because the member's next writes might not fit otherwise.
+  public var isNeededByMember: Bool {
+    freeBytes < min(storeBytes, Self.segmentBytes + Self.reserveBytes)
+      || walFreeBytes < Self.reserveBytes
+  }
+
+  /// A defragmentation, a snapshot from the leader and one for the backup each need that much.
+  public var fitsSecondStore: Bool { freeBytes >= storeBytes }
 
   /// A first database frees no older one, and must still leave the member its space.
   public func bytesForExport(hasDatabase: Bool) -> Int64 {

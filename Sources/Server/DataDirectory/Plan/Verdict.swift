@@ -4,7 +4,8 @@ import RaftActor
 
 /// The base from which a data directory continues. It is a pure function of the ``Survey``.
 ///
-/// A base counts if the WAL continues it. A database that etcd has advanced beyond the store wins.
+/// A base counts if the WAL continues it. A database that etcd has advanced beyond the store wins,
+/// unless the store proves it damaged.
 /// Otherwise the store does, because it has checksums, and failing that, the database. Who touched a
 /// file last proves nothing.
 enum Verdict: Equatable, Sendable {
@@ -136,6 +137,15 @@ extension Survey {
       ? log.hasReceivedSnapshot : database.index <= log.lastIndex
   }
 
+  /// Whether etcd has continued a damaged export, while the store and the WAL still hold everything.
+  var isDatabaseRefuted: Bool {
+    guard let store, let database, database.origin == .continued, database.refusal == nil else {
+      return false
+    }
+    return database.comparison <= .lacks && canResumeStore && store.tie != nil && !store.isDamaged
+      && !hasDiverged
+  }
+
   /// Whether a database that the WAL continues takes precedence over the store.
   fileprivate func isStoreSuperseded(mayRebuild: Bool) -> Bool {
     guard let store, let database, let wal, !hasInterruptedImport else { return true }
@@ -147,7 +157,7 @@ extension Survey {
     let isTrusted = !hasDiverged && (database.isVerified || wal.firstMembers.count == 1)
     let isRebuilt = store.isDamaged && mayRebuild && isTrusted
     if canResumeStore {
-      return database.origin == .continued && database.index > store.index
+      return database.origin == .continued && database.index > store.index && !isDatabaseRefuted
         || store.isBlank && (isTrusted || !database.isExport) || isRebuilt && database.isExport
     }
     // A WAL without runs is from before the takeover, and was copied back with its database.

@@ -23,6 +23,7 @@ final class MemberPeerHost: PeerHost {
   private let examined = Atomic<LogIndex>(0)
   private let etcdFiles: EtcdFiles
   private let wayBack: WayBackConfiguration.Target
+  private let wayBackKeeper: Inbox<WayBackInput>
   private let log: EtcdLogger
   private let failsOverFast: Bool
   /// Ticks of an election timeout that a member need not wait for once its first peer is there; taken once.
@@ -38,6 +39,7 @@ final class MemberPeerHost: PeerHost {
     let configuration = wiring.configuration
     etcdFiles = EtcdFiles(configuration.directory)
     wayBack = configuration.wayBack.target
+    wayBackKeeper = wiring.wayBackInbox
     failsOverFast = configuration.fastFailover
     let skips =
       configuration.initialElectionTickAdvance && wiring.storage.confState.voters.count > 1
@@ -73,9 +75,12 @@ final class MemberPeerHost: PeerHost {
     raft.send(.snapshotSent(to: member, succeeded: succeeded))
   }
 
+  func snapshotBegan() { wayBackKeeper.send(.secondStore) }
+
   /// Raft hears of it once it is known to be good: there is no way back from then on.
   func snapshotReceived(_ message: Message, path: String) {
     guard let snapshot = message.snapshot else { return }
+    wayBackKeeper.send(.secondStore)
     examined.store(snapshot.metadata.index, ordering: .releasing)
     protocols.peerGuard.runtime.spawn { [self] in
       defer { examined.store(0, ordering: .releasing) }

@@ -23,6 +23,7 @@ final class MemberStoreHost: StoreHost {
   private let supervisor: Inbox<SupervisorInput>
   private let quota: Inbox<QuotaInput>
   private let shortage: Inbox<DiskShortage>
+  private let wayBack: Inbox<WayBackInput>
   private let backup: ArchiveFeed?
   private let joining: JoiningPeers
   private let loop: EventLoop
@@ -48,6 +49,7 @@ final class MemberStoreHost: StoreHost {
     supervisor = wiring.supervisorInbox
     quota = wiring.quotaInbox
     shortage = wiring.shortageInbox
+    wayBack = wiring.wayBackInbox
     backup = wiring.backup?.feed
     joining = wiring.storage.start.peers
     loop = wiring.loop
@@ -73,6 +75,7 @@ final class MemberStoreHost: StoreHost {
 
   func exported(_ id: UInt64, _ result: Result<SnapshotSource, BackendError>) {
     if id == KVStore.backupExport {
+      wayBack.send(.secondStore)
       backup?.inbox.send(.pinned(result))
     } else {
       servers.send(.exported(id: id, result))
@@ -162,6 +165,7 @@ final class MemberStoreHost: StoreHost {
 
   func measured(_ measure: StoreMeasure) {
     if case .defragmentationBegan = measure {
+      wayBack.send(.secondStore)
       let stored = storedIndex.load(ordering: .relaxed)
       ReceivedStore.removeOvertaken(in: snapshotDirectory, stored: stored)
     }

@@ -26,6 +26,9 @@ final class DatabaseWriter: Sendable {
     var isFinished = false
   }
 
+  /// So few compacted records are not worth a rewrite, unless the file nears the quota.
+  private static let garbageBytesMin = 16 << 20
+
   private let layout: MemberDirectory
   private let files: EtcdFiles
   private let backend: Backend
@@ -53,6 +56,18 @@ final class DatabaseWriter: Sendable {
     try state.withLock { try $0.written.map { try !files.confirm($0.fingerprint) } ?? false }
   }
 
+  /// Verifies the whole file. If it is damaged, the next update writes it anew.
+  func scrub() -> String? {
+    guard let damage = files.findDamage() else { return nil }
+    state.withLock { $0.file = nil }
+    return damage
+  }
+
+  /// Whether the file should be written anew even if it lacks nothing.
+  var needsShrinking: Bool {
+    state.withLock { $0.file.map { isOversized($0, adding: 0) } ?? false }
+  }
+
   func requireSpace() throws {
     let space = space
     let needed = space.bytesForExport(hasDatabase: Path.exists(layout.etcdStore))
@@ -65,7 +80,9 @@ final class DatabaseWriter: Sendable {
   func update(with pin: PinnedStore, newBytes: Int) throws {
     try state.withLock { state in
       guard !state.isFinished else { return }
-      let mayAppend = state.file.map { !isBloated($0, adding: newBytes) } ?? false
+      let mayAppend =
+        state.file.map { !isBloated($0, adding: newBytes) && !isOversized($0, adding: newBytes) }
+        ?? false
       try update(&state, pin.source, removedThrough: pin.removedThrough, mayAppend: mayAppend)
     }
   }
@@ -81,14 +98,17 @@ final class DatabaseWriter: Sendable {
       overrides.setConfState(membership.confState)
       overrides.setStorageVersion(of: membership, olderVersion: .oldestWayBack)
       let source = try backend.makeSnapshotSource(overrides)
-      if let last = state.written,
+      // A stop shrinks the file only if etcd might refuse writes otherwise.
+      let mayAppend =
+        state.file.map { !nearsQuota($0.byteCount) || !isOversized($0, adding: 0) } ?? false
+      if mayAppend, let last = state.written,
         (last.index, last.generation) == (source.index, source.generation),
         try files.confirm(last.fingerprint)
       {
         return
       }
       log.info("writing the last changes to etcd's database", ("path", layout.etcdStore))
-      try update(&state, source, removedThrough: removed, mayAppend: true)
+      try update(&state, source, removedThrough: removed, mayAppend: mayAppend)
     }
   }
 
@@ -106,9 +126,19 @@ final class DatabaseWriter: Sendable {
   private func isBloated(_ file: GrowingSnapshot, adding newBytes: Int) -> Bool {
     let (space, bytes) = (space, file.byteCount + newBytes)
     let spare = space.freeBytes - space.bytesForExport(hasDatabase: true)
-    let isTight = spare < file.initialBytes / 2 || quotaBytes > 0 && bytes > quotaBytes / 4 * 3
+    let isTight = spare < file.initialBytes / 2 || nearsQuota(bytes)
     return spare >= 0 && bytes - file.initialBytes > file.initialBytes / (isTight ? 8 : 2)
   }
+
+  /// Whether a compaction has left the file much larger than the store, and a new one fits.
+  private func isOversized(_ file: GrowingSnapshot, adding newBytes: Int) -> Bool {
+    let (bytes, live) = (file.byteCount + newBytes, backend.sizeInUseBytes)
+    let garbageMax = nearsQuota(bytes) ? live / 8 : max(live, Self.garbageBytesMin)
+    guard bytes - live > garbageMax, (try? requireSpace()) != nil else { return false }
+    return (try? file.predatesCompaction(in: backend.makeReadView())) == true
+  }
+
+  private func nearsQuota(_ bytes: Int) -> Bool { quotaBytes > 0 && bytes > quotaBytes / 4 * 3 }
 
   private func update(
     _ state: inout State, _ source: SnapshotSource, removedThrough removed: Int64, mayAppend: Bool

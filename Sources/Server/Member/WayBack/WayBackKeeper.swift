@@ -15,6 +15,8 @@ enum WayBackInput: Sendable {
   /// The store answers a request, or is about to compact records that the database lacks.
   case pinned(PinnedStore?)
   case diskFull
+  /// The member begins to write a second copy of its store.
+  case secondStore
 }
 
 /// Keeps the ``EtcdFiles`` up to date while `--compatible-with` or a downgrade asks for them.
@@ -54,6 +56,9 @@ actor WayBackKeeper: InboxActor {
   private var isDatabaseLost = false
   private var isBusy = false
   private var hasDiskRefused = false
+  private var needsSecondStore = false
+  private let scrubInterval: Duration
+  private var scrubbedAt = Instant.now
 
   /// Must be created before Raft starts.
   init(_ wiring: MemberWiring, _ store: KVStore, _ wal: LogWriter) {
@@ -67,6 +72,7 @@ actor WayBackKeeper: InboxActor {
     writer = DatabaseWriter(wiring, log: log)
     let quota = Int64(wiring.configuration.quotaBackendBytes)
     quotaBytes = quota > 0 ? quota : .max
+    scrubInterval = wiring.configuration.repair.scrubInterval
     self.store = store
     self.wal = wal
     metrics = wiring.metrics.wayBack
@@ -85,6 +91,7 @@ actor WayBackKeeper: InboxActor {
   func handle(_ input: WayBackInput) {
     switch input {
     case .diskFull: hasDiskRefused = isRetaining
+    case .secondStore: needsSecondStore = isRetaining
     case .pinned(let pin):
       let isWanted = isRetaining && (awaitsPin || !schedule.isFailing) && pins.count < Self.pinsMax
       awaitsPin = false
@@ -137,7 +144,10 @@ actor WayBackKeeper: InboxActor {
         return try await close(because: "--compatible-with is off")
       }
       let space = try await onDisk { $0.space }
-      let isFull = hasDiskRefused || status.lacksDiskSpace || space.isNeededByMember
+      let isFull =
+        hasDiskRefused || status.lacksDiskSpace || space.isNeededByMember
+        || needsSecondStore && !space.fitsSecondStore
+      needsSecondStore = false
       if isFull, isRetaining {
         try await close(because: "the disk is nearly full")
         return schedule.failed(hasWritten: false, now: runtime.now)
@@ -146,6 +156,8 @@ actor WayBackKeeper: InboxActor {
       if isDatabaseLost, try await !onDisk({ [files] _ in files.areMaintained }) {
         return pins = []
       }
+      try await scrubIfDue()
+      let needsShrinking = try await onDisk { $0.needsShrinking }
       guard pins.isEmpty else {
         for _ in pins.indices { try await export(pins.removeFirst()) }
         return
@@ -155,7 +167,10 @@ actor WayBackKeeper: InboxActor {
         alarms: status.alarms, generation: backend.generation)
       // What etcd replays counts against its quota.
       let bytesMax = min(space.walFreeBytes, quotaBytes / 16)
-      guard hasReplayed, schedule.isDue(at: point, bytesMax: bytesMax, now: runtime.now), !awaitsPin
+      guard hasReplayed,
+        schedule.isDue(at: point, bytesMax: bytesMax, now: runtime.now)
+          || needsShrinking && !schedule.isFailing,
+        !awaitsPin
       else { return }
       if !isRetaining { try await reopen(status) }
       awaitsPin = true
@@ -185,6 +200,17 @@ actor WayBackKeeper: InboxActor {
     guard let isLost = try? await onDisk({ try $0.isDatabaseLost() }) else { return }
     if isLost, !isDatabaseLost { failed("the file was deleted or replaced", hasWritten: false) }
     isDatabaseLost = isLost
+  }
+
+  /// etcd has no checksums, so it would serve whatever the file holds.
+  private func scrubIfDue() async throws {
+    guard scrubInterval > .zero, runtime.now - scrubbedAt >= scrubInterval,
+      schedule.exported != nil, !isDatabaseLost
+    else { return }
+    defer { scrubbedAt = runtime.now }
+    guard let damage = try await onDisk({ $0.scrub() }) else { return }
+    log.warn("etcd's database fails verification, so the member writes it anew", ("error", damage))
+    schedule.databaseRemoved()
   }
 
   private func failed(_ reason: String, hasWritten: Bool) {

@@ -55,6 +55,7 @@ final class SnapshotReceiver {
       guard let (message, consumed) = try header.feed(bytes) else { return }
       if let refusal = objection(to: message) { return refuse(refusal) }
       self.message = message
+      hub.host.snapshotBegan()
       hub.metrics.snapshotReceiveBegan(from: message.from)
       hub.log(.info, "receiving database snapshot", fields(message))
       append(UnsafeRawBufferPointer(rebasing: bytes[consumed...]))

@@ -38,6 +38,13 @@ public struct GrowingSnapshot: Sendable {
     return source.generation == generation && removed <= last ?? 0
   }
 
+  /// Whether the store has finished a compaction whose records this file still holds.
+  public func predatesCompaction(in view: ReadView) throws(BackendError) -> Bool {
+    defer { withExtendedLifetime(view) {} }
+    return try view.get(.meta, BackendKey.finishedCompactRevision).map { Bytes($0) }
+      != finishedCompaction
+  }
+
   /// After an error the file is intact, but this value must not be used again.
   ///
   /// - Precondition: ``isContinued(by:removedThrough:)``, and nobody else has changed the file.
