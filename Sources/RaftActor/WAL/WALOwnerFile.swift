@@ -54,9 +54,11 @@ struct WALOwnerFile {
     }
   }
 
-  static func readMark(directory: String, storage: WALStorage) -> SyncedMark? {
+  static func readMark(directory: String, storage: WALStorage) throws(WALError) -> SyncedMark? {
     let path = directory + "/" + name
-    return try? storage.withContent(of: path) { mark(in: Bytes($0)) }
+    do throws(WALError) { return try storage.withContent(of: path) { mark(in: Bytes($0)) } } catch {
+      if error.isUnreadable { throw error } else { return nil }
+    }
   }
 
   func write(_ mark: SyncedMark) throws(WALError) {

@@ -41,7 +41,7 @@ public struct WALReader {
   public func recover(
     from latest: LogIndex = .max, isCopy: Bool = false
   ) throws(WALError) -> WALRecovered {
-    let mark = isCopy ? nil : WALOwnerFile.readMark(directory: directory, storage: storage)
+    let mark = isCopy ? nil : try WALOwnerFile.readMark(directory: directory, storage: storage)
     return try recover(mark: mark, from: latest).recovered
   }
 

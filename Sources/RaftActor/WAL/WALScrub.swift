@@ -24,7 +24,7 @@ public struct WALScrub {
 
   /// Reads from the newest segment back to the one that holds the entry of the newest snapshot.
   public func run() throws(WALError) {
-    guard let mark = WALOwnerFile.readMark(directory: reader.directory, storage: storage) else {
+    guard let mark = try WALOwnerFile.readMark(directory: reader.directory, storage: storage) else {
       return
     }
     var snapshot: LogIndex?
@@ -146,8 +146,11 @@ extension WALError {
   public var isLoss: Bool {
     switch self {
     case .corrupt, .endsEarly, .segmentMissing, .snapshotMissing: true
-    case .io(let operation, _, let code): operation == "read" && code == EIO
+    case .io: isUnreadable
     case .inUse, .notFound, .alreadyExists: false
     }
   }
+
+  /// Whether the storage has failed a read, which says nothing about the bytes.
+  public var isUnreadable: Bool { if case .io("read", _, EIO) = self { true } else { false } }
 }

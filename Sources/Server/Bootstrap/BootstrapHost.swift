@@ -7,7 +7,7 @@ package import ApusIntegrity
 package protocol BootstrapHost: Sendable {
   /// - Throws: if the directory has a problem that a rejoin does not solve.
   func examine() throws -> DirectoryState
-  /// Changes when a volume is mounted or files are put back. It is cheap, unlike ``examine()``.
+  /// Changes when a volume is mounted, files are put back, or the WAL can be read again.
   var fingerprint: [String] { get }
   /// Closes the files that ``examine()`` has opened, and describes them.
   func readCopy() -> DataCopy

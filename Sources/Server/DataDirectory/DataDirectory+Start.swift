@@ -9,20 +9,17 @@ extension DataDirectory {
   /// Examines the directory of a starting member, and creates the subdirectories that it lacks.
   /// The names in the member directory are durable afterwards.
   ///
-  /// - Throws: ``StorageError`` or the store's damage if the member must not start.
+  /// - Parameter retriesReads: is called if a read has failed, and returns whether to look again.
+  /// - Throws: ``StorageError``, the store's damage or the WAL's read error if the member must not start.
   public static func prepare(
-    _ layout: MemberDirectory, for start: Intent, options: BackendOptions
+    _ layout: MemberDirectory, for start: Intent, options: BackendOptions,
+    retriesReads: () -> Bool = { false }
   ) throws -> DataDirectory {
     try make(layout.path, what: "data directory")
     let hasMember = Path.exists(layout.member)
     if hasMember { try make(layout.member, what: "member directory") }
-    var options = options
-    options.isCopy = true
-    let directory = try DataDirectory(layout, for: start) {
-      try Backend.open(directory: $0, options: options)
-    }
+    let directory = try examine(layout, for: start, options, retriesReads)
     let (survey, verdict) = (directory.survey, directory.plan.verdict)
-    if verdict == .refused(.storeDamaged), let damage = survey.store?.damage { throw damage }
     if directory.plan.isRefused, let problem = directory.problem {
       throw StorageError(problem, isLoss: verdict.isLoss(survey))
     }
@@ -33,6 +30,29 @@ extension DataDirectory {
     if !directory.isEtcds { try make(layout.store, what: "store directory", isParentSynced: true) }
     for path in layout.transfers { unlink(path) }
     return directory
+  }
+
+  private static func examine(
+    _ layout: MemberDirectory, for start: Intent, _ options: BackendOptions,
+    _ retriesReads: () -> Bool
+  ) throws -> DataDirectory {
+    var options = options
+    options.isCopy = true
+    while true {
+      try layout.requireReadableMarks()
+      let failedReads = FailedReads.count
+      let directory = try DataDirectory(layout, for: start) {
+        try Backend.open(directory: $0, options: options)
+      }
+      // These two lead to the standby, which looks again by itself.
+      if directory.plan.verdict == .refused(.storeDamaged),
+        let damage = directory.survey.store?.damage
+      {
+        throw damage
+      }
+      if let error = directory.survey.walError, error.isUnreadable { throw error }
+      if FailedReads.count == failedReads || !retriesReads() { return directory }
+    }
   }
 
   /// The store of an empty directory. It is created if it does not exist yet.
@@ -61,6 +81,11 @@ extension DataDirectory {
     if let damage = survey.store?.damage?.description ?? survey.database?.damage {
       log.warn(
         "one copy of the data is damaged, so the member uses the other", ("error", damage))
+    }
+    if !isEtcds, survey.isDatabaseRefuted {
+      log.warn(
+        "etcd has run on a database that contradicts the store, and may have served damaged data. "
+          + "The member uses its store, and takes etcd's writes from the WAL")
     }
     if isEtcds, let file = survey.database,
       file.isExport
@@ -95,6 +120,27 @@ extension DataDirectory {
 }
 
 extension MemberDirectory {
+  /// A file that the storage fails to look up, or a mark that it fails to read, would pass for absent.
+  func requireReadableMarks() throws(StorageError) {
+    func require(_ read: () throws -> Void) throws(StorageError) {
+      do { try read() } catch {
+        guard (error as? SystemCallError)?.errno == EIO else { return }
+        throw StorageError("\(error). Nothing was changed; check the device")
+      }
+    }
+    for directory in [member, wal, store, snapshots] {
+      try require {
+        for file in try Directory.names(directory).map({ directory + "/" + $0 })
+        where access(file, F_OK) != 0 {
+          throw SystemCallError("stat", file)
+        }
+      }
+    }
+    for mark in [retirementMark, contradiction.path] {
+      try require { _ = try WholeFile.read(mark) }
+    }
+  }
+
   /// The snapshot files that were being sent, received or exported when the process exited.
   var transfers: [String] {
     ((try? Directory.names(snapshots)) ?? [])

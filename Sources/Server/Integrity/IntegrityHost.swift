@@ -46,6 +46,8 @@ package protocol ServingDisk: Sendable {
   func checkWAL() async -> WALError?
 
   var damagedRecords: [Revision] { get }
+  /// See ``Backend/rereadValues()``.
+  func rereadValues() async
   /// - Returns: the records that the store has accepted.
   func mend(with copies: [RecordCopy]) async -> [Revision]
   func recordMending() async
@@ -61,6 +63,8 @@ package protocol ServingDisk: Sendable {
 package protocol StandbyDisk: Sendable {
   var journal: RepairJournal { get }
   func save(_ journal: RepairJournal) throws
+  /// Reads the WAL and the store, up to the first fault.
+  func examine(for kind: Damage.Kind) -> FileCondition
   func readCopy() -> DataCopy
   func readWAL() throws -> WALRecovered
   /// The peer URLs of the other members in `--initial-cluster`.

@@ -17,6 +17,8 @@ public enum BackendError: Error, Equatable, Sendable {
   case refused(file: String, operation: String, reason: String)
   /// The content is not what a store wrote.
   case corrupted(file: String, detail: String)
+  /// A read error, or a mapped file that has shrunk. The bytes may be intact.
+  case unreadable(file: String, offset: Int)
   /// A later release has written the store.
   case newerFormat(file: String, format: UInt32)
   /// Records refer to a file that is not there.
@@ -61,14 +63,12 @@ extension BackendError {
       : .ioFailure(file: path, operation: operation, errno: code)
   }
 
-  /// A read error, or a file that has shrunk while it was open.
-  static func unreadable(file: String, offset: Int) -> BackendError {
-    .corrupted(file: file, detail: "the bytes at offset \(offset) cannot be read")
-  }
-
-  /// Whether the store's files have other content than was written, which no restart will change.
+  /// Whether the store's files did not yield what was written. Only another read shows if that lasts.
   public var isDamage: Bool {
-    if case .corrupted = self { true } else { false }
+    switch self {
+    case .corrupted, .unreadable: true
+    default: false
+    }
   }
 
   /// Whether a commit that ended so has left everything as it was, and may succeed later.
@@ -117,6 +117,8 @@ extension BackendError: CustomStringConvertible {
     case .corrupted(let file, let detail):
       "\(file) is damaged (\(detail)). A running member repairs itself from an intact one. If "
         + "there is none, restore a backup, or save what is readable with apusutl salvage"
+    case .unreadable(let file, let offset):
+      "the bytes at offset \(offset) of \(file) cannot be read, but may be intact; check the device"
     case .newerFormat(let file, let format):
       "\(file) has store format \(format), and this release reads formats up to "
         + "\(StoreFormat.current.rawValue); start the release that wrote it"

@@ -51,6 +51,7 @@ public struct OwnedFile: ~Copyable {
       let count = pread(
         descriptor, buffer.baseAddress! + done, buffer.count - done, off_t(offset + done))
       if count < 0 && errno == EINTR { continue }
+      if count < 0 { FailedReads.note(errno: errno) }
       guard count >= 0 else { throw .system(path, "read", errno) }
       if count == 0 { break }
       done += count

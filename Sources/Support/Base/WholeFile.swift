@@ -13,6 +13,7 @@ public enum WholeFile {
     while bytes.count < bytesMax {
       let count = Glibc.read(descriptor, &buffer, buffer.count)
       if count < 0, Glibc.errno == EINTR { continue }
+      if count < 0 { FailedReads.note(errno: Glibc.errno) }
       guard count >= 0 else { throw SystemCallError("read", path) }
       if count == 0 { break }
       bytes += buffer[..<count]

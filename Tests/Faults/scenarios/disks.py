@@ -4,6 +4,8 @@ import shutil
 import time
 
 from kit import poll
+from kit.damaged_members import RESTARTING, request
+from kit.read_errors import allow_read_errors, failing_reads
 
 from .. import wal
 from ..injectors import EIO, ENOSPC
@@ -78,6 +80,51 @@ def interrupted_write(ctx):
 def store_error(ctx):
     """a write or sync of the store fails: the member must end"""
     disk_fault(ctx, ctx.any(), (ctx.random.choice(["write", "sync"]), "/store.", "errno", EIO, 1), True)
+
+
+def is_healthy(member):
+    try:
+        return request(member, "/health")[0] == 200
+    except RESTARTING:
+        return False
+
+
+def passing_read_errors(ctx, members):
+    """Afterwards each member must serve with its own files, without being started again."""
+    members = [member for member in members if member.kind == "apus"]  # Go calls the kernel without libc.
+    part = ctx.random.choice(["/member/", "/member/", "/store/", "/wal/"])
+    seen = {member: len(member.log_text()) for member in members}
+    ctx.fault(f"reads of {part} fail on {[member.name for member in members]}")
+    with failing_reads(members, part):
+        # A member reports an unreadable WAL only once until it has read it again.
+        if not poll(lambda: any("cannot read" in member.log_text()[at:] for member, at in seen.items()), 5):
+            ctx.injected -= 1
+        ctx.wait(0.1, 3)
+    for member in members:
+        if not poll(lambda member=member: is_healthy(member), 60):
+            ctx.problems.append(f"{member.name} does not serve after read errors: {member.log_text()[-1500:]}")
+        if (member.store_tree.parent / "damaged").exists():
+            ctx.problems.append(f"{member.name} has replaced an intact store")
+    ctx.wait(1.5, 2.5)
+
+
+def preload_read_errors(cluster, _):
+    cluster.shim = allow_read_errors(cluster)
+
+
+UNRELIABLE_READS = {"flags": ("--scrub-interval=1s",), "prepare": preload_read_errors}
+
+
+@scenario(**UNRELIABLE_READS)
+def read_errors(ctx):
+    """the reads of one member fail for some seconds: it resumes by itself"""
+    passing_read_errors(ctx, [ctx.any()])
+
+
+@scenario(**UNRELIABLE_READS)
+def read_errors_all(ctx):
+    """the reads of all members fail for some seconds, as on shared storage: they resume by themselves"""
+    passing_read_errors(ctx, ctx.members)
 
 
 @scenario(shimmed=True)

@@ -140,6 +140,7 @@ extension SimulatedMemberHost: ServingDisk {
     return [value.revision]
   }
 
+  func rereadValues() {}
   func recordMending() { world.note(machine, "has mended a value") }
   func note(hasIntactPeer: Bool) {}
   func markDivergence() {}

@@ -18,6 +18,12 @@ final class SimulatedStandbyDisk: StandbyDisk, @unchecked Sendable {
   var journal: RepairJournal { RepairJournal() }
   func save(_ journal: RepairJournal) {}
 
+  func examine(for kind: Damage.Kind) -> FileCondition {
+    guard let data = machine.data, world.plant != .outvotedMemberRepaired else { return .damaged }
+    return data.wal == .intact && !data.isStoreDamaged && data.damagedValue == nil
+      ? .intact : .damaged
+  }
+
   func readCopy() -> DataCopy {
     world.plant == .outvotedMemberRepaired ? .unreadable : machine.data?.copy ?? .unreadable
   }

@@ -38,7 +38,15 @@ package struct StorageLoader: Sendable {
     let start = Intent.start(
       isForced: configuration.forceNewCluster, keepsWayBack: configuration.wayBack.target != .off,
       mayRebuild: configuration.repair.attemptsPerHour > 0)
-    return try DataDirectory.prepare(configuration.directory, for: start, options: options)
+    var failingSince: Instant?
+    return try DataDirectory.prepare(configuration.directory, for: start, options: options) {
+      let since = failingSince ?? .now
+      failingSince = since
+      guard Instant.now - since < configuration.readErrorTimeout else { return false }
+      log.warn("the member cannot read all its files, and tries again; check the device")
+      blockThread(for: configuration.electionTimeout)
+      return true
+    }
   }
 
   private var options: BackendOptions {

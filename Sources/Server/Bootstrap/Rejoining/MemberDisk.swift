@@ -15,6 +15,8 @@ package final class MemberDisk: BootstrapHost {
   private let layout: MemberDirectory
   /// A damaged store alone is repaired under the same ID, in standby.
   private let isWALDamaged: Bool
+  /// Whether the WAL may only be unreadable, so that the member could keep its ID.
+  private let mayWALRecover = Atomic(false)
   private let opened = Mutex<DataDirectory?>(nil)
 
   package init(_ loader: StorageLoader, isWALDamaged: Bool) {
@@ -27,6 +29,7 @@ package final class MemberDisk: BootstrapHost {
   package func takeDirectory() -> DataDirectory? { opened.withLock { $0.take() } }
 
   package func examine() throws -> DirectoryState {
+    mayWALRecover.store(isWALDamaged, ordering: .relaxed)
     do {
       let directory = try loader.prepare()
       opened.withLock { $0 = directory }
@@ -36,10 +39,21 @@ package final class MemberDisk: BootstrapHost {
       return .incomplete(reason: error.description)
     } catch let error as BackendError where error.isLoss && isWALDamaged {
       return .incomplete(reason: error.description)
+    } catch let error as WALError where error.isLoss && isWALDamaged {
+      return .incomplete(reason: error.description)
     }
   }
 
-  package var fingerprint: [String] {
+  package var fingerprint: [String] { hasWALRecovered ? fileStates + ["recovered"] : fileStates }
+
+  private var hasWALRecovered: Bool {
+    guard mayWALRecover.load(ordering: .relaxed) else { return false }
+    let condition = FileCondition(walOf: layout, bypassingCache: true)
+    if condition == .damaged { mayWALRecover.store(false, ordering: .relaxed) }
+    return condition == .intact
+  }
+
+  private var fileStates: [String] {
     let paths = [(layout.wal, ".wal"), (layout.store, ".lmdb")].flatMap { directory, suffix in
       ((try? Directory.names(directory)) ?? []).filter { $0.hasSuffix(suffix) }.map {
         "\(directory)/\($0)"

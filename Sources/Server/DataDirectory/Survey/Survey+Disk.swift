@@ -122,7 +122,9 @@ extension Survey.WAL {
     var shortfall: WALError?
     do throws(WALError) { recovered = try reader.recover() } catch {
       // The synced mark may describe another WAL, or a later moment than a copy of the segments.
-      guard let unmarked = try? reader.recover(isCopy: true) else { throw error }
+      guard !error.isUnreadable, let unmarked = try? reader.recover(isCopy: true) else {
+        throw error
+      }
       (recovered, shortfall) = (unmarked, error)
     }
     let newest = recovered.snapshot.index

@@ -69,6 +69,7 @@ extension Damage {
     case let damage as Damage: self = damage
     case let error as BackendError where error.isDamage || error.isLoss && mayRepair:
       self.init(error)
+    case let error as WALError where error.isUnreadable: self.init(kind: .wal, reason: "\(error)")
     case _ where hasLostWAL && mayRepair && configuration.membership == .auto:
       self.init(kind: .wal, reason: "\(error)")
     default: return nil

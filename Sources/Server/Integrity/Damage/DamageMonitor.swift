@@ -1,5 +1,6 @@
 package import ApusBase
 import ApusConfiguration
+import ApusDataDirectory
 import ApusObservability
 package import ApusPeerTransport
 import ApusStorage
@@ -22,6 +23,7 @@ package actor DamageMonitor: ProtocolActor {
 
   private var values: ValueDamage?
   private var walDamage: WALError?
+  private var walUnreadableSince: Instant?
   private var verdict: HashExchange.Verdict?
   private var exchange: HashExchange
   private var policy: DamagePolicy
@@ -124,11 +126,25 @@ package actor DamageMonitor: ProtocolActor {
 
   private func report(wal damage: WALError?) {
     walCheckDue = damage == nil ? .never : runtime.now + DamagePolicy.walRecheckInterval
+    if let damage, damage.isUnreadable {
+      if walUnreadableSince == nil {
+        log.warn("the scrubber cannot read the WAL, and tries again", ("error", "\(damage)"))
+      }
+      let since = walUnreadableSince ?? runtime.now
+      walUnreadableSince = since
+      guard runtime.now - since >= configuration.readErrorTimeout else {
+        return walCheckDue = runtime.now + configuration.electionTimeout * 5
+      }
+    } else {
+      walUnreadableSince = nil
+    }
     guard damage != walDamage else { return }
     walDamage = damage
     policy.hasDamagedWAL = damage != nil
     metrics.isWALDamaged.set(damage != nil)
-    guard let damage else { return recovered("the member no longer needs the damaged WAL segment") }
+    guard let damage else {
+      return recovered("the part of the WAL that the member needs is intact again")
+    }
     log.error(
       "found damage in the WAL; the member could not restart from it", ("error", "\(damage)"))
   }
@@ -145,6 +161,7 @@ package actor DamageMonitor: ProtocolActor {
 
   /// Asks every peer for its condition, and acts on the result.
   private func poll() async throws {
+    if values != nil { await disk.rereadValues() }
     let (applied, timeout) = (host.store.applied, configuration.requestTimeout)
     let body = RepairRequest(
       cluster: owner.clusterID, member: owner.nodeID, round: exchange.isOpen ? exchange.round : nil
@@ -259,7 +276,9 @@ package actor DamageMonitor: ProtocolActor {
   }
 
   private var localObstacle: RepairObstacle? {
-    if walDamage != nil, configuration.membership != .auto { return .walDamaged }
+    if let walDamage, configuration.membership != .auto {
+      return walDamage.isUnreadable ? .unreadable(otherwise: .walDamaged) : .walDamaged
+    }
     if let obstacle = journal.obstacle(limit: configuration.repairAttemptsPerHour) {
       return obstacle
     }

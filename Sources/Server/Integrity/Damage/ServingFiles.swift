@@ -42,6 +42,8 @@ package struct ServingFiles: ServingDisk {
 
   package func checkWAL() async -> WALError? { await thread.perform { scrubber.checkWAL() } }
 
+  package func rereadValues() async { await thread.perform { backend.rereadValues() } }
+
   package func mend(with copies: [RecordCopy]) async -> [Revision] {
     await thread.perform {
       do throws(BackendError) { return try backend.mend(with: copies) } catch {

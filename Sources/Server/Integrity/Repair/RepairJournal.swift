@@ -13,6 +13,8 @@ package struct RepairJournal: Codable, Equatable, Sendable {
   /// Unix times.
   private(set) var lastRepair: Int64 = 0
   private var attempts: [Int64] = []
+  /// When the standby found nothing wrong with the files. Earlier releases do not write it.
+  private var falseAlarms: [Int64]?
 
   package init() {}
 
@@ -23,13 +25,13 @@ package struct RepairJournal: Codable, Equatable, Sendable {
 
   func obstacle(limit: Int, now: Int64 = WallClock.seconds) -> RepairObstacle? {
     if limit == 0 { return .disabled }
-    return recentAttempts(now: now).count >= limit ? .tooManyAttempts : nil
+    return Self.recent(attempts, now: now).count >= limit ? .tooManyAttempts : nil
   }
 
   package func hasAttemptsLeft(of limit: Int) -> Bool { obstacle(limit: limit) == nil }
 
   package mutating func addAttempt(succeeded: Bool, now: Int64 = WallClock.seconds) {
-    attempts = recentAttempts(now: now) + [now]
+    attempts = Self.recent(attempts, now: now) + [now]
     if succeeded { (repairs, lastRepair) = (repairs &+ 1, now) }
   }
 
@@ -49,9 +51,16 @@ package struct RepairJournal: Codable, Equatable, Sendable {
     (repairs, lastRepair) = (repairs &+ 1, now)
   }
 
+  /// - Returns: how many there were in the last hour.
+  mutating func addFalseAlarm(now: Int64 = WallClock.seconds) -> Int {
+    let times = Self.recent(falseAlarms ?? [], now: now) + [now]
+    falseAlarms = times
+    return times.count
+  }
+
   /// The clock may have been set back, so the window extends to both sides.
-  private func recentAttempts(now: Int64) -> [Int64] {
-    attempts.filter { now - Self.windowSeconds < $0 && $0 < now + Self.windowSeconds }
+  private static func recent(_ times: [Int64], now: Int64) -> [Int64] {
+    times.filter { now - Self.windowSeconds < $0 && $0 < now + Self.windowSeconds }
   }
 
   private static func path(in directory: MemberDirectory) -> String {

@@ -12,6 +12,8 @@ enum RepairObstacle: Error, Equatable, CustomStringConvertible {
   case waitsFor(MemberID)
   case noSpace(neededBytes: Int64)
   case failed(String)
+  /// The other obstacle matters only if the reads never succeed again.
+  indirect case unreadable(otherwise: RepairObstacle)
 
   /// Writes would wait for a member that is further behind, if the quorum needed it.
   private static let lagMax: LogIndex = 5000
@@ -71,6 +73,9 @@ enum RepairObstacle: Error, Equatable, CustomStringConvertible {
     case .waitsFor(let member): "member \(member.hex) is repaired first"
     case .noSpace(let bytes): "the repair needs \(bytes) bytes of free disk space"
     case .failed(let reason): reason
+    case .unreadable(let other):
+      "its files cannot be read, but may be intact. Check the device; the member recovers by itself "
+        + "when reads succeed. Only if the device has lost the data: \(other)"
     }
   }
 }

@@ -37,6 +37,11 @@ package final class StandbyFiles: StandbyDisk {
   package func readCopy() -> DataCopy { DataCopy(reading: layout) }
   package func listedPeers() -> [String] { listed() }
 
+  package func examine(for kind: Damage.Kind) -> FileCondition {
+    let wal = FileCondition(walOf: layout, bypassingCache: kind == .wal)
+    return wal == .intact ? FileCondition(storeOf: layout) : wal
+  }
+
   package func readWAL() throws -> WALRecovered {
     if EtcdFiles(layout).hasOtherDatabase {
       throw RepairObstacle.failed("\(layout.path) also holds etcd's store \(layout.etcdStore)")

@@ -8,6 +8,7 @@ import StoreActor
 
 /// Brings a member in standby back into service.
 ///
+/// The member first reads its files again, and resumes if the fault has passed.
 /// A damaged store is replaced by a peer's. With a damaged WAL the member may have forgotten a vote
 /// or an acknowledged entry, so it can only rejoin under a new ID. An intact member that strangers
 /// have outvoted changes nothing, and waits until they are gone.
@@ -33,6 +34,8 @@ package actor StandbyRepair: ProtocolActor {
   private static let retryDelayMax: Duration = .seconds(10)
   /// How long the repair is tried if the member has an alternative to waiting.
   private static let fallbackDelay: Duration = .seconds(6)
+  /// A member that stops more often in an hour may have damage that reading does not show.
+  private static let falseAlarmsMax = 5
 
   package nonisolated let runtime: any ProtocolRuntime
   private let configuration: MemberConfiguration
@@ -43,6 +46,8 @@ package actor StandbyRepair: ProtocolActor {
   private var obstacles: ObstacleReport
   private var identity: Identity?
   private var walDamage: String?
+  private var unreadableSince: Instant?
+  private var examinationDue = Instant.zero
 
   package init(
     _ damage: Damage, _ configuration: MemberConfiguration, disk: any StandbyDisk,
@@ -61,11 +66,16 @@ package actor StandbyRepair: ProtocolActor {
 
   package func run() async throws -> Outcome {
     if damage.kind == .history { return try await outlastStrangers() }
-    let start = runtime.now
+    log.info("examining the member's files")
+    var firstAttempt: Instant?
     var delay = Self.retryDelayMin
     while true {
+      if runtime.now >= examinationDue, let outcome = try await examine() { return outcome }
+      let start = firstAttempt ?? runtime.now
+      firstAttempt = start
       do { return try await attempt() } catch  where !(error is CancellationError) {
-        obstacles.update(error as? RepairObstacle ?? .failed("\(error)"))
+        let obstacle = error as? RepairObstacle ?? .failed("\(error)")
+        obstacles.update(unreadableSince == nil ? obstacle : .unreadable(otherwise: obstacle))
       }
       if identity?.peerURLs.isEmpty ?? true || runtime.now - start >= Self.fallbackDelay {
         if damage.kind == .missingFiles { return .exit }
@@ -79,6 +89,47 @@ package actor StandbyRepair: ProtocolActor {
       try await runtime.sleep(for: delay)
       delay = min(delay * 2, Self.retryDelayMax)
     }
+  }
+
+  /// Reads the files, and waits for a while if the storage fails. Returns nil if a repair is due.
+  private func examine() async throws -> Outcome? {
+    var began = runtime.now
+    var condition = disk.examine(for: damage.kind)
+    while case .unreadable(let reason) = condition {
+      if unreadableSince == nil {
+        log.warn(
+          "the member cannot read its files, and resumes when it can; check the device",
+          ("error", reason))
+      }
+      let since = unreadableSince ?? runtime.now
+      unreadableSince = since
+      guard runtime.now - since < configuration.readErrorTimeout else { return nil }
+      try await runtime.sleep(for: configuration.electionTimeout)
+      began = runtime.now
+      condition = disk.examine(for: damage.kind)
+    }
+    // Wrong bytes seldom become right, so reading them again gets a tenth of the time at most.
+    examinationDue = runtime.now + (runtime.now - began) * 9
+    let wasUnreadable = unreadableSince.take() != nil
+    // No checksum shows that a store was outvoted.
+    guard damage != .divergence else { return nil }
+    if wasUnreadable {
+      // The start judges whatever else is wrong, such as a value that the member can serve without.
+      log.warn("the member can read its files again, and resumes")
+      return .restart
+    }
+    return condition == .intact ? try await resumeAfterFalseAlarm() : nil
+  }
+
+  private func resumeAfterFalseAlarm() async throws -> Outcome {
+    let count = journal.addFalseAlarm()
+    try? disk.save(journal)
+    if count > Self.falseAlarmsMax {
+      if walDamage == nil, let outcome = try? await attempt() { return outcome }
+      try await runtime.sleep(for: Self.retryDelayMax)
+    }
+    log.warn("the member's files are intact, so it resumes; check its disk and memory")
+    return .restart
   }
 
   /// Installers restore one member and stop the old ones only afterwards, with nobody watching.
@@ -113,7 +164,10 @@ package actor StandbyRepair: ProtocolActor {
       guard try await mendRecords(of: readIdentity()) > 0 else { throw obstacle }
       log.warn("repaired the store with records from other members")
     } catch let error as WALError where error.isLoss {
-      log.error("the WAL is damaged too", ("error", "\(error)"))
+      // The next examination waits for a read error that is new.
+      if error.isUnreadable, unreadableSince == nil { throw error }
+      let state = error.isUnreadable ? "still unreadable" : "damaged too"
+      log.error("the WAL is \(state)", ("error", "\(error)"))
       metrics.isWALDamaged.set(true)
       walDamage = "\(error)"
       return try await attempt()

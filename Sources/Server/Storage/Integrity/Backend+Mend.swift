@@ -31,6 +31,12 @@ extension Backend {
     return sound
   }
 
+  /// Reads the values that were unreadable again. Those that are intact no longer count as damaged.
+  public func rereadValues() {
+    damagedValues.noteMended(
+      damagedValues.unreadable.filter { (try? copies(of: [$0], bytesMax: 1))?.isEmpty == false })
+  }
+
   private func withMending<Result>(
     _ body: (RecordMending) throws(BackendError) -> Result
   ) throws(BackendError) -> Result {

@@ -10,13 +10,25 @@ public final class DamagedValues: Sendable {
     var newest: BackendError?
     /// Mended in the file, but an older read view still shows the damage.
     var mended: Set<Revision> = []
+    /// Those whose bytes may be intact.
+    var unreadable: Set<Revision> = []
     var hasIntactPeer = false
   }
 
   private let state = Mutex(State())
 
   func note(_ revision: Revision, _ error: BackendError) {
-    state.withLock { if $0.revisions.insert(revision).inserted { $0.newest = error } }
+    state.withLock { state in
+      if state.revisions.insert(revision).inserted { state.newest = error }
+      if case .unreadable = error { state.unreadable.insert(revision) }
+    }
+  }
+
+  var unreadable: Set<Revision> {
+    state.withLock { state in
+      state.unreadable.formIntersection(state.revisions)
+      return state.unreadable
+    }
   }
 
   /// Nil if there are none.

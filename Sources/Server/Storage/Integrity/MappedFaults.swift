@@ -89,6 +89,7 @@ private func handleFault(
   // The code is positive for a fault, and not for a signal that a process has sent (sigaction(2)).
   let isFault = (info?.pointee.si_code ?? 0) > 0
   if isFault {
+    if number == SIGBUS { FailedReads.note(errno: EIO) }
     apus_leave_guarded_call(MappedFaults.slot)
     if number == SIGBUS {
       MappedFaults.reportIfInStore(UInt(bitPattern: info?.pointee._sifields._sigfault.si_addr))

@@ -128,8 +128,15 @@ final class PageWalk {
     _ file: borrowing OwnedFile, _ fileBytes: Int,
     _ report: (BackendError) throws(BackendError) -> Void
   ) throws(BackendError) -> Meta {
+    var readError: BackendError?
     func readMeta(at offset: Int) -> Meta? {
-      (try? read(file, metaBytes, at: offset))?.withUnsafeBytes { Meta($0) }
+      guard offset + metaBytes <= fileBytes else { return nil }
+      do throws(BackendError) {
+        return try read(file, metaBytes, at: offset).withUnsafeBytes { Meta($0) }
+      } catch {
+        readError = readError ?? error
+        return nil
+      }
     }
     // The file may come from a kernel with another page size, so only its metas can tell the size.
     let sizes = sequence(first: pageBytesRange.lowerBound) { 2 * $0 }
@@ -146,11 +153,12 @@ final class PageWalk {
       {
         metas.append(meta)
       } else {
-        try report(damage(file.path, UInt64(id), pageBytes, "the meta page is invalid"))
+        try report(
+          readError ?? damage(file.path, UInt64(id), pageBytes, "the meta page is invalid"))
       }
     }
     guard let newest = metas.max(by: { $0.transaction < $1.transaction }) else {
-      throw .corrupted(file: file.path, detail: "both meta pages are invalid")
+      throw readError ?? .corrupted(file: file.path, detail: "both meta pages are invalid")
     }
     return newest
   }
@@ -400,7 +408,10 @@ final class PageWalk {
     let done = try? bytes.withUnsafeMutableBytes {
       try OwnedFile.read(descriptor, path, into: $0, at: offset)
     }
-    guard done == count else { throw .unreadable(file: path, offset: offset) }
+    guard let done else { throw .unreadable(file: path, offset: offset) }
+    guard done == count else {
+      throw .corrupted(file: path, detail: "it ends within the bytes at offset \(offset)")
+    }
     return bytes
   }
 

@@ -17,14 +17,29 @@ public final class ReadableRecords {
   ) throws(BackendError) -> Void
 
   private let path: String
-  private let owner: DirectoryLock
+  private let owner: DirectoryLock?
   private let files: ValueFiles
   private var joined = JoinedRecord()
 
   /// - Throws: `directoryInUse` while a member runs.
-  public init(directory: String) throws(BackendError) {
+  public convenience init(directory: String) throws(BackendError) {
+    try self.init(directory, owner: DirectoryLock(directory: directory, isShared: true))
+  }
+
+  /// Reads all pages, records and values, and throws the first loss. It takes no lock, because the
+  /// caller may hold a ``DamagedStore``.
+  public static func verify(directory: String) throws(BackendError) {
+    func fail(_ loss: StoreLoss) throws(BackendError) {
+      switch loss {
+      case .value(_, _, let error), .records(let error): throw error
+      }
+    }
+    try ReadableRecords(directory, owner: nil).scan(lost: fail) { _, _, _ in }
+  }
+
+  private init(_ directory: String, owner: DirectoryLock?) throws(BackendError) {
     path = directory + "/" + StoreFile.data
-    owner = try DirectoryLock(directory: directory, isShared: true)
+    self.owner = owner
     files = try ValueDirectory(directory).files
   }
 
@@ -114,10 +129,10 @@ public final class ReadableRecords {
 }
 
 extension BackendError {
-  /// Whether it says that stored bytes are wrong or absent.
+  /// Whether it says that stored bytes are wrong, absent or unreadable.
   public var isLoss: Bool {
     switch self {
-    case .corrupted, .cutShort, .missing: true
+    case .corrupted, .unreadable, .cutShort, .missing: true
     default: false
     }
   }

@@ -66,10 +66,10 @@ final class ValueFile: Sendable {
 
   /// - Parameter value: what ``uncheckedValue(at:)`` has returned.
   func damage(of value: UnsafeRawBufferPointer, at place: ValuePlace) -> BackendError? {
-    if place.matches(value) { return nil }
     guard MappedFaults.isReadable(value) else {
       return .unreadable(file: path, offset: place.offset)
     }
+    if CRC32C.extend(0, value) == place.checksum { return nil }
     return .corrupted(file: path, detail: "wrong checksum of the value at offset \(place.offset)")
   }
 }
