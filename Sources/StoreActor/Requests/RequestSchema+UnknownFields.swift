@@ -52,7 +52,10 @@ extension RequestSchema {
   {
     do {
       return try reader.next()
-    } catch ProtobufError.badTag(let tag) where tag >> 3 > 0 && [0, 1, 2, 3, 5].contains(tag & 7) {
+    } catch {
+      guard case .badTag(let tag) = error, tag >> 3 > 0, tag & 7 != 4, tag & 7 <= 5 else {
+        throw error
+      }
       return nil
     }
   }
