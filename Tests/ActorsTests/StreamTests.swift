@@ -62,6 +62,7 @@ extension ActorsSuite {
       let onTCP = network == "tcp"
       let place = onTCP ? ListenAddress.tcp(host: "127.0.0.1", port: 0) : .unix(path: path)
       var serverStalls = 0
+      var resumeClient = {}
       let listener = try Listener.listen(on: place, loop: loop) { server in
         server.startReading(
           onBytes: { bytes in
@@ -69,6 +70,9 @@ extension ActorsSuite {
             if !server.isWritable {
               serverStalls += 1
               server.pauseReading()
+              if serverStalls == 1 {
+                LoopTimer(loop: loop) { resumeClient() }.schedule(after: .milliseconds(30))
+              }
             }
           },
           onEnd: { error in
@@ -111,7 +115,7 @@ extension ActorsSuite {
         client.onClose = { loop.stop() }
         // Nobody reads for a while, until both ends have filled up.
         client.pauseReading()
-        LoopTimer(loop: loop) { client.resumeReading() }.schedule(after: .milliseconds(30))
+        resumeClient = { client.resumeReading() }
         fill()
       }
       run(loop)

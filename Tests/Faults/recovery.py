@@ -69,7 +69,7 @@ def audit_log(member):
 
 def exporters(cluster):
     """The first member runs without the way back, as by default."""
-    return [member for member in cluster.members if member.name != "m1"]
+    return [member for member in cluster.members if member.name != "m1" and "--compatible-with=off" not in cluster.flags]
 
 
 def job_flags(member):

@@ -151,7 +151,8 @@ def lost_disk(ctx):
     ctx.counts[wait_until_healed(ctx, member, since, what)] += 1
 
 
-@scenario(heals=True, powered=True, flags=SMALL_LOG)
+# With an export, the member would need no repair.
+@scenario(heals=True, powered=True, flags=(*SMALL_LOG, "--compatible-with=off"))
 def repair_power_cut(ctx):
     """the power is cut while a member repairs its store: it is healed all the same, under its own ID"""
     ctx.wait(0.2, 0.7)
