@@ -95,6 +95,7 @@ def passing_read_errors(ctx, members):
     part = ctx.random.choice(["/member/", "/member/", "/store/", "/wal/"])
     seen = {member: len(member.log_text()) for member in members}
     ctx.fault(f"reads of {part} fail on {[member.name for member in members]}")
+    began = time.monotonic()
     with failing_reads(members, part):
         # A member reports an unreadable WAL only once until it has read it again.
         if not poll(lambda: any("cannot read" in member.log_text()[at:] for member, at in seen.items()), 5):
@@ -105,7 +106,8 @@ def passing_read_errors(ctx, members):
             ctx.problems.append(f"{member.name} does not serve after read errors: {member.log_text()[-1500:]}")
         if (member.store_tree.parent / "damaged").exists():
             ctx.problems.append(f"{member.name} has replaced an intact store")
-    ctx.wait(1.5, 2.5)
+    # A run proves nothing unless most of its requests are answered.
+    ctx.wait(2 + 2 * (time.monotonic() - began))
 
 
 def preload_read_errors(cluster, _):
