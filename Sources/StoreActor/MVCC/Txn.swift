@@ -109,3 +109,13 @@ extension Bytes {
     return count - data.count..<count
   }
 }
+
+extension Txn {
+  /// Whether a stored value can decide which operations run.
+  public var comparesValues: Bool {
+    compares.contains { $0.fields.target == .value }
+      || (success + failure).contains {
+        if case .txn(let nested) = $0 { nested.comparesValues } else { false }
+      }
+  }
+}

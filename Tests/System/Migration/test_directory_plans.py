@@ -5,11 +5,11 @@ import os
 import shutil
 
 import pytest
-from kit import APUSUTL, ETCDUTL, until
+from kit import APUSUTL, ETCDUTL, protos, until
 from kit.damaged_members import apusutl, get
 from kit.diagnosis import doctor
 from kit.snapshots import ours, run
-from kit.swaps import PATIENCE, compatible, database, frozen_database, put, swap, versions, wait_until_open
+from kit.swaps import PATIENCE, compatible, database, frozen_database, put, rpc, swap, versions, wait_until_open
 
 WRITTEN = {"exported": "balance=1000", "long": "x" * 3000, "late": "value"}
 
@@ -30,6 +30,25 @@ def add_role(member):
     swap(member, "apus")
     member.cluster.ctl("role", "add", "reader", check=True)
     member.cluster.ctl("role", "grant-permission", "reader", "read", "tenant-1", check=True)
+    member.stop()
+
+
+def swap_the_damaged_value(member):
+    swap(member, "etcd35")
+    done = member.cluster.ctl("txn", stdin='value("exported") = "balance=1001"\n\nput order paid\n\n\n', check=True)
+    assert "SUCCESS" in done.stdout
+    member.stop()
+
+
+def add_lease(member):
+    swap(member, "apus")
+    rpc(member, "Lease.LeaseGrant", protos.load().rpc.LeaseGrantRequest(ID=0x4D, TTL=8252))
+    member.stop()
+
+
+def revoke_in_etcd(member):
+    swap(member, "etcd35")
+    member.cluster.ctl("lease", "revoke", "4d", check=True)
     member.stop()
 
 
@@ -56,6 +75,10 @@ EVENTS = {
     "compact": compact_at_a_tombstone,
     "role": add_role,
     "bad-role": lambda member: flip(database(member), b"tenant-1"),
+    "lease": add_lease,
+    "revoke": revoke_in_etcd,
+    "bad-lease": lambda member: flip(database(member), bytes.fromhex("084d10bc40")),
+    "compare": swap_the_damaged_value,
     "bad-record": lose_record,
     "bad-export": lambda member: flip(database(member), b"balance=1000"),
     "cut-export": lambda member: os.truncate(database(member), 8192),
@@ -130,6 +153,21 @@ def test_a_start_serves_every_write_and_leaves_the_way_back_open(member, events,
     swap(member, "etcd35")
     assert served(member) == WRITTEN
     assert "etcd" not in events or get(member, "by-etcd") == "value"
+
+
+@pytest.mark.parametrize("events", ["bad-export compare"])
+def test_a_write_that_the_damage_has_decided_is_kept_and_so_is_the_store(member):
+    swap(member, "apus")
+    assert get(member, "order") == "paid" and "may be damaged" in member.log_since_start()
+    assert b"balance=1000" in (member.data / "member/store.obsolete/store.lmdb").read_bytes()
+    assert "store.obsolete" in doctor(member.cluster)[1]["copies"]["seen"]
+
+
+@pytest.mark.parametrize(("events", "state"), [("lease bad-lease etcd", "TTL(8252s)"), ("lease revoke", "expired")])
+def test_the_store_wins_if_a_lease_differs_that_etcd_has_not_revoked(member, events, state):
+    swap(member, "apus")
+    assert state in member.cluster.ctl("lease", "timetolive", "4d", check=True).stdout
+    assert ("contradicts the store" in member.log_since_start()) == ("bad-lease" in events)
 
 
 @pytest.mark.parametrize("events", ["role etcd", "role bad-role etcd"])

@@ -143,7 +143,7 @@ extension Survey {
       return false
     }
     return database.comparison <= .lacks && canResumeStore && store.tie != nil && !store.isDamaged
-      && !hasDiverged
+      && !hasDiverged && !database.hasMisledClients
   }
 
   /// Whether a database that the WAL continues takes precedence over the store.

@@ -8,8 +8,11 @@ extension Survey.Database {
   /// Reads the whole file, and finds out how it relates to the store.
   ///
   /// - Parameter wal: as etcd reads it.
+  /// - Parameter later: nil unless the WAL has all entries after the store.
   /// - Throws: if etcd is running on the file, or for an error that says nothing about the file.
-  mutating func inspect(_ layout: MemberDirectory, _ backend: Backend?, wal: WALRecovered?) throws {
+  mutating func inspect(
+    _ layout: MemberDirectory, _ backend: Backend?, wal: WALRecovered?, later: LaterEntries?
+  ) throws {
     let file = layout.etcdStore
     let lock = try EtcdStoreLock(file, isExclusive: false, wal: nil, timeout: nil)
     defer { withExtendedLifetime(lock) {} }
@@ -20,7 +23,7 @@ extension Survey.Database {
       bytes = Int64(contents.recordBytes + 16 * contents.recordCount)
       let founding = RaftSnapshotFile.name(SnapshotMetadata(index: index, term: Term.founding))
       hasFoundingSnapshot = Path.exists(layout.snapshots + "/" + founding)
-      if let backend { comparison = (try? Survey.Comparison(file, contents, backend)) ?? .unknown }
+      if let backend { compare(file, contents, with: backend, later) }
       if origin == .unknown { origin = origin(of: contents, among: EtcdFiles(layout).recorded) }
       guard let wal else { return }
       refusal = try EtcdImport(layout, wal, maxLearners: .max)?.refusal
@@ -28,6 +31,20 @@ extension Survey.Database {
       if (error as? BackendError)?.isPassing == true { throw error }
       damage = "\(error)"
     }
+  }
+
+  private mutating func compare(
+    _ file: String, _ contents: SnapshotContents, with backend: Backend, _ later: LaterEntries?
+  ) {
+    var reach = LaterEntries.Damage.contents
+    comparison =
+      (try? Survey.Comparison(file, contents, backend, later?.revokedLeases, &reach)) ?? .unknown
+    guard comparison <= .lacks, let later else { return }
+    // Other voters have applied the entries to intact data, and this member must agree with them.
+    let members = try? StoreLoader.membership(backend: backend, position: SnapshotMetadata())
+      .members
+    let voterCount = members?.count { !$0.isLearner } ?? 0
+    hasMisledClients = (voterCount <= 1 || later.changeMembers) && later.mayDepend(on: reach)
   }
 
   /// etcd leaves the lineage as it finds it. A restore does too, but begins at a low index again.
@@ -45,7 +62,11 @@ extension Survey.Database {
 }
 
 extension Survey.Comparison {
-  fileprivate init(_ file: String, _ contents: SnapshotContents, _ backend: Backend) throws {
+  /// - Parameter revoked: the leases that etcd has revoked, if that is known.
+  fileprivate init(
+    _ file: String, _ contents: SnapshotContents, _ backend: Backend, _ revoked: Set<LeaseID>?,
+    _ reach: inout LaterEntries.Damage
+  ) throws {
     let (reader, view) = (try BoltReader(path: file), try backend.makeReadView())
     defer { withExtendedLifetime(view) {} }
     let scheduled = try view.get(.meta, BackendKey.scheduledCompactRevision)
@@ -67,6 +88,7 @@ extension Survey.Comparison {
     var unmatchedTombstones = 0
     var incomplete: Set<BackendBucket> = []
     var auth: [Bytes: Bytes] = [:]
+    var ttls: [LeaseID: Int64] = [:]
     // Users, roles and leases change without a revision.
     for table in [BackendBucket.key, .lease, .auth, .authUsers, .authRoles] {
       var unmatched = 0
@@ -80,6 +102,9 @@ extension Survey.Comparison {
           let revision = table == .key ? RevisionKey.parse(key)?.revision : nil
           if isShared(table, key) { unmatchedShared -= 1 }
           if table == .auth { auth[Bytes(key)] = Bytes(value) }
+          if table == .lease, let lease = try? LeaseRecord(decoding: Bytes(value)) {
+            ttls[lease.id] = lease.ttl
+          }
           do {
             guard let own = try revision.map(view.record) ?? view.get(table, key) else {
               return true
@@ -88,6 +113,7 @@ extension Survey.Comparison {
               if isOldTombstone(table, key) { unmatchedTombstones -= 1 } else { unmatched -= 1 }
             } else if table == .key {
               differs = true
+              if Self.differOnlyInValue(own, value) { unmatched -= 1 } else { reach = .structure }
             }
           } catch { isReadable = false }
           return true
@@ -96,14 +122,44 @@ extension Survey.Comparison {
       if unmatched > 0 { incomplete.insert(table) }
     }
     let unchanged = isAhead ? try Self.unchangedTables(of: view, compacted, auth) : []
+    var lacks = !incomplete.isDisjoint(with: unchanged)
+    if lacks || unmatchedShared != 0 { reach = .structure }
+    if isAhead, let revoked {
+      for lease in try Self.leases(in: view)
+      where !revoked.contains(lease.id) && ttls[lease.id] != lease.ttl {
+        lacks = true
+        if ttls[lease.id] == nil { reach = .structure }
+      }
+    }
+    if reach == .structure, try view.get(.auth, AuthState.enabledKey)?.first == 1 {
+      reach = .access
+    }
     self =
       if differs || unmatchedShared != 0 {
         .contradicts
       } else if !isReadable {
         .unknown
-      } else if !incomplete.isDisjoint(with: unchanged) {
+      } else if lacks {
         .lacks
       } else { incomplete.isEmpty && unmatchedTombstones == 0 ? .contains : .agrees }
+  }
+
+  private static func differOnlyInValue(
+    _ one: UnsafeRawBufferPointer, _ other: UnsafeRawBufferPointer
+  ) -> Bool {
+    guard let fields = try? StoredKeyValue(parsing: one),
+      fields == (try? StoredKeyValue(parsing: other))
+    else { return false }
+    return one[fields.key].elementsEqual(other[fields.key])
+  }
+
+  private static func leases(in view: ReadView) throws -> [LeaseRecord] {
+    var leases: [LeaseRecord] = []
+    try view.scan(.lease) { (_, value) throws(BackendError) in
+      if let lease = try? LeaseRecord(decoding: Bytes(value)) { leases.append(lease) }
+      return true
+    }
+    return leases
   }
 
   /// The tables whose records etcd must still have, given its compaction and its table `auth`.

@@ -59,12 +59,16 @@ extension Survey {
       return backend
     }
     etcdWAL = wal
+    var later: LaterEntries?
+    if canResumeStore, let recovered, let index = store?.index, recovered.snapshot.index <= index {
+      later = LaterEntries(entries: recovered.entries.drop { $0.index <= index })
+    }
     if store != nil {
       let read = try? WAL.read(layout, storeIndex: nil)
       (etcdWAL, recovered) = (read?.0, read?.1)
       wal?.isSpliced = (try? WALReader(directory: layout.wal).isSpliced()) ?? true
     }
-    try self.database?.inspect(layout, backend, wal: recovered)
+    try self.database?.inspect(layout, backend, wal: recovered, later: later)
     let names = (try? Directory.names(layout.store)) ?? []
     storeBytes = Self.bytes(freedWith: names.map { layout.store + "/" + $0 })
     if freeBytes < .max { freeBytes += Self.bytes(freedWith: layout.transfers) }

@@ -80,6 +80,8 @@ struct Survey: Sendable {
     /// There is a `.snap` file for `index` in the founding term, as a restore writes it.
     var hasFoundingSnapshot = false
     var comparison = Comparison.unknown
+    /// As the only voter, etcd has acknowledged writes that may depend on how the file differs from the store.
+    var hasMisledClients = false
     /// It has a checksum, and that is right.
     var isVerified = false
     /// The size of its records.

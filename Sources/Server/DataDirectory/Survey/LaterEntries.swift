@@ -1,0 +1,58 @@
+import ApusBase
+import RaftActor
+import StoreActor
+
+/// The entries that follow the store in the WAL. etcd has applied them to its database instead.
+struct LaterEntries {
+  /// How far damage to etcd's database can reach.
+  enum Damage: Comparable {
+    /// Only values and the TTLs of leases differ.
+    case contents
+    /// Keys, revisions, leases or permissions differ.
+    case structure
+    /// As `structure`, and permissions are checked.
+    case access
+  }
+
+  let entries: ArraySlice<Entry>
+
+  var changeMembers: Bool { entries.contains { $0.kind != .normal } }
+
+  var revokedLeases: Set<LeaseID> {
+    Set(
+      entries.compactMap { entry -> LeaseID? in
+        guard let request = Self.request(in: entry), request.kind == .leaseRevoke else {
+          return nil
+        }
+        return try? entry.data[request.payload].withUnsafeBytes {
+          try ProtobufReader.int64(1, in: $0)
+        }
+      })
+  }
+
+  /// Whether a replay over intact data may make other changes than etcd has acknowledged.
+  func mayDepend(on damage: Damage) -> Bool {
+    entries.contains { entry in
+      guard let request = Self.request(in: entry) else { return false }
+      switch (request.kind, damage) {
+      case (.txn?, .contents):
+        return (try? Txn(decoding: entry.data, at: request.payload))?.comparesValues ?? true
+      case (_, .contents): return false
+      case (.put?, .structure):
+        guard let put = try? PutOperation(decoding: entry.data, at: request.payload) else {
+          return true
+        }
+        return put.lease != 0 || put.ignoreValue || put.ignoreLease
+      case (.put?, _), (.txn?, _), (.deleteRange?, _), (.leaseRevoke?, _): return true
+      default: return false
+      }
+    }
+  }
+
+  private static func request(in entry: Entry) -> InternalRequestEnvelope? {
+    guard entry.kind == .normal, case .request(let request)? = try? EntryPayload(entry.data) else {
+      return nil
+    }
+    return request
+  }
+}
