@@ -89,6 +89,8 @@ extension BackendError {
 }
 
 extension BackendError: CustomStringConvertible {
+  public static let unreadableText = "cannot be read, but may be intact; check the device"
+
   public var description: String {
     switch self {
     case .directoryInUse(let directory, let pid):
@@ -118,7 +120,7 @@ extension BackendError: CustomStringConvertible {
       "\(file) is damaged (\(detail)). A running member repairs itself from an intact one. If "
         + "there is none, restore a backup, or save what is readable with apusutl salvage"
     case .unreadable(let file, let offset):
-      "the bytes at offset \(offset) of \(file) cannot be read, but may be intact; check the device"
+      "the bytes at offset \(offset) of \(file) \(Self.unreadableText)"
     case .newerFormat(let file, let format):
       "\(file) has store format \(format), and this release reads formats up to "
         + "\(StoreFormat.current.rawValue); start the release that wrote it"

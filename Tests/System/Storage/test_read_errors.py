@@ -1,5 +1,7 @@
 """A read error proves nothing about the bytes: when it has passed, members serve again with their own files."""
 
+import os
+
 import pytest
 from kit import Cluster, until
 from kit.damaged_members import LONG, PATIENCE, RESTARTING, SHORT, get, request
@@ -11,6 +13,7 @@ SCRUB = "--scrub-interval=200ms"
 # Read errors count as damage after 30 election timeouts.
 IMPATIENT = ["--heartbeat-interval=20", "--election-timeout=200"]
 WAITS = "cannot read its files, and resumes when it can"
+LAST_RESORT = "Only if the device has lost the data"
 
 
 def unreliable(size, *flags):
@@ -86,6 +89,29 @@ def test_wrong_bytes_keep_a_member_in_standby_until_they_are_right():
         wait_resumed(member)
 
 
+def test_a_short_error_beside_a_damaged_value_passes():
+    with unreliable(1, SCRUB) as cluster:
+        (member,) = cluster.members
+        fill(cluster)
+        member.stop()
+        flip(member, "long-secret")
+        member.start().wait_ready(PATIENCE)
+        with failing_reads([member], "store.lmdb"):
+            until(lambda: "stops serving" in member.log_text(), PATIENCE, interval=0.002)
+        member.wait_log("resumes", PATIENCE)
+        until(lambda: get(member, "short") == SHORT, PATIENCE, despite=RESTARTING)
+
+
+def test_a_wrong_version_of_the_tree_is_no_false_alarm():
+    with unreliable(1) as cluster:
+        (member,) = cluster.members
+        member.stop()
+        with member.store_tree.open("r+b") as tree:
+            os.pwrite(tree.fileno(), b"\3", 20)
+        member.start().wait_log("cannot repair its damage now", PATIENCE)
+        assert "files are intact" not in member.log_text()
+
+
 def test_an_unreadable_mark_does_not_pass_for_absent():
     with unreliable(1, "--membership=auto") as cluster:
         (member,) = cluster.members
@@ -108,9 +134,9 @@ def test_a_store_that_stays_unreadable_is_repaired():
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize(("mode", "message"), [("manual", "Only if the device has lost the data"), ("auto", '"autopilot"')])
-def test_members_resume_after_they_have_stopped_waiting(mode, message):
-    with unreliable(3, SCRUB, f"--membership={mode}", *IMPATIENT) as cluster:
+@pytest.mark.parametrize(("size", "mode", "message"), [(3, "manual", LAST_RESORT), (1, "auto", LAST_RESORT), (3, "auto", '"autopilot"')])
+def test_members_resume_after_they_have_stopped_waiting(size, mode, message):
+    with unreliable(size, SCRUB, f"--membership={mode}", *IMPATIENT) as cluster:
         fill(cluster)
         with failing_reads(cluster.members):
             until(lambda: all(message in member.log_text().partition(WAITS)[2] for member in cluster.members), PATIENCE)

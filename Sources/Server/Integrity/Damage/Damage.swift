@@ -44,6 +44,9 @@ package struct Damage: Error, Equatable {
     self.reason = reason
   }
 
+  /// The standby is a new process, which gets only the kind and the reason.
+  var isReadError: Bool { kind == .store && reason.contains(BackendError.unreadableText) }
+
   /// Completes "the ..." in the server log.
   package var summary: String {
     switch kind {

@@ -74,8 +74,7 @@ package actor StandbyRepair: ProtocolActor {
       let start = firstAttempt ?? runtime.now
       firstAttempt = start
       do { return try await attempt() } catch  where !(error is CancellationError) {
-        let obstacle = error as? RepairObstacle ?? .failed("\(error)")
-        obstacles.update(unreadableSince == nil ? obstacle : .unreadable(otherwise: obstacle))
+        report(error)
       }
       if identity?.peerURLs.isEmpty ?? true || runtime.now - start >= Self.fallbackDelay {
         if damage.kind == .missingFiles { return .exit }
@@ -93,6 +92,7 @@ package actor StandbyRepair: ProtocolActor {
 
   /// Reads the files, and waits for a while if the storage fails. Returns nil if a repair is due.
   private func examine() async throws -> Outcome? {
+    let isFirstLook = examinationDue == .zero
     var began = runtime.now
     var condition = disk.examine(for: damage.kind)
     while case .unreadable(let reason) = condition {
@@ -118,18 +118,27 @@ package actor StandbyRepair: ProtocolActor {
       log.warn("the member can read its files again, and resumes")
       return .restart
     }
-    return condition == .intact ? try await resumeAfterFalseAlarm() : nil
+    // The read error may have passed before the first look, beside a value that was damaged before.
+    guard condition == .intact || isFirstLook && damage.isReadError else { return nil }
+    return try await resumeAfterFalseAlarm(isIntact: condition == .intact)
   }
 
-  private func resumeAfterFalseAlarm() async throws -> Outcome {
+  private func resumeAfterFalseAlarm(isIntact: Bool) async throws -> Outcome {
     let count = journal.addFalseAlarm()
-    try? disk.save(journal)
-    if count > Self.falseAlarmsMax {
-      if walDamage == nil, let outcome = try? await attempt() { return outcome }
+    // Without a record, the member cannot tell how often this has happened.
+    let isCounted = (try? disk.save(journal)) != nil
+    if count > Self.falseAlarmsMax || !isCounted && !damage.isReadError {
+      do { if walDamage == nil { return try await attempt() } } catch { report(error) }
       try await runtime.sleep(for: Self.retryDelayMax)
     }
-    log.warn("the member's files are intact, so it resumes; check its disk and memory")
+    let state = isIntact ? "intact" : "readable"
+    log.warn("the member's files are \(state), so it resumes; check its disk and memory")
     return .restart
+  }
+
+  private func report(_ error: any Error) {
+    let obstacle = error as? RepairObstacle ?? .failed("\(error)")
+    obstacles.update(unreadableSince == nil ? obstacle : .unreadable(otherwise: obstacle))
   }
 
   /// Installers restore one member and stop the old ones only afterwards, with nobody watching.
@@ -155,6 +164,10 @@ package actor StandbyRepair: ProtocolActor {
     }
     if let walDamage {
       guard configuration.membership == .auto else { throw RepairObstacle.walDamaged }
+      // With nobody to rejoin, the member would exit, although its WAL may become readable again.
+      if unreadableSince != nil, disk.listedPeers().isEmpty, disk.readCopy().peers.isEmpty {
+        throw RepairObstacle.walDamaged
+      }
       return .rejoin(reason: walDamage)
     }
     do {

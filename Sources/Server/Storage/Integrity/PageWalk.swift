@@ -11,6 +11,8 @@ final class PageWalk {
   private static let nodeBytes = 8
   private static let metaBytes = 152
   private static let magic: UInt32 = 0xBEEF_C0DE
+  /// `MDB_DATA_VERSION` in mdb.c.
+  private static let dataVersion: UInt32 = 1
   private static let pageBytesRange = 512...65_536
   /// LMDB's CURSOR_STACK.
   private static let depthMax = 32
@@ -114,6 +116,7 @@ final class PageWalk {
       transaction = bytes.littleEndian(UInt64.self, at: 144)
       guard bytes.littleEndian(UInt16.self, at: 10) == PageKind.meta.rawValue,
         bytes.littleEndian(UInt32.self, at: 16) == PageWalk.magic,
+        bytes.littleEndian(UInt32.self, at: 20) == PageWalk.dataVersion,
         PageWalk.pageBytesRange.contains(pageBytes), pageBytes.nonzeroBitCount == 1,
         (2...PageWalk.pagesMax).contains(pageCount), transaction < 1 << 62,
         let freeList = Table(table(at: 40), isFreeList: true), let directory = Table(table(at: 88))
