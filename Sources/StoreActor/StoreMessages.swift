@@ -196,6 +196,8 @@ public enum StoreMeasure: Sendable {
   /// One slice of a compaction.
   case compactionStep(took: Duration)
   case defragmentationBegan
+  /// An automatic defragmentation is due, but its copy does not fit.
+  case defragmentationLacksSpace
   case defragmentationEnded(took: Duration, BackendError?)
   /// The time to hash the whole database (`hashed`), or the history up to a revision.
   case hashed(took: Duration)

@@ -133,9 +133,12 @@ final class SpaceKeeper {
     // Under the alarm no writes need space, and the copy may also use the store's reserve.
     let margin =
       store.machine.alarms.contains(.nospace) ? -Int64(Backend.reserveBytesMax) : Self.diskBytesMin
-    guard freeSpace.isDue(fileBytes: size, usedBytes: used, position: position, now: store.clock()),
-      freeDiskBytes >= used + margin
+    guard freeSpace.isDue(fileBytes: size, usedBytes: used, position: position, now: store.clock())
     else { return false }
+    guard freeDiskBytes >= used + margin else {
+      store.host.measured(.defragmentationLacksSpace)
+      return false
+    }
     isGivingBack = true
     store.host.measured(.givesBackSpace(freeBytes: size - used, sizeBytes: size))
     return true

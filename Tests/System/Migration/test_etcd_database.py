@@ -1,5 +1,6 @@
 """member/snap/db follows the store by appending, and etcd finds the same data in it."""
 
+import contextlib
 import os
 import random
 import shutil
@@ -14,6 +15,7 @@ from kit.swaps import (
     TIMERS,
     compatible,
     database,
+    failing_exports,
     minor_version,
     put,
     rpc,
@@ -112,7 +114,8 @@ def test_the_file_shrinks_after_a_clean_up():
         assert "defragmenting" not in member.log_since_start()
 
 
-def test_a_flipped_bit_is_found_and_the_file_is_written_anew():
+@pytest.mark.parametrize("can_rewrite", [True, False])
+def test_a_flipped_bit_is_found_and_the_file_is_written_anew(can_rewrite):
     with compatible(["apus"], ETCD_SCRUB_INTERVAL="200ms", ETCD_ETCD_DB_MAX_AGE="100ms") as cluster:
         (member,) = cluster.members
         put(member, "account", "balance=1000")
@@ -126,8 +129,12 @@ def test_a_flipped_bit_is_found_and_the_file_is_written_anew():
                     os.pwrite(file.fileno(), b"c", at)
             return False
 
-        until(flip_until_noticed, PATIENCE, despite=FileNotFoundError)
-        until(lambda: b"calance=1000" not in database(member).read_bytes(), PATIENCE)
+        until(lambda: b"balance=1000" in database(member).read_bytes(), PATIENCE, despite=FileNotFoundError)
+        with contextlib.nullcontext() if can_rewrite else failing_exports(member):
+            until(flip_until_noticed, PATIENCE, despite=FileNotFoundError)
+            until(lambda: can_rewrite or "removed etcd's database" in member.log_text(), PATIENCE)
+        until(lambda: b"calance=1000" not in database(member).read_bytes(), PATIENCE, despite=FileNotFoundError)
+        wait_until_open(member, "3.5")
         swap(member, "etcd35")
         assert get(member, "account") == "balance=1000"
 

@@ -52,7 +52,7 @@ struct StoreMeasures: Sendable {
         if let roles = change.roles { line.add(roles.name, roles.value) }
       }
     case .watchPause(let pause): log.report(pause)
-    case .leaseEnded: break
+    case .leaseEnded, .defragmentationLacksSpace: break
     case .compactionStep(let took):
       metrics.mvcc.compactionPause.observe(took.inSeconds * 1000)
       // The same step removes revisions from the index.

@@ -56,11 +56,15 @@ final class DatabaseWriter: Sendable {
     try state.withLock { try $0.written.map { try !files.confirm($0.fingerprint) } ?? false }
   }
 
-  /// Verifies the whole file. If it is damaged, the next update writes it anew.
-  func scrub() -> String? {
-    guard let damage = files.findDamage() else { return nil }
+  /// Verifies the whole file. After a finding, the next update writes it anew.
+  func scrub() -> (reason: String, isProven: Bool)? {
+    let failedReads = FailedReads.count
+    guard let reason = files.findDamage() else { return nil }
+    let isProven = FailedReads.count == failedReads
+    // A file that may be intact is better than one that does not fit.
+    guard isProven || (try? requireSpace()) != nil else { return nil }
     state.withLock { $0.file = nil }
-    return damage
+    return (reason, isProven)
   }
 
   /// Whether the file should be written anew even if it lacks nothing.

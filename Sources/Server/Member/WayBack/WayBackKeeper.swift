@@ -56,6 +56,7 @@ actor WayBackKeeper: InboxActor {
   private var isDatabaseLost = false
   private var isBusy = false
   private var hasDiskRefused = false
+  private var isDatabaseDamaged = false
   private var needsSecondStore = false
   private let scrubInterval: Duration
   private var scrubbedAt = Instant.now
@@ -177,7 +178,10 @@ actor WayBackKeeper: InboxActor {
       store.inbox.send(.exportForEtcd { [inbox] in inbox.send(.pinned($0)) })
     } catch {
       pins = []
-      failed("\(error)", hasWritten: !(error is DatabaseWriter.NoSpace))
+      let lacksSpace = error is DatabaseWriter.NoSpace
+      failed("\(error)", hasWritten: !lacksSpace)
+      // Any other error may come from the store.
+      if isDatabaseDamaged { try? await close(because: "it is damaged", trustsStore: lacksSpace) }
     }
   }
 
@@ -209,7 +213,9 @@ actor WayBackKeeper: InboxActor {
     else { return }
     defer { scrubbedAt = runtime.now }
     guard let damage = try await onDisk({ $0.scrub() }) else { return }
-    log.warn("etcd's database fails verification, so the member writes it anew", ("error", damage))
+    log.warn(
+      "etcd's database fails verification, so the member writes it anew", ("error", damage.reason))
+    isDatabaseDamaged = damage.isProven
     schedule.databaseRemoved()
   }
 
@@ -234,6 +240,7 @@ actor WayBackKeeper: InboxActor {
     }
     let newBytes = schedule.missingBytes(at: point.entryBytes)
     try await onDisk { try $0.update(with: pin, newBytes: newBytes) }
+    isDatabaseDamaged = false
     // A snapshot in the founding term is the sign of a restore.
     if position.term > Term.founding, isDatabaseLost || schedule.needsSnapshot(at: point) {
       try await onDisk { [files] _ in try files.write(pin.snapshot) }
@@ -253,12 +260,12 @@ actor WayBackKeeper: InboxActor {
     return stored >= index ? await wal.syncCommit(through: index) : false
   }
 
-  private func close(because reason: String) async throws {
-    let isIntact = store.status.valueDamage == nil
+  private func close(because reason: String, trustsStore: Bool = true) async throws {
+    let isIntact = trustsStore && store.status.valueDamage == nil
     try await onDisk { try $0.close(isStoreIntact: isIntact) }
     wal.retainForEtcd(false)
     retains.store(false, ordering: .relaxed)
-    (pins, hasDiskRefused, isDatabaseLost) = ([], false, false)
+    (pins, hasDiskRefused, isDatabaseLost, isDatabaseDamaged) = ([], false, false, false)
     schedule.databaseRemoved()
     log.warn(
       "removed etcd's database, so etcd cannot start on this directory now",
