@@ -16,31 +16,10 @@ from kit.client import Client
 from kit.users import enable, jwt_flag, login, post
 from kit.websocket_client import WebSocket
 
+from .audit_logs import audited, keys, line, lines
+
 SECRET = b"never logged"
 LOST = "apus_audit_lost_lines_total"
-
-
-def audited(folder, *flags, size=1, **options):
-    cluster = Cluster(["apus"] * size, ["--bcrypt-cost=4", *flags], **options)
-    for member in cluster.members:
-        member.audit = folder / f"{member.name}.audit"
-        member.flags.append(f"--audit-log={member.audit}")
-    return cluster
-
-
-def lines(file):
-    return [json.loads(line) for line in file.read_bytes().split(b"\n")[:-1]]
-
-
-def line(member, **fields):
-    """Waits for the only line that has these fields."""
-    (found,) = until(lambda: [each for each in lines(member.audit) if fields.items() <= each.items()],
-                     what=str(fields), details=member.audit.read_text)
-    return found
-
-
-def keys(operation, key, **more):
-    return [{"op": operation, "key": key, **more}]
 
 
 def test_every_way_in_is_logged_by_the_receiving_member(api, tmp_path):

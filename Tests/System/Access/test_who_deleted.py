@@ -8,7 +8,7 @@ import pytest
 from kit import APUSUTL, until
 from kit.users import enable, login, post
 
-from .test_audit import audited, keys
+from .audit_logs import audited, keys
 
 
 def audit(*arguments):
@@ -69,6 +69,8 @@ CANDIDATES = "only candidates"
     ([PUT, call("LeaseExpired", 3, lease="01", keys=keys("delete", "a"), deleted=1), CLEAR], 0, "4 by carol"),
     ([DELETE, call("Put", 9, keys=keys("put", "other"))], 0, "may have changed again"),
     ([DELETE, PUT | {"revision": 3}], 1, "two changes have the revision 3"),
+    ([PUT | {"keys": keys("put", "k")}, call("LeaseRevoked", 3, lease="01", keys=keys("delete", "a"), deleted=2000), CLEAR], 1, CANDIDATES),
+    ([PUT, call("Txn", 3, keys=ALL + keys("put", "k"), deleted=1)], 1, "still existed at revision 3"),
     ([CLEAR], 1, "no line proves that it existed"),
     ([DELETE | {"user": "\x1b[2J\n"}], 0, r'by "\x1b[2J\n" from'),
 ])

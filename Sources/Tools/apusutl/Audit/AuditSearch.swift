@@ -75,6 +75,10 @@ struct AuditSearch {
     if endsLease, found.isEmpty, deleted != keys.count {
       found = [(.deleteIfOnLease, text("lease"))]
     }
+    // A transaction may delete a range without an end, and then put the key again.
+    if let put = found.lastIndex(where: { $0.effect == .put || $0.effect == .maybePut }) {
+      found.removeFirst(put)
+    }
     for (effect, lease) in found {
       steps.insert(
         AuditStep(

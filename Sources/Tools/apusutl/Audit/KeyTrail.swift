@@ -44,14 +44,14 @@ struct KeyTrail {
       return
     }
     guard step.hasMadeRevision || search.makers[revision] == nil,
-      step.effect != .deleteIfOnLease || step.lease == lease
+      step.effect != .deleteIfOnLease || step.lease == lease || lease == nil && step.hasMadeRevision
     else { return }
     let existed = known.flatMap {
       firstGap(after: $0.revision, before: revision) == nil ? $0.exists : nil
     }
     guard step.isCertain || existed != false else { return known = (false, revision) }
     let isOnLease =
-      step.effect == .deleteIfOnLease && existed == true && ordered.last?.lease == lease
+      step.effect == .deleteIfOnLease && existed == true && ordered.last?.lease == step.lease
     let isGone = step.isCertain || step.effect == .deleteIfPresent || isOnLease
     if isGone, existed == true, step.hasMadeRevision { step.effect = .delete }
     known = isGone ? (false, revision) : nil
