@@ -17,22 +17,28 @@ struct UnnoticedEnds {
   private var ends: [Int64: (deadline: Instant, reason: String)] = [:]
   private var hasHadWatcher = false
 
-  mutating func note(_ output: WatchOutput, now: Instant) {
+  /// - Parameter hasIgnoredBefore: whether an earlier stream of the connection had to fail. Otherwise
+  ///   a refusal leaves the stream's other watchers alone, because no client replies to one.
+  mutating func note(_ output: WatchOutput, hasIgnoredBefore: Bool, now: Instant) {
     switch output {
     case .denied(let id): ends[id] = (now + Self.reactionTime, EtcdError.permissionDenied.message)
     case .damaged(let id):
       ends[id] = (now + Self.reactionTime, EtcdError(KVError.damagedValue).message)
     // This is where a client arrives that tries again before its permission has returned.
-    case .refused(let reason, _) where !hasHadWatcher:
+    case .refused(let reason, _) where !hasHadWatcher || hasIgnoredBefore:
       ends[Self.refusedID] = (now + Self.refusalReactionTime, reason)
     case .created:
       hasHadWatcher = true
-      ends[Self.refusedID] = nil
+      if !hasIgnoredBefore { ends[Self.refusedID] = nil }
     default: break
     }
   }
 
   mutating func clientCancelled(_ watchID: Int64) { ends[watchID] = nil }
+
+  /// jetcd reacts by closing its half of the stream, and would apply a later error to the stream's
+  /// successor (`handleError` in WatchImpl.java).
+  mutating func clientFinished() { ends = [:] }
 
   /// The error with which the stream must end now, if any.
   func failure(now: Instant) -> EtcdError? {

@@ -78,7 +78,9 @@ final class WatchService {
         default:
           control += 1
           if let stream = streams[delivery.stream] {
-            stream.unnoticed.note(output, now: pipeline.member.now)
+            stream.unnoticed.note(
+              output, hasIgnoredBefore: stream.call.connection?.hasIgnoredWatchEnd == true,
+              now: pipeline.member.now)
             stream.call.audit?.watcherAnswered(output, on: stream.call)
           }
         }
@@ -104,7 +106,12 @@ final class WatchService {
   func tick() {
     for stream in inOrder(where: \.awaitsMemory) { stream.becameWritable() }
     let now = pipeline.member.now
-    end { ($0.call.deadline ?? .never) <= now ? .deadlineExceeded : $0.unnoticed.failure(now: now) }
+    end { stream in
+      if (stream.call.deadline ?? .never) <= now { return .deadlineExceeded }
+      guard let failure = stream.unnoticed.failure(now: now) else { return nil }
+      stream.call.connection?.hasIgnoredWatchEnd = true
+      return failure
+    }
   }
 
   /// Ends the streams that require a leader, after a long time without one.

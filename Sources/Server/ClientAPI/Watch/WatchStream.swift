@@ -29,6 +29,8 @@ final class WatchStream: CallObserver {
     waitingEvents = Permit(of: call.connection?.account.waitingEvents)
   }
 
+  func clientFinished() { unnoticed.clientFinished() }
+
   func add(_ delivery: WatchDelivery) {
     if waiting.count == 0, send(delivery) { return }
     waiting.append(delivery)

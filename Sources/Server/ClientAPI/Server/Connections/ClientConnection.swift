@@ -39,6 +39,8 @@ final class ClientConnection: GRPCServerDelegate {
   /// Whether a request has begun since the last tick. Setting this costs less than a timestamp.
   private var hasNewRequest = false
   private var sniffedBytes = 0
+  /// See ``UnnoticedEnds``.
+  var hasIgnoredWatchEnd = false
   @exclusivity(unchecked) var account: ConnectionAccount
   @exclusivity(unchecked) var backlog = CallerPresence.Backlog()
   /// The profile of the last call.
