@@ -6,8 +6,8 @@ extension Entry {
   /// This entry as etcd reads it, or nil if its request has no unknown fields or is malformed.
   ///
   /// Since 3.5, etcd logs the fields of a client's request that it does not know, and 3.7 counts those
-  /// with a wrong wire type among them. Our quick decoders reject some of these. No release of Apus
-  /// proposes what its decoders reject, so such an entry is always one that etcd has encoded.
+  /// with a wrong wire type among them. Our quick decoders reject some of these. Apus has always run
+  /// them before it proposes, except on a new user's options, which it has encoded as etcd does.
   var withoutUnknownFields: Entry? {
     guard kind == .normal, case .request(let envelope)? = try? EntryPayload(data),
       let kind = envelope.kind, let schema = kind.schema,

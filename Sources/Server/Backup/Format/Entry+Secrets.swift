@@ -45,7 +45,9 @@ private struct SecretRequest {
     do {
       try entry.data[envelope.payload].withUnsafeBytes { payload in
         var reader = ProtobufReader(payload)
-        while let field = try reader.next() { fields[field.number] = try? field.bytes() }
+        while let field = try reader.next() {
+          if let bytes = try? field.bytes() { fields[field.number] = bytes }
+        }
       }
     } catch {
       // A malformed request must fail in the replay as it did in the cluster.
