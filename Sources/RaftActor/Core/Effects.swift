@@ -127,6 +127,8 @@ extension RaftCore {
     /// Whether an operator has chosen this member as the leader of this term.
     public var isChosen = false
     public var reserve = Reserve.available
+    /// Whether the WAL has completed none of its writes for the request timeout.
+    public var isWALStalled = false
     /// The members that are known to be unfit to lead; filled in by ``RaftNode``.
     public var unfitToLead: [MemberID] = []
     /// See ``OverdueIndex``.

@@ -482,6 +482,7 @@ public struct RaftCore: Sendable {
     (status.firstIndex, status.lastIndex) = (log.firstIndex, log.lastIndex)
     (status.pendingConfIndex, status.transferee) = (pendingConfIndex, transferee)
     (status.isChosen, status.reserve, status.overdue) = (chosenTerm == term, reserve, overdue.index)
+    status.isWALStalled = isWALStalled
     guard status.peers.count == members.count else { return status.peers = members.map(\.status) }
     for slot in members.indices where status.peers[slot] != members[slot].status {
       status.peers[slot] = members[slot].status

@@ -140,7 +140,7 @@ package actor AutopilotRunner: ProtocolActor {
     fitness.isDiskUnresponsive = runtime.now > measurementDeadline
     fitness.hasRefusedWrite = host.lacksDiskSpace || runtime.now < lacksSpaceUntil
     metrics.isDiskFull.set(fitness.hasRefusedWrite)
-    let isStalled = fitness.isStoreStalled || host.observation.reserve == .timedOut
+    let isStalled = fitness.isStoreStalled || host.raft.isWALStalled
     metrics.isDiskHung.set(isStalled && !fitness.hasRefusedWrite)
     guard fitness.objection != objection else { return }
     objection = fitness.objection

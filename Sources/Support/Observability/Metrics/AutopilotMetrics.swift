@@ -38,7 +38,8 @@ public struct AutopilotMetrics: Sendable {
       "apus_disk_full", "1 if a disk of this member has recently refused a write for lack of space."
     )
     isDiskHung = registry.gauge(
-      "apus_disk_hung", "1 if a write to a disk of this member has waited for the request timeout.")
+      "apus_disk_hung",
+      "1 if this member takes no more writes, because a disk has hung for the request timeout.")
   }
 
   /// The series of an earlier reason falls to 0.
