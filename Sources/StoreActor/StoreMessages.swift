@@ -197,7 +197,7 @@ public enum StoreMeasure: Sendable {
   case compactionStep(took: Duration)
   case defragmentationBegan
   /// An automatic defragmentation is due, but its copy does not fit.
-  case defragmentationLacksSpace
+  case defragmentationLacksSpace(bytes: Int64)
   case defragmentationEnded(took: Duration, BackendError?)
   /// The time to hash the whole database (`hashed`), or the history up to a revision.
   case hashed(took: Duration)

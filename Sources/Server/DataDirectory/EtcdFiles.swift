@@ -79,10 +79,14 @@ public struct EtcdFiles: Sendable {
     }
   }
 
-  /// Reads all of `snap/db`, and returns what is wrong with it.
-  public func findDamage() -> String? {
+  /// Reads all of `snap/db`, and returns what is wrong with it. A failed read proves no damage.
+  public func findDamage() -> (reason: String, isProven: Bool)? {
     do throws(BackendError) { try BoltReader(path: layout.etcdStore).verifyChecksum() } catch {
-      if !error.isPassing { return error.description }
+      if error.isPassing || !Path.exists(layout.etcdStore) { return nil }
+      switch error {
+      case .badSnapshot(_, .io), .ioFailure, .unreadable: return (error.description, false)
+      default: return (error.description, true)
+      }
     }
     return nil
   }

@@ -136,7 +136,7 @@ final class SpaceKeeper {
     guard freeSpace.isDue(fileBytes: size, usedBytes: used, position: position, now: store.clock())
     else { return false }
     guard freeDiskBytes >= used + margin else {
-      store.host.measured(.defragmentationLacksSpace)
+      store.host.measured(.defragmentationLacksSpace(bytes: used + margin - freeDiskBytes))
       return false
     }
     isGivingBack = true

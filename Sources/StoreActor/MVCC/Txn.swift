@@ -111,11 +111,12 @@ extension Bytes {
 }
 
 extension Txn {
-  /// Whether a stored value can decide which operations run.
-  public var comparesValues: Bool {
-    compares.contains { $0.fields.target == .value }
-      || (success + failure).contains {
-        if case .txn(let nested) = $0 { nested.comparesValues } else { false }
+  /// Whether the value of one of these keys can decide which operations run.
+  public func comparesValues(of keys: [Bytes]) -> Bool {
+    compares.contains { $0.target == .value && keys.contains(where: $0.range.contains) }
+      || (success + failure).contains { operation in
+        guard case .txn(let nested) = operation else { return false }
+        return nested.comparesValues(of: keys)
       }
   }
 }

@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusStorage
 import EtcdAPI
 import FoundationEssentials
 import Synchronization
@@ -44,11 +45,10 @@ public final class TableDigests: Sendable {
   }
 
   /// What one lease adds to ``Lessor/digest``.
-  ///
-  /// A member raises short TTLs to 1.5 election timeouts, which is 75 s at most. Members with
-  /// different timeouts must still agree.
   static func digest(lease: LeaseID, ttl: Int64) -> UInt32 {
-    withUnsafeBytes(of: (lease.littleEndian, max(ttl, 75).littleEndian)) { CRC32C.extend(1, $0) }
+    withUnsafeBytes(of: (lease.littleEndian, LeaseRecord.comparableTTL(ttl).littleEndian)) {
+      CRC32C.extend(1, $0)
+    }
   }
 }
 

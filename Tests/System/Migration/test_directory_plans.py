@@ -26,6 +26,12 @@ def run_etcd(member):
     member.stop()
 
 
+def compare_an_intact_value(member):
+    swap(member, "etcd35")
+    member.cluster.ctl("txn", stdin='value("late") = "value"\n\nput by-etcd value\n\n\n', check=True)
+    member.stop()
+
+
 def add_role(member):
     swap(member, "apus")
     member.cluster.ctl("role", "add", "reader", check=True)
@@ -78,6 +84,7 @@ EVENTS = {
     "lease": add_lease,
     "revoke": revoke_in_etcd,
     "bad-lease": lambda member: flip(database(member), bytes.fromhex("084d10bc40")),
+    "etcd-txn": compare_an_intact_value,
     "compare": swap_the_damaged_value,
     "bad-record": lose_record,
     "bad-export": lambda member: flip(database(member), b"balance=1000"),
@@ -131,7 +138,7 @@ def served(member):
     ("bad-record", False, None),
     ("cut-export", False, "snap/db.obsolete"),
     ("etcd cut-export", False, "snap/db.obsolete"),
-    ("bad-export etcd", False, "snap/db.obsolete"),
+    ("bad-export etcd etcd-txn", False, "snap/db.obsolete"),
     ("etcd", True, None),
     ("compact etcd", True, None),
     ("etcd bad-snap", True, None),

@@ -114,7 +114,7 @@ def test_the_file_shrinks_after_a_clean_up():
         assert "defragmenting" not in member.log_since_start()
 
 
-@pytest.mark.parametrize("can_rewrite", [True, False])
+@pytest.mark.parametrize("can_rewrite", [True, pytest.param(False, marks=pytest.mark.extended)])
 def test_a_flipped_bit_is_found_and_the_file_is_written_anew(can_rewrite):
     with compatible(["apus"], ETCD_SCRUB_INTERVAL="200ms", ETCD_ETCD_DB_MAX_AGE="100ms") as cluster:
         (member,) = cluster.members

@@ -4,19 +4,28 @@ import StoreActor
 
 /// The entries that follow the store in the WAL. etcd has applied them to its database instead.
 struct LaterEntries {
-  /// How far damage to etcd's database can reach.
-  enum Damage: Comparable {
-    /// Only values and the TTLs of leases differ.
-    case contents
-    /// Keys, revisions, leases or permissions differ.
-    case structure
-    /// As `structure`, and permissions are checked.
-    case access
+  /// How etcd's database differs from the store.
+  struct Damage {
+    enum Reach {
+      /// Only values and the TTLs of leases differ.
+      case contents
+      /// Keys, revisions, leases or permissions differ.
+      case structure
+      /// As `structure`, and permissions are checked.
+      case access
+    }
+
+    var reach = Reach.contents
+    var keysWithOtherValues: [Bytes] = []
   }
 
   let entries: ArraySlice<Entry>
 
-  var changeMembers: Bool { entries.contains { $0.kind != .normal } }
+  var removedMemberCount: Int {
+    entries.count {
+      $0.kind != .normal && (try? ConfChange(decoding: $0.data))?.kind == .removeNode
+    }
+  }
 
   var revokedLeases: Set<LeaseID> {
     Set(
@@ -34,9 +43,10 @@ struct LaterEntries {
   func mayDepend(on damage: Damage) -> Bool {
     entries.contains { entry in
       guard let request = Self.request(in: entry) else { return false }
-      switch (request.kind, damage) {
+      switch (request.kind, damage.reach) {
       case (.txn?, .contents):
-        return (try? Txn(decoding: entry.data, at: request.payload))?.comparesValues ?? true
+        let txn = try? Txn(decoding: entry.data, at: request.payload)
+        return txn?.comparesValues(of: damage.keysWithOtherValues) ?? true
       case (_, .contents): return false
       case (.put?, .structure):
         guard let put = try? PutOperation(decoding: entry.data, at: request.payload) else {

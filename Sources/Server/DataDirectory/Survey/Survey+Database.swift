@@ -36,15 +36,16 @@ extension Survey.Database {
   private mutating func compare(
     _ file: String, _ contents: SnapshotContents, with backend: Backend, _ later: LaterEntries?
   ) {
-    var reach = LaterEntries.Damage.contents
+    var found = LaterEntries.Damage()
+    let revoked = later?.entries.last?.index ?? 0 >= index ? later?.revokedLeases : nil
     comparison =
-      (try? Survey.Comparison(file, contents, backend, later?.revokedLeases, &reach)) ?? .unknown
+      (try? Survey.Comparison(file, contents, backend, revoked, &found)) ?? .unknown
     guard comparison <= .lacks, let later else { return }
     // Other voters have applied the entries to intact data, and this member must agree with them.
     let members = try? StoreLoader.membership(backend: backend, position: SnapshotMetadata())
       .members
     let voterCount = members?.count { !$0.isLearner } ?? 0
-    hasMisledClients = (voterCount <= 1 || later.changeMembers) && later.mayDepend(on: reach)
+    hasMisledClients = voterCount - later.removedMemberCount <= 1 && later.mayDepend(on: found)
   }
 
   /// etcd leaves the lineage as it finds it. A restore does too, but begins at a low index again.
@@ -65,7 +66,7 @@ extension Survey.Comparison {
   /// - Parameter revoked: the leases that etcd has revoked, if that is known.
   fileprivate init(
     _ file: String, _ contents: SnapshotContents, _ backend: Backend, _ revoked: Set<LeaseID>?,
-    _ reach: inout LaterEntries.Damage
+    _ damage: inout LaterEntries.Damage
   ) throws {
     let (reader, view) = (try BoltReader(path: file), try backend.makeReadView())
     defer { withExtendedLifetime(view) {} }
@@ -113,7 +114,12 @@ extension Survey.Comparison {
               if isOldTombstone(table, key) { unmatchedTombstones -= 1 } else { unmatched -= 1 }
             } else if table == .key {
               differs = true
-              if Self.differOnlyInValue(own, value) { unmatched -= 1 } else { reach = .structure }
+              if let name = Self.keyIfOnlyValuesDiffer(own, value) {
+                unmatched -= 1
+                damage.keysWithOtherValues.append(name)
+              } else {
+                damage.reach = .structure
+              }
             }
           } catch { isReadable = false }
           return true
@@ -123,16 +129,18 @@ extension Survey.Comparison {
     }
     let unchanged = isAhead ? try Self.unchangedTables(of: view, compacted, auth) : []
     var lacks = !incomplete.isDisjoint(with: unchanged)
-    if lacks || unmatchedShared != 0 { reach = .structure }
+    if lacks || unmatchedShared != 0 { damage.reach = .structure }
     if isAhead, let revoked {
-      for lease in try Self.leases(in: view)
-      where !revoked.contains(lease.id) && ttls[lease.id] != lease.ttl {
+      for lease in try Self.leases(in: view) where !revoked.contains(lease.id) {
+        if ttls[lease.id].map(LeaseRecord.comparableTTL) == LeaseRecord.comparableTTL(lease.ttl) {
+          continue
+        }
         lacks = true
-        if ttls[lease.id] == nil { reach = .structure }
+        if ttls[lease.id] == nil { damage.reach = .structure }
       }
     }
-    if reach == .structure, try view.get(.auth, AuthState.enabledKey)?.first == 1 {
-      reach = .access
+    if damage.reach == .structure, try view.get(.auth, AuthState.enabledKey)?.first == 1 {
+      damage.reach = .access
     }
     self =
       if differs || unmatchedShared != 0 {
@@ -144,13 +152,14 @@ extension Survey.Comparison {
       } else { incomplete.isEmpty && unmatchedTombstones == 0 ? .contains : .agrees }
   }
 
-  private static func differOnlyInValue(
+  private static func keyIfOnlyValuesDiffer(
     _ one: UnsafeRawBufferPointer, _ other: UnsafeRawBufferPointer
-  ) -> Bool {
+  ) -> Bytes? {
     guard let fields = try? StoredKeyValue(parsing: one),
-      fields == (try? StoredKeyValue(parsing: other))
-    else { return false }
-    return one[fields.key].elementsEqual(other[fields.key])
+      fields == (try? StoredKeyValue(parsing: other)),
+      one[fields.key].elementsEqual(other[fields.key])
+    else { return nil }
+    return Bytes(one[fields.key])
   }
 
   private static func leases(in view: ReadView) throws -> [LeaseRecord] {

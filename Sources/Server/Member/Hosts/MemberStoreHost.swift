@@ -171,7 +171,9 @@ final class MemberStoreHost: StoreHost {
       let stored = storedIndex.load(ordering: .relaxed)
       ReceivedStore.removeOvertaken(in: snapshotDirectory, stored: stored)
     }
-    if case .defragmentationLacksSpace = measure { wayBack.send(.secondStore) }
+    if case .defragmentationLacksSpace(let bytes) = measure {
+      wayBack.send(.spaceWanted(bytes: bytes))
+    }
     if case .leaseEnded(let end) = measure { leaseAudit?.log(end) }
     measures.add(measure)
   }

@@ -58,13 +58,11 @@ final class DatabaseWriter: Sendable {
 
   /// Verifies the whole file. After a finding, the next update writes it anew.
   func scrub() -> (reason: String, isProven: Bool)? {
-    let failedReads = FailedReads.count
-    guard let reason = files.findDamage() else { return nil }
-    let isProven = FailedReads.count == failedReads
+    guard let damage = files.findDamage() else { return nil }
     // A file that may be intact is better than one that does not fit.
-    guard isProven || (try? requireSpace()) != nil else { return nil }
+    guard damage.isProven || (try? requireSpace()) != nil else { return nil }
     state.withLock { $0.file = nil }
-    return (reason, isProven)
+    return damage
   }
 
   /// Whether the file should be written anew even if it lacks nothing.

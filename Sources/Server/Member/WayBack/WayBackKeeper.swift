@@ -17,6 +17,8 @@ enum WayBackInput: Sendable {
   case diskFull
   /// The member begins to write a second copy of its store.
   case secondStore
+  /// An automatic defragmentation waits for this much more space.
+  case spaceWanted(bytes: Int64)
 }
 
 /// Keeps the ``EtcdFiles`` up to date while `--compatible-with` or a downgrade asks for them.
@@ -55,7 +57,7 @@ actor WayBackKeeper: InboxActor {
   /// Whether the last export has been deleted or replaced.
   private var isDatabaseLost = false
   private var isBusy = false
-  private var hasDiskRefused = false
+  private var mustYieldSpace = false
   private var isDatabaseDamaged = false
   private var needsSecondStore = false
   private let scrubInterval: Duration
@@ -91,7 +93,9 @@ actor WayBackKeeper: InboxActor {
 
   func handle(_ input: WayBackInput) {
     switch input {
-    case .diskFull: hasDiskRefused = isRetaining
+    case .diskFull: mustYieldSpace = isRetaining
+    case .spaceWanted(let bytes):
+      if isRetaining, metrics.databaseBytes.value >= bytes { mustYieldSpace = true }
     case .secondStore: needsSecondStore = isRetaining
     case .pinned(let pin):
       let isWanted = isRetaining && (awaitsPin || !schedule.isFailing) && pins.count < Self.pinsMax
@@ -146,7 +150,7 @@ actor WayBackKeeper: InboxActor {
       }
       let space = try await onDisk { $0.space }
       let isFull =
-        hasDiskRefused || status.lacksDiskSpace || space.isNeededByMember
+        mustYieldSpace || status.lacksDiskSpace || space.isNeededByMember
         || needsSecondStore && !space.fitsSecondStore
       needsSecondStore = false
       if isFull, isRetaining {
@@ -209,7 +213,7 @@ actor WayBackKeeper: InboxActor {
   /// etcd has no checksums, so it would serve whatever the file holds.
   private func scrubIfDue() async throws {
     guard scrubInterval > .zero, runtime.now - scrubbedAt >= scrubInterval,
-      schedule.exported != nil, !isDatabaseLost
+      isRetaining, schedule.exported != nil || schedule.isFailing, !isDatabaseLost
     else { return }
     defer { scrubbedAt = runtime.now }
     guard let damage = try await onDisk({ $0.scrub() }) else { return }
@@ -217,6 +221,10 @@ actor WayBackKeeper: InboxActor {
       "etcd's database fails verification, so the member writes it anew", ("error", damage.reason))
     isDatabaseDamaged = damage.isProven
     schedule.databaseRemoved()
+    // The next attempt may be minutes away.
+    if isDatabaseDamaged, schedule.isFailing {
+      try await close(because: "it is damaged", trustsStore: false)
+    }
   }
 
   private func failed(_ reason: String, hasWritten: Bool) {
@@ -235,7 +243,7 @@ actor WayBackKeeper: InboxActor {
       index: position.index, entryBytes: pin.appliedCost, membership: pin.membership,
       alarms: pin.alarms, generation: pin.source.generation)
     while try await !isDurable(position.index) {
-      if hasDiskRefused || store.status.lacksDiskSpace { throw StorageError("the disk is full") }
+      if mustYieldSpace || store.status.lacksDiskSpace { throw StorageError("the disk is full") }
       try await runtime.sleep(for: Self.commitPollInterval)
     }
     let newBytes = schedule.missingBytes(at: point.entryBytes)
@@ -265,7 +273,7 @@ actor WayBackKeeper: InboxActor {
     try await onDisk { try $0.close(isStoreIntact: isIntact) }
     wal.retainForEtcd(false)
     retains.store(false, ordering: .relaxed)
-    (pins, hasDiskRefused, isDatabaseLost, isDatabaseDamaged) = ([], false, false, false)
+    (pins, mustYieldSpace, isDatabaseLost, isDatabaseDamaged) = ([], false, false, false)
     schedule.databaseRemoved()
     log.warn(
       "removed etcd's database, so etcd cannot start on this directory now",

@@ -38,6 +38,10 @@ public struct LeaseRecord: Equatable, Sendable {
     }
   }
 
+  /// A member raises short TTLs to 1.5 election timeouts, which is 75 s at most. Members with
+  /// different timeouts must still agree.
+  public static func comparableTTL(_ ttl: Int64) -> Int64 { max(ttl, 75) }
+
   public var encoded: Bytes {
     var writer = ProtobufWriter(reserving: 24)
     writer.field(1, signed: id)
