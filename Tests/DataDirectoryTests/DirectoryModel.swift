@@ -72,8 +72,7 @@ struct DirectoryModel {
       if proof == nil { databaseSetAside = database }
       files.database = nil
     case .stopMaintainingDatabase: files.isMaintained = false
-    case .installReceived(let index, _):
-      (files.store, isStoreForeign) = (Self.store(index, run: nil), false)
+    case .installReceived(let index, _): files.store = Self.store(index, run: nil)
     case .dropReceived: files.wal?.hasReceivedSnapshot = false
     case .continueFromStore:
       let end = SnapshotMetadata(index: store?.index ?? 0, term: files.store?.term ?? 0)

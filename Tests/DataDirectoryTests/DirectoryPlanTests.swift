@@ -34,7 +34,8 @@ import Testing
       return "gives up a store that etcd has not passed"
     }
     if plan.verdict == .etcd, survey.canResumeStore, survey.store?.tie != nil,
-      survey.store?.isDamaged == false, !survey.hasDiverged, before.isDatabaseForeign
+      survey.store?.isDamaged == false, !survey.hasDiverged,
+      before.isDatabaseForeign != before.isStoreForeign
     {
       return "gives up a store for a database that contradicts it"
     }
