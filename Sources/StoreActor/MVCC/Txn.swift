@@ -111,12 +111,12 @@ extension Bytes {
 }
 
 extension Txn {
-  /// Whether the value of one of these keys can decide which operations run.
-  public func comparesValues(of keys: [Bytes]) -> Bool {
-    compares.contains { $0.target == .value && keys.contains(where: $0.range.contains) }
+  /// Whether a stored value can decide which operations run.
+  public func comparesValues(in isMeant: (KeyRange) -> Bool) -> Bool {
+    compares.contains { $0.target == .value && isMeant($0.range) }
       || (success + failure).contains { operation in
         guard case .txn(let nested) = operation else { return false }
-        return nested.comparesValues(of: keys)
+        return nested.comparesValues(in: isMeant)
       }
   }
 }

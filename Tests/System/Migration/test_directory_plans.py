@@ -138,7 +138,7 @@ def served(member):
     ("bad-record", False, None),
     ("cut-export", False, "snap/db.obsolete"),
     ("etcd cut-export", False, "snap/db.obsolete"),
-    ("bad-export etcd etcd-txn", False, "snap/db.obsolete"),
+    ("bad-export etcd-txn", False, "snap/db.obsolete"),
     ("etcd", True, None),
     ("compact etcd", True, None),
     ("etcd bad-snap", True, None),

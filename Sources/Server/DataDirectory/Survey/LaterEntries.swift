@@ -16,7 +16,12 @@ struct LaterEntries {
     }
 
     var reach = Reach.contents
-    var keysWithOtherValues: [Bytes] = []
+    /// Nil if etcd has compacted records that may have been damaged too.
+    var keysWithOtherValues: [Bytes]? = []
+
+    func mayAffectValues(in range: KeyRange) -> Bool {
+      keysWithOtherValues?.contains { range.contains($0) } ?? true
+    }
   }
 
   let entries: ArraySlice<Entry>
@@ -46,7 +51,7 @@ struct LaterEntries {
       switch (request.kind, damage.reach) {
       case (.txn?, .contents):
         let txn = try? Txn(decoding: entry.data, at: request.payload)
-        return txn?.comparesValues(of: damage.keysWithOtherValues) ?? true
+        return txn?.comparesValues(in: damage.mayAffectValues) ?? true
       case (_, .contents): return false
       case (.put?, .structure):
         guard let put = try? PutOperation(decoding: entry.data, at: request.payload) else {

@@ -116,7 +116,7 @@ extension Survey.Comparison {
               differs = true
               if let name = Self.keyIfOnlyValuesDiffer(own, value) {
                 unmatched -= 1
-                damage.keysWithOtherValues.append(name)
+                damage.keysWithOtherValues?.append(name)
               } else {
                 damage.reach = .structure
               }
@@ -128,11 +128,13 @@ extension Survey.Comparison {
       if unmatched > 0 { incomplete.insert(table) }
     }
     let unchanged = isAhead ? try Self.unchangedTables(of: view, compacted, auth) : []
+    if incomplete.contains(.key) { damage.keysWithOtherValues = nil }
     var lacks = !incomplete.isDisjoint(with: unchanged)
     if lacks || unmatchedShared != 0 { damage.reach = .structure }
     if isAhead, let revoked {
       for lease in try Self.leases(in: view) where !revoked.contains(lease.id) {
-        if ttls[lease.id].map(LeaseRecord.comparableTTL) == LeaseRecord.comparableTTL(lease.ttl) {
+        // etcd may have raised a short TTL to its own minimum.
+        if let ttl = ttls[lease.id], ttl >= lease.ttl, ttl <= LeaseRecord.comparableTTL(lease.ttl) {
           continue
         }
         lacks = true

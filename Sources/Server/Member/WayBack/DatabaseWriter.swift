@@ -47,6 +47,10 @@ final class DatabaseWriter: Sendable {
     acceptsDivergence = StoreReplacement(layout).hasDiverged
     metrics = wiring.metrics.wayBack
     self.log = log
+    var file = stat()
+    if files.areMaintained, stat(layout.etcdStore, &file) == 0 {
+      metrics.databaseBytes.set(file.st_size)
+    }
   }
 
   var space: ExportSpace { ExportSpace(layout, storeBytes: Int64(backend.sizeInUseBytes)) }

@@ -223,6 +223,7 @@ actor WayBackKeeper: InboxActor {
     schedule.databaseRemoved()
     // The next attempt may be minutes away.
     if isDatabaseDamaged, schedule.isFailing {
+      try await onDisk { try $0.requireSpace() }
       try await close(because: "it is damaged", trustsStore: false)
     }
   }
