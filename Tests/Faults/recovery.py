@@ -100,7 +100,12 @@ def stopped_jobs(ctx, index):
 def silent_logs(ctx, member):
     """Adding a role changes no key, and appears in the server log and in the audit log."""
     role = f"logged-by-{member.name}"
-    ctx.cluster.ctl("--command-timeout=20s", "role", "add", role, endpoints=[member.endpoint])
+
+    def is_added():
+        done = ctx.cluster.ctl("--command-timeout=20s", "role", "add", role, endpoints=[member.endpoint])
+        return done.returncode == 0 or "already exists" in done.stderr
+
+    poll(is_added, PATIENCE)
     for log in (member.log, audit_log(member)):
         if not poll(lambda log=log: role.encode() in log.read_bytes(), PATIENCE):
             yield f"{log.name} gets no more lines"

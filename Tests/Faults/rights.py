@@ -55,6 +55,7 @@ class Guard:
         ctl("auth", "enable")
         cluster.ctl_flags = ["--user", f"root:{PASSWORD}"]
         cluster.guard = self
+        cluster.wait_applied()
 
     def token(self, endpoint, user):
         if (endpoint, user) not in self.tokens:

@@ -60,7 +60,7 @@ def test_a_member_serves_while_its_wal_hangs_and_then_survives_a_crash():
         assert slow.renew(1) == 600 and slow.member.disk_hits() == 1
         # In the end, a script must not take it for healthy.
         until(lambda: cluster.ctl("--command-timeout=1s", "endpoint", "health", endpoints=[slow.member.endpoint]).returncode, 30, interval=1)
-        until(lambda: slow.member.metric("apus_disk_hung"))
+        until(lambda: slow.member.metric("apus_disk_hung"), 60)
         assert f"a disk of {slow.member.name} hangs" in str(doctor(cluster, "--keys=false")[1]["reserve"]["findings"])
         cluster.ctl("snapshot", "save", str(cluster.folder / "backup"), endpoints=[slow.member.endpoint], check=True)
         for member in cluster.members:

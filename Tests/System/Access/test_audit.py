@@ -229,4 +229,4 @@ def test_standard_output_may_be_a_socket_as_under_systemd():
     (["--audit-level=reads"], "audit-level")])
 def test_a_member_does_not_start_without_its_audit_log(tmp_path, flags, error):
     done = subprocess.run([BUILD / "apus", *flags], cwd=tmp_path, capture_output=True, text=True, timeout=30, check=False)
-    assert done.returncode != 0 and error in done.stderr
+    assert done.returncode > 0 and error in done.stderr

@@ -55,7 +55,7 @@ def test_status_can_be_allowed_and_every_other_refusal_is_explained():
 
 def test_an_unknown_call_is_refused(tmp_path):
     done = subprocess.run([BUILD / "apus", "--auth-legacy-calls=MemberList"], cwd=tmp_path, capture_output=True, text=True, timeout=30, check=False)
-    assert done.returncode != 0 and "use one or more of member-list,compact" in done.stderr
+    assert done.returncode > 0 and "use one or more of member-list,compact" in done.stderr
 
 
 def test_doctor_names_the_clients_before_a_migration():

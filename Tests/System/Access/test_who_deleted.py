@@ -17,7 +17,7 @@ def audit(*arguments):
 
 
 def test_every_way_to_delete_a_key_is_found(tmp_path):
-    with audited(tmp_path, size=2) as cluster:
+    with audited(tmp_path, "--election-timeout=2000", size=2) as cluster:
         one, other = cluster.members
         enable(cluster)
         app, root = login(one.endpoint), login(other.endpoint, "root", "rootpw")
@@ -34,6 +34,7 @@ def test_every_way_to_delete_a_key_is_found(tmp_path):
         until(lambda: put(b"app/expired", 2), 60)
         until(lambda: list(post(other, "kv/range", root, key=b"app/expired")) == ["header"], 60)
         assert post(other, "kv/deleterange", root, key=b"app/", range_end=b"app0")["deleted"] == "1"
+        cluster.wait_applied()
         for member in cluster.members:
             member.stop()
     for key, answer in (("app/revoked", "5 when app from 127.0.0.1:"), ("app/txn", "6 by app"),

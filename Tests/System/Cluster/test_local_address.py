@@ -3,7 +3,7 @@
 import sys
 
 import pytest
-from kit import PROGRAMS, example_hosts
+from kit import PROGRAMS, crashes, example_hosts
 
 # Stands for the other member, and prints the source addresses of the first connections.
 PEER = """
@@ -32,4 +32,5 @@ def test_peer_connections_leave_from_the_advertised_address(tmp_path, gate, sour
             """)
     finally:
         shell.close()
+    crashes.check("apus", (tmp_path / "log").read_text())
     assert f"sources: {source} ." in output

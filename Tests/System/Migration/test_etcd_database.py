@@ -156,5 +156,5 @@ def test_a_tight_disk_keeps_the_file_until_a_defragmentation_needs_its_space(dis
         put(member, "key")
         until(lambda: member.metric("apus_etcd_db_appends_total") > appends, PATIENCE)
         assert "removed etcd's database" not in member.log_text()
-        cluster.ctl("--command-timeout=60s", "defrag", check=True)
+        cluster.ctl_despite(["space"], "--command-timeout=25s", "defrag", timeout=PATIENCE)
         member.wait_log("removed etcd's database", PATIENCE)

@@ -31,7 +31,9 @@ def fill(cluster):
 def wait_healthy(member):
     until(lambda: request(member, "/health")[0] == 200, PATIENCE, "health", despite=RESTARTING,
           details=lambda: member.log_text()[-3000:])
-    assert (get(member, "short"), get(member, "long")) == (SHORT, LONG)
+    for key, value in (("short", SHORT), ("long", LONG)):
+        # A read can fail while other members restart, but it must not be wrong.
+        assert until(lambda key=key: isinstance(found := get(member, key), str) and found, PATIENCE, despite=RESTARTING) == value
 
 
 def wait_resumed(member):
@@ -141,4 +143,4 @@ def test_members_resume_after_they_have_stopped_waiting(size, mode, message):
         with failing_reads(cluster.members):
             until(lambda: all(message in member.log_text().partition(WAITS)[2] for member in cluster.members), PATIENCE)
         for member in cluster.members:
-            wait_resumed(member)
+            wait_healthy(member)
