@@ -10,7 +10,7 @@ import time
 from kit import PROGRAMS
 from kit.contest import seeds, tally
 
-from .comparison import ONLY_ETCD, VERDICTS, judge, run
+from .comparison import NEITHER, ONLY_ETCD, VERDICTS, judge, run
 from .deployment import TIMEOUT
 from .plans import NAMED, PROCEDURES, draw, parse, variants
 
@@ -54,7 +54,8 @@ def main() -> int:
 
     counts = tally(lambda case: compare(*case, arguments.etcd, arguments.timeout), (plans or NAMED).items(), arguments.jobs)
     print(", ".join(f"{each}: {counts[each]}" for each in VERDICTS))
-    return 1 if counts[ONLY_ETCD] else 0
+    # If most plans fail on both programs, the run has proved nothing.
+    return 1 if counts[ONLY_ETCD] or counts[NEITHER] > len(plans or NAMED) / 2 else 0
 
 
 sys.exit(main())

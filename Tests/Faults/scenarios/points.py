@@ -123,6 +123,7 @@ POINTS = {
 @scenario(powered=True, exits=True, flags=(*SMALL_LOG, "--max-wals", "1"))
 def crash_points(ctx):
     """killed at each of some forty named points, every other time with a power cut"""
+    ctx.counts.update(dict.fromkeys(POINTS, 0))  # The report names those that stay at zero.
     left = [name for name in POINTS if not ctx.counts[name]] or list(POINTS)
     name = ctx.random.choice(left)
     call, part, action, most, trigger, which = POINTS[name]
