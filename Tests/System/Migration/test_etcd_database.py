@@ -60,7 +60,7 @@ def test_appends_survive_compactions_of_the_newest_revision(etcd, tmp_path):
             put(member, name, "x" * 1_000_000)
         member.stop()
         swap(member, "apus")
-        until(lambda: member.metric("apus_etcd_db_size_bytes") > 2e6, PATIENCE)
+        until(lambda: member.metric("apus_etcd_db_size_bytes") > 2e6 and member.metric("apus_etcd_db_exports_total"), PATIENCE)
         rewrites = member.metric("apus_etcd_db_exports_total")
         for _ in range(4):
             lease = rpc(member, "Lease.LeaseGrant", api.LeaseGrantRequest(TTL=3600)).ID
