@@ -5,6 +5,7 @@ import RaftActor
 import SwiftProtobuf
 import Testing
 
+@testable import ApusClientAPI
 @testable import StoreActor
 
 /// Compares the schemas and their encoder with swift-protobuf's generated code.
