@@ -3,9 +3,12 @@
 Each round has every RPC and route. On the fast clock, an hour passes after each round, so 720 rounds are a month."""
 
 import argparse
+import contextlib
 import json
+import shutil
 import subprocess
 import sys
+import tempfile
 import time
 
 from kit import BUILD, until
@@ -63,6 +66,19 @@ def warm_up(cluster, calls):
         requests.latency = 0
 
 
+@contextlib.contextmanager
+def keeping_logs(cluster):
+    """A run takes too long to be repeated for its logs."""
+    try:
+        yield
+    except Exception:
+        folder = tempfile.mkdtemp(prefix="apus-soak-")
+        for member in cluster.members:
+            shutil.copy(member.log, folder)
+        print(f"the members' logs are in {folder}", file=sys.stderr)
+        raise
+
+
 def main():
     parser = argparse.ArgumentParser(prog="scripts/soak", description=__doc__)
     parser.add_argument("--rounds", type=int, default=720, help="(default: %(default)s)")
@@ -71,7 +87,7 @@ def main():
     parser.add_argument("--plain-peers", action="store_true", help="no TLS between the members, which reconnect after each fast hour")
     options = parser.parse_args()
     rounds, measurements, jobs, began = max(1, options.rounds // BATCHES), [], [], time.monotonic()
-    with AgeingCluster(peer_scheme="http" if options.plain_peers else "https") as cluster:
+    with AgeingCluster(peer_scheme="http" if options.plain_peers else "https") as cluster, keeping_logs(cluster):
         cluster.authority.sign("root")
         calls = Calls(cluster)
         warm_up(cluster, calls)
