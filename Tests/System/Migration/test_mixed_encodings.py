@@ -164,10 +164,10 @@ def test_apus_ignores_the_unknown_fields_that_etcd_logs(api, etcd):
         for number in range(5):
             for method, request in requests(api.rpc, chance, number):
                 to_etcd.unary_unary(f"/etcdserverpb.{method}")(encoder.encode(request), timeout=30)
+        expect_agreement(mixed)
         expected = state(api, mixed.members[0])
         assert expected["keys"] and len(expected["users"]) == 5
         assert state(api, mixed.members[1]) == expected
-        expect_agreement(mixed)
         # etcd has also stored some of these fields.
         swap(mixed.members[0], "apus")
         assert state(api, mixed.members[0]) == expected
