@@ -35,7 +35,7 @@ def started(done):
 
 def test_only_a_part_that_has_passed_on_the_same_sources_is_left_out(release, tmp_path):
     done = release("faults")
-    assert (done.returncode, started(done)) == (1, ["faults.good", "faults.bad", "faults.empty"])
+    assert (done.returncode, started(done)) == (1, ["faults.good", "faults.bad", "faults.empty", "faults.matrix"])
     assert started(release("faults")) == ["faults.bad", "faults.empty"]
     (tmp_path / "New.swift").touch()
     done = release("faults.good")

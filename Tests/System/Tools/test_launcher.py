@@ -172,14 +172,14 @@ def test_ctrl_c_leaves_nothing_behind(local):
     assert local.process.wait(40) == 0
 
 
-@pytest.mark.parametrize("wrapper, cause", [([], "SIGHUP"), (["env", "--ignore-signal=HUP"], "launcher stop")], ids=["plain", "nohup"])
+@pytest.mark.parametrize("wrapper, cause", [(["env", "--default-signal=HUP"], "SIGHUP"), (["env", "--ignore-signal=HUP"], "launcher stop")], ids=["plain", "nohup"])
 def test_a_hangup_ends_the_launcher_unless_it_is_ignored(local, monkeypatch, wrapper, cause):
     """`env` ignores the signal as `nohup` does, but leaves the output on the terminal."""
     words = local.arguments()
     monkeypatch.setattr(local, "arguments", lambda: wrapper + words)
     local.start()
     local.process.send_signal(signal.SIGHUP)
-    if wrapper:
+    if cause != "SIGHUP":
         assert local.run("restart", "m1").returncode == 0
         assert local.run("stop").returncode == 0
     local.wait_for(f"{cause}: stopping the members")
