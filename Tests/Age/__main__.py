@@ -88,7 +88,6 @@ def main():
     options = parser.parse_args()
     rounds, measurements, jobs, began = max(1, options.rounds // BATCHES), [], [], time.monotonic()
     with AgeingCluster(peer_scheme="http" if options.plain_peers else "https") as cluster, keeping_logs(cluster):
-        cluster.authority.sign("root")
         calls = Calls(cluster)
         warm_up(cluster, calls)
         for batch in range(BATCHES):

@@ -12,6 +12,8 @@ from . import bucket
 from .instruments import Instruments
 
 HOUR = 3600
+# The members judge certificates by their fast clock, so these must outlast the longest soak.
+CERTIFICATE_DAYS = 3650
 BACKUP = f"s3://{s3_servers.BUCKET}/age"
 JOBS = ["saved snapshot", "updated etcd's database", "finished scrubbing", "finished compaction hash check",
         "finished peer corruption check", "archived a full snapshot", "starting auto periodic compaction"]
@@ -31,9 +33,9 @@ class FullCluster(Cluster):
 
     def __init__(self, peer_scheme="http"):
         super().__init__(client_scheme="https", peer_scheme=peer_scheme)
-        self.authority = Authority(self.folder / "pki")
-        self.authority.sign("server")
-        self.authority.sign("client", common_name="")
+        self.authority = Authority(self.folder / "pki", days=CERTIFICATE_DAYS)
+        for name, common_name in ("server", "server"), ("root", "root"), ("client", ""):
+            self.authority.sign(name, common_name=common_name, days=CERTIFICATE_DAYS)
         self.tls, self.tls_for_http2 = self.context("http/1.1"), self.context("h2")
         self.ctl_flags = self.authority.ctl_flags("client")
         self.objects, self.s3_requests, self.services = {}, bucket.Requests(), contextlib.ExitStack()

@@ -10,13 +10,13 @@ CURVE = ("ec", "-pkeyopt", "ec_paramgen_curve:prime256v1")
 class Authority:
     """A certificate authority in a folder, and what it has signed: NAME.pem with NAME.key."""
 
-    def __init__(self, folder, name="ca", common_name=None, key=CURVE):
+    def __init__(self, folder, name="ca", common_name=None, key=CURVE, days=30):
         self.folder, self.name = pathlib.Path(folder), name
         self.folder.mkdir(parents=True, exist_ok=True)
         self.serial = 16
         # Since 3.13, Python's default context demands the key usage (VERIFY_X509_STRICT).
         self._run("req", "-x509", "-newkey", *key, "-nodes", "-addext", "keyUsage=critical,digitalSignature,keyCertSign,cRLSign",
-                  "-days", "30", "-keyout", f"{name}.key", "-out", f"{name}.pem", "-subj", f"/CN={common_name or name}")
+                  "-days", str(days), "-keyout", f"{name}.key", "-out", f"{name}.pem", "-subj", f"/CN={common_name or name}")
         self.path("index.txt").touch()
         self.path("ca.cnf").write_text("[ca]\ndefault_ca=a\n[a]\ndatabase=index.txt\ndefault_md=sha256\n")
 

@@ -63,7 +63,7 @@ void *aligned_alloc(size_t alignment, size_t size) { return memalign(alignment, 
 int posix_memalign(void **block, size_t alignment, size_t size) { return (*block = memalign(alignment, size)) ? 0 : ENOMEM; }
 void free(void *block) { __libc_free(count(block, -1)); }
 
-// The clocks. time(2) stays real, so that OpenSSL's certificates stay valid, and so do the times of files.
+// The clocks. time(2) stays real, and so do the times of files.
 
 static int64_t nanoseconds(const struct timespec *time) { return time->tv_sec * second + time->tv_nsec; }
 static struct timespec moment(int64_t time) { return (struct timespec){time / second, time % second}; }
