@@ -16,9 +16,12 @@ from kit import BUILD, until
 from . import routes
 from .calls import Calls
 from .cluster import AgeingCluster
-from .growth import growing, risen
+from .growth import combined, growing, risen
 
 BATCHES = 6
+# A batch is measured when so many of its rounds are left, and the lowest figures count, because a job that is under way
+# holds megabytes. The same member leads in every other round.
+MEASURED_ROUNDS = (8, 6, 4, 2, 0)
 # S3Target.parallelism. libcurl has a handle with three descriptors for each of these requests.
 S3_PARALLELISM = 8
 
@@ -94,15 +97,18 @@ def main():
             # As in etcd, the ID of a removed member is kept for ever. That growth would hide others in the second half.
             calls.replaces_members = batch < BATCHES // 2
             kubernetes(cluster)
-            for _ in range(rounds):
+            samples = []
+            for left in reversed(range(rounds)):
                 routes.everything(cluster, calls)
                 scrape(cluster, options.scrapes)
                 if options.real_minutes:
                     time.sleep(max(1, began + 60 * options.real_minutes * calls.number / options.rounds - time.monotonic()))
                 else:
                     cluster.pass_an_hour()
-            calls.settle()
-            measurements.append(cluster.measure())
+                if left in MEASURED_ROUNDS:
+                    calls.settle()
+                    samples.append(cluster.measure())
+            measurements.append(combined(min, samples))
             jobs.append(cluster.jobs())
             print(f"after {calls.number} rounds and {time.monotonic() - began:.0f} s, with {len(cluster.objects)} files in the backup:")
             for member in cluster.members:
@@ -112,8 +118,8 @@ def main():
         cluster.check_data(calls)
     if stopped := [job for job, count in jobs[-1].items() if count == jobs[-2][job] and not options.real_minutes]:
         sys.exit(f"these jobs have not run in the last batch: {stopped}")
-    # The first half fills the caches.
-    if found := risen(measurements[2], measurements[-1]) | growing(measurements[2:], rounds):
+    # The first half fills the caches, and shows how large the buffers get, which are freed and grow again.
+    if found := risen(combined(max, measurements[:3]), measurements[-1]) | growing(measurements[2:], rounds):
         sys.exit(f"these keep growing: {found}")
     print("nothing keeps growing, the members agree, and the backup is intact")
 

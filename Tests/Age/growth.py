@@ -10,6 +10,10 @@ ALLOWANCE = {"blocks": 0.5, "heap bytes": 2048, "stack bytes": 8, "descriptors":
 NOISE = {"blocks": 300, "heap bytes": 256 << 10, "stack bytes": 64 << 10, "descriptors": 12, "threads": 1, "mappings": 4, "files": 3}
 
 
+def combined(choose, measurements):
+    return {key: choose(each[key] for each in measurements) for key in measurements[0]}
+
+
 def growing(measurements, rounds):
     """Returns the series of each figure that has grown between all measurements, which are `rounds` apart."""
     found = {}
@@ -21,7 +25,7 @@ def growing(measurements, rounds):
 
 
 def risen(earlier, later):
-    """Returns the figures that differ by more than noise. Between the middle and the end of a long run, this also finds
+    """Returns the figures that differ by more than noise. Between the first half and the end of a long run, this also finds
     what grows in steps, such as an array that doubles."""
     return {key: (figure, later[key]) for key, figure in earlier.items() if later[key] - figure > NOISE[key[1]]}
 

@@ -69,7 +69,6 @@ def plain(variables):
 def full(variables):
     cluster = FullCluster(peer_scheme="https")
     cluster.flags.remove("--unsafe-no-fsync")
-    cluster.authority.sign("root")
     cluster.ctl_flags = cluster.authority.ctl_flags("root")
     for member in cluster.members:
         # A slow member would give its leadership away in the middle of a round.
