@@ -113,6 +113,20 @@ import Testing
     #expect(server.openRequests == 0)
   }
 
+  @Test(arguments: [false, true])
+  func aFollowerCatchesUpBeforeItRepeatsAChange(isOvertaken: Bool) throws {
+    server.join(2)
+    server.follow(2)
+    try server.call(.memberAdd, voter("http://a:1"))
+    let first = server.takeRaftRequests()
+    try #require(first.count == 1)
+    server.member.now = server.member.now + .seconds(1)
+    #expect(server.takeRaftRequests().isEmpty)
+    if isOvertaken { try addUnstartedVoter(at: server) }
+    server.catchUp()
+    #expect(server.takeRaftRequests() == (isOvertaken ? [] : first))
+  }
+
   @Test(arguments: [false, true]) func aChangeIsDroppedOnceItsCallerHasLeft(cancels: Bool) throws {
     server.join(2, 3)
     server.follow(0)

@@ -26,6 +26,9 @@ final class MembershipGate {
       case uncertain(until: Instant)
     }
 
+    /// The read that precedes each repetition of a lost proposal.
+    enum CatchUp { case due, underWay, done }
+
     let id: UInt64
     let request: MembershipRequest
     let call: Call?
@@ -35,6 +38,7 @@ final class MembershipGate {
     var sendBy = Instant.never
     /// Its proposals that have been neither refused nor applied.
     var openProposals = 0
+    var catchUp = CatchUp.due
     /// Until when the removal of the leader waits for a successor.
     var handoverDeadline: Instant?
 
@@ -123,7 +127,7 @@ final class MembershipGate {
     // The previous change may have ended on another thread just now.
     member.refreshStatus()
     do { try rules.check(change.request, member.raftStatus) } catch { return refuse(change, error) }
-    guard isLeaderReady, !awaitsHandover(change) else { return }
+    guard isLeaderReady, !awaitsHandover(change), !awaitsCatchUp(change) else { return }
     propose(change)
   }
 
@@ -134,6 +138,7 @@ final class MembershipGate {
       }
     change.state = .proposed(lostAt: member.now + member.electionTimeout)
     change.openProposals += 1
+    change.catchUp = .due
     let payload = change.request.confChange(id: change.id).encoded()
     member.host.raft.send(
       .changeConfiguration(id: change.id, payload: payload, checkedAt: checkedAt))
@@ -157,6 +162,19 @@ final class MembershipGate {
     change.handoverDeadline = member.now + member.electionTimeout * 2
     member.host.raft.send(.replaceLeader)
     return true
+  }
+
+  /// An etcd leader silently drops a change that meets another one, and would accept its repetition
+  /// unchecked (`stepLeader` in raft.go). So a follower must first have applied that other change.
+  private func awaitsCatchUp(_ change: Change) -> Bool {
+    guard change.openProposals > 0, !member.isLeader else { return false }
+    if change.catchUp == .due {
+      change.catchUp = .underWay
+      pipeline.reads.read(.nothing, .linearizable) { outcome in
+        change.catchUp = if case .message = outcome { .done } else { .due }
+      }
+    }
+    return change.catchUp != .done
   }
 
   func retrySoon(_ change: Change) {
