@@ -108,6 +108,11 @@ public struct AuthState: Sendable {
     return passwordID != self.passwordID(of: caller.name)
   }
 
+  /// Whether a signed token that does not name its password is older than what this member knows.
+  public func mayHaveRevoked(tokenOf caller: AuthCaller, passwordID: String?) -> Bool {
+    passwordID == nil && !caller.isAnonymous && caller.revision < loadedRevision
+  }
+
   /// Changes whenever a password is set. It depends only on the salt, so nobody can test guesses
   /// against it, and it needs no key, which a member that only verifies tokens would lack.
   public func passwordID(of name: AuthName) -> String {

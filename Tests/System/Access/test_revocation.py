@@ -54,13 +54,19 @@ def test_tokens_pass_between_etcd_and_apus(tmp_path):
         apus = cluster.members[0]
         enable(cluster)
         tokens = [login(endpoint, "root", "rootpw") for endpoint in cluster.endpoints]
-        assert "header" in post(apus, "auth/role/add", tokens[1], name="unrelated")
         apus.stop()
         apus.start().wait_ready()
+        assert "header" in post(apus, "auth/role/add", tokens[1], name="unrelated")
         for token in tokens:
             assert all("hash" in post(member, "maintenance/hash", token) for member in cluster.members)
         assert "header" in post(apus, "auth/user/changepw", tokens[0], name="root", password="new")
-        assert [post(apus, "auth/role/add", token, name="late").get("message") for token in tokens] == [OLD, OLD]
+        for restarts in (False, True):
+            if restarts:
+                apus.stop()
+                apus.start().wait_ready()
+            assert [post(apus, "auth/role/add", token, name="late").get("message") for token in tokens] == [OLD, OLD]
+        # The member cannot tell that change from an unrelated one, which must not end the leases of etcd's clients.
+        assert post(apus, "lease/grant", tokens[1], TTL=600)["TTL"] == "600"
 
 
 def test_a_lagging_member_refuses_a_revoked_token(tmp_path):

@@ -29,7 +29,8 @@ final class Callers {
       return authenticator.caller(certified: name, revision: member.storeStatus.auth.revision)
     }
     return try authenticator.caller(
-      Credentials(of: call), state: member.storeStatus.auth, applied: member.storeStatus.applied,
+      Credentials(of: call), of: call.method, state: member.storeStatus.auth,
+      applied: member.storeStatus.applied,
       now: member.now)
   }
 

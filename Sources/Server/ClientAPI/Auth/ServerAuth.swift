@@ -73,13 +73,15 @@ struct Authenticator {
   /// - Parameters:
   ///   - state: users and roles as this member knows them.
   ///   - applied: the last entry applied here, looked up before the call.
+  ///   - method: nil for a request that is no RPC.
   /// - Throws: ``TokenPending``, or the refusal as ``EtcdError``.
   mutating func caller(
-    _ credentials: Credentials, state: AuthState, applied: LogIndex, now: Instant
+    _ credentials: Credentials, of method: APIMethod? = nil, state: AuthState, applied: LogIndex,
+    now: Instant
   ) throws -> AuthCaller {
     if var token = credentials.token {
       if token.hasPrefix(Self.bearer) { token.removeFirst(Self.bearer.count) }
-      return try caller(token: token, state, applied: applied, now: now)
+      return try caller(token: token, of: method, state, applied: applied, now: now)
     }
     return caller(certified: credentials.certificateName, revision: state.revision)
   }
@@ -90,7 +92,7 @@ struct Authenticator {
   }
 
   private mutating func caller(
-    token: String, _ state: AuthState, applied: LogIndex, now: Instant
+    token: String, of method: APIMethod?, _ state: AuthState, applied: LogIndex, now: Instant
   ) throws -> AuthCaller {
     switch auth.provider {
     case .none: throw EtcdError.invalidAuthToken
@@ -106,7 +108,10 @@ struct Authenticator {
       let claims = try verify(token, with: tokens)
       // etcd compares the revision only for access to keys (`IsAdminPermitted` in auth/store.go does
       // not). Scripts rely on that to make several changes, so other changes leave the token valid.
-      guard !state.hasRevoked(tokenOf: claims.caller, passwordID: claims.passwordID) else {
+      guard !state.hasRevoked(tokenOf: claims.caller, passwordID: claims.passwordID),
+        !state.mayHaveRevoked(tokenOf: claims.caller, passwordID: claims.passwordID)
+          || method?.acceptsDoubtfulTokens == true
+      else {
         throw EtcdError.authRevisionOld
       }
       return claims.caller

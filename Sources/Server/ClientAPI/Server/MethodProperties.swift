@@ -101,6 +101,11 @@ extension APIMethod {
     return effect == .changesAccess || effect == .logsIn
   }
 
+  /// A restart must not cost a client its leases merely because its token may have been revoked.
+  var acceptsDoubtfulTokens: Bool {
+    [.leaseGrant, .leaseKeepAlive, .leaseTimeToLive, .status, .memberList].contains(self)
+  }
+
   /// The lowest level that records the method, unless its request turns out only to read.
   var auditLevel: AuditLevel {
     switch properties.effect {
