@@ -19,6 +19,15 @@ import Testing
     }
   }
 
+  @Test(arguments: [false, true]) func aCompactionCountsIfTheWatcher(wasSuspended: Bool) {
+    var ends = UnnoticedEnds()
+    let end = WatchOutput.compacted(watchID: 3, compactRevision: 9, wasSuspended: wasSuspended)
+    ends.note(end, hasIgnoredBefore: false, now: .zero)
+    #expect((ends.failure(now: later) != nil) == wasSuspended)
+    ends.clientCancelled(3)
+    #expect(ends.failure(now: later) == nil)
+  }
+
   @Test func closingHalfOfTheStreamIsAReaction() {
     var ends = UnnoticedEnds()
     ends.note(.refused(reason: "denied", revision: 1), hasIgnoredBefore: false, now: .zero)

@@ -371,8 +371,10 @@ public struct WatchHub: Sendable {
   private mutating func endByCompaction(_ slot: Int) {
     let stream = watchers[slot].stream
     let id = watchers[slot].id
+    let end = WatchOutput.compacted(
+      watchID: id, compactRevision: compactRevision, wasSuspended: watchers[slot].isSuspended)
     removeWatcher(slot)
     streams[stream].watchers[id] = Self.reserved
-    queue(.compacted(watchID: id, compactRevision: compactRevision), on: stream)
+    queue(end, on: stream)
   }
 }

@@ -43,7 +43,7 @@ public struct WatchResponseEncoder: Sendable {
     case .canceled(let watchID, let revision):
       writeHead(watchID, revision, term, to: &writer)
       writer.field(4, true)
-    case .compacted(let watchID, let compactRevision):
+    case .compacted(let watchID, let compactRevision, _):
       writeHead(watchID, 0, term, to: &writer)
       writer.field(4, true)
       writer.field(5, signed: compactRevision)

@@ -95,7 +95,7 @@ public enum WatchOutput: Sendable {
   /// canceled, on request.
   case canceled(watchID: Int64, revision: Int64)
   /// canceled, because the history it needs is gone. The header's revision is 0.
-  case compacted(watchID: Int64, compactRevision: Int64)
+  case compacted(watchID: Int64, compactRevision: Int64, wasSuspended: Bool = false)
   /// canceled, because the value of its next event cannot be read.
   case damaged(watchID: Int64)
   /// canceled, because its user has lost the permission. The header's revision is 0.

@@ -106,7 +106,7 @@ extension World {
     case .events(let batch): try takeEvents(batch, watcher: number, on: node)
     case .progress(_, let revision):
       try expectEvents([], through: revision, watcher: number, on: node)
-    case .compacted(_, let revision):
+    case .compacted(_, let revision, _):
       try require(
         revision > watchers[number].next, .watch,
         "watcher \(number) was cancelled for \(revision), its next is \(watchers[number].next)")

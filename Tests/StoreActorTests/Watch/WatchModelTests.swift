@@ -166,7 +166,7 @@ import Testing
         requests[stream]?.removeFirst()
       case .damaged, .denied: Issue.record("nothing is damaged or denied")
       case .canceled(let id, _): clients[stream]?[id] = nil
-      case .compacted(let id, let revision):
+      case .compacted(let id, let revision, _):
         compactions += 1
         let client = clients[stream]?.removeValue(forKey: id)
         #expect(client != nil)

@@ -85,6 +85,6 @@ struct WatchPermissionTests {
     permit(false)
     store.writeMany(3, key: "k")
     store.compact(4)
-    expect(["compacted 0 4"], at: 60)
+    expect(["compacted 0 4 while suspended"], at: 60)
   }
 }

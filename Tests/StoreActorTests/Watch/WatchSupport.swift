@@ -126,7 +126,8 @@ extension WatchOutput {
     case .created(let id, let revision): "created \(id) @\(revision)"
     case .refused(let reason, let revision): "refused @\(revision): \(reason)"
     case .canceled(let id, let revision): "canceled \(id) @\(revision)"
-    case .compacted(let id, let revision): "compacted \(id) \(revision)"
+    case .compacted(let id, let revision, let wasSuspended):
+      "compacted \(id) \(revision)" + (wasSuspended ? " while suspended" : "")
     case .denied(let id): "denied \(id)"
     case .damaged(let id): "damaged \(id)"
     case .progress(let id, let revision): "progress \(id) @\(revision)"

@@ -21,7 +21,9 @@ struct UnnoticedEnds {
   ///   a refusal leaves the stream's other watchers alone, because no client replies to one.
   mutating func note(_ output: WatchOutput, hasIgnoredBefore: Bool, now: Instant) {
     switch output {
-    case .denied(let id): ends[id] = (now + Self.reactionTime, EtcdError.permissionDenied.message)
+    // etcd would have delivered the compacted events, and etcd-client-py ignores this end too.
+    case .denied(let id), .compacted(let id, _, wasSuspended: true):
+      ends[id] = (now + Self.reactionTime, EtcdError.permissionDenied.message)
     case .damaged(let id):
       ends[id] = (now + Self.reactionTime, EtcdError(KVError.damagedValue).message)
     // This is where a client arrives that tries again before its permission has returned.
