@@ -131,7 +131,7 @@ def run(scenario, size=3, seconds=20, seed=1, workers=6, watchers=4, pace=0.012,
         deadline = time.monotonic() + seconds
         ctx = scenarios.Context(cluster, recorder, chance, deadline, scenario)
         ctx.collectors = collectors
-        ctx.quiet_watches = [QuietWatch(member) for member in cluster.members if member.kind == "apus"]
+        ctx.quiet_watches = [QuietWatch(member) for member in cluster.members]
         ctx.wait(1)
         if not recorder.acknowledged:
             ctx.wait(3)
