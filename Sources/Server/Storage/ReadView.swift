@@ -178,13 +178,14 @@ public final class ReadView {
   private func read(
     _ part: RecordPart, of entry: TableCursor.Entry
   ) throws(BackendError) -> Result<RecordParts, BackendError> {
-    let (stored, isValueDamaged) = try environment.record(entry, readsValue: part == .whole)
-    guard let record = SeparatedRecord(stored) else {
+    let readsValue = part == .whole || part == .stored
+    let (stored, isValueDamaged) = try environment.record(entry, readsValue: readsValue)
+    guard part != .stored, let record = SeparatedRecord(stored) else {
       guard isValueDamaged else { return .success(RecordParts(head: stored)) }
       let error = BackendError.corrupted(
         file: environment.path, detail: "wrong checksum of the value of \(entry.key.recordName)")
       backend.damagedValues.note(try environment.revision(of: entry.key).revision, error)
-      return part == .whole ? .failure(error) : .success(RecordParts(head: stored))
+      return readsValue ? .failure(error) : .success(RecordParts(head: stored))
     }
     let file = try files.file(of: record.place)
     let value = try file.uncheckedValue(at: record.place)

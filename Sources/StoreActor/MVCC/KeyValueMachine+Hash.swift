@@ -25,13 +25,16 @@ public struct HashCursor: Sendable {
   /// Whether this is a compaction's hash, which covers the history before its records are removed.
   fileprivate var isOfCompaction = false
 
+  /// Compactions are frequent, so they rely on the checksums of long values, which the scrubber verifies.
+  fileprivate var part: RecordPart { isOfCompaction ? .stored : .whole }
+
   /// The value of `next` when ``takeLoad(records:)`` was last called.
   fileprivate var loaded: Revision?
 
   /// What a reader should load before the next `records` are hashed; nil if that was asked for.
   mutating func takeLoad(records: Int) -> ReaderJob? {
     guard let next, exchange(&loaded, with: next) != next else { return nil }
-    return .loadHistory(from: next, records: records, bytes: records << 11)
+    return .loadHistory(from: next, records: records, bytes: records << 11, reading: part)
   }
 
   /// The result, once complete.
@@ -111,14 +114,16 @@ extension KeyValueMachine {
     var left = records
     var next: Revision?
     let last = Revision(main: cursor.revision, sub: .max)
-    store.forEachRecord(from: first, through: last) { revision, isTombstone, record in
+    store.forEachRecord(from: first, through: last, reading: cursor.part) {
+      revision, isTombstone, bytes in
       guard left > 0 else {
         next = revision
         return false
       }
-      left -= 1 + record.count >> 11
-      if counts(revision, isTombstone, record, cursor) {
-        crc = CRC32C.extend(Self.extend(crc, revision, isTombstone), record)
+      left -= 1 + bytes.count >> 11
+      let record = StoredRecord(bytes)
+      if counts(revision, isTombstone, record.fields, cursor) {
+        crc = record.extend(Self.extend(crc, revision, isTombstone))
       }
       return true
     }

@@ -10,7 +10,7 @@ enum ReaderJob: Sendable {
   /// Brings these records into the page cache. They need not exist any more.
   case load([Revision])
   /// The same for a part of the history.
-  case loadHistory(from: Revision, records: Int, bytes: Int)
+  case loadHistory(from: Revision, records: Int, bytes: Int, reading: RecordPart = .whole)
 }
 
 /// A view of the store's files that passes between the STORE thread and one reader.
@@ -69,8 +69,8 @@ actor RecordReader: InboxActor {
     case .load(let revisions):
       records.buffers.readAhead(revisions[...], bytesMax: Limits.readerBatchBytes)
       for revision in revisions { try? records.buffers.withParts(at: revision) { _ in } }
-    case .loadHistory(let first, var count, var bytes):
-      try? records.buffers.scan(from: first) { _, _, record in
+    case .loadHistory(let first, var count, var bytes, let part):
+      try? records.buffers.scan(from: first, reading: part) { _, _, record in
         (count, bytes) = (count - 1, bytes - record.count)
         return count >= 0 && bytes + record.count > 0
       }

@@ -189,6 +189,39 @@ private final class Fixture {
     #expect(try store.files(.packed).map(TestFile.byteCount) == [9_000])
   }
 
+  @Test func filesWithOverlappingRevisionsAreEmptiedInOnePass() throws {
+    let store = try Fixture()
+    // The long values stay in WAL segments, and the others between them go to one packed file.
+    for _ in 0..<20 {
+      try store.put(1, bytes: 30_000)
+      try store.put(1, bytes: 1_000)
+    }
+    try store.compact { $0 != 10 }
+    try #require(try store.files(.segment).count > 2 && store.files(.packed).count == 1)
+    try store.backend.beginDefragment()
+    while try !store.backend.continueDefragment(maxBytes: 50_000) { #expect(try store.isWhole()) }
+    try store.backend.finishDefragment()
+    let values = store.expected.sorted { $0.key < $1.key }.map { $1[StoredKeyValue($1).value] }
+    let written = Bytes(joining: try store.files(.packed).map { try TestFile.read($0) })
+    let isOneCopyInOrder = written == Bytes(joining: values.map { Bytes($0) })
+    #expect(isOneCopyInOrder)
+  }
+
+  @Test func storedChecksumsCombineIntoThatOfTheRecords() throws {
+    let store = try Fixture()
+    for bytes in [0, 511, 512, 513, 16_383, 16_384, 65_536, 70_001] {
+      try store.put(2, bytes: bytes)
+    }
+    var (crc, longest) = (UInt32(7), 0)
+    try store.backend.makeReadView().scanRecords(from: Revision(main: 0), reading: .stored) {
+      _, _, stored in
+      (crc, longest) = (StoredRecord(stored).extend(crc), max(longest, stored.count))
+      return true
+    }
+    let records = store.expected.sorted { $0.key < $1.key }.map(\.value)
+    #expect(crc == CRC32C.extend(7, Bytes(joining: records)) && longest < 600)
+  }
+
   enum Interlude: CaseIterable {
     case none, restart, snapshot
   }

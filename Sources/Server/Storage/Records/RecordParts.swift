@@ -31,6 +31,8 @@ public struct RecordParts {
 /// The part of each record that a scan needs, as a hint for what to read from the disk.
 public enum RecordPart: Sendable {
   case whole
+  /// What the database itself holds, for a ``StoredRecord``.
+  case stored
   /// All fields except the value, that is, the record's first and last bytes. The value's bytes are
   /// undefined.
   case edges

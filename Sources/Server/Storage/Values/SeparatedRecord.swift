@@ -60,6 +60,19 @@ struct SeparatedRecord {
       tail: UnsafeRawBufferPointer(rebasing: fields[headCount...]))
   }
 
+  /// Extends a CRC-32C by the whole record, using the stored checksum of its value.
+  func extend(_ crc: UInt32) -> UInt32 {
+    let edges = parts(value: UnsafeRawBufferPointer(start: nil, count: 0))
+    let head = withUnsafeTemporaryAllocation(byteCount: 16, alignment: 1) { buffer in
+      var output = FieldOutput(buffer)
+      output.lengthPrefix(5, place.byteCount)
+      let prefix = UnsafeRawBufferPointer(rebasing: buffer[..<Self.prefixCount(place.byteCount)])
+      return CRC32C.extend(CRC32C.extend(crc, edges.head), prefix)
+    }
+    let value = CRC32C.extend(head, byteCount: place.byteCount, checksum: place.checksum)
+    return CRC32C.extend(value, edges.tail)
+  }
+
   func encoded() -> Bytes {
     Self.encode(place, head: fields[..<headCount], tail: fields[headCount...])
   }

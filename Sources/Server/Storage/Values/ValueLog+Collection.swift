@@ -7,9 +7,15 @@ import RaftActor
 // deleted.
 
 extension ValueLog {
+  /// Files that are emptied together, so that the tree is scanned once although their revisions overlap.
+  struct Sweep {
+    let files: Set<ValueFile.Number>
+    /// The records to visit until the first of the files is empty. Nil if none refers to any.
+    var revisions: ClosedRange<Revision>?
+  }
+
   struct Collection {
-    /// The file that is being emptied, and the first record that may still refer to it.
-    var sweep: (file: ValueFile.Number, next: Revision)?
+    var sweep: Sweep?
     /// Files that a defragmentation waits for.
     var wanted: Set<ValueFile.Number> = []
     /// Moves pause during a compaction, because it may be about to remove the remaining values.
@@ -62,12 +68,25 @@ extension ValueLog {
     Directory.freeBytes(at: directory.path, includingReserved: true) ?? 0
   }
 
-  /// The file with the least to move, so that on a full disk each one makes space for the next.
-  /// Files that the WAL also has a link to come last, because deleting them frees nothing yet.
-  private func fileToSweep() -> ValueFile.Number? {
-    directory.files.all.values.filter(isDue).map(sweepOrder).min { $0 < $1 }?.number
+  /// Takes as many files as the disk has room for, but at least one.
+  private func planSweep() -> Sweep? {
+    let due = directory.files.all.values.filter(isDue).map(sweepOrder).sorted { $0 < $1 }
+    guard let first = due.first else { return nil }
+    // Files without live values do not wait for any move.
+    var room = first.bytes == 0 ? 0 : max(Int64(first.bytes), freeBytes / 2)
+    let files = due.prefix { file in
+      room -= Int64(file.bytes)
+      return room >= 0
+    }.map(\.number)
+    files.forEach(close)
+    let ranges = files.compactMap { usage.files[$0]?.revisions }
+    guard let start = ranges.map(\.lowerBound).min(), let end = ranges.map(\.upperBound).min()
+    else { return Sweep(files: Set(files)) }
+    return Sweep(files: Set(files), revisions: start...end)
   }
 
+  /// The file with the least to move comes first, so that on a full disk each makes space for the next.
+  /// Files that the WAL also has a link to come last, because deleting them frees nothing yet.
   private func sweepOrder(_ file: ValueFile) -> (rank: Int, bytes: Int, number: ValueFile.Number) {
     let liveBytes = usage.files[file.name.number]?.liveBytes ?? 0
     let freesNothing = liveBytes > 0 && PosixFileSystem().hasOtherName(file.path)
@@ -95,25 +114,35 @@ extension ValueLog {
   func sweep(
     _ environment: Environment, maxBytes: Int, commit: (WriteBatch) throws(BackendError) -> Void
   ) throws(BackendError) -> Bool {
-    guard let file = collection.sweep?.file ?? fileToSweep() else { return false }
-    close(file)
-    if let revisions = usage.files[file]?.revisions {
-      let rest = (collection.sweep?.next ?? revisions.lowerBound)...revisions.upperBound
-      collection.sweep = nil
-      let (moved, next) = try move(from: file, rest, of: environment, maxBytes: maxBytes)
+    guard let sweep = collection.sweep.take() ?? planSweep() else { return false }
+    if let rest = sweep.revisions {
+      let (moved, next) = try move(from: sweep.files, rest, of: environment, maxBytes: maxBytes)
       if !moved.isEmpty { try commit(moved) }
-      collection.sweep = next.map { (file, $0) }
+      collection.sweep = next.map { Sweep(files: sweep.files, revisions: $0...rest.upperBound) }
     }
-    guard collection.sweep == nil else { return true }
-    usage.files[file] = nil
-    collection.wanted.remove(file)
-    if let emptied = directory.takeOut(file) { collection.emptied.append(emptied) }
+    if collection.sweep == nil { finish(sweep) }
     return true
+  }
+
+  /// Takes out the files that are empty now. The next sweep continues with the rest of the others.
+  private func finish(_ sweep: Sweep) {
+    for file in sweep.files.sorted() {
+      if let used = usage.files[file]?.revisions, let end = sweep.revisions?.upperBound,
+        end < used.upperBound
+      {
+        usage.files[file]?.revisions = max(used.lowerBound, end)...used.upperBound
+      } else {
+        usage.files[file] = nil
+        collection.wanted.remove(file)
+        if let emptied = directory.takeOut(file) { collection.emptied.append(emptied) }
+      }
+    }
   }
 
   /// - Returns: the records with their new locations, and the revision at which to continue.
   private func move(
-    from file: ValueFile.Number, _ revisions: ClosedRange<Revision>, of environment: Environment,
+    from sources: Set<ValueFile.Number>, _ revisions: ClosedRange<Revision>,
+    of environment: Environment,
     maxBytes: Int
   ) throws(BackendError) -> (WriteBatch, next: Revision?) {
     let files = directory.files
@@ -129,7 +158,9 @@ extension ValueLog {
           return false
         }
         budget -= Self.visitBytes
-        guard var record = SeparatedRecord(stored), record.place.file == file else { return true }
+        guard var record = SeparatedRecord(stored), sources.contains(record.place.file) else {
+          return true
+        }
         // A damaged value moves with its old checksum, so the damage is still detected when it is
         // read.
         let value = try files.file(of: record.place).uncheckedValue(at: record.place)
