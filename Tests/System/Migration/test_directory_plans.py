@@ -46,9 +46,16 @@ def swap_the_damaged_value(member):
     member.stop()
 
 
-def add_lease(member):
+def compact_the_damaged_value(member):
+    swap(member, "etcd35")
+    written = json.loads(member.cluster.ctl("put", "exported", "new", "-w", "json", check=True).stdout)
+    member.cluster.ctl("compact", "--physical", str(written["header"]["revision"]), check=True)
+    member.stop()
+
+
+def add_lease(member, ttl=8252):
     swap(member, "apus")
-    rpc(member, "Lease.LeaseGrant", protos.load().rpc.LeaseGrantRequest(ID=0x4D, TTL=8252))
+    rpc(member, "Lease.LeaseGrant", protos.load().rpc.LeaseGrantRequest(ID=0x4D, TTL=ttl))
     member.stop()
 
 
@@ -84,10 +91,14 @@ EVENTS = {
     "lease": add_lease,
     "revoke": revoke_in_etcd,
     "bad-lease": lambda member: flip(database(member), bytes.fromhex("084d10bc40")),
+    "short-lease": lambda member: add_lease(member, ttl=75),
+    "bad-short-lease": lambda member: flip(database(member), bytes.fromhex("084d104b")),
+    "etcd-compact": compact_the_damaged_value,
     "etcd-txn": compare_an_intact_value,
     "compare": swap_the_damaged_value,
     "bad-record": lose_record,
     "bad-export": lambda member: flip(database(member), b"balance=1000"),
+    "bad-long-value": lambda member: flip(database(member), WRITTEN["long"].encode()),
     "cut-export": lambda member: os.truncate(database(member), 8192),
     "bad-snap": lambda member: flip(max(member.data.glob("member/snap/*.snap")), b"members"),
     "bad-store": lambda member: member.store_tree.write_bytes(b"damaged"),
@@ -162,7 +173,7 @@ def test_a_start_serves_every_write_and_leaves_the_way_back_open(member, events,
     assert "etcd" not in events or get(member, "by-etcd") == "value"
 
 
-@pytest.mark.parametrize("events", ["bad-export compare"])
+@pytest.mark.parametrize("events", ["bad-export compare", "bad-export bad-long-value compare etcd-compact"])
 def test_a_write_that_the_damage_has_decided_is_kept_and_so_is_the_store(member):
     swap(member, "apus")
     assert get(member, "order") == "paid" and "may be damaged" in member.log_since_start()
@@ -170,11 +181,35 @@ def test_a_write_that_the_damage_has_decided_is_kept_and_so_is_the_store(member)
     assert "store.obsolete" in doctor(member.cluster)[1]["copies"]["seen"]
 
 
-@pytest.mark.parametrize(("events", "state"), [("lease bad-lease etcd", "TTL(8252s)"), ("lease revoke", "expired")])
+@pytest.mark.extended
+@pytest.mark.parametrize(("size", "order"), [(2, "paid"), (3, "refused")])
+def test_after_a_removal_the_damage_decides_only_for_a_sole_voter(size, order):
+    cluster = compatible(["apus"] + ["etcd35"] * (size - 1))
+    member, removed = cluster.members[0], cluster.members[-1]
+    with cluster:
+        put(member, "exported", WRITTEN["exported"])
+        wait_until_open(member, "3.5")
+        member.stop()
+        EVENTS["bad-export"](member)
+        swap(member, "etcd35")
+        cluster.move_leader(member)
+        cluster.remove(removed.name, endpoints=[member.endpoint], timeout=PATIENCE)
+        txn = 'value("exported") = "balance=1001"\n\nput order paid\n\nput order refused\n\n'
+        assert "SUCCESS" in cluster.ctl("--command-timeout=20s", "txn", endpoints=[member.endpoint], stdin=txn, check=True).stdout
+        member.stop()
+        swap(member, "apus")
+        assert get(member, "order") == order
+
+
+@pytest.mark.parametrize(("events", "state"), [
+    ("lease bad-lease etcd", "TTL(8252s)"),
+    ("short-lease bad-short-lease etcd", "TTL(75s)"),
+    ("lease revoke", "expired"),
+])
 def test_the_store_wins_if_a_lease_differs_that_etcd_has_not_revoked(member, events, state):
     swap(member, "apus")
     assert state in member.cluster.ctl("lease", "timetolive", "4d", check=True).stdout
-    assert ("contradicts the store" in member.log_since_start()) == ("bad-lease" in events)
+    assert ("contradicts the store" in member.log_since_start()) == ("bad" in events)
 
 
 @pytest.mark.parametrize("events", ["role etcd", "role bad-role etcd"])

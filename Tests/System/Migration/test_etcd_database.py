@@ -33,6 +33,18 @@ def restored_by_etcd(file, etcd):
     return cluster
 
 
+def fill_tree(member, megabytes):
+    """Writes long keys. Long values would lie outside the tree, and take or free their space in the background."""
+    for batch in range(megabytes * 10):
+        puts = [{"request_put": {"key": (b"old/%d/%d" % (batch, number)).ljust(1000)}} for number in range(100)]
+        rpc(member, "KV.Txn", protos.load().rpc.TxnRequest(success=puts), timeout=PATIENCE)
+
+
+def leave_free(disk, size):
+    with open(disk / "ballast", "wb") as ballast:
+        os.posix_fallocate(ballast.fileno(), 0, shutil.disk_usage(disk).free - size)
+
+
 def test_a_clean_stop_leaves_every_write_in_the_file(tmp_path):
     with compatible(["apus"], ETCD_ETCD_DB_MAX_AGE="1h") as cluster:
         (member,) = cluster.members
@@ -150,11 +162,64 @@ def test_a_tight_disk_keeps_the_file_until_a_defragmentation_needs_its_space(dis
             put(member, f"large/{number}", "x" * 1_000_000)
         swap(member, "apus")
         wait_until_open(member, "3.5")
-        with open(disk / "ballast", "wb") as ballast:
-            os.posix_fallocate(ballast.fileno(), 0, shutil.disk_usage(disk).free - 155_000_000)
+        leave_free(disk, 155_000_000)
         appends = member.metric("apus_etcd_db_appends_total")
         put(member, "key")
         until(lambda: member.metric("apus_etcd_db_appends_total") > appends, PATIENCE)
         assert "removed etcd's database" not in member.log_text()
         cluster.ctl_despite(["space"], "--command-timeout=25s", "defrag", timeout=PATIENCE)
         member.wait_log("removed etcd's database", PATIENCE)
+
+
+def test_the_size_of_the_file_is_known_before_the_first_export():
+    with compatible(["apus"]) as cluster:
+        (member,) = cluster.members
+        wait_until_open(member, "3.5")
+        member.stop()
+        with failing_exports(member):
+            swap(member, "apus")
+            assert member.metric("apus_etcd_db_size_bytes") == database(member).stat().st_size
+
+
+@pytest.mark.extended
+def test_a_damaged_file_is_not_kept_on_a_tight_disk(disk):
+    cluster = compatible(["apus"], ETCD_SCRUB_INTERVAL="200ms")
+    (member,) = cluster.members
+    member.data = disk / "data"
+    with cluster:
+        put(member, "account", "balance=1000")
+        fill_tree(member, megabytes=14)
+        member.stop()
+        with failing_exports(member):
+            swap(member, "apus")
+            member.wait_log("failed to update etcd's database", PATIENCE)
+            # This is enough for the member, but not for a second export.
+            leave_free(disk, 27_000_000)
+            with database(member).open("r+b") as file:
+                os.pwrite(file.fileno(), b"c", file.read().rindex(b"balance=1000"))
+            member.wait_log("removed etcd's database", PATIENCE)
+            assert "it is damaged" in member.log_since_start()
+            assert not database(member).exists() and not list(member.data.rglob("*.obsolete"))
+
+
+@pytest.mark.extended
+def test_an_automatic_defragmentation_gets_the_space_of_the_file(disk):
+    assert run("mount", "-o", "remount,size=900m", disk)[0] == 0
+    api = protos.load().rpc
+    cluster = compatible(["apus"], ETCD_SPACE_POLICY="auto")
+    (member,) = cluster.members
+    member.data = disk / "data"
+    with cluster:
+        fill_tree(member, megabytes=80)
+        member.stop()
+        # The file cannot shrink, so it still has the deleted keys.
+        with failing_exports(member):
+            swap(member, "apus")
+            rpc(member, "KV.DeleteRange", api.DeleteRangeRequest(key=b"old/", range_end=b"old0"), timeout=PATIENCE)
+            revision = rpc(member, "KV.Put", api.PutRequest(key=b"key", value=b"value")).header.revision
+            rpc(member, "KV.Compact", api.CompactionRequest(revision=revision, physical=True), timeout=PATIENCE)
+            # The defragmentation is due after a minute, and needs 128 MiB.
+            leave_free(disk, 100 << 20)
+            member.wait_log("defragmenting to reclaim", 2 * PATIENCE)
+            assert "removed etcd's database" in member.log_since_start()
+        assert get(member, "key") == "value"

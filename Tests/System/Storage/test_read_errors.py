@@ -114,6 +114,25 @@ def test_a_wrong_version_of_the_tree_is_no_false_alarm():
         assert "files are intact" not in member.log_text()
 
 
+@pytest.mark.parametrize(("reason", "can_save", "tries_repair"), [
+    ("a wrong checksum", True, False),
+    ("a page cannot be read, but may be intact; check the device", False, False),
+    pytest.param("a wrong checksum", False, True, marks=pytest.mark.extended),
+], ids=["counted", "read-error", "uncounted"])
+def test_a_false_alarm_that_cannot_be_counted_is_taken_for_a_repeated_one(reason, can_save, tries_repair):
+    with Cluster(["apus"]) as cluster:
+        (member,) = cluster.members
+        fill(cluster)
+        member.stop()
+        if not can_save:
+            (member.data / "repairs.json").mkdir()
+        # This is how a member tells its next process why it has stopped serving.
+        member.environment["APUS_DAMAGE_STANDBY"] = f"store:{reason}"
+        member.start().wait_log("files are intact, so it resumes", PATIENCE)
+        assert ("cannot repair its damage now" in member.log_text()) == tries_repair
+        wait_resumed(member)
+
+
 def test_an_unreadable_mark_does_not_pass_for_absent():
     with unreliable(1, "--membership=auto") as cluster:
         (member,) = cluster.members
