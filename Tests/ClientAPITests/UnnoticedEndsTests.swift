@@ -28,6 +28,16 @@ import Testing
     #expect(ends.failure(now: later) == nil)
   }
 
+  @Test(arguments: [
+    WatchOutput.canceled(watchID: 3, revision: 1), .created(watchID: 3, revision: 1),
+  ])
+  func aLaterResponseForTheSameIDShowsAReaction(response: WatchOutput) {
+    var ends = UnnoticedEnds()
+    ends.note(.denied(watchID: 3), hasIgnoredBefore: false, now: .zero)
+    ends.note(response, hasIgnoredBefore: false, now: .zero)
+    #expect(ends.failure(now: later) == nil)
+  }
+
   @Test func closingHalfOfTheStreamIsAReaction() {
     var ends = UnnoticedEnds()
     ends.note(.refused(reason: "denied", revision: 1), hasIgnoredBefore: false, now: .zero)

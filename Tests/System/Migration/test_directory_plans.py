@@ -5,7 +5,7 @@ import os
 import shutil
 
 import pytest
-from kit import APUSUTL, ETCDUTL, protos, until
+from kit import APUSUTL, ETCDUTL, free_ports, protos, until
 from kit.damaged_members import apusutl, get
 from kit.diagnosis import doctor
 from kit.snapshots import ours, run
@@ -179,6 +179,33 @@ def test_a_write_that_the_damage_has_decided_is_kept_and_so_is_the_store(member)
     assert get(member, "order") == "paid" and "may be damaged" in member.log_since_start()
     assert b"balance=1000" in (member.data / "member/store.obsolete/store.lmdb").read_bytes()
     assert "store.obsolete" in doctor(member.cluster)[1]["copies"]["seen"]
+
+
+@pytest.mark.parametrize("events", ["bad-long-value etcd-txn etcd-compact"])
+def test_the_store_wins_although_etcd_has_compacted_another_key(member):
+    swap(member, "apus")
+    assert get(member, "long") == WRITTEN["long"]
+
+
+def test_a_voter_agrees_with_the_others_after_learners_were_removed():
+    cluster = compatible(["apus", "etcd35"], ETCD_STRICT_RECONFIG_CHECK="false")
+    member, other = cluster.members
+    with cluster:
+        put(member, "exported", WRITTEN["exported"])
+        wait_until_open(member, "3.5")
+        member.stop()
+        EVENTS["bad-export"](member)
+        swap(member, "etcd35")
+        options = {"endpoints": [cluster.leader().endpoint], "timeout": PATIENCE}
+        added = cluster.ctl_despite(["unhealthy"], "member", "add", "new", "--learner", "-w", "json",
+                                    f"--peer-urls=http://127.0.0.1:{free_ports(1)[0]}", **options)
+        cluster.ctl_despite(["unhealthy"], "member", "remove", f"{json.loads(added.stdout)['member']['ID']:x}", **options)
+        txn = 'value("exported") = "balance=1000"\n\nput order paid\n\nput order refused\n\n'
+        cluster.ctl("--command-timeout=20s", "txn", endpoints=[other.endpoint], stdin=txn, check=True)
+        assert get(member, "order") == "refused"
+        member.stop()
+        swap(member, "apus")
+        assert get(member, "order") == get(other, "order") == "paid"
 
 
 @pytest.mark.extended

@@ -30,8 +30,7 @@ final class Callers {
     }
     return try authenticator.caller(
       Credentials(of: call), of: call.method, state: member.storeStatus.auth,
-      applied: member.storeStatus.applied,
-      now: member.now)
+      applied: member.storeStatus.applied, now: member.now)
   }
 
   func requireUser(_ call: Call) throws {

@@ -29,7 +29,10 @@ struct UnnoticedEnds {
     // This is where a client arrives that tries again before its permission has returned.
     case .refused(let reason, _) where !hasHadWatcher || hasIgnoredBefore:
       ends[Self.refusedID] = (now + Self.refusalReactionTime, reason)
-    case .created:
+    // The client's cancellation has crossed the end.
+    case .canceled(let id, _): ends[id] = nil
+    case .created(let id, _):
+      ends[id] = nil
       hasHadWatcher = true
       if !hasIgnoredBefore { ends[Self.refusedID] = nil }
     default: break

@@ -16,20 +16,27 @@ struct LaterEntries {
     }
 
     var reach = Reach.contents
-    /// Nil if etcd has compacted records that may have been damaged too.
-    var keysWithOtherValues: [Bytes]? = []
+    /// Sorted. Their values differ, or may have differed until etcd compacted them.
+    var doubtfulKeys: [Bytes] = []
 
     func mayAffectValues(in range: KeyRange) -> Bool {
-      keysWithOtherValues?.contains { range.contains($0) } ?? true
+      let first = doubtfulKeys.indices.partitionPoint { doubtfulKeys[$0].precedes(range.start) }
+      return first < doubtfulKeys.count && range.contains(doubtfulKeys[first])
     }
   }
 
   let entries: ArraySlice<Entry>
 
-  var removedMemberCount: Int {
-    entries.count {
-      $0.kind != .normal && (try? ConfChange(decoding: $0.data))?.kind == .removeNode
+  /// The entries since this member first was the only voter. Members that join later get their data from it.
+  func sinceSoleVoter(startingWith membership: Membership) -> LaterEntries {
+    var (membership, rest) = (membership, entries)
+    while membership.members.count(where: { !$0.isLearner }) > 1, let entry = rest.popFirst() {
+      guard entry.kind != .normal, let change = try? ConfChange(decoding: entry.data) else {
+        continue
+      }
+      _ = try? membership.apply(change, maxLearners: .max)
     }
+    return LaterEntries(entries: rest)
   }
 
   var revokedLeases: Set<LeaseID> {
