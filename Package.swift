@@ -99,6 +99,8 @@ let package = Package(
     .systemLibrary(name: "CApusResolver", path: "Sources/CLibraries/CResolver"),
     .systemLibrary(name: "CApusIntrinsics", path: "Sources/CLibraries/CIntrinsics"),
     .target(name: "CApusCrash", path: "Sources/CLibraries/CCrash"),
+    .target(
+      name: "CApusSampler", dependencies: ["CApusCrash"], path: "Sources/CLibraries/CSampler"),
     .plugin(name: "ApusEmbedUI", capability: .buildTool(), path: "Plugins/EmbedUI"),
 
     // Libraries, lowest first: each imports only what stands above it here.
@@ -219,12 +221,16 @@ let package = Package(
       name: "ApusDiagnosis", dependencies: ["ApusBase", "ApusUsage"],
       path: "Sources/Server/Diagnosis",
       swiftSettings: settings + unoptimised),
+    // Samples CPU time, and writes profiles for `go tool pprof`.
+    .target(
+      name: "ApusProfiling", dependencies: ["ApusBase", "ApusHTTP", "CApusSampler"],
+      path: "Sources/Server/Profiling", swiftSettings: settings),
     .target(
       name: "ApusClientAPI",
       dependencies: [
         "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusHTTP1",
         "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
-        "ApusUsage", "ApusDiagnosis", "CApusOpenSSL", protobuf,
+        "ApusUsage", "ApusDiagnosis", "ApusProfiling", "CApusOpenSSL", protobuf,
       ],
       path: "Sources/Server/ClientAPI",
       exclude: ["Pages/UI"], swiftSettings: settings, plugins: ["ApusEmbedUI"]),
@@ -442,6 +448,7 @@ let package = Package(
       swiftSettings: settings),
     .testTarget(
       name: "DiagnosisTests", dependencies: ["ApusDiagnosis", "ApusBase"], swiftSettings: settings),
+    .testTarget(name: "ProfilingTests", dependencies: ["ApusProfiling"], swiftSettings: settings),
     .testTarget(
       name: "ApusctlTests",
       dependencies: [

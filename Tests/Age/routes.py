@@ -18,7 +18,7 @@ RPCS = [f"/{service}/{method}" for _, service, method in methods()]
 GATEWAY = ["apus/usage", *(("lease/" if prefix else "") + path
                            for prefix, path in re.findall(r'route\(\s*(prefix \+ )?"([\w/]+)"', source("**/JSONRoute.swift")))]
 PAGES = sorted({*re.findall(r'"(/[a-z][\w/]*)"', source("Server/ClientAPI/Pages/*.swift", "**/HealthPages*.swift")),
-                "/debug/pprof/heap", "/debug/pprof/threadcreate", "/ui/app.js"})
+                *(f"/debug/pprof/{name}" for name in ("heap", "heap?debug=1", "goroutine", "block", "threadcreate")), "/ui/app.js"})
 VIEWS = ("space", "largest", "load", "clients", "writes", "quotas")
 WATCH = b'{"create_request": {"key": "YQ=="}}'
 
@@ -86,6 +86,7 @@ def abandoned_connections(cluster, member, token):
     for text, is_answered in [(b"POST " + head + b"Content-Length: %d\r\n\r\n" % len(WATCH) + WATCH, True),
                               (b"GET " + head + upgrade + bytes([0x81, 0x80 | len(WATCH), 0, 0, 0, 0]) + WATCH, True),
                               (b"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99\r\n\r\n{", False),
+                              (b"GET /debug/pprof/profile HTTP/1.1\r\nHost: localhost\r\n\r\n", False),
                               (b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n", False), (b"nonsense\r\n\r\n", False)]:
         with connect(cluster, member.client_port) as connection:
             connection.send(text)

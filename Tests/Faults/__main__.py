@@ -25,6 +25,8 @@ def main():
                         help="run all scenarios, also with five members and in mixed clusters, and print a table")
     parser.add_argument("--measure", action="store_true",
                         help="instead of scenarios, measure the failover time and the cost of a slow or paused follower")
+    parser.add_argument("--profile", action="store_true",
+                        help="take CPU profiles of every Apus member all the time, and fail if none comes back")
     parser.add_argument("--members", type=int, default=3, help="number of members in each cluster (default: 3)")
     parser.add_argument("--seed", type=int, default=None, help="random seed (default: derived from the clock)")
     parser.add_argument("--rounds", type=int, default=1, help="number of times to run the scenarios (default: 1)")
@@ -51,7 +53,8 @@ def main():
             for name, members, kinds, seconds in runs:
                 try:
                     result = run(scenarios.ALL[name], members, seconds, seed + round_number, arguments.clients,
-                                 pace=arguments.pace, keep=arguments.keep, kinds=kinds, steps=arguments.steps)
+                                 pace=arguments.pace, keep=arguments.keep, kinds=kinds, steps=arguments.steps,
+                                 profiles=arguments.profile)
                 except Exception:  # a cluster that does not even start must not end the other runs
                     result = Result(name, members, seed + round_number, problems=[traceback.format_exc()])
                 results.append(result)

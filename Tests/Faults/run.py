@@ -20,6 +20,7 @@ from .checker import check
 from .filesystems import file_systems
 from .history import OK, REFUSED, UNKNOWN, History
 from .injectors import FaultCluster
+from .profiler import Profiler
 from .recorder import Guest, Recorder, Stubs, StubsByMember, Watcher, Worker
 from .recovery import LAST_KEY, QuietWatch, stopped_jobs
 from .rights import Guard
@@ -99,7 +100,7 @@ class Compactor(threading.Thread):
 
 
 def run(scenario, size=3, seconds=20, seed=1, workers=6, watchers=4, pace=0.012, keep=None, kinds=("apus",),
-        steps=None):
+        steps=None, profiles=False):
     """One scenario on one cluster, for some seconds or steps. `pace` is the mean pause of a client, in seconds."""
     chance = random.Random(seed)
     history = History()
@@ -107,10 +108,12 @@ def run(scenario, size=3, seconds=20, seed=1, workers=6, watchers=4, pace=0.012,
     history.clock_error = scenario.clock_error
     # etcd has no such flags, and an automatic cluster cannot be founded with it.
     flags = (*scenario.flags, *(SELF_HEALING if scenario.heals and set(kinds) == {"apus"} else ()))
+    flags += ("--enable-pprof",) if profiles else ()
     cluster = FaultCluster(size, flags, scenario.proxied, scenario.shimmed, scenario.clocked,
                            scenario.powered, kinds)
     cluster.has_jobs = set(kinds) == {"apus"}
-    with file_systems(cluster, scenario), prepared(cluster, scenario, chance), cluster:
+    profiler = Profiler(cluster)
+    with file_systems(cluster, scenario), prepared(cluster, scenario, chance), cluster, profiler if profiles else contextlib.nullcontext():
         if scenario.guests:
             Guard().enable(cluster, scenario.guests)
         recorder = Recorder(history, cluster.members)
@@ -156,6 +159,9 @@ def run(scenario, size=3, seconds=20, seed=1, workers=6, watchers=4, pace=0.012,
             each.close()
         for each in [*collectors, *others]:
             each.join(5)
+        if profiles:
+            ctx.problems += profiler.findings()
+            ctx.counts["profiles"] = len(profiler.sampled)
         read_logs(ctx)
         if scenario.heals:
             require_no_false_alarm(ctx)

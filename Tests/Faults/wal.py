@@ -4,6 +4,8 @@ import dataclasses
 import pathlib
 import struct
 
+from kit import wire
+
 ENTRY, STATE, CRC, METADATA, SNAPSHOT = 2, 3, 4, 1, 5
 PAYLOAD, CONFIGURATION = 0, 1
 
@@ -12,31 +14,12 @@ class Broken(Exception):
     pass
 
 
-def varint(data, at):
-    value = shift = 0
-    while True:
-        byte = data[at]
-        at += 1
-        value |= (byte & 127) << shift
-        shift += 7
-        if byte < 128:
-            return value, at
-
-
 def fields(data):
     """A protobuf message as {number: last value}; lengths give bytes."""
-    found, at = {}, 0
-    while at < len(data):
-        tag, at = varint(data, at)
-        if tag & 7 == 0:
-            found[tag >> 3], at = varint(data, at)
-        elif tag & 7 == 2:
-            size, at = varint(data, at)
-            found[tag >> 3] = bytes(data[at:at + size])
-            at += size
-        else:
-            raise Broken(f"wire type {tag & 7}")
-    return found
+    try:
+        return dict(wire.fields(data))
+    except ValueError as error:
+        raise Broken(error) from error
 
 
 def make_table():

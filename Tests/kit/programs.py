@@ -12,6 +12,7 @@ INSTALLER = ROOT / "scripts" / "install-programs"
 PACKAGES = {
     "actionlint": "actionlint",
     "coredns": "coredns",
+    "go": "go-nocgo",
     "helm": "kubernetes-helm",
     "kube-apiserver": "kubernetes-server",
     "kube-controller-manager": "kubernetes-server",

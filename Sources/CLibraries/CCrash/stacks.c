@@ -28,6 +28,11 @@ static _Thread_local uintptr_t stack_top;
 static void begin_thread(struct thread *thread, void *top) {
   stack_top = (uintptr_t)top;
   sigaltstack(&(stack_t){.ss_sp = thread->signal_stack, .ss_size = signal_stack_bytes}, NULL);
+  // Most threads start with all signals blocked, which would hide them from CPU profiles.
+  sigset_t profiling;
+  sigemptyset(&profiling);
+  sigaddset(&profiling, SIGPROF);
+  pthread_sigmask(SIG_UNBLOCK, &profiling, NULL);
 }
 
 // As the destructor of a key, it also runs after pthread_exit and after a cancellation.

@@ -323,7 +323,7 @@ extension FlagTable {
 
   static let monitoring: [FlagSpec] = [
     FlagSpec(
-      "enable-pprof", .bool, "Serve a few pages under /debug/pprof, but no Go profiles.",
+      "enable-pprof", .bool, "Serve CPU and memory profiles under /debug/pprof, without a login.",
       support: .partial),
     FlagSpec(
       "metrics", .text, default: "basic",

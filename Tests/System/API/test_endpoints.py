@@ -126,8 +126,8 @@ def test_debug_pages(single):
     assert "threadcreate" in get(port, "/debug/pprof/")[1]
     assert get(port, "/debug/pprof/cmdline")[1].split("\0")[0].endswith("apus")
     assert "apus-store" in get(port, "/debug/pprof/threadcreate")[1]
-    assert "VmRSS" in get(port, "/debug/pprof/heap")[1]
-    assert get(port, "/debug/pprof/profile")[0] == 501
+    assert "VmRSS" in get(port, "/debug/pprof/heap?debug=1")[1]
+    assert get(port, "/debug/pprof/trace")[0] == 501
     assert get(port, "/debug/pprof/nothing")[:2] == (404, "Unknown profile\n")
 
 

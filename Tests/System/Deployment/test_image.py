@@ -11,7 +11,7 @@ import shutil
 import subprocess
 
 import pytest
-from kit import Crashed
+from kit import Crashed, until
 from kit.certificates import Authority
 
 from .containers import Container
@@ -58,6 +58,14 @@ def test_recovery_and_a_crash_report_in_it(image, tmp_path):
         subprocess.run(["runc", "kill", container.name, "QUIT"], check=True)
         assert container.process.wait(30) == 131
         assert "crash: SIGQUIT" in container.told() and "build ID" in container.told() and "\n  0x" in container.told()
+
+
+def test_a_cpu_profile_in_it_has_names(image, tmp_path):
+    script = """wget -qO- 'http://127.0.0.1:2379/debug/pprof/profile?seconds=1' | zcat | strings &
+                for n in $(seq 30); do wget -qO /dev/null http://127.0.0.1:2379/metrics; done; wait"""
+    with Container(image, tmp_path, ["--enable-pprof"]) as container:
+        container.eventually("apusctl", "put", "key", "value")
+        until(lambda: "ApusActors." in container.run("sh", "-c", script).stdout, 120, "names in a profile")
 
 
 def test_a_crash_in_a_container_fails_its_test(image, tmp_path):

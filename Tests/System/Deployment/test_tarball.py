@@ -10,7 +10,7 @@ import tempfile
 
 import kit
 import pytest
-from kit import BUILD, ROOT, Cluster, crashes, example_hosts, name_server, s3_servers, until
+from kit import BUILD, ROOT, Cluster, Writer, crashes, example_hosts, name_server, profiles, s3_servers, until
 from kit.certificates import Authority
 
 needs_root = pytest.mark.skipif(not example_hosts.available(), reason="namespaces need root")
@@ -112,6 +112,13 @@ def test_the_symbols_resolve_a_crash(tarball, root, monkeypatch):
         report = crashes.crash(cluster.members[0], signal.SIGQUIT)
     build_id = report.partition("build ID ")[2].split()[0]
     assert "apus_main" in crashes.functions(report, tarball.with_name(f"{build_id}.debug"))
+
+
+@pytest.mark.extended
+def test_a_cpu_profile_has_names(root, monkeypatch):
+    monkeypatch.setitem(kit.PROGRAMS, "apus", root / "apus/bin/apus")
+    with Cluster(("apus",), ["--enable-pprof"]) as cluster, Writer(cluster):
+        until(lambda: profiles.fetch(cluster.members[0]).has_callers_in("StoreActor"), 120, "the store's functions")
 
 
 @pytest.mark.extended

@@ -13,6 +13,7 @@ struct HTTPRouter {
   let checkups: CheckupPage
   let health: HealthPages
   let metrics: MetricsPage
+  let profiles: ProfilePages
 
   /// Serves a request on the client addresses.
   func serve(_ exchange: HTTPExchange) {
@@ -59,7 +60,7 @@ struct HTTPRouter {
     case "/debug/vars":
       getOnly(exchange) { exchange.respond(DebugVariables(pipeline: pipeline).page()) }
     case _ where path.hasPrefix("/debug/pprof/") && pipeline.member.settings.http.servesProfiles:
-      exchange.respond(ProfilePages.page(String(path.dropFirst("/debug/pprof/".count))))
+      profiles.serve(exchange, name: String(path.dropFirst("/debug/pprof/".count)))
     default:
       guard let target = redirection(path) else { return exchange.respond(.notFound) }
       exchange.respond(redirect(exchange, to: target))

@@ -29,7 +29,8 @@ public struct ServerInboxes: Sendable {
     case .proposalsReturned(let ids): share(ids, by: \.self) { .proposalsReturned($0) }
     case .deferred(let id), .exported(let id, _), .chunks(let id, _, _),
       .encodedJSON(let id, _), .rendered(let id, _), .peerResponse(let id, _, _),
-      .decodedJSON(let id, _), .worked(let id, _, _), .proposalsResumed(let id):
+      .decodedJSON(let id, _), .worked(let id, _, _), .proposalsResumed(let id),
+      .profiled(let id, _):
       inboxes[owner(of: id)].send(input)
     case .pieces(let answer): inboxes[owner(of: answer.id)].send(input)
     case .forwarded, .renewals, .relayed, .promote, .changeMembership, .propose, .proposeAsRoot,

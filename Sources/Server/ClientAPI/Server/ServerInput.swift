@@ -24,6 +24,7 @@ public enum ServerInput: Sendable {
   indirect case decodedJSON(id: UInt64, Result<Bytes, JSONFailure>)
   /// Metrics that another thread has rendered.
   indirect case rendered(id: UInt64, RenderedMetrics)
+  indirect case profiled(id: UInt64, Result<Bytes, SystemCallError>)
   case peerResponse(id: UInt64, status: Int?, body: Bytes)
   /// A read that another member asks for.
   case forwarded(ForwardedRead)

@@ -28,9 +28,10 @@ final class Services {
   private(set) lazy var json = JSONGateway(self, inbox: inbox)
   private lazy var relay = MemberRelay(self)
   private lazy var checkups = CheckupPage(pipeline, inbox: inbox)
+  private lazy var cpuProfile = CPUProfilePage(pipeline, inbox: inbox)
   private(set) lazy var http = HTTPRouter(
     pipeline: pipeline, json: json, relay: relay, checkups: checkups, health: healthPages,
-    metrics: metricsPage)
+    metrics: metricsPage, profiles: ProfilePages(pipeline: pipeline, cpu: cpuProfile))
 
   /// Which of the member's servers this is (``ServerInboxes``).
   let number: Int
@@ -242,6 +243,7 @@ final class Services {
       if !checkups.judged(id, json) { self.json.encoded(id, json) }
     case .decodedJSON(let id, let request): json.decoded(id, request)
     case .rendered(_, let metrics): metricsPage.rendered(metrics)
+    case .profiled(let id, let result): cpuProfile.recorded(id, result)
     case .peerResponse(let id, let status, let body): answeredByPeer(id, status, body)
     case .forwarded(let request): pipeline.peers.serve(request)
     case .renewals(let request, let leases):
@@ -354,5 +356,6 @@ final class Services {
     watch.shutDown()
     lease.shutDown()
     concurrency.shutDown()
+    cpuProfile.shutDown()
   }
 }
