@@ -14,8 +14,8 @@ from kit import BUILD, ROOT, Cluster, Writer, load, profiles, programs, until
 
 
 @contextlib.contextmanager
-def started():
-    with Cluster(("apus",), ["--enable-pprof"]) as cluster:
+def started(*flags):
+    with Cluster(("apus",), ["--enable-pprof", *flags]) as cluster:
         yield cluster.members[0]
 
 
@@ -46,6 +46,7 @@ def test_cpu_time_has_names_and_callers(member):
     assert timers(member) == 0
 
 
+@pytest.mark.extended
 def test_a_stripped_program_has_names_even_after_an_upgrade(tmp_path, monkeypatch):
     program = shutil.copy(BUILD / "apus", tmp_path)
     subprocess.run([ROOT / "packaging/embed-functions", program], check=True)
@@ -56,14 +57,15 @@ def test_a_stripped_program_has_names_even_after_an_upgrade(tmp_path, monkeypatc
         expect_names(member)
 
 
-def test_a_thread_that_starts_later_is_sampled(member):
+def test_a_thread_that_starts_later_is_sampled():
     def threads():
         return profiles.fetch(member, "goroutine").flat
 
-    with long_profile(member):
-        before = threads()
-        member.cluster.ctl("user", "add", "anna:secret", check=True)
-        assert threads() - before
+    with started("--snapshot-count=5", "--snapshot-catchup-entries=1") as member, long_profile(member), Writer(member.cluster):
+        assert "snapshot" not in threads()
+        until(lambda: member.log_text().count("saved snapshot") >= 2, 60, "a shortened Raft log")
+        member.cluster.add("apus", "learner", learner=True)
+        until(lambda: "snapshot" in threads(), 60, "the thread that sends a snapshot")
         until(lambda: timers(member) == threads().total(), 60, "a timer for each thread")
 
 
