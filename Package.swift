@@ -229,21 +229,21 @@ let package = Package(
       path: "Sources/Server/ClientAPI",
       exclude: ["Pages/UI"], swiftSettings: settings, plugins: ["ApusEmbedUI"]),
     .target(
-      name: "ApusMember",
-      dependencies: [
-        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusHTTP1",
-        "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
-        "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
-        "ApusUsage", "ApusIntegrity", "ApusBootstrap", "CApusIntrinsics", protobuf,
-      ],
-      path: "Sources/Server/Member", swiftSettings: settings),
-    .target(
       name: "EtcdClient",
       dependencies: [
         "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "CApusNGHTTP2", protobuf,
         logging,
       ],
       swiftSettings: settings),
+    .target(
+      name: "ApusMember",
+      dependencies: [
+        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusHTTP1",
+        "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
+        "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
+        "ApusUsage", "ApusIntegrity", "ApusBootstrap", "EtcdClient", "CApusIntrinsics", protobuf,
+      ],
+      path: "Sources/Server/Member", swiftSettings: settings),
 
     // What the command line tools share: flags, help, forms of output.
     .target(
@@ -409,7 +409,7 @@ let package = Package(
       dependencies: [
         "ApusScheduling", "ApusClientAPI", "ApusConfiguration", "ApusObservability", "ApusBase",
         "ApusActors", "ApusHTTP", "RaftActor", "ApusStorage", "StoreActor", "EtcdAPI",
-        "ApusTestSupport", protobuf,
+        "ApusUsage", "ApusTestSupport", protobuf,
       ],
       swiftSettings: settings),
     .testTarget(
@@ -441,7 +441,8 @@ let package = Package(
       ],
       swiftSettings: settings),
     .testTarget(
-      name: "DiagnosisTests", dependencies: ["ApusDiagnosis", "ApusBase"], swiftSettings: settings),
+      name: "DiagnosisTests", dependencies: ["ApusDiagnosis", "ApusBase", "ApusUsage"],
+      swiftSettings: settings),
     .testTarget(
       name: "ApusctlTests",
       dependencies: [

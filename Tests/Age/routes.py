@@ -19,7 +19,7 @@ GATEWAY = ["apus/usage", *(("lease/" if prefix else "") + path
                            for prefix, path in re.findall(r'route\(\s*(prefix \+ )?"([\w/]+)"', source("**/JSONRoute.swift")))]
 PAGES = sorted({*re.findall(r'"(/[a-z][\w/]*)"', source("Server/ClientAPI/Pages/*.swift", "**/HealthPages*.swift")),
                 "/debug/pprof/heap", "/debug/pprof/threadcreate", "/ui/app.js"})
-VIEWS = ("space", "largest", "load", "clients", "writes", "quotas")
+VIEWS = ("space", "largest", "load", "clients", "writes", "quotas", "slow")
 WATCH = b'{"create_request": {"key": "YQ=="}}'
 
 

@@ -123,9 +123,19 @@ import Testing
     #expect(exit.standardError == "unrecognized level: \"foo\"\n")
   }
 
+  @Test func tracingFlagsCountOnlyWhenItIsOn() throws {
+    let (on, rate) = (
+      "--experimental-enable-distributed-tracing", "--distributed-tracing-sampling-rate"
+    )
+    #expect(try parsed(["\(rate)=-1"]).tracing == nil)
+    for wrong in [-1, 1_000_001] { #expect(try refusal([on, "\(rate)=\(wrong)"]).exitCode == 1) }
+    let tracing = try parsed([on, "\(rate)=5", "--distributed-tracing-address=dns:///a:1"]).tracing
+    #expect(tracing?.rate == 5 && tracing?.address == "a:1")
+  }
+
   @Test func everyUnsupportedFlagAcceptsItsDefault() throws {
     let unsupported = FlagTable.all.filter { $0.support != .supported }
-    #expect(unsupported.contains { $0.name == "enable-distributed-tracing" })
+    #expect(unsupported.contains { $0.name == "discovery-token" })
     for spec in unsupported {
       _ = try parsed(["--\(spec.name)=\(spec.defaultText)"])
     }
@@ -134,8 +144,6 @@ import Testing
   @Test(arguments: [
     ("--feature-gates=AllAlpha=true", "gate", "StopGRPCServiceOnDefrag"),
     ("--experimental-stop-grpc-service-on-defrag", "gate", "StopGRPCServiceOnDefrag"),
-    ("--enable-distributed-tracing", "flag", "enable-distributed-tracing"),
-    ("--experimental-enable-distributed-tracing", "flag", "enable-distributed-tracing"),
   ])
   func missingFeaturesOnlyWarn(argument: String, field: String, name: String) throws {
     let (_, records) = try configuration([argument])

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusUsage
 import Testing
 
 @testable import ApusDiagnosis
@@ -41,6 +42,7 @@ private func member(_ id: UInt64, _ extra: String = "", before: String = "") -> 
   }
   (member.metrics, member.earlier) = (page(extra), page(before))
   member.answerTime = 0.001
+  member.slowRequests = []
   member.clockLead = -0.4...0.6
   member.certificateEnd = Int64(now) + 200 * 86_400
   return member
@@ -67,7 +69,31 @@ private func edit(_ member: inout MemberFigures, _ change: (inout MemberFigures.
   #expect(checkup.findings == [])
   #expect(checkup.outcomes.filter { $0.state != .ok }.map(\.check) == ["rollback", "copies"])
   #expect(checkup.json["healthy"]?.flag == true)
-  #expect(checkup.json["checks"]?.elements?.count == 22)
+  #expect(checkup.json["checks"]?.elements?.count == 23)
+}
+
+@Test func theSlowestRequestsOfAllMembersAreListedWithoutAFinding() throws {
+  func request(_ seconds: Int) -> SlowRequest {
+    SlowRequest(
+      method: "Put", key: Bytes("k".utf8), client: "user:ann", code: 1, age: .seconds(30),
+      took: .seconds(seconds + 1),
+      steps: [
+        .init(name: "leader", meaning: "the leader", took: .seconds(1)),
+        .init(name: "disk", meaning: "the disk", took: .seconds(seconds)),
+      ])
+  }
+  let checkup = Checkup(
+    cluster {
+      $0.members[0].slowRequests = (2...7).map(request)
+      $0.members[1].slowRequests = SlowRequest.requests(in: SlowRequest.report([request(20)]))
+      $0.members[2].slowRequests = nil
+    })
+  let outcome = try #require(checkup.outcomes.first { $0.check == "requests" })
+  #expect(checkup.isHealthy && outcome.details.count == 5)
+  #expect(
+    outcome.details.first
+      == #"m2: Put "k" by user:ann was given up after 21 s, 30 s ago; disk 20 s (the disk)"#)
+  #expect(outcome.unseen == ["slow requests: not reported by m3"])
 }
 
 @Test func withoutAMemberListTheEndpointsStandForTheMembers() {

@@ -46,6 +46,8 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
   case backupHistory
   case backupControl
   case usage
+  /// What a member calls at an OpenTelemetry collector.
+  case exportSpans
 
   var path: StaticString {
     switch self {
@@ -93,6 +95,7 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
     case .backupHistory: "/apuspb.Backup/History"
     case .backupControl: "/apuspb.Backup/Control"
     case .usage: "/apuspb.Usage/Report"
+    case .exportSpans: "/opentelemetry.proto.collector.trace.v1.TraceService/Export"
     }
   }
 
@@ -112,7 +115,7 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
       .memberPromote, .defragment, .moveLeader, .downgrade, .authEnable, .authDisable, .userAdd,
       .userDelete,
       .userChangePassword, .userGrantRole, .userRevokeRole, .roleAdd, .roleDelete,
-      .roleGrantPermission, .roleRevokePermission:
+      .roleGrantPermission, .roleRevokePermission, .exportSpans:
       false
     }
   }

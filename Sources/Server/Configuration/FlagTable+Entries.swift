@@ -4,8 +4,6 @@ import ApusScheduling
 extension FlagTable {
   private static let noDiscovery = FlagSpec.Support.refusedWithoutData(
     "v3 discovery is not implemented; use --initial-cluster or --discovery-srv instead")
-  private static let noTracing = FlagSpec.Support.missing(
-    "spans are not exported; use /metrics and the \"request stats\" log lines")
 
   private static let urls = FlagSpec.Kind.urls(allowing: nil)
   private static let urlsOrNone = FlagSpec.Kind.urls(allowing: "")
@@ -359,23 +357,6 @@ extension FlagTable {
     FlagSpec(
       "warning-unary-request-duration", .duration, default: "300ms",
       "Log a warning if a unary request takes longer than this."),
-  ]
-
-  static let tracing: [FlagSpec] = [
-    FlagSpec(
-      "enable-distributed-tracing", .bool, "Export OpenTelemetry spans.", support: noTracing),
-    FlagSpec(
-      "distributed-tracing-address", .text, default: "localhost:4317",
-      "Address of the span collector.",
-      support: .accepted),
-    FlagSpec(
-      "distributed-tracing-service-name", .text, default: "etcd", "Service name in spans.",
-      support: .accepted),
-    FlagSpec("distributed-tracing-instance-id", .text, "Instance ID in spans.", support: .accepted),
-    FlagSpec(
-      "distributed-tracing-sampling-rate", .signed, default: "0",
-      "Number of samples per million spans.",
-      support: .accepted),
   ]
 
   static let features: [FlagSpec] = [

@@ -7,7 +7,8 @@ public enum FlagTable {
     ("Self-repair", repair), ("The way back to etcd", WayBackConfiguration.flags),
     ("Profiling and Monitoring", monitoring), ("Logging", logging),
     ("Audit log", AuditConfiguration.flags),
-    ("Distributed tracing", tracing), ("Features", features), ("Unsafe feature", unsafe),
+    ("Distributed tracing", TracingConfiguration.flags), ("Features", features),
+    ("Unsafe feature", unsafe),
   ]
 
   public static let all: [FlagSpec] = sections.flatMap(\.flags)

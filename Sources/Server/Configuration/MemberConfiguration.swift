@@ -153,6 +153,7 @@ public struct MemberConfiguration: Sendable {
   // Logging, metrics, features
   public var logging: LogOptions
   public var audit: AuditConfiguration?
+  public var tracing: TracingConfiguration?
   public var warningApplyDuration: Duration
   public var warningUnaryRequestDuration: Duration
   /// `--metrics=extensive`: RPC latency histograms.
@@ -279,6 +280,7 @@ extension MemberConfiguration {
     backup = BackupConfiguration(values)
     self.logging = logging
     audit = draft.audit
+    tracing = TracingConfiguration(values)
     warningApplyDuration = values.duration("warning-apply-duration")
     warningUnaryRequestDuration =
       values.duration("warning-unary-request-duration").orDefault(.milliseconds(300))

@@ -7,7 +7,8 @@ public struct Checkup: Sendable {
   public init(_ figures: ClusterFigures) {
     outcomes = [
       Self.members, Self.cluster, Self.leader, Self.alarms, Self.integrity, Self.backup,
-      Self.versions, Self.reserve, Self.disk, Self.network, Self.load, Self.lag, Self.clocks,
+      Self.versions, Self.reserve, Self.disk, Self.network, Self.load, Self.requests, Self.lag,
+      Self.clocks,
       Self.certificates, Self.space, Self.history, Self.values, Self.writes, Self.watches,
       Self.clients, Self.wayBack, Self.keptFiles,
     ].map { $0(figures) }
@@ -40,6 +41,8 @@ public struct Outcome: Equatable, Sendable {
   public let check: String
   /// What was looked at, with its figure; empty if nothing could be.
   public var seen = ""
+  /// The items of a list that ``seen`` introduces.
+  public var details: [String] = []
   public var findings: [Finding] = []
   /// What could not be looked at, and why.
   public var unseen: [String] = []
@@ -62,7 +65,7 @@ public struct Outcome: Equatable, Sendable {
   var json: JSONValue {
     .object([
       .init("check", .string(check)), .init("state", .string(state.rawValue)),
-      .init("seen", .string(seen)),
+      .init("seen", .string(seen)), .init("details", .strings(details)),
       .init("findings", .array(findings.map(\.json))),
       .init("unseen", .array(unseen.map { .string($0) })),
     ])

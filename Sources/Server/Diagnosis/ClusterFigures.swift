@@ -1,4 +1,5 @@
 import ApusBase
+public import ApusUsage
 
 /// What is known of a cluster: the figures that a ``Checkup`` judges. Whoever asks the members fills them in.
 public struct ClusterFigures: Sendable {
@@ -128,6 +129,8 @@ public struct MemberFigures: Sendable {
   public var clockLead: ClosedRange<Double>?
   /// Seconds since 1970 at which its certificate ends; nil without TLS.
   public var certificateEnd: Int64?
+  /// Nil if it has not reported them.
+  public var slowRequests: [SlowRequest]?
 
   public init(id: UInt64, name: String, endpoint: String, status: Result<Status, Unseen>) {
     self.id = id

@@ -159,7 +159,7 @@ extension UsageRequest.View {
 }
 
 extension JSONValue {
-  fileprivate var decodedBase64: Bytes? {
+  var decodedBase64: Bytes? {
     text.flatMap { Data(base64Encoded: $0) }.map { Bytes($0) }
   }
 }

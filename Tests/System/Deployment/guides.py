@@ -42,6 +42,9 @@ BEFORE = {
     "quotas#find-what-fills-the-store": [on("n1", """for n in 1 2 3; do head -c 100000 /dev/zero | apusctl put /shop/carts/anna; done
                                                      apusctl put /shop/prices/apple 3; apusctl endpoint health""")],
     "root-password#set-a-new-password": [on("n1", "apusctl user add root:lost; apusctl user add app:kept; apusctl auth enable")],
+    "slow-requests#find-the-cause": [on(MEMBERS, """printf '%s\\n' ETCD_UNSAFE_SYNC_DELAY=400ms ETCD_ELECTION_TIMEOUT=3000 >> /etc/default/apus
+                                                    systemctl restart apus; sed -i /SYNC_DELAY/d /etc/default/apus"""),
+                                     on("n1", "ETCDCTL_ENDPOINTS=$IP:2379 apusctl put /shop/cart apple")],
     "space#recover-from-nospace": [on("n1", """apusctl put key old; apusctl put key new
                                                curl -fsS 127.0.0.1:2379/v3/maintenance/alarm -d '{"action": 1, "alarm": 1, "memberID": 1}'
                                                ! apusctl put key refused""", "database space exceeded")],

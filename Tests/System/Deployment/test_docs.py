@@ -13,6 +13,8 @@ PAGES = [ROOT / "README.md", ROOT / "docs/getting-started.md", *filter(manual.ru
 SECURED = ["backup-restore", "point-in-time-restore", "membership", "disaster-recovery", "upgrades", "corruption"]
 # Other tests here run every block of these pages, so running them once more on their own is left to the extended tests.
 COVERED = [*SECURED, "second-site", "systemd", "tls"]
+# Its incident needs a restart with slow disks, which takes long.
+EXTENDED = [*COVERED, "slow-requests"]
 
 
 @pytest.fixture
@@ -24,7 +26,7 @@ def hosts(tmp_path):
         hosts.print_logs()  # pytest shows them only after a failure.
 
 
-@pytest.mark.parametrize("page", [pytest.param(page, id=page.stem, marks=[pytest.mark.extended] if page.stem in COVERED else []) for page in PAGES])
+@pytest.mark.parametrize("page", [pytest.param(page, id=page.stem, marks=[pytest.mark.extended] if page.stem in EXTENDED else []) for page in PAGES])
 def test_commands_run_as_written(page, hosts):
     follow(hosts, page)
 

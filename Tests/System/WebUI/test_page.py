@@ -71,6 +71,14 @@ def test_checkup_finds_what_doctor_finds(page, cluster):
     assert next(each["seen"] for each in doctor["checks"] if each["check"] == "values") in checks["values"]
 
 
+def test_checkup_shows_slow_requests_as_text():
+    with Cluster(["apus"], flags=["--warning-unary-request-duration=1ns"]) as cluster, Browser() as page:
+        cluster.ctl("put", MARKUP, ODD_VALUE, check=True)
+        page.open(f"{cluster.members[0].client_url}/ui#/checkup")
+        page.wait_text(f'm1: Put "{MARKUP}" by address:127.0.0.1 took')
+        assert page.run("document.querySelectorAll('main img').length") == 0
+
+
 def test_markup_in_keys_and_values_is_text(page):
     go(page, "keys")
     page.click("[role=treeitem] .name", "odd/")

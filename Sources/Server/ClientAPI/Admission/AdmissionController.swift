@@ -23,7 +23,10 @@ struct AdmissionController {
       return true
     }
     if settings.hasRoomInQueue(holding: connection.account.queuedBytes) {
-      connection.account.enqueue(call, Bytes(message))
+      let message = Bytes(message)
+      connection.account.enqueue(call, message)
+      call.remember(message)
+      call.begin(.unreadResponses)
     } else {
       refuseRead(call, .readQueueFull)
     }

@@ -38,6 +38,8 @@ struct AuditedRequest {
     }
   }
 
+  var firstKey: Bytes? { keys.first?.key }
+
   /// - Parameter succeeded: which branch of a transaction has run, if that is known.
   func describe(in line: inout AuditLine, succeeded: Bool?) {
     for field in fields { line.add(field.name, field.value) }

@@ -144,6 +144,7 @@ struct AuthService {
     // Only root costs the members a hash.
     try asRoot(call) {
       let job = PasswordJob.hash(password: request[keyPath: password], cost: bcryptCost)
+      call.begin(.password)
       try passwords.run(job) { result in
         guard case .hashed(let made?) = result else {
           return call.fail(EtcdError(.internal, "the password cannot be hashed"))

@@ -35,6 +35,7 @@ final class Logins {
   private func checkPassword(_ login: Login) throws {
     let state = pipeline.member.storeStatus.auth
     let hash = try state.passwordHash(of: AuthName(login.name))
+    login.call.begin(.password)
     try passwords.verify(login.password, hash) { isRight in
       guard isRight else { return login.call.fail(.authFailed) }
       login.call.attempt { try self.propose(login, checkedAt: state.revision) }
@@ -46,6 +47,7 @@ final class Logins {
       $0.name = login.name
       if case .simple = provider { $0.simpleToken = SimpleTokens.randomLetters() }
     }
+    login.call.begin(.raft)
     try pipeline.writes.propose(.authenticate, try request.serializedBytes()) { outcome in
       guard case .message(let message) = outcome else {
         return Waiter.call(login.call).answer(outcome)
@@ -71,6 +73,7 @@ final class Logins {
       login.call.reply(response)
     case .jwt(let tokens):
       let id = pipeline.member.storeStatus.auth.passwordID(of: AuthName(login.name))
+      login.call.begin(.password)
       try passwords.run(.sign(tokens, user: login.name, revision: revision, passwordID: id)) {
         result in
         guard case .signed(let signed) = result else { return }

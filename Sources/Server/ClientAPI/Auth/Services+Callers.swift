@@ -35,12 +35,15 @@ extension Services {
   private func park(_ call: Call, _ message: UnsafeRawBufferPointer) {
     call.isParked = true
     let message = Bytes(message)
+    call.remember(message)
+    call.begin(.catchUp)
     pipeline.reads.read(.nothing, .linearizable) { outcome in
       guard !call.isOver else { return }
       if case .failure(let error) = outcome, call.showsToken, call.method.changesAccess {
         return call.fail(error)
       }
       self.pipeline.member.refreshStatus()
+      call.begin(.serve)
       call.hasCaughtUp = true
       call.isParked = false
       message.withUnsafeBytes { self.serve(call, $0) }

@@ -15,11 +15,13 @@ extension KVService {
     if answer.isLast { _ = pipeline.pending.waiting.take(answer.id) }
     call.isPaced = true
     call.reply(answer)
+    call.begin(.send)
     if call.queuedBytes <= pipeline.member.settings.memory.pacedSliceBytes { readOn(for: call) }
   }
 
   func readOn(for call: Call) {
     guard call.isPaced, !call.isOver, let id = call.pendingID else { return }
+    call.begin(.read)
     pipeline.member.host.store.send(.continueRead(id: id))
   }
 }

@@ -8,7 +8,9 @@ import SwiftProtobuf
 
 extension KVService {
   func rangeStream(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
-    let request = try RangeOperation(decoding: Bytes(message)[...])
+    let bytes = Bytes(message)
+    call.remember(bytes)
+    let request = try RangeOperation(decoding: bytes[...])
     call.attribute(.read, to: request.key)
     try RequestValidation.validate(request)
     guard request.sortOrder == .none || request.sortOrder == .ascend && request.sortTarget == .key

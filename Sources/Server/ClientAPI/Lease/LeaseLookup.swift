@@ -27,6 +27,7 @@ final class LeaseLookup {
 
   func ask() {
     waitsForRetry = false
+    call.begin(pipeline.member.isLeader ? .read : pipeline.member.confirmationStep)
     guard !pipeline.member.isLeader else {
       let kind = StoreRead.Kind.leaseTimeToLive(request.id, keys: request.keys)
       return pipeline.leaseReads.readAsLeader(kind, for: call, caller: caller) { outcome in

@@ -88,6 +88,7 @@ extension MemberFigures {
     metrics = page["metrics"]?.text.map { Metrics(text: $0) }
     earlier = page["earlier"]?.text.map { Metrics(text: $0) }
     metricsFailure = page["metricsFailure"]?.text
+    slowRequests = page["slow"].flatMap(SlowRequest.requests)
     if let date = page["date"]?.text, let sent = page["sent"]?.double,
       let received = page["received"]?.double
     {

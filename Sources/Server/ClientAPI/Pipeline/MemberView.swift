@@ -15,12 +15,17 @@ final class MemberView {
   let metrics: MemberMetrics
   let log: EtcdLogger
   let quotas: SharedQuotas
-  // These two are stored, because calling a getter of the settings copies all of them.
+  // These are stored, because calling a getter of the settings copies all of them.
   let electionTimeout: Duration
+  let timeline: RaftTimeline?
+  let slowCalls: SlowCalls
+  let slowRequest: Duration
+  let slowApply: Duration
   /// Calls that are faster than this are never logged as slow.
   let slowCallMin: Duration
 
-  private(set) var now: Instant
+  // Exclusivity checks are off, because every step of a call reads it. It is only ever assigned.
+  @exclusivity(unchecked) private(set) var now: Instant
   /// The time at which a request that begins now times out.
   private(set) var deadline: Instant
   private(set) var raftStatus: RaftCore.Status
@@ -28,6 +33,8 @@ final class MemberView {
   private var wasLearner: Bool
   /// 0 if there is none.
   private(set) var leader: MemberID = 0
+  /// What a linearizable read waits for until it is confirmed.
+  @exclusivity(unchecked) private(set) var confirmationStep = CallStep.election
   /// When this member became leader, if it is.
   private var electedAt: Instant?
   var links = LinkTimes()
@@ -58,6 +65,8 @@ final class MemberView {
     self.log = log
     quotas = host.quotas
     electionTimeout = settings.electionTimeout
+    (timeline, slowCalls) = (settings.timeline, settings.slowCalls)
+    (slowRequest, slowApply) = (settings.slowRequest, settings.slowApply)
     slowCallMin = min(settings.slowRequest, settings.slowApply)
     self.ids = ids
     now = host.now
@@ -124,6 +133,7 @@ final class MemberView {
   func leaderChanged(to leader: MemberID) -> Bool {
     guard leader != self.leader else { return false }
     self.leader = leader
+    confirmationStep = leader == 0 ? .election : isLeader ? .quorum : .leader
     electedAt = isLeader ? now : nil
     return true
   }

@@ -56,6 +56,17 @@ struct ReadCoordinator: Sendable {
 
   var isIdle: Bool { round == nil && waiting.isEmpty }
 
+  var unconfirmed: [StoreRead] { (round?.reads ?? []) + waiting }
+
+  /// The IDs of the confirmed reads that the store cannot serve yet.
+  func lagging(applied: LogIndex) -> [UInt64] {
+    var (rest, ids) = (awaitingStore, [UInt64]())
+    while let next = rest.popFirst() {
+      if next.index > applied { ids += next.reads.map(\.id) }
+    }
+    return ids
+  }
+
   /// A lower bound of the time at which request `id` was sent to Raft. Nil for an older round.
   func askedNoEarlierThan(id: UInt64) -> Instant? {
     guard let round, round.ids.contains(id) else { return nil }

@@ -47,6 +47,7 @@ final class Reads {
     let caller = try callers.caller(of: call)
     let id = register(.call(call), freshness, caller: caller, isLimited: false)
     call.pendingID = id
+    call.begin(freshness == .linearizable ? member.confirmationStep : .read, at: member.now)
     var read = StoreRead(id: id, kind: kind, caller: caller, connection: call.connectionNumber)
     read.account = call.account
     send(read, freshness)
@@ -107,6 +108,7 @@ final class Reads {
     then step: @escaping (StoreReply.Outcome) -> Void
   ) {
     let (now, isCovered) = (member.now, call.startedAt < caughtUpTo)
+    call.begin(.catchUp)
     read(kind, isCovered ? .local : .linearizable, caller: caller) { outcome in
       if !isCovered, case .message = outcome { self.caughtUpTo = max(self.caughtUpTo, now) }
       step(outcome)
@@ -118,6 +120,7 @@ final class Reads {
     read(.nothing, asOf: call) { outcome in
       if case .failure(let error) = outcome { return call.fail(error) }
       self.member.refreshStatus()
+      call.begin(.serve)
       call.attempt(step)
     }
   }
@@ -135,10 +138,21 @@ final class Reads {
   func confirmed(_ state: RaftCore.ReadState) {
     let id = state.requestID
     if let time = rounds.askedNoEarlierThan(id: id) { leaderConfirmedAt = time }
-    let ready = rounds.confirmed(id: id) { pending.waiting.contains($0) }
+    let ready = rounds.confirmed(id: id) { id in
+      guard let waiter = pending.waiting[id] else { return false }
+      if case .call(let call) = waiter { call.begin(.read, at: member.now) }
+      return true
+    }
     guard !ready.isEmpty else { return }
     member.host.store.send(.read(ready, atLeast: state.index))
     rounds.sent(ready, atLeast: state.index, applied: member.storeStatus.applied, now: member.now)
+  }
+
+  /// The leader has changed or is gone, so the unconfirmed reads now wait for something else.
+  func updateSteps() {
+    for read in rounds.unconfirmed {
+      if case .call(let call) = pending.waiting[read.id] { call.begin(member.confirmationStep) }
+    }
   }
 
   /// Reads that were asked of the old leader are asked of the new one.
@@ -166,6 +180,10 @@ final class Reads {
       member.log.warn(
         "waiting for ReadIndex response took too long, retrying",
         ("sent-request-id", rounds.lastID), ("retry-timeout", ReadCoordinator.retryInterval))
+    }
+    // The store does not report when it begins a read, so this wait is measured in whole ticks.
+    for id in rounds.lagging(applied: member.storeStatus.applied) {
+      pending.waiting[id]?.call?.times.charge(.lag, until: member.now)
     }
     for read in rounds.unapplied(applied: member.storeStatus.applied, now: member.now) {
       pending.timeOut(read.id)

@@ -16,6 +16,7 @@ final class RequestPipeline {
   let requestTimes: RequestTimes
   let load: LoadRecorder
   let audit: AuditSettings?
+  let tracer: Tracer?
   var txnDecoder = TxnDecoder()
 
   let admission: AdmissionController
@@ -42,6 +43,7 @@ final class RequestPipeline {
     session = GRPCServerConfiguration(settings)
     self.loop = loop
     audit = settings.audit
+    tracer = settings.spans.map { Tracer($0) }
     requestTimes = RequestTimes(metrics.server)
     load = LoadRecorder(host.load, seed: settings.member &+ UInt64(number))
     admission = AdmissionController(settings: settings, metrics: metrics.clients)
@@ -94,6 +96,7 @@ final class RequestPipeline {
   func leaderChanged(to leader: MemberID) -> Bool {
     let isAnother = member.leaderChanged(to: leader)
     if leader != 0 { writes.queue.leaderChanged() }
+    reads.updateSteps()
     forwardedRenewals.recall()
     return isAnother
   }

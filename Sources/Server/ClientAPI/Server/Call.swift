@@ -53,8 +53,6 @@ final class Call {
   var subject: (key: ShortKey, kind: LoadSample.Kind)?
   /// Its ``AnswerWeight``.
   var answerWeight = 0
-  /// A short request, for the log if it turns out to be slow.
-  var request: RememberedRequest?
   var showsToken = false
   /// Whether a JSON gateway has relayed the call.
   var isRelayed = false
@@ -71,6 +69,12 @@ final class Call {
   @exclusivity(unchecked) var upload: UploadPolicy.Grant?
   /// Nil if no log concerns the call, and once it has been logged.
   @exclusivity(unchecked) var audit: CallAudit?
+  @exclusivity(unchecked) var request: RememberedRequest?
+  @exclusivity(unchecked) var times: CallTimes
+  /// The number of its write's batch in the ``RaftTimeline``, until that time is accounted for.
+  @exclusivity(unchecked) var proposal: Int?
+  /// Nil unless the call is sampled.
+  @exclusivity(unchecked) var trace: CallTrace?
 
   init(
     _ rpc: ServerCall, _ method: APIMethod, on connection: ClientConnection?,
@@ -82,6 +86,7 @@ final class Call {
     connectionNumber = connection?.clientNumber ?? 0
     self.pipeline = pipeline
     startedAt = pipeline.member.now
+    times = CallTimes(start: startedAt)
     counters = pipeline.member.metrics.grpc.methods[method.metricsIndex]
   }
 
@@ -129,13 +134,14 @@ final class Call {
   func resumeReceiving() { rpc.resumeReceiving() }
 
   /// Leaves the read window and the memory for uploads to others. The wait is intended, so it enters
-  /// neither the estimates of flow control nor the log of slow requests.
+  /// neither the estimates of flow control nor the latency metrics.
   func throttle() {
     (upload, dequeuedAt, isTimeNoted) = (nil, nil, true)
     if !isOver { rpc.weigh(0) }
   }
 
   func widenWindow() {
+    begin(.receive)
     rpc.widenWindow()
     connection?.touch()
   }
@@ -154,7 +160,7 @@ final class Call {
     audit?.responded(message, rest: rest, to: self)
     rpc.reply(message: message, rest: rest)
     if bytes > Limits.smallResponseBytes { connection?.countUnread() }
-    end(code: 0, responseBytes: bytes)
+    end(code: 0)
   }
 
   /// Sends part of a streamed response. The time that the client takes to read it does not count
@@ -165,7 +171,7 @@ final class Call {
       guard bytes <= Self.answerBytesMax else { return refuseAnswer(bytes: bytes) }
       countSent(bytes: bytes)
       audit?.responded([], rest: answer.pieces[...], to: self)
-      noteTime(code: 0, responseBytes: bytes, failure: nil)
+      noteTime(code: 0)
       isTimeNoted = true
     }
     connection?.longAnswerBytes += answer.pieces.reduce(0) { $0 + $1.count }
@@ -245,14 +251,16 @@ final class Call {
     countEnd(code: StatusCode.cancelled.rawValue)
     if audit != nil { endAudit(code: StatusCode.cancelled.rawValue, failure: nil) }
     release()
+    reportTimes(code: StatusCode.cancelled.rawValue, failure: "context canceled")
   }
 
-  private func end(code: Int, responseBytes: Int = 0, failure: String? = nil) {
+  private func end(code: Int, failure: String? = nil) {
     countEnd(code: code)
     if audit != nil { endAudit(code: code, failure: failure) }
     release()
     connection?.touch()
-    if !isTimeNoted { noteTime(code: code, responseBytes: responseBytes, failure: failure) }
+    if !isTimeNoted { noteTime(code: code) }
+    reportTimes(code: code, failure: failure)
   }
 
   @inline(never)

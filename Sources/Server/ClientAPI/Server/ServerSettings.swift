@@ -8,6 +8,11 @@ public struct ServerSettings: Sendable {
   /// Shared by the servers of this member.
   public var threads = ClientThreads(wanted: 1, processors: 1)
   var membershipQueue = MembershipQueue()
+  let slowCalls = SlowCalls()
+  /// Nil where nothing reports Raft's progress, as in the simulator.
+  public var timeline: RaftTimeline?
+  /// Nil without `--enable-distributed-tracing`.
+  public var spans: SpanQueue?
   /// Nil where no member is behind the server, as in the simulator.
   public var backup: (any BackupService)?
   public var member: MemberID

@@ -77,6 +77,9 @@ final class Services {
     let call = Call(rpc, method, on: connection, pipeline)
     rpc.userData = call
     call.countStart()
+    if let tracer = pipeline.tracer {
+      call.trace = tracer.sample(traceparent: rpc.metadata("traceparent"))
+    }
     let client =
       connection?.profile(of: rpc, pipeline.member.metrics.server.clientRequests)
       ?? ClientProfile(rpc.fields, pipeline.member.metrics.server.clientRequests)
@@ -144,11 +147,13 @@ final class Services {
       call.audit = CallAudit(call.method, message)
     }
     call.hasRequest = true
+    call.begin(.serve)
   }
 
   @inline(__always)
   private func route(_ call: Call, _ message: UnsafeRawBufferPointer) {
     noteRequest(of: call, message)
+    call.trace?.received(message, by: call)
     if call.method.mayWriteKeys {
       pipeline.writes.arrived(call, message, for: self)
     } else {
@@ -158,7 +163,10 @@ final class Services {
 
   func accept(_ call: Call, _ message: UnsafeRawBufferPointer) {
     if call.isParked {
-      call.behindParked.append(Bytes(message))
+      let message = Bytes(message)
+      call.behindParked.append(message)
+      call.remember(message)
+      call.begin(.election)
     } else {
       serve(call, message)
     }

@@ -10,8 +10,11 @@ extension Services {
 
   func serveUsage(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
     guard message.count <= Self.usageRequestBytesMax else { throw EtcdError.requestTooLarge }
-    guard let request = UsageMessage.decode(Bytes(message)).flatMap(UsageRequest.init(json:)) else {
-      let views = UsageRequest.View.allCases.map(\.rawValue).joined(separator: ", ")
+    let json = UsageMessage.decode(Bytes(message))
+    if json?["view"]?.text == SlowRequest.view { return try reportSlowRequests(call, message) }
+    guard let request = json.flatMap(UsageRequest.init(json:)) else {
+      let views = (UsageRequest.View.allCases.map(\.rawValue) + [SlowRequest.view]).joined(
+        separator: ", ")
       throw EtcdError(
         .invalidArgument,
         "apus: a usage request is a JSON object with a view (\(views)), a prefix in base64, and a "
@@ -23,5 +26,15 @@ extension Services {
       [.space, .quotas].contains(request.view) && pipeline.member.leader != 0
       && !pipeline.member.isLearner
     try pipeline.reads.read(.usage(request), catchesUp ? .linearizable : .local, for: call)
+  }
+
+  /// It needs neither the store nor a quorum, because either may be what is slow.
+  private func reportSlowRequests(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
+    try pipeline.callers.requireUser(call)
+    guard pipeline.admission.admits(call, message, weight: AnswerWeight.list) else { return }
+    let member = pipeline.member
+    let requests = member.slowCalls.report(
+      for: try pipeline.callers.caller(of: call), member.storeStatus.auth, now: member.now)
+    call.reply(UsageMessage.encode(SlowRequest.report(requests)))
   }
 }

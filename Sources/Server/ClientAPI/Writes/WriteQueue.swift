@@ -65,6 +65,7 @@ struct WriteQueue: ~Copyable {
 
   /// The client has begun a request that exceeds its first HTTP/2 window.
   mutating func announced(_ call: Call, bytes: Int) {
+    call.begin(.memory)
     uploads.append(add(for: call), bytes: bytes, connection: call.connectionID)
   }
 
@@ -75,6 +76,7 @@ struct WriteQueue: ~Copyable {
       return true
     }
     write.bytes = Bytes(message)
+    call.remember(write.bytes)
     write.seat.account = window.account(of: .connection(call.connectionNumber))
     if let share = ticket.share {
       guard share.hasRoom(for: call, isKeyBusy: true) else {
@@ -163,6 +165,7 @@ struct WriteQueue: ~Copyable {
     }
     charge(write, to: own)
     write.move(to: .waiting(obstacle))
+    write.call?.begin(CallStep(obstacle))
     return true
   }
 
@@ -177,6 +180,7 @@ struct WriteQueue: ~Copyable {
     window.enter(write)
     write.move(to: .waiting(.raft))
     outbox.append(write)
+    if outbox.isSuspended { write.call?.begin(.election) }
   }
 
   /// Whether the write may take its turn. Otherwise it has failed.
@@ -215,9 +219,13 @@ struct WriteQueue: ~Copyable {
   mutating func takeBatch() -> [Write] {
     let (batch, abandoned) = outbox.take(now: member.now)
     for write in abandoned { fail(write, .timedOut) }
+    let proposal = batch.last.flatMap { member.timeline?.proposed(endingWith: $0.id) }
     for write in batch {
       write.move(to: .sent)
       window.sent(write)
+      guard let call = write.call else { continue }
+      call.begin(.raft, at: member.now)
+      call.proposal = proposal
     }
     return batch
   }
@@ -232,9 +240,15 @@ struct WriteQueue: ~Copyable {
   /// - Returns: whether Raft has to be asked to call for writes again.
   mutating func returned(_ ids: [UInt64]) -> Bool {
     let isFirst = !outbox.isSuspended
-    if isFirst { outbox.suspend(sent: writes.filter { $0.state == .sent }.map(\.value)) }
+    if isFirst {
+      outbox.suspend(sent: writes.filter { $0.state == .sent }.map(\.value))
+      for (_, write) in writes.filter({ $0.state == .waiting(.raft) }) {
+        write.call?.begin(.election)
+      }
+    }
     for case let write? in ids.map({ writes[$0] }) where write.state == .sent {
       write.move(to: .waiting(.raft))
+      write.call?.begin(.election)
       outbox.returned(write)
     }
     return isFirst

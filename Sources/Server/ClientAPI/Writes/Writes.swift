@@ -246,6 +246,7 @@ final class Writes {
       write.bytes = write.bytes[old.payload].withUnsafeBytes {
         entry(kind, $0, id: write.id, by: request.caller)
       }
+      write.call?.remember(entry: write.bytes)
     }
     guard request.takesSpace, member.isUnderSpaceAlarm else { return queue.caughtUp(write) }
     let alarms = member.storeStatus.alarms

@@ -82,6 +82,7 @@ final class MemberProcess {
     let jsonThread = try ThreadExecutor(name: "apus-json")
     let metricsThread = try ThreadExecutor(name: "apus-metrics")
     security.monitor.start(metrics.certificates, loop: loop, worker: metricsThread)
+    let exporter = configuration.tracing.flatMap { SpanExporter($0, metrics: metrics, log: log) }
     let wiring = MemberWiring(
       configuration: configuration, storage: storage,
       snapshotDirectory: configuration.directory.snapshots,
@@ -89,7 +90,7 @@ final class MemberProcess {
       backendThread: backendThread,
       exportThread: exportThread, jsonThread: jsonThread, metricsThread: metricsThread,
       log: log, metrics: metrics, security: security, fatal: fatal, auth: auth, authPlan: authPlan,
-      backup: backup, audit: audit,
+      backup: backup, audit: audit, spans: exporter?.queue,
       servers: ServerInboxes(threads))
     let member = try wiring.start()
     for (index, loop) in clientLoops.enumerated() { try loop.start(name: "apus-io-\(index + 1)") }
@@ -100,6 +101,7 @@ final class MemberProcess {
     backendThread.stop()
     backup?.finish()
     member.wayBack.finish()
+    exporter?.finish()
     return member.signal
   }
 

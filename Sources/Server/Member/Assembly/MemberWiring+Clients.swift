@@ -59,6 +59,8 @@ extension MemberWiring {
     settings.legacyCalls = configuration.legacyCalls
     settings.certificateUser = configuration.certificateUser
     settings.audit = audit
+    settings.timeline = timeline
+    settings.spans = spans
     settings.readWindow = configuration.readWindow
     settings.clientQueueBytes = configuration.clientQueueBytes
     settings.renewsWithoutStore = configuration.featureGates.isEnabled(.fastLeaseKeepAlive)

@@ -33,6 +33,7 @@ struct MemberWiring {
   /// Nil without `--backup-to`.
   let backup: MemberBackup?
   let audit: AuditSettings?
+  let spans: SpanQueue?
 
   // Inboxes exist before the actors behind them, which refer to each other.
   let servers: ServerInboxes
@@ -44,6 +45,7 @@ struct MemberWiring {
   let shortageInbox = Inbox<DiskShortage>(name: "full disk")
   let wayBackInbox = Inbox<WayBackInput>(name: "way back")
   let syncTimer = SyncTimer()
+  let timeline = RaftTimeline()
 
   var process: MemberProcessHost { MemberProcessHost(configuration: configuration, log: log) }
 

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusClientAPI
 import ApusConfiguration
 import ApusObservability
 import ApusScheduling
@@ -15,6 +16,7 @@ final class MemberLogHost: LogHost {
   private let raft: Inbox<RaftInput>
   private let shortage: Inbox<DiskShortage>
   private let syncTimer: SyncTimer
+  private let timeline: RaftTimeline
   private let disk: DiskMetrics
   private let log: EtcdLogger
   private let fatal: FatalExit
@@ -25,12 +27,14 @@ final class MemberLogHost: LogHost {
     quotaBytes = wiring.quotaBytes
     shortage = wiring.shortageInbox
     syncTimer = wiring.syncTimer
+    timeline = wiring.timeline
     disk = wiring.metrics.disk
     log = wiring.log
     fatal = wiring.fatal
   }
 
   func persisted(_ sequence: UInt64) {
+    timeline.synced(sequence: sequence)
     raft.send(.persisted(sequence))
     syncTimer.persisted(sequence)
   }

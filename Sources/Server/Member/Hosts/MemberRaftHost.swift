@@ -20,6 +20,7 @@ final class MemberRaftHost: RaftHost {
   private let raft: Inbox<RaftInput>
   private let logWriter: LogWriter
   private let syncTimer: SyncTimer
+  private let timeline: RaftTimeline
   private let store: KVStore
   private let peers: PeerTransport
   private let protocols: SlowProtocols
@@ -43,6 +44,7 @@ final class MemberRaftHost: RaftHost {
     self.raft = raft
     self.logWriter = logWriter
     syncTimer = wiring.syncTimer
+    timeline = wiring.timeline
     self.store = store
     self.peers = peers
     self.protocols = protocols
@@ -65,12 +67,16 @@ final class MemberRaftHost: RaftHost {
       log.info("saved snapshot", ("snapshot-index", index))
     }
     if batch.mustSync { syncTimer.asked(batch.sequence) }
+    timeline.appended(batch.entries, sequence: batch.sequence)
+    // Raft holds committed entries back from a store that lags, which is no wait for the quorum.
+    if let commit = batch.hardState?.commit { timeline.committed(through: commit) }
     logWriter.inbox.send(batch)
   }
 
   func send(_ messages: [Message]) { peers.submit(.send(messages)) }
 
   func apply(_ entries: [Entry], synced: LogIndex) {
+    if let index = entries.last?.index { timeline.committed(through: index) }
     store.inbox.send(.apply(entries, synced: synced))
   }
 

@@ -28,6 +28,8 @@ public struct MemberMetrics: Sendable {
   public let http: HTTPMetrics
   public let recent: RecentMetrics
   public let lostAuditLines: Counter
+  public let exportedSpans: Counter
+  public let droppedSpans: Counter
 
   /// - Parameter extensive: `--metrics=extensive`: RPC latency histograms as well.
   public init(extensive: Bool = false) {
@@ -56,6 +58,11 @@ public struct MemberMetrics: Sendable {
     lostAuditLines = registry.counter(
       "apus_audit_lost_lines_total",
       "Lines of the audit log that were dropped because its disk was full or too slow.")
+    exportedSpans = registry.counter(
+      "apus_tracing_exported_spans_total", "Spans that the collector has accepted.")
+    droppedSpans = registry.counter(
+      "apus_tracing_dropped_spans_total",
+      "Spans that were dropped because the collector was unreachable, too slow or rejected them.")
     ProcessMetrics.register(in: registry)
   }
 

@@ -12,7 +12,8 @@ enum DoctorCommand {
       Diagnoses cluster health and performance, and recommends fixes.
 
       Requests each member's status, scrapes its metrics twice, and looks at the largest and
-      busiest keys. The command is read-only. It exits with 0 if it finds no problem.
+      busiest keys and the slowest requests. The command is read-only. It exits with 0 if it
+      finds no problem.
       """,
     group: .cluster,
     flags: [
@@ -20,7 +21,9 @@ enum DoctorCommand {
       FlagSpec(
         "election-timeout", .duration, "1s",
         "Election timeout of the members, which they do not report"),
-      FlagSpec("keys", .bool, "true", "Also look at the largest and busiest keys"),
+      FlagSpec(
+        "keys", .bool, "true", "Also look at the largest and busiest keys, and the slowest requests"
+      ),
     ], needsWholeName: true, action: run)
 
   @Sendable
@@ -51,7 +54,8 @@ enum DoctorCommand {
 
   private static func lines(_ outcome: Outcome) -> [String] {
     outcome.findings.isEmpty
-      ? (outcome.seen.isEmpty ? [] : [outcome.seen]) + outcome.unseen.map { "not checked: \($0)" }
+      ? (outcome.seen.isEmpty ? [] : [outcome.seen] + outcome.details)
+        + outcome.unseen.map { "not checked: \($0)" }
       : outcome.findings.map(\.text)
   }
 

@@ -23,6 +23,11 @@ struct Examination {
       members: second.members.map { $0.compared(with: first.members) }, keys: keys,
       time: WallClock.now.inSeconds, window: (ContinuousClock.now - start).inSeconds)
     figures.endpoints = second.endpoints
+    guard looksAtKeys else { return figures }
+    let query = UsageQuery(session: session, timeout: probe.timeout)
+    for (index, member) in figures.members.enumerated() where member.answer != nil {
+      figures.members[index].slowRequests = await query.slowRequests(of: member)
+    }
     return figures
   }
 

@@ -37,6 +37,14 @@ struct UsageQuery {
     return report
   }
 
+  /// Nil if the member does not report them, like etcd and older releases.
+  func slowRequests(of member: MemberFigures) async -> [SlowRequest]? {
+    let response = try? await session.client.rawCall(
+      .usage, UsageMessage.encode(["view": .string(SlowRequest.view)]),
+      endpoint: Endpoint(member.endpoint), timeout: timeout)
+    return response.flatMap(UsageMessage.decode).flatMap(SlowRequest.requests)
+  }
+
   /// The sum of the members' load, and the members that it lacks.
   func load(_ request: UsageRequest, of members: [MemberFigures]) async
     -> (report: UsageReport, missing: [(member: MemberFigures, error: EtcdClientError)])

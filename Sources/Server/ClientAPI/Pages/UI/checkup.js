@@ -35,10 +35,11 @@ export function showCheckup(root, signal) {
   look();
 }
 
-function row({ check, state, seen, findings, unseen }) {
+function row({ check, state, seen, details, findings, unseen }) {
   const told = findings.length > 0
     ? findings.map(({ finding, advice }) => h("div", {}, h("p", { class: "finding" }, finding), h("p", { class: "hint" }, advice)))
-    : [seen && h("p", {}, seen), ...unseen.map((text) => h("p", { class: "hint" }, state === "unseen" ? text : `not checked: ${text}`))];
+    : [seen && h("p", {}, seen), ...details.map((text) => h("p", {}, text)),
+      ...unseen.map((text) => h("p", { class: "hint" }, state === "unseen" ? text : `not checked: ${text}`))];
   return h("li", { class: state },
     h("span", { class: `state ${state}` }, names[state]), h("strong", {}, check), h("div", {}, told));
 }

@@ -12,7 +12,10 @@ export async function examine(signal) {
   const look = async () => {
     const { own, members } = await survey(signal);
     if (own.isLearner) throw new Error("this member is a learner and cannot list the others; open the web UI of a voter");
-    return Promise.all(members.map((member) => withMetrics(member, signal)));
+    return Promise.all(members.map(async (member) => {
+      const [figures, { reports }] = await Promise.all([withMetrics(member, signal), loadReports([member], { view: "slow" }, signal)]);
+      return { ...figures, slow: reports[0] };
+    }));
   };
   const first = await look();
   const start = now();

@@ -1,0 +1,84 @@
+import ApusBase
+import ApusUsage
+import EtcdAPI
+import StoreActor
+import Synchronization
+
+/// Keeps a member's slowest recent calls, and limits the log lines about them. Its servers share it.
+final class SlowCalls: Sendable {
+  /// It has a fixed size, so that no client decides how much memory it takes.
+  struct Record: Sendable {
+    let method: APIMethod
+    let key: ShortKey
+    let client: ShortKey
+    let code: Int
+    let times: CallTimes
+  }
+
+  private struct Kept {
+    let endedAt: Instant
+    let took: Duration
+    let record: Record
+  }
+
+  /// Each minute has its own places, so that an earlier outage does not hide what is slow now.
+  static let callsPerMinute = 16
+  static let loggedPerSecond = 10
+
+  private let minutes = Mutex(
+    (0...SlowRequest.minutes).map { _ in
+      var calls: [Kept] = []
+      calls.reserveCapacity(SlowCalls.callsPerMinute)
+      return (number: UInt64(0), calls: calls)
+    })
+  private let log = Mutex((until: Instant.zero, logged: 0, skipped: 0))
+
+  /// - Returns: nil if this call must not be logged, or else how many were skipped before it.
+  func admitToLog(now: Instant) -> Int? {
+    log.withLock { log in
+      if now >= log.until { (log.until, log.logged) = (now + .seconds(1), 0) }
+      guard log.logged < Self.loggedPerSecond else {
+        log.skipped += 1
+        return nil
+      }
+      log.logged += 1
+      return exchange(&log.skipped, with: 0)
+    }
+  }
+
+  /// - Parameter record: is evaluated only if the call is among the slowest of its minute.
+  func keep(took: Duration, now: Instant, _ record: () -> Record) {
+    let number = now.nanoseconds / 60_000_000_000
+    minutes.withLock { minutes in
+      let slot = Int(number) % minutes.count
+      if exchange(&minutes[slot].number, with: number) != number {
+        minutes[slot].calls.removeAll(keepingCapacity: true)
+      }
+      let rank = minutes[slot].calls.indices.partitionPoint { minutes[slot].calls[$0].took >= took }
+      guard rank < Self.callsPerMinute else { return }
+      if minutes[slot].calls.count == Self.callsPerMinute { minutes[slot].calls.removeLast() }
+      minutes[slot].calls.insert(Kept(endedAt: now, took: took, record: record()), at: rank)
+    }
+  }
+
+  /// The slowest come first. As in the usage reports, a user sees only the keys that it may read,
+  /// and no other client's name.
+  func report(for caller: AuthCaller, _ auth: AuthState, now: Instant) -> [SlowRequest] {
+    let recent = minutes.withLock { $0.flatMap(\.calls) }
+      .filter { now - $0.endedAt < .seconds(60 * SlowRequest.minutes) }
+    return recent.sorted { $0.took > $1.took }.compactMap { kept in
+      let (record, times) = (kept.record, kept.record.times)
+      let key = record.key.withBytes { Bytes($0) }
+      var client = record.client.withBytes { String(decoding: $0, as: UTF8.self) }
+      if auth.isEnabled, !auth.isAdmin(caller) {
+        let range = key.count == ShortKey.bytesMax ? KeyRange(prefix: key) : .single(key)
+        guard !key.isEmpty, (try? auth.check(caller, .read, range)) != nil else { return nil }
+        if client != "user:\(caller.name)" { client = "others" }
+      }
+      return SlowRequest(
+        method: record.method.name.method, key: key, client: client, code: record.code,
+        age: max(.zero, now - kept.endedAt), took: kept.took,
+        steps: times.steps.map { .init(name: $0.name, meaning: $0.meaning, took: times[$0]) })
+    }
+  }
+}

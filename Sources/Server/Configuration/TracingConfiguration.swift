@@ -1,0 +1,40 @@
+/// The flags of distributed tracing.
+public struct TracingConfiguration: Sendable {
+  public static let rateMax: Int64 = 1_000_000
+
+  static let flags: [FlagSpec] = [
+    FlagSpec("enable-distributed-tracing", .bool, "Export OpenTelemetry spans."),
+    FlagSpec(
+      "distributed-tracing-address", .text, default: "localhost:4317",
+      "Address of the span collector, which takes OTLP over gRPC without TLS."),
+    FlagSpec("distributed-tracing-service-name", .text, default: "etcd", "Service name in spans."),
+    FlagSpec("distributed-tracing-instance-id", .text, "Instance ID in spans."),
+    FlagSpec(
+      "distributed-tracing-sampling-rate", .signed, default: "0",
+      "Calls traced per million, of those that belong to no trace of their caller."),
+  ]
+
+  public let address: String
+  public let serviceName: String
+  public let instanceID: String
+  public let rate: Int64
+}
+
+extension TracingConfiguration {
+  /// Nil without `--enable-distributed-tracing`.
+  init?(_ values: FlagValues) {
+    guard values.bool("enable-distributed-tracing") else { return nil }
+    // etcd passes the address to gRPC, which also takes the name of its default resolver.
+    let (target, resolver) = (values.text("distributed-tracing-address"), "dns:///")
+    address = target.hasPrefix(resolver) ? String(target.dropFirst(resolver.count)) : target
+    serviceName = values.text("distributed-tracing-service-name")
+    instanceID = values.text("distributed-tracing-instance-id")
+    rate = values.signed("distributed-tracing-sampling-rate")
+  }
+
+  /// etcd refuses the same (`validateTracingConfig` in embed/config_tracing.go).
+  var problem: String? {
+    (0...Self.rateMax).contains(rate)
+      ? nil : "--distributed-tracing-sampling-rate must be from 0 to \(Self.rateMax)"
+  }
+}

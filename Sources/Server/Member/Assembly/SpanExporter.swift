@@ -1,0 +1,86 @@
+import ApusBase
+import ApusClientAPI
+import ApusConfiguration
+import ApusObservability
+import EtcdClient
+import Synchronization
+
+/// Sends the ``SpanQueue`` to an OpenTelemetry collector, one batch at a time. It runs on no thread
+/// that serves calls, and drops a batch that the collector does not take.
+final class SpanExporter: Sendable {
+  private static let period: Duration = .milliseconds(200)
+  private static let timeout: Duration = .seconds(5)
+  private static let finishTime: Duration = .seconds(1)
+  private static let warningPeriod: Duration = .seconds(60)
+
+  let queue: SpanQueue
+  private let client: EtcdClient
+  private let metrics: MemberMetrics
+  private let log: EtcdLogger
+  private let isFinishing = Atomic(false)
+  private let hasFinished = Atomic(false)
+  private let nextWarning = Mutex(Instant.zero)
+
+  /// Nil if the address is unusable. That does not keep etcd from starting either.
+  init?(_ configuration: TracingConfiguration, metrics: MemberMetrics, log: EtcdLogger) {
+    var settings = EtcdClient.Configuration()
+    settings.receiveMessageBytesMax = 64 << 10
+    do {
+      client = try EtcdClient(endpoints: [configuration.address], configuration: settings)
+    } catch {
+      log.warn("tracing is off; correct --distributed-tracing-address", ("error", error.message))
+      return nil
+    }
+    queue = SpanQueue(configuration, dropped: metrics.droppedSpans)
+    self.metrics = metrics
+    self.log = log
+    Task { await run() }
+  }
+
+  /// Gives the last spans a moment to leave.
+  func finish() {
+    isFinishing.store(true, ordering: .releasing)
+    let deadline = Instant.now + Self.finishTime
+    while !hasFinished.load(ordering: .acquiring), Instant.now < deadline {
+      blockThread(for: .milliseconds(10))
+    }
+  }
+
+  private func run() async {
+    while !isFinishing.load(ordering: .acquiring) {
+      if !queue.hasFullBatch { try? await Task.sleep(for: Self.period) }
+      if let batch = queue.take() { await export(batch.request, count: batch.spanCount) }
+    }
+    while let batch = queue.take() { await export(batch.request, count: batch.spanCount) }
+    hasFinished.store(true, ordering: .releasing)
+  }
+
+  private func export(_ request: Bytes, count: Int) async {
+    do {
+      let response = try await client.rawCall(
+        .exportSpans, request, endpoint: nil, timeout: Self.timeout)
+      let rejected = min(count, max(0, (try? Self.rejectedSpans(in: response)) ?? 0))
+      metrics.exportedSpans.increment(by: UInt64(count - rejected))
+      if rejected > 0 { drop(rejected, because: "the collector rejected them") }
+    } catch {
+      drop(count, because: error.connectionError ?? error.message)
+    }
+  }
+
+  private func drop(_ count: Int, because reason: String) {
+    metrics.droppedSpans.increment(by: UInt64(count))
+    guard nextWarning.withLock({ $0 <= .now }) else { return }
+    nextWarning.withLock { $0 = .now + Self.warningPeriod }
+    log.warn(
+      "dropped spans; check the collector at --distributed-tracing-address", ("error", reason))
+  }
+
+  /// Reads `ExportTraceServiceResponse.partial_success.rejected_spans`.
+  private static func rejectedSpans(in response: Bytes) throws -> Int {
+    try response.withUnsafeBytes { response in
+      var reader = ProtobufReader(response)
+      guard let field = try reader.next(), field.number == 1 else { return 0 }
+      return Int(clamping: try ProtobufReader.int64(1, in: field.buffer()))
+    }
+  }
+}
