@@ -235,21 +235,21 @@ let package = Package(
       path: "Sources/Server/ClientAPI",
       exclude: ["Pages/UI"], swiftSettings: settings, plugins: ["ApusEmbedUI"]),
     .target(
-      name: "ApusMember",
-      dependencies: [
-        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusHTTP1",
-        "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
-        "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
-        "ApusUsage", "ApusIntegrity", "ApusBootstrap", "CApusIntrinsics", protobuf,
-      ],
-      path: "Sources/Server/Member", swiftSettings: settings),
-    .target(
       name: "EtcdClient",
       dependencies: [
         "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "CApusNGHTTP2", protobuf,
         logging,
       ],
       swiftSettings: settings),
+    .target(
+      name: "ApusMember",
+      dependencies: [
+        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusHTTP1",
+        "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
+        "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
+        "ApusUsage", "ApusIntegrity", "ApusBootstrap", "EtcdClient", "CApusIntrinsics", protobuf,
+      ],
+      path: "Sources/Server/Member", swiftSettings: settings),
 
     // What the command line tools share: flags, help, forms of output.
     .target(
@@ -415,7 +415,7 @@ let package = Package(
       dependencies: [
         "ApusScheduling", "ApusClientAPI", "ApusConfiguration", "ApusObservability", "ApusBase",
         "ApusActors", "ApusHTTP", "RaftActor", "ApusStorage", "StoreActor", "EtcdAPI",
-        "ApusTestSupport", protobuf,
+        "ApusUsage", "ApusTestSupport", protobuf,
       ],
       swiftSettings: settings),
     .testTarget(
@@ -447,7 +447,8 @@ let package = Package(
       ],
       swiftSettings: settings),
     .testTarget(
-      name: "DiagnosisTests", dependencies: ["ApusDiagnosis", "ApusBase"], swiftSettings: settings),
+      name: "DiagnosisTests", dependencies: ["ApusDiagnosis", "ApusBase", "ApusUsage"],
+      swiftSettings: settings),
     .testTarget(name: "ProfilingTests", dependencies: ["ApusProfiling"], swiftSettings: settings),
     .testTarget(
       name: "ApusctlTests",
