@@ -12,7 +12,6 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 import pytest
 from kit import Cluster, free_ports, programs, until, users
-from kit.certificates import Authority
 from kit.client import Client
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2, trace_service_pb2_grpc
 
@@ -145,7 +144,8 @@ def test_an_unusable_address_does_not_prevent_the_start():
 
 @pytest.mark.extended
 def test_spans_join_the_traces_of_a_real_api_server(tmp_path):
-    program, port, key = programs.find("kube-apiserver"), free_ports(1)[0], Authority(tmp_path).pair("ca")[1]
+    program, port, key = programs.find("kube-apiserver"), free_ports(1)[0], tmp_path / "accounts.key"
+    subprocess.run(["openssl", "genrsa", "-out", key, "2048"], check=True)
     with Collector() as collector, Cluster(["apus"], flags=collector.flags) as cluster:
         (tmp_path / "tokens.csv").write_text("secret,admin,admin,system:masters\n")
         (tmp_path / "tracing.json").write_text(json.dumps({

@@ -59,7 +59,7 @@ final class PendingRequests {
     waiting.add(id, waiter, isWrite: true, now: member.now, deadline: nil)
     member.host.store.send(.claimRead(id: id, account: waiter.origin?.account))
     guard let call = waiter.call else { return }
-    call.begin(.read)
+    call.begin(call.method == .compact ? .apply : .read)
     if call.isOver { giveUp(id) } else { call.pendingID = id }
   }
 
