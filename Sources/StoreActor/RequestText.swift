@@ -92,13 +92,26 @@ public enum RequestText {
   }
 
   private static func txn(_ txn: Etcdserverpb_TxnRequest) -> String {
-    let compares = txn.compare.map { "target:\($0.target) key:\(quoted($0.key))" }
-    return "compare:<\(compares.joined(separator: "; "))> success:<\(operations(txn.success))> "
-      + "failure:<\(operations(txn.failure))>"
+    let compares = joined(txn.compare, by: "; ") { "target:\($0.target) key:\(quoted($0.key))" }
+    return joined(
+      [txn.success, txn.failure], by: "> failure:<", after: "compare:<\(compares)> success:<",
+      operations) + ">"
+  }
+
+  /// Stops where the text will be cut, because formatting a large transaction would stall its thread.
+  private static func joined<Item>(
+    _ items: [Item], by separator: String, after start: String = "", _ describe: (Item) -> String
+  ) -> String {
+    var text = start
+    for (position, item) in items.enumerated() {
+      guard text.utf8.count <= charactersMax else { break }
+      text += (position == 0 ? "" : separator) + describe(item)
+    }
+    return text
   }
 
   private static func operations(_ operations: [Etcdserverpb_RequestOp]) -> String {
-    operations.map { operation in
+    joined(operations, by: " ") { operation in
       switch operation.request {
       case .requestRange(let request): "request_range:<\(range(request))>"
       case .requestPut(let request): "request_put:<\(put(request))>"
@@ -106,7 +119,7 @@ public enum RequestText {
       case .requestTxn(let request): "request_txn:<\(txn(request))>"
       case nil: ""
       }
-    }.joined(separator: " ")
+    }
   }
 
   /// Text as it is; other bytes in octal.

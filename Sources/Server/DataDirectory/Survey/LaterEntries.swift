@@ -25,18 +25,18 @@ struct LaterEntries {
     }
   }
 
+  let owner: MemberID
   let entries: ArraySlice<Entry>
 
   /// The entries since this member first was the only voter. Members that join later get their data from it.
   func sinceSoleVoter(startingWith membership: Membership) -> LaterEntries {
     var (membership, rest) = (membership, entries)
-    while membership.members.count(where: { !$0.isLearner }) > 1, let entry = rest.popFirst() {
-      guard entry.kind != .normal, let change = try? ConfChange(decoding: entry.data) else {
-        continue
-      }
-      _ = try? membership.apply(change, maxLearners: .max)
+    while membership.members.contains(where: { !$0.isLearner && $0.id != owner }),
+      let entry = rest.popFirst()
+    {
+      membership.follow(entry, maxLearners: .max)
     }
-    return LaterEntries(entries: rest)
+    return LaterEntries(owner: owner, entries: rest)
   }
 
   var revokedLeases: Set<LeaseID> {

@@ -94,12 +94,16 @@ extension Survey.Comparison {
         .lacks
       } else { incomplete.isEmpty && unmatchedTombstones == 0 ? .contains : .agrees }
     if self <= .lacks, incomplete.contains(.key) {
-      damage.doubtfulKeys += try Self.keysOfRecords(in: view, missingFrom: reader)
+      do {
+        damage.doubtfulKeys += try Self.keysOfNewestRecords(in: view, missingFrom: reader)
+      } catch {
+        damage.reach = .access
+      }
     }
     damage.doubtfulKeys.sort { $0.precedes($1) }
   }
 
-  private static func keysOfRecords(in view: ReadView, missingFrom reader: BoltReader) throws
+  private static func keysOfNewestRecords(in view: ReadView, missingFrom reader: BoltReader) throws
     -> Set<Bytes>
   {
     var (present, keys) = (Set<Revision>(), Set<Bytes>())
@@ -111,9 +115,9 @@ extension Survey.Comparison {
       }
     }
     try view.scanRecords(from: Revision(main: 0), reading: .edges) { revision, _, record in
-      if !present.contains(revision), let fields = try? StoredKeyValue(parsing: record) {
-        keys.insert(Bytes(record[fields.key]))
-      }
+      guard let fields = try? StoredKeyValue(parsing: record) else { return true }
+      let key = Bytes(record[fields.key])
+      if present.contains(revision) { keys.remove(key) } else { keys.insert(key) }
       return true
     }
     return keys

@@ -61,7 +61,8 @@ extension Survey {
     etcdWAL = wal
     var later: LaterEntries?
     if canResumeStore, let recovered, let index = store?.index, recovered.snapshot.index <= index {
-      later = LaterEntries(entries: recovered.entries.drop { $0.index <= index })
+      later = LaterEntries(
+        owner: recovered.metadata.nodeID, entries: recovered.entries.drop { $0.index <= index })
     }
     if store != nil {
       let read = try? WAL.read(layout, storeIndex: nil)

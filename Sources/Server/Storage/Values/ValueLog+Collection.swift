@@ -72,10 +72,11 @@ extension ValueLog {
   private func planSweep() -> Sweep? {
     let due = directory.files.all.values.filter(isDue).map(sweepOrder).sorted { $0 < $1 }
     guard let first = due.first else { return nil }
+    let usableBytes = PosixFileSystem().freeBytes(directory.path) ?? 0
     // Files without live values do not wait for any move.
-    var room = first.bytes == 0 ? 0 : max(Int64(first.bytes), freeBytes / 2)
+    var room = first.bytes == 0 ? 0 : max(first.bytes, usableBytes / 2)
     let files = due.prefix { file in
-      room -= Int64(file.bytes)
+      room -= file.bytes
       return room >= 0
     }.map(\.number)
     files.forEach(close)
