@@ -123,12 +123,16 @@ import Testing
     #expect(exit.standardError == "unrecognized level: \"foo\"\n")
   }
 
+  @Test func theDiscoveryPasswordIsNotShown() {
+    let shown = LoggedSettings.arguments(["--discovery-password", "pw", "--discovery-user=ann:pw"])
+    #expect(shown == ["--discovery-password", "(hidden)", "--discovery-user=(hidden)"])
+  }
+
   @Test func tracingFlagsCountOnlyWhenItIsOn() throws {
     let (on, rate) = (
       "--experimental-enable-distributed-tracing", "--distributed-tracing-sampling-rate"
     )
     #expect(try parsed(["\(rate)=-1"]).tracing == nil)
-    for wrong in [-1, 1_000_001] { #expect(try refusal([on, "\(rate)=\(wrong)"]).exitCode == 1) }
     let tracing = try parsed([on, "\(rate)=5", "--distributed-tracing-address=dns:///a:1"]).tracing
     #expect(tracing?.rate == 5 && tracing?.address == "a:1")
   }

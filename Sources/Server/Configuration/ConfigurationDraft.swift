@@ -109,7 +109,6 @@ struct ConfigurationDraft {
     try checkSupport()
     try checkRanges()
     if let problem = BackupConfiguration(values)?.problem { throw Self.refused(problem) }
-    if let problem = TracingConfiguration(values)?.problem { throw Self.refused(problem) }
     if let problem = RepairConfiguration(values).problem { throw Self.refused(problem) }
     if let problem = WayBackConfiguration(values).problem { throw Self.refused(problem) }
     if let problem = membershipProblem(initialCluster) { throw Self.refused(problem) }

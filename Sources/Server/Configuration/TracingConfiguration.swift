@@ -31,10 +31,4 @@ extension TracingConfiguration {
     instanceID = values.text("distributed-tracing-instance-id")
     rate = values.signed("distributed-tracing-sampling-rate")
   }
-
-  /// etcd refuses the same (`validateTracingConfig` in embed/config_tracing.go).
-  var problem: String? {
-    (0...Self.rateMax).contains(rate)
-      ? nil : "--distributed-tracing-sampling-rate must be from 0 to \(Self.rateMax)"
-  }
 }

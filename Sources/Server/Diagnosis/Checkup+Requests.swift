@@ -4,8 +4,8 @@ import ApusUsage
 extension Checkup {
   private static let requestsShown = 5
 
-  /// Lists the slowest requests. They are no findings, because a healthy cluster has some too, and the
-  /// other checks judge the causes that last.
+  /// Lists the slowest requests, and the slowest of each other cause. They are no findings, because a
+  /// healthy cluster has some too, and the other checks judge the causes that last.
   static func requests(_ figures: ClusterFigures) -> Outcome {
     var outcome = Outcome("requests")
     let silent = figures.members.filter { $0.slowRequests == nil }
@@ -21,8 +21,13 @@ extension Checkup {
       all.isEmpty
       ? "no slow ones reported for the last \(SlowRequest.minutes) minutes"
       : "the slowest of the last \(SlowRequest.minutes) minutes:"
-    outcome.details = all.sorted { $0.request.took > $1.request.took }.prefix(requestsShown)
-      .map { "\($0.member): \(describe($0.request))" }
+    var causes: Set<String?> = []
+    for (member, request) in all.sorted(by: { $0.request.took > $1.request.took }) {
+      let isNewCause = causes.insert(request.longestStep?.name).inserted
+      if isNewCause || outcome.details.count < requestsShown {
+        outcome.details.append("\(member): \(describe(request))")
+      }
+    }
     return outcome
   }
 
@@ -35,9 +40,13 @@ extension Checkup {
       case StatusCode.cancelled.rawValue: "was given up after"
       default: "failed after"
       }
-    let cause = request.steps.max { $0.took < $1.took }
+    let cause = request.longestStep
       .map { "; \($0.name) \(time($0.took)) (\($0.meaning))" }
     return "\(request.method)\(key) by \(request.client) \(end) \(time(request.took)), "
       + "\(time(request.age)) ago\(cause ?? "")"
   }
+}
+
+extension SlowRequest {
+  fileprivate var longestStep: Step? { steps.max { $0.took < $1.took } }
 }

@@ -144,6 +144,31 @@ import Testing
     #expect(reported.map(\.key) == [Bytes("k".utf8), Bytes("k".utf8)])
   }
 
+  @Test func aSentWriteThatLosesItsLeaderSaysSo() throws {
+    follow(2)
+    let call = try put()
+    _ = try server.takeProposals()
+    pass(100)
+    follow(0)
+    pass(900)
+    server.cancel(call)
+    #expect(steps == ["no-leader 900", "leader 100"])
+  }
+
+  @Test func aFrequentCauseDoesNotHideAnother() {
+    let calls = SlowCalls()
+    for step in [CallStep.disk] + Array(repeating: .rate, count: 40) {
+      let took = Duration.seconds(step == .disk ? 1 : 5)
+      var times = CallTimes(start: .zero)
+      times.charge(step, until: Instant.zero + took)
+      let name = ShortKey(Bytes())
+      calls.keep(
+        .init(method: .put, key: name, client: name, code: 0, times: times), took: took, now: .zero)
+    }
+    let kept = calls.report(for: .anonymous, AuthState(), now: .zero)
+    #expect(kept.count == SlowCalls.callsPerMinute && kept.last?.steps.first?.name == "disk")
+  }
+
   @Test func aFullWindowIsNamed() throws {
     let calls = try (0..<50).map { _ in try put() }
     _ = try server.takeProposals()

@@ -97,6 +97,7 @@ final class ConcurrencyCall: CallObserver {
       if call.method == .observe, !caller.name.isEmpty {
         watcher = .client(AuthCaller(established: caller.name))
       }
+      call.begin(pipeline.member.confirmationStep)
       pipeline.reads.read(.txn(checked), .linearizable, caller: caller) {
         self.answered($0, Self.answer)
       }

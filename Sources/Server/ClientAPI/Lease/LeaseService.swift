@@ -36,6 +36,7 @@ final class LeaseService {
     }
     // Not every member checks the rights to the lease's keys when it applies this.
     let payload = Bytes(message)
+    call.begin(.catchUp)
     let access = StoreRead.Kind.leaseAccess(request.id, .write)
     pipeline.reads.read(access, .linearizable, caller: try pipeline.callers.caller(of: call)) {
       outcome in

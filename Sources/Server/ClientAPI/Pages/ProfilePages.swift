@@ -24,7 +24,7 @@ struct ProfilePages {
   private func page(_ name: String, asText: Bool) -> PageResponse {
     switch name {
     case "": text(Self.index)
-    case "cmdline": text(ProcessArguments.all.joined(separator: "\0"))
+    case "cmdline": text(pipeline.member.settings.http.commandLine.joined(separator: "\0"))
     case "heap", "allocs": asText ? text(memoryText) : PageResponse(profile: memory.encoded())
     case "goroutine" where !asText: PageResponse(profile: threadProfile.encoded())
     case "goroutine", "threadcreate": text("\(name) profile: \(threadText)")

@@ -96,6 +96,7 @@ final class RequestPipeline {
   func leaderChanged(to leader: MemberID) -> Bool {
     let isAnother = member.leaderChanged(to: leader)
     if leader != 0 { writes.queue.leaderChanged() }
+    writes.queue.updateSteps()
     reads.updateSteps()
     forwardedRenewals.recall()
     return isAnother

@@ -48,11 +48,9 @@ extension Call {
     let isSlowRange =
       (method == .range || method == .rangeStream) && took - times[.send] > member.slowApply
     guard method.hasSteps, isSlowRange || took > member.slowRequest else { return }
-    member.slowCalls.keep(took: took, now: now) {
-      SlowCalls.Record(
-        method: method, key: key, client: ShortKey(Bytes(clientName.utf8)), code: code, times: times
-      )
-    }
+    let record = SlowCalls.Record(
+      method: method, key: key, client: ShortKey(Bytes(clientName.utf8)), code: code, times: times)
+    member.slowCalls.keep(record, took: took, now: now)
     guard member.log.isEnabled(.warn),
       let skipped = member.log.isEnabled(.debug) ? 0 : member.slowCalls.admitToLog(now: now)
     else { return }

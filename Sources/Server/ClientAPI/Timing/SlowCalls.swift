@@ -18,6 +18,7 @@ final class SlowCalls: Sendable {
   private struct Kept {
     let endedAt: Instant
     let took: Duration
+    let cause: CallStep
     let record: Record
   }
 
@@ -28,7 +29,7 @@ final class SlowCalls: Sendable {
   private let minutes = Mutex(
     (0...SlowRequest.minutes).map { _ in
       var calls: [Kept] = []
-      calls.reserveCapacity(SlowCalls.callsPerMinute)
+      calls.reserveCapacity(SlowCalls.callsPerMinute + 1)
       return (number: UInt64(0), calls: calls)
     })
   private let log = Mutex((until: Instant.zero, logged: 0, skipped: 0))
@@ -46,8 +47,9 @@ final class SlowCalls: Sendable {
     }
   }
 
-  /// - Parameter record: is evaluated only if the call is among the slowest of its minute.
-  func keep(took: Duration, now: Instant, _ record: () -> Record) {
+  /// The most frequent cause gives way, so that one throttled client does not hide a slow disk.
+  func keep(_ record: Record, took: Duration, now: Instant) {
+    let new = Kept(endedAt: now, took: took, cause: record.times.longest, record: record)
     let number = now.nanoseconds / 60_000_000_000
     minutes.withLock { minutes in
       let slot = Int(number) % minutes.count
@@ -55,9 +57,13 @@ final class SlowCalls: Sendable {
         minutes[slot].calls.removeAll(keepingCapacity: true)
       }
       let rank = minutes[slot].calls.indices.partitionPoint { minutes[slot].calls[$0].took >= took }
-      guard rank < Self.callsPerMinute else { return }
-      if minutes[slot].calls.count == Self.callsPerMinute { minutes[slot].calls.removeLast() }
-      minutes[slot].calls.insert(Kept(endedAt: now, took: took, record: record()), at: rank)
+      minutes[slot].calls.insert(new, at: rank)
+      guard minutes[slot].calls.count > Self.callsPerMinute else { return }
+      let causes = minutes[slot].calls.map(\.cause)
+      let counts = causes.map { cause in causes.count { $0 == cause } }
+      if let most = counts.max(), let quickest = counts.lastIndex(of: most) {
+        minutes[slot].calls.remove(at: quickest)
+      }
     }
   }
 

@@ -259,6 +259,15 @@ struct WriteQueue: ~Copyable {
   /// Writes that were sent to the previous leader may never be answered, so they leave the window.
   mutating func leaderChanged() { releaseWindow(admittedThrough: member.now) }
 
+  /// Without a leader, the writes that were sent wait for an election and not for their stage of Raft.
+  func updateSteps() {
+    let (old, new): (CallStep, CallStep) =
+      member.leader == 0 ? (.raft, .election) : (.election, .raft)
+    for (_, write) in writes.filter({ $0.state == .sent && $0.call?.times.current == old }) {
+      write.call?.begin(new)
+    }
+  }
+
   private mutating func releaseWindow(admittedThrough time: Instant) {
     for (_, write) in writes.filter({ $0.seat.admittedAt <= time }) { window.leave(write) }
   }

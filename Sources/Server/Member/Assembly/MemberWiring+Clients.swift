@@ -82,7 +82,7 @@ extension MemberWiring {
       servesGateway: configuration.enableGRPCGateway,
       servesProfiles: configuration.enableProfiles || configuration.logging.level <= .debug,
       servesUI: configuration.enableUI, isCORSGiven: configuration.isCORSGiven,
-      commandLine: ProcessArguments.all)
+      commandLine: LoggedSettings.arguments(ProcessArguments.all))
   }
 }
 
