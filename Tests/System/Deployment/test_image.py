@@ -26,7 +26,7 @@ def test_what_is_in_it(image):
     layers = [blob.stat().st_size for blob in (image / "layout" / "blobs" / "sha256").iterdir()]
     files = [path.lstat() for path in (image / "bundle" / "rootfs").rglob("*")]
     unpacked = sum({file.st_ino: file.st_size for file in files}.values())
-    assert sum(layers) < 28e6 and unpacked < 66e6  # The libraries of Debian 13 are larger than those of 12.
+    assert sum(layers) < 30e6 and unpacked < 68e6  # The libraries of Debian 13 are larger than those of 12.
     settings = json.loads((image / "bundle" / "config.json").read_text())
     assert settings["process"]["user"]["uid"] != 0
     programs = image / "bundle" / "rootfs" / "usr" / "local" / "bin"
