@@ -223,7 +223,7 @@ let package = Package(
       swiftSettings: settings + unoptimised),
     // Samples CPU time, and writes profiles for `go tool pprof`.
     .target(
-      name: "ApusProfiling", dependencies: ["ApusBase", "ApusHTTP", "CApusSampler"],
+      name: "ApusProfiling", dependencies: ["ApusBase", "ApusHTTP", "CApusSampler", "CApusZlib"],
       path: "Sources/Server/Profiling", swiftSettings: settings),
     .target(
       name: "ApusClientAPI",

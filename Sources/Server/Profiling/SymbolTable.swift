@@ -1,6 +1,6 @@
 import ApusBase
-import ApusHTTP
 import CApusSampler
+import CApusZlib
 import Glibc
 
 /// The function symbols in a 64-bit ELF file, which elf(5) describes.
@@ -9,7 +9,7 @@ import Glibc
 struct SymbolTable {
   /// `packaging/embed-functions` keeps the symbols of a stripped program there.
   private static let embeddedSection = ".apus_functions"
-  private static let embeddedBytesMax = 256 << 20
+  private static let embeddedBytesMax = 64 << 20
 
   let file: UnsafeRawBufferPointer
 
@@ -18,15 +18,45 @@ struct SymbolTable {
     let descriptor = open("/proc/self/exe", O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { return [:] }
     defer { close(descriptor) }
-    let count = lseek(descriptor, 0, SEEK_END)
-    let start = mmap(nil, count, PROT_READ, MAP_PRIVATE, descriptor, 0)
+    return withMapping(of: descriptor, count: lseek(descriptor, 0, SEEK_END)) { file in
+      let program = SymbolTable(file: UnsafeRawBufferPointer(file))
+      guard let packed = program.section(embeddedSection) else {
+        return program.symbols(at: addresses)
+      }
+      // The allocator would keep these megabytes after the profile.
+      return withMapping(of: nil, count: embeddedBytesMax) {
+        SymbolTable(file: unpack(packed, into: $0)).symbols(at: addresses)
+      }
+    }
+  }
+
+  /// Maps a file, or else writable pages that take memory only once they are used.
+  private static func withMapping(
+    of descriptor: Int32?, count: Int, _ find: (UnsafeMutableRawBufferPointer) -> [UInt: String]
+  ) -> [UInt: String] {
+    let (access, kind) = descriptor == nil ? (PROT_WRITE, MAP_ANONYMOUS) : (0, 0)
+    let start = mmap(nil, count, PROT_READ | access, MAP_PRIVATE | kind, descriptor ?? -1, 0)
     guard start != MAP_FAILED else { return [:] }
     defer { munmap(start, count) }
-    let program = SymbolTable(file: UnsafeRawBufferPointer(start: start, count: count))
-    guard let packed = program.section(embeddedSection),
-      let embedded = try? Gzip.decompress(packed, limit: embeddedBytesMax)
-    else { return program.symbols(at: addresses) }
-    return embedded.withUnsafeBytes { SymbolTable(file: $0).symbols(at: addresses) }
+    return find(UnsafeMutableRawBufferPointer(start: start, count: count))
+  }
+
+  /// Empty if the input is damaged, or does not fit.
+  private static func unpack(
+    _ packed: UnsafeRawBufferPointer, into output: UnsafeMutableRawBufferPointer
+  ) -> UnsafeRawBufferPointer {
+    var stream = z_stream()
+    stream.next_in = .init(mutating: packed.assumingMemoryBound(to: UInt8.self).baseAddress)
+    stream.avail_in = UInt32(clamping: packed.count)
+    stream.next_out = output.assumingMemoryBound(to: UInt8.self).baseAddress
+    stream.avail_out = UInt32(clamping: output.count)
+    let isComplete = withUnsafeMutablePointer(to: &stream) { stream in
+      defer { inflateEnd(stream) }
+      let (gzipWindow, size) = (MAX_WBITS + 16, Int32(MemoryLayout<z_stream>.size))
+      return inflateInit2_(stream, gzipWindow, zlibVersion(), size) == Z_OK
+        && inflate(stream, Z_FINISH) == Z_STREAM_END
+    }
+    return UnsafeRawBufferPointer(rebasing: output.prefix(isComplete ? Int(stream.total_out) : 0))
   }
 
   private func symbols(at addresses: [UInt]) -> [UInt: String] {

@@ -55,6 +55,10 @@ def test_a_stripped_program_has_names_even_after_an_upgrade(tmp_path, monkeypatc
     with started() as member:
         os.unlink(program)
         expect_names(member)
+        before = load.memory_mib(member.cluster, "RssAnon")
+        for _ in range(2):
+            profiles.fetch(member)
+        assert load.memory_mib(member.cluster, "RssAnon") < before + 8, "the unpacked symbols stay in memory"
 
 
 def test_a_thread_that_starts_later_is_sampled():
