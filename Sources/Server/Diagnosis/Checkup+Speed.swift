@@ -181,8 +181,8 @@ extension Checkup {
     }
     if let share = shares.max() {
       outcome.seen =
-        "no slow applies, no late heartbeats, \(NumberText.fixed(share * 100, decimals: 0)) % of the"
-        + " file descriptors used"
+        "no slow applies, no late heartbeats, \(NumberText.fixed(share * 100, decimals: 0)) % of"
+        + " the file descriptors used"
     } else {
       outcome.unseen = ["no metrics"]
     }

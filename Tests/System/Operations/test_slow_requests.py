@@ -149,7 +149,7 @@ def test_a_flood_of_slow_requests_is_counted(api):
 
 
 def test_users_see_only_their_own_keys_and_nobody_sees_secrets():
-    with Cluster(["apus"], flags=[*EVERY_REQUEST, "--log-level=debug"]) as cluster:
+    with Cluster(["apus"], flags=[*EVERY_REQUEST, "--log-level=debug", "--unsafe-sync-delay=50ms"]) as cluster:
         member, odd = cluster.members[0], b"app/\x1b[2J\n\xff"
         users.enable(cluster)
         member.stop()  # It forgets those requests, which leaves room for all that follow.

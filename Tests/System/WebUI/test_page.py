@@ -72,7 +72,7 @@ def test_checkup_finds_what_doctor_finds(page, cluster):
 
 
 def test_checkup_shows_slow_requests_as_text():
-    with Cluster(["apus"], flags=["--warning-unary-request-duration=1ns"]) as cluster, Browser() as page:
+    with Cluster(["apus"], flags=["--unsafe-sync-delay=400ms"]) as cluster, Browser() as page:
         cluster.ctl("put", MARKUP, ODD_VALUE, check=True)
         page.open(f"{cluster.members[0].client_url}/ui#/checkup")
         page.wait_text(f'm1: Put "{MARKUP}" by address:127.0.0.1 took')
