@@ -12,6 +12,7 @@ import Testing
 @testable import StoreActor
 
 @Suite struct SlowCallTests {
+  /// Unchecked, because each test uses its own clock on one thread.
   private final class Clock: @unchecked Sendable { weak var member: TestMember? }
 
   private let server: TestServer

@@ -22,7 +22,7 @@ void apus_stop_sampling(int timer);
 /// Removes any one sample from the buffer, unless it is empty. Only one thread may call it.
 bool apus_take_sample(apus_sample *sample);
 
-/// The periods for which the buffer has had no room since the last call.
+/// The periods for which the buffer has been full since the last call.
 long apus_take_lost_periods(void);
 
 typedef struct {

@@ -47,7 +47,7 @@ final class SlowCalls: Sendable {
     }
   }
 
-  /// The most frequent cause gives way, so that one throttled client does not hide a slow disk.
+  /// Evicts from the most frequent cause, so that a throttled client does not hide a slow disk.
   func keep(_ record: Record, took: Duration, now: Instant) {
     let new = Kept(endedAt: now, took: took, cause: record.times.longest, record: record)
     let number = now.nanoseconds / 60_000_000_000
