@@ -79,9 +79,11 @@ def job_flags(member):
 
 
 def is_exported(member, index):
-    # During an update, the record also lists the export that is being written.
+    # The record announces an append with a size of 0. It lists a new file before that is renamed into place, and the old
+    # one until the next update.
     exports = json.loads((member.data / "member/store/etcd-db.json").read_text())
-    return min((each["index"] for each in exports), default=0) >= index and member.metric("apus_way_back_open")
+    return (any(each["bytes"] and each["index"] >= index for each in exports)
+            and not (member.data / "member/snap/db.tmp.export").exists() and member.metric("apus_way_back_open"))
 
 
 def stopped_jobs(ctx, index):
