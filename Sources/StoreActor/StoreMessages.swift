@@ -99,6 +99,8 @@ public enum WatchCommand: Sendable {
   case progress(UInt64)
   /// Returns a ``WatchDelivery/receipt``.
   case sent(UInt64, receipt: Int)
+  /// Asks for the ``WatchDelivery/slice`` of these events.
+  case complete(UInt64, ArraySlice<WatchEvent>)
 }
 
 /// What reaches the store's actor.

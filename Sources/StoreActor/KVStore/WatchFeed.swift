@@ -13,22 +13,28 @@ final class WatchFeed: StoreJob {
     var sent = 0
     /// While the window is full: since when the client has taken nothing.
     var idleSince: Instant?
+    /// The oldest revision whose previous values it has yet to ask for, until a receipt exceeds this one.
+    var deferred: (revision: Int64, receipt: Int)?
   }
 
   private let store: StoreState
   private let readers: ReaderPool
   @exclusivity(unchecked) private var hub: WatchHub
+  private let previous: PreviousValues
   private let load: LoadRecorder
   /// False after a pass found every lagging watcher blocked, until that may have changed.
   private var mayCatchUp = true
   private var isAtReader = false
   private var flows: [WatchHub.StreamID: Flow] = [:]
   /// While a compaction waits for watchers: the previous compact revision, and the end of the wait.
-  private(set) var reprieve: (keptRevision: Int64, until: Instant)?
+  private(set) var reprieve: (keptRevision: Int64, until: Instant)? {
+    didSet { previous.keptRevision = reprieve?.keptRevision }
+  }
 
   init(_ store: StoreState, _ readers: ReaderPool) {
     self.store = store
     self.readers = readers
+    previous = PreviousValues(store, readers)
     load = LoadRecorder(store.settings.load, seed: ~store.machine.settings.member)
     hub = WatchHub(
       currentRevision: store.machine.kv.currentRevision,
@@ -54,9 +60,11 @@ final class WatchFeed: StoreJob {
         isAuthEnabled: store.machine.auth.isEnabled)
     case .cancel(let stream, let watchID): hub.cancel(stream: stream, watchID: watchID)
     case .progress(let stream): hub.requestProgress(stream: stream)
+    case .complete(let stream, let events): previous.complete(events, for: stream)
     case .sent(let stream, let receipt):
       guard var flow = flows[stream] else { break }
       flow.sent = receipt
+      if receipt > flow.deferred?.receipt ?? .max { flow.deferred = nil }
       // Waiting for half of the window makes the next pass over the history worth its cost.
       let hasRoom = flow.idleSince == nil || flow.delivered - flow.sent <= hub.memory.window / 2
       flow.idleSince = hasRoom ? nil : store.clock()
@@ -79,18 +87,22 @@ final class WatchFeed: StoreJob {
   func notify(_ changes: [Change]) {
     let revision = store.machine.kv.currentRevision
     guard !hub.pass(revision) else { return }
-    hub.notify(changes, revision: revision, previous: previous(of:))
+    var verdict = PreviousValues.Verdict()
+    hub.notify(changes, revision: revision) { previous.value(before: $0, among: changes, &verdict) }
   }
 
   /// Cancels the watchers that need older revisions. Their clients would then list everything again,
-  /// so those that keep reading get ``Limits/watcherGrace`` to pass the compaction.
+  /// so those that keep reading get ``Limits/watcherGrace`` to pass the compaction. So do the
+  /// streams that are still fetching previous values.
   func compacted(to revision: Int64) {
     let (now, patience) = (store.clock(), Duration.seconds(Limits.slowClientSeconds))
     let wait = reprieve ?? (keptRevision: hub.compactRevision, until: now + Limits.watcherGrace)
     let isNeeded = hub.compacted(to: revision) { stream in
       now < min(wait.until, (flows[stream]?.idleSince ?? now) + patience)
     }
-    reprieve = isNeeded ? wait : nil
+    let deferred = flows.values.map(\.deferred?.revision) + [previous.firstDeferred]
+    let hasValues = now < wait.until && deferred.contains { $0 ?? .max <= revision }
+    reprieve = isNeeded || hasValues ? wait : nil
   }
 
   func endReprieve() {
@@ -114,18 +126,6 @@ final class WatchFeed: StoreJob {
     }
     for pause in pauses { store.host.measured(.watchPause(pause)) }
     mayCatchUp = true
-  }
-
-  private func previous(of change: Change) -> Bytes? {
-    Self.previous(of: change, in: &store.machine, kept: reprieve?.keptRevision)
-  }
-
-  /// Takes the state machine as `inout`, because the compiler would otherwise copy it.
-  @inline(never)
-  private static func previous(
-    of change: Change, in machine: inout StateMachine<DiskRecords>, kept: Int64?
-  ) -> Bytes? {
-    machine.kv.previousKeyValue(of: change.key, before: change.revision.main, kept: kept)
   }
 
   // MARK: - Catching up
@@ -157,10 +157,7 @@ final class WatchFeed: StoreJob {
       guard hub.wantsPrevious(request), let changes = history(for: request)?.changes else {
         return finish()
       }
-      let previous = changes.compactMap {
-        store.machine.kv.index.revision(of: $0.key, at: $0.revision.main - 1)
-      }
-      readers.load(.load(previous), then: finish)
+      readers.load(.load(previous.immediateRecords(of: changes)), then: finish)
     }
   }
 
@@ -177,18 +174,31 @@ final class WatchFeed: StoreJob {
     guard case (var changes, let next)? = history(for: request) else { return }
     let through = min(next - 1, request.through)
     if next - 1 > through { changes.removeAll { $0.revision.main > through } }
-    hub.catchUp(request, changes: changes, through: through, previous: previous(of:))
+    var verdict = PreviousValues.Verdict()
+    hub.catchUp(request, changes: changes, through: through) {
+      previous.value(before: $0, among: changes, &verdict)
+    }
   }
 
   // MARK: - Output
 
   func takeDeliveries() -> [WatchDelivery] {
+    let firstDeferred = previous.firstDeferred.take()
     guard hub.hasOutput else { return [] }
     var deliveries = hub.takeOutput()
     if store.machine.kv.store.damagedReads > 0 {
       for index in deliveries.indices { hub.cancelDamaged(in: &deliveries[index]) }
     }
+    if let firstDeferred { noteDeferred(from: firstDeferred, in: &deliveries) }
     return deliveries
+  }
+
+  private func noteDeferred(from revision: Int64, in deliveries: inout [WatchDelivery]) {
+    for index in deliveries.indices where deliveries[index].markDeferred() {
+      var flow = flows[deliveries[index].stream] ?? Flow()
+      flow.deferred = (min(revision, flow.deferred?.revision ?? .max), flow.delivered)
+      flows[deliveries[index].stream] = flow
+    }
   }
 
   func send(_ deliveries: consuming [WatchDelivery]) {
@@ -215,7 +225,7 @@ final class WatchFeed: StoreJob {
     if flow.idleSince != nil || flow.delivered - flow.sent >= hub.memory.window {
       flow.idleSince = flow.idleSince ?? store.clock()
       hub.streamBlocked(id: delivery.stream)
-    } else if flow.delivered - flow.lastReceipt < hub.memory.window / 16 {
+    } else if flow.deferred == nil, flow.delivered - flow.lastReceipt < hub.memory.window / 16 {
       return nil
     }
     flow.lastReceipt = flow.delivered

@@ -8,11 +8,11 @@ extension KeyIndex {
     entry.history >= 0 ? historyBytes[Int(entry.history)] : Int(~entry.history)
   }
 
-  /// The size of the live record that a change in the current revision has replaced or deleted.
-  func bytesReplaced(by change: Change) -> Int? {
-    let entry = entry(at: find(change.key))
+  /// The size of the live record that the change of a key at this revision has replaced or deleted.
+  func bytesReplaced(of key: Bytes, at revision: Revision) -> Int? {
+    let entry = entry(at: find(key))
     var position = markCount(of: entry) - 2
-    while position >= 0, mark(position, of: entry).revision >= change.revision { position -= 1 }
+    while position >= 0, mark(position, of: entry).revision >= revision { position -= 1 }
     guard position >= 0, !mark(position, of: entry).isTombstone else { return nil }
     let older = entry.history >= 0 ? histories[Int(entry.history)] : []
     guard position == 0 else { return Int(older[position - 1].successorBytes) }

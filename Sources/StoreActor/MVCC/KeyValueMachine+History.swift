@@ -69,9 +69,18 @@ extension KeyValueMachine {
   /// revision is compacted. Empty if its value is damaged.
   public func previousKeyValue(of key: Bytes, before revision: Int64, kept: Int64? = nil) -> Bytes?
   {
-    guard revision - 1 >= kept ?? compactRevision,
-      let stored = index.revision(of: key, at: revision - 1)
-    else { return nil }
+    guard let stored = previousRecord(of: key, before: revision, kept: kept) else { return nil }
     return (try? intact { store.copy(at: stored) }) ?? []
+  }
+
+  /// The size of that key-value, which the index knows.
+  func previousByteCount(of key: Bytes, before revision: Int64, kept: Int64?) -> Int? {
+    guard previousRecord(of: key, before: revision, kept: kept) != nil else { return nil }
+    return index.bytesReplaced(of: key, at: Revision(main: revision))
+  }
+
+  @inline(__always)
+  private func previousRecord(of key: Bytes, before revision: Int64, kept: Int64?) -> Revision? {
+    revision - 1 >= kept ?? compactRevision ? index.revision(of: key, at: revision - 1) : nil
   }
 }

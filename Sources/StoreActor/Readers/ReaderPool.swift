@@ -75,6 +75,7 @@ final class ReaderPool {
 
   /// Unlike a fetch, a load can wait for a free reader.
   func load(_ job: ReaderJob, then completion: @escaping () -> Void) {
+    guard !readers.isEmpty else { return completion() }
     batch.jobs.append(job)
     batch.completions.append { _ in completion() }
   }

@@ -59,7 +59,7 @@ public final class LoadRecorder {
   /// Streams without a client are the member's own, and do not count.
   func record(_ events: [WatchEvent], on stream: WatchHub.StreamID) {
     for index in events.indices {
-      let bytes = events[index].encoded.count
+      let bytes = events[index].byteCount
       guard let priority = draw(bytes: bytes), let client = shared.client(of: stream) else {
         continue
       }

@@ -28,7 +28,7 @@ extension SharedQuotas {
     for change in changes {
       let positions = table.positions(covering: change.key)
       guard !positions.isEmpty else { continue }
-      let old = index.bytesReplaced(by: change)
+      let old = index.bytesReplaced(of: change.key, at: change.revision)
       var charge = QuotaCharge()
       charge.written = change.kind == .put ? change.keyValue.count : 0
       charge.keys = (change.kind == .put ? 1 : 0) - (old == nil ? 0 : 1)

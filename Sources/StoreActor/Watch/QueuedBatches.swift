@@ -45,7 +45,7 @@ struct QueuedBatches: Sendable {
 
   mutating func add(_ event: consuming WatchEvent) -> Event {
     let added = Event(
-      position: events.count, revision: event.revision.main, bytes: event.encoded.count)
+      position: events.count, revision: event.revision.main, bytes: event.byteCount)
     events.append(event)
     return added
   }

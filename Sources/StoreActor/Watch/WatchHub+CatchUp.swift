@@ -1,4 +1,4 @@
-public import ApusBase
+import ApusBase
 import ApusScheduling
 
 extension WatchHub {
@@ -68,7 +68,8 @@ extension WatchHub {
   ///   - through: last revision read, inclusive; at most `request.through`.
   ///   - previous: as for `notify`.
   public mutating func catchUp(
-    _ request: CatchUpRequest, changes: [Change], through: Int64, previous: (Change) -> Bytes?
+    _ request: CatchUpRequest, changes: [Change], through: Int64,
+    previous: (Change) -> PreviousValue?
   ) {
     precondition(through <= request.through, "history beyond the slice")
     revisionsRead += max(0, through + 1 - request.from)
@@ -110,7 +111,7 @@ extension WatchHub {
   /// - Returns: the revision at which its stream took no more; nil if it took all.
   private mutating func queue(
     _ positions: [Int], of slice: inout MatchedChanges, for slot: Int,
-    _ previous: (Change) -> Bytes?
+    _ previous: (Change) -> PreviousValue?
   ) -> Int64? {
     for position in positions where wants(slice.changes[position].change, slot) {
       let revision = slice.changes[position].change.revision.main

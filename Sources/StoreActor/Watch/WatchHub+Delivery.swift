@@ -1,4 +1,4 @@
-public import ApusBase
+import ApusBase
 import ApusScheduling
 
 /// A change that is being delivered to watchers. Each encoding is created on first use and then
@@ -13,7 +13,8 @@ struct PreparedChange {
 
   @inline(__always)
   fileprivate mutating func event(
-    withPrevious isWanted: Bool, in queued: inout QueuedBatches, _ previous: (Change) -> Bytes?
+    withPrevious isWanted: Bool, in queued: inout QueuedBatches,
+    _ previous: (Change) -> PreviousValue?
   ) -> QueuedBatches.Event {
     if let known = isWanted ? withPrevious : plain { return known }
     let value = isWanted ? previous(change) : nil
@@ -43,10 +44,10 @@ extension WatchHub {
   /// - Parameters:
   ///   - changes: all changes of the revision, in order of execution.
   ///   - revision: greater than `currentRevision`.
-  ///   - previous: the encoded key-value before a change, nil if there was none or it is compacted.
+  ///   - previous: the key-value before a change, nil if there was none or it is compacted.
   ///     Asked at most once per change, and only if a watcher that takes the change wants it.
   public mutating func notify(
-    _ changes: [Change], revision: Int64, previous: (Change) -> Bytes?
+    _ changes: [Change], revision: Int64, previous: (Change) -> PreviousValue?
   ) {
     precondition(revision > currentRevision, "revision announced twice")
     if revision > currentRevision + 1 {
@@ -106,7 +107,7 @@ extension WatchHub {
   /// Queues a change that the watcher's stream accepts.
   @inline(__always)
   mutating func queue(
-    _ prepared: inout PreparedChange, for slot: Int, _ previous: (Change) -> Bytes?
+    _ prepared: inout PreparedChange, for slot: Int, _ previous: (Change) -> PreviousValue?
   ) {
     let stream = watchers[slot].stream
     if streams[stream].queue.isEmpty { streamsWithOutput.append(stream) }

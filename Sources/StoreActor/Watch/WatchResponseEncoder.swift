@@ -2,6 +2,13 @@ public import ApusBase
 import ApusScheduling
 import EtcdAPI
 
+/// A WatchResponse: the encoded fields before its events, and those events.
+public struct WatchMessage: Sendable {
+  public let head: Bytes
+  public let events: ArraySlice<WatchEvent>
+  public let byteCount: Int
+}
+
 /// Turns watch outputs into encoded etcdserverpb.WatchResponse messages. Usable on any thread.
 ///
 /// Events are spliced in as they were encoded once; only the header and the watch id differ between
@@ -59,25 +66,38 @@ public struct WatchResponseEncoder: Sendable {
   }
 
   /// The message of a batch, or its fragments, without a copy of the events.
-  public mutating func messages(
-    of batch: WatchBatch, term: Term
-  ) -> [(head: Bytes, events: ArraySlice<Bytes>)] {
-    var messages: [(head: Bytes, events: ArraySlice<Bytes>)] = []
-    var rest = batch.events.map(\.encoded)[...]
+  public mutating func messages(of batch: WatchBatch, term: Term) -> [WatchMessage] {
+    var messages: [WatchMessage] = []
+    var rest = batch.events[...]
     while !rest.isEmpty {
-      var size = Self.headBytesMax
-      let fitting = rest.prefix { event in
-        size += event.count
-        return !batch.fragment || size < fragmentBytes
+      var (count, bytes) = (0, 0)
+      for event in rest {
+        let fits = Self.headBytesMax + bytes + event.byteCount < fragmentBytes
+        guard count == 0 || fits || !batch.fragment else { break }
+        (count, bytes) = (count + 1, bytes + event.byteCount)
       }
-      let count = max(1, fitting.count)
       var head = ProtobufWriter()
       writeHead(batch.watchID, batch.headerRevision, term, to: &head)
       head.field(7, count < rest.count)
-      messages.append((head.bytes, rest.prefix(count)))
+      messages.append(
+        WatchMessage(
+          head: head.bytes, events: rest.prefix(count), byteCount: head.bytes.count + bytes))
       rest = rest.dropFirst(count)
     }
     return messages
+  }
+
+  /// A field that clients ignore. It takes the place of values that were compacted after the length of
+  /// their message had been sent.
+  ///
+  /// - Parameter byteCount: at least 8, which is less than any key-value takes.
+  public static func padding(byteCount: Int) -> Bytes {
+    // Field 19,000, which no message may declare (protobuf.dev, "Assigning Field Numbers"), and a varint
+    // that takes five bytes whatever its value.
+    let length = (0..<5).map { (place: Int) in
+      UInt8((byteCount - 8) >> (7 * place) & 0x7f) | (place < 4 ? 0x80 : 0)
+    }
+    return [0xc2, 0xa3, 0x09] + length + Bytes(repeating: 0, count: byteCount - 8)
   }
 
   private mutating func writeEvents(of batch: WatchBatch, to writer: inout ProtobufWriter) {

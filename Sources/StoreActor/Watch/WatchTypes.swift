@@ -1,5 +1,4 @@
 public import ApusBase
-import ApusScheduling
 
 /// What a client asks for when it creates a watcher (etcdserverpb.WatchCreateRequest).
 public struct WatchCreate: Sendable {
@@ -43,34 +42,6 @@ public struct WatchCreate: Sendable {
   }
 }
 
-/// One change in one wire form (with or without the previous key-value), encoded once and shared
-/// by every watcher that wants this form, on any thread.
-public final class WatchEvent: Sendable {
-  public let key: Bytes
-  public let revision: Revision
-  /// Field 11 of a WatchResponse, tag and length included: ready to splice.
-  public let encoded: Bytes
-  /// Whether the store could not read its value, or the previous one.
-  let isDamaged: Bool
-  private let memory: Permit
-
-  init(change: Change, previous: Bytes?, budget: Budget?) {
-    (key, revision) = (change.key, change.revision)
-    isDamaged = change.keyValue.isEmpty || previous?.isEmpty == true
-    let isDelete = change.kind == .delete
-    let count =
-      (isDelete ? 2 : 0) + FieldSize.content(change.keyValue.count)
-      + (previous.map { FieldSize.content($0.count) } ?? 0)
-    memory = Permit(of: budget, bytes: count + key.count + WatchDelivery.overheadBytes)
-    encoded = FieldOutput.make(atMost: FieldSize.content(count)) { output in
-      output.lengthPrefix(11, count)
-      if isDelete { output.integer(1, 1) }
-      output.message(2, change.keyValue)
-      if let previous { output.message(3, previous) }
-    }
-  }
-}
-
 /// Events of one watcher that travel in one response: whole revisions, in order.
 public struct WatchBatch: Sendable {
   public let watchID: Int64
@@ -78,12 +49,14 @@ public struct WatchBatch: Sendable {
   /// it (src/watch.ts), and APISIX reloads everything unless it rises (core/config_etcd.lua).
   public internal(set) var headerRevision: Int64
   public internal(set) var events: [WatchEvent]
-  /// Sum of the encoded events' sizes.
+  /// Sum of the events' sizes in a response.
   public internal(set) var bytes: Int
   /// The client accepts the response cut into fragments.
   public let fragment: Bool
   /// Batches of one hub that have the same number have the same events.
   var listNumber: UInt64?
+  /// Whether some of its previous values are still in the store.
+  public internal(set) var isDeferred = false
 }
 
 /// One answer or notification of a watch stream, in the order in which it must be sent.
@@ -113,17 +86,31 @@ public struct WatchDelivery: Sendable {
   public let stream: WatchHub.StreamID
   public var outputs: [WatchOutput]
   public var eventCount = 0
-  /// Sum of the encoded events' sizes.
+  /// Sum of the encoded events' sizes, without deferred values.
   public var eventBytes = 0
   public var term: Term = 0
   /// To be returned once the outputs are sent, which makes room for more.
   public var receipt: Int?
+  /// The answer to ``WatchCommand/complete(_:_:)``. Such a delivery has no outputs.
+  public var slice: WatchSlice?
 
   public var answerCount: Int { outputs.count { if case .events = $0 { false } else { true } } }
 
   /// The memory that it does not share with other streams.
   public var ownBytes: Int {
     outputs.count * Self.overheadBytes + eventCount * MemoryLayout<WatchEvent>.stride
+  }
+
+  /// Marks the batches that have deferred values, and returns whether there are any.
+  mutating func markDeferred() -> Bool {
+    let before = eventBytes
+    for case (let position, .events(var batch)) in outputs.enumerated() {
+      let bytes = batch.events.reduce(0) { $0 + $1.deferredBytes }
+      batch.isDeferred = bytes > 0
+      outputs[position] = .events(batch)
+      eventBytes -= bytes
+    }
+    return eventBytes < before
   }
 }
 

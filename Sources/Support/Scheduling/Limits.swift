@@ -76,6 +76,9 @@ public enum Limits {
   /// The events that may wait for a client before its watchers stop, to catch up later. That is two
   /// write queues with their previous values.
   public static let watchQueueBytes = 8 << 20
+  /// A revision with more changes, or whose previous values exceed such a queue, leaves those values in
+  /// the store until they are sent. This is etcd's limit for the operations of a transaction.
+  public static let eventsWithImmediatePrevious = 128
   /// The connections that may wait for the member to join its cluster.
   public static let earlyConnectionsMax = 1024
 

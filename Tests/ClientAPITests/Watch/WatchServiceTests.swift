@@ -31,6 +31,7 @@ import Testing
       case .cancel(_, let watch): "cancel \(watch)"
       case .progress: "progress"
       case .sent(_, let receipt): "sent \(receipt)"
+      case .complete(_, let events): "complete \(events.count)"
       }
     }
   }
@@ -118,6 +119,19 @@ import Testing
     unread.resize(to: 0)
   }
 
+  @Test func aRevisionBeyondTheLargestMessageEndsTheStreamWithAdvice() throws {
+    let server = try TestServer()
+    let client = try server.call(.watch, create("a")).client
+    let stream = try #require(server.takeWatchStream())
+    let output = WatchOutput.deletion("a", at: 2, previous: .deferred(byteCount: 1 << 32))
+    var delivery = WatchDelivery(stream: stream, outputs: [output])
+    _ = delivery.markDeferred()
+    server.receive(.watch([delivery]))
+    #expect(client.status?.code == .resourceExhausted && client.messages.isEmpty)
+    #expect(client.status?.hint == "create the watch with the option fragment")
+    #expect(told(server) == ["close"])
+  }
+
   @Test func streamsThatNeedALeaderEndOnceThereHasBeenNoneForLong() throws {
     let server = try TestServer()
     let patient = try server.call(.watch, create("a")).client
@@ -149,17 +163,19 @@ import Testing
 }
 
 extension WatchOutput {
-  static func deletion(_ key: String, at revision: Int64) -> WatchOutput {
+  static func deletion(_ key: String, at revision: Int64, previous: PreviousValue? = nil)
+    -> WatchOutput
+  {
     var keyValue = ProtobufWriter()
     keyValue.field(1, key.utf8)
     keyValue.field(3, signed: revision)
     let change = Change(
       kind: .delete, key: Bytes(key.utf8), revision: Revision(main: revision),
       keyValue: keyValue.bytes)
-    let event = WatchEvent(change: change, previous: nil, budget: nil)
+    let event = WatchEvent(change: change, previous: previous, budget: nil)
     return .events(
       WatchBatch(
-        watchID: 0, headerRevision: revision, events: [event], bytes: event.encoded.count,
+        watchID: 0, headerRevision: revision, events: [event], bytes: event.byteCount,
         fragment: false))
   }
 }

@@ -64,7 +64,7 @@ extension World {
     if !node.output.effects.changes.isEmpty {
       let kv = node.machine.kv
       node.hub.notify(node.output.effects.changes, revision: kv.currentRevision) { change in
-        kv.previousKeyValue(of: change.key, before: change.revision.main)
+        kv.previousKeyValue(of: change.key, before: change.revision.main).map(PreviousValue.record)
       }
     }
     if let change = node.output.configurationChange {

@@ -184,7 +184,7 @@ extension World {
     let through = min(next - 1, request.through)
     changes.removeAll { $0.revision.main > through }
     node.hub.catchUp(request, changes: changes, through: through) { change in
-      kv.previousKeyValue(of: change.key, before: change.revision.main)
+      kv.previousKeyValue(of: change.key, before: change.revision.main).map(PreviousValue.record)
     }
     try deliverWatchOutput(node)
     scheduleCatchUp(node)

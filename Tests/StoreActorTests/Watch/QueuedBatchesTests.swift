@@ -36,7 +36,7 @@ import Testing
         var writer = ProtobufWriter()
         encoder.write(.events(batch), term: 1, to: &writer)
         let expected = encoder.messages(of: batch, term: 1)[0]
-        #expect(writer.bytes == Bytes(joining: [expected.head] + expected.events))
+        #expect(writer.bytes == Bytes(joining: [expected.head] + expected.events.map(\.encoded)))
         count += 1
       }
     }

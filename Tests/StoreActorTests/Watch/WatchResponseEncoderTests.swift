@@ -79,7 +79,7 @@ import Testing
   private func messages(_ output: WatchOutput, term: Term) -> [Bytes] {
     var encoder = encoder
     if case .events(let batch) = output {
-      return encoder.messages(of: batch, term: term).map { $0.head + $0.events.joined() }
+      return encoder.messages(of: batch, term: term).map { $0.head + $0.events.flatMap(\.encoded) }
     }
     var writer = ProtobufWriter()
     encoder.write(output, term: term, to: &writer)

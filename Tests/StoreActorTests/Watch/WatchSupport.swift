@@ -44,7 +44,7 @@ struct WatchedStore {
     var lookups = 0
     hub.notify(changes, revision: main) { change in
       lookups += 1
-      return Self.previous(of: change, in: history)
+      return Self.previous(of: change, in: history).map(PreviousValue.record)
     }
     self.lookups += lookups
   }
@@ -86,7 +86,7 @@ struct WatchedStore {
     revisionsRead += through + 1 - from
     hub.catchUp(
       request, changes: changes(from, through), through: through
-    ) { Self.previous(of: $0, in: history) }
+    ) { Self.previous(of: $0, in: history).map(PreviousValue.record) }
   }
 
   mutating func catchUpFully() {
@@ -149,7 +149,9 @@ extension WatchEvent {
 
   func tells(_ change: Change, previous: Bytes?) -> Bool {
     revision == change.revision
-      && encoded == WatchEvent(change: change, previous: previous, budget: nil).encoded
+      && encoded
+        == WatchEvent(change: change, previous: previous.map(PreviousValue.record), budget: nil)
+        .encoded
   }
 }
 

@@ -154,7 +154,7 @@ final class Call {
   func reply(_ message: Bytes, rest: ArraySlice<Bytes> = []) {
     guard !isOver else { return }
     let bytes = rest.reduce(message.count) { $0 + $1.count }
-    guard bytes <= Self.answerBytesMax else { return refuseAnswer(bytes: bytes) }
+    guard admitsAnswer(bytes: bytes) else { return }
     countSent(bytes: bytes)
     if !rest.isEmpty { connection?.longAnswerBytes += bytes }
     audit?.responded(message, rest: rest, to: self)
@@ -168,7 +168,7 @@ final class Call {
   func reply(_ answer: AnswerPieces) {
     guard !isOver else { return }
     if let bytes = answer.announces {
-      guard bytes <= Self.answerBytesMax else { return refuseAnswer(bytes: bytes) }
+      guard admitsAnswer(bytes: bytes) else { return }
       countSent(bytes: bytes)
       audit?.responded([], rest: answer.pieces[...], to: self)
       noteTime(code: 0)
@@ -184,11 +184,20 @@ final class Call {
     if answer.isLast { finish(.ok) } else { connection?.touch() }
   }
 
+  /// Fails the call if one message cannot have this size.
+  @inline(__always)
+  func admitsAnswer(bytes: Int) -> Bool {
+    if bytes > Self.answerBytesMax { refuseAnswer(bytes: bytes) }
+    return bytes <= Self.answerBytesMax
+  }
+
   private func refuseAnswer(bytes: Int) {
     var status = GRPCStatus(
       .resourceExhausted,
       "grpc: trying to send message larger than max (\(bytes) vs. \(Self.answerBytesMax))")
-    status.hint = "paginate the range request with a limit"
+    status.hint =
+      method == .watch
+      ? "create the watch with the option fragment" : "paginate the range request with a limit"
     finish(status)
   }
 
@@ -198,8 +207,17 @@ final class Call {
 
   /// Sends one message of a stream.
   func send(_ message: Bytes, rest: ArraySlice<Bytes> = []) {
-    countSent(bytes: rest.reduce(message.count) { $0 + $1.count })
+    let bytes = rest.reduce(message.count) { $0 + $1.count }
+    guard admitsAnswer(bytes: bytes) else { return }
+    countSent(bytes: bytes)
     rpc.send(message: message, rest: rest)
+    connection?.touch()
+  }
+
+  /// Sends a part of a stream's message. The first one announces the length of the whole.
+  func send(pieces: [Bytes], announcing bytes: Int?) {
+    if let bytes { countSent(bytes: bytes) }
+    rpc.send(pieces: pieces, announcing: bytes)
     connection?.touch()
   }
 

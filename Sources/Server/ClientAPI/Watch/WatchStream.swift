@@ -18,6 +18,8 @@ final class WatchStream: CallObserver {
   private var waitingAnswers = 0
   /// The large batch that the connection is sending. Keeping it keeps its events accounted for.
   private var lent: (WatchBatch, SharedPermit)?
+  /// The next output, while its previous values are being fetched.
+  private var deferred: DeferredBatch?
   private var hasEnded = false
   private(set) var awaitsMemory = false
   private(set) var lentAt = Instant.zero
@@ -32,6 +34,10 @@ final class WatchStream: CallObserver {
   func clientFinished() { unnoticed.clientFinished() }
 
   func add(_ delivery: WatchDelivery) {
+    if let slice = delivery.slice {
+      deferred?.received(slice)
+      return becameWritable()
+    }
     if waiting.count == 0, send(delivery) { return }
     waiting.append(delivery)
     count(delivery, times: 1)
@@ -64,7 +70,10 @@ final class WatchStream: CallObserver {
     while position < delivery.outputs.count {
       guard call.takesMore else { return false }
       if let batch = largeBatch(delivery.outputs[position]) {
-        guard lend(batch, term: delivery.term) else { return false }
+        let term = delivery.term
+        guard batch.isDeferred ? fetch(batch, term: term) : lend(batch, term: term) else {
+          return false
+        }
         position += 1
       } else {
         copySmallOutputs(of: delivery)
@@ -76,7 +85,8 @@ final class WatchStream: CallObserver {
   }
 
   private func largeBatch(_ output: WatchOutput) -> WatchBatch? {
-    guard case .events(let batch) = output, batch.bytes > Limits.smallResponseBytes, consumer == nil
+    guard case .events(let batch) = output, consumer == nil,
+      batch.bytes > Limits.smallResponseBytes || batch.isDeferred
     else { return nil }
     return batch
   }
@@ -96,10 +106,23 @@ final class WatchStream: CallObserver {
     for message in messages where !hasEnded { consumer(message) }
   }
 
-  /// JSON and gzip need a copy of the events, which is a response like any other.
+  /// JSON, gzip and deferred values need a copy of the events, which is a response like any other.
   private func mayCopy(bytes: Int) -> Bool {
     let memory = call.pipeline.member.settings.memory
     return memory.admitsResponse(bytes, held: call.account.used, ignoring: memory.events.used)
+  }
+
+  /// Asks the store for the batch's next slice, and returns whether it has been sent instead.
+  private func fetch(_ batch: WatchBatch, term: Term) -> Bool {
+    let rest = deferred ?? DeferredBatch(service.encoder.messages(of: batch, term: term), for: call)
+    deferred = rest.isDone ? nil : rest
+    guard !rest.isDone, !rest.isAtStore, !hasEnded else { return rest.isDone }
+    awaitsMemory = rest.neededBytes.map { !mayCopy(bytes: $0) } ?? false
+    if !awaitsMemory, let events = rest.request() {
+      lentAt = call.pipeline.member.now
+      service.tell(.complete(id, events))
+    }
+    return false
   }
 
   private func lend(_ batch: WatchBatch, term: Term) -> Bool {
@@ -107,7 +130,7 @@ final class WatchStream: CallObserver {
     guard !awaitsMemory else { return false }
     lentAt = call.pipeline.member.now
     for message in service.encoder.messages(of: batch, term: term) {
-      call.send(message.head, rest: message.events)
+      call.send(message.head, rest: message.events.map(\.encoded)[...])
     }
     if call.rpc.takesPieces, !call.takesMore, let shared = call.connection?.account.sharedOutput {
       lent = (batch, SharedPermit(of: shared, bytes: batch.bytes))

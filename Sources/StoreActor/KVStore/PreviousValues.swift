@@ -1,0 +1,107 @@
+import ApusBase
+import ApusScheduling
+import ApusStorage
+
+/// Supplies the values that watched changes have replaced.
+///
+/// The deletion of a prefix replaces more than the store's thread may wait for, or the memory may hold.
+/// So the events of a large revision get only the sizes of their previous values. Each stream asks for
+/// the values later, one slice at a time, and a reader brings them into memory.
+final class PreviousValues {
+  /// The last revision whose size was examined, during one walk over a list of changes.
+  struct Verdict {
+    fileprivate var revision: Int64 = 0
+    fileprivate var isLarge = false
+  }
+
+  private let store: StoreState
+  private let readers: ReaderPool
+  /// The oldest readable revision, while a compaction waits for watchers.
+  @exclusivity(unchecked) var keptRevision: Int64?
+  /// The oldest revision with deferred values among the events that the hub has queued.
+  @exclusivity(unchecked) var firstDeferred: Int64?
+  /// The streams that wait for each slice. Those that ask at the same time share the work.
+  private var waiting: [[ObjectIdentifier]: [WatchHub.StreamID]] = [:]
+
+  init(_ store: StoreState, _ readers: ReaderPool) { (self.store, self.readers) = (store, readers) }
+
+  /// - Parameter changes: in order of revision, and with the others of its revision.
+  func value(before change: Change, among changes: [Change], _ verdict: inout Verdict)
+    -> PreviousValue?
+  {
+    guard changes.count > 1, isLarge(change.revision.main, among: changes, &verdict) else {
+      return Self.record(change.key, change.revision, keptRevision, &store.machine)
+        .map(PreviousValue.record)
+    }
+    firstDeferred = min(firstDeferred ?? .max, change.revision.main)
+    return Self.size(change, keptRevision, &store.machine).map(PreviousValue.deferred)
+  }
+
+  /// The records that ``value(before:among:_:)`` would read for these changes.
+  func immediateRecords(of changes: [Change]) -> [Revision] {
+    var verdict = Verdict()
+    return changes.compactMap {
+      isLarge($0.revision.main, among: changes, &verdict)
+        ? nil : store.machine.kv.index.revision(of: $0.key, at: $0.revision.main - 1)
+    }
+  }
+
+  private func isLarge(_ revision: Int64, among all: [Change], _ verdict: inout Verdict) -> Bool {
+    guard revision != verdict.revision else { return verdict.isLarge }
+    let start = all.indices.partitionPoint { all[$0].revision.main < revision }
+    let changes = all[start..<all.indices.partitionPoint { all[$0].revision.main <= revision }]
+    let isLarge =
+      changes.count > Limits.eventsWithImmediatePrevious
+      || changes.count > 1
+        && changes.reduce(0) { $0 + (Self.size($1, keptRevision, &store.machine) ?? 0) }
+          > Limits.watchQueueBytes
+    verdict = Verdict(revision: revision, isLarge: isLarge)
+    return isLarge
+  }
+
+  // MARK: - Slices
+
+  /// Delivers a ``WatchSlice`` of these events to the stream.
+  func complete(_ events: ArraySlice<WatchEvent>, for stream: WatchHub.StreamID) {
+    let slice = events.map(ObjectIdentifier.init)
+    waiting[slice, default: []].append(stream)
+    guard waiting[slice]?.count == 1 else { return }
+    let records = events.filter(\.isDeferred).compactMap {
+      store.machine.kv.index.revision(of: $0.key, at: $0.revision.main - 1)
+    }
+    // The files may count as warm although nobody has read these values for a long time.
+    readers.load(.load(records)) { [unowned self] in
+      let (content, streams) = (encode(events), waiting.removeAndShrink(slice) ?? [])
+      store.host.deliver(streams.map { WatchDelivery(stream: $0, outputs: [], slice: content) })
+    }
+  }
+
+  private func encode(_ events: ArraySlice<WatchEvent>) -> WatchSlice {
+    var isDamaged = false
+    let encoded = FieldOutput.make(atMost: events.reduce(0) { $0 + $1.byteCount }) { output in
+      for event in events {
+        let previous =
+          event.isDeferred
+          ? Self.record(event.key, event.revision, keptRevision, &store.machine) : nil
+        if !event.write(adding: previous, to: &output) { isDamaged = true }
+      }
+    }
+    return isDamaged ? .damaged : .events(encoded)
+  }
+
+  // These take the state machine as `inout`, because the compiler would otherwise copy it.
+
+  @inline(never)
+  private static func record(
+    _ key: Bytes, _ revision: Revision, _ kept: Int64?, _ machine: inout StateMachine<DiskRecords>
+  ) -> Bytes? {
+    machine.kv.previousKeyValue(of: key, before: revision.main, kept: kept)
+  }
+
+  @inline(never)
+  private static func size(
+    _ change: Change, _ kept: Int64?, _ machine: inout StateMachine<DiskRecords>
+  ) -> Int? {
+    machine.kv.previousByteCount(of: change.key, before: change.revision.main, kept: kept)
+  }
+}

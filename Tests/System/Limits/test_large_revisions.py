@@ -1,0 +1,96 @@
+"""The deletion of a large prefix reaches watchers whole and with its previous values, within the memory budget."""
+
+import base64
+import contextlib
+import http.client
+import json
+
+import grpc
+import pytest
+from kit import Cluster, http2, until
+from kit.client import Client
+
+KEYS = 3000
+HELD = 'apus_memory_budget_used_bytes{use="responses"}'
+WATCHED = {"key": b"k", "range_end": b"l", "prev_kv": True}
+DELETED = {"key": b"k", "range_end": b"l"}
+
+
+def key(number):
+    return b"k%05d" % number
+
+
+@contextlib.contextmanager
+def filled(api, size):
+    """Yields a member, its client and its pairs, of which some have several versions and one is empty."""
+    with Cluster(["apus"], flags=[f"--memory-budget={32 << 20}"]) as cluster:
+        client, pairs = Client(api, cluster.endpoints[0]), {}
+        for numbers in range(KEYS), range(0, KEYS, 30), range(0, KEYS, 60):
+            for at in range(0, len(numbers), 25):
+                new = {key(number): key(number + at) * (size * ((number + len(numbers)) % 5) // 12) for number in numbers[at:at + 25]}
+                client.kv.Txn(api.rpc.TxnRequest(success=[{"request_put": {"key": name, "value": value}} for name, value in new.items()]), timeout=30)
+                pairs |= new
+        yield cluster.members[0], client, pairs
+
+
+def watch(api, channel, compression=None, **fields):
+    request = api.rpc.WatchRequest(create_request=WATCHED | fields)
+    stream = api.grpc.WatchStub(channel).Watch(iter([request]), timeout=90, compression=compression)
+    assert next(stream).created
+    return stream
+
+
+def previous(events):
+    return {event.prev_kv.key: event.prev_kv.value for event in events}
+
+
+def test_every_kind_of_watcher_gets_the_values_and_then_the_next_event(api):
+    with filled(api, 1500) as (member, client, pairs):
+        streams = [watch(api, client.channel), watch(api, client.channel, grpc.Compression.Gzip)]
+        fragmented = watch(api, client.channel, fragment=True)
+        revision = client.kv.DeleteRange(api.rpc.DeleteRangeRequest(**DELETED), timeout=30).header.revision
+        client.put(key(0), b"next", timeout=30)
+        streams.append(watch(api, client.channel, start_revision=revision))
+        for stream in streams:
+            events = next(stream).events
+            assert len(events) == KEYS and previous(events) == pairs
+            assert next(stream).events[0].kv.value == b"next"
+        fragments = [next(fragmented)]
+        while fragments[-1].fragment:
+            fragments.append(next(fragmented))
+        assert len(fragments) > 1 and previous(event for each in fragments for event in each.events) == pairs
+
+        with contextlib.closing(http.client.HTTPConnection(member.endpoint, timeout=60)) as gateway:
+            create = {"key": "aw==", "range_end": "bA==", "prev_kv": True, "start_revision": revision}
+            gateway.request("POST", "/v3/watch", json.dumps({"create_request": create}))
+            lines = gateway.getresponse()
+            assert json.loads(lines.readline())["result"]["created"]
+            records = [event["prev_kv"] for event in json.loads(lines.readline())["result"]["events"]]
+            assert {base64.b64decode(each["key"]): base64.b64decode(each.get("value", "")) for each in records} == pairs
+        client.channel.close()
+        until(lambda: member.metric(HELD) == 0)
+
+
+@pytest.mark.parametrize("is_physical", [False, True])
+def test_a_compaction_overtakes_a_client_that_reads_slowly(api, is_physical):
+    with filled(api, 20_000) as (member, client, pairs), contextlib.closing(http2.Connection(member.endpoint)) as connection:
+        request = api.rpc.WatchRequest(create_request=WATCHED).SerializeToString()
+        connection.send_all(b"/etcdserverpb.Watch/Watch", [request])
+        until(lambda: member.metric("etcd_debugging_mvcc_watcher_total") == 1)
+        revision = client.kv.DeleteRange(api.rpc.DeleteRangeRequest(**DELETED), timeout=30).header.revision
+        until(lambda: member.metric(HELD) > 0)
+        client.kv.Compact(api.rpc.CompactionRequest(revision=revision, physical=is_physical), timeout=30)
+        client.put(key(0), b"next", timeout=30)
+        assert member.metric(HELD) < 2 << 20
+
+        connection.socket.sendall(http2.frame(http2.WINDOW, 0, connection.stream, (1 << 30).to_bytes(4)))
+        received, responses = bytearray(), []
+        for kind, _, payload in connection.frames():
+            received += payload if kind == http2.DATA else b""
+            responses += map(api.rpc.WatchResponse.FromString, http2.take_messages(received))
+            if len(responses) == 3:
+                break
+        _, deletion, following = responses
+        assert [event.kv.key for event in deletion.events] == sorted(pairs) and following.events[0].kv.value == b"next"
+        kept = previous(event for event in deletion.events if event.HasField("prev_kv"))
+        assert kept.items() <= pairs.items() and (len(kept) < KEYS) == is_physical
