@@ -2,9 +2,6 @@
 
 import contextlib
 import json
-import os
-import pathlib
-import re
 import signal
 import socket
 import subprocess
@@ -14,6 +11,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from kit import Cluster, Member, until
+from kit.cgroups import MemoryGroup
 from kit.load import BENCH, LARGE_QUOTA, bench, change, fill, memory_mib, settle, written_mib
 from kit.relay import relayed
 from measure_beside import TimedCalls, loads
@@ -117,17 +115,13 @@ def unread_json(kind: str, scale: float) -> str:
 
 def small_cgroup(kind: str, scale: float) -> str:
     """In a cgroup of 1 GiB, clients leave 60 large ranges unread, and keep 200 JSON puts and 512 gRPC puts of 1 MB in flight."""
-    own = re.search(r":memory:(.*)", pathlib.Path("/proc/self/cgroup").read_text())
-    parent = pathlib.Path(f"/sys/fs/cgroup/memory{own[1] if own else '/none'}")
-    if not os.access(parent, os.W_OK):
-        return "not measured: it needs write access to the memory controller of cgroup v1"
-    group = parent / f"apus-measure-{os.getpid()}"
+    group = MemoryGroup()
+    if not group.is_available:
+        return f"not measured: it needs {group.NEEDS}"
     with contextlib.ExitStack() as stack:
-        group.mkdir()
-        stack.callback(group.rmdir)
-        (group / "memory.limit_in_bytes").write_text(str(1 << 30))
+        stack.enter_context(group.created()).limit(1 << 30)
         cluster = Cluster((kind,), flags=LARGE_QUOTA)
-        cluster.prefix = ["sh", "-c", 'echo $$ > "$0/cgroup.procs" && exec "$@"', str(group)]
+        cluster.prefix = group.prefix
         (member,) = stack.enter_context(cluster).members
         fill(member.endpoint, int(100_000 * scale), size=1000)
         # Sorted responses cannot be streamed. The server builds the smaller ones, and refuses the others.

@@ -30,6 +30,7 @@ from kit.load import (
     settle,
     varint,
 )
+from store_life import life
 
 OPTIONS = [("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1)]
 
@@ -407,6 +408,12 @@ def large_store(kind: str, gib: int = 20) -> Figures:
     return result
 
 
+def lives(kind: str) -> Figures:
+    """Stores of two sizes that exceed their memory: a start, a watched delete, a compaction, a defragmentation and a join."""
+    keys = int(os.environ.get("APUS_STORE_KEYS", "1500000"))
+    return {f"{each:,} keys": life(kind, each) for each in (keys // 10, keys)}
+
+
 SMALL_QUOTA = [f"--quota-backend-bytes={16 << 20}", "--space-policy=auto"]
 
 
@@ -434,7 +441,7 @@ def full_quota_typed(kind: str, seconds: int = 600) -> Figures:
 MEASURES: dict[str, Callable[[str], Figures]] = {
     "restart": restart, "ranges": ranges, "cost": cost, "crowd": crowd, "defrag": defrag, "leases": leases, "watchers": watchers,
     "watchers-on-many": watchers_on_many, "small-keys": small_keys, "large-store": large_store, "full-quota": full_quota,
-    "full-quota-typed": full_quota_typed}
+    "full-quota-typed": full_quota_typed, "life": lives}
 
 
 def main() -> None:
