@@ -431,8 +431,6 @@ extension ConfigurationDraft {
   }
 
   private static let recommendedRequestBytes: UInt64 = 10_485_760
-  /// What etcd warns about; Apus has no such limit of its own.
-  private static let recommendedQuotaBytes: Int64 = 8_589_934_592
 
   private func checkRanges() throws(Failure) {
     if values.signed("max-learners") < 0 {
@@ -502,11 +500,6 @@ extension ConfigurationDraft {
     let quota = values.signed("quota-backend-bytes")
     if quota < 0 {
       records.append(LogRecord(.info, "disabled backend quota", ("quota-size-bytes", quota)))
-    } else if quota > Self.recommendedQuotaBytes {
-      records.append(
-        LogRecord(
-          .warn, "quota exceeds the maximum value", ("quota-size-bytes", quota),
-          ("quota-maximum-size-bytes", Self.recommendedQuotaBytes)))
     }
     let requestBytes = values.unsigned("max-request-bytes")
     if requestBytes > Self.recommendedRequestBytes {
