@@ -42,6 +42,22 @@ private func failure(_ body: () async throws(EtcdClientError) -> Void) async -> 
     #expect(server.log == ["connect", "/etcdserverpb.KV/Range"])
   }
 
+  @Test func aLongCallIsLimitedOnlyWhileItHasNoConnection() async throws {
+    let server = try FakeServer { _, call, _ in
+      blockThread(for: .milliseconds(1500))
+      call.reply(message: [])
+    }
+    var configuration = EtcdClient.Configuration()
+    configuration.requestTimeout = .seconds(1)
+    let client = try EtcdClient(endpoints: [server.endpoint], configuration: configuration)
+    _ = try await client.defragment(endpoint: server.endpoint, timeout: .whileConnected)
+    server.stop()
+    let error = await failure { () async throws(EtcdClientError) in
+      _ = try await client.hashKV(endpoint: server.endpoint, timeout: .whileConnected)
+    }
+    #expect(error?.code == .deadlineExceeded)
+  }
+
   @Test func errorsKeepCodeAndText() async throws {
     let server = try FakeServer { _, call, _ in
       call.finish(GRPCStatus(.outOfRange, EtcdError.compacted.message))

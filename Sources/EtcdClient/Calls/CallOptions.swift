@@ -8,6 +8,8 @@ package struct CallOptions: Sendable {
     /// The client's `requestTimeout`.
     case standard
     case never
+    /// The member may take any time, but the wait for a connection has the standard limit.
+    case whileConnected
     case after(Duration)
     case until(Instant)
   }

@@ -8,7 +8,7 @@ extension EtcdClient {
   func deadline(_ timeout: CallOptions.Timeout) -> Instant? {
     switch timeout {
     case .standard: configuration.requestTimeout.flatMap { deadline(.after($0)) }
-    case .never: nil
+    case .never, .whileConnected: nil
     case .after(let duration): duration < Self.timeoutMax ? Instant.now + duration : nil
     case .until(let deadline): deadline
     }
@@ -28,6 +28,7 @@ extension EtcdClient {
     var request = CallRequest(method, try encode(message))
     request.endpoint = options.endpoint
     request.deadline = deadline(options.timeout)
+    if options.timeout == .whileConnected { request.connectionWait = configuration.requestTimeout }
     request.requiresLeader = configuration.requiresLeader || options.requireLeader
     request.isPersistent = options.isPersistent
     request.isSafe = request.isSafe || options.isPersistent

@@ -14,6 +14,8 @@ struct CallRequest: Sendable {
   /// The only member that may receive the request; nil for any.
   var endpoint: Endpoint?
   var deadline: Instant?
+  /// How long an attempt may wait for its connection, in a call without a deadline.
+  var connectionWait: Duration?
   var requiresLeader = false
   /// Applying the request twice is harmless.
   var isSafe: Bool

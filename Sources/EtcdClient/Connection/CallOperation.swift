@@ -74,6 +74,12 @@ final class CallOperation: StreamingOperation, @unchecked Sendable {
       request, pool: pool, avoiding: avoided, isMovable: retries.allowsMove(of: request),
       onMessage: { self.received($0) }, onEnd: { self.attemptEnded($0) })
     self.attempt = attempt
+    if let wait = request.connectionWait {
+      deadlineTimer?.cancel()
+      deadlineTimer = pool.loop.timer(after: wait.timerDelay) {
+        if attempt.member == nil { self.timeOut() }
+      }
+    }
     if let timeout = retries.attemptTimeout(of: request) {
       attemptTimer = LoopTimer(loop: pool.loop) { if attempt.member != nil { attempt.end(.moved) } }
       attemptTimer?.schedule(after: timeout, every: timeout)

@@ -19,6 +19,8 @@ struct Session: Sendable {
   let commandTimeout: Duration
   /// `--command-timeout` or its variable was given.
   let hasExplicitTimeout: Bool
+  /// The time limit of a call whose duration grows with the store.
+  var longTimeout: CallOptions.Timeout { hasExplicitTimeout ? .standard : .whileConnected }
 
   init(
     flags: FlagValues, console: Console, trimsEndpoints: Bool,

@@ -105,7 +105,7 @@ enum CheckCommand {
         var compaction = Etcdserverpb_CompactionRequest()
         compaction.revision = revision
         compaction.physical = true
-        _ = try await session.client.compact(compaction, CallOptions(timeout: patience))
+        _ = try await session.client.compact(compaction, CallOptions(timeout: .whileConnected))
       }
       console.print("Compacted with revision \(revision)")
     }
@@ -114,7 +114,7 @@ enum CheckCommand {
       let name = GoText.quote(endpoint.description)
       console.print("Defragmenting \(name)")
       try await reporting { () async throws(EtcdClientError) in
-        _ = try await session.client.defragment(endpoint: endpoint, timeout: patience)
+        _ = try await session.client.defragment(endpoint: endpoint, timeout: .whileConnected)
       }
       console.print("Defragmented \(name)")
     }

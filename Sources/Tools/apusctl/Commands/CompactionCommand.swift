@@ -27,7 +27,8 @@ enum CompactionCommand {
       } else {
         request.revision = try await currentRevision(session)
       }
-      _ = try await session.client.compact(request)
+      let timeout = request.physical ? session.longTimeout : .standard
+      _ = try await session.client.compact(request, CallOptions(timeout: timeout))
     } catch {
       // A recovery that is repeated while no write succeeds must get past this step.
       guard given == nil, error.matches(.compacted) else { throw CommandFailure(error) }

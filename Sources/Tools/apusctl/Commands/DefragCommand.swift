@@ -19,7 +19,7 @@ enum DefragCommand {
     for endpoint in try await EndpointCommand.endpoints(call, session) {
       let start = ContinuousClock.now
       do throws(EtcdClientError) {
-        _ = try await session.client.defragment(endpoint: endpoint)
+        _ = try await session.client.defragment(endpoint: endpoint, timeout: session.longTimeout)
         call.console.print(
           "Finished defragmenting etcd member[\(endpoint)]. took \(elapsed(since: start))")
       } catch {

@@ -156,7 +156,8 @@ enum EndpointCommand {
     var lastError: EtcdClientError?
     for endpoint in try await endpoints(call, session) {
       do throws(EtcdClientError) {
-        let response = try await session.client.hashKV(endpoint: endpoint, revision: revision)
+        let response = try await session.client.hashKV(
+          endpoint: endpoint, revision: revision, timeout: session.longTimeout)
         rows.append(EndpointHash(endpoint: endpoint.description, response: response))
       } catch {
         lastError = error

@@ -31,11 +31,6 @@ struct MemberVerification {
 
   private var client: EtcdClient { session.client }
 
-  /// A hash reads the whole store.
-  private var readTimeout: CallOptions.Timeout {
-    session.hasExplicitTimeout ? .standard : .after(.seconds(600))
-  }
-
   @Sendable
   private static func run(_ call: Invocation) async throws(CommandFailure) {
     guard call.positionals.count == 1 else { throw .badArguments("member name not provided") }
@@ -131,7 +126,7 @@ struct MemberVerification {
     let endpoint = try roster.contact(member).endpoint
     do throws(EtcdClientError) {
       let hash = try await client.hashKV(
-        endpoint: endpoint, revision: revision, timeout: readTimeout)
+        endpoint: endpoint, revision: revision, timeout: session.longTimeout)
       var earlier = Etcdserverpb_RangeRequest()
       (earlier.key, earlier.revision, earlier.serializable) = (Data([0]), revision - 1, true)
       _ = try await client.range(earlier, CallOptions(endpoint: endpoint))
@@ -158,7 +153,7 @@ struct MemberVerification {
     }
     if let hash {
       let theirs = try await client.hashKV(
-        endpoint: other.endpoint, revision: revision, timeout: readTimeout)
+        endpoint: other.endpoint, revision: revision, timeout: session.longTimeout)
       guard theirs.compactRevision == hash.compactRevision else {
         throw NotYet("\(member.label) and \(voter.label) are compacted to different revisions")
       }
@@ -179,10 +174,10 @@ struct MemberVerification {
     (request.revision, request.limit, request.serializable) = (revision, Self.pageKeys, true)
     while true {
       let ours = try await client.range(
-        request, CallOptions(timeout: readTimeout, endpoint: own.endpoint)
+        request, CallOptions(timeout: session.longTimeout, endpoint: own.endpoint)
       ).kvs
       let theirs = try await client.range(
-        request, CallOptions(timeout: readTimeout, endpoint: other.endpoint)
+        request, CallOptions(timeout: session.longTimeout, endpoint: other.endpoint)
       ).kvs
       let equal = zip(ours, theirs).prefix { $0 == $1 }.count
       let keys = [ours, theirs].compactMap { $0.dropFirst(equal).first?.key }
