@@ -22,6 +22,7 @@ private func member(_ id: UInt64, _ extra: String = "", before: String = "") -> 
         process_start_time_seconds \(now - 360)
         apus_build_info{version="0.1.0"} 1
         apus_store_damaged 0
+        apus_long_jobs 0
         apus_member_slow_without_reserve 0
         process_open_fds 50
         process_max_fds 1000
@@ -69,7 +70,7 @@ private func edit(_ member: inout MemberFigures, _ change: (inout MemberFigures.
   #expect(checkup.findings == [])
   #expect(checkup.outcomes.filter { $0.state != .ok }.map(\.check) == ["rollback", "copies"])
   #expect(checkup.json["healthy"]?.flag == true)
-  #expect(checkup.json["checks"]?.elements?.count == 23)
+  #expect(checkup.json["checks"]?.elements?.count == 24)
 }
 
 @Test func theSlowestRequestsOfAllMembersAreListedWithoutAFinding() throws {
@@ -526,8 +527,8 @@ private func whatIsWrongIsNamedWithItsFigure(_ wrong: Case) throws {
   let unseen = checkup.outcomes.filter { $0.state == .unseen }.map(\.check)
   #expect(
     unseen == [
-      "integrity", "backup", "reserve", "disk", "network", "load", "clocks", "space", "history",
-      "values", "writes", "watches", "clients", "rollback", "copies",
+      "integrity", "backup", "reserve", "disk", "network", "load", "jobs", "clocks", "space",
+      "history", "values", "writes", "watches", "clients", "rollback", "copies",
     ])
   #expect(!checkup.outcomes.contains { $0.state == .unseen && $0.unseen.isEmpty })
 }
@@ -547,6 +548,48 @@ private func whatIsWrongIsNamedWithItsFigure(_ wrong: Case) throws {
   let findings = "\(Checkup(figures).findings)"
   #expect(
     findings.contains("until the cluster has a quorum") && !findings.contains("apusctl member"))
+}
+
+private func job(_ labels: String, ratio: Double? = nil) -> String {
+  "apus_long_jobs 1\napus_long_job_seconds{\(labels)} 150\n"
+    + (ratio.map { "apus_long_job_progress_ratio{\(labels)} \($0)" } ?? "")
+}
+
+private let joiner = MemberFigures(id: 10, name: "", endpoint: "", status: .failure(Unseen("")))
+private let sending = job(#"kind="send",peer="a",phase="sending a snapshot""#, ratio: 0.437)
+
+@Test func longJobsAreListedWithoutAFinding() {
+  let hashing = job(#"kind="hash",peer="",phase="hashing the history""#)
+  let outcome = Checkup.jobs(cluster { $0.members = [member(1, sending), member(10, hashing)] })
+  #expect(outcome.state == .ok)
+  #expect(
+    outcome.details == [
+      "m1 to m10: sending a snapshot (43 % done, running for 2 min)",
+      "m10: hashing the history (running for 2 min)",
+    ])
+}
+
+@Test func aJoinerThatIsRunningIsNotToBeRemoved() {
+  func finding(leader: MemberFigures, relayed: String? = nil) -> String {
+    var joiner = joiner
+    joiner.relayedMetrics = relayed.map { Metrics(text: $0) }
+    let findings = Checkup.members(cluster { $0.members = [leader, joiner] }).findings
+    return findings.map { "\($0.text); \($0.advice)" }.joined()
+  }
+  var withoutMetrics = member(1)
+  withoutMetrics.metrics = nil
+  let installing = job(#"kind="install",peer="",phase="installing a snapshot""#, ratio: 0.5)
+  let connected = #"etcd_network_active_peers{Local="1",Remote="a"} 1"#
+  for (text, expected) in [
+    (finding(leader: member(1, sending)), "m1 is sending a snapshot (43 % done"),
+    (finding(leader: member(1, sending), relayed: installing), "it is installing a snapshot (50 %"),
+    (finding(leader: member(1, connected)), "is running, and has not caught up yet"),
+    (finding(leader: withoutMetrics), "does not serve clients yet"),
+  ] {
+    #expect(text.contains(expected) && !text.contains("never") && !text.contains("remove"))
+  }
+  let toAnother = job(#"kind="send",peer="b",phase="sending a snapshot""#)
+  #expect(finding(leader: member(1, toAnother)).contains("has never started"))
 }
 
 @Test func theWayBackNamesWhatEtcdLacksAndAnExceededQuota() {

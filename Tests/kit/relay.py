@@ -2,6 +2,7 @@
 
 import contextlib
 
+from .client import put_each
 from .cluster import Cluster
 from .proxy import ProxyProcess
 
@@ -22,3 +23,16 @@ def relayed(kinds, flags=(), round_trip=0.0, spares=(), records=False):
     cluster.proxy = ProxyProcess(ports, address=ADDRESS, round_trip=round_trip, chunks=256 if round_trip else 1, records=records)
     with contextlib.closing(cluster.proxy), cluster:
         yield cluster
+
+
+@contextlib.contextmanager
+def slow_joiner():
+    """A cluster of one member, and a learner that is added but not started. Its snapshot of 6 MB would take two minutes."""
+    with relayed(["apus"], ["--snapshot-count=20", "--snapshot-catchup-entries=10"], spares=["new"]) as cluster:
+        joiner = cluster.former[0]
+        put_each(cluster.endpoints, [(f"key{number}", "v" * 100_000) for number in range(60)])
+        cluster.members[0].wait_log("saved snapshot")
+        cluster.ctl("member", "add", joiner.name, "--learner", f"--peer-urls={joiner.peer_url}", check=True)
+        joiner.state, joiner.initial_cluster = "existing", f"{cluster.initial_cluster},{joiner.name}={joiner.peer_url}"
+        cluster.proxy.limit_snapshots(50_000)
+        yield cluster, joiner

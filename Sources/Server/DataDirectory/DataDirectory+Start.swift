@@ -38,11 +38,16 @@ extension DataDirectory {
   ) throws -> DataDirectory {
     var options = options
     options.isCopy = true
+    let examining = LongJob.Phase("examining the data directory")
     while true {
       try layout.requireReadableMarks()
       let failedReads = FailedReads.count
-      let directory = try DataDirectory(layout, for: start) {
-        try Backend.open(directory: $0, options: options)
+      let job = LongJob(.start, examining)
+      defer { job.end() }
+      let directory = try DataDirectory(layout, for: start) { path in
+        job.begin(.init("checking the database"), total: Backend.bytesToOpen(directory: path))
+        defer { job.begin(examining) }
+        return try Backend.open(directory: path, options: options) { job.advance(by: $0) }
       }
       // These two lead to the standby, which looks again by itself.
       if directory.plan.verdict == .refused(.storeDamaged),
@@ -66,6 +71,8 @@ extension DataDirectory {
   public func open(
     options: BackendOptions, maxLearners: Int, log: EtcdLogger
   ) throws -> sending (wal: WriteAheadLog, recovered: WALRecovered, backend: Backend) {
+    let job = LongJob(.start, .init("preparing the WAL and the store"))
+    defer { job.end() }
     // First, because its lock keeps etcd and other members out.
     let opened = try WriteAheadLog.open(
       directory: layout.wal, from: isEtcds ? .max : survey.wal?.base.index ?? .max,

@@ -65,9 +65,14 @@ struct EtcdImport {
     var file = stat()
     let hasOneName =
       lstat(source.path, &file) == 0 && file.st_mode & S_IFMT == S_IFREG && file.st_nlink == 1
+    let job = LongJob(
+      .takeover, .init("converting the database of etcd"),
+      total: SnapshotFile.bytesToRead(of: source.path))
+    defer { job.end() }
     return try Backend.importSnapshot(
       path: source.path, into: directory, options: options, overrides: source.overrides,
-      keepsFile: sharesFile && source.path == layout.etcdStore && hasOneName)
+      keepsFile: sharesFile && source.path == layout.etcdStore && hasOneName,
+      progress: { job.advance(by: $0) })
   }
 
   /// etcd 3.8 writes no `.snap` files, even while its store has an older version, and keeps the

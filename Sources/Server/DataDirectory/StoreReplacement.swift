@@ -61,7 +61,10 @@ public struct StoreReplacement: Sendable {
   /// After a crash at any step, the next start finds either the old store or the snapshot.
   /// - Returns: the index of the snapshot's last entry, and where the old files are.
   public func install(donorTerm: Term, log: EtcdLogger) throws -> (index: LogIndex, kept: String) {
-    let contents = try SnapshotFile.inspect(download)
+    let job = LongJob(
+      .repair, .init("checking a fetched snapshot"), total: SnapshotFile.bytesToRead(of: download))
+    defer { job.end() }
+    let contents = try SnapshotFile.inspect(download) { job.advance(by: $0) }
     guard contents.hadHash else { throw StorageError("the snapshot has no checksum") }
     let members = try contents.members.map { try MemberRecord(decodingJSON: $0.value) }
     let snapshot = SnapshotMetadata(

@@ -9,6 +9,8 @@ extension Checkup {
   private static let clockSecondsMax = 1.0
   /// A rolling restart of three members can cause this many.
   private static let leaderChangesMax = 3.0
+  private static let catchUpAdvice =
+    "wait, because that takes minutes for a large store; its server log shows the progress"
 
   static func members(_ figures: ClusterFigures) -> Outcome {
     guard !figures.members.isEmpty else { return unlistedMembers(figures) }
@@ -24,12 +26,14 @@ extension Checkup {
     // A membership change is a write, so it needs a quorum and a leader.
     let canChange = spare >= 0 && figures.members.contains { $0.answer?.leader ?? 0 != 0 }
     for member in figures.members {
-      if member.name.isEmpty {
+      if member.answer == nil || member.name.isEmpty,
+        let progress = figures.snapshotProgress(of: member)
+      {
         outcome.warn(
-          "member \(member.label) was added and has never started",
-          canChange
-            ? "start it, or remove it: apusctl member remove \(member.label)"
-            : "start it; it cannot be removed until the cluster has a quorum")
+          "member \(member.label) is catching up, and does not answer yet: \(progress)",
+          failedSnapshots(for: member, figures) ?? catchUpAdvice)
+      } else if member.name.isEmpty {
+        checkUnnamed(member, canRemove: canChange, figures, &outcome)
       } else if member.isOpaque {
         outcome.unseen.append(
           "\(member.label) is running, but does not report to the web UI; use apusctl doctor")
@@ -74,6 +78,27 @@ extension Checkup {
     return outcome
   }
 
+  /// A member publishes its name only when it has caught up, so it may well be running.
+  private static func checkUnnamed(
+    _ member: MemberFigures, canRemove: Bool, _ figures: ClusterFigures, _ outcome: inout Outcome
+  ) {
+    if figures.isRunning(member) {
+      outcome.warn(
+        "member \(member.label) is running, and has not caught up yet",
+        failedSnapshots(for: member, figures) ?? catchUpAdvice)
+    } else if !figures.members.contains(where: { $0.metrics != nil }) {
+      outcome.warn(
+        "member \(member.label) was added and does not serve clients yet",
+        "start it if it is not running; otherwise \(catchUpAdvice)")
+    } else {
+      outcome.warn(
+        "member \(member.label) was added and has never started",
+        canRemove
+          ? "start it, or remove it: apusctl member remove \(member.label)"
+          : "start it; it cannot be removed until the cluster has a quorum")
+    }
+  }
+
   /// Without a member list, the endpoints stand for the members, and metrics show their links.
   private static func unlistedMembers(_ figures: ClusterFigures) -> Outcome {
     var outcome = Outcome("members")
@@ -103,14 +128,22 @@ extension Checkup {
     -> String
   {
     let route = "check the route from this host, or pass an address that leads to it in --endpoints"
+    return failedSnapshots(for: member, figures).map { "\($0). If that says it is ready, \(route)" }
+      ?? "other members are connected to it, so \(route)"
+  }
+
+  /// Nil unless snapshots for the member have failed repeatedly.
+  private static func failedSnapshots(for member: MemberFigures, _ figures: ClusterFigures)
+    -> String?
+  {
     let failures = figures.reports.flatMap {
       figures.period(of: $0.metrics).counts.series("etcd_network_snapshot_send_failures")
     }
     .filter { $0["To"] == String(member.id, radix: 16) }.reduce(0) { $0 + $1.value }
-    guard failures > 1 else { return "other members are connected to it, so \(route)" }
+    guard failures > 1 else { return nil }
     return
       "\(counted(failures, "snapshot")) for \(member.label) failed, so its disk may lack space; its "
-      + "server log has the error. If that says it is ready, \(route)"
+      + "server log has the error"
   }
 
   static func leader(_ figures: ClusterFigures) -> Outcome {

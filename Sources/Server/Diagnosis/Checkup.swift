@@ -8,7 +8,7 @@ public struct Checkup: Sendable {
     outcomes = [
       Self.members, Self.cluster, Self.leader, Self.alarms, Self.integrity, Self.backup,
       Self.versions, Self.reserve, Self.disk, Self.network, Self.load, Self.requests, Self.lag,
-      Self.clocks,
+      Self.jobs, Self.clocks,
       Self.certificates, Self.space, Self.history, Self.values, Self.writes, Self.watches,
       Self.clients, Self.wayBack, Self.keptFiles,
     ].map { $0(figures) }

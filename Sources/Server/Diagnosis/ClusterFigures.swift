@@ -107,7 +107,7 @@ public struct MemberFigures: Sendable {
   }
 
   public let id: UInt64
-  /// Empty if it was announced to the cluster and has never started.
+  /// Empty until a member that was added has caught up and published its name.
   public let name: String
   /// Where it was asked.
   public let endpoint: String
@@ -121,6 +121,8 @@ public struct MemberFigures: Sendable {
   /// The metrics of a process that serves them but no status, such as a member in standby. They say
   /// why; its other series may be zeros.
   public var metricsOnly: Metrics?
+  /// The metrics of a member that does not answer the observer, fetched through another member.
+  public var relayedMetrics: Metrics?
   /// Why there are no metrics, although the member answers.
   public var metricsFailure: String?
   /// How long its answer took, in seconds.

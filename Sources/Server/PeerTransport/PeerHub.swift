@@ -456,15 +456,15 @@ final class PeerHub {
   /// Returns nil if too many snapshots are being received, or their thread cannot be started.
   /// - Parameter checksum: the sender's checksum of the file.
   func makeSnapshotReceiver(
-    checksum: UInt32?, onSlow: @escaping (Bool) -> Void,
+    checksum: UInt32?, announcedBytes: Int, onSlow: @escaping (Bool) -> Void,
     onEnd: @escaping (SnapshotReceiver.Verdict) -> Void
   ) -> SnapshotReceiver? {
     guard snapshotReceivers.count < Self.snapshotReceiversMax else { return nil }
     guard let fileExecutor = snapshotThread() else { return nil }
     lastSnapshotReceiver += 1
     let receiver = SnapshotReceiver(
-      token: lastSnapshotReceiver, checksum: checksum, hub: self, executor: fileExecutor,
-      onSlow: onSlow, onEnd: onEnd)
+      token: lastSnapshotReceiver, checksum: checksum, announcedBytes: announcedBytes, hub: self,
+      executor: fileExecutor, onSlow: onSlow, onEnd: onEnd)
     snapshotReceivers[lastSnapshotReceiver] = receiver
     return receiver
   }

@@ -112,6 +112,8 @@ public struct PeerConfiguration: Sendable {
   public var dialing: PeerDialer
   /// An existing folder; received store files are put there.
   public var snapshotDirectory: String
+  /// Estimates the size of a snapshot, for the progress of the pass that measures it.
+  public var storeBytes: @Sendable () -> Int = { 0 }
   /// Strict `X.Y.Z`: etcd breaks off when it meets anything else.
   public var serverVersion = "3.7.1"
   /// No Raft messages are exchanged with a peer of an earlier minor version.

@@ -13,7 +13,18 @@ final class DefragmentCopy {
   var journalBytes = 0
   var slices = SlicedSync()
 
-  init(target: Environment) { self.target = target }
+  private let job: LongJob
+  /// What there is to move and to copy, as measured at the beginning.
+  private let total: (valueBytes: Int, treeBytes: Int)
+
+  /// - Parameter sizeInUse: the bytes that the tree and the values use together.
+  init(_ kind: LongJob.Kind, target: Environment, values: ValueLog, sizeInUse: Int) {
+    self.target = target
+    total = (values.wantedBytes, sizeInUse - values.usage.liveBytes)
+    job = LongJob(kind, .init("moving the live values", verb: "moved"), total: total.valueBytes)
+  }
+
+  func reportMoves(of values: ValueLog) { job.advance(to: total.valueBytes - values.wantedBytes) }
 
   /// The live file has taken a transaction.
   func repeatLater(_ batch: WriteBatch, _ progress: Backend.Progress?) {
@@ -26,6 +37,10 @@ final class DefragmentCopy {
 
   /// Copies on from where the last call stopped, about `maxBytes`, in one transaction.
   func copy(from live: Environment, maxBytes: Int) throws(BackendError) {
+    if self.source == nil {
+      job.begin(.init("copying the database", verb: "copied"), total: total.treeBytes)
+    }
+    defer { job.advance(by: maxBytes) }
     let source = if let source { source } else { try PinnedTransaction(live) }
     self.source = source
     try target.write { (txn) throws(BackendError) in
@@ -62,6 +77,13 @@ final class DefragmentCopy {
   }
 }
 
+extension ValueLog {
+  /// The live values that a defragmentation has yet to move.
+  fileprivate var wantedBytes: Int {
+    collection.wanted.reduce(0) { $0 + (usage.files[$1]?.liveBytes ?? 0) }
+  }
+}
+
 extension Backend {
   /// Bytes per transaction of bulk copies: bounds the memory that LMDB's dirty pages take.
   public static let copySliceBytes = 32 << 20
@@ -92,8 +114,9 @@ extension Backend {
       if let refused = state.refused { throw refused.error }
       state.reserve.release()
       let target = try Self.makeTemporary(directory, options, owner)
-      state.copy = DefragmentCopy(target: target)
       state.values.wantAllGarbage()
+      state.copy = DefragmentCopy(
+        .defragmentation, target: target, values: state.values, sizeInUse: sizeInUseBytes)
     }
   }
 
@@ -105,6 +128,7 @@ extension Backend {
       do throws(BackendError) {
         // Values first, as the records of those that move change.
         if !state.values.collection.wanted.isEmpty, try collectValues(maxBytes: maxBytes, &state) {
+          copy.reportMoves(of: state.values)
           return false
         }
         try copy.copy(from: environment, maxBytes: maxBytes)

@@ -11,7 +11,7 @@ extension Backend {
   /// - Parameter path: may be deleted afterwards, but never written to: long values stay in it.
   /// - Throws: `snapshotTooOld` if its index is below that of the last commit.
   public func installSnapshot(
-    path: String, overrides: SnapshotOverrides = SnapshotOverrides()
+    path: String, overrides: SnapshotOverrides = SnapshotOverrides(), progress: ReadProgress? = nil
   ) throws(BackendError) -> SnapshotContents {
     try writer.withLock { (state) throws(BackendError) in
       guard !state.isUnusable else { throw .unusable(file: environment.path) }
@@ -22,7 +22,7 @@ extension Backend {
       let loader = BulkLoader(
         path, into: target, values, options: options, isReceived: true, keepsFile: true)
       do throws(BackendError) {
-        contents = try loader.load(overrides: overrides)
+        contents = try loader.load(overrides: overrides, progress: progress)
         guard contents.consistentIndex >= state.consistentIndex else {
           throw .snapshotTooOld(
             file: path, index: contents.consistentIndex, current: state.consistentIndex)

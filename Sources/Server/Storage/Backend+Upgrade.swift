@@ -18,7 +18,8 @@ extension Backend {
       let target: Environment
       do throws(BackendError) {
         target = try Self.makeTemporary(directory, options, owner)
-        let copy = DefragmentCopy(target: target)
+        let copy = DefragmentCopy(
+          .start, target: target, values: state.values, sizeInUse: sizeInUseBytes)
         while !copy.isCopied { try copy.copy(from: environment, maxBytes: Self.copySliceBytes) }
         try target.sealAfterBulkLoad(syncEachCommit: !options.noSync)
       } catch {

@@ -125,6 +125,11 @@ public final class Backend: Sendable {
     return environment
   }
 
+  /// The most that ``open(directory:options:progress:)`` reports to its `progress`.
+  public static func bytesToOpen(directory: String) -> Int {
+    Path.byteCount(directory + "/" + StoreFile.data)
+  }
+
   /// Whether `directory` holds a store that was put in place.
   public static func exists(directory: String) -> Bool {
     FileSystem.exists(directory + "/" + StoreFile.data)
@@ -166,6 +171,9 @@ public final class Backend: Sendable {
 
   /// The part of `sizeBytes` that is not free: etcd's `dbSizeInUse`. Any thread, no I/O.
   public var sizeInUseBytes: Int { sizes.inUse }
+
+  /// The records of the last commit, for reports of progress; 0 if the store does not say.
+  public var recordCount: Int { Int(clamping: (try? makeReadView().recordCount()) ?? 0) }
 
   var sizes: Sizes { measured.withLock { $0 } }
 

@@ -3,7 +3,7 @@ import ApusBase
 extension ReadView {
   /// etcd's Maintenance.Hash: CRC-32C over the names, keys and values of all tables, without the
   /// applied index, its term, the storage version, and what only this member has. Reads the whole file: any thread with a view.
-  public func hashBackend() throws(BackendError) -> UInt32 {
+  public func hashBackend(progress: ReadProgress? = nil) throws(BackendError) -> UInt32 {
     let ignored = [
       BackendKey.consistentIndex, BackendKey.term, BackendKey.storageVersion,
       BackendKey.compactionHash, BackendKey.walTie, BackendKey.lineage,
@@ -14,6 +14,7 @@ extension ReadView {
       try scan(bucket) { key, value in
         if bucket == .meta, ignored.contains(Bytes(key)) { return true }
         crc = CRC32C.extend(CRC32C.extend(crc, key), value)
+        progress?(key.count + value.count)
         return true
       }
     }
@@ -24,6 +25,8 @@ extension ReadView {
 extension Backend {
   /// `ReadView.hashBackend` of the last commit.
   public func hashBackend() throws(BackendError) -> UInt32 {
-    try makeReadView().hashBackend()
+    let job = LongJob(.hash, .init("hashing the database"), total: sizeInUseBytes)
+    defer { job.end() }
+    return try makeReadView().hashBackend { job.advance(by: $0) }
   }
 }

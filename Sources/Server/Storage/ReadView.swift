@@ -215,6 +215,9 @@ public final class ReadView {
     }
   }
 
+  /// Nil in a format without a ``StoreSummary``.
+  func recordCount() throws(BackendError) -> UInt64? { try environment.summary(txn)?[.key].count }
+
   /// Throws unless a scan of a whole table has found as many records as were written to it.
   func requireComplete(_ bucket: BackendBucket, found: Int) throws(BackendError) {
     guard let written = try environment.summary(txn)?[bucket].count, written != found else {

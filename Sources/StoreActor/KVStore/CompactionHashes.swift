@@ -14,6 +14,7 @@ final class CompactionHashes {
   /// Oldest first.
   private(set) var taken: [KeyValueHash] = []
   private var cursor: HashCursor?
+  private var job: LongJob?
 
   init(_ store: StoreState) {
     self.store = store
@@ -27,7 +28,7 @@ final class CompactionHashes {
 
   /// Resets the state to the hash record in the database, and restarts an unfinished hash.
   func resume() {
-    (taken, cursor) = ([], nil)
+    (taken, cursor, job) = ([], nil, nil)
     guard let record = storedRecord, record.revision == store.machine.kv.compactRevision else {
       return
     }
@@ -52,6 +53,10 @@ final class CompactionHashes {
 
   func step() {
     guard var next = cursor.take() else { return }
+    defer {
+      job = cursor == nil ? nil : job ?? LongJob.hashingHistory(of: store.backend)
+      job?.advance(to: next.visited)
+    }
     do throws(KVError) {
       _ = try store.machine.kv.advance(&next, records: Limits.compactionHashRecordsPerSlice)
     } catch {

@@ -87,7 +87,7 @@ final class SnapshotInstaller {
     let oldestRelease = store.machine.membership.oldestRelease
     store.machine = try StoreLoader.load(
       backend: store.backend, settings: store.machine.settings, lessor: store.machine.lessor,
-      legacyMembership: snapshot.data, term: snapshot.metadata.term,
+      legacyMembership: snapshot.data, term: snapshot.metadata.term, as: .install,
       failed: store.machine.kv.store.failed)
     store.machine.assume(oldestRelease: oldestRelease)
   }

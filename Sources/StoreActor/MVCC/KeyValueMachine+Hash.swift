@@ -1,5 +1,5 @@
-import ApusBase
-import ApusStorage
+public import ApusBase
+public import ApusStorage
 
 /// The checksum of a store's history, comparable between members with equal `compactRevision`.
 public struct KeyValueHash: Equatable, Sendable {
@@ -18,6 +18,8 @@ public struct KeyValueHash: Equatable, Sendable {
 public struct HashCursor: Sendable {
   public let revision: Int64
   public fileprivate(set) var compactRevision: Int64
+  /// How many records have been read.
+  fileprivate(set) var visited = 0
   fileprivate var crc: UInt32
   fileprivate var next: Revision?
   /// Records at or below the compact revision count if they are their key's newest as of this.
@@ -44,12 +46,20 @@ public struct HashCursor: Sendable {
   }
 }
 
+extension LongJob {
+  /// The job of a ``HashCursor`` over the records of `backend`.
+  public static func hashingHistory(of backend: Backend) -> LongJob {
+    LongJob(.hash, Phase("hashing the history", unit: "records"), total: backend.recordCount)
+  }
+}
+
 extension KeyValueMachine {
-  /// The hash of all records up to `revision`, computed in one step. See ``beginHash(_:)``.
-  public func hashKV(_ revision: Int64) throws(KVError) -> KeyValueHash {
+  /// The hash of all records up to `revision`, computed in one call. See ``beginHash(_:)``.
+  public func hashKV(_ revision: Int64, job: LongJob? = nil) throws(KVError) -> KeyValueHash {
     var cursor = try beginHash(revision)
     while true {
-      if try advance(&cursor, records: .max), let result = cursor.result { return result }
+      if try advance(&cursor, records: 1 << 16), let result = cursor.result { return result }
+      job?.advance(to: cursor.visited)
     }
   }
 
@@ -112,6 +122,7 @@ extension KeyValueMachine {
     let damagedReads = store.damagedReads
     var crc = cursor.crc
     var left = records
+    var visited = 0
     var next: Revision?
     let last = Revision(main: cursor.revision, sub: .max)
     store.forEachRecord(from: first, through: last, reading: cursor.part) {
@@ -121,6 +132,7 @@ extension KeyValueMachine {
         return false
       }
       left -= 1 + bytes.count >> 11
+      visited += 1
       let record = StoredRecord(bytes)
       if counts(revision, isTombstone, record.fields, cursor) {
         crc = record.extend(Self.extend(crc, revision, isTombstone))
@@ -129,6 +141,7 @@ extension KeyValueMachine {
     }
     guard store.damagedReads == damagedReads else { throw .damagedValue }
     cursor.crc = crc
+    cursor.visited += visited
     cursor.next = next
     return next == nil
   }

@@ -42,7 +42,8 @@ public struct KeyValueMachine<Store: RecordStore> {
   /// - Parameter scheduledCompactRevision: the revision of the last started compaction, or -1. If
   ///   it is the higher one, ``compactionStep(keys:marks:drops:)`` resumes that compaction.
   public init(
-    restoring store: Store, finishedCompactRevision: Int64, scheduledCompactRevision: Int64
+    restoring store: Store, finishedCompactRevision: Int64, scheduledCompactRevision: Int64,
+    job: LongJob? = nil
   ) throws(RestoreError) {
     self.store = store
     var index = KeyIndex()
@@ -68,7 +69,10 @@ public struct KeyValueMachine<Store: RecordStore> {
         latest: Mark(revision, isTombstone: isTombstone, isLeased: fields.lease != 0),
         recordBytes: UInt32(record.count), created: fields.createRevision, version: fields.version)
       batch.add(key, change)
-      if batch.isFull { batch.flush(into: &index) }
+      if batch.isFull {
+        job?.advance(by: batch.count)
+        batch.flush(into: &index)
+      }
       return true
     }
     if let unreadable { throw .unreadableRecord(unreadable) }

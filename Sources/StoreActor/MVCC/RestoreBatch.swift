@@ -21,6 +21,7 @@ struct RestoreBatch {
   private var keys: Bytes = []
   private var items: [Item] = []
 
+  var count: Int { items.count }
   var isFull: Bool { items.count >= Self.itemsMax || keys.count >= Self.keyBytesMax }
 
   mutating func add(_ key: UnsafeRawBufferPointer, _ change: KeyEntry) {

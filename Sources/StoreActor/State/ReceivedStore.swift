@@ -34,7 +34,10 @@ public enum ReceivedStore {
   /// Checks that the file is intact and that its consistent index is `index`.
   @discardableResult
   public static func check(_ path: String, endsAt index: LogIndex) throws -> SnapshotContents {
-    let contents = try SnapshotFile.inspect(path)
+    let job = LongJob(
+      .install, .init("checking a received snapshot"), total: SnapshotFile.bytesToRead(of: path))
+    defer { job.end() }
+    let contents = try SnapshotFile.inspect(path) { job.advance(by: $0) }
     let held = contents.consistentIndex
     guard held == index else { throw Mismatch(path: path, holds: held, says: index) }
     return contents
@@ -70,7 +73,12 @@ public enum ReceivedStore {
   public static func install(
     _ path: String, into backend: Backend
   ) throws(BackendError) -> SnapshotContents {
-    try backend.installSnapshot(path: path, overrides: try overrides(path))
+    let job = LongJob(
+      .install, .init("installing a snapshot"), total: SnapshotFile.bytesToRead(of: path))
+    defer { job.end() }
+    return try backend.installSnapshot(path: path, overrides: try overrides(path)) {
+      job.advance(by: $0)
+    }
   }
 
   /// - Parameter keepsForEtcd: whether the file stays if it has a ``RaftSnapshotFile``. etcd starts

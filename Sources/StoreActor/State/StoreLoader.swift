@@ -25,13 +25,16 @@ public enum StoreLoader {
   ///   is authoritative, because a file from before 3.6 may still list a promoted member as a
   ///   learner.
   /// - Parameter term: the term of the last applied entry, used if the file has none (etcd 3.4).
+  /// - Parameter kind: the job that the loading is reported as a part of.
   public static func load(
     backend: Backend, settings: StateMachine<DiskRecords>.Settings, lessor: Lessor,
     legacyMembership: Bytes = [], position: SnapshotMetadata = SnapshotMetadata(), term: Term = 0,
-    failed: @escaping @Sendable (BackendError) -> Never
+    as kind: LongJob.Kind = .start, failed: @escaping @Sendable (BackendError) -> Never
   ) throws -> StateMachine<DiskRecords> {
     let view = try backend.makeReadView()
-    let kv = try keyValues(backend: backend, failed: failed)
+    let job = LongJob(kind, .init("loading the keys", unit: "records"), total: backend.recordCount)
+    defer { job.end() }
+    let kv = try keyValues(backend: backend, job: job, failed: failed)
     let buffers = kv.store.buffers
     var lessor = lessor
     lessor.demote()
@@ -76,13 +79,13 @@ public enum StoreLoader {
 
   /// The keys and their history.
   public static func keyValues(
-    backend: Backend, failed: @escaping @Sendable (BackendError) -> Never
+    backend: Backend, job: LongJob? = nil, failed: @escaping @Sendable (BackendError) -> Never
   ) throws -> KeyValueMachine<DiskRecords> {
     let view = try backend.makeReadView()
     return try KeyValueMachine(
       restoring: DiskRecords(buffers: try BufferedRecordStore(backend: backend), failed: failed),
       finishedCompactRevision: try revision(view, BackendKey.finishedCompactRevision),
-      scheduledCompactRevision: try revision(view, BackendKey.scheduledCompactRevision))
+      scheduledCompactRevision: try revision(view, BackendKey.scheduledCompactRevision), job: job)
   }
 
   /// The keys of a bbolt file and their history. Nothing can be written to it.

@@ -26,6 +26,12 @@ public enum Path {
 
   public static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
 
+  /// The size of a file, or 0 if it cannot be looked up.
+  public static func byteCount(_ path: String) -> Int {
+    var status = stat()
+    return stat(path, &status) == 0 ? Int(status.st_size) : 0
+  }
+
   /// Follows symbolic links.
   public static func isDirectory(_ path: String) -> Bool {
     var status = stat()

@@ -44,11 +44,3 @@ public func requireFile(_ path: String) throws(CommandFailure) {
   var status = stat()
   guard stat(path, &status) == 0 else { throw .system("stat", path, errno) }
 }
-
-/// How much is read of a snapshot to use it all: a SHA-256 at its end takes a pass of its own.
-public func bytesToRead(of snapshot: String) -> Int {
-  var status = stat()
-  guard stat(snapshot, &status) == 0 else { return 0 }
-  let count = Int(status.st_size)
-  return SnapshotFile.hasHash(byteCount: count) ? 2 * count : count
-}

@@ -41,7 +41,7 @@ public struct SnapshotRestore {
     log.info(
       "restoring snapshot", ("path", snapshot), ("wal-dir", directory.wal),
       ("data-dir", directory.path))
-    let bar = ProgressBar("restoring \(snapshot)", total: bytesToRead(of: snapshot))
+    let bar = ProgressBar("restoring \(snapshot)", total: SnapshotFile.bytesToRead(of: snapshot))
     defer { bar.clear() }
     if checksHash { try checkHash(of: snapshot, bar.advance) }
     try build { scratch, file in

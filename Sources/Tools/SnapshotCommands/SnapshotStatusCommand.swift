@@ -20,7 +20,7 @@ public enum SnapshotStatusCommand {
     try requireFile(path)
     let format = try call.outputFormat()
     let status: SnapshotStatus
-    let bar = ProgressBar("reading \(path)", total: bytesToRead(of: path))
+    let bar = ProgressBar("reading \(path)", total: SnapshotFile.bytesToRead(of: path))
     do throws(BackendError) {
       status = try SnapshotStatus(path: path, progress: bar.advance)
     } catch {

@@ -7,6 +7,7 @@ import urllib.request
 
 import pytest
 from kit import Cluster, until
+from kit.relay import slow_joiner
 from kit.store_files import flip
 
 from . import browser
@@ -93,6 +94,16 @@ def test_a_member_with_a_damaged_value_is_not_called_healthy(page):
         assert cluster.ctl("--command-timeout=2s", "get", "key").returncode != 0
         show(page, member, "cluster")
         page.wait_text("m1 reports: STORE DAMAGED", TIMEOUT)
+
+
+def test_a_joiner_is_shown_with_its_progress(page):
+    with slow_joiner() as (cluster, joiner):
+        joiner.start().wait_log("receiving database snapshot")
+        show(page, cluster.members[0], "cluster")
+        for text in ("is catching up", "joining", "sending a snapshot, ", "receiving a snapshot, "):
+            page.wait_text(text, TIMEOUT)
+        show(page, cluster.members[0], "checkup")
+        page.wait_text("it is receiving a snapshot", TIMEOUT)
 
 
 def test_names_are_escaped_and_old_figures_do_not_outlive_the_member(page):

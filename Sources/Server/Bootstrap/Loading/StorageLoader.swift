@@ -171,7 +171,7 @@ package struct StorageLoader: Sendable {
     // A store with a damaged value has no hash, and reports that once it runs.
     if !isNew, !configuration.forceNewCluster,
       configuration.featureGates.isEnabled(.initialCorruptCheck),
-      let hash = try? machine.kv.hashKV(0)
+      let hash = try? machine.kv.hashKV(0, job: .hashingHistory(of: backend))
     {
       let (peers, timeout) = (machine.membership.members.map(\.peer), configuration.requestTimeout)
       try LoopRuntime.run(dialing: dialing, log: self.log) {

@@ -13,7 +13,7 @@ struct DonorClient {
   }
 
   private static let pollInterval: Duration = .milliseconds(100)
-  private static let progressInterval: Duration = .seconds(10)
+  private static let fetching = LongJob.Phase("fetching a snapshot", verb: "received")
 
   let owner: WALMetadata
   let timeout: Duration
@@ -85,7 +85,9 @@ struct DonorClient {
   {
     let name = "member \(donor.condition.id.hex)"
     var piece = RepairRequest.Piece(transfer: runtime.random(), offset: 0, indexMin: indexMin)
-    var (request, reportedAt) = (request, runtime.now)
+    var request = request
+    let job = LongJob(.repair, Self.fetching, peer: donor.condition.id)
+    defer { job.end() }
     while true {
       request.piece = piece
       let response = try await runtime.get(
@@ -103,12 +105,10 @@ struct DonorClient {
           "\(name) sends no snapshot (status \(response.status)): \(text)")
       }
       try disk.appendToDownload(response.body)
+      if piece.offset == 0 { job.begin(Self.fetching, total: size) }
       piece.offset += response.body.count
       if piece.offset >= size { return term }
-      guard runtime.now - reportedAt >= Self.progressInterval else { continue }
-      reportedAt = runtime.now
-      runtime.log.info(
-        "fetching a snapshot", ("received-bytes", piece.offset), ("total-bytes", size))
+      job.advance(to: piece.offset)
     }
   }
 }

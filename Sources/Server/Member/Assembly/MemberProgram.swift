@@ -34,6 +34,7 @@ public enum MemberProgram {
     MappedFaults.onUnguardedFault { FatalExit(log: log).end($0) }
     let process = MemberProcess(configuration: configuration, log: log)
     do {
+      try LongJobLog.start(log)
       let signal =
         if let damage = DamageStandby.takeDamage() {
           try DamageStandby(configuration: process.configuration, log: log, damage: damage).run()

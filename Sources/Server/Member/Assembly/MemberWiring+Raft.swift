@@ -5,6 +5,7 @@ import ApusConfiguration
 import ApusObservability
 import ApusPeerTransport
 import ApusScheduling
+import ApusStorage
 import RaftActor
 import StoreActor
 
@@ -49,6 +50,7 @@ extension MemberWiring {
       advertisedURLs: configuration.advertisePeerURLs.map(\.description),
       listen: configuration.listenPeerURLs.map(\.listenAddress), dialing: security.dialing,
       snapshotDirectory: snapshotDirectory)
+    peers.storeBytes = { [backend = storage.backend] in backend.sizeInUseBytes }
     peers.serverVersion = ProductVersion.etcd
     peers.peerVersionMin = storage.membership.peerVersionMin
     peers.electionTimeout = configuration.electionTimeout

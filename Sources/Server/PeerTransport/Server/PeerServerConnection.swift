@@ -228,6 +228,7 @@ final class PeerServerConnection {
     let checksum = head.headers.first(SnapshotSender.checksumHeader)
     let receiver = hub.makeSnapshotReceiver(
       checksum: checksum.flatMap { UInt32($0, radix: 16) },
+      announcedBytes: head.headers.first("Content-Length").flatMap { Int($0) } ?? 0,
       onSlow: { [weak self] in self?.pause($0) },
       onEnd: { [weak self] in self?.endSnapshot($0, slot) })
     if let receiver {

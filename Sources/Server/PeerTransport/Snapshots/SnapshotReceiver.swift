@@ -24,18 +24,22 @@ final class SnapshotReceiver {
   private let began: Instant
   let token: UInt64
   private let checksum: UInt32?
+  private let announcedBytes: Int
+  private var job: LongJob?
 
   /// - Parameters:
   ///   - checksum: what the sender says of the file; nil if it says nothing.
+  ///   - announcedBytes: the length of the body; 0 if the sender does not say, as etcd does not.
   ///   - onSlow: the disk cannot keep up: stop reading, or go on.
   ///   - onEnd: called once, unless aborted.
   init(
-    token: UInt64, checksum: UInt32?, hub: PeerHub, executor: ThreadExecutor,
+    token: UInt64, checksum: UInt32?, announcedBytes: Int, hub: PeerHub, executor: ThreadExecutor,
     onSlow: @escaping (Bool) -> Void,
     onEnd: @escaping (Verdict) -> Void
   ) {
     self.token = token
     self.checksum = checksum
+    self.announcedBytes = announcedBytes
     self.hub = hub
     self.onSlow = onSlow
     self.onEnd = onEnd
@@ -50,11 +54,15 @@ final class SnapshotReceiver {
   func receive(_ bytes: UnsafeRawBufferPointer) {
     guard !isEnded else { return }
     receivedBytes += bytes.count
+    defer { job?.advance(to: receivedBytes) }
     if message != nil { return append(bytes) }
     do throws(WireError) {
       guard let (message, consumed) = try header.feed(bytes) else { return }
       if let refusal = objection(to: message) { return refuse(refusal) }
       self.message = message
+      job = LongJob(
+        .receive, .init("receiving a snapshot", verb: "received"), total: announcedBytes,
+        peer: message.from)
       hub.host.snapshotBegan()
       hub.metrics.snapshotReceiveBegan(from: message.from)
       hub.log(.info, "receiving database snapshot", fields(message))
@@ -146,6 +154,7 @@ final class SnapshotReceiver {
 
   private func finish(succeeded: Bool) {
     isEnded = true
+    job?.end()
     if !succeeded { file.abandon() }
     hub.endSnapshotReceiver(token)
     if let message {

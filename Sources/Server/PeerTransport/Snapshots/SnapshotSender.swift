@@ -36,6 +36,7 @@ final class SnapshotSender {
   private var sentBytes = 0
   private var progress: (acknowledged: Int, at: Instant)
   private let began: Instant
+  private let job: LongJob
 
   init(message: Message, body: any SnapshotBody, url: PeerURL, to member: MemberID, hub: PeerHub) {
     self.message = message
@@ -44,6 +45,8 @@ final class SnapshotSender {
     self.member = member
     self.hub = hub
     began = Instant.now
+    job = LongJob(
+      .send, .init("preparing a snapshot"), total: hub.configuration.storeBytes(), peer: member)
     progress = (0, hub.now)
   }
 
@@ -61,6 +64,7 @@ final class SnapshotSender {
       guard let piece else { return connect() }
       measure()
       remaining += piece.count
+      job.advance(by: piece.count)
       checksum = CRC32C.extend(checksum, piece)
     }
   }
@@ -76,6 +80,7 @@ final class SnapshotSender {
   }
 
   private func connect() {
+    job.begin(.init("sending a snapshot", verb: "sent"), total: remaining)
     connector = hub.connect(to: url) { result in
       self.connector = nil
       switch result {
@@ -123,6 +128,7 @@ final class SnapshotSender {
     read { [self] piece in
       guard let piece else { return end("the snapshot file shrank while it was being sent") }
       remaining -= piece.count
+      job.advance(by: piece.count)
       pump()
       write(piece)
     }
@@ -173,6 +179,7 @@ final class SnapshotSender {
   private func end(_ failure: String?) {
     guard !isEnded else { return }
     isEnded = true
+    job.end()
     connector?.cancel()
     connection?.close()
     connection = nil

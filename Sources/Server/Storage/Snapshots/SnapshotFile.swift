@@ -114,6 +114,12 @@ public enum SnapshotFile {
   /// Whether a SHA-256 follows the pages, by etcd's rule.
   public static func hasHash(byteCount: Int) -> Bool { byteCount % 512 == hashBytes }
 
+  /// How much is read of a snapshot to use it all: a SHA-256 at its end takes a pass of its own.
+  public static func bytesToRead(of path: String) -> Int {
+    let count = Path.byteCount(path)
+    return hasHash(byteCount: count) ? 2 * count : count
+  }
+
   /// Checks the SHA-256 at the end of the file. False if there is none.
   public static func verifyHash(
     _ path: String, progress: ReadProgress? = nil

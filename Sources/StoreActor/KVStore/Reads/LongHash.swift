@@ -9,6 +9,8 @@ final class LongHash: LongRead {
   /// The compaction hashes that may serve as the result. Nil if the hash must be computed afresh.
   private let known: CompactionHashes?
   private let startedAt = Instant.now
+  /// Nil while the hash has needed no second slice.
+  private var job: LongJob?
 
   init(id: UInt64, cursor: HashCursor, known: CompactionHashes?) {
     self.cursor = cursor
@@ -28,7 +30,11 @@ final class LongHash: LongRead {
       result = cursor.result
       if result != nil { store.host.measured(.hashedRevision(took: Instant.now - startedAt)) }
     }
-    guard let result else { return self }
+    guard let result else {
+      if job == nil { job = .hashingHistory(of: store.backend) }
+      job?.advance(to: cursor.visited)
+      return self
+    }
     store.answer(id, try Self.response(result, from: store))
     return nil
   }

@@ -63,6 +63,7 @@ public struct MemberMetrics: Sendable {
     droppedSpans = registry.counter(
       "apus_tracing_dropped_spans_total",
       "Spans that were dropped because the collector was unreachable, too slow or rejected them.")
+    LongJobMetrics.register(in: registry)
     ProcessMetrics.register(in: registry)
   }
 

@@ -73,6 +73,16 @@ struct ClusterProbe {
       })
   }
 
+  /// A member reads its client port only once it has caught up, but its peer port from the start.
+  func relayedMetrics(of member: MemberFigures, in survey: Survey) async -> Metrics? {
+    guard let relay = survey.members.first(where: { $0.metrics?["apus_long_jobs"] != nil }),
+      let endpoint = try? Endpoint(relay.endpoint)
+    else { return nil }
+    let scrape = await session.client.scrape(
+      endpoint: endpoint, relayedFrom: member.id, timeout: timeout)
+    return try? Metrics(text: scrape.page.get().text)
+  }
+
   /// The most recent list of the cluster to which the first answering endpoint belongs.
   private func memberList(
     _ given: [Observation], _ previous: Survey?

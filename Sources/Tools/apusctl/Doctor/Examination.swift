@@ -23,6 +23,10 @@ struct Examination {
       members: second.members.map { $0.compared(with: first.members) }, keys: keys,
       time: WallClock.now.inSeconds, window: (ContinuousClock.now - start).inSeconds)
     figures.endpoints = second.endpoints
+    for (index, member) in figures.members.enumerated()
+    where member.answer == nil && figures.isRunning(member) {
+      figures.members[index].relayedMetrics = await probe.relayedMetrics(of: member, in: second)
+    }
     guard looksAtKeys else { return figures }
     let query = UsageQuery(session: session, timeout: probe.timeout)
     for (index, member) in figures.members.enumerated() where member.answer != nil {

@@ -1,4 +1,5 @@
 import ApusActors
+import ApusBase
 import ApusHTTP
 import ApusHTTP1
 import EtcdAPI
@@ -18,9 +19,15 @@ extension EtcdClient {
     try await scrape(endpoint: endpoint, timeout: .seconds(5)).page.get()
   }
 
-  func scrape(endpoint: Endpoint, timeout: Duration) async -> PageOutcome<MetricsAnswer> {
+  /// - Parameter member: another member whose metrics the endpoint is to fetch from its peer port,
+  ///   as it does for the web UI.
+  func scrape(
+    endpoint: Endpoint, relayedFrom member: MemberID? = nil, timeout: Duration
+  ) async -> PageOutcome<MetricsAnswer> {
     await page(at: endpoint, timeout: timeout) { connection, host, finish in
-      let fetch = HTTP1Fetch("/metrics", host: host) { finish(Self.answer(in: $0)) }
+      let path = member.map { "/ui/members/\($0.hex)/metrics" } ?? "/metrics"
+      let headers = member == nil ? [] : [HTTPField("Content-Type", "application/json")]
+      let fetch = HTTP1Fetch(path, host: host, headers: headers) { finish(Self.answer(in: $0)) }
       connection.startReading(onBytes: fetch.receive, onEnd: { _ in fetch.receiveEnd() })
       connection.write(fetch.request)
     }

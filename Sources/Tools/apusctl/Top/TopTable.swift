@@ -64,7 +64,7 @@ struct TopTable {
 
   private func role(of member: MemberFigures) -> String {
     guard let status = member.answer else {
-      if urls[member.id] == nil { return "not started" }
+      if urls[member.id] == nil { return figures.isRunning(member) ? "joining" : "not started" }
       if figures.isRunning(member) { return "unreachable" }
       return member.metricsOnly == nil ? "down" : "not serving"
     }

@@ -51,7 +51,7 @@ enum HashKVCommand {
         return try StoreLoader.keyValues(backend: backend, failed: failed).hashKV(revision)
       case .etcd(let file):
         // Once for the keys, once for their records.
-        let bar = ProgressBar("reading \(file)", total: 2 * bytesToRead(of: file))
+        let bar = ProgressBar("reading \(file)", total: 2 * SnapshotFile.bytesToRead(of: file))
         defer { bar.clear() }
         return try StoreLoader.keyValues(bolt: file, progress: bar.advance, failed: failed)
           .hashKV(revision)

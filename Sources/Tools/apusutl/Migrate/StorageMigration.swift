@@ -47,7 +47,7 @@ struct StorageMigration {
 
   private func currentVersion() throws(CommandFailure) -> StorageVersion {
     let contents: SnapshotContents
-    let bar = ProgressBar("reading \(file)", total: bytesToRead(of: file))
+    let bar = ProgressBar("reading \(file)", total: SnapshotFile.bytesToRead(of: file))
     defer { bar.clear() }
     do throws(BackendError) {
       contents = try SnapshotFile.inspect(file, checksHash: false, progress: bar.advance)

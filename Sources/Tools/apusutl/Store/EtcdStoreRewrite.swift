@@ -13,7 +13,7 @@ func rewriteEtcdStore(
   // etcd removes files with this prefix at its start, should the process be killed.
   let copy = file + ".tmp.rewrite"
   defer { unlink(copy) }
-  let bar = ProgressBar("\(title) \(file)", total: bytesToRead(of: file))
+  let bar = ProgressBar("\(title) \(file)", total: SnapshotFile.bytesToRead(of: file))
   defer { bar.clear() }
   try CommandFailure.translating {
     try SnapshotFile.rewrite(file, to: copy, overrides: overrides, progress: bar.advance)

@@ -3,6 +3,7 @@ import { call, callMember } from "./api.js";
 import { ask, field } from "./dialog.js";
 import { note } from "./dom.js";
 import { count, hex } from "./format.js";
+import { readJobs } from "./jobs.js";
 import { title } from "./members.js";
 
 const on = (member, path, body) => (member.isSelf ? call(path, body) : callMember(member.id, path, body));
@@ -27,7 +28,13 @@ export async function defragment(member) {
     text: ["This returns the free pages of its database to the file system. Defragment one member at a time."],
     action: "Defragment",
   }, async () => {
-    await on(member, "maintenance/defragment", {});
+    try {
+      await on(member, "maintenance/defragment", {});
+    } catch (error) {
+      // A call that another member relays has a time limit, but the job continues.
+      if (!(await readJobs(member)).some(({ kind }) => kind === "defragmentation")) throw error;
+      return note(`${title(member)} is still defragmenting. Its row shows the progress.`);
+    }
     note(`${title(member)} is defragmented.`);
   });
 }

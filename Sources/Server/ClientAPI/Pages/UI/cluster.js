@@ -3,6 +3,7 @@ import { compact, defragment, disarm, moveLeader } from "./actions.js";
 import { Chart, recent } from "./chart.js";
 import { every, h, put } from "./dom.js";
 import { bytes, count, hex, rate, seconds } from "./format.js";
+import { pollJobs } from "./jobs.js";
 import { alarmPattern, apusVersion, learnerLag, survey, title } from "./members.js";
 import { between, readMetrics, roundTrip } from "./metrics.js";
 
@@ -50,6 +51,7 @@ export function showCluster(root, signal) {
       await Promise.all(cluster.members.map(async (member) => {
         member.apusVersion = await apusVersion(member, signal);
         member.lagSeconds = await learnerLag(member, signal);
+        member.jobs = await pollJobs(member, signal);
       }));
       // Every member should by now have applied what was committed at the previous survey.
       cluster.due = state.commit;
@@ -76,6 +78,7 @@ function tell({ members, own, leader, alarms }) {
     !hasLeader(own) && "No leader: this member cannot accept writes",
     alarms.length > 0 && "An alarm is raised",
     silent.length > 0 && `${silent.map(title).join(", ")} ${silent.length === 1 ? "does" : "do"} not answer`,
+    ...members.filter(isJoining).map((member) => `${title(member)} is catching up`),
     ...members.flatMap((member) => (member.status?.errors ?? [])
       .filter((error) => !alarmPattern.test(error) && (hasLeader(own) || !error.endsWith("no leader")))
       .map((error) => `${title(member)} reports: ${error.replace(/^etcdserver: /, "")}`)),
@@ -86,6 +89,9 @@ function tell({ members, own, leader, alarms }) {
   return [h("span", { class: problems.length > 0 ? "dot bad" : "dot" }),
     problems.join(". ") || state, leader ? `. ${title(leader)} is the leader.` : "."];
 }
+
+/** A member publishes its name only when it has caught up. */
+const isJoining = ({ name, status, isOpaque }) => !name && (status || isOpaque);
 
 const hasLeader = (status) => (status.leader ?? "0") !== "0";
 
@@ -124,7 +130,8 @@ function describe(member, cluster, sample) {
   const [name, style] = role(member, cluster);
   return [
     [h("strong", {}, title(member)), h("small", {}, isSelf ? "this member" : member.id)],
-    [h("span", { class: `role ${style}`, title: member.failure }, name)],
+    [h("span", { class: `role ${style}`, title: member.failure }, name),
+      (member.jobs ?? []).map(({ text }) => h("small", {}, text))],
     member.lagSeconds !== undefined ? [`${count(member.lagSeconds)} s`, h("small", {}, "permanent learner")]
       : [lag === null ? "–" : lag === 0 ? "none" : `${count(lag)} ${lag === 1 ? "entry" : "entries"}`],
     [!isSelf && (status || member.isOpaque) ? seconds(roundTrip(sample, member.id)) : "–"],
@@ -137,6 +144,7 @@ function describe(member, cluster, sample) {
 /** The label and the CSS class of a member's role. */
 function role({ ID, name, status, failure, isOpaque, isLearner }, { own }) {
   if (!status && !isOpaque) return failure ? [name ? "unreachable" : "not started", "silent"] : ["unknown", ""];
+  if (isJoining({ name, status, isOpaque })) return ["joining", ""];
   // The role of a member that does not report is known only from this member's leader.
   const view = status ?? own;
   if (!hasLeader(view)) return status ? ["no leader", "silent"] : ["running", ""];
