@@ -63,6 +63,7 @@ final class TestPeer: Sendable {
       news.withLock { $0.active[member] = isActive }
     }
     func linksChanged(areCongested: Bool) {}
+    func peerStated(version: String, _ member: MemberID) {}
     func called(by sender: PeerMember, isOfOtherCluster: Bool) {}
     func removedFromCluster(accordingTo peer: MemberID) { news.withLock { $0.removed += 1 } }
   }

@@ -458,6 +458,21 @@ def test_a_late_founder_does_not_crash_etcd_3_4():
         cluster.__exit__()
 
 
+def test_a_founder_of_3_4_that_apus_cannot_dial_keeps_the_quorum():
+    cluster = Cluster(("apus", "etcd34", "etcd34"))
+    apus, hidden, late = cluster.members
+    hidden.peer_host = "127.0.0.2"  # It listens at another address, but can dial the others.
+    cluster.initial_cluster = ",".join(f"{member.name}={member.peer_url}" for member in cluster.members)
+    try:
+        hidden.start()
+        apus.start().wait_ready(60, needs=[hidden])
+        late.start().wait_ready(60, needs=[hidden])
+        until(lambda: cluster.ctl("put", "k", "v", endpoints=[late.endpoint]).returncode == 0, 20)
+        assert hidden.running
+    finally:
+        cluster.__exit__()
+
+
 def test_a_member_restarts_at_version_3_0_while_a_founder_hangs():
     cluster = Cluster()
     absent, *founders = cluster.members

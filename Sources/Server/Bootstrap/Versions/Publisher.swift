@@ -34,6 +34,8 @@ package actor Publisher: ProtocolActor {
   private let retryInterval: Duration
   private var versions = PeerVersions()
   private var questions: [MemberID: (due: Instant, open: Int)] = [:]
+  /// What peers have stated before this member's store has listed them.
+  private var statements: [MemberID: PeerVersions.Answer] = [:]
   private var leader: MemberID = 0
   private var patienceEnds = Instant.never
   /// When another member last recorded a release that this member's answers contradict. Older answers
@@ -63,6 +65,14 @@ package actor Publisher: ProtocolActor {
   /// A peer has connected or disconnected, so it may run another program.
   package func linkChanged(to peer: MemberID) {
     doubt(peer)
+    review()
+  }
+
+  /// A peer has opened a Raft stream. etcd 3.4 must be recognised even if this member cannot dial it,
+  /// because it takes entries over that stream, and exits at those that it does not know.
+  package func stated(_ release: Release, by peer: MemberID) {
+    guard release < Release(3, 5) else { return }
+    statements[peer] = PeerVersions.Answer(release: release, askedAt: runtime.now)
     review()
   }
 
@@ -98,6 +108,10 @@ package actor Publisher: ProtocolActor {
     let (old, new) = (versions.membership, host.store.membership)
     versions.follow(new, as: host.owner.nodeID)
     versions.own = host.ownVersion
+    for (peer, answer) in statements where new[id: peer] != nil {
+      versions.peers[peer]?.ended(questionOf: answer.askedAt, with: answer)
+      statements[peer] = nil
+    }
     questions = questions.filter { new[id: $0.key] != nil }
     let hasNewLeader = exchange(&leader, with: host.raft.leader) != leader && leader != 0
     if hasNewLeader { patienceEnds = min(patienceEnds, runtime.now + Self.patience) }

@@ -111,6 +111,11 @@ final class MemberPeerHost: PeerHost {
 
   func linksChanged(areCongested: Bool) { servers.send(.linksCongested(areCongested)) }
 
+  func peerStated(version: String, _ member: MemberID) {
+    guard let release = Release(version) else { return }
+    protocols.publisher.assumeIsolated { $0.stated(release, by: member) }
+  }
+
   func peerChanged(_ member: MemberID, isActive: Bool) {
     servers.send(.linkChanged(member, isActive: isActive))
     protocols.publisher.assumeIsolated { $0.linkChanged(to: member) }

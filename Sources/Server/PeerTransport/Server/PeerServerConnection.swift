@@ -179,6 +179,9 @@ final class PeerServerConnection {
       status: 200, headers: hub.answerHeaders, body: .chunked, to: &head)
     connection.write(head)
     peer.attach(connection, kind: kind)
+    if let version = request.head.headers.first("X-Server-Version") {
+      hub.host.peerStated(version: version, from)
+    }
   }
 
   private func receiveMessage(_ request: Incoming) {
