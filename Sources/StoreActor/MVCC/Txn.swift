@@ -111,12 +111,12 @@ extension Bytes {
 }
 
 extension Txn {
-  /// Whether a stored value can decide which operations run.
-  public func comparesValues(in isMeant: (KeyRange) -> Bool) -> Bool {
-    compares.contains { $0.target == .value && isMeant($0.range) }
+  /// Whether it or a nested transaction has such a comparison.
+  public func hasComparison(where isMeant: (KeyRange, _ ofValue: Bool) -> Bool) -> Bool {
+    compares.contains { isMeant($0.range, $0.target == .value) }
       || (success + failure).contains { operation in
         guard case .txn(let nested) = operation else { return false }
-        return nested.comparesValues(in: isMeant)
+        return nested.hasComparison(where: isMeant)
       }
   }
 }

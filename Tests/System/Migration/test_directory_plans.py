@@ -39,9 +39,9 @@ def add_role(member):
     member.stop()
 
 
-def swap_the_damaged_value(member):
+def swap_the_damaged_value(member, comparison='value("exported") = "balance=1001"'):
     swap(member, "etcd35")
-    done = member.cluster.ctl("txn", stdin='value("exported") = "balance=1001"\n\nput order paid\n\n\n', check=True)
+    done = member.cluster.ctl("txn", stdin=f"{comparison}\n\nput order paid\n\n\n", check=True)
     assert "SUCCESS" in done.stdout
     member.stop()
 
@@ -96,6 +96,8 @@ EVENTS = {
     "etcd-compact": compact_the_damaged_value,
     "etcd-txn": compare_an_intact_value,
     "compare": swap_the_damaged_value,
+    "compare-version": lambda member: swap_the_damaged_value(member, 'version("exported") = "0"'),
+    "bad-version": lambda member: flip(database(member), b"exported\x10\x02\x18\x02\x20\x01"),
     "bad-record": lose_record,
     "bad-export": lambda member: flip(database(member), b"balance=1000"),
     "bad-long-value": lambda member: flip(database(member), WRITTEN["long"].encode()),
@@ -173,7 +175,8 @@ def test_a_start_serves_every_write_and_leaves_the_way_back_open(member, events,
     assert "etcd" not in events or get(member, "by-etcd") == "value"
 
 
-@pytest.mark.parametrize("events", ["bad-export compare", "bad-export bad-long-value compare etcd-compact"])
+@pytest.mark.parametrize("events", ["bad-export compare", "bad-export bad-long-value compare etcd-compact",
+                                    "bad-version bad-long-value compare-version etcd-compact"])
 def test_a_write_that_the_damage_has_decided_is_kept_and_so_is_the_store(member):
     swap(member, "apus")
     assert get(member, "order") == "paid" and "may be damaged" in member.log_since_start()

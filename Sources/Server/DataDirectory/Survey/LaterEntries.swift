@@ -16,12 +16,17 @@ struct LaterEntries {
     }
 
     var reach = Reach.contents
-    /// Sorted. Their values differ, or may have differed until etcd compacted them.
-    var doubtfulKeys: [Bytes] = []
+    /// Sorted. Their values differ.
+    var differingKeys: [Bytes] = []
+    /// Sorted. Any field of theirs may have differed until etcd compacted them.
+    var compactedKeys: [Bytes] = []
 
-    func mayAffectValues(in range: KeyRange) -> Bool {
-      let first = doubtfulKeys.indices.partitionPoint { doubtfulKeys[$0].precedes(range.start) }
-      return first < doubtfulKeys.count && range.contains(doubtfulKeys[first])
+    func mayDecideComparison(in range: KeyRange, ofValue: Bool) -> Bool {
+      func hasAny(of keys: [Bytes]) -> Bool {
+        let first = keys.indices.partitionPoint { keys[$0].precedes(range.start) }
+        return first < keys.count && range.contains(keys[first])
+      }
+      return hasAny(of: compactedKeys) || ofValue && hasAny(of: differingKeys)
     }
   }
 
@@ -58,7 +63,7 @@ struct LaterEntries {
       switch (request.kind, damage.reach) {
       case (.txn?, .contents):
         let txn = try? Txn(decoding: entry.data, at: request.payload)
-        return txn?.comparesValues(in: damage.mayAffectValues) ?? true
+        return txn?.hasComparison(where: damage.mayDecideComparison) ?? true
       case (_, .contents): return false
       case (.put?, .structure):
         guard let put = try? PutOperation(decoding: entry.data, at: request.payload) else {

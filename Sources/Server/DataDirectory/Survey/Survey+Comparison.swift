@@ -58,7 +58,7 @@ extension Survey.Comparison {
               differs = true
               if let name = Self.keyIfOnlyValuesDiffer(own, value) {
                 unmatched -= 1
-                damage.doubtfulKeys.append(name)
+                damage.differingKeys.append(name)
               } else {
                 damage.reach = .structure
               }
@@ -95,12 +95,13 @@ extension Survey.Comparison {
       } else { incomplete.isEmpty && unmatchedTombstones == 0 ? .contains : .agrees }
     if self <= .lacks, incomplete.contains(.key) {
       do {
-        damage.doubtfulKeys += try Self.keysOfNewestRecords(in: view, missingFrom: reader)
+        damage.compactedKeys = try Self.keysOfNewestRecords(in: view, missingFrom: reader)
+          .sorted { $0.precedes($1) }
       } catch {
         damage.reach = .access
       }
     }
-    damage.doubtfulKeys.sort { $0.precedes($1) }
+    damage.differingKeys.sort { $0.precedes($1) }
   }
 
   private static func keysOfNewestRecords(in view: ReadView, missingFrom reader: BoltReader) throws
