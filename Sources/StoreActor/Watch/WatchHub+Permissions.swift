@@ -27,6 +27,7 @@ extension WatchHub {
       }
       watchers[slot].suspendedUntil = isDenied ? now + Self.suspensionMax : Instant.never
       if isDenied {
+        watchers[slot].wasSuspended = true
         if watchers[slot].isSynced {
           markLagging(slot, next: max(watchers[slot].next, currentRevision + 1))
         }

@@ -79,6 +79,8 @@ public struct WatchHub: Sendable {
     /// Set while it lacks that permission. It then counts as lagging, but is neither in `lagging` nor
     /// parked.
     var suspendedUntil = Instant.never
+    /// Set from a suspension until it has caught up again.
+    var wasSuspended = false
 
     var isSuspended: Bool { suspendedUntil != .never }
   }
@@ -319,7 +321,7 @@ public struct WatchHub: Sendable {
 
   /// The caller drops the entry in `lagging`.
   mutating func markSynced(_ slot: Int) {
-    watchers[slot].isSynced = true
+    (watchers[slot].isSynced, watchers[slot].wasSuspended) = (true, false)
     index.unmute(slot)
     laggingCount -= 1
     streams[watchers[slot].stream].laggingCount -= 1
@@ -372,7 +374,7 @@ public struct WatchHub: Sendable {
     let stream = watchers[slot].stream
     let id = watchers[slot].id
     let end = WatchOutput.compacted(
-      watchID: id, compactRevision: compactRevision, wasSuspended: watchers[slot].isSuspended)
+      watchID: id, compactRevision: compactRevision, wasSuspended: watchers[slot].wasSuspended)
     removeWatcher(slot)
     streams[stream].watchers[id] = Self.reserved
     queue(end, on: stream)

@@ -87,4 +87,12 @@ struct WatchPermissionTests {
     store.compact(4)
     expect(["compacted 0 4 while suspended"], at: 60)
   }
+
+  @Test mutating func aWatcherThatHasNotCaughtUpStillCountsAsSuspended() {
+    permit(false)
+    store.writeMany(3, key: "k")
+    permit(true)
+    store.compact(4)
+    expect(["compacted 0 4 while suspended"])
+  }
 }
