@@ -80,6 +80,10 @@ extension ValueLog {
       return room >= 0
     }.map(\.number)
     files.forEach(close)
+    return makeSweep(of: files)
+  }
+
+  private func makeSweep(of files: [ValueFile.Number]) -> Sweep {
     let ranges = files.compactMap { usage.files[$0]?.revisions }
     guard let start = ranges.map(\.lowerBound).min(), let end = ranges.map(\.upperBound).min()
     else { return Sweep(files: Set(files)) }
@@ -125,7 +129,8 @@ extension ValueLog {
     return true
   }
 
-  /// Takes out the files that are empty now. The next sweep continues with the rest of the others.
+  /// Takes out the files that are empty now, and continues with the rest of the others. Those still
+  /// hold their space, so no further file may join them.
   private func finish(_ sweep: Sweep) {
     for file in sweep.files.sorted() {
       if let used = usage.files[file]?.revisions, let end = sweep.revisions?.upperBound,
@@ -138,6 +143,9 @@ extension ValueLog {
         if let emptied = directory.takeOut(file) { collection.emptied.append(emptied) }
       }
     }
+    let files = directory.files.all
+    let rest = sweep.files.filter { files[$0].map(isDue) ?? false }
+    if !rest.isEmpty { collection.sweep = makeSweep(of: Array(rest)) }
   }
 
   /// - Returns: the records with their new locations, and the revision at which to continue.
