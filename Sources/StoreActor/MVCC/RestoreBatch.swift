@@ -39,11 +39,8 @@ struct RestoreBatch {
       func key(_ item: Item) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: keys[item.start..<(item.start + item.count)])
       }
-      items.sort { left, right in
-        let order = key(left).compare(key(right))
-        return order != 0 ? order < 0 : left.mark.revision < right.mark.revision
-      }
-      for item in items {
+      for (_, position) in Self.order(count: items.count, key: { key(items[$0]) }) {
+        let item = items[position]
         let change = KeyEntry(
           latest: item.mark, recordBytes: item.recordBytes, created: item.created,
           version: item.version)
@@ -52,5 +49,39 @@ struct RestoreBatch {
     }
     items.removeAll(keepingCapacity: true)
     keys.removeAll(keepingCapacity: true)
+  }
+
+  /// A stable sort that compares seven bytes at a time as integers, and reads further only among
+  /// equal ones. Whole keys would cost a cache miss and a call of `memcmp` for each comparison.
+  private static func order(count: Int, key: (Int) -> UnsafeRawBufferPointer)
+    -> [(digit: UInt64, position: Int)]
+  {
+    var order = (0..<count).map { (digit: UInt64(0), position: $0) }
+    var unsorted = [(slots: 0..<count, depth: 0)]
+    order.withUnsafeMutableBufferPointer { order in
+      while let (slots, depth) = unsorted.popLast() {
+        for slot in slots { order[slot].digit = digit(of: key(order[slot].position), at: depth) }
+        var part = UnsafeMutableBufferPointer(rebasing: order[slots])
+        part.sort { $0.digit < $1.digit }
+        var start = slots.lowerBound
+        while start < slots.upperBound {
+          let first = order[start].digit
+          let end = order[start..<slots.upperBound].prefix { $0.digit == first }.endIndex
+          if end - start > 1, first & 0xff == 8 { unsorted.append((start..<end, depth + 7)) }
+          start = end
+        }
+      }
+    }
+    return order
+  }
+
+  /// Seven bytes of the key, and then how many of them it has, or 8 if more follow.
+  private static func digit(of key: UnsafeRawBufferPointer, at depth: Int) -> UInt64 {
+    guard key.count - depth < 8 else {
+      return key.loadUnaligned(fromByteOffset: depth, as: UInt64.self).bigEndian & ~0xff | 8
+    }
+    return key[depth...].enumerated().reduce(UInt64(key.count - depth)) {
+      $0 | UInt64($1.element) << (56 - 8 * $1.offset)
+    }
   }
 }

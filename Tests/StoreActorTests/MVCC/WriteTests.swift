@@ -93,6 +93,21 @@ struct WriteTests {
     #expect(found == ["a@-3", "d@9"])
   }
 
+  @Test func restartKeepsTheOrderOfKeysAndOfTheirVersions() throws {
+    var (machine, random) = (Machine.fresh, SeededGenerator(seed: 1))
+    for number in 0..<3000 {
+      let stem = String(
+        repeating: "a", count: [1, 5, 6, 12, 13, 40].randomElement(using: &random) ?? 1)
+      let tail = (0..<number % 4).map { _ in ["\0", "a", "ÿ"].randomElement(using: &random) ?? "" }
+      try machine.put(stem + tail.joined(), "\(number)")
+    }
+    let restarted = try machine.restarted()
+    for revision: Int64 in [100, 1500, 3001] {
+      let expected = try machine.read("\0", to: "\0") { $0.revision = revision }
+      #expect(try restarted.read("\0", to: "\0") { $0.revision = revision } == expected)
+    }
+  }
+
   @Test func restartRefusesUnreadableRecords() {
     for record: Bytes in [[0x0a, 5, 1], [0x10, 2]] {
       var store = MemoryRecordStore()
