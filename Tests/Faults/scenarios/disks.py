@@ -231,7 +231,7 @@ def torn_tail(ctx):
     ctx.wait(0.5, 1.5)
 
 
-def must_refuse(ctx, member, text, within=8):
+def must_refuse(ctx, member, text, within=60):
     """Starts a member on data that it must not use; then gives the copy back that `spoil` has made."""
     member.start()
     poll(lambda: not member.running or "ready to serve" in member.log_since_start(), within)

@@ -85,8 +85,9 @@ def test_it_also_passes_with_an_nghttp2_that_has_no_priority_tree(api, filled):
 
 def test_only_the_watcher_that_uses_up_the_memory_is_disconnected(api, filled):
     member, _, kv = filled
-    for number in range(3):
-        kv.Put(api.rpc.PutRequest(key=b"kx%d" % number, value=bytes(1_000_000)), timeout=30)
+    # The values of a large deletion stay in the store, but its keys do not.
+    for number in range(18):
+        kv.Put(api.rpc.PutRequest(key=b"kx%d" % number + bytes(1_000_000)), timeout=30)
     with (contextlib.closing(SlowCall(member.endpoint, b"/etcdserverpb.Watch/Watch", watch(api, prev_kv=True).SerializeToString())),
           contextlib.ExitStack() as stack):
         revision = kv.Put(api.rpc.PutRequest(key=b"k000", value=bytes(VALUE_BYTES)), timeout=30).header.revision
