@@ -133,8 +133,11 @@ import Testing
       "--experimental-enable-distributed-tracing", "--distributed-tracing-sampling-rate"
     )
     #expect(try parsed(["\(rate)=-1"]).tracing == nil)
-    let tracing = try parsed([on, "\(rate)=5", "--distributed-tracing-address=dns:///a:1"]).tracing
-    #expect(tracing?.rate == 5 && tracing?.address == "a:1")
+    for resolver in ["", "dns:", "dns:///", "passthrough:///"] {
+      let address = "--distributed-tracing-address=\(resolver)dns:1"
+      let tracing = try parsed([on, "\(rate)=5", address]).tracing
+      #expect(tracing?.rate == 5 && tracing?.address == "dns:1")
+    }
   }
 
   @Test func everyUnsupportedFlagAcceptsItsDefault() throws {

@@ -24,9 +24,12 @@ extension TracingConfiguration {
   /// Nil without `--enable-distributed-tracing`.
   init?(_ values: FlagValues) {
     guard values.bool("enable-distributed-tracing") else { return nil }
-    // etcd passes the address to gRPC, which also takes the name of its default resolver.
-    let (target, resolver) = (values.text("distributed-tracing-address"), "dns:///")
-    address = target.hasPrefix(resolver) ? String(target.dropFirst(resolver.count)) : target
+    // etcd passes the address to gRPC, which also takes the name of a resolver before it.
+    let target = values.text("distributed-tracing-address")
+    let resolver = ["dns:///", "passthrough:///", "dns:"].first { name in
+      target.hasPrefix(name) && target.dropFirst(name.count).contains(":")
+    }
+    address = String(target.dropFirst(resolver?.count ?? 0))
     serviceName = values.text("distributed-tracing-service-name")
     instanceID = values.text("distributed-tracing-instance-id")
     rate = values.signed("distributed-tracing-sampling-rate")

@@ -30,7 +30,8 @@ import Testing
   }
 
   private var reported: [SlowRequest] {
-    server.pipeline.member.slowCalls.report(for: .anonymous, AuthState(), now: server.member.now)
+    (try? server.pipeline.member.slowCalls.report(
+      for: .anonymous, AuthState(), now: server.member.now)) ?? []
   }
 
   /// Of the slowest call, in milliseconds.
@@ -156,7 +157,7 @@ import Testing
     #expect(steps == ["no-leader 900", "leader 100"])
   }
 
-  @Test func aFrequentCauseDoesNotHideAnother() {
+  @Test func aFrequentCauseDoesNotHideAnother() throws {
     let calls = SlowCalls()
     for step in [CallStep.disk] + Array(repeating: .rate, count: 40) {
       let took = Duration.seconds(step == .disk ? 1 : 5)
@@ -166,7 +167,7 @@ import Testing
       calls.keep(
         .init(method: .put, key: name, client: name, code: 0, times: times), took: took, now: .zero)
     }
-    let kept = calls.report(for: .anonymous, AuthState(), now: .zero)
+    let kept = try calls.report(for: .anonymous, AuthState(), now: .zero)
     #expect(kept.count == SlowCalls.callsPerMinute && kept.last?.steps.first?.name == "disk")
   }
 
@@ -221,7 +222,10 @@ import Testing
 
   @Test func aFloodIsCountedInsteadOfLogged() {
     let calls = SlowCalls()
-    #expect((0..<1000).compactMap { _ in calls.admitToLog(now: .zero) }.count == 10)
-    #expect((0..<2).map { _ in calls.admitToLog(now: .zero + .seconds(1)) } == [990, 0])
+    for _ in 0..<100 { _ = calls.admitToLog(isWarning: false, now: .zero) }
+    #expect(
+      (0..<1000).compactMap { _ in calls.admitToLog(isWarning: true, now: .zero) }.count == 10)
+    #expect(
+      (0..<2).map { _ in calls.admitToLog(isWarning: true, now: .zero + .seconds(1)) } == [990, 0])
   }
 }

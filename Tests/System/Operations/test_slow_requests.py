@@ -106,6 +106,27 @@ def test_the_other_disks(api, member):
         assert cause(api, member, "DeleteRange", SYNCED, key=b"other-disks") == "quorum"
 
 
+def test_a_wal_that_has_used_up_its_reserve(api, cluster):
+    member, client = cluster.followers()[0], Client(api, cluster.leader().endpoint)
+    with hanging("wal", [member]):
+        for _ in range(36):
+            client.put(b"ballast", bytes(1 << 20), timeout=30)
+        until(lambda: member.raft_index("committed") == cluster.leader().raft_index("committed"))
+        assert cause(api, member, "Put", key=b"behind-the-wal") == "disk"
+        assert cause(api, member, "Range", key=b"read-behind-the-wal") == "disk"
+    cluster.wait_applied()
+
+
+def test_a_write_below_the_limit_for_warnings_is_explained_as_in_etcd(api):
+    with Cluster(["apus"], flags=["--unsafe-sync-delay=150ms", "--warning-unary-request-duration=1m"]) as cluster:
+        member = cluster.members[0]
+        Client(api, member.endpoint).put(b"rather-slow", b"", timeout=30)
+        member.wait_log('"slow request"')
+        line = next(json.loads(line) for line in member.log_text().splitlines() if '"slow request"' in line)
+        assert (line["level"], line["method"], line["key"]) == ("info", "Put", "rather-slow") and line["steps"]
+        assert "rather-slow" in doctor(cluster)[1]["requests"]["details"][0]
+
+
 def test_the_other_members(api, member, role):
     step, counter = ("quorum", SYNCED) if role == "leader" else ("leader", RECEIVED)
     with paused(others(member)):

@@ -61,9 +61,9 @@ def test_a_call_joins_its_callers_trace_with_its_steps(api):
         member, trace, parent, began = cluster.members[0], os.urandom(16), os.urandom(8), time.time_ns()
         client = Client(api, member.endpoint)
         for context in ("nonsense", f"00-{'1' * 32}-{parent.hex()}-00", f"00-{trace.hex()}-{parent.hex()}-01"):
-            client.kv.Put(api.rpc.PutRequest(key=b"key\xff"), metadata=[("traceparent", context)], timeout=30)
+            client.kv.Put(api.rpc.PutRequest(key=b"key\xff"), metadata=[("traceparent", context), ("tracestate", "ot=th:8")], timeout=30)
         server = collector.named("etcdserverpb.KV/Put")
-        assert {span.trace_id for span in collector.spans()} == {trace}
+        assert {(span.trace_id, span.trace_state) for span in collector.spans()} == {(trace, "ot=th:8")}
         assert (server.parent_span_id, server.kind, attributes(server)["rpc.grpc.status_code"]) == (parent, server.SPAN_KIND_SERVER, 0)
         assert began < server.start_time_unix_nano < server.end_time_unix_nano < time.time_ns()
         assert attributes(collector.batches[0].resource) == {"service.name": "etcd", "service.instance.id": "first"}

@@ -90,6 +90,9 @@ final class MemberView {
     settings.tickInterval * storeStatus.commitWaitTicks >= settings.requestTimeout
   }
 
+  /// Whether Raft applies and confirms nothing more until this member's WAL has caught up.
+  var isHeldByWAL: Bool { raftStatus.reserve != .available }
+
   var isUnderSpaceAlarm: Bool {
     !storeStatus.alarms.isEmpty && storeStatus.alarms.contains { $0.kind == .nospace }
   }

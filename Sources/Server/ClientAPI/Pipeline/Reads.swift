@@ -183,7 +183,10 @@ final class Reads {
     }
     // The store does not report when it begins a read, so this wait is measured in whole ticks.
     for id in rounds.lagging(applied: member.storeStatus.applied) {
-      pending.waiting[id]?.call?.times.charge(.lag, until: member.now)
+      pending.waiting[id]?.call?.times.charge(member.isHeldByWAL ? .disk : .lag, until: member.now)
+    }
+    if member.raftStatus.isWALStalled, member.isHeldByWAL {
+      for read in rounds.unconfirmed { pending.waiting[read.id]?.call?.chargeTickToDisk() }
     }
     for read in rounds.unapplied(applied: member.storeStatus.applied, now: member.now) {
       pending.timeOut(read.id)

@@ -79,7 +79,8 @@ final class Services {
     rpc.userData = call
     call.countStart()
     if let tracer = pipeline.tracer {
-      call.trace = tracer.sample(traceparent: rpc.metadata("traceparent"))
+      call.trace = tracer.sample(
+        traceparent: rpc.metadata("traceparent"), tracestate: rpc.metadata("tracestate"))
     }
     let client =
       connection?.profile(of: rpc, pipeline.member.metrics.server.clientRequests)

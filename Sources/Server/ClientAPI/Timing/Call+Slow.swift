@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import ApusObservability
+import ApusScheduling
 import EtcdAPI
 import RaftActor
 import StoreActor
@@ -45,19 +46,23 @@ extension Call {
     begin(.serve, at: now)
     trace?.ended(self, at: now, code: code, failure: failure)
     let took = now - startedAt
-    let isSlowRange =
-      (method == .range || method == .rangeStream) && took - times[.send] > member.slowApply
-    guard method.hasSteps, isSlowRange || took > member.slowRequest else { return }
+    // etcd explains a call for keys from 100 ms on (`traceThreshold` in etcdserver/v3_server.go).
+    let isSlowForKeys = method.requestKind != nil && took - times[.send] > member.slowApply
+    guard method.hasSteps, isSlowForKeys || took > member.slowRequest else { return }
+    let isSlowRange = isSlowForKeys && method.requestKind == .range
+    let level: LogLevel = isSlowRange || took > member.slowRequest ? .warn : .info
     let record = SlowCalls.Record(
       method: method, key: key, client: ShortKey(Bytes(clientName.utf8)), code: code, times: times)
     member.slowCalls.keep(record, took: took, now: now)
-    guard member.log.isEnabled(.warn),
-      let skipped = member.log.isEnabled(.debug) ? 0 : member.slowCalls.admitToLog(now: now)
+    guard member.log.isEnabled(level),
+      let skipped = member.log.isEnabled(.debug)
+        ? 0 : member.slowCalls.admitToLog(isWarning: level == .warn, now: now)
     else { return }
     log(took: took, isSlowRange: isSlowRange, failure: failure, skipped: skipped)
   }
 
-  /// Logs etcd's two warnings about slow requests, with the explanation after etcd's fields.
+  /// Logs etcd's two warnings about slow requests, with the explanation after etcd's fields. A call
+  /// that is too quick for either gets a line in place of etcd's `trace[ID]`.
   private func log(took: Duration, isSlowRange: Bool, failure: String?, skipped: Int) {
     let (member, text, client) = (pipeline.member, requestText, clientName)
     let key = key.withBytes { $0.isEmpty ? nil : String(escaping: $0) }
@@ -77,6 +82,12 @@ extension Call {
         fields.add("prefix", "read-only range ")
         fields.add("request", text)
         fields.add("response", "size:\(sentBytes)")
+        addExplanation(to: &fields)
+      }
+    } else if took <= member.slowRequest {
+      member.log.info("slow request") { fields in
+        fields.add("took", took)
+        fields.add("method", method.name.method)
         addExplanation(to: &fields)
       }
     }
@@ -107,6 +118,9 @@ extension Call {
     switch request {
     case nil: return ""
     case .entry(let entry): return RequestText.request(inEntry: entry) ?? ""
+    // It has not been validated, and may hold any number of operations.
+    case .message(let message) where method == .txn && message.count > Limits.smallResponseBytes:
+      return "size:\(message.count)"
     case .message(let message):
       return method.requestKind.map { RequestText.request($0, message) } ?? ""
     case .keyRead(let isSerializable):

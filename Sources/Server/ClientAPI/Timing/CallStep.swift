@@ -30,7 +30,7 @@ enum CallStep: Int, CaseIterable {
     case .quorum: ("quorum", "waiting for the other members' disks, or the network to them")
     case .apply: ("apply", "applying this write and earlier ones")
     case .lag: ("lag", "waiting until this member had received and applied earlier writes")
-    case .read: ("read", "reading from the store")
+    case .read: ("read", "reading from the store, or waiting while it was busy")
     case .send: ("send", "waiting for the client to take the response")
     }
   }

@@ -45,6 +45,18 @@ extension Call {
     times.begin(step, at: now)
   }
 
+  /// Counts the last tick towards `disk`, whatever the call seemed to wait for.
+  func chargeTickToDisk() {
+    guard times.current != .election else { return }
+    let member = pipeline.member
+    let start = member.now - member.settings.tickInterval
+    if let stages = proposal.flatMap({ member.timeline?.stages(of: $0) }) {
+      times.charge(stages, until: start)
+    }
+    times.charge(times.current, until: start)
+    times.charge(.disk, until: member.now)
+  }
+
   @inline(never)
   private func chargeProposal(until now: Instant) {
     guard let number = proposal.take(), let stages = pipeline.member.timeline?.stages(of: number)

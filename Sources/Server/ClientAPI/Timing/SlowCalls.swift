@@ -32,11 +32,15 @@ final class SlowCalls: Sendable {
       calls.reserveCapacity(SlowCalls.callsPerMinute + 1)
       return (number: UInt64(0), calls: calls)
     })
-  private let log = Mutex((until: Instant.zero, logged: 0, skipped: 0))
+  private typealias LogRate = (until: Instant, logged: Int, skipped: Int)
+  /// For warnings and for the other lines, which must not crowd those out.
+  private let logs = Mutex([LogRate](repeating: (.zero, 0, 0), count: 2))
 
   /// - Returns: nil if this call must not be logged, or else how many were skipped before it.
-  func admitToLog(now: Instant) -> Int? {
-    log.withLock { log in
+  func admitToLog(isWarning: Bool, now: Instant) -> Int? {
+    logs.withLock { logs in
+      var log = logs[isWarning ? 0 : 1]
+      defer { logs[isWarning ? 0 : 1] = log }
       if now >= log.until { (log.until, log.logged) = (now + .seconds(1), 0) }
       guard log.logged < Self.loggedPerSecond else {
         log.skipped += 1
@@ -69,16 +73,19 @@ final class SlowCalls: Sendable {
 
   /// The slowest come first. As in the usage reports, a user sees only the keys that it may read,
   /// and no other client's name.
-  func report(for caller: AuthCaller, _ auth: AuthState, now: Instant) -> [SlowRequest] {
+  func report(for caller: AuthCaller, _ auth: AuthState, now: Instant) throws -> [SlowRequest] {
     let recent = minutes.withLock { $0.flatMap(\.calls) }
       .filter { now - $0.endedAt < .seconds(60 * SlowRequest.minutes) }
-    return recent.sorted { $0.took > $1.took }.compactMap { kept in
+    return try recent.sorted { $0.took > $1.took }.compactMap { kept in
       let (record, times) = (kept.record, kept.record.times)
       let key = record.key.withBytes { Bytes($0) }
       var client = record.client.withBytes { String(decoding: $0, as: UTF8.self) }
       if auth.isEnabled, !auth.isAdmin(caller) {
         let range = key.count == ShortKey.bytesMax ? KeyRange(prefix: key) : .single(key)
-        guard !key.isEmpty, (try? auth.check(caller, .read, range)) != nil else { return nil }
+        guard !key.isEmpty else { return nil }
+        do throws(EtcdError) { try auth.check(caller, .read, range) } catch {
+          if error == .permissionDenied { return nil } else { throw error }
+        }
         if client != "user:\(caller.name)" { client = "others" }
       }
       return SlowRequest(

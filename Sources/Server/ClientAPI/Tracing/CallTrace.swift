@@ -12,7 +12,7 @@ final class CallTrace {
   init(below parent: TraceContext, _ tracer: Tracer) {
     self.parent = parent
     self.tracer = tracer
-    context = TraceContext(trace: parent.trace, span: tracer.nextID())
+    context = TraceContext(trace: parent.trace, span: tracer.nextID(), state: parent.state)
   }
 
   func received(_ message: UnsafeRawBufferPointer, by call: Call) {
@@ -35,7 +35,8 @@ final class CallTrace {
     ]
     let inner = operation.map { span(of: $0, start: start, took: took) }
     var spans = [server, inner].compactMap(\.self)
-    let above = TraceContext(trace: context.trace, span: inner?.id ?? server.id)
+    let above = TraceContext(
+      trace: context.trace, span: inner?.id ?? server.id, state: context.state)
     for step in call.times.steps where call.method.hasSteps {
       let took = call.times[step]
       spans.append(

@@ -33,6 +33,7 @@ struct TraceSpan {
     writer.message(2) { span in
       span.identifier(1, parent.trace)
       span.identifier(2, id)
+      span.field(3, parent.state.utf8)
       span.identifier(4, parent.span)
       span.field(5, name.utf8)
       span.field(6, always: isServer ? 2 : 1)  // SPAN_KIND_SERVER, SPAN_KIND_INTERNAL

@@ -7,6 +7,8 @@ struct TraceContext: Equatable {
   /// 0 stands above the first span of a trace.
   var span: UInt64
   var isSampled = true
+  /// The caller's `tracestate`, which all its spans pass on.
+  var state = ""
 
   var traceText: String { NumberText.padded(trace, 32, radix: 16) }
 }
@@ -38,8 +40,10 @@ final class Tracer {
 
   /// As in etcd, a caller's decision stands, and the rate concerns only the other calls
   /// (`ParentBased` in embed/config_tracing.go).
-  func sample(traceparent: String?) -> CallTrace? {
-    if let parent = traceparent.flatMap(TraceContext.init(traceparent:)) {
+  func sample(traceparent: String?, tracestate: String? = nil) -> CallTrace? {
+    if var parent = traceparent.flatMap(TraceContext.init(traceparent:)) {
+      // W3C Trace Context asks that 512 characters be passed on. A cut one would be malformed.
+      if let tracestate, tracestate.utf8.count <= 512 { parent.state = tracestate }
       return parent.isSampled ? CallTrace(below: parent, self) : nil
     }
     let draw = Int64.random(in: 0..<TracingConfiguration.rateMax, using: &random)

@@ -33,8 +33,8 @@ extension Services {
     try pipeline.callers.requireUser(call)
     guard pipeline.admission.admits(call, message, weight: AnswerWeight.list) else { return }
     let member = pipeline.member
-    let requests = member.slowCalls.report(
-      for: try pipeline.callers.caller(of: call), member.storeStatus.auth, now: member.now)
+    let requests = try member.slowCalls.report(
+      for: pipeline.callers.caller(of: call), member.storeStatus.auth, now: member.now)
     call.reply(UsageMessage.encode(SlowRequest.report(requests)))
   }
 }

@@ -313,6 +313,9 @@ struct WriteQueue: ~Copyable {
   /// One heartbeat interval has passed.
   mutating func tick() {
     let now = member.now
+    if member.isHeldByWAL {
+      for (_, write) in writes.filter({ $0.state == .sent }) { write.call?.chargeTickToDisk() }
+    }
     for (write, error) in rates.tick() { fail(write, .error(error)) }
     for (_, write) in writes.filter({ $0.time.deadline <= now }) {
       switch write.state {

@@ -69,6 +69,14 @@ public struct EtcdLogger: Sendable {
       level: .warn, logger: name, file: file, line: line, message: message, fields: fields)
   }
 
+  public func info(
+    _ message: String, file: String = #fileID, line: UInt = #line,
+    fields: (inout LogLineEncoder) -> Void
+  ) {
+    sink.write(
+      level: .info, logger: name, file: file, line: line, message: message, fields: fields)
+  }
+
   public func error<each Value: LogFieldValue>(
     _ message: @autoclosure () -> String, _ fields: repeat (String, each Value),
     file: String = #fileID, line: UInt = #line
