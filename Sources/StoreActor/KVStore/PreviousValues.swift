@@ -12,6 +12,7 @@ final class PreviousValues {
   struct Verdict {
     fileprivate var revision: Int64 = 0
     fileprivate var isLarge = false
+    fileprivate var damaged: Set<Revision> = []
   }
 
   private let store: StoreState
@@ -29,7 +30,10 @@ final class PreviousValues {
   func value(before change: Change, among changes: [Change], _ verdict: inout Verdict)
     -> PreviousValue?
   {
-    guard changes.count > 1, isLarge(change.revision.main, among: changes, &verdict) else {
+    guard changes.count > 1, isLarge(change.revision.main, among: changes, &verdict),
+      // A failed read now ends only the watchers that need the value, and later their whole stream.
+      verdict.damaged.isEmpty || record(before: change).map(verdict.damaged.contains) != true
+    else {
       return Self.record(change.key, change.revision, keptRevision, &store.machine)
         .map(PreviousValue.record)
     }
@@ -41,9 +45,12 @@ final class PreviousValues {
   func immediateRecords(of changes: [Change]) -> [Revision] {
     var verdict = Verdict()
     return changes.compactMap {
-      isLarge($0.revision.main, among: changes, &verdict)
-        ? nil : store.machine.kv.index.revision(of: $0.key, at: $0.revision.main - 1)
+      isLarge($0.revision.main, among: changes, &verdict) ? nil : record(before: $0)
     }
+  }
+
+  private func record(before change: Change) -> Revision? {
+    store.machine.kv.index.revision(of: change.key, at: change.revision.main - 1)
   }
 
   private func isLarge(_ revision: Int64, among all: [Change], _ verdict: inout Verdict) -> Bool {
@@ -55,7 +62,8 @@ final class PreviousValues {
       || changes.count > 1
         && changes.reduce(0) { $0 + (Self.size($1, keptRevision, &store.machine) ?? 0) }
           > Limits.watchQueueBytes
-    verdict = Verdict(revision: revision, isLarge: isLarge)
+    let damaged = isLarge ? Set(store.backend.damagedValues.unmended) : []
+    verdict = Verdict(revision: revision, isLarge: isLarge, damaged: damaged)
     return isLarge
   }
 

@@ -14,7 +14,7 @@ final class WatchFeed: StoreJob {
     /// While the window is full: since when the client has taken nothing.
     var idleSince: Instant?
     /// The oldest revision whose previous values it has yet to ask for, until a receipt exceeds this one.
-    var deferred: (revision: Int64, receipt: Int)?
+    var deferred: (revision: Int64, receipt: Int, askedAt: Instant)?
   }
 
   private let store: StoreState
@@ -60,7 +60,9 @@ final class WatchFeed: StoreJob {
         isAuthEnabled: store.machine.auth.isEnabled)
     case .cancel(let stream, let watchID): hub.cancel(stream: stream, watchID: watchID)
     case .progress(let stream): hub.requestProgress(stream: stream)
-    case .complete(let stream, let events): previous.complete(events, for: stream)
+    case .complete(let stream, let events):
+      flows[stream]?.deferred?.askedAt = store.clock()
+      previous.complete(events, for: stream)
     case .sent(let stream, let receipt):
       guard var flow = flows[stream] else { break }
       flow.sent = receipt
@@ -100,7 +102,8 @@ final class WatchFeed: StoreJob {
     let isNeeded = hub.compacted(to: revision) { stream in
       now < min(wait.until, (flows[stream]?.idleSince ?? now) + patience)
     }
-    let deferred = flows.values.map(\.deferred?.revision) + [previous.firstDeferred]
+    let fetching = flows.values.compactMap(\.deferred).filter { now < $0.askedAt + patience }
+    let deferred = fetching.map(\.revision) + [previous.firstDeferred]
     let hasValues = now < wait.until && deferred.contains { $0 ?? .max <= revision }
     reprieve = isNeeded || hasValues ? wait : nil
   }
@@ -196,7 +199,8 @@ final class WatchFeed: StoreJob {
   private func noteDeferred(from revision: Int64, in deliveries: inout [WatchDelivery]) {
     for index in deliveries.indices where deliveries[index].markDeferred() {
       var flow = flows[deliveries[index].stream] ?? Flow()
-      flow.deferred = (min(revision, flow.deferred?.revision ?? .max), flow.delivered)
+      let earlier = flow.deferred ?? (revision, 0, store.clock())
+      flow.deferred = (min(revision, earlier.revision), flow.delivered, earlier.askedAt)
       flows[deliveries[index].stream] = flow
     }
   }

@@ -77,6 +77,13 @@ struct PreviousValuesTests {
     #expect(!harness.store.status.space.isCompacting)
   }
 
+  @Test func aCompactionDoesNotWaitForStreamsThatHaveStoppedAsking() throws {
+    harness.settle()
+    for _ in 0..<60 { harness.halfASecond() }
+    try compact(isPhysical: false)
+    #expect(!harness.store.status.space.isCompacting)
+  }
+
   @Test func afterAPhysicalCompactionTheEventsLackTheirValues() throws {
     try compact(isPhysical: true)
     askForValues()

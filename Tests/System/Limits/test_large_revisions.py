@@ -9,6 +9,7 @@ import grpc
 import pytest
 from kit import Cluster, http2, until
 from kit.client import Client
+from kit.store_files import flip
 
 KEYS = 3000
 HELD = 'apus_memory_budget_used_bytes{use="responses"}'
@@ -94,3 +95,20 @@ def test_a_compaction_overtakes_a_client_that_reads_slowly(api, is_physical):
         assert [event.kv.key for event in deletion.events] == sorted(pairs) and following.events[0].kv.value == b"next"
         kept = previous(event for event in deletion.events if event.HasField("prev_kv"))
         assert kept.items() <= pairs.items() and (len(kept) < KEYS) == is_physical
+
+
+def test_a_damaged_value_fails_the_stream_once_and_then_only_its_watcher(api):
+    with filled(api, 1500) as (member, client, _):
+        client.put(key(7), b"damaged-value" + bytes(2000), timeout=30)
+        client.put(key(8), bytes(2000), timeout=30)
+        member.cluster.ctl("--command-timeout=60s", "defrag", check=True, timeout=70)
+        member.stop()
+        flip(member, "damaged-value")
+        member.flags.append("--scrub-interval=0")
+        member.start().wait_ready()
+        client = Client(api, member.endpoint)
+        revision = client.kv.DeleteRange(api.rpc.DeleteRangeRequest(**DELETED), timeout=30).header.revision
+        with pytest.raises(grpc.RpcError, match="UNAVAILABLE"):
+            next(watch(api, client.channel, start_revision=revision))
+        response = next(watch(api, client.channel, start_revision=revision))
+        assert response.canceled and "damaged" in response.cancel_reason and not response.events

@@ -8,6 +8,9 @@ import StoreActor
 ///
 /// JSON and gzip cannot send a part of a message. For them, it collects the slices of each one.
 final class DeferredBatch {
+  /// It is small, because each stream that does not read holds one. It is fixed, so that streams share them.
+  private static let sliceBytes = Limits.socketBytesMax
+
   private let call: Call
   private var messages: ArraySlice<WatchMessage>
   /// Of the first message: the events that have not arrived, and the pieces that have not been sent.
@@ -29,7 +32,7 @@ final class DeferredBatch {
   /// memory already.
   var neededBytes: Int? {
     guard pieces.isEmpty, let bytes = messages.first?.byteCount else { return nil }
-    return call.rpc.takesPieces ? min(bytes, Limits.sliceBytes) : bytes
+    return call.rpc.takesPieces ? min(bytes, Self.sliceBytes) : bytes
   }
 
   /// Returns the events to complete next, or nil if the call has failed.
@@ -39,7 +42,7 @@ final class DeferredBatch {
     }
     var (count, bytes) = (0, 0)
     for event in unfetched {
-      guard count == 0 || bytes + event.byteCount <= Limits.sliceBytes else { break }
+      guard count == 0 || bytes + event.byteCount <= Self.sliceBytes else { break }
       (count, bytes) = (count + 1, bytes + event.byteCount)
     }
     requested = (count, bytes)
