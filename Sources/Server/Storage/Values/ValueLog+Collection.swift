@@ -23,6 +23,8 @@ extension ValueLog {
     /// The free disk space when a move last failed. Moves pause until there is more, or until a
     /// commit succeeds.
     var freeBytesAtFailure: Int64?
+    /// Files that still hold the space of values that have moved. No other file joins their sweeps.
+    fileprivate var begun: Set<ValueFile.Number> = []
     /// No record refers to these.
     fileprivate var emptied: [ValueFile] = []
     /// The paths of emptied files that are no longer mapped.
@@ -70,7 +72,9 @@ extension ValueLog {
 
   /// Takes as many files as the disk has room for, but at least one.
   private func planSweep() -> Sweep? {
-    let due = directory.files.all.values.filter(isDue).map(sweepOrder).sorted { $0 < $1 }
+    let all = directory.files.all.values.filter(isDue).map(sweepOrder).sorted { $0 < $1 }
+    let rest = all.filter { $0.bytes == 0 || collection.begun.contains($0.number) }
+    let due = rest.isEmpty ? all : rest
     guard let first = due.first else { return nil }
     let usableBytes = PosixFileSystem().freeBytes(directory.path) ?? 0
     // Files without live values do not wait for any move.
@@ -80,10 +84,7 @@ extension ValueLog {
       return room >= 0
     }.map(\.number)
     files.forEach(close)
-    return makeSweep(of: files)
-  }
-
-  private func makeSweep(of files: [ValueFile.Number]) -> Sweep {
+    collection.begun.formUnion(files)
     let ranges = files.compactMap { usage.files[$0]?.revisions }
     guard let start = ranges.map(\.lowerBound).min(), let end = ranges.map(\.upperBound).min()
     else { return Sweep(files: Set(files)) }
@@ -129,8 +130,7 @@ extension ValueLog {
     return true
   }
 
-  /// Takes out the files that are empty now, and continues with the rest of the others. Those still
-  /// hold their space, so no further file may join them.
+  /// Takes out the files that are empty now. The next sweep continues with the rest of the others.
   private func finish(_ sweep: Sweep) {
     for file in sweep.files.sorted() {
       if let used = usage.files[file]?.revisions, let end = sweep.revisions?.upperBound,
@@ -140,12 +140,10 @@ extension ValueLog {
       } else {
         usage.files[file] = nil
         collection.wanted.remove(file)
+        collection.begun.remove(file)
         if let emptied = directory.takeOut(file) { collection.emptied.append(emptied) }
       }
     }
-    let files = directory.files.all
-    let rest = sweep.files.filter { files[$0].map(isDue) ?? false }
-    if !rest.isEmpty { collection.sweep = makeSweep(of: Array(rest)) }
   }
 
   /// - Returns: the records with their new locations, and the revision at which to continue.
