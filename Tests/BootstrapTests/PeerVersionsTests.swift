@@ -23,6 +23,13 @@ import Testing
     versions.peers[peer]?.ended(questionOf: time, with: answer)
   }
 
+  @Test(arguments: [5, 6]) func aFounderOf34MayBeHiddenOnlyBeside35(minor: Int) {
+    found(version: nil)
+    answer(2, Release(3, minor, 1), askedAt: 1)
+    answer(3, nil, askedAt: 1)
+    #expect(versions.needsLegacyForm == (minor == 5) && !versions.hasEtcd34)
+  }
+
   @Test func theFirstVersionIs30IfAMemberIsUnreachable() {
     found(version: nil)
     answer(2, Release(3, 4, 23), askedAt: 1)

@@ -181,7 +181,7 @@ package actor Publisher: ProtocolActor {
     guard underWay.insert(subject).inserted else { return }
     logIntent(announcement)
     peerGuard.assumeIsolated { $0.willPublish() }
-    let encoded = announcement.encoded(isLegacy: versions.hasEtcd34)
+    let encoded = announcement.encoded(isLegacy: versions.needsLegacyForm)
     runtime.spawn { try await self.propose(encoded, about: subject) }
   }
 
