@@ -112,8 +112,8 @@ def test_a_wal_that_has_used_up_its_reserve(api, cluster):
         for _ in range(36):
             client.put(b"ballast", bytes(1 << 20), timeout=30)
         until(lambda: member.raft_index("committed") == cluster.leader().raft_index("committed"))
-        assert cause(api, member, "Put", key=b"behind-the-wal") == "disk"
-        assert cause(api, member, "Range", key=b"read-behind-the-wal") == "disk"
+        assert cause(api, member, "Put", key=b"put-at-the-wal") == "disk"
+        assert cause(api, member, "Range", key=b"read-at-the-wal") == "disk"
     cluster.wait_applied()
 
 
