@@ -66,6 +66,7 @@ final class WatchFeed: StoreJob {
     case .sent(let stream, let receipt):
       guard var flow = flows[stream] else { break }
       flow.sent = receipt
+      flow.deferred?.askedAt = store.clock()
       if receipt > flow.deferred?.receipt ?? .max { flow.deferred = nil }
       // Waiting for half of the window makes the next pass over the history worth its cost.
       let hasRoom = flow.idleSince == nil || flow.delivered - flow.sent <= hub.memory.window / 2

@@ -24,7 +24,7 @@ extension ValueLog {
     /// commit succeeds.
     var freeBytesAtFailure: Int64?
     /// Files that still hold the space of values that have moved. No other file joins their sweeps.
-    fileprivate var begun: Set<ValueFile.Number> = []
+    var begun: Set<ValueFile.Number> = []
     /// No record refers to these.
     fileprivate var emptied: [ValueFile] = []
     /// The paths of emptied files that are no longer mapped.
@@ -59,7 +59,8 @@ extension ValueLog {
       && Int(status.st_size) == usage.files[file.name.number]?.liveBytes
   }
 
-  func pauseMoves() { collection.freeBytesAtFailure = freeBytes }
+  /// The next sweep begins with the smallest file again, which may make room for the others.
+  func pauseMoves() { (collection.freeBytesAtFailure, collection.begun) = (freeBytes, []) }
 
   func resumeMovesIfSpaceWasFreed() {
     guard let before = collection.freeBytesAtFailure, freeBytes > before else { return }

@@ -26,7 +26,7 @@ final class ValueLog {
   /// Resets the usage to that counted in a newly opened, installed or repaired LMDB database.
   func adopt(_ counted: ValueUsage) {
     usage = counted
-    collection.sweep = nil
+    (collection.sweep, collection.begun) = (nil, [])
     uncommittedFiles = []
     for (number, file) in directory.files.all {
       close(number)
