@@ -68,10 +68,10 @@ package actor Publisher: ProtocolActor {
     review()
   }
 
-  /// A peer has opened a Raft stream. etcd 3.4 must be recognised even if this member cannot dial it,
-  /// because it takes entries over that stream, and exits at those that it does not know.
+  /// A peer has opened a Raft stream. A release that decides the form of announcements must be recognised
+  /// even if this member cannot dial it, because it takes entries over that stream.
   package func stated(_ release: Release, by peer: MemberID) {
-    guard release < Release(3, 5) else { return }
+    guard release < Release(3, versions.membership.decidedVersion == nil ? 6 : 5) else { return }
     statements[peer] = PeerVersions.Answer(release: release, askedAt: runtime.now)
     review()
   }
