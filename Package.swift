@@ -407,7 +407,7 @@ let package = Package(
       name: "PeerTransportTests",
       dependencies: [
         "ApusPeerTransport", "ApusObservability", "ApusBase", "ApusActors", "ApusTLS", "ApusHTTP",
-        "ApusHTTP1", "RaftActor",
+        "ApusHTTP1", "RaftActor", "ApusTestSupport",
       ],
       swiftSettings: settings),
     .testTarget(
@@ -443,7 +443,8 @@ let package = Package(
     .testTarget(
       name: "EtcdClientTests",
       dependencies: [
-        "EtcdClient", "EtcdAPI", "ApusBase", "ApusActors", "ApusHTTP", protobuf, logging,
+        "EtcdClient", "EtcdAPI", "ApusBase", "ApusActors", "ApusHTTP", "ApusTestSupport", protobuf,
+        logging,
       ],
       swiftSettings: settings),
     .testTarget(

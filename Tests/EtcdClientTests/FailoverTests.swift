@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusHTTP
+import ApusTestSupport
 import EtcdAPI
 import FoundationEssentials
 import SwiftProtobuf
@@ -147,9 +148,8 @@ private final class Pair: Sendable {
   }
 
   @Test func aMemberThatReturnsIsUsedAgain() async throws {
-    let absent = try FakeMember(2).serve()
-    let (port, endpoint) = (absent.port, absent.endpoint)
-    absent.stop()
+    let port = freePort()
+    let endpoint = try Endpoint("127.0.0.1:\(port)")
     let first = try FakeMember(1).serve()
     defer { first.stop() }
     let client = try EtcdClient(endpoints: [first.endpoint, endpoint])

@@ -37,8 +37,6 @@ final class FakeServer: @unchecked Sendable {
     weak var server: FakeServer?
   }
 
-  var port: UInt16 { listener.boundPort }
-
   /// What has happened, in order: `path` per message, `cancelled path`.
   var log: [String] { seen.withLock { $0 } }
 

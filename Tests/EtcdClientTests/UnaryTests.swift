@@ -1,5 +1,6 @@
 import ApusBase
 import ApusHTTP
+import ApusTestSupport
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials
@@ -182,9 +183,7 @@ private func failure(_ body: () async throws(EtcdClientError) -> Void) async -> 
   }
 
   @Test func aCallWaitsForAServerThatComesLater() async throws {
-    let first = try FakeServer { _, _, _ in }
-    let port = first.port
-    first.stop()
+    let port = freePort()
     let client = try EtcdClient(endpoints: [try Endpoint("127.0.0.1:\(port)")])
     async let answer = client.range(Etcdserverpb_RangeRequest())
     try await Task.sleep(for: .milliseconds(30))

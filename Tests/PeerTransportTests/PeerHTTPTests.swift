@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import ApusHTTP1
+import ApusTestSupport
 import Glibc
 import RaftActor
 import Testing

@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusHTTP
+import ApusTestSupport
 import Glibc
 import RaftActor
 import Synchronization

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import ApusObservability
+import ApusTestSupport
 import Glibc
 import RaftActor
 import Synchronization
@@ -172,21 +173,6 @@ func withPeers(
     peer.wait("streams") { $0.writersAttached >= 2 * (count - 1) }
   }
   try body(peers)
-}
-
-/// A TCP port that was free a moment ago.
-func freePort() -> UInt16 {
-  let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-  defer { close(descriptor) }
-  var address = loopback(0)
-  var length = socklen_t(MemoryLayout<sockaddr_in>.size)
-  withUnsafeMutablePointer(to: &address) { pointer in
-    pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-      _ = bind(descriptor, $0, length)
-      getsockname(descriptor, $0, &length)
-    }
-  }
-  return UInt16(bigEndian: address.sin_port)
 }
 
 private func loopback(_ port: UInt16) -> sockaddr_in {
