@@ -146,11 +146,6 @@ public struct Lessor: Sendable {
     if let id = leaseByKey.removeAndShrink(key) { table[id]?.keys.remove(key) }
   }
 
-  /// Loosens a key from this lease, unless it hangs on another one.
-  public mutating func detach(_ key: Bytes, from id: LeaseID) {
-    if leaseByKey[key] == id { detach(key) }
-  }
-
   public func lease(ofKey key: Bytes) -> LeaseID? { leaseByKey[key] }
 
   /// Attached keys in byte order; nil if there is no such lease.

@@ -78,7 +78,7 @@ extension KeyValueMachine {
     recordCounts.add(at: revision.main)
     store.append(revision, isTombstone: false, record: record)
     if oldLease != lease {
-      if oldLease != 0 { effects.leases.append(.detach(oldLease, key: key)) }
+      if oldLease != 0 { effects.leases.append(.detach(key: key)) }
       if lease != 0 { effects.leases.append(.attach(lease, key: key)) }
     }
     effects.changes.append(Change(kind: .put, key: key, revision: revision, keyValue: record))
@@ -112,9 +112,7 @@ extension KeyValueMachine {
     var previous: [Bytes] = []
     for (key, mark) in victims {
       if request.prevKv { previous.append(store.copy(at: mark.revision)) }
-      if mark.isLeased {
-        effects.leases.append(.detach(lease(at: mark.revision), key: key))
-      }
+      if mark.isLeased { effects.leases.append(.detach(key: key)) }
       bury(key, at: index.find(key), step: &step, effects: &effects)
     }
     return DeleteRangeResult(

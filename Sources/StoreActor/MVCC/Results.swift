@@ -45,7 +45,7 @@ public enum OperationResult: Equatable, Sendable {
 /// What a key-value change means for leases.
 public enum LeaseBinding: Equatable, Sendable {
   case attach(LeaseID, key: Bytes)
-  case detach(LeaseID, key: Bytes)
+  case detach(key: Bytes)
 }
 
 /// What applied requests leave for watchers and leases, in order of execution.

@@ -156,7 +156,7 @@ extension StateMachine {
         } catch {
           preconditionFailure("the lease was checked to exist: \(error)")
         }
-      case .detach(let lease, let key): lessor.detach(key, from: lease)
+      case .detach(let key): lessor.detach(key)
       }
     }
   }

@@ -61,9 +61,6 @@ import Testing
     #expect(lessor.keys(of: 1) == [])
     #expect(throws: LeaseError.notFound) { try lessor.attach([1], to: 3) }
     #expect(lessor.lease(ofKey: [1]) == 2)
-    lessor.detach([1], from: 1)
-    #expect(lessor.lease(ofKey: [1]) == 2)
-    lessor.detach([1], from: 2)
     lessor.detach([1])
     #expect(lessor.lease(ofKey: [1]) == nil)
     #expect(try lessor.revoke(2).keys == [])

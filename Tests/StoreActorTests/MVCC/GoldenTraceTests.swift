@@ -129,7 +129,7 @@ struct GoldenTraceTests {
     #expect(try put("q", lease: 9) == 8)
     #expect(try put("p", lease: 0) == 9)
     let (p, q) = (Bytes("p".utf8), Bytes("q".utf8))
-    #expect(effects.leases == [.attach(9, key: p), .attach(9, key: q), .detach(9, key: p)])
+    #expect(effects.leases == [.attach(9, key: p), .attach(9, key: q), .detach(key: p)])
     #expect(throws: KVError.leaseNotFound) { try put("p", lease: 8) }
     effects.removeAll()
     #expect(machine.revokeKeys([q], effects: &effects) == 10)

@@ -19,7 +19,7 @@ struct WriteTests {
     request.ignoreLease = false
     _ = try machine.put(request, leaseExists: { _ in false }, effects: &effects)
     #expect(try machine.read("k").text == ["k=v(2,4,3)"])
-    #expect(effects.leases == [.detach(5, key: Bytes("k".utf8))])
+    #expect(effects.leases == [.detach(key: Bytes("k".utf8))])
   }
 
   @Test func leaseIsAskedForBeforeTheKey() {
@@ -47,8 +47,18 @@ struct WriteTests {
     _ = machine.deleteRange(.with("a", "z"), effects: &effects)
     #expect(
       effects.leases == [
-        .attach(1, key: key), .detach(1, key: key), .attach(2, key: key), .detach(2, key: key),
+        .attach(1, key: key), .detach(key: key), .attach(2, key: key), .detach(key: key),
       ])
+  }
+
+  @Test func deletingLeasedKeysReadsNoRecord() throws {
+    var machine = Machine.fresh
+    try machine.put("k", "v", lease: 5)
+    // Reading a record that is gone would end the test.
+    machine.store.remove(Revision(main: 2), isTombstone: false)
+    var effects = ApplyEffects()
+    #expect(machine.deleteRange(.with("a", "z"), effects: &effects).deleted == 1)
+    #expect(effects.leases == [.detach(key: Bytes("k".utf8))])
   }
 
   @Test func deleteRangeWritesOneRevisionInKeyOrder() throws {
