@@ -3,12 +3,17 @@ import Synchronization
 // Giving space back to the file system, in slices between commits.
 
 extension Backend {
-  /// Deletes a value file, moves a slice of values, or cuts `maxBytes` off a tree that was replaced. BACKEND thread.
+  /// Deletes a value file, moves a slice of values, or cuts `maxBytes` off a large snapshot or off a tree
+  /// that was replaced. BACKEND thread.
   ///
   /// - Throws: like a commit, but for errors that may pass: then it is to be called again later.
   public func reclaim(maxBytes: Int) throws(BackendError) -> ReplacedFiles.Progress {
     try writer.withLock { (state) throws(BackendError) in
       state.values.resumeMovesIfSpaceWasFreed()
+      // A file that cannot be cut only takes space, until its values have moved.
+      for file in values.files.all.values where file.hasUnreachableEnd {
+        if (try? file.cutUnreachableEnd(by: maxBytes)) != nil { return .goesOn }
+      }
       do throws(BackendError) {
         if try collectValues(maxBytes: Self.gentleSliceBytes, &state) { return .goesOn }
       } catch {

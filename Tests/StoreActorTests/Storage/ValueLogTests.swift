@@ -131,6 +131,24 @@ private final class Fixture {
     #expect(try store.isWhole())
   }
 
+  @Test func aLargeSnapshotLosesItsEndOnceItHasNoOtherName() throws {
+    let store = try Fixture()
+    for _ in 0..<60 { try store.put(1, bytes: 30_000) }
+    try store.receiveSnapshot()
+    try store.reclaim()
+    let (path, other) = (try #require(store.files(.segment).first), store.scratch.file("other"))
+    let size = ValuePlace.offsetMax + 3_000
+    try #require(truncate(path, size) == 0 && link(path, other) == 0)
+    try store.reopen()
+    #expect(store.backend.values.files.all.values.allSatisfy { !$0.hasUnreachableEnd })
+    unlink(other)
+    for rest in [size - 2_000, ValuePlace.offsetMax] {
+      #expect(try store.backend.reclaim(maxBytes: 2_000) == .goesOn)
+      #expect(Path.byteCount(path) == rest)
+    }
+    #expect(try store.isWhole())
+  }
+
   @Test func aSnapshotIsNotKeptForAFewValues() throws {
     let store = try Fixture()
     try store.put(1, bytes: 2_000)

@@ -1,5 +1,6 @@
 import ApusBase
 import Glibc
+import RaftActor
 
 /// A file of large values, memory-mapped for reading. Bytes that a record references never change.
 final class ValueFile: Sendable {
@@ -34,7 +35,7 @@ final class ValueFile: Sendable {
 
   let name: Name
   let path: String
-  /// The file's size when it was opened.
+  /// The file's size when it was opened, as far as a record can refer to it.
   let byteCount: Int
   // Safe on any thread: the map is read-only, stays for as long as this object, and is read only where writing is done.
   private nonisolated(unsafe) let map: UnsafeRawBufferPointer
@@ -43,7 +44,7 @@ final class ValueFile: Sendable {
   init(_ name: Name, _ file: borrowing OwnedFile, capacity: Int = 0) throws(BackendError) {
     self.name = name
     path = file.path
-    byteCount = try file.byteCount()
+    byteCount = min(try file.byteCount(), ValuePlace.offsetMax)
     let count = max(byteCount, capacity)
     let start = count > 0 ? mmap(nil, count, PROT_READ, MAP_SHARED, file.descriptor, 0) : nil
     guard start != MAP_FAILED else { throw .system(file.path, "mmap", errno) }
@@ -51,6 +52,24 @@ final class ValueFile: Sendable {
   }
 
   deinit { munmap(UnsafeMutableRawPointer(mutating: map.baseAddress), map.count) }
+
+  /// Whether this is a snapshot that only the store still has, with an end that no offset can reach.
+  /// ``BulkLoader`` has copied the values there.
+  var hasUnreachableEnd: Bool {
+    byteCount == ValuePlace.offsetMax && Path.byteCount(path) > byteCount
+      && !PosixFileSystem().hasOtherName(path)
+  }
+
+  func cutUnreachableEnd(by maxBytes: Int) throws(BackendError) {
+    let file = try OwnedFile(path: path, flags: O_WRONLY)
+    // The inode's link count must be durable first, or a crash could bring back the snapshot's
+    // name for an incomplete file.
+    try file.sync()
+    let rest = max(byteCount, try file.byteCount() - maxBytes)
+    guard ftruncate(file.descriptor, off_t(rest)) == 0 else {
+      throw .system(path, "ftruncate", errno)
+    }
+  }
 
   func uncheckedValue(at place: ValuePlace) throws(BackendError) -> UnsafeRawBufferPointer {
     let end = place.offset + place.byteCount

@@ -36,7 +36,7 @@ extension ValueLog {
 
   var hasGarbage: Bool {
     hasEmptiedFiles || collection.freeBytesAtFailure != nil
-      || directory.files.all.values.contains(where: isDue)
+      || directory.files.all.values.contains { isDue($0) || $0.hasUnreachableEnd }
   }
 
   var hasEmptiedFiles: Bool { !collection.emptied.isEmpty || !collection.unmapped.isEmpty }
