@@ -32,7 +32,8 @@ final class PreviousValues {
   {
     guard changes.count > 1, isLarge(change.revision.main, among: changes, &verdict),
       // A failed read now ends only the watchers that need the value, and later their whole stream.
-      verdict.damaged.isEmpty || record(before: change).map(verdict.damaged.contains) != true
+      verdict.damaged.isEmpty
+        || record(of: change.key, before: change.revision).map(verdict.damaged.contains) != true
     else {
       return Self.record(change.key, change.revision, keptRevision, &store.machine)
         .map(PreviousValue.record)
@@ -45,12 +46,13 @@ final class PreviousValues {
   func immediateRecords(of changes: [Change]) -> [Revision] {
     var verdict = Verdict()
     return changes.compactMap {
-      isLarge($0.revision.main, among: changes, &verdict) ? nil : record(before: $0)
+      isLarge($0.revision.main, among: changes, &verdict)
+        ? nil : record(of: $0.key, before: $0.revision)
     }
   }
 
-  private func record(before change: Change) -> Revision? {
-    store.machine.kv.index.revision(of: change.key, at: change.revision.main - 1)
+  private func record(of key: Bytes, before revision: Revision) -> Revision? {
+    store.machine.kv.index.revision(of: key, at: revision.main - 1)
   }
 
   private func isLarge(_ revision: Int64, among all: [Change], _ verdict: inout Verdict) -> Bool {
@@ -74,9 +76,7 @@ final class PreviousValues {
     let slice = events.map(ObjectIdentifier.init)
     waiting[slice, default: []].append(stream)
     guard waiting[slice]?.count == 1 else { return }
-    let records = events.filter(\.isDeferred).compactMap {
-      store.machine.kv.index.revision(of: $0.key, at: $0.revision.main - 1)
-    }
+    let records = events.filter(\.isDeferred).compactMap { record(of: $0.key, before: $0.revision) }
     // The files may count as warm although nobody has read these values for a long time.
     readers.load(.load(records)) { [unowned self] in
       let (content, streams) = (encode(events), waiting.removeAndShrink(slice) ?? [])

@@ -72,3 +72,15 @@ public final class WatchEvent: Sendable {
     return true
   }
 }
+
+extension ArraySlice<WatchEvent> {
+  /// The first events that fit into `bytesMax`, but at least one, and their size.
+  public func leading(bytesMax: Int) -> (count: Int, bytes: Int) {
+    var (count, bytes) = (0, 0)
+    for event in self {
+      guard count == 0 || bytes + event.byteCount <= bytesMax else { break }
+      (count, bytes) = (count + 1, bytes + event.byteCount)
+    }
+    return (count, bytes)
+  }
+}

@@ -70,12 +70,8 @@ public struct WatchResponseEncoder: Sendable {
     var messages: [WatchMessage] = []
     var rest = batch.events[...]
     while !rest.isEmpty {
-      var (count, bytes) = (0, 0)
-      for event in rest {
-        let fits = Self.headBytesMax + bytes + event.byteCount < fragmentBytes
-        guard count == 0 || fits || !batch.fragment else { break }
-        (count, bytes) = (count + 1, bytes + event.byteCount)
-      }
+      let (count, bytes) = rest.leading(
+        bytesMax: batch.fragment ? fragmentBytes - Self.headBytesMax - 1 : .max)
       var head = ProtobufWriter()
       writeHead(batch.watchID, batch.headerRevision, term, to: &head)
       head.field(7, count < rest.count)

@@ -40,11 +40,7 @@ final class DeferredBatch {
     guard let message = messages.first, call.admitsAnswer(bytes: message.byteCount) else {
       return nil
     }
-    var (count, bytes) = (0, 0)
-    for event in unfetched {
-      guard count == 0 || bytes + event.byteCount <= Self.sliceBytes else { break }
-      (count, bytes) = (count + 1, bytes + event.byteCount)
-    }
+    let (count, bytes) = unfetched.leading(bytesMax: Self.sliceBytes)
     requested = (count, bytes)
     memory.resize(to: call.rpc.takesPieces ? bytes : message.byteCount)
     return unfetched.prefix(count)
