@@ -23,11 +23,12 @@ import Testing
     versions.peers[peer]?.ended(questionOf: time, with: answer)
   }
 
-  @Test(arguments: [5, 6]) func aFounderOf34MayBeHiddenOnlyBeside35(minor: Int) {
-    found(version: nil)
-    answer(2, Release(3, minor, 1), askedAt: 1)
+  @Test(arguments: [nil, "3.0.0", "3.5.0"])
+  func aFounderOf34MayBeHiddenUntilTheClusterHasAVersion(version: String?) {
+    found(version: version)
+    answer(2, .own, askedAt: 1)
     answer(3, nil, askedAt: 1)
-    #expect(versions.needsLegacyForm == (minor == 5) && !versions.hasEtcd34)
+    #expect(versions.mayHaveEtcd34 == (version != "3.5.0") && !versions.hasEtcd34)
   }
 
   @Test func theFirstVersionIs30IfAMemberIsUnreachable() {

@@ -109,7 +109,9 @@ extension InternalRequestEnvelope {
     while let field = try reader.next() {
       switch field.number {
       case 1: plainID = try field.uint64()
-      case 2: return .legacy(try LegacyRequest(decoding: try field.buffer()))
+      case 2:
+        guard !hasAnnouncement(buffer) else { break }
+        return .legacy(try LegacyRequest(decoding: try field.buffer()))
       case headerField: try envelope.readHeader(try field.buffer())
       default: try envelope.offer(field)
       }
@@ -117,6 +119,17 @@ extension InternalRequestEnvelope {
     if plainID != 0 { envelope.requestID = plainID }
     guard envelope.field != 0 else { throw .noRequest }
     return .request(envelope)
+  }
+
+  /// Whether a v2 request only repeats another one. See ``LegacyRequest/entry(id:repeating:_:)``.
+  @inline(never)
+  private static func hasAnnouncement(_ buffer: UnsafeRawBufferPointer) -> Bool {
+    var reader = WireReader(buffer, "InternalRaftRequest")
+    while let field = try? reader.next() {
+      let kind = Kind(rawValue: field.number)
+      if kind == .clusterVersionSet || kind == .clusterMemberAttributesSet { return true }
+    }
+    return false
   }
 
   private mutating func readHeader(_ buffer: UnsafeRawBufferPointer) throws(WireError) {

@@ -26,6 +26,19 @@ public struct LegacyRequest: Equatable, Sendable {
     LegacyRequest(id: id, path: "/0/version", value: version)
   }
 
+  /// The data of an entry that holds both this request and the newer one of the same meaning.
+  ///
+  /// etcd 3.4 panics at the newer request alone, and 3.7 at this one alone. Releases up to 3.6 look at
+  /// field 2 first (`applyEntryNormal` in server/etcdserver/server.go), and 3.7 skips it as reserved.
+  public func entry(id: UInt64, repeating kind: InternalRequestEnvelope.Kind, _ payload: Bytes)
+    -> Bytes
+  {
+    var (request, writer) = (self, ProtobufWriter())
+    request.id = id
+    writer.field(2, request.encoded())
+    return writer.bytes + InternalRequestEnvelope.wrap(kind, payload: payload, requestID: id)
+  }
+
   /// What a path that etcd itself writes means.
   public enum Target: Equatable, Sendable {
     case memberAttributes(MemberID)

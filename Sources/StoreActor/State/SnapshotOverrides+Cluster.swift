@@ -10,12 +10,13 @@ extension SnapshotOverrides {
 
   /// Makes the file usable by etcd 3.4 and later. Each release accepts storage versions up to its
   /// own, and since 3.4.32 none below 3.5. The cluster version is removed by default, because it
-  /// would exclude older members.
+  /// would exclude older members. The oldest release goes with it, or else it would rule in its place.
   public mutating func setPortableVersion(keepsClusterVersion: Bool = false) {
     set(.meta, BackendKey.storageVersion, Bytes("3.5.0".utf8))
     guard !keepsClusterVersion else { return }
     remove(.cluster, BackendKey.clusterVersion)
     remove(.cluster, BackendKey.downgrade)
+    remove(.cluster, BackendKey.oldestRelease)
   }
 }
 

@@ -60,6 +60,19 @@ import Testing
     #expect(cluster("3.5.0").oldestReleaseToRecord(among: [.own, .own]) == nil)
   }
 
+  @Test func aReleaseThatCannotReturnIsNoLongerRecorded() {
+    func record(at version: String, hasEtcd: Bool = false) -> Release? {
+      cluster(version, oldest: Release(3, 5, 1))
+        .oldestReleaseToRecord(among: [.own, .own], hasEtcd: hasEtcd)
+    }
+    #expect(record(at: "3.7.0") == .own)
+    #expect(record(at: "3.0.0", hasEtcd: true) == .own)
+    #expect(record(at: "3.0.0") == nil)
+    #expect(record(at: "3.5.0", hasEtcd: true) == nil)
+    #expect(cluster("3.7.0", oldest: .own).oldestReleaseToRecord(among: [.own]) == nil)
+    #expect(cluster(nil, oldest: .own).applyRules == .complete)
+  }
+
   @Test(arguments: [Release(3, 6, 9), .own]) func theRulesFollowANewerEtcd(_ etcd: Release) {
     let ours = Release(3, 5).imitated
     let (before, after) = (

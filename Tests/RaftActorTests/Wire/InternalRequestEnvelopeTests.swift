@@ -65,6 +65,19 @@ import Testing
     }
   }
 
+  @Test func ofBothFormsTheNewerOneCounts() throws {
+    let data = LegacyRequest.clusterVersion(id: 0, version: "3.5.0")
+      .entry(id: 7, repeating: .clusterVersionSet, [1, 2, 3])
+    guard case .request(let envelope) = try EntryPayload(data) else {
+      Issue.record("the v2 request was taken")
+      return
+    }
+    #expect(envelope.kind == .clusterVersionSet && envelope.requestID == 7)
+    #expect(data[envelope.payload] == [1, 2, 3])
+    let firstField = Bytes(data.prefix(2 + Int(data[1])))
+    #expect(try EntryPayload(firstField) == .legacy(.clusterVersion(id: 7, version: "3.5.0")))
+  }
+
   @Test func otherDataIsAnError() throws {
     #expect(try EntryPayload([]) == .empty)
     for text in ["ff", "22ff", "a2060208", "0801"] {

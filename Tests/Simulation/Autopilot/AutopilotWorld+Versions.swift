@@ -17,8 +17,7 @@ extension AutopilotWorld {
       (machine.flags.isAutomatic, machine.hasProxy, machine.distance) = (
         false, number == 0, delay(40_000)
       )
-      // Nobody can know that a member which has never responded runs etcd 3.4.
-      machine.release = releases[draw((number == 1 ? 0 : 1)...4)]
+      machine.release = releases[draw(0...4)]
     }
     let founders = machines.dropFirst()
     start(machines[1], after: 0)
@@ -51,26 +50,21 @@ extension AutopilotWorld {
     _ member: Machine.Member
   ) throws {
     if plant == .silentPeerAwaited, process.respondedURLs.count < machines.count - 1 { return }
-    switch announcement {
-    case .legacy(var request):
-      request.id = id
-      _ = member.core.propose([request.encoded()])
-    case .request(let kind, let payload):
-      _ = member.core.propose([InternalRequestEnvelope.wrap(kind, payload: payload, requestID: id)])
-    }
+    let (kind, payload) = (announcement.kind, announcement.payload)
+    _ = member.core.propose([
+      announcement.legacy?.entry(id: id, repeating: kind, payload)
+        ?? InternalRequestEnvelope.wrap(kind, payload: payload, requestID: id)
+    ])
     try deliverEffects(process.machine, member)
   }
 
   func applyAnnouncement(_ entry: Entry, _ machine: Machine, _ member: Machine.Member) throws {
-    switch try? EntryPayload(entry.data) {
-    case .legacy(let request): member.announcements.remove(request.id)
-    case .request(let envelope):
-      member.announcements.remove(envelope.requestID)
-      try require(
-        machine.release >= Release(3, 5), .versions,
-        "\(machine.name) runs etcd 3.4, and cannot apply entry \(entry.index)")
-    case .empty, nil: return
-    }
+    guard case .request(let envelope)? = try? EntryPayload(entry.data) else { return }
+    member.announcements.remove(envelope.requestID)
+    let hasLegacyForm = entry.data.first.map { $0 >> 3 } == 2
+    try require(
+      machine.release >= Release(3, 5) || hasLegacyForm, .versions,
+      "\(machine.name) runs etcd 3.4, and cannot apply entry \(entry.index)")
     member.membership.follow(entry, maxLearners: machine.flags.maxLearners)
     try require(
       member.membership.decidedVersion ?? machine.release <= machine.release, .versions,

@@ -14,9 +14,9 @@ import urllib.request
 
 import grpc
 import pytest
-from kit import Cluster, open_channel, protos
+from kit import APUSUTL, Cluster, open_channel, protos
 from kit.certificates import Authority
-from kit.swaps import wait_for_version
+from kit.swaps import ETCDS, rpc, swap, wait_for_version
 from kit.users import ROOT, check_rights, enable, login, put
 
 from .mixed_clusters import expect_agreement, lead_by, until
@@ -471,6 +471,50 @@ def test_a_founder_of_3_4_that_apus_cannot_dial_keeps_the_quorum():
         assert hidden.running
     finally:
         cluster.__exit__()
+
+
+@pytest.mark.parametrize("kind", ["etcd34", *ETCDS])
+def test_every_release_can_be_the_late_founder(kind):
+    """Apus cannot know its release, and etcd 3.4 and 3.7 each exit at the announcements of the other."""
+    cluster = Cluster(("apus", "apus", kind))
+    *founders, late = cluster.members
+    try:
+        for member in founders:
+            member.start()
+        for member in founders:
+            member.wait_ready()
+        late.start().wait_ready(60, needs=founders)
+        founders[0].kill()
+        until(lambda: cluster.ctl("put", "k", "v", endpoints=[late.endpoint]).returncode == 0, 20)
+        assert all(member.client_url in cluster.listed([late.endpoint]) for member in founders)
+    finally:
+        cluster.__exit__()
+
+
+def test_the_rules_of_a_past_release_do_not_return_with_an_export():
+    """etcd 3.5.1 applies forbidden puts in nested transactions, and an export has no cluster version."""
+    api = protos.load()
+    with Cluster(("etcd35", "apus", "apus")) as cluster:
+        former, exported, leader = cluster.members
+        wait_for_version(leader, "3.5")
+        swap(former, "apus")
+        for member in cluster.members:
+            wait_for_version(member, "3.7")
+        cluster.move_leader(leader)
+        exported.stop()
+        output = exported.data.with_name("exported")
+        subprocess.run([APUSUTL, "export", "--data-dir", exported.data, "--output-dir", output], capture_output=True, check=True)
+        shutil.rmtree(exported.data)
+        output.rename(exported.data)
+        exported.start().wait_ready()
+        for command in ("user add root:pw", "user grant-role root root", "user add nobody:pw", "auth enable"):
+            cluster.ctl(*command.split(), endpoints=[leader.endpoint], check=True)
+        nested = api.rpc.TxnRequest(success=[{"request_txn": {"success": [{"request_put": {"key": b"forbidden"}}]}}])
+        with open_channel(leader.endpoint) as channel, pytest.raises(grpc.RpcError, match="permission denied"):
+            token = api.grpc.AuthStub(channel).Authenticate(api.rpc.AuthenticateRequest(name="nobody", password="pw"), timeout=20).token
+            api.grpc.KVStub(channel).Txn(nested, metadata=[("token", token)], timeout=20)
+        for member in cluster.members:
+            assert rpc(member, "KV.Range", api.rpc.RangeRequest(key=b"forbidden"), "pw").count == 0, member.name
 
 
 def test_a_member_restarts_at_version_3_0_while_a_founder_hangs():

@@ -8,25 +8,33 @@ package enum Announcement: Equatable, Sendable {
   case clusterVersion(Release)
   case endOfDowngrade
 
-  package enum Encoded: Sendable {
-    case legacy(LegacyRequest)
-    case request(InternalRequestEnvelope.Kind, Bytes)
+  package struct Encoded: Sendable {
+    package let kind: InternalRequestEnvelope.Kind
+    package let payload: Bytes
+    /// The same as a v2 request, which the entry must hold too if etcd 3.4 may read it.
+    package var legacy: LegacyRequest?
   }
 
-  /// - Parameter isLegacy: whether to use a v2 request, because etcd 3.4 panics at the newer ones.
-  func encoded(isLegacy: Bool) -> Encoded {
+  func encoded(forEtcd34: Bool) -> Encoded {
+    var encoded = inBothForms
+    if !forEtcd34 { encoded.legacy = nil }
+    return encoded
+  }
+
+  private var inBothForms: Encoded {
     switch self {
-    case .member(let member) where isLegacy:
-      return .legacy(.memberAttributes(id: 0, member: member.id, attributes: member.attributesJSON))
-    case .member(let member): return .request(.clusterMemberAttributesSet, member.encoded)
-    case .clusterVersion(let version) where isLegacy:
-      return .legacy(.clusterVersion(id: 0, version: version.description))
+    case .member(let member):
+      return Encoded(
+        kind: .clusterMemberAttributesSet, payload: member.encoded,
+        legacy: .memberAttributes(id: 0, member: member.id, attributes: member.attributesJSON))
     case .clusterVersion(let version):
       var request = ProtobufWriter()
       request.field(1, Bytes(version.description.utf8))
-      return .request(.clusterVersionSet, request.bytes)
+      return Encoded(
+        kind: .clusterVersionSet, payload: request.bytes,
+        legacy: .clusterVersion(id: 0, version: version.description))
     // A request without fields says that no downgrade is enabled.
-    case .endOfDowngrade: return .request(.downgradeInfoSet, [])
+    case .endOfDowngrade: return Encoded(kind: .downgradeInfoSet, payload: [])
     }
   }
 }

@@ -48,7 +48,7 @@ extension Membership {
     let real = versions.filter { !$0.isImitated }
     let etcd = real.filter { $0 != .own }.min()
     guard let cluster = decidedVersion, versions.contains(cluster.imitated) else {
-      guard let etcd, etcd < .own else { return nil }
+      guard let etcd, etcd < .own else { return isRecordOutdated(hasEtcd: hasEtcd) ? .own : nil }
       return isComplete || oldestRelease?.mark == .left || etcd < oldestRelease ?? .own ? etcd : nil
     }
     if let seen = (etcd ?? (hasEtcd ? real.first : nil)).map(cluster.recording) {
@@ -62,5 +62,14 @@ extension Membership {
     let hasNewerLeft = oldestRelease?.newerMember.map { !real.contains($0) } ?? false
     return isComplete && (hasNewerLeft || oldestRelease?.minor != cluster.minor)
       ? cluster.imitated : nil
+  }
+
+  /// Whether the recorded release can no longer be a member. The record must not stay then, because it
+  /// would rule again without a cluster version: after an export, or after a restore with etcd's tools.
+  private func isRecordOutdated(hasEtcd: Bool) -> Bool {
+    guard let old = oldestRelease, old.minor < Release.own.minor else { return false }
+    // etcd 3.7 exits at the announcements of 3.5 and older.
+    return excludesOlderReleases
+      || decidedVersion == nil && hasEtcd && old.newerMember ?? old < Release(3, 6)
   }
 }

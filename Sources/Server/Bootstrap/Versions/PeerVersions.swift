@@ -52,13 +52,8 @@ struct PeerVersions {
     return known.contains { !$0.isImitated && $0 < Release(3, 5) }
   }
 
-  /// Whether announcements take the form that etcd 3.4 knows. etcd 3.5 uses it too, so beside that
-  /// release a founder of 3.4 may be hidden, whereas one of 3.7, which exits at that form, cannot be.
-  var needsLegacyForm: Bool {
-    guard membership.decidedVersion == nil else { return hasEtcd34 }
-    let recorded = membership.oldestRelease.map { [$0.newerMember ?? $0] } ?? []
-    return (latest + recorded).contains { !$0.isImitated && $0 < Release(3, 6) }
-  }
+  /// Until the cluster has a version, a founder of etcd 3.4 may be silent, or may start later.
+  var mayHaveEtcd34: Bool { membership.decidedVersion == nil || hasEtcd34 }
 
   /// etcd 3.5.0 to 3.5.2 number auth tokens differently.
   var countsTokensFromEntry: Bool {

@@ -68,10 +68,10 @@ package actor Publisher: ProtocolActor {
     review()
   }
 
-  /// A peer has opened a Raft stream. A release that decides the form of announcements must be recognised
-  /// even if this member cannot dial it, because it takes entries over that stream.
+  /// A peer has opened a Raft stream. etcd 3.4 must be recognised even if this member cannot dial it,
+  /// because it takes entries over that stream.
   package func stated(_ release: Release, by peer: MemberID) {
-    guard release < Release(3, versions.membership.decidedVersion == nil ? 6 : 5) else { return }
+    guard release < Release(3, 5) else { return }
     statements[peer] = PeerVersions.Answer(release: release, askedAt: runtime.now)
     review()
   }
@@ -181,7 +181,7 @@ package actor Publisher: ProtocolActor {
     guard underWay.insert(subject).inserted else { return }
     logIntent(announcement)
     peerGuard.assumeIsolated { $0.willPublish() }
-    let encoded = announcement.encoded(isLegacy: versions.needsLegacyForm)
+    let encoded = announcement.encoded(forEtcd34: versions.mayHaveEtcd34)
     runtime.spawn { try await self.propose(encoded, about: subject) }
   }
 

@@ -34,7 +34,7 @@ public struct ServerInboxes: Sendable {
       inboxes[owner(of: id)].send(input)
     case .pieces(let answer): inboxes[owner(of: answer.id)].send(input)
     case .forwarded, .renewals, .relayed, .promote, .changeMembership, .propose, .proposeAsRoot,
-      .proposeLegacy, .read:
+      .proposeWithLegacy, .read:
       inboxes[0].send(input)
     case .softState, .linkChanged, .spaceAlarmSettled, .tokensCountFromEntry, .allMembersStampLocks,
       .linksCongested, .tick, .wake, .serve, .shutdown:

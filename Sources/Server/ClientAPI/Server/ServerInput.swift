@@ -51,7 +51,8 @@ public enum ServerInput: Sendable {
     InternalRequestEnvelope.Kind, Bytes, @Sendable (StoreReply.Outcome) -> Void)
   /// A change of users or roles that the member makes by itself.
   case proposeAsRoot(InternalRequestEnvelope.Kind, Bytes, @Sendable (StoreReply.Outcome) -> Void)
-  case proposeLegacy(LegacyRequest, @Sendable (StoreReply.Outcome) -> Void)
+  case proposeWithLegacy(
+    InternalRequestEnvelope.Kind, Bytes, LegacyRequest, @Sendable (StoreReply.Outcome) -> Void)
   /// A read for the member itself.
   case read(StoreRead.Kind, linearizable: Bool, @Sendable (StoreReply.Outcome) -> Void)
   /// One heartbeat interval has passed.

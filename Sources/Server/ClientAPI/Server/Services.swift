@@ -273,7 +273,8 @@ final class Services {
     case .propose(let kind, let payload, let done): propose(kind, payload, as: .anonymous, done)
     case .proposeAsRoot(let kind, let payload, let done):
       propose(kind, payload, as: pipeline.callers.root, done)
-    case .proposeLegacy(let request, let done): pipeline.writes.propose(request, then: done)
+    case .proposeWithLegacy(let kind, let payload, let legacy, let done):
+      pipeline.writes.propose(kind, payload, with: legacy, then: done)
     case .read(let kind, let linearizable, let done):
       // The hash of a large store takes longer than a request may.
       pipeline.reads.read(kind, linearizable ? .linearizable : .local, isLimited: false, then: done)

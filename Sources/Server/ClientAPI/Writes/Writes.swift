@@ -108,13 +108,13 @@ final class Writes {
     queue.submit(write, of: nil)
   }
 
-  /// Proposes a v2 request, which etcd before 3.6 uses for member attributes and the cluster
-  /// version.
-  func propose(_ request: LegacyRequest, then step: @escaping Step) {
+  /// Proposes member attributes or the cluster version in a form that every release of etcd reads.
+  func propose(
+    _ kind: Kind, _ payload: Bytes, with legacy: LegacyRequest, then step: @escaping Step
+  ) {
     let write = queue.add(for: nil)
-    var request = request
-    request.id = write.id
-    (write.bytes, write.waiter) = (request.encoded(), .step(nil, step))
+    write.bytes = legacy.entry(id: write.id, repeating: kind, payload)
+    write.waiter = .step(nil, step)
     queue.submit(write, of: nil)
   }
 

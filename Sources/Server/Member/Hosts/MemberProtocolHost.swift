@@ -158,10 +158,11 @@ extension MemberProtocolHost: PublisherHost {
   func propose(_ announcement: Announcement.Encoded) async -> Bool {
     await withUnsafeContinuation { task in
       let done: @Sendable (StoreReply.Outcome) -> Void = { task.resume(returning: $0.isMessage) }
-      switch announcement {
-      case .legacy(let request): servers.send(.proposeLegacy(request, done))
-      case .request(let kind, let payload): servers.send(.propose(kind, payload, done))
+      let (kind, payload) = (announcement.kind, announcement.payload)
+      guard let legacy = announcement.legacy else {
+        return servers.send(.propose(kind, payload, done))
       }
+      servers.send(.proposeWithLegacy(kind, payload, legacy, done))
     }
   }
 
