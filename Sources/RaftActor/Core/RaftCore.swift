@@ -47,6 +47,8 @@ public struct RaftCore: Sendable {
     /// tick. It is still sent at once if a follower's client may be waiting for it, or for a
     /// membership change.
     public var announcesCommitLazily: Bool
+    /// Whether this member has the clients of a follower even while it is a learner.
+    public var servesAsLearner = false
 
     public init(
       id: MemberID, electionTicks: Int = 10, heartbeatTicks: Int = 1,
@@ -223,6 +225,9 @@ public struct RaftCore: Sendable {
     } else if electionElapsed >= electionTimeout && isPromotable {
       electionElapsed = 0
       campaign()
+    } else if electionElapsed >= electionTimeout && leader != 0 && isServingLearner {
+      // A voter forgets its leader by campaigning. Only then can its clients be told to go elsewhere.
+      becomeFollower(term: term, leader: 0)
     } else {
       tickSuccession()
     }
@@ -277,7 +282,11 @@ public struct RaftCore: Sendable {
 
   /// Requests prompt commit notifications for one election timeout, because watchers or
   /// serializable reads at this member would notice a delay.
-  public mutating func observed() { observedTicks = configuration.electionTicks }
+  ///
+  /// A serving learner accepts that delay, because it is there to spare the leader its watchers' cost.
+  public mutating func observed() {
+    if !isServingLearner { observedTicks = configuration.electionTicks }
+  }
 
   /// The state machine now is the snapshot at `index`.
   public mutating func snapshotInstalled(_ index: LogIndex) {
@@ -442,6 +451,8 @@ public struct RaftCore: Sendable {
   }
 
   // MARK: - Helpers for the extensions
+
+  private var isServingLearner: Bool { configuration.servesAsLearner && !isVoter(id) }
 
   /// The index of `id` in `members`.
   func memberSlot(_ id: MemberID) -> Int? { members.firstIndex { $0.id == id } }

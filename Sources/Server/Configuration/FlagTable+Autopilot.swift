@@ -15,5 +15,9 @@ extension FlagTable {
       "permanent-learner", .bool,
       "Marks this learner as one that is not meant to be promoted, and makes it measure its lag. "
         + "It has no effect on a voter."),
+    FlagSpec(
+      "serving-learner", .bool,
+      "Makes this learner serve clients as a follower does. It implies --permanent-learner, and "
+        + "has no effect on a voter."),
   ]
 }

@@ -56,6 +56,7 @@ public struct MemberConfiguration: Sendable {
   public var strictReconfigCheck: Bool
   public var maxLearners: Int
   public var isPermanentLearner: Bool
+  public var servesAsLearner: Bool
   /// Makes a cluster of this member alone of what is in its log.
   public var forceNewCluster: Bool
   public var membership: MembershipMode
@@ -207,7 +208,8 @@ extension MemberConfiguration {
     initialClusterState = ClusterState(rawValue: values.text("initial-cluster-state")) ?? .new
     strictReconfigCheck = values.bool("strict-reconfig-check")
     maxLearners = Int(values.signed("max-learners"))
-    isPermanentLearner = values.bool("permanent-learner")
+    servesAsLearner = values.bool("serving-learner")
+    isPermanentLearner = values.bool("permanent-learner") || servesAsLearner
     forceNewCluster = values.bool("force-new-cluster")
     membership = MembershipMode(rawValue: values.text("membership")) ?? .manual
     leavingMembers = values.words("leaving-members")

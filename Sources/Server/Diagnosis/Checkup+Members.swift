@@ -157,7 +157,8 @@ extension Checkup {
     for member in answers where member.answer?.leader == 0 {
       outcome.warn(
         "\(member.label) has no leader",
-        "a majority of the members must be running and able to reach each other at their peer "
+        (member.isLearner ? "this learner must be able to reach the leader, and " : "")
+          + "a majority of the members must be running and able to reach each other at their peer "
           + "URLs",
         isCritical: true)
     }

@@ -148,7 +148,7 @@ public struct MemberFigures: Sendable {
 
   var isResponsive: Bool { answer != nil || isOpaque }
 
-  /// In seconds. Nil unless it is a learner with `--permanent-learner`.
+  /// In seconds. Nil unless it is a permanent learner.
   var permanentLearnerLag: Double? {
     metrics.flatMap { $0.isSet("apus_permanent_learner") ? $0["apus_learner_lag_seconds"] : nil }
   }

@@ -145,7 +145,7 @@ struct HealthPages {
       }
     case .nonLearner where pipeline.member.settings.isLeaving:
       done("the member is leaving the cluster")
-    case .nonLearner: done(pipeline.member.isLearner ? "not supported for learner" : nil)
+    case .nonLearner: done(pipeline.member.isRefusingLearner ? "not supported for learner" : nil)
     }
   }
 

@@ -29,7 +29,7 @@ struct KVService {
   }
 
   func range(_ call: Call, _ message: UnsafeRawBufferPointer) throws {
-    if let read = KeyRead(decoding: message), !pipeline.member.isLearner {
+    if let read = KeyRead(decoding: message), !pipeline.member.isRefusingLearner {
       call.subject = (read.key, .read)
       call.request = .keyRead(isSerializable: read.isSerializable)
       guard pipeline.admission.admits(call, message, weight: AnswerWeight.value) else { return }
@@ -42,7 +42,9 @@ struct KVService {
     let request = try RangeOperation(decoding: bytes[...])
     call.attribute(.read, to: request.key)
     try RequestValidation.validate(request)
-    if !request.serializable, pipeline.member.isLearner { throw EtcdError.learnerUnsupported }
+    if !request.serializable, pipeline.member.isRefusingLearner {
+      throw EtcdError.learnerUnsupported
+    }
     guard pipeline.admission.admits(call, message, weight: AnswerWeight.of(request)) else { return }
     let kind = StoreRead.Kind.range(request, takesPieces: call.rpc.takesPieces)
     try pipeline.reads.read(kind, request.freshness, for: call)

@@ -23,6 +23,7 @@ final class MemberView {
   let slowApply: Duration
   /// Calls that are faster than this are never logged as slow.
   let slowCallMin: Duration
+  private let servesAsLearner: Bool
 
   // Exclusivity checks are off, because every step of a call reads it. It is only ever assigned.
   @exclusivity(unchecked) private(set) var now: Instant
@@ -68,6 +69,7 @@ final class MemberView {
     (timeline, slowCalls) = (settings.timeline, settings.slowCalls)
     (slowRequest, slowApply) = (settings.slowRequest, settings.slowApply)
     slowCallMin = min(settings.slowRequest, settings.slowApply)
+    servesAsLearner = settings.servesAsLearner
     self.ids = ids
     now = host.now
     deadline = now + settings.requestTimeout
@@ -84,6 +86,9 @@ final class MemberView {
     if wasLearner { refreshStatus() }
     return wasLearner
   }
+
+  /// Whether this member refuses most calls, as etcd's learners do.
+  var isRefusingLearner: Bool { !servesAsLearner && isLearner }
 
   /// Whether a commit of the store has been waiting for its disk for longer than a request may take.
   var isStoreStalled: Bool {

@@ -21,6 +21,8 @@ final class SpaceGate {
   func refuse(_ call: Call) { refuse(.call(call)) }
 
   func refuse(_ waiter: Waiter) {
+    // The alarm stops every member's writes, and the cluster does not depend on a learner's space.
+    guard !member.isLearner else { return waiter.answer(.failure(.noSpace)) }
     refused.append(waiter)
     member.host.quotaExceeded()
   }

@@ -47,7 +47,7 @@ struct MethodProperties {
   let effect: Effect
   let permission: Permission
   let shape: Shape
-  /// Whether a learner serves it too. Of ranges, it serves only the serializable ones.
+  /// Whether every learner serves it. Of ranges, it serves only the serializable ones.
   let isForLearners: Bool
   /// The kind of Raft entry that holds the client's request, if there is one.
   let entry: InternalRequestEnvelope.Kind?

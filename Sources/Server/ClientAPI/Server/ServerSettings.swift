@@ -45,6 +45,8 @@ public struct ServerSettings: Sendable {
   public var barsRemovedMembers = false
   /// Whether this member is named in `--leaving-members`.
   public var isLeaving = false
+  /// `--serving-learner`.
+  public var servesAsLearner = false
   /// `--auth-legacy-calls`.
   public var legacyCalls: [LegacyCall] = []
   public var certificateUser = CertificateUser.commonName

@@ -106,7 +106,7 @@ final class Services {
       return GRPCStatus(.deadlineExceeded)
     }
     // Other calls are looked at when their messages are there.
-    if call.method.isStream, !call.method.isForLearners, pipeline.member.isLearner {
+    if call.method.isStream, !call.method.isForLearners, pipeline.member.isRefusingLearner {
       return GRPCStatus(.learnerUnsupported)
     }
     if call.method.properties.service == .health { return nil }
@@ -177,7 +177,7 @@ final class Services {
   func serve(_ call: Call, _ message: UnsafeRawBufferPointer) {
     call.audit?.identifyCaller(of: call)
     do {
-      if pipeline.member.isLearner, !call.method.isForLearners {
+      if pipeline.member.isRefusingLearner, !call.method.isForLearners {
         throw EtcdError.learnerUnsupported
       }
       if pipeline.member.storeStatus.auth.isEnabled {

@@ -24,7 +24,7 @@ extension Services {
     // A report should show the caller's last write, but it is also needed without a quorum.
     let catchesUp =
       [.space, .quotas].contains(request.view) && pipeline.member.leader != 0
-      && !pipeline.member.isLearner
+      && !pipeline.member.isRefusingLearner
     try pipeline.reads.read(.usage(request), catchesUp ? .linearizable : .local, for: call)
   }
 

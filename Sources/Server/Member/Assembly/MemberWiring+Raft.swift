@@ -16,6 +16,7 @@ extension MemberWiring {
       id: storage.member, electionTicks: configuration.electionTicks,
       preVote: configuration.preVote, announcesCommitLazily: true)
     settings.session = .random(in: 0...UInt64.max)
+    settings.servesAsLearner = configuration.servesAsLearner
     settings.maxApplyAheadBytes = Limits.applyAheadBytesMax
     let requestTicks = Int(
       configuration.requestTimeout.wholeNanoseconds

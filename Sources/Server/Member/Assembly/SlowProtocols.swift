@@ -13,7 +13,7 @@ final class SlowProtocols: Sendable {
   let peerGuard: PeerGuard
   let publisher: Publisher
   let autopilot: AutopilotRunner
-  /// Nil without `--permanent-learner`.
+  /// Nil without `--permanent-learner` or `--serving-learner`.
   let learner: LearnerMonitor?
   private let damage: DamageMonitor
   private let peers: PeerTransport

@@ -58,6 +58,7 @@ actor LearnerMonitor: ProtocolActor {
       }
       let isLearner = store.membership[id: host.owner.nodeID]?.isLearner ?? true
       metrics.isPermanentLearner.set(isLearner)
+      metrics.isServingLearner.set(isLearner && host.configuration.servesAsLearner)
       metrics.learnerLag.set(isLearner ? known.lag + (now - known.at).components.seconds : 0)
       if isLearner, host.raft.leader != 0, probes.count < Self.probesMax {
         let id = runtime.random()

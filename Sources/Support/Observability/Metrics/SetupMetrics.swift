@@ -8,6 +8,7 @@ public struct SetupMetrics: Sendable {
   public let outdatedMembers: Gauge
   public let hasForceFlag: Gauge
   public let isPermanentLearner: Gauge
+  public let isServingLearner: Gauge
   public let learnerLag: Gauge
   public let authToken: Labelled<Gauge>
   private let directories: Directories
@@ -28,7 +29,10 @@ public struct SetupMetrics: Sendable {
       "apus_force_new_cluster", "1 if this member runs with --force-new-cluster, otherwise 0.")
     isPermanentLearner = registry.gauge(
       "apus_permanent_learner",
-      "1 if this member is a learner and runs with --permanent-learner, otherwise 0.")
+      "1 if this member is a learner that is not meant to be promoted, otherwise 0.")
+    isServingLearner = registry.gauge(
+      "apus_serving_learner",
+      "1 if this member is a learner and runs with --serving-learner, otherwise 0.")
     learnerLag = registry.gauge(
       "apus_learner_lag_seconds",
       "A permanent learner has every write that is older than this. 0 on other members.")

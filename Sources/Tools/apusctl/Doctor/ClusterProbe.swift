@@ -125,12 +125,14 @@ struct ClusterProbe {
       status = .failure(error)
     }
     let answerTime = (ContinuousClock.now - start).inSeconds
+    let (page, certificateEnd) = await scraped
+    // Any other learner would wait for its leader before it refuses.
+    let isServingLearner = (try? page.get())?.metrics["apus_serving_learner"] == 1
     var list: Etcdserverpb_MemberListResponse?
-    if withList, case .success(let answer) = status, !answer.isLearner {
+    if withList, case .success(let answer) = status, !answer.isLearner || isServingLearner {
       list = try? await client.memberList(
         linearizable: false, CallOptions(timeout: .after(timeout), endpoint: endpoint))
     }
-    let (page, certificateEnd) = await scraped
     return Observation(
       endpoint: endpoint, status: status, answerTime: answerTime, list: list, page: page,
       certificateEnd: certificateEnd)

@@ -131,15 +131,16 @@ final class RosterLoop {
   private func lastList() async throws -> Etcdserverpb_MemberListResponse {
     if let known { return known }
     let given = try await ask(session.endpoints)
-    let voter = given.first { !$0.status.isLearner }
-    guard voter != nil || given.isEmpty else {
+    let contact = given.first { !$0.status.isLearner } ?? given.first
+    do {
+      let list = try await session.client.memberList(
+        linearizable: false, contact?.options ?? CallOptions())
+      known = list
+      return list
+    } catch where contact?.status.isLearner == true && !error.lacksPermission {
       throw CommandFailure.badArguments(
         "a learner cannot list the members; add a voter to --endpoints")
     }
-    let list = try await session.client.memberList(
-      linearizable: false, voter?.options ?? CallOptions())
-    known = list
-    return list
   }
 
   /// The members that answer, in the order of their endpoints.

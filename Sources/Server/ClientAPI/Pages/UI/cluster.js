@@ -72,7 +72,7 @@ export function showCluster(root, signal) {
   });
 }
 
-function tell({ members, own, leader, alarms }) {
+function tell({ members, own, isUnlisted, leader, alarms }) {
   const silent = members.filter((member) => !member.status && !member.isOpaque);
   const problems = [
     !hasLeader(own) && "No leader: this member cannot accept writes",
@@ -83,7 +83,7 @@ function tell({ members, own, leader, alarms }) {
       .filter((error) => !alarmPattern.test(error) && (hasLeader(own) || !error.endsWith("no leader")))
       .map((error) => `${title(member)} reports: ${error.replace(/^etcdserver: /, "")}`)),
   ].filter(Boolean);
-  const state = own.isLearner ? "This member is a learner and cannot list the others; open the web UI of a voter"
+  const state = isUnlisted ? "This member is a learner and cannot list the others; open the web UI of a voter"
     : members.some((member) => member.isOpaque) ? `All ${members.length} members are running`
       : `${members.length === 1 ? "The member is" : `All ${members.length} members are`} healthy`;
   return [h("span", { class: problems.length > 0 ? "dot bad" : "dot" }),

@@ -10,8 +10,8 @@ const now = () => Date.now() / 1000;
 /** The outcome of each check. */
 export async function examine(signal) {
   const look = async () => {
-    const { own, members } = await survey(signal);
-    if (own.isLearner) throw new Error("this member is a learner and cannot list the others; open the web UI of a voter");
+    const { isUnlisted, members } = await survey(signal);
+    if (isUnlisted) throw new Error("this member is a learner and cannot list the others; open the web UI of a voter");
     return Promise.all(members.map(async (member) => {
       const [figures, { reports }] = await Promise.all([withMetrics(member, signal), loadReports([member], { view: "slow" }, signal)]);
       return { ...figures, slow: reports[0] };

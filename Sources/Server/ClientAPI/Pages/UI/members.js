@@ -13,8 +13,9 @@ const versionLifetime = 60000;
 export async function survey(signal) {
   const own = await call("maintenance/status", {}, signal, { timeout });
   const self = own.header.member_id;
-  // A learner does not serve the member list.
-  const { members: list = [] } = own.isLearner ? { members: [{ ID: self, name: hex(self), isLearner: true }] }
+  // Only a serving learner gives the member list.
+  const isUnlisted = own.isLearner && !/^apus_serving_learner 1$/m.test(await metricsOf(hex(self), signal, { timeout }).catch(() => ""));
+  const { members: list = [] } = isUnlisted ? { members: [{ ID: self, name: hex(self), isLearner: true }] }
     : await call("cluster/member/list", { linearizable: false }, signal, { timeout });
   const members = await Promise.all(list.map(async (member) => {
     const known = { ...member, id: hex(member.ID), isSelf: member.ID === self };
@@ -28,7 +29,7 @@ export async function survey(signal) {
     }
   }));
   members.sort((a, b) => title(a).localeCompare(title(b), "en", { numeric: true }));
-  return { members, own, leader: members.find((member) => member.ID === own.leader), alarms: alarms(members) };
+  return { members, own, isUnlisted, leader: members.find((member) => member.ID === own.leader), alarms: alarms(members) };
 }
 
 /** Each member's report of its load, and the members that gave none. */
