@@ -27,6 +27,19 @@ func append(_ from: MemberID, _ to: MemberID, _ index: LogIndex, bytes: Int = 20
 
 extension PeerTransportTests {
   @Suite struct Exchange {
+    /// The shared loop cannot read while it writes, so the socket does not take all at once.
+    @Test(arguments: [true, false]) func onlyTheLinkToAVoterHoldsWritesBack(isLearner: Bool) throws
+    {
+      try withPeers(2, sharedLoop: true) { peers in
+        var other = peers[1].member
+        other.isLearner = isLearner
+        peers[0].submit(.members([other], removed: []))
+        peers[0].submit(.send([append(1, 2, 10, bytes: 8 << 20)]))
+        peers[1].wait("the append", seconds: 30) { !$0.received.isEmpty }
+        #expect(peers[0].news.congestion.contains(true) == !isLearner)
+      }
+    }
+
     @Test(arguments: [true, false])
     func twoMembersKeepTheOrderOfEachStream(sharedLoop: Bool) throws {
       try withPeers(2, sharedLoop: sharedLoop) { peers in

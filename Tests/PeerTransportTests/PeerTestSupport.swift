@@ -21,6 +21,7 @@ final class TestPeer: Sendable {
     var responses: [UInt64: Result<PeerResponse, PeerError>] = [:]
     var active: [MemberID: Bool] = [:]
     var removed = 0
+    var congestion: [Bool] = []
     /// Lines in JSON.
     var log: [String] = []
 
@@ -63,7 +64,7 @@ final class TestPeer: Sendable {
     func peerChanged(_ member: MemberID, isActive: Bool) {
       news.withLock { $0.active[member] = isActive }
     }
-    func linksChanged(areCongested: Bool) {}
+    func linksChanged(areCongested: Bool) { news.withLock { $0.congestion.append(areCongested) } }
     func peerStated(version: String, _ member: MemberID) {}
     func called(by sender: PeerMember, isOfOtherCluster: Bool) {}
     func removedFromCluster(accordingTo peer: MemberID) { news.withLock { $0.removed += 1 } }

@@ -205,12 +205,14 @@ final class PeerHub {
     if mayHaveChanged { reportCongestion() }
   }
 
-  /// Proposals need the link to the leader. Entries need only half of the links to the followers.
+  /// Proposals need the link to the leader. Entries need only half of the links to the followers,
+  /// and none to a learner.
   private func reportCongestion() {
-    let appends = peers.lazy.map { $0.writer(.msgapp) }
+    let voters = peers.lazy.filter { !$0.isLearner }
+    let appends = voters.map { $0.writer(.msgapp) }
     let isNow =
       2 * appends.count(where: \.isCongested) > appends.count(where: \.isAttached)
-      || peers.contains { $0.writer(.message).isCongested }
+      || voters.contains { $0.writer(.message).isCongested }
     // A large write that the links took at once calls for the next portion.
     if exchange(&isCongested, with: isNow) != isNow || !isNow {
       host.linksChanged(areCongested: isNow)
@@ -298,6 +300,7 @@ final class PeerHub {
     for member in others {
       dropRemotes { $0.id == member.id }
       if let peer = peers.first(where: { $0.id == member.id && !$0.isRemoved }) {
+        peer.isLearner = member.isLearner
         peer.update(member.urls)
       } else {
         add(member, now: now)

@@ -40,10 +40,12 @@ public struct PeerMember: Sendable, Equatable {
   public var id: MemberID
   /// Base URLs such as `http://10.0.0.7:2380`, tried in turn.
   public var urls: [String]
+  public var isLearner: Bool
 
-  public init(id: MemberID, urls: [String]) {
+  public init(id: MemberID, urls: [String], isLearner: Bool = false) {
     self.id = id
     self.urls = urls
+    self.isLearner = isLearner
   }
 }
 

@@ -14,6 +14,7 @@ final class RemotePeer {
   private static let refusalLogInterval: Duration = .seconds(5)
 
   let id: MemberID
+  var isLearner: Bool
   let hub: PeerHub
   let addresses: PeerAddresses
   let metrics: PeerMetrics.Series
@@ -44,6 +45,7 @@ final class RemotePeer {
 
   init(member: PeerMember, hub: PeerHub) {
     id = member.id
+    isLearner = member.isLearner
     self.hub = hub
     addresses = PeerAddresses(member.urls)
     metrics = hub.metrics[member.id]

@@ -26,5 +26,5 @@ package struct JoiningPeers: Sendable {
 }
 
 extension MemberRecord {
-  var peer: PeerMember { PeerMember(id: id, urls: peerURLs) }
+  var peer: PeerMember { PeerMember(id: id, urls: peerURLs, isLearner: isLearner) }
 }
