@@ -28,6 +28,7 @@ struct Farm {
         + "\(counts.expiries) expiries, \(counts.compactions) compactions, "
         + "\(counts.tornCommits) torn and \(counts.refusedCommits) refused commits of stores, "
         + "\(counts.sharedSegments) shared segments, "
+        + "\(counts.learnerResponses) responses of serving learners, "
         + "\(counts.restoredEntries) entries restored, \(counts.backupGaps) gaps in backups, "
         + "\(failures.count) failures"
     }

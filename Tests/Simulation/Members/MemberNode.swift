@@ -103,7 +103,12 @@ final class MemberNode {
   /// The same inside the next commit of its store.
   var losesPowerInCommit = false
 
+  /// Whether it runs with `--serving-learner`, as two of three members do.
+  var servesAsLearner: Bool { slot % 3 != 2 }
+  var isServingLearner: Bool { servesAsLearner && membership.isLearner(id) }
+
   // The oracle's.
+  var ticksWithoutMessage = 0
   var promisedTerm: Term = 0
   var acknowledged: (index: LogIndex, term: Term) = (0, 0)
   var lastApplied: LogIndex = 0

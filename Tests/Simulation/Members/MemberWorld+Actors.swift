@@ -72,7 +72,7 @@ extension MemberWorld {
     let serverHost = SimulatedServerHost(raft, store, clock, outbox)
     let server = ClientServer.simulated(
       node.id, toServer.inbox, serverHost, loop, options, incarnation: node.incarnation,
-      plant: plant)
+      servesAsLearner: node.servesAsLearner, plant: plant)
 
     serverHost.start(on: loop, toServer.bugs)
     server.start()

@@ -204,6 +204,7 @@ extension MemberWorld {
   func received(
     _ message: Bytes, by call: SimulatedCall, from node: MemberNode
   ) throws(Violation) {
+    if node.isServingLearner { oracle.counts.learnerResponses += 1 }
     switch call.purpose {
     case .write(let command, _, _): try acknowledged(command, message, call, node)
     case .range: try checkRange(message, call, node)
@@ -221,6 +222,9 @@ extension MemberWorld {
   func ended(
     _ call: SimulatedCall, _ status: GRPCStatus, by node: MemberNode
   ) throws(Violation) {
+    try require(
+      !node.servesAsLearner || status.message != EtcdError.learnerUnsupported.message, .liveness,
+      "the serving learner \(node.id) refuses a call")
     switch call.purpose {
     case .watch(let number):
       guard streams[number] === call else { return }
@@ -285,7 +289,7 @@ extension MemberWorld {
     _ call: SimulatedCall, _ status: GRPCStatus, _ node: MemberNode
   ) throws(Violation) {
     switch status.code {
-    // A learner looks at no request.
+    // A learner that refuses has not looked at the request.
     case _ where status.message == EtcdError.learnerUnsupported.message: return
     case .outOfRange, .notFound, .failedPrecondition, .invalidArgument: break
     default: return

@@ -99,11 +99,23 @@ extension MemberWorld {
       }
       oracle.counts.snapshots += 1
     }
+    node.ticksWithoutMessage = 0
     actors.raft.inbox.send(.messages([message]))
     collect(node)
   }
 
   // MARK: - Checks
+
+  /// Called at each tick. The longest election timeout is just under twice the shortest.
+  func checkContact(of node: MemberNode) throws(Violation) {
+    node.ticksWithoutMessage += 1
+    guard node.isServingLearner, node.ticksWithoutMessage > 2 * options.electionTicks + 2 else {
+      return
+    }
+    try require(
+      node.actors?.raft.status.leader == 0, .quorumContact,
+      "the serving learner \(node.id) is cut off, and still names a leader")
+  }
 
   private func check(_ message: Message, from node: MemberNode) throws(Violation) {
     switch message.kind {

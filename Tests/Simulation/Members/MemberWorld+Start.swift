@@ -154,6 +154,7 @@ extension MemberWorld {
       announcesCommitLazily: true)
     // Some processes behave like etcd, so that clusters are mixed, upgraded and downgraded.
     if !(options.flow.isMixed && chance(1, of: 2)) { configuration.session = random.next() }
+    configuration.servesAsLearner = node.servesAsLearner && plant != .learnerKeepsLeader
     if let bytes = options.flow.retainedLogBytes { configuration.retainedBytes = bytes }
     if plant != .applyWaitsForOwnDisk {
       // A small limit is reached often.

@@ -132,6 +132,7 @@ public final class MemberWorld: SimulatedWorld {
       node.actors?.raft.inbox.send(.tick)
       node.actors?.store.inbox.send(.tick)
       node.actors?.server.inbox.send(.tick)
+      try checkContact(of: node)
       tickSpace(of: node)
       if let change = node.bugs?.refusedChanges.popLast() { node.actors?.raft.inbox.send(change) }
       if let held = node.bugs?.nextWatcher() { node.actors?.store.inbox.send(held) }

@@ -24,7 +24,8 @@ public enum Invariant: Int, CaseIterable, Sendable {
   case clientAck
   /// One membership change at a time, each altering one voter; learners never count.
   case configurationSafety
-  /// A leader without its quorum steps down; a pre-vote changes nothing.
+  /// A leader without its quorum steps down; a serving learner forgets a silent leader; a pre-vote
+  /// changes nothing.
   case quorumContact
   /// A snapshot never takes back what was applied, and is the state at its index.
   case snapshotInstall

@@ -83,6 +83,8 @@ public enum Plant: String, CaseIterable, Sendable {
   case changeCheckedOnce
   /// A membership change is proposed although its caller has left.
   case abandonedChangeSent
+  /// A serving learner that is cut off goes on naming its leader, as etcd's learners do.
+  case learnerKeepsLeader
 
   // Of continuous backup.
   /// A snapshot is read later than the position in its name (gardener/etcd-backup-restore #1044).
@@ -130,7 +132,8 @@ public enum Plant: String, CaseIterable, Sendable {
       .logDroppedDuringSnapshot, .watchersScanAlone, .abandonedReadKept, .deadlinesIgnored,
       .windowNeverAges, .proposalOutlivesTerm, .leasesNotExtended, .lostWritesSentLast,
       .cancelledWriteSent, .cleanUpIgnoresOwner, .cleanUpNotRepeated, .storeAheadOfWAL,
-      .applyWaitsForOwnDisk, .handoverRenewsLeases, .changeCheckedOnce, .abandonedChangeSent:
+      .applyWaitsForOwnDisk, .handoverRenewsLeases, .changeCheckedOnce, .abandonedChangeSent,
+      .learnerKeepsLeader:
       .member
     case .snapshotAheadOfItsName, .lateEntriesKeepTheirTime, .lostBackupIsForgotten: .backup
     case .foundingOnSilence, .emptiedMemberKeepsID, .removedMemberReturns, .silentMemberRemoved,

@@ -20,12 +20,14 @@ public struct RunCounts: Equatable, Sendable {
   /// Entries that were replayed from a backup and checked, and gaps that archivers reported.
   public var restoredEntries = 0
   public var backupGaps = 0
+  /// The responses that clients had from serving learners.
+  public var learnerResponses = 0
 
   private var values: [Int] {
     [
       steps, commits, writes, reads, events, snapshots, crashes, elections, membershipChanges,
       expiries, compactions, keepAlives, tornCommits, refusedCommits, sharedSegments,
-      restoredEntries, backupGaps,
+      restoredEntries, backupGaps, learnerResponses,
     ]
   }
 
@@ -55,5 +57,6 @@ public struct RunCounts: Equatable, Sendable {
     sharedSegments += added[14]
     restoredEntries += added[15]
     backupGaps += added[16]
+    learnerResponses += added[17]
   }
 }

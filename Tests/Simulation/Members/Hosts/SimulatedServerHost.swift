@@ -92,7 +92,8 @@ extension ClientServer {
 
   static func simulated(
     _ id: MemberID, _ inbox: Inbox<ServerInput>, _ host: SimulatedServerHost,
-    _ loop: ReplayExecutor, _ options: SimulationOptions, incarnation: Int, plant: Plant?
+    _ loop: ReplayExecutor, _ options: SimulationOptions, incarnation: Int,
+    servesAsLearner: Bool, plant: Plant?
   ) -> ClientServer {
     // After an election timeout, the server takes an unanswered write for lost.
     let electionTicks = plant == .lostWritesKeepWindow ? 1_000 : options.electionTicks
@@ -108,6 +109,7 @@ extension ClientServer {
     settings.writeWindowBytes =
       plant == .windowNeverAges ? Limits.writeQueueBytes : options.flow.writeWindowBytes
     settings.memory = host.memory
+    settings.servesAsLearner = servesAsLearner
     let auth = ServerAuth(
       provider: .simple, tokens: SharedTokens(ttl: .seconds(Int64.max)),
       workers: PasswordWorkers(executors: [loop]), bcryptCost: 4, usesCertificateNames: false)
