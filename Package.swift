@@ -207,13 +207,20 @@ let package = Package(
         "ApusPeerTransport",
       ],
       path: "Sources/Server/Autopilot", swiftSettings: settings),
+    .target(
+      name: "EtcdClient",
+      dependencies: [
+        "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "CApusNGHTTP2", protobuf,
+        logging,
+      ],
+      swiftSettings: settings),
     // How a process becomes a member: it founds, joins, rejoins, restarts or is forced.
     .target(
       name: "ApusBootstrap",
       dependencies: [
         "ApusBase", "ApusActors", "ApusHTTP", "ApusObservability", "ApusConfiguration", "RaftActor",
         "ApusStorage", "StoreActor", "ApusDataDirectory", "ApusPeerTransport", "ApusIntegrity",
-        "ApusAutopilot",
+        "ApusAutopilot", "ApusTLS", "EtcdClient",
       ],
       path: "Sources/Server/Bootstrap", swiftSettings: settings),
     // Judges a cluster by its figures, for apusctl and the page.
@@ -234,13 +241,6 @@ let package = Package(
       ],
       path: "Sources/Server/ClientAPI",
       exclude: ["Pages/UI"], swiftSettings: settings, plugins: ["ApusEmbedUI"]),
-    .target(
-      name: "EtcdClient",
-      dependencies: [
-        "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "CApusNGHTTP2", protobuf,
-        logging,
-      ],
-      swiftSettings: settings),
     .target(
       name: "ApusMember",
       dependencies: [

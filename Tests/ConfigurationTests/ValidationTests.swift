@@ -142,7 +142,7 @@ import Testing
 
   @Test func everyUnsupportedFlagAcceptsItsDefault() throws {
     let unsupported = FlagTable.all.filter { $0.support != .supported }
-    #expect(unsupported.contains { $0.name == "discovery-token" })
+    #expect(unsupported.contains { $0.name == "discovery-fallback" })
     for spec in unsupported {
       _ = try parsed(["--\(spec.name)=\(spec.defaultText)"])
     }

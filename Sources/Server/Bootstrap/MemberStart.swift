@@ -63,7 +63,8 @@ package actor MemberStart: ProtocolActor {
   /// A member that starts under its old ID after losing its data could vote twice in one term. The
   /// ``PeerGuard`` asks the peers that are not running yet.
   private func found() async throws -> InitialIdentities {
-    let founders = try InitialClusterSource(configuration: configuration, log: log).newCluster()
+    let founders = try await InitialClusterSource(configuration: configuration, log: log)
+      .newCluster(runtime)
     let urls = founders.members.filter { $0.id != founders.localID }.flatMap(\.peerURLs)
     let peers = try await runtime.survey(urls.map(\.description), timeout: Self.foundersTimeout)
     if peers.contains(where: { $0.hasSeenRun(of: founders.localID) }) {

@@ -31,7 +31,6 @@ struct ConfigurationDraft {
   private var initialClusterText: String
   private(set) var audit: AuditConfiguration?
   private(set) var records: [LogRecord] = []
-  private(set) var bootstrapObstacle: ConfigurationError?
 
   init(_ values: FlagValues, source: Source, defaultHost: () -> String?) {
     self.values = values
@@ -41,7 +40,6 @@ struct ConfigurationDraft {
     advertisePeerURLs = values.urls("initial-advertise-peer-urls")
     advertiseClientURLs = values.urls("advertise-client-urls")
     initialClusterText = values.text("initial-cluster")
-    bootstrapObstacle = values.bootstrapObstacle
     deriveDefaults(defaultHost)
   }
 
@@ -411,11 +409,8 @@ extension MemberConfiguration.InitialMember {
 extension ConfigurationDraft {
   private mutating func checkSupport() throws(Failure) {
     for spec in FlagTable.all where values.isChanged(spec.name) {
-      let text = "--\(spec.name) is not supported: "
       switch spec.support {
-      case .refused(let advice): throw Self.refused(text + advice)
-      case .refusedWithoutData(let advice):
-        bootstrapObstacle = bootstrapObstacle ?? ConfigurationError(text + advice)
+      case .refused(let advice): throw Self.refused("--\(spec.name) is not supported: \(advice)")
       case .missing(let reason):
         records.append(
           LogRecord(.warn, "flag has no effect", ("flag", spec.name), ("reason", reason)))

@@ -55,8 +55,6 @@ public enum FlagReference {
     case .partial: "partial"
     case .accepted: "ignored"
     case .refused(let advice): "refused: \(advice)"
-    case .refusedWithoutData(let advice):
-      "ignored if the member already has data; otherwise refused: \(advice)"
     case .missing(let reason): "ignored with a warning: \(reason)"
     }
   }

@@ -36,8 +36,6 @@ public struct FlagSpec: Sendable {
     case missing(String)
     /// Left out for good; another value than the default is refused with this advice.
     case refused(String)
-    /// The same, but for a member that has data: it says how a new one finds the others.
-    case refusedWithoutData(String)
   }
 
   /// Where a `--config-file` has the flag.

@@ -2,9 +2,6 @@ import ApusScheduling
 
 /// The rows. Order is that of `--help`.
 extension FlagTable {
-  private static let noDiscovery = FlagSpec.Support.refusedWithoutData(
-    "v3 discovery is not implemented; use --initial-cluster or --discovery-srv instead")
-
   private static let urls = FlagSpec.Kind.urls(allowing: nil)
   private static let urlsOrNone = FlagSpec.Kind.urls(allowing: "")
 
@@ -169,45 +166,48 @@ extension FlagTable {
       default: "write-only", "Deprecation stage of the v2 store. Deprecated.", support: .accepted),
 
     FlagSpec(
-      "discovery-endpoints", .words, "Endpoints of a discovery cluster.", support: noDiscovery,
+      "discovery-endpoints", .words, "Client URLs of the registry for v3 discovery.",
       key: .at("discovery-config.client.endpoints")),
     FlagSpec(
-      "discovery-token", .text, "Token in the discovery cluster.", support: noDiscovery,
+      "discovery-token", .text, "The name of the new cluster in the registry.",
       key: .at("discovery-config.token")),
     FlagSpec(
-      "discovery-dial-timeout", .duration, default: "2s", "Discovery dial timeout.",
-      support: noDiscovery, key: .at("discovery-config.client.dial-timeout")),
+      "discovery-dial-timeout", .duration, default: "2s",
+      "Timeout of a connection to the registry.",
+      key: .at("discovery-config.client.dial-timeout")),
     FlagSpec(
-      "discovery-request-timeout", .duration, default: "5s", "Discovery request timeout.",
-      support: noDiscovery, key: .at("discovery-config.client.request-timeout")),
+      "discovery-request-timeout", .duration, default: "5s",
+      "Timeout of a request to the registry.",
+      key: .at("discovery-config.client.request-timeout")),
     FlagSpec(
-      "discovery-keepalive-time", .duration, default: "2s", "Discovery keepalive interval.",
-      support: noDiscovery, key: .at("discovery-config.client.keepalive-time")),
+      "discovery-keepalive-time", .duration, default: "2s",
+      "Interval of pings to the registry. A value below 10s counts as 10s.", support: .partial,
+      key: .at("discovery-config.client.keepalive-time")),
     FlagSpec(
-      "discovery-keepalive-timeout", .duration, default: "6s", "Discovery keepalive timeout.",
-      support: noDiscovery, key: .at("discovery-config.client.keepalive-timeout")),
+      "discovery-keepalive-timeout", .duration, default: "6s", "Timeout of a ping to the registry.",
+      key: .at("discovery-config.client.keepalive-timeout")),
     FlagSpec(
       "discovery-insecure-transport", .bool, default: "true",
-      "Connect to the discovery cluster without TLS.",
-      support: noDiscovery, key: .at("discovery-config.client.secure.insecure-transport")),
+      "Connect without TLS to endpoints of the registry that have no scheme.",
+      key: .at("discovery-config.client.secure.insecure-transport")),
     FlagSpec(
       "discovery-insecure-skip-tls-verify", .bool,
-      "Do not verify the certificate of the discovery cluster.",
-      support: noDiscovery, key: .at("discovery-config.client.secure.insecure-skip-tls-verify")),
+      "Do not verify the certificate of the registry.",
+      key: .at("discovery-config.client.secure.insecure-skip-tls-verify")),
     FlagSpec(
-      "discovery-cert", .path, "Client certificate for discovery.", support: noDiscovery,
+      "discovery-cert", .path, "Client certificate for discovery.",
       key: .at("discovery-config.client.secure.cert")),
     FlagSpec(
-      "discovery-key", .path, "Client key for discovery.", support: noDiscovery,
+      "discovery-key", .path, "Client key for discovery.",
       key: .at("discovery-config.client.secure.key")),
     FlagSpec(
-      "discovery-cacert", .path, "CA bundle for discovery.", support: noDiscovery,
+      "discovery-cacert", .path, "CA bundle for discovery.",
       key: .at("discovery-config.client.secure.cacert")),
     FlagSpec(
-      "discovery-user", .text, "User for discovery, as name[:password].", support: noDiscovery,
+      "discovery-user", .text, "User for discovery, as name[:password].",
       key: .at("discovery-config.client.auth.username")),
     FlagSpec(
-      "discovery-password", .text, "Password for discovery.", support: noDiscovery,
+      "discovery-password", .text, "Password for discovery.",
       key: .at("discovery-config.client.auth.password")),
     FlagSpec(
       "discovery-fallback", .choice(["exit", "proxy"]), default: "exit",

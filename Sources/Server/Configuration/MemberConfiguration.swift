@@ -46,9 +46,10 @@ public struct MemberConfiguration: Sendable {
   // Cluster
   public var advertisePeerURLs: [EtcdURL]
   public var advertiseClientURLs: [EtcdURL]
-  /// Empty if DNS is to name the members.
+  /// Empty if DNS or a registry is to name the members.
   public var initialCluster: [InitialMember]
   public var serviceDomain: ServiceDomain?
+  public var registry: RegistryConfiguration?
   /// Why it cannot make or join a cluster; of no account once it has data.
   var bootstrapObstacle: ConfigurationError?
   public var initialClusterToken: String
@@ -203,8 +204,9 @@ extension MemberConfiguration {
     serviceDomain =
       domain.isEmpty
       ? nil : ServiceDomain(domain: domain, suffix: values.text("discovery-srv-name"))
-    bootstrapObstacle = draft.bootstrapObstacle
-    initialClusterToken = values.text("initial-cluster-token")
+    bootstrapObstacle = values.bootstrapObstacle
+    registry = RegistryConfiguration(values)
+    initialClusterToken = registry?.token ?? values.text("initial-cluster-token")
     initialClusterState = ClusterState(rawValue: values.text("initial-cluster-state")) ?? .new
     strictReconfigCheck = values.bool("strict-reconfig-check")
     maxLearners = Int(values.signed("max-learners"))
@@ -305,10 +307,10 @@ extension BinaryInteger {
   fileprivate func orDefault(_ value: Self) -> Self { self == 0 ? value : self }
 }
 extension AdditiveArithmetic {
-  fileprivate var nonZero: Self? { self == .zero ? nil : self }
+  var nonZero: Self? { self == .zero ? nil : self }
 }
 extension Duration {
-  fileprivate func orDefault(_ value: Duration) -> Duration { self == .zero ? value : self }
+  func orDefault(_ value: Duration) -> Duration { self == .zero ? value : self }
 }
 
 /// Which name in a client's certificate is its user. The raw values are those of

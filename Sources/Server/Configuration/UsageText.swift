@@ -45,7 +45,6 @@ enum UsageText {
       case .supported, .partial: ""
       case .accepted, .missing: " (accepted, has no effect)"
       case .refused: " (not supported; only the default is accepted)"
-      case .refusedWithoutData: " (not supported; ignored if the member already has data)"
       }
     return "  --\(spec.name) \(shown)\n" + paragraph(spec.help + note)
   }

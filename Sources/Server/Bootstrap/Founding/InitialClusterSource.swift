@@ -2,8 +2,9 @@ import ApusActors
 import ApusBase
 package import ApusConfiguration
 package import ApusObservability
+import ApusPeerTransport
 
-/// Finds the members of the cluster to found or join, from the flags or by DNS discovery. It
+/// Finds the members of the cluster to found or join: in the flags, in DNS, or in a registry. It
 /// blocks, and is used only by a member without a Raft log.
 package struct InitialClusterSource: Sendable {
   let configuration: MemberConfiguration
@@ -14,9 +15,14 @@ package struct InitialClusterSource: Sendable {
     self.log = log
   }
 
-  /// The configuration with all members of the cluster in it.
+  /// The configuration with all members of a running cluster in it.
   /// - Throws: ``ConfigurationError`` in etcd's words.
   package func expected() throws(ConfigurationError) -> MemberConfiguration {
+    guard configuration.registry == nil else {
+      throw ConfigurationError(
+        "v3 discovery only founds clusters; to join one, replace the --discovery-* flags with the "
+          + "--initial-cluster that member add prints")
+    }
     guard let domain = configuration.serviceDomain else { return configuration }
     var configuration = configuration
     configuration.initialCluster = try ServiceDiscovery(
@@ -28,7 +34,15 @@ package struct InitialClusterSource: Sendable {
 
   /// The members of a new cluster with their ids.
   /// - Throws: ``ConfigurationError`` in etcd's words.
-  func newCluster() throws(ConfigurationError) -> InitialIdentities {
-    try expected().bootstrapNewCluster(resolve: HostResolution(log: log).resolve)
+  func newCluster(_ runtime: any ProtocolRuntime) async throws -> InitialIdentities {
+    try await founding(runtime).bootstrapNewCluster(resolve: HostResolution(log: log).resolve)
+  }
+
+  private func founding(_ runtime: any ProtocolRuntime) async throws -> MemberConfiguration {
+    guard let registry = configuration.registry else { return try expected() }
+    var discovery = try RegistryDiscovery(registry, for: configuration, runtime: runtime)
+    var configuration = configuration
+    configuration.initialCluster = try await discovery.find()
+    return configuration
   }
 }

@@ -109,8 +109,10 @@ package struct StorageLoader: Sendable {
       options: options, maxLearners: configuration.maxLearners, log: self.log)
     if configuration.initialClusterState == .new, recovered.isUntouched {
       // The first start was interrupted between creating the WAL and writing its first entries.
-      let identities = try InitialClusterSource(configuration: configuration, log: self.log)
-        .newCluster()
+      let source = InitialClusterSource(configuration: configuration, log: self.log)
+      let identities = try LoopRuntime.run(dialing: dialing, log: self.log) {
+        try await source.newCluster($0)
+      }
       if identities.localID == recovered.metadata.nodeID {
         return try bootstrap(identities, log: log, backend: backend)
       }

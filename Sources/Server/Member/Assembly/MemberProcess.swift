@@ -178,6 +178,8 @@ final class MemberProcess {
   }
 
   private func open(_ loader: StorageLoader, _ dialing: PeerDialer) throws -> MemberStorage {
+    // A founder that registers and then cannot start would keep its place in the registry.
+    if configuration.registry != nil { try requirePorts() }
     let observed = MemberProcessHost.takeCause()
     let disk = MemberDisk(loader, isWALDamaged: observed?.isDamage == true)
     let plan = try LoopRuntime.run(dialing: dialing, log: log) { [configuration, metrics] runtime in

@@ -137,7 +137,8 @@ final class RosterLoop {
         linearizable: false, contact?.options ?? CallOptions())
       known = list
       return list
-    } catch where contact?.status.isLearner == true && !error.lacksPermission {
+    } catch {
+      guard contact?.status.isLearner == true, !error.lacksPermission else { throw error }
       throw CommandFailure.badArguments(
         "a learner cannot list the members; add a voter to --endpoints")
     }

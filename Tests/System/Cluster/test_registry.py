@@ -1,0 +1,116 @@
+"""v3 discovery: founders that meet at another v3 server."""
+
+import contextlib
+import shutil
+import socket
+import subprocess
+
+import pytest
+from kit import PROGRAMS, RELEASES, Cluster
+from kit.certificates import Authority
+from kit.users import ROOT, enable
+
+FOLDER = "/_etcd/registry/blue"
+
+
+@contextlib.contextmanager
+def founders(registry, kinds, *flags):
+    """A cluster whose members are not started."""
+    cluster = Cluster(kinds)
+    cluster.bootstrap_flags = ["--discovery-token=blue", f"--discovery-endpoints={registry.members[0].client_url}", *flags]
+    with contextlib.ExitStack() as stack:
+        stack.push(cluster)
+        yield cluster
+
+
+def registered(registry):
+    words = registry.ctl("get", "--prefix", f"{FOLDER}/members/", check=True).stdout.split()
+    return dict(zip(words[::2], words[1::2]))
+
+
+def expect_exit(member, reason):
+    member.start().wait_log(reason, 40)
+    assert member.process.wait(40) == 1
+
+
+@pytest.mark.parametrize("registry_kind, last_kind", [
+    ("etcd35", "apus"), *(pytest.param("apus", kind, marks=pytest.mark.extended) for kind in ("apus", *RELEASES))])
+def test_founders_meet_once(registry_kind, last_kind):
+    usage = subprocess.run([PROGRAMS[last_kind], "--help"], capture_output=True, text=True, check=False)
+    if last_kind != "apus" and "--discovery-endpoints" not in usage.stdout + usage.stderr:
+        pytest.skip("v3 discovery came with etcd 3.6")
+    with Cluster([registry_kind]) as registry, founders(registry, ["apus", "apus", last_kind]) as cluster:
+        first, second, _ = cluster.members
+        registry.ctl("put", f"{FOLDER}/_config/size", "3", check=True)
+        first.start().wait_log("waiting for peers from discovery service")
+        first.kill()
+        cluster.start()
+        cluster.ctl("put", "k", "v", check=True)
+        cluster.wait_applied()
+        expected = {f"{FOLDER}/members/{each['ID']:x}": f"{name}={each['peerURLs'][0]}" for name, each in cluster.listed().items()}
+        assert len(expected) == 3 and registered(registry) == expected
+
+        cluster.former.append(late := cluster.new_member("apus", "late"))
+        expect_exit(late, "discovery: cluster is full")
+        assert registered(registry) == expected
+        second.kill()
+        shutil.rmtree(second.data)
+        expect_exit(second, "has already been bootstrapped")
+
+        registry.members[0].kill()
+        first.kill()
+        first.start().wait_ready()
+        assert cluster.ctl("get", "k", endpoints=[first.endpoint], check=True).stdout == "k\nv\n"
+
+
+def test_a_founder_that_cannot_start_takes_no_place():
+    with Cluster(["apus"]) as registry, founders(registry, ["apus"]) as cluster:
+        (member,) = cluster.members
+        expect_exit(member, "discovery: size key not found")
+        registry.ctl("put", f"{FOLDER}/_config/size", "1", check=True)
+        with socket.create_server(("127.0.0.1", member.peer_port)):
+            expect_exit(member, "address already in use")
+        member.state = "existing"
+        expect_exit(member, "v3 discovery only founds clusters")
+        assert not registered(registry)
+
+
+@pytest.mark.extended
+def test_an_emptied_founder_stops_when_the_others_return():
+    with Cluster(["apus"]) as registry, founders(registry, ["apus"] * 3) as cluster:
+        registry.ctl("put", f"{FOLDER}/_config/size", "3", check=True)
+        cluster.start().ctl("put", "k", "v", check=True)
+        cluster.wait_applied()
+        emptied, *others = cluster.members
+        for member in cluster.members:
+            member.stop()
+        shutil.rmtree(emptied.data)
+        emptied.start().wait_log("starting local member")
+        for member in others:
+            member.start()
+        emptied.wait_log("has already been bootstrapped", 40)
+        assert emptied.process.wait(40) == 1
+        for member in others:
+            member.wait_ready()
+            assert cluster.ctl("get", "k", endpoints=[member.endpoint], check=True).stdout == "k\nv\n"
+
+
+@pytest.mark.extended
+def test_a_registry_that_is_secured_and_late(tmp_path):
+    authority = Authority(tmp_path)
+    certificate, key = authority.sign("any", common_name="")
+    secured = [*authority.server_flags("any"), "--trusted-ca-file", authority.root, "--client-cert-auth", "--bcrypt-cost=4"]
+    access = [f"--discovery-cacert={authority.root}", f"--discovery-cert={certificate}", f"--discovery-key={key}"]
+    with (Cluster(["apus"], secured, client_scheme="https", ctl_flags=authority.ctl_flags("any")) as registry,
+          founders(registry, ["apus"], *access) as cluster):
+        (member,) = cluster.members
+        enable(registry)
+        registry.ctl(*ROOT, "put", f"{FOLDER}/_config/size", "1", check=True)
+        member.flags = ["--discovery-user=root:wrong"]
+        expect_exit(member, "correct --discovery-user")
+        registry.members[0].stop()
+        member.flags = ["--discovery-user=root", "--discovery-password=rootpw", "--discovery-request-timeout=1s"]
+        member.start().wait_log("cannot use the discovery service")
+        registry.start()
+        member.wait_ready()
+        assert "rootpw" not in member.log_text()
