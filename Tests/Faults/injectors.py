@@ -152,7 +152,7 @@ class FaultCluster(Cluster):
     has_jobs = False  # an audit log, a backup and the way back
 
     def __init__(self, size=3, flags=(), proxied=False, shimmed=False, clocked=False, powered=False,
-                 kinds=("apus",)):
+                 kinds=("apus",), has_learner=False):
         self.proxy_ports = {}
         self.guard = None  # of a cluster that asks its clients who they are
         self.clocked, self.powered = clocked, powered
@@ -164,18 +164,20 @@ class FaultCluster(Cluster):
             super().__init__((), flags)
         finally:
             tempfile.tempdir = None
-        ports = free_ports(3 * size)
-        self.members = [FaultMember(self, kinds[n % len(kinds)], f"m{n + 1}", ports[3 * n], ports[3 * n + 1])
-                        for n in range(size)]
+        ports = free_ports(3 * (size + has_learner))
+        self.planned = [FaultMember(self, kinds[n % len(kinds)] if n < size else "apus", f"m{n + 1}", ports[3 * n], ports[3 * n + 1])
+                        for n in range(size + has_learner)]
+        self.members = self.planned[:size]
+        self.learner = self.planned[-1] if has_learner else None
         if proxied:
-            self.proxy_ports = {m.name: ports[3 * n + 2] for n, m in enumerate(self.members)}
+            self.proxy_ports = {m.name: ports[3 * n + 2] for n, m in enumerate(self.planned)}
         self.initial_cluster = ",".join(f"{m.name}={m.peer_url}" for m in self.members)
         self.shim = build_shim(self.folder) if shimmed or clocked or powered else None
-        for member in self.members:
+        for member in self.planned:
             self.give_disk(member)
         self.proxy, self.ids = None, {}
         # Not of the proxies' ports, but of those behind them: each packet is looked at once.
-        self.packets = PacketFilter([m.peer_port for m in self.members])
+        self.packets = PacketFilter([m.peer_port for m in self.planned])
         self.crashes = []  # (member name, exit code, end of its log)
         self.crash_reports = []
 
@@ -194,8 +196,11 @@ class FaultCluster(Cluster):
 
     def start(self):
         if self.proxy_ports and not self.proxy:
-            self.proxy = ProxyProcess({m.name: [self.proxy_ports[m.name], m.peer_port] for m in self.members})
+            self.proxy = ProxyProcess({m.name: [self.proxy_ports[m.name], m.peer_port] for m in self.planned})
         super().start()
+        if self.learner:
+            self.learner.flags = ["--serving-learner"]
+            self.join(self.learner, learner=True).wait_ready()
         self.learn_ids()
         return self
 

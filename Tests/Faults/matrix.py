@@ -11,7 +11,7 @@ LONG = {"crash-points": 180, "snapshot-transfer": 30, "lease-storm": 60, "storm"
 # The same again with five members, and in clusters of both kinds.
 FIVE = ["kill-leader", "kill-all", "partition", "one-way", "bridge", "power-cut", "power-cut-all", "replace-member",
         "mixed"]
-BOTH = ["kill-leader", "pause-leader", "partition", "lagging"]
+BOTH = ["kill-leader", "pause-leader", "partition", "lagging", "serving-learner"]
 MIXES = [("apus", "etcd35", "etcd35"), ("etcd35", "apus", "apus"), ("apus", "etcd34", "etcd34")]
 
 

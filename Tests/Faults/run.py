@@ -110,7 +110,7 @@ def run(scenario, size=3, seconds=20, seed=1, workers=6, watchers=4, pace=0.012,
     flags = (*scenario.flags, *(SELF_HEALING if scenario.heals and set(kinds) == {"apus"} else ()))
     flags += ("--enable-pprof",) if profiles else ()
     cluster = FaultCluster(size, flags, scenario.proxied, scenario.shimmed, scenario.clocked,
-                           scenario.powered, kinds)
+                           scenario.powered, kinds, scenario.has_learner)
     cluster.has_jobs = set(kinds) == {"apus"}
     profiler = Profiler(cluster)
     with file_systems(cluster, scenario), prepared(cluster, scenario, chance), cluster, profiler if profiles else contextlib.nullcontext():

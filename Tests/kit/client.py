@@ -25,6 +25,13 @@ class Client:
     def get(self, key, serializable=False, timeout=3):
         return self.kv.Range(self.api.rpc.RangeRequest(key=key, serializable=serializable), timeout=timeout)
 
+    def watch_with_leader(self, key, timeout):
+        """The responses of a watch that exists, and that fails if its member has no leader."""
+        responses = self.api.grpc.WatchStub(self.channel).Watch(
+            iter([self.api.rpc.WatchRequest(create_request={"key": key})]), metadata=(("hasleader", "true"),), timeout=timeout)
+        assert next(responses).created
+        return responses
+
     def hash_kv(self, revision=0):
         return self.maintenance.HashKV(self.api.rpc.HashKVRequest(revision=revision), timeout=10)
 

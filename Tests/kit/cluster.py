@@ -98,13 +98,18 @@ class Cluster:
         """A member that is not part of the cluster yet."""
         return Member(self, kind, name, *free_ports(2))
 
-    def add(self, kind, name, *, learner=False, endpoints=None, timeout=20, version="3.5"):
-        """Announces a new member with `member add`, and starts it as the answer says."""
+    def add(self, kind, name, *, flags=(), **options):
+        """Joins a new member that has `flags` beyond the cluster's."""
         member = self.new_member(kind, name)
+        member.flags = [*member.flags, *flags]
+        return self.join(member, **options)
+
+    def join(self, member, *, learner=False, endpoints=None, timeout=20, version="3.5"):
+        """Announces a member with `member add`, and starts it as the answer says."""
         flags = ["--learner"] if learner else []
         # After a restart, and always for etcd, members count as healthy once they have been connected for 5 s.
         done = self.ctl_despite(["unhealthy cluster", "not enough started", "too many learner"],
-                                "--command-timeout=15s", "member", "add", name, f"--peer-urls={member.peer_url}", *flags,
+                                "--command-timeout=15s", "member", "add", member.name, f"--peer-urls={member.peer_url}", *flags,
                                 endpoints=endpoints, version=version, timeout=timeout)
         told = dict(line.split("=", 1) for line in done.stdout.splitlines() if line.startswith("ETCD_"))
         member.state = told["ETCD_INITIAL_CLUSTER_STATE"].strip('"')

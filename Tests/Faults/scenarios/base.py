@@ -27,6 +27,7 @@ class Scenario:
     clocked: bool = False
     powered: bool = False
     prepare: object = None  # called with the cluster and a random generator before its first start
+    has_learner: bool = False  # one more member, which is a serving learner
     guests: tuple = ()  # users whose rights change; authentication is on if there are any
     clock_error: float = 0  # by how much a monotonic clock may be wrong
 

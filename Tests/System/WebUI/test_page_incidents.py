@@ -250,6 +250,15 @@ def test_a_write_and_a_deletion_are_undone_from_the_history(page):
         assert stored() == ("leased", 0)
 
 
+@pytest.mark.extended
+def test_a_serving_learner_lists_the_members(page):
+    with Cluster(["apus"], flags=["--serving-learner"]) as cluster:
+        learner = cluster.add("apus", "replica", learner=True)
+        learner.wait_ready()
+        show(page, learner, "cluster")
+        page.wait_text("All 2 members are healthy", TIMEOUT)
+
+
 def test_a_permanent_learner_shows_its_lag_in_seconds(page):
     with Cluster(["apus"], flags=["--permanent-learner"]) as cluster:
         voter, learner = cluster.members[0], cluster.add("apus", "standby", learner=True)
