@@ -36,6 +36,8 @@ BEFORE = {
                                                     for name, number in (("n1", 10), ("n2", 11), ("n3", 22))],
     "continuous-backup#turn-it-on": [on(MEMBERS, "install -d -o apus shared /var/lib/apus/backup; mount --bind shared /var/lib/apus/backup")],
     "disaster-recovery#force-a-new-cluster": [on("n1", "apusctl put example kept; apusctl member verify n1"), on(MEMBERS, "SURVIVOR=n1")],
+    "discovery#found-the-cluster": [on("n4", """printf '%s\\n' ETCD_{LISTEN,ADVERTISE}_CLIENT_URLS=http://$IP:2379 >> /etc/default/apus
+                                                systemctl start apus""")],
     "membership#replace-a-failed-member": [on(MEMBERS, "FAILED=n3 PEER_URL=http://10.0.1.12:2380")],
     "point-in-time-restore#find-the-change": [on("n1", "apusctl put /config/replicas three; apusctl del --prefix /config/; apusctl backup check"),
                                               on(MEMBERS, "BACKUP=file:///var/lib/apus/backup REVISION=2 TOKEN=restored-1")],
@@ -122,7 +124,7 @@ def prerequisites(page, secured=False):
                 *(linked(TLS, "a-certificate-for-a-new-member") if "n4" in hosts else [])]
 
     match page.stem:
-        case "README" | "getting-started" | "systemd" | "tls":
+        case "README" | "getting-started" | "systemd" | "tls" | "discovery":
             return []
         case "recipes" | "keys" | "paging":
             return linked(ROOT / "docs/getting-started.md", "build", "start-a-member")
@@ -136,7 +138,7 @@ def prerequisites(page, secured=False):
             return cluster() + linked(runbook("continuous-backup"), "turn-it-on")
         case "membership":
             return cluster(f"{MEMBERS} n4")
-        case "second-site":
+        case "second-site" | "read-replicas":
             announce, start, *_ = linked(runbook("membership"), "add-a-member")
             return [*cluster(f"{MEMBERS} n4"), announce, start]
         case "migration":

@@ -13,8 +13,8 @@ PAGES = [ROOT / "README.md", ROOT / "docs/getting-started.md", *filter(manual.ru
 SECURED = ["backup-restore", "point-in-time-restore", "membership", "disaster-recovery", "upgrades", "corruption"]
 # Other tests here run every block of these pages, so running them once more on their own is left to the extended tests.
 COVERED = [*SECURED, "second-site", "systemd", "tls"]
-# Its incident needs a restart with slow disks, which takes long.
-EXTENDED = [*COVERED, "slow-requests"]
+# The first needs a restart with slow disks, which takes long. Quicker tests cover the features of the others.
+EXTENDED = [*COVERED, "slow-requests", "discovery", "read-replicas"]
 
 
 @pytest.fixture
