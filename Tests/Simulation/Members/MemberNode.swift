@@ -103,8 +103,10 @@ final class MemberNode {
   /// The same inside the next commit of its store.
   var losesPowerInCommit = false
 
-  /// Whether it runs with `--serving-learner`, as two of three members do.
-  var servesAsLearner: Bool { slot % 3 != 2 }
+  /// Whether it is a learner that is never promoted.
+  var isReadReplica = false
+  /// Whether it runs with `--serving-learner`, as two of three other members do too.
+  var servesAsLearner: Bool { isReadReplica || slot % 3 != 2 }
   var isServingLearner: Bool { servesAsLearner && membership.isLearner(id) }
 
   // The oracle's.

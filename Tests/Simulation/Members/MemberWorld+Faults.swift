@@ -51,6 +51,7 @@ extension MemberWorld {
     if strikes(options.transfer), let inbox = anyNode.actors?.raft.inbox {
       inbox.send(chance(1, of: 2) ? .transferLeader(to: anyNode.id) : .handOver(to: anyNode.id))
     }
+    if options.membership > 0, seed.isMultiple(of: 2) { addReadReplica() }
     if strikes(options.membership) { changeMembership() }
     for node in nodes { collect(node) }
   }
@@ -89,6 +90,34 @@ extension MemberWorld {
     trace.note(now, isOver ? "all links are up" : "cut off\(isOneWay ? " one way" : ""): \(apart)")
   }
 
+  private var readReplica: MemberID? { nodes.first(where: \.isReadReplica)?.id }
+
+  /// Random changes seldom leave a learner for long enough to have clients. This one is asked for
+  /// until it is a member, because the proposal may be lost.
+  private func addReadReplica() {
+    let id = readReplica ?? MemberID(nodes.count + 1) * 10
+    guard let leader, leader.pausedUntil <= now, leader.membership[id: id] == nil,
+      readReplica != nil || nodes.count < World.membersMax, chance(1, of: 10)
+    else { return }
+    if readReplica == nil { startJoiner(id, isReadReplica: true) }
+    let change = ConfChange(
+      kind: .addLearnerNode, nodeID: id, context: World.context(id, learner: true))
+    trace.note(now, "\(leader.id) proposes the read replica \(id)")
+    leader.actors?.raft.inbox.send(
+      .changeConfiguration(id: 0, payload: change.encoded(), checkedAt: 0))
+  }
+
+  private func startJoiner(_ id: MemberID, isReadReplica: Bool) {
+    let joiner = makeNode(id)
+    joiner.isReadReplica = isReadReplica
+    do {
+      try createLog(joiner, HardState(), [])
+      try start(joiner)
+    } catch {
+      preconditionFailure("\(error)")
+    }
+  }
+
   private func changeMembership() {
     let node = anyNode
     guard let inbox = node.actors?.raft.inbox, node.pausedUntil <= now else { return }
@@ -97,17 +126,11 @@ extension MemberWorld {
     if nodes.count < World.membersMax, chance(1, of: 2) {
       let id = MemberID(nodes.count + 1) * 10
       let learner = chance(1, of: 2)
-      let joiner = makeNode(id)
-      do {
-        try createLog(joiner, HardState(), [])
-        try start(joiner)
-      } catch {
-        preconditionFailure("\(error)")
-      }
+      startJoiner(id, isReadReplica: false)
       change = ConfChange(
         kind: learner ? .addLearnerNode : .addNode, nodeID: id,
         context: World.context(id, learner: learner))
-    } else if let learner = state.learners.first, chance(2, of: 3) {
+    } else if let learner = state.learners.first(where: { $0 != readReplica }), chance(2, of: 3) {
       change = ConfChange(
         kind: .addNode, nodeID: learner, context: World.context(learner, promote: true))
     } else if state.voters.count > 2 {
