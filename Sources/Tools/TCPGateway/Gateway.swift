@@ -1,4 +1,4 @@
-import ApusActors
+package import ApusActors
 import ApusObservability
 import Glibc
 
@@ -47,7 +47,7 @@ final class Gateway {
         return serve(client, skipping: tried.union([index]), hasWaited: hasWaited)
       }
       // The client stays with a silent endpoint, because its request must not be executed twice.
-      Relay(client: client, endpoint: endpoint).start { self.probe(index) }
+      Relay(client: client, endpoint: endpoint).start(onSilence: { self.probe(index) })
     }
   }
 
@@ -121,5 +121,5 @@ final class Gateway {
 }
 
 extension ServiceRecord {
-  var address: StreamAddress { .tcp(host: host, port: port) }
+  package var address: StreamAddress { .tcp(host: host, port: port) }
 }

@@ -1,8 +1,13 @@
-import ApusActors
+package import ApusActors
 
 /// Copies bytes between a client and an endpoint, with backpressure and half-close. The two
 /// connections keep it alive. Loop thread only.
-final class Relay {
+package final class Relay {
+  /// Directs what a connection reads to these handlers.
+  package typealias Reader = (
+    @escaping StreamConnection.BytesHandler, @escaping StreamConnection.EndHandler
+  ) -> Void
+
   /// A member answers the first bytes of TLS and HTTP/2 at once, whatever the state of its cluster.
   private static let answerTimeout: Duration = .seconds(1)
   /// A closed socket looks like a half-closed one, so a half-closed relay ends after this silence.
@@ -15,26 +20,29 @@ final class Relay {
   private var halfClosedTimer: LoopTimer?
   private var hasForwarded = false
 
-  init(client: StreamConnection, endpoint: StreamConnection) {
+  package init(client: StreamConnection, endpoint: StreamConnection) {
     self.client = client
     self.endpoint = endpoint
   }
 
-  /// - Parameter onSilence: called if the endpoint leaves the client's first bytes unanswered.
-  func start(onSilence: @escaping () -> Void) {
-    forward(from: client, to: endpoint) { [self] in
+  /// - Parameters:
+  ///   - readClient: needed if the caller has begun to read from the client.
+  ///   - onSilence: called if the endpoint leaves the client's first bytes unanswered.
+  package func start(readClient: Reader? = nil, onSilence: @escaping () -> Void) {
+    forward(from: client, to: endpoint, read: readClient ?? client.startReading) { [self] in
       guard !hasAnswered, answerTimer == nil else { return }
       answerTimer = LoopTimer(loop: client.loop, onFire: onSilence)
       answerTimer?.schedule(after: Self.answerTimeout)
     }
-    forward(from: endpoint, to: client) { [self] in
+    forward(from: endpoint, to: client, read: endpoint.startReading) { [self] in
       hasAnswered = true
       answerTimer?.cancel()
     }
   }
 
   private func forward(
-    from source: StreamConnection, to target: StreamConnection, onBytes: @escaping () -> Void
+    from source: StreamConnection, to target: StreamConnection, read: Reader,
+    onBytes: @escaping () -> Void
   ) {
     target.onWritable = { source.resumeReading() }
     source.onClose = { [self] in
@@ -43,14 +51,14 @@ final class Relay {
       target.resumeReading()
       target.closeWhenFlushed()
     }
-    source.startReading(
-      onBytes: { [self] bytes in
+    read(
+      { [self] bytes in
         onBytes()
         hasForwarded = true
         target.write(bytes)
         if target.queuedBytes >= target.highWatermark { source.pauseReading() }
       },
-      onEnd: { [self] error in
+      { [self] error in
         guard error == nil else { return source.close() }
         guard halfClosedTimer == nil else { return finish() }
         target.shutdown()
