@@ -47,6 +47,8 @@ extension EtcdClient {
     package var serverName: String?
     /// Responses of a stream that wait for the reader before the server is slowed down.
     package var streamBufferMax = 64
+    /// What a member may send ahead on each stream and on a connection; nil for the session's choice.
+    package var windowBytes: (stream: Int, connection: Int)?
 
     /// Creates the default settings.
     public init() {}

@@ -113,7 +113,9 @@ public final class EtcdClient: Sendable {
   }
 
   /// The endpoints in use. They change only with ``Configuration/endpointRefreshInterval``.
-  public var currentEndpoints: [String] { core.pool.endpoints.withLock { $0.map(\.description) } }
+  public var currentEndpoints: [String] { endpointsInUse.map(\.description) }
+
+  package var endpointsInUse: [Endpoint] { core.pool.endpoints.withLock { $0 } }
 
   /// Cancels all calls and closes the connections, without waiting. This also closes the clients
   /// that share them. A client is closed automatically when the last reference to it is released.

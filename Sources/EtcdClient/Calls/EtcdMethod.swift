@@ -48,8 +48,10 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
   case usage
   /// What a member calls at an OpenTelemetry collector.
   case exportSpans
+  /// Any other method, which a proxy relays. The first field of the call is its `:path`.
+  case other
 
-  var path: StaticString {
+  package var path: StaticString {
     switch self {
     case .range: "/etcdserverpb.KV/Range"
     case .rangeStream: "/etcdserverpb.KV/RangeStream"
@@ -96,6 +98,7 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
     case .backupControl: "/apuspb.Backup/Control"
     case .usage: "/apuspb.Usage/Report"
     case .exportSpans: "/opentelemetry.proto.collector.trace.v1.TraceService/Export"
+    case .other: ""
     }
   }
 
@@ -103,7 +106,7 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
   var isStream: Bool { self == .watch || self == .snapshot || self == .rangeStream }
 
   /// Granting without an id may leave a lease behind that times out; etcd repeats it too.
-  var isSafe: Bool {
+  package var isSafe: Bool {
     switch self {
     case .range, .rangeStream, .leaseGrant, .leaseRevoke, .leaseTimeToLive, .leaseLeases,
       .leaseKeepAlive,
@@ -115,7 +118,7 @@ package enum EtcdMethod: Int, CaseIterable, Sendable {
       .memberPromote, .defragment, .moveLeader, .downgrade, .authEnable, .authDisable, .userAdd,
       .userDelete,
       .userChangePassword, .userGrantRole, .userRevokeRole, .roleAdd, .roleDelete,
-      .roleGrantPermission, .roleRevokePermission, .exportSpans:
+      .roleGrantPermission, .roleRevokePermission, .exportSpans, .other:
       false
     }
   }

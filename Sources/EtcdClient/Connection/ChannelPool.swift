@@ -39,6 +39,8 @@ final class ChannelPool: @unchecked Sendable {
   /// Attempts without a connection. Those that have ended are removed in batches.
   private var waiting: [CallAttempt] = []
   private var waitingCountToPurge = waitingCountMin
+  /// Links that are told of the next change of a connection or of a member's health.
+  var waitingLinks: [ObjectIdentifier: RelayLink] = [:]
   private var operations: [UInt64: any ClientOperation] = [:]
   private var lastOperation: UInt64 = 0
   private var isClosed = false
@@ -97,9 +99,14 @@ final class ChannelPool: @unchecked Sendable {
   }
 
   private func makeLink(_ endpoint: Endpoint) -> MemberLink {
+    MemberLink(
+      endpoint: endpoint,
+      makeChannel: channelMaker(endpoint) { [weak self] in self?.dispatchWaiting() })
+  }
+
+  func channelMaker(_ endpoint: Endpoint, onChange: @escaping () -> Void) -> () -> Channel {
     let security = usesTLS(endpoint) ? self.security : nil
-    let onChange: () -> Void = { [weak self] in self?.dispatchWaiting() }
-    return MemberLink(endpoint: endpoint) { [configuration, loop] in
+    return { [configuration, loop] in
       Channel(
         endpoint: endpoint, configuration: configuration, loop: loop, security: security,
         onChange: onChange)
@@ -125,6 +132,13 @@ final class ChannelPool: @unchecked Sendable {
   func dispatchWaiting() {
     guard !isClosed else { return }
     waiting = waiting.filter { !$0.isEnded && !send($0) }
+    for link in exchange(&waitingLinks, with: [:]).values { link.onChange() }
+  }
+
+  /// Starts the background work that a call of a ``RelayLink`` needs.
+  func noteRelayedCall() {
+    refresher?.start()
+    if hasSeveralEndpoints { monitor?.noteCall() }
   }
 
   /// Returns false if there is no connection yet. It calls back into no operation.
@@ -141,7 +155,7 @@ final class ChannelPool: @unchecked Sendable {
   }
 
   /// Returns the next of the best connected members, and reconnects to the others.
-  private func choose(avoiding avoided: MemberLink?) -> MemberLink? {
+  func choose(avoiding avoided: MemberLink?) -> MemberLink? {
     var best: (index: Int, penalty: Int)?
     for offset in members.indices {
       let index = (next + offset) % members.count

@@ -18,6 +18,8 @@ struct MemberHealth {
   /// The connection of the probe that is in flight.
   fileprivate weak var probed: Transport?
   fileprivate var fastestProbe: Duration?
+  /// When a relayed call last had to wait for a connection to the member.
+  var lastAwaited = Instant.zero
 
   var isSuspect: Bool { suspectSince != nil }
 }
@@ -44,6 +46,9 @@ final class HealthMonitor {
   private let interval: Duration
   private var timer: LoopTimer?
   private var hasNewCalls = false
+  /// A proxy has no login, and each of its reads would be a refusal in the member's audit log. It
+  /// asks for no key instead, which a member rejects only if it runs and has a leader.
+  private var lacksLogin = false
 
   init(pool: ChannelPool, interval: Duration) {
     self.pool = pool
@@ -86,7 +91,8 @@ final class HealthMonitor {
   }
 
   private func isInDoubt(_ member: MemberLink, _ now: Instant) -> Bool {
-    member.transports.contains { transport in
+    if member.health.lastAwaited > member.health.lastProbe, member.transport != nil { return true }
+    return member.transports.contains { transport in
       transport.hasCall(startedBefore: now - tickTime)
         || transport.lastUnanswered > member.health.lastProbe && !member.health.isSuspect
     }
@@ -109,6 +115,10 @@ final class HealthMonitor {
     member.health.lastProbe = call.started
     call.onEnd = { [weak self] status in
       member.health.probed = nil
+      if status.message == EtcdError.userEmpty.message, self?.pool.configuration.credentials == nil
+      {
+        self?.lacksLogin = true
+      }
       // Any other error, such as "permission denied", comes from a working member.
       if status.isTransient || status.message == EtcdError.learnerUnsupported.message {
         self?.didFail(member)
@@ -116,7 +126,7 @@ final class HealthMonitor {
         self?.didPass(member)
       }
     }
-    call.send(Self.probe)
+    call.send(lacksLogin ? [] : Self.probe)
     call.halfClose()
   }
 

@@ -11,6 +11,8 @@ final class MemberLink {
   private let makeChannel: () -> Channel
   private let primary: Channel
   private var overflow: [Channel] = []
+  /// The connections of ``RelayLink``s, whose calls the health monitor looks after too.
+  var guests: [ObjectIdentifier: Channel] = [:]
 
   init(endpoint: Endpoint, makeChannel: @escaping () -> Channel) {
     self.endpoint = endpoint
@@ -22,7 +24,9 @@ final class MemberLink {
   var transport: Transport? { primary.readyTransport }
 
   /// All connections that may carry calls.
-  var transports: [Transport] { primary.transports + overflow.flatMap(\.transports) }
+  var transports: [Transport] { channels.flatMap(\.transports) }
+
+  private var channels: [Channel] { [primary] + overflow + guests.values }
 
   /// Why the member cannot be reached; nil unless the last connection or attempt has failed.
   var lastError: String? { primary.lastError }
@@ -53,7 +57,6 @@ final class MemberLink {
 
   /// Ends all connections and their calls.
   func close() {
-    primary.close()
-    for channel in overflow { channel.close() }
+    for channel in channels { channel.close() }
   }
 }

@@ -1,7 +1,7 @@
 // Whether and when a failed attempt is repeated.
 
 import ApusBase
-import ApusHTTP
+package import ApusHTTP
 import EtcdAPI
 
 /// The retries of one call.
@@ -15,8 +15,6 @@ struct RetryPolicy {
   private static let retryTimeMin: Duration = .seconds(4)
   /// Keeps a request that is slow at every member from being restarted forever.
   private static let movesMax = 3
-  private static let refused = GRPCStatus(
-    GRPCStatus.code(forHTTP2Error: 7), "stream terminated by RST_STREAM with error code: 7")
 
   private var firstFailure: Instant?
   private var failures = 0
@@ -62,12 +60,16 @@ struct RetryPolicy {
     case EtcdError.learnerUnsupported.message: endpoints > 1 && failures < Self.attemptsMax
     // Each member is asked once, because a caller who requires a leader wants to fail fast.
     case EtcdError.noLeader.message: failures < endpoints
-    default: status == Self.refused
+    default: status == .refused
     }
   }
 }
 
 extension GRPCStatus {
+  /// The server has reset the stream of a call that it has not processed.
+  package static let refused = GRPCStatus(
+    GRPCStatus.code(forHTTP2Error: 7), "stream terminated by RST_STREAM with error code: 7")
+
   /// Whether the same request may succeed later or at another member.
   var isTransient: Bool { code == .unavailable || code == .deadlineExceeded || code == .cancelled }
 }

@@ -2,7 +2,7 @@
 
 import ApusActors
 import ApusBase
-import ApusHTTP
+package import ApusHTTP
 
 /// A connected stream with a gRPC session. Loop thread only, checked; hence the unchecked
 /// conformance. Its stream keeps it alive until the connection is closed.
@@ -15,6 +15,8 @@ final class Transport: @unchecked Sendable {
   /// Set for life by the initialiser: a session needs its owner.
   fileprivate var session: CallSession!
   private var calls: [Int: TransportCall] = [:]
+  /// Calls whose owners wait until their messages are sent.
+  fileprivate var congested: [Int: TransportCall] = [:]
   /// The server has sent its first bytes: this is no dead or foreign listener.
   private(set) var isReady = false
   private var isEnded = false
@@ -53,6 +55,9 @@ final class Transport: @unchecked Sendable {
         authority: endpoint.authority, isSecure: isSecure,
         [HTTPField("user-agent", configuration.userAgent)]))
     settings.messageBytesMax = configuration.receiveMessageBytesMax
+    if let windows = configuration.windowBytes {
+      (settings.streamWindowBytes, settings.connectionWindowBytes) = windows
+    }
     session = CallSession(settings, owner: self)
     stream.onWritable = { self.flush() }
     stream.startReading(
@@ -79,6 +84,9 @@ final class Transport: @unchecked Sendable {
     return call
   }
 
+  /// See ``CallSession/holdsWindow``.
+  func holdWindow(_ holds: Bool) { session.holdsWindow = holds }
+
   /// The server's limit of concurrent calls on this connection.
   var callsMax: Int { session.streamsMax }
 
@@ -95,6 +103,7 @@ final class Transport: @unchecked Sendable {
   fileprivate func removeCall(at place: Int) -> TransportCall? {
     let call = calls.removeValue(forKey: place)
     if call?.kind == .stream { streamCount -= 1 }
+    if call?.onSent != nil { congested[place] = nil }
     return call
   }
 
@@ -144,6 +153,10 @@ final class Transport: @unchecked Sendable {
       session.appendOutput(to: &output)
       if !output.isEmpty { stream.write(output) }
     } while stream.isWritable && session.wantsWrite
+    for (place, call) in congested where call.onSent != nil && call.unsentBytes == 0 {
+      congested[place] = nil
+      call.onSent.take()?()
+    }
   }
 
   private func end(_ reason: String?) {
@@ -194,9 +207,16 @@ extension Transport: CallSessionOwner {
     call.onMessage?(message)
   }
 
+  func session(receivedPiece piece: UnsafeRawBufferPointer, of byteCount: Int?, for call: Int) {
+    calls[call]?.isAnswered = true
+    calls[call]?.onPiece?(piece, byteCount)
+  }
+
   func session(ended call: Int, code: Int, message: String) {
-    let status = GRPCStatus(StatusCode(rawValue: code) ?? .unknown, message)
+    var status = GRPCStatus(StatusCode(rawValue: code) ?? .unknown, message)
+    if code != 0 { status.hint = session.calls[call].hint }
     let call = removeCall(at: call)
+    call?.hasLostMember = status.code == .unavailable && !acceptsCalls
     if status.code == .unavailable, call?.kind != .probe { lastUnanswered = lastRead }
     call?.end(status)
   }
@@ -207,7 +227,7 @@ extension Transport: CallSessionOwner {
 /// One call on a connection. Loop thread only.
 ///
 /// ``onEnd`` comes once and last, unless the call is cancelled. Methods do nothing after the end.
-final class TransportCall {
+package final class TransportCall {
   enum Kind {
     case unary
     /// A call that may stay open for a long time.
@@ -219,11 +239,15 @@ final class TransportCall {
   let kind: Kind
   let started = Instant.now
   /// Whether the call may be ended so that its owner repeats it at a healthier member.
-  var isMovable = false
+  package var isMovable = false
+  /// Whether the call has failed because its member is gone, is leaving, or does not respond.
+  package fileprivate(set) var hasLostMember = false
   fileprivate var isAnswered = false
   /// One whole message; its memory is valid only during the call.
-  var onMessage: ((UnsafeRawBufferPointer) -> Void)?
-  var onEnd: ((GRPCStatus) -> Void)?
+  package var onMessage: ((UnsafeRawBufferPointer) -> Void)?
+  package var onEnd: ((GRPCStatus) -> Void)?
+  fileprivate var onPiece: ((UnsafeRawBufferPointer, Int?) -> Void)?
+  fileprivate var onSent: (() -> Void)?
   private var transport: Transport?
   private let place: Int
 
@@ -233,20 +257,42 @@ final class TransportCall {
     self.place = place
   }
 
-  func send(_ message: [UInt8]) { transport?.session.send(message, on: place) }
+  package func send(_ message: [UInt8]) { transport?.session.send(message, on: place) }
+
+  /// The bytes that are kept because the server has not taken all of them yet.
+  package var unsentBytes: Int {
+    guard let session = transport?.session else { return 0 }
+    let count = session.calls[place].body.count
+    return session.calls[place].sent < count ? count : 0
+  }
+
+  /// Calls `body` once ``unsentBytes`` has fallen to 0, unless the call ends before.
+  package func whenSent(_ body: @escaping () -> Void) {
+    guard let transport else { return }
+    onSent = body
+    transport.congested[place] = self
+  }
+
+  /// Has large messages delivered as they arrive, in place of ``onMessage``.
+  ///
+  /// - Parameter body: gets each piece, and with the first one the length of the message.
+  package func takePieces(_ body: @escaping (UnsafeRawBufferPointer, Int?) -> Void) {
+    onPiece = body
+    transport?.session.calls[place].takesPieces = true
+  }
 
   /// Tells the server that no message follows.
-  func halfClose() { transport?.session.halfClose(place) }
+  package func halfClose() { transport?.session.halfClose(place) }
 
   /// Stops messages, and the server once its window is used up.
-  func pause() { transport?.session.pause(place) }
+  package func pause() { transport?.session.pause(place) }
 
-  func resume() { transport?.session.resume(place) }
+  package func resume() { transport?.session.resume(place) }
 
-  func cancel() {
+  package func cancel() {
     guard let transport else { return }
-    close()
     _ = transport.removeCall(at: place)
+    close()
     if !isAnswered { transport.lastUnanswered = Instant.now }
     transport.session.cancel(place)
   }
@@ -254,6 +300,7 @@ final class TransportCall {
   fileprivate func cancel(reporting status: GRPCStatus) {
     let onEnd = self.onEnd
     cancel()
+    hasLostMember = true
     onEnd?(status)
   }
 
@@ -267,6 +314,8 @@ final class TransportCall {
     transport = nil
     onMessage = nil
     onEnd = nil
+    onPiece = nil
+    onSent = nil
   }
 }
 

@@ -1,16 +1,18 @@
 // A prefix that is added to the keys of requests and removed from the keys of responses.
 
-import EtcdAPI
-import FoundationEssentials
+package import EtcdAPI
+package import FoundationEssentials
 
 /// Translates between the keys that a client's user sees and the keys in the store.
-struct KeyNamespace: Sendable {
+package struct KeyNamespace: Sendable {
   /// Empty for a client that sees the whole store.
-  var prefix = Data()
+  let prefix: Data
+
+  package init(prefix: Data = Data()) { self.prefix = prefix }
 
   // MARK: Requests
 
-  func apply<Request: KeyRangeRequest>(to request: Request) -> Request {
+  package func apply<Request: KeyRangeRequest>(to request: Request) -> Request {
     // An empty key stays empty, so that the server refuses it as it would without a namespace.
     guard !prefix.isEmpty, !(request.key.isEmpty && request.rangeEnd.isEmpty) else {
       return request
@@ -25,14 +27,14 @@ struct KeyNamespace: Sendable {
     return request
   }
 
-  func apply(to request: Etcdserverpb_PutRequest) -> Etcdserverpb_PutRequest {
+  package func apply(to request: Etcdserverpb_PutRequest) -> Etcdserverpb_PutRequest {
     guard !prefix.isEmpty, !request.key.isEmpty else { return request }
     var request = request
     request.key = prefix + request.key
     return request
   }
 
-  func apply(to request: Etcdserverpb_TxnRequest) -> Etcdserverpb_TxnRequest {
+  package func apply(to request: Etcdserverpb_TxnRequest) -> Etcdserverpb_TxnRequest {
     guard !prefix.isEmpty else { return request }
     var request = request
     request.compare = request.compare.map { apply(to: $0) }
@@ -55,7 +57,7 @@ struct KeyNamespace: Sendable {
 
   // MARK: Responses
 
-  func strip<Response: KeyedResponse>(_ response: Response) -> Response {
+  package func strip<Response: KeyedResponse>(_ response: Response) -> Response {
     guard !prefix.isEmpty else { return response }
     var response = response
     // A copy, because the indices of a slice of `Data` do not start at zero.
@@ -65,7 +67,7 @@ struct KeyNamespace: Sendable {
 }
 
 /// A request for one key or a range of keys.
-protocol KeyRangeRequest {
+package protocol KeyRangeRequest {
   var key: Data { get set }
   var rangeEnd: Data { get set }
 }
@@ -76,30 +78,30 @@ extension Etcdserverpb_WatchCreateRequest: KeyRangeRequest {}
 extension Etcdserverpb_Compare: KeyRangeRequest {}
 
 /// A response that contains keys.
-protocol KeyedResponse {
+package protocol KeyedResponse {
   mutating func changeKeys(_ change: (Data) -> Data)
 }
 
 extension Etcdserverpb_RangeResponse: KeyedResponse {
-  mutating func changeKeys(_ change: (Data) -> Data) {
+  package mutating func changeKeys(_ change: (Data) -> Data) {
     for index in kvs.indices { kvs[index].key = change(kvs[index].key) }
   }
 }
 
 extension Etcdserverpb_PutResponse: KeyedResponse {
-  mutating func changeKeys(_ change: (Data) -> Data) {
+  package mutating func changeKeys(_ change: (Data) -> Data) {
     if hasPrevKv { prevKv.key = change(prevKv.key) }
   }
 }
 
 extension Etcdserverpb_DeleteRangeResponse: KeyedResponse {
-  mutating func changeKeys(_ change: (Data) -> Data) {
+  package mutating func changeKeys(_ change: (Data) -> Data) {
     for index in prevKvs.indices { prevKvs[index].key = change(prevKvs[index].key) }
   }
 }
 
 extension Etcdserverpb_TxnResponse: KeyedResponse {
-  mutating func changeKeys(_ change: (Data) -> Data) {
+  package mutating func changeKeys(_ change: (Data) -> Data) {
     for index in responses.indices {
       switch responses[index].response {
       case .responseRange: responses[index].responseRange.changeKeys(change)
@@ -113,7 +115,7 @@ extension Etcdserverpb_TxnResponse: KeyedResponse {
 }
 
 extension Etcdserverpb_WatchResponse: KeyedResponse {
-  mutating func changeKeys(_ change: (Data) -> Data) {
+  package mutating func changeKeys(_ change: (Data) -> Data) {
     for index in events.indices {
       events[index].kv.key = change(events[index].kv.key)
       if events[index].hasPrevKv { events[index].prevKv.key = change(events[index].prevKv.key) }

@@ -22,8 +22,10 @@ extension CallSession {
     var withheld = 0
     /// What has come of a message, or of those that wait for the owner.
     var partial: [UInt8] = []
+    /// The bytes that are still to come of a message that is delivered in pieces.
+    var outstanding = 0
     private(set) var code = Call.noCode
-    private(set) var message = ""
+    private var text: ResponseHeaders.StatusText?
     private(set) var httpStatus = 0
 
     private(set) var isOpen = false
@@ -36,6 +38,7 @@ extension CallSession {
     private(set) var generation: UInt32 = 0
     var isPaused = false
     var isDelivering = false
+    var takesPieces = false
     var hasRemoteEnded = false
     private(set) var isAnswered = false
 
@@ -66,6 +69,8 @@ extension CallSession {
       if body.capacity > bytesMax { body = [] } else { body.removeAll(keepingCapacity: true) }
       fields = []
       partial = []
+      outstanding = 0
+      takesPieces = false
       withheld = 0
       isPaused = false
       isDelivering = false
@@ -104,7 +109,7 @@ extension CallSession {
     mutating func note(_ outcome: ResponseHeaders.Outcome) {
       if let code = outcome.code {
         self.code = code
-        message = outcome.message ?? ""
+        text = outcome.text
       }
       // Informational blocks may come before the answer.
       if let status = outcome.httpStatus, !(100..<200).contains(status) {
@@ -116,13 +121,15 @@ extension CallSession {
     /// The answer is a page of somebody who does not speak gRPC.
     var isForeign: Bool { !isAnswered && httpStatus != 0 && code == Self.noCode }
 
-    var isOK: Bool { code == 0 && partial.isEmpty }
+    var isOK: Bool { code == 0 && partial.isEmpty && outstanding == 0 }
+
+    var hint: String? { code == Self.noCode ? nil : text?.hint }
 
     /// What the server has stated, or what its conduct amounts to.
     var status: GRPCStatus {
-      if code == 0, !partial.isEmpty { return GRPCStatus(.internal, "unexpected EOF") }
+      if code == 0, !isOK { return GRPCStatus(.internal, "unexpected EOF") }
       if code != Self.noCode {
-        return GRPCStatus(StatusCode(rawValue: code) ?? .unknown, message)
+        return GRPCStatus(StatusCode(rawValue: code) ?? .unknown, text?.message ?? "")
       }
       if isForeign {
         return GRPCStatus(

@@ -44,10 +44,7 @@ extension CallSession {
     receivedBytes += content.count
     // Padding counts, too.
     unacknowledged += head.count
-    if unacknowledged >= settings.connectionWindowBytes / 2 {
-      control.appendWindowUpdate(unacknowledged)
-      unacknowledged = 0
-    }
+    acknowledgeConnection()
     guard let call = streams[head.stream] else { return }
     if calls[call].takesMessages {
       collect(content, for: call, head.stream)
@@ -59,6 +56,13 @@ extension CallSession {
       acknowledge(head.count, call)
     }
     if head.has(FrameHead.endsStream) { remoteEnded(head.stream, call) }
+  }
+
+  @inline(__always)
+  func acknowledgeConnection() {
+    guard unacknowledged >= settings.connectionWindowBytes / 2, !holdsWindow else { return }
+    control.appendWindowUpdate(unacknowledged)
+    unacknowledged = 0
   }
 
   private func acknowledge(_ bytes: Int, _ call: Int) {
@@ -103,6 +107,10 @@ extension CallSession {
   ) -> Int {
     var at = 0
     calls[call].isDelivering = true
+    if calls[call].outstanding > 0, !bytes.isEmpty {
+      at = deliverPiece(bytes, of: nil, for: call)
+      guard streams[stream] == call else { return bytes.count }
+    }
     while !calls[call].isPaused, bytes.count - at >= GRPCMessageFramer.prefixBytes {
       let count = Int(bytes.number(at: at + 1))
       let start = at + GRPCMessageFramer.prefixBytes
@@ -110,15 +118,30 @@ extension CallSession {
         refuse(call, stream, isCompressed: bytes[at] != 0, count: count)
         return bytes.count
       }
-      guard bytes.count - start >= count else { break }
-      at = start + count
-      owner.session(
-        received: UnsafeRawBufferPointer(rebasing: bytes[start..<at]), for: call)
+      if bytes.count - start >= count {
+        at = start + count
+        owner.session(received: UnsafeRawBufferPointer(rebasing: bytes[start..<at]), for: call)
+      } else if count > Self.wholeMessageBytesMax, calls[call].takesPieces {
+        calls[call].outstanding = count
+        at = start + deliverPiece(.init(rebasing: bytes[start...]), of: count, for: call)
+      } else {
+        break
+      }
       // The owner has ended it, and the place may carry another by now.
       guard streams[stream] == call else { return bytes.count }
     }
     calls[call].isDelivering = false
     return at
+  }
+
+  /// Hands over what `bytes` have of the outstanding message, and returns how much that is.
+  private func deliverPiece(
+    _ bytes: UnsafeRawBufferPointer, of byteCount: Int?, for call: Int
+  ) -> Int {
+    let piece = UnsafeRawBufferPointer(rebasing: bytes.prefix(calls[call].outstanding))
+    calls[call].outstanding -= piece.count
+    owner.session(receivedPiece: piece, of: byteCount, for: call)
+    return piece.count
   }
 
   private func refuse(_ call: Int, _ stream: UInt32, isCompressed: Bool, count: Int) {

@@ -17,6 +17,18 @@ package protocol CallSessionOwner: AnyObject {
   func session(ended call: Int, code: Int, message: String)
   /// There is something to send, for the first time since `appendOutput` was called.
   func sessionHasOutput()
+  /// The next bytes of a large message, for a call that takes pieces. Their memory is valid only now.
+  ///
+  /// - Parameter byteCount: the length of the message with its first piece, and otherwise nil.
+  func session(receivedPiece piece: UnsafeRawBufferPointer, of byteCount: Int?, for call: Int)
+}
+
+extension CallSessionOwner {
+  package func session(
+    receivedPiece piece: UnsafeRawBufferPointer, of byteCount: Int?, for call: Int
+  ) {
+    preconditionFailure("pieces are delivered only to an owner that has asked for them")
+  }
 }
 
 /// The calls of one connection. For one thread.
@@ -45,6 +57,8 @@ package final class CallSession {
   /// Bytes that are put together for one write, about.
   package static let writeBytes = 1 << 20
   private static let bodyBytesKept = 64 << 10
+  /// A call that takes pieces gets messages of up to this size whole.
+  static let wholeMessageBytesMax = 256 << 10
   /// What stands before a request that a reserved place takes.
   package static let frameRoom = [UInt8](repeating: 0, count: GRPCMessageFramer.prefixBytes)
 
@@ -76,6 +90,14 @@ package final class CallSession {
   var unacknowledged = 0
   /// A header block of which a part has come.
   var block: (head: FrameHead, bytes: [UInt8])?
+
+  /// While this is set, the server can send no more than the rest of the connection's window.
+  var holdsWindow = false {
+    didSet {
+      acknowledgeConnection()
+      if !control.isEmpty { announceOutput() }
+    }
+  }
 
   /// The server takes no new calls; open ones go on.
   package internal(set) var isDraining = false

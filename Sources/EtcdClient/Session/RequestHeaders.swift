@@ -87,7 +87,11 @@ struct RequestHeaders {
     }
     output.append(0x83)  // :method POST
     output.append(fields.isSecure ? 0x87 : 0x86)  // :scheme https, http
-    appendPath(method, to: &output)
+    if method == .other {
+      output.appendLiteral(name: ":path".utf8, others[0].value.utf8, isIndexed: false)
+    } else {
+      appendPath(method, to: &output)
+    }
     if !usesTable {
       output.append(contentsOf: fields.plain)
     } else if common == 0 {
@@ -99,8 +103,9 @@ struct RequestHeaders {
       for entry in common..<common + fields.indexedCount { output.append(index(of: entry)) }
     }
     if usesTable, !fields.unindexed.isEmpty { output.append(contentsOf: fields.unindexed) }
-    for field in others {
-      output.appendLiteral(name: field.name.utf8, field.value.utf8, isIndexed: false)
+    for index in (method == .other ? 1 : 0)..<others.count {
+      output.appendLiteral(
+        name: others[index].name.utf8, others[index].value.utf8, isIndexed: false)
     }
   }
 

@@ -10,9 +10,15 @@ struct ResponseHeaders: ~Copyable {
   /// What a block says that matters; nil = nothing.
   struct Outcome {
     var code: Int?
-    var message: String?
+    var text: StatusText?
     var httpStatus: Int?
     var isGRPC = false
+  }
+
+  /// The words of a failure. As one reference, they cost a successful call next to nothing.
+  final class StatusText {
+    var message = ""
+    var hint: String?
   }
 
   private static let knownMax = 8
@@ -83,10 +89,17 @@ extension ResponseHeaders.Outcome {
         && memcmp(field.name, name.utf8Start, field.namelen) == 0
     }
     let value = UnsafeBufferPointer(start: field.value, count: field.valuelen)
-    var text: String { String(decoding: value, as: UTF8.self) }
-    if isNamed("grpc-status") { code = Int(text) ?? StatusCode.unknown.rawValue }
-    if isNamed("grpc-message"), !value.isEmpty { message = PercentCoding.decode(value) }
-    if isNamed(":status") { httpStatus = Int(text) ?? 0 }
-    if isNamed("content-type") { isGRPC = text.hasPrefix("application/grpc") }
+    var string: String { String(decoding: value, as: UTF8.self) }
+    if isNamed("grpc-status") { code = Int(string) ?? StatusCode.unknown.rawValue }
+    if isNamed("grpc-message"), !value.isEmpty { makeText().message = PercentCoding.decode(value) }
+    if isNamed("apus-hint") { makeText().hint = string }
+    if isNamed(":status") { httpStatus = Int(string) ?? 0 }
+    if isNamed("content-type") { isGRPC = string.hasPrefix("application/grpc") }
+  }
+
+  private mutating func makeText() -> ResponseHeaders.StatusText {
+    let made = text ?? ResponseHeaders.StatusText()
+    text = made
+    return made
   }
 }

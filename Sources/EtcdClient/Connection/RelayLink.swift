@@ -1,0 +1,108 @@
+// The connections over which a proxy relays the calls of one of its clients.
+
+import ApusBase
+package import ApusHTTP
+
+/// Starts calls on connections of its own, because a member gives each connection a fair share and
+/// its own flow control. The choice of members and their health come from the client's pool.
+///
+/// A link stays with one member for as long as that member works. Loop thread only.
+package final class RelayLink {
+  private typealias Route = (member: MemberLink, channel: Channel)
+
+  /// Called when a call that could not start may be tried again.
+  let onChange: () -> Void
+  private let pool: ChannelPool
+  /// The routes that were left may still carry calls.
+  private var routes: [Route] = []
+  private var current: Route?
+  private var chosenAt = Instant.zero
+  private var avoided: MemberLink?
+
+  /// While this is set, the members can send no more than the rest of a connection's window.
+  package var holdsResponses = false {
+    didSet {
+      guard holdsResponses != oldValue else { return }
+      for transport in routes.flatMap(\.channel.transports) { transport.holdWindow(holdsResponses) }
+    }
+  }
+
+  /// - Parameter onChange: must not use the link before it has returned.
+  package init(_ client: EtcdClient, onChange: @escaping () -> Void) {
+    pool = client.core.pool
+    self.onChange = onChange
+  }
+
+  package var memberCount: Int { pool.members.count }
+
+  /// Returns nil if there is no connection yet. `onChange` then follows.
+  package func startCall(_ method: EtcdMethod, metadata: [HTTPField]) -> TransportCall? {
+    pool.noteRelayedCall()
+    guard let transport = transport() else {
+      pool.waitingLinks[ObjectIdentifier(self)] = self
+      return nil
+    }
+    if holdsResponses { transport.holdWindow(true) }
+    return transport.startCall(method, kind: .unary, metadata: metadata)
+  }
+
+  /// Makes the next call prefer another member than the one that got `call`.
+  package func leaveMember(of call: TransportCall) {
+    if call.started >= chosenAt { leaveMember() }
+  }
+
+  /// Ends all connections and their calls.
+  package func close() {
+    pool.waitingLinks[ObjectIdentifier(self)] = nil
+    current = nil
+    for route in exchange(&routes, with: []) {
+      route.member.guests[ObjectIdentifier(self)] = nil
+      route.channel.close()
+    }
+  }
+
+  private func transport() -> Transport? {
+    if let current, hasFailed(current) { leaveMember() }
+    if current == nil {
+      current = pool.choose(avoiding: avoided).map(route(to:))
+      chosenAt = .now
+    }
+    guard let current else { return nil }
+    if let transport = current.channel.readyTransport { return transport }
+    current.channel.connectIfIdle()
+    current.member.health.lastAwaited = .now
+    return nil
+  }
+
+  private func leaveMember() {
+    if let left = current.take() { avoided = left.member }
+  }
+
+  private func hasFailed(_ route: Route) -> Bool {
+    if route.member.health.isSuspect,
+      pool.members.contains(where: { !$0.health.isSuspect && $0.transport != nil })
+    {
+      return true
+    }
+    return route.channel.readyTransport == nil
+      && (route.channel.lastError != nil || route.member.transport == nil)
+  }
+
+  private func route(to member: MemberLink) -> Route {
+    // The pool has closed the connections to the endpoints that it has dropped.
+    routes.removeAll { route in !pool.members.contains { $0 === route.member } }
+    if let known = routes.first(where: { $0.member === member }) { return known }
+    let channel = pool.channelMaker(member.endpoint, onChange: onChange)()
+    member.guests[ObjectIdentifier(self)] = channel
+    routes.append((member, channel))
+    return (member, channel)
+  }
+}
+
+extension EtcdClient {
+  /// Connects to all members ahead of the first links, so that these do not all choose the member
+  /// that answers first. Loop thread only.
+  package func connectToAllMembers() {
+    for member in core.pool.members { member.connectIfIdle() }
+  }
+}
