@@ -23,6 +23,13 @@ extension Checkup {
           "its server log names them; grant the role or set --auth-legacy-calls=compact, or the "
             + "history may grow until the quota is reached")
       }
+      // A lease of an hour is renewed every twenty minutes, but a refused renewal is soon repeated.
+      if member.metrics?.keepsRefusing("lease-keepalive", since: figures.time - 900) == true {
+        outcome.warn(
+          "\(member.label) is refusing lease renewals without a login, so those leases expire",
+          "its server log names the clients; etcd's grpc-proxy drops the token of a renewal, so "
+            + "replace it with apus grpc-proxy")
+      }
     }
     let apus = figures.members.filter { $0.apusVersion != nil }
     if !apus.isEmpty {

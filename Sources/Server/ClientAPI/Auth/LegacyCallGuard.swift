@@ -30,9 +30,11 @@ final class LegacyCallGuard {
     let member = call.pipeline.member
     var advice = lacksLogin ? "make the client log in first" : "grant the role"
     if let kind {
-      member.metrics.clients.refusedLegacyCalls.series(kind.rawValue).increment()
-      member.metrics.clients.lastRefusedLegacyCall.series(kind.rawValue).set(WallClock.seconds)
+      count(kind.rawValue, in: member.metrics.clients)
       advice += ", or set --auth-legacy-calls=\(kind.rawValue)"
+    } else if call.method == .leaseKeepAlive {
+      count("lease-keepalive", in: member.metrics.clients)
+      advice += "; if the client is etcd's grpc-proxy, replace it with apus grpc-proxy"
     }
     guard member.now >= nextWarningAt[call.method] ?? .zero else { return }
     nextWarningAt[call.method] = member.now + Self.warningInterval
@@ -47,5 +49,10 @@ final class LegacyCallGuard {
       "refused \(refused) to \(client), which older etcd releases allow",
       ("method", call.method.path), ("client", call.clientName),
       ("remote-addr", call.connection?.stream.peerAddress ?? ""), ("advice", advice))
+  }
+
+  private func count(_ call: String, in metrics: ClientMetrics) {
+    metrics.refusedLegacyCalls.series(call).increment()
+    metrics.lastRefusedLegacyCall.series(call).set(WallClock.seconds)
   }
 }

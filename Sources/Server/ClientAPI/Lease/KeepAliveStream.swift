@@ -66,7 +66,7 @@ final class KeepAliveStream: CallObserver {
   }
 
   func renew(_ lease: LeaseID) {
-    if open.count == 0, queue.count == 0, let caller = try? caller(),
+    if open.count == 0, queue.count == 0, let caller = try? caller(reportsRefusal: false),
       let ttl = pipeline.leaseReads.renewAtOnce(lease, caller: caller)
     {
       let encoder = pipeline.member.encoder(term: pipeline.member.storeStatus.appliedTerm)
@@ -107,9 +107,11 @@ final class KeepAliveStream: CallObserver {
     }
   }
 
-  private func caller() throws -> AuthCaller {
+  /// - Parameter reportsRefusal: false for a first look, so that a refusal is counted once.
+  private func caller(reportsRefusal: Bool = true) throws -> AuthCaller {
     let caller = try pipeline.callers.caller(of: call)
     if pipeline.member.storeStatus.auth.isEnabled, caller == .anonymous {
+      guard reportsRefusal else { throw EtcdError.userEmpty }
       try pipeline.legacyCalls.admit(call)
     }
     return caller

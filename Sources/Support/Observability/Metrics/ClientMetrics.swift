@@ -20,11 +20,11 @@ public struct ClientMetrics: Sendable {
       "Clients disconnected because they did not read their responses while memory was short.")
     refusedLegacyCalls = registry.counters(
       "apus_auth_refused_legacy_calls_total",
-      "Rejected calls that older etcd releases allow, and that --auth-legacy-calls would allow.",
+      "Rejected calls that --auth-legacy-calls would allow, and lease renewals without a login.",
       labels: ["call"])
     lastRefusedLegacyCall = registry.gauges(
       "apus_auth_last_refused_legacy_call_timestamp_seconds",
-      "When a call that --auth-legacy-calls would allow was last rejected, as a Unix time.",
+      "When apus_auth_refused_legacy_calls_total last rose, as a Unix time.",
       labels: ["call"])
     memoryUsed = registry.gauges(
       "apus_memory_budget_used_bytes",
