@@ -267,6 +267,15 @@ let package = Package(
         "ApusBase", "ApusActors", "ApusObservability", "ApusConfiguration", "ApusCommandKit",
       ],
       path: "Sources/Tools/TCPGateway", swiftSettings: settings + unoptimised),
+    // `apus grpc-proxy`, which relays each call.
+    .target(
+      name: "ApusGRPCProxy",
+      dependencies: [
+        "ApusBase", "ApusScheduling", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusHTTP1",
+        "ApusObservability", "ApusConfiguration", "ApusCommandKit", "ApusTCPGateway", "EtcdClient",
+        protobuf, logging,
+      ],
+      path: "Sources/Tools/GRPCProxy", swiftSettings: settings),
     // Commands on snapshot files that more than one of them has.
     .target(
       name: "ApusSnapshotCommands",
@@ -291,7 +300,7 @@ let package = Package(
       name: "apus",
       dependencies: [
         "ApusBase", "ApusMember", "ApusConfiguration", "ApusCommandKit", "ApusTCPGateway",
-        "CApusCrash",
+        "ApusGRPCProxy", "CApusCrash",
       ],
       path: "Sources/Server/apus", swiftSettings: settings),
     .executableTarget(

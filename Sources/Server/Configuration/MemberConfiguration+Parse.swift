@@ -26,9 +26,6 @@ extension MemberConfiguration {
     _ arguments: [String], _ environment: [String: String],
     _ readFile: (String) throws -> String, _ defaultHost: () -> String?
   ) throws(ConfigurationExit) -> ParseOutcome {
-    if arguments.first == "grpc-proxy" {
-      throw ConfigurationExit(standardError: "grpc-proxy mode is not supported\n", exitCode: 1)
-    }
     var scanner = CommandLineScanner()
     try scanner.scan(arguments)
     if let word = scanner.extraWord {

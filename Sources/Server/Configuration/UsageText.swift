@@ -19,6 +19,9 @@ enum UsageText {
       apus gateway start [flags]
         Forward client connections to the members of a cluster.
 
+      apus grpc-proxy start [flags]
+        Relay the calls of clients to the members of a cluster.
+
       apus completion bash | zsh | fish
         Print a shell completion script.
 

@@ -1,5 +1,6 @@
 import ApusCommandKit
 import ApusConfiguration
+import ApusGRPCProxy
 import ApusTCPGateway
 
 /// `apus completion SHELL`, and the question that its script asks, in the form of the other tools.
@@ -25,7 +26,7 @@ enum ShellCompletion {
       CommandSpec(
         "completion", "", "Print a completion script",
         subcommands: shells.map { CommandSpec($0, "", "") }),
-      GatewayProgram.command,
+      GatewayProgram.command, GRPCProxyProgram.command,
     ])
 
   private static let flags = FlagTable.all.map { flag in

@@ -1,6 +1,7 @@
 import ApusBase
 import ApusCommandKit
 import ApusConfiguration
+import ApusGRPCProxy
 import ApusMember
 import ApusTCPGateway
 import CApusCrash
@@ -15,6 +16,7 @@ if let answer = ShellCompletion.answer(arguments) {
   exit(0)
 }
 if arguments.first == "gateway" { exit(GatewayProgram.run(arguments)) }
+if arguments.first == "grpc-proxy" { exit(GRPCProxyProgram.run(arguments)) }
 let environment = ProcessEnvironment.variables
 let outcome =
   ContainerStart(arguments: arguments, environment: environment)?

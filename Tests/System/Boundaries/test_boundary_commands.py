@@ -57,7 +57,7 @@ ORDINARY = {
     "apusutl cert member": "a=127.0.0.1 --dir=certs",
     "apusutl cert (client|renew)": "root --dir=certs",
     "apusutl cert (show|settings)": "certs",
-    "apus gateway start": "--endpoints={endpoint},127.0.0.1:1 --listen-addr=127.0.0.1:0",
+    "apus (gateway|grpc-proxy) start": "--endpoints={endpoint},127.0.0.1:1 --listen-addr=127.0.0.1:0",
     "apus-bench compare": "--against={endpoint} --rounds=1 --key-space=100 --duration=0.001",
     "apus-bench kubernetes": "--nodes=10 --duration=0.01",
     "apus-bench watch": "--watchers=2 --duration=0.01",
@@ -144,7 +144,8 @@ def run(words, files, patience):
 
 @BREADTHS
 @pytest.mark.parametrize("program, sample", [("apusctl", "--dial-timeout=0s"), ("apusutl", "--to-revision=0"), ("launcher", "--timeout=0"),
-                                             ("apus-bench", "--rate=nan"), ("apus gateway", "--retry-delay=0s")])
+                                             ("apus-bench", "--rate=nan"), ("apus gateway", "--retry-delay=0s"),
+                                             pytest.param("apus grpc-proxy", "--dial-keepalive-time=0s", marks=pytest.mark.extended)])
 def test_every_command(program, sample, is_full, tmp_path):
     files, backup = tmp_path / "files", f"file://{tmp_path}/backup"
     for name in ("files", "backup"):

@@ -3,7 +3,7 @@ import Glibc
 
 /// What the kernel knows about this process, read from /proc at each scrape.
 public enum ProcessMetrics {
-  static func register(in registry: MetricsRegistry) {
+  public static func register(in registry: MetricsRegistry) {
     let ticks = Double(sysconf(Int32(_SC_CLK_TCK)))
     let page = Double(sysconf(Int32(_SC_PAGESIZE)))
     registry.computed(

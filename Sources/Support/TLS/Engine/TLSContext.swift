@@ -103,6 +103,11 @@ public final class TLSContext: Sendable {
         ? SSL_CTX_use_certificate(context, $0) == 1
         : SSL_CTX_ctrl(context, SSL_CTRL_CHAIN_CERT, 1, UnsafeMutableRawPointer($0)) == 1
     }
+    if settings.isAnonymous, let name = chain.first?.commonName, !name.isEmpty {
+      throw TLSError(
+        "cert has non empty Common Name (\(name)): \(settings.certificateFile); every client would "
+          + "act as that user, so use a certificate without a common name")
+    }
     guard let key = withPEM(files.key, { PEM_read_bio_PrivateKey($0, nil, asksNobody, nil) }) else {
       // Both forms have the word in clear: PKCS #8 in its first line, the older one in a header.
       if String(decoding: files.key, as: UTF8.self).contains("ENCRYPTED") {

@@ -27,6 +27,8 @@ public struct TLSSettings: Sendable, Equatable {
   /// Empty: any will do.
   public var allowedCommonNames: [String] = []
   public var allowedHostNames: [String] = []
+  /// The own certificate must have no common name, because members would take it for a user's.
+  public var isAnonymous = false
   public var minVersion = TLSVersion.tls12
   /// Nil: the newest there is.
   public var maxVersion: TLSVersion?

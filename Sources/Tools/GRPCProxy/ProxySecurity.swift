@@ -1,0 +1,128 @@
+import ApusBase
+import ApusCommandKit
+import ApusConfiguration
+import ApusObservability
+import ApusTLS
+import EtcdClient
+
+/// The certificates of the proxy's two sides. Their files are read again when they change.
+struct ProxySecurity {
+  private typealias Flag = ProxyOptions.Flag
+
+  static let flags: [ProxyOptions.Flag] = [
+    Flag("cacert", .string, "", "CA that the members' certificates must have"),
+    Flag("cert", .string, "", "certificate to show to members; it must have no common name"),
+    Flag("key", .string, "", "private key of --cert"),
+    .toggle("insecure-skip-tls-verify", "do not verify the members' certificates"),
+    Flag("cert-file", .string, "", "certificate to show to clients"),
+    Flag("key-file", .string, "", "private key of --cert-file"),
+    Flag("trusted-ca-file", .string, "", "CA of the certificates that clients must show"),
+    Flag("client-crl-file", .string, "", "list of revoked client certificates"),
+    Flag("listen-cipher-suites", .list, "", "cipher suites of TLS 1.2 to offer to clients"),
+    Flag("tls-min-version", .string, "TLS1.2", "oldest version for clients: TLS1.2 or TLS1.3"),
+    Flag("tls-max-version", .string, "", "newest version for clients: TLS1.2 or TLS1.3"),
+    .toggle("auto-tls", "show a self-signed certificate to clients"),
+    Flag("self-signed-cert-validity", .int64, "1", "years for which that certificate is valid"),
+    Flag("data-dir", .string, "default.proxy", "directory in which that certificate is kept"),
+  ]
+
+  /// Nil for a side without TLS.
+  let clients: TLSContextSource?
+  let members: TLSContextSource?
+
+  /// Reads all files, so that a mistake is found at the start.
+  init(_ flags: ProxyOptions.Values, host: String, endpoints: [Endpoint], log: EtcdLogger) throws {
+    clients = try Self.serving(flags, host: host, log)
+    members = Self.dialing(flags, endpoints, log)
+    for source in [clients, members] { _ = try source?.current() }
+  }
+
+  private static func serving(
+    _ flags: ProxyOptions.Values, host: String, _ log: EtcdLogger
+  ) throws -> TLSContextSource? {
+    var settings = try protocolSettings(flags)
+    settings.certificateFile = flags.string("cert-file")
+    settings.keyFile = flags.string("key-file")
+    settings.trustedCAFile = flags.string("trusted-ca-file")
+    settings.verifiesPeer = !settings.trustedCAFile.isEmpty
+    settings.revocationFile = flags.string("client-crl-file")
+    if !settings.verifiesPeer {
+      ignore(["client-crl-file"], flags, "set --trusted-ca-file to demand certificates", log)
+    }
+    if !settings.certificateFile.isEmpty || !settings.keyFile.isEmpty {
+      if flags.bool("auto-tls") { ignore(["auto-tls"], flags, "--cert-file is used instead", log) }
+      return TLSContextSource(.server, settings)
+    }
+    guard flags.bool("auto-tls") else {
+      guard !settings.verifiesPeer else {
+        throw ConfigurationError("--trusted-ca-file needs --cert-file and --key-file")
+      }
+      ignore(
+        ["listen-cipher-suites", "tls-min-version", "tls-max-version"], flags,
+        "set --cert-file and --key-file to serve clients with TLS", log)
+      return nil
+    }
+    let years = flags.int64("self-signed-cert-validity")
+    guard years > 0 else {
+      throw ConfigurationError("--self-signed-cert-validity must be greater than 0")
+    }
+    let files = SelfSignedFiles(
+      directory: flags.string("data-dir") + "/fixtures/proxy", hosts: host.isEmpty ? [] : [host],
+      years: Int(min(years, 1000)))
+    (settings.certificateFile, settings.keyFile) = (files.certificateFile, files.keyFile)
+    return TLSContextSource(.server, settings, selfSigned: files)
+  }
+
+  private static func protocolSettings(_ flags: ProxyOptions.Values) throws -> TLSSettings {
+    func version(_ name: String) throws -> TLSVersion? {
+      let text = flags.string(name)
+      guard text.isEmpty || TLSVersion(rawValue: text) != nil else {
+        throw ConfigurationError("--\(name) is \(text.goQuoted); use TLS1.2 or TLS1.3")
+      }
+      return TLSVersion(rawValue: text)
+    }
+    var settings = TLSSettings()
+    settings.protocols = ["h2"]
+    settings.minVersion = try version("tls-min-version") ?? .tls12
+    settings.maxVersion = try version("tls-max-version")
+    settings.cipherSuites = flags.list("listen-cipher-suites")
+    guard settings.minVersion <= settings.maxVersion ?? .tls13 else {
+      throw ConfigurationError("--tls-min-version must not be greater than --tls-max-version")
+    }
+    if let unknown = settings.cipherSuites.first(where: { !CipherSuite.isKnown($0) }) {
+      throw ConfigurationError("unexpected TLS cipher suite \(unknown.goQuoted); use Go's names")
+    }
+    guard settings.cipherSuites.isEmpty || settings.minVersion == .tls12 else {
+      throw ConfigurationError("cipher suites cannot be configured when only TLS1.3 is enabled")
+    }
+    return settings
+  }
+
+  private static func dialing(
+    _ flags: ProxyOptions.Values, _ endpoints: [Endpoint], _ log: EtcdLogger
+  ) -> TLSContextSource? {
+    var settings = EtcdClient.TLS.defaults
+    settings.trustedCAFile = flags.string("cacert")
+    settings.certificateFile = flags.string("cert")
+    settings.keyFile = flags.string("key")
+    settings.verifiesPeer = !flags.bool("insecure-skip-tls-verify")
+    guard settings != EtcdClient.TLS.defaults || endpoints.contains(where: { $0.isSecure == true })
+    else { return nil }
+    if endpoints.allSatisfy({ $0.isSecure == false }) {
+      ignore(["cacert", "cert", "key"], flags, "all endpoints begin with http://", log)
+    }
+    if !settings.verifiesPeer {
+      log.warn("--insecure-skip-tls-verify lets anybody pose as a member; use it only for tests")
+    }
+    settings.isAnonymous = true
+    return TLSContextSource(.client, settings)
+  }
+
+  private static func ignore(
+    _ names: [String], _ flags: ProxyOptions.Values, _ reason: String, _ log: EtcdLogger
+  ) {
+    for name in names where flags.isSet(name) {
+      log.warn("flag has no effect", ("flag", name), ("reason", reason))
+    }
+  }
+}

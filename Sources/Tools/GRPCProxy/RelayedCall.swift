@@ -1,0 +1,192 @@
+import ApusBase
+import ApusHTTP
+import ApusObservability
+import ApusScheduling
+import EtcdAPI
+import EtcdClient
+
+/// One call of a client, and the call to a member that carries it. Loop thread only.
+///
+/// Each side is read only as fast as the other takes the messages. Nothing is shared with other
+/// calls, so the member sees the client's own token, deadline and cancellation.
+final class RelayedCall {
+  let rpc: ServerCall
+  let method: EtcdMethod
+  /// This call's part of what its connection may upload at once.
+  var uploadBytes = 0
+  private(set) var isOver = false
+  private let connection: ProxyConnection
+  private let counters: GRPCMetrics.Method?
+  private var upstream: TransportCall?
+  /// The first request, for another attempt. A second request or a response rules that out.
+  private var request: [UInt8]?
+  private var isRepeatable = true
+  private var attempts = 0
+  /// Accounts for the requests that are held here or wait for the member.
+  private var permit: Permit
+  /// What the client has yet to get of a response that is relayed in pieces.
+  private var outstandingBytes = 0
+
+  private var proxy: Proxy { connection.proxy }
+  private var registry: ProxyRegistry? { method == .memberList ? proxy.registry : nil }
+
+  /// The client's call keeps this alive until it is over.
+  init(_ rpc: ServerCall, on connection: ProxyConnection) {
+    self.rpc = rpc
+    self.connection = connection
+    method = EtcdMethod(rawValue: rpc.route) ?? .other
+    counters = connection.proxy.callMetrics.method(path: rpc.path)
+    permit = Permit(of: connection.proxy.sessions.configuration.receiveBudget)
+    counters?.started.increment()
+    rpc.userData = self
+  }
+
+  /// Returns false if the call has to wait for a connection to a member.
+  func start() -> Bool {
+    let now = Instant.now
+    expire(now: now)
+    guard !isOver else { return true }
+    if registry == nil {
+      guard let call = connection.link.startCall(method, metadata: metadata(now: now)) else {
+        return false
+      }
+      begin(call)
+    }
+    rpc.resumeReceiving()
+    return true
+  }
+
+  /// Ends the call if its deadline has passed. Once it has started, its member does that.
+  func expire(now: Instant) {
+    guard let deadline = rpc.deadline, deadline <= now else { return }
+    finish(GRPCStatus(.deadlineExceeded, "context deadline exceeded"))
+  }
+
+  func finish(_ status: GRPCStatus) {
+    guard !exchange(&isOver, with: true) else { return }
+    upstream.take()?.cancel()
+    dropRequest()
+    counters?.handled(code: status.code.rawValue)
+    rpc.finish(status)
+    rpc.userData = nil
+    connection.ended(self)
+  }
+
+  private func metadata(now: Instant) -> [HTTPField] {
+    var fields = connection.metadata(of: rpc)
+    if method == .other { fields.insert(HTTPField(":path", rpc.path), at: 0) }
+    if let deadline = rpc.deadline {
+      let left = GRPCTimeout.format(nanoseconds: deadline.nanoseconds - now.nanoseconds)
+      fields.append(HTTPField("grpc-timeout", left))
+    }
+    return fields
+  }
+
+  private func begin(_ call: TransportCall) {
+    upstream = call
+    attempts += 1
+    call.isMovable = method.isSafe
+    call.onMessage = { self.memberSent($0) }
+    call.onEnd = { self.memberFinished($0) }
+    if rpc.takesPieces, proxy.namespace == nil {
+      call.takePieces { self.memberSent(piece: $0, of: $1) }
+    }
+    if let request { call.send(request) }
+    if rpc.isHalfClosed { call.halfClose() }
+  }
+
+  private func dropRequest() {
+    isRepeatable = false
+    request = nil
+    permit.resize(to: 0)
+  }
+
+  // MARK: Requests
+
+  func clientSent(_ bytes: UnsafeRawBufferPointer) {
+    counters?.messagesReceived.increment()
+    if let registry {
+      counters?.messagesSent.increment()
+      rpc.send(message: registry.memberList)
+      return finish(.ok)
+    }
+    guard let upstream, let message = translate(bytes, with: CallNamespace.request) else { return }
+    if request != nil { dropRequest() }
+    if isRepeatable { request = message }
+    guard permit.tryResize(to: upstream.unsentBytes + message.count + (request?.count ?? 0)) else {
+      return finish(
+        GRPCStatus(.resourceExhausted, "apus: the proxy holds too many requests; retry later"))
+    }
+    upstream.send(message)
+    // A unary call is not paused, so that its end follows its request at once.
+    guard !isRepeatable, upstream.unsentBytes > ProxyLimits.streamUnsentBytes else { return }
+    rpc.pauseReceiving()
+    upstream.whenSent { [self] in
+      permit.resize(to: 0)
+      rpc.resumeReceiving()
+      connection.touch()
+    }
+  }
+
+  func clientFinished() {
+    guard let upstream else { return finish(GRPCStatus(.internal, "the call has no request")) }
+    upstream.halfClose()
+  }
+
+  /// Returns nil, and ends the call, if the namespace cannot be applied.
+  private func translate(
+    _ bytes: UnsafeRawBufferPointer,
+    with change: (CallNamespace) -> ([UInt8], EtcdMethod) throws -> [UInt8]
+  ) -> [UInt8]? {
+    guard let namespace = proxy.namespace else { return Array(bytes) }
+    do { return try change(namespace)(Array(bytes), method) } catch {
+      finish(GRPCStatus(.internal, "apus: the proxy cannot decode the message: \(error)"))
+      return nil
+    }
+  }
+
+  // MARK: Responses
+
+  private func memberSent(_ bytes: UnsafeRawBufferPointer) {
+    guard let message = translate(bytes, with: CallNamespace.response) else { return }
+    counters?.messagesSent.increment()
+    rpc.send(message: message)
+    didQueueResponse()
+  }
+
+  private func memberSent(piece: UnsafeRawBufferPointer, of byteCount: Int?) {
+    if byteCount != nil { counters?.messagesSent.increment() }
+    outstandingBytes += (byteCount ?? 0) - piece.count
+    rpc.send(pieces: piece.isEmpty ? [] : [Array(piece)], announcing: byteCount)
+    didQueueResponse()
+  }
+
+  private func didQueueResponse() {
+    if isRepeatable { dropRequest() }
+    // Clients resume watches and renewals elsewhere, but would have to begin a download again.
+    let resumes = method == .watch || method == .leaseKeepAlive
+    upstream?.isMovable = resumes && outstandingBytes == 0
+    if rpc.queuedBytes > ProxyLimits.streamUnreadBytes { upstream?.pause() }
+    connection.touch()
+  }
+
+  func clientHasRead() { upstream?.resume() }
+
+  private func memberFinished(_ status: GRPCStatus) {
+    guard let call = upstream.take(), !status.isOK else { return finish(status) }
+    // gRPC reports a status in the middle of a message as an internal error. A lost connection is
+    // what the client would have seen without the proxy, and what makes it retry.
+    if outstandingBytes > 0, call.hasLostMember { return connection.abandon() }
+    let isRejected = [EtcdError.noLeader, .learnerUnsupported].contains {
+      $0.message == status.message
+    }
+    if isRejected || status == .refused { connection.link.leaveMember(of: call) }
+    let members = connection.link.memberCount
+    let mayRepeat =
+      isRejected
+      // A lock may have joined its queue before its member lost the leader.
+      ? attempts < members && method != .other
+      : attempts <= members && (status == .refused || call.hasLostMember && method.isSafe)
+    if isRepeatable, mayRepeat { connection.postpone(self) } else { finish(status) }
+  }
+}

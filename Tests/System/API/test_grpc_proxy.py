@@ -1,0 +1,398 @@
+"""`apus grpc-proxy start`. The conformance suite can run through it too: see docs/testing.md."""
+
+import concurrent.futures
+import contextlib
+import json
+import queue
+import re
+import signal
+import socket
+import ssl
+import subprocess
+import time
+import urllib.error
+import urllib.request
+
+import grpc
+import pytest
+from kit import BUILD, Cluster, Writer, free_ports, http2, until, users
+from kit.certificates import Authority
+from kit.client import Client, get
+from kit.diagnosis import doctor
+from kit.grpc_proxy import GRPCProxy
+from kit.load import resident
+
+MIB = 1 << 20
+RANGE = b"/etcdserverpb.KV/Range"
+
+
+@pytest.fixture(scope="module")
+def single():
+    with Cluster(("apus",)) as cluster:
+        yield cluster
+
+
+@contextlib.contextmanager
+def connected(api, server):
+    client = Client(api, server.endpoint)
+    with client.channel:
+        yield client
+
+
+def open_stream(method, first, **options):
+    """A bidirectional call that stays open, and the queue for its further requests."""
+    requests: queue.Queue = queue.Queue()
+    requests.put(first)
+    return method(iter(requests.get, None), **{"timeout": 30, **options}), requests
+
+
+def watch(api, client, key, **options):
+    request = api.rpc.WatchRequest(create_request=api.rpc.WatchCreateRequest(key=key))
+    call, requests = open_stream(api.grpc.WatchStub(client.channel).Watch, request, **options)
+    assert next(call).created
+    return call, requests
+
+
+def watchers(member):
+    return member.metric("etcd_debugging_mvcc_watcher_total")
+
+
+def code_of(call, *arguments, **options):
+    with pytest.raises(grpc.RpcError) as caught:
+        call(*arguments, **options)
+    return caught.value.code()
+
+
+def page(url, context=None):
+    with urllib.request.urlopen(url, timeout=10, context=context) as response:
+        return response.read().decode()
+
+
+def settled(measure):
+    """The first value that has not changed for half a second."""
+    def is_steady():
+        before = measure()
+        time.sleep(0.5)
+        return measure() == before and [before]
+    return until(is_steady, 60, "steady value")[0]
+
+
+def test_calls_are_relayed_as_they_are(api, single):
+    member, = single.members
+    with GRPCProxy(single.endpoints) as proxy, connected(api, proxy) as client, connected(api, member) as direct:
+        # A cache would keep the first value.
+        for value in (b"old", b"new"):
+            direct.put(b"plain", value)
+            assert client.get(b"plain", serializable=True).kvs[0].value == value
+        large = bytes(range(256)) * 4096
+        puts = [client.kv.Put.future(api.rpc.PutRequest(key=b"large%d" % (n % 3), value=large), timeout=60) for n in range(24)]
+        assert all(put.result().header.revision for put in puts)
+        request = api.rpc.RangeRequest(key=b"large", range_end=b"largf")
+        for compression in (None, grpc.Compression.Gzip):
+            assert [kv.value for kv in client.kv.Range(request, timeout=60, compression=compression).kvs] == [large] * 3
+        assert code_of(client.put, b"k", large * 2) == grpc.StatusCode.RESOURCE_EXHAUSTED
+        assert client.maintenance.Hash(api.rpc.HashRequest(), timeout=10).hash
+
+        events, requests = watch(api, client, b"plain")
+        requests.put(api.rpc.WatchRequest(progress_request=api.rpc.WatchProgressRequest()))
+        assert next(events).header.revision == direct.get(b"plain").header.revision
+        until(lambda: watchers(member) == 1)
+        events.cancel()
+        until(lambda: watchers(member) == 0)
+
+        assert single.ctl("member", "list", endpoints=[proxy.endpoint]).stdout.split(", ")[4] == proxy.endpoint
+        assert json.loads(get(proxy.port, "/v3/kv/range", "POST", body='{"key": "cGxhaW4="}')[1])["kvs"][0]["value"] == "bmV3"
+        assert [get(proxy.port, path)[0] for path in ("/health", "/proxy/health", "/ui")] == [200, 200, 404]
+        assert "etcd_server_has_leader 1" in get(proxy.port, "/metrics")[1]
+        assert re.search(r'grpc_server_handled_total{grpc_code="OK",grpc_method="Put".*} 24\n', get(proxy.port, "/proxy/metrics")[1])
+
+
+def test_metadata_deadline_and_advice_pass_through(api):
+    """The member is a stand-in that reports what it gets, for a method that the proxy does not know."""
+    def report(request, context):
+        context.set_trailing_metadata([("apus-hint", "wait")])
+        context.abort(grpc.StatusCode.ABORTED, f"{request.decode()} {dict(context.invocation_metadata())['own']} {context.time_remaining()}")
+
+    port, = free_ports(1)
+    handler = grpc.method_handlers_generic_handler("new.Service", {"Method": grpc.unary_unary_rpc_method_handler(report)})
+    with concurrent.futures.ThreadPoolExecutor(1) as pool, GRPCProxy([f"127.0.0.1:{port}"]) as proxy, connected(api, proxy) as client:
+        server = grpc.server(pool, [handler])
+        server.add_insecure_port(f"127.0.0.1:{port}")
+        server.start()
+        failure = client.channel.unary_unary("/new.Service/Method").future("größe%".encode(), metadata=[("own", "value")], timeout=60).exception()
+        server.stop(None).wait()
+    request, value, seconds = failure.details().split()
+    assert (failure.code(), request, value) == (grpc.StatusCode.ABORTED, "größe%", "value") and 30 < float(seconds) < 62
+    assert dict(failure.trailing_metadata()) == {"apus-hint": "wait"}
+
+
+def test_a_namespace(api, single):
+    rpc = api.rpc
+    with (GRPCProxy(single.endpoints, "--namespace=tenant/") as proxy, connected(api, proxy) as client,
+          connected(api, single.members[0]) as direct):
+        leases = api.grpc.LeaseStub(client.channel)
+        lease = leases.LeaseGrant(rpc.LeaseGrantRequest(TTL=60), timeout=10).ID
+        (events, _), (nameless, _) = watch(api, client, b"a"), watch(api, client, b"")
+        for key in (b"tenant0", b"\0"):
+            direct.kv.Put(rpc.PutRequest(key=key, value=b"foreign", lease=lease), timeout=10)
+        client.kv.Put(rpc.PutRequest(key=b"a", value=b"own", lease=lease), timeout=10)
+        assert direct.get(b"tenant/a").kvs[0].value == b"own"
+        assert next(events).events[0].kv.key == b"a"
+        assert leases.LeaseTimeToLive(rpc.LeaseTimeToLiveRequest(ID=lease, keys=True), timeout=10).keys == [b"a"]
+
+        everything = rpc.RangeRequest(key=b"\0", range_end=b"\0")
+        nested = rpc.RequestOp(request_txn=rpc.TxnRequest(success=[rpc.RequestOp(request_range=everything)]))
+        done = client.kv.Txn(rpc.TxnRequest(compare=[rpc.Compare(key=b"a", target="VALUE", value=b"own")], success=[nested]), timeout=10)
+        assert [kv.key for kv in done.responses[0].response_txn.responses[0].response_range.kvs] == [b"a"]
+        assert [kv.key for part in client.kv.RangeStream(everything, timeout=10) for kv in part.range_response.kvs] == [b"a"]
+        deleted = client.kv.DeleteRange(rpc.DeleteRangeRequest(key=b"\0", range_end=b"\0", prev_kv=True), timeout=10)
+        assert [kv.key for kv in deleted.prev_kvs] == [b"a"]
+        client.put(b"\0", b"own")
+        assert next(nameless).events[0].kv.value == b"own"
+        assert code_of(client.channel.unary_unary(RANGE.decode()), b"\x0a\x05a", timeout=10) == grpc.StatusCode.INTERNAL
+        assert get(proxy.port, "/v3/kv/range", "POST", body='{"key": "dGVuYW50MA=="}')[0] == 501
+
+
+def test_each_call_has_its_own_token(api, tmp_path):
+    with (Cluster(("apus",), ["--bcrypt-cost=4", f"--audit-log={tmp_path}/audit"]) as cluster, GRPCProxy(cluster.endpoints) as proxy,
+          connected(api, proxy) as client):
+        users.enable(cluster)
+        app, root = ([("token", users.login(proxy.endpoint, *login))] for login in (("app", "pw"), ("root", "rootpw")))
+        secret = api.rpc.RangeRequest(key=b"secret", serializable=True)
+        client.kv.Range(secret, metadata=root, timeout=10)
+        assert code_of(client.kv.Range, secret, metadata=app, timeout=10) == grpc.StatusCode.PERMISSION_DENIED
+        leases = api.grpc.LeaseStub(client.channel)
+        lease = leases.LeaseGrant(api.rpc.LeaseGrantRequest(TTL=60), metadata=app, timeout=10).ID
+        renewal = api.rpc.LeaseKeepAliveRequest(ID=lease)
+        assert next(leases.LeaseKeepAlive(iter([renewal]), metadata=app, timeout=10)).TTL == 60
+        _first, (events, _) = (watch(api, client, b"app/k", metadata=token) for token in (app, root))
+        cluster.ctl(*users.ROOT, "user", "delete", "app", check=True)
+        client.kv.Put(api.rpc.PutRequest(key=b"app/k", value=b"v"), metadata=root, timeout=10)
+        assert next(events).events[0].kv.value == b"v"
+        assert [get(proxy.port, "/health")[0] for _ in range(3)] == [200] * 3
+
+        def advice():
+            return str(doctor(cluster, *users.ROOT, "--keys=false")[1]["clients"]["findings"])
+
+        # One refusal may be a person who forgot to log in.
+        assert code_of(next, leases.LeaseKeepAlive(iter([renewal]), timeout=10)) == grpc.StatusCode.INVALID_ARGUMENT
+        assert "grpc-proxy" not in advice()
+        # The two denied reads are the user's and the first of the health checks.
+        denied = [line for line in (tmp_path / "audit").read_text().splitlines() if '"denied"' in line and "Range" in line]
+        assert len(denied) == 2, denied
+        with GRPCProxy(cluster.endpoints, kind="etcd35") as theirs, connected(api, theirs) as other:
+            renewals, _ = open_stream(api.grpc.LeaseStub(other.channel).LeaseKeepAlive, renewal, metadata=root)
+            until(lambda: "replace it with apus grpc-proxy" in advice(), 20)
+            renewals.cancel()
+
+
+def test_tls_on_both_sides_and_metrics_alone(tmp_path):
+    inner, outer = Authority(tmp_path / "inner"), Authority(tmp_path / "outer")
+    for authority, name in ((inner, "member"), (inner, "named"), (outer, "proxy"), (outer, "client"), (outer, "revoked")):
+        authority.sign(name)
+    inner.sign("anonymous", common_name="")
+    private, public = free_ports(2)
+    flags = [*inner.server_flags("member"), "--trusted-ca-file", inner.root, f"--listen-metrics-urls=https://127.0.0.1:{private}"]
+    serving = [*outer.server_flags("proxy"), "--trusted-ca-file", outer.root, "--client-crl-file", outer.revoke("revoked")]
+
+    def context(name=None):
+        made = ssl.create_default_context(cafile=outer.root)
+        if name:
+            made.load_cert_chain(*outer.pair(name))
+        return made
+
+    with Cluster(("apus",), flags, client_scheme="https") as cluster:
+        with GRPCProxy(cluster.endpoints, *inner.ctl_flags("anonymous"), *serving) as proxy:
+            def put():
+                return cluster.ctl(*outer.ctl_flags("client"), "put", "k", "v", endpoints=[proxy.endpoint]).stdout
+
+            assert put() == "OK\n"
+            assert "etcdcluster" in page(f"https://{proxy.endpoint}/version", context("client"))
+            # A certificate that would make every client a user is not taken up later either.
+            inner.sign("anonymous", common_name="root")
+            cluster.ctl_flags = inner.ctl_flags("named")
+            users.enable(cluster)
+            cluster.ctl_flags = []
+            assert put() == ""
+
+        inner.sign("anonymous", common_name="")
+        with GRPCProxy([f"https://127.0.0.1:{private}"], *inner.ctl_flags("anonymous"), *serving, "--advertise-client-url=",
+                       f"--metrics-addr=https://127.0.0.1:{public}") as proxy:
+            proxy.wait_log("started gRPC proxy")
+            url = f"https://127.0.0.1:{public}"
+            assert "etcd_server_has_leader 1" in page(f"{url}/metrics", context("client"))
+            over_http2 = subprocess.check_output(["curl", "-sf", "--http2", "--noproxy", "*", *outer.curl_flags("client"), f"{url}/metrics"])
+            assert b"etcd_server_has_leader 1" in over_http2
+            for name in (None, "revoked"):
+                with pytest.raises(OSError):
+                    page(f"{url}/metrics", context(name))
+            with pytest.raises(urllib.error.HTTPError, match="404"):
+                page(f"{url}/version", context("client"))
+    assert "non empty Common Name (named)" in refusal(*inner.ctl_flags("named"))
+
+
+def refusal(*flags):
+    done = subprocess.run([BUILD / "apus", "grpc-proxy", "start", "--listen-addr=127.0.0.1:0", "--endpoints=127.0.0.1:1", *flags],
+                          capture_output=True, text=True, timeout=30, check=False)
+    assert done.returncode == 1, done.stderr
+    return done.stderr
+
+
+def test_flags_that_cannot_work_are_refused():
+    for flags, text in (
+            (["--resolver-prefix=p"], "--resolver-ttl"), (["--trusted-ca-file=ca.pem"], "needs --cert-file"),
+            (["--metrics-addr=https://127.0.0.1:0"], "needs --cert-file"), (["--tls-min-version=1.3"], "use TLS1.2 or TLS1.3"),
+            (["--listen-addr=127.0.0.1:1"], "is the proxy itself"), (["--cacert=missing.pem"], "missing.pem")):
+        assert text in refusal(*flags)
+
+
+def test_it_starts_without_a_member_and_names_the_flags_that_it_ignores(api):
+    ignored = ["enable-pprof", "permit-without-stream", "experimental-serializable-ordering", "experimental-enable-grpc-logging",
+               "experimental-leasing-prefix=p", "client-crl-file=list", "tls-min-version=TLS1.3"]
+    cluster = Cluster(("apus",))
+    with (contextlib.ExitStack() as stack, GRPCProxy(cluster.endpoints, *(f"--{flag}" for flag in ignored)) as proxy,
+          connected(api, proxy) as client):
+        stack.push(cluster)
+        proxy.wait_log("started gRPC proxy")
+        assert sorted(re.findall(r'"flag has no effect","flag":"(.*?)"', proxy.log_text())) == sorted(flag.split("=")[0] for flag in ignored)
+        put = client.kv.Put.future(api.rpc.PutRequest(key=b"early"), timeout=30)
+        assert [get(proxy.port, path)[0] for path in ("/health", "/metrics", "/version")] == [503, 502, 502]
+        cluster.start()
+        assert put.result().header.revision == 2
+
+
+def test_automatic_tls(single):
+    with GRPCProxy(single.endpoints, "--auto-tls") as proxy:
+        done = single.ctl("--cacert", proxy.folder / "default.proxy/fixtures/proxy/cert.pem", "put", "k", "v", endpoints=[proxy.endpoint])
+        assert done.stdout == "OK\n", done.stderr
+
+
+def test_proxies_of_both_kinds_list_each_other(api, single):
+    def listed(proxy):
+        with connected(api, proxy) as client:
+            members = api.grpc.ClusterStub(client.channel).MemberList(api.rpc.MemberListRequest(), timeout=10).members
+        return {(member.name, *member.clientURLs) for member in members}
+
+    flags = ["--resolver-prefix=proxies", "--resolver-ttl=600"]
+    with GRPCProxy(single.endpoints, *flags, kind="etcd35") as theirs, GRPCProxy(single.endpoints, *flags) as ours:
+        both = {(socket.gethostname(), proxy.endpoint) for proxy in (ours, theirs)}
+        until(lambda: listed(ours) == listed(theirs) == both, details=lambda: (listed(ours), listed(theirs)))
+        ours.process.terminate()
+        assert ours.process.wait(10) == 0
+        assert single.ctl("get", "--prefix", "proxies/", "--keys-only").stdout.split() == [f"proxies/{theirs.endpoint}"]
+
+
+@pytest.mark.parametrize("size, count", [(100_000, 2000), (MIB, 200)])
+def test_a_client_that_does_not_read_holds_little_memory(api, single, size, count):
+    with GRPCProxy(single.endpoints) as proxy, connected(api, proxy) as other:
+        other.put(b"heavy", bytes(size))
+        before = resident(proxy.process)
+        with contextlib.closing(http2.Connection(proxy.endpoint)) as connection:
+            connection.send_all(RANGE, [api.rpc.RangeRequest(key=b"heavy").SerializeToString()] * count)
+            until(lambda: resident(proxy.process) > before + 4 * MIB)
+            assert settled(lambda: resident(proxy.process)) < before + 64 * MIB
+            assert other.get(b"heavy").count == 1
+
+
+def test_a_stream_that_is_not_read_holds_up_no_other_and_loses_nothing(api, single):
+    with GRPCProxy(single.endpoints) as proxy, connected(api, proxy) as client, connected(api, single.members[0]) as direct:
+        events, _ = watch(api, client, b"flood", timeout=120)
+        revisions = [direct.put(b"flood", bytes(MIB), timeout=30).header.revision for _ in range(32)]
+        assert client.get(b"flood", timeout=30).count == 1
+        seen: list[int] = []
+        while len(seen) < len(revisions):
+            seen += [event.kv.mod_revision for event in next(events).events]
+        assert seen == revisions
+
+
+@pytest.mark.extended
+def test_requests_wait_at_the_client_while_the_member_hangs(api):
+    with Cluster(("apus",)) as cluster, GRPCProxy(cluster.endpoints) as proxy, connected(api, proxy) as client:
+        member, = cluster.members
+        client.put(b"k", b"v")
+        before = resident(proxy.process)
+        member.signal(signal.SIGSTOP)
+        puts = [client.kv.Put.future(api.rpc.PutRequest(key=b"k", value=bytes(MIB)), timeout=120) for _ in range(100)]
+        padded = api.rpc.LeaseKeepAliveRequest(ID=1).SerializeToString() + b"\xa2\x06\x80\x80\x20" + bytes(1 << 19)
+        renewals = client.channel.stream_stream("/etcdserverpb.Lease/LeaseKeepAlive")(iter([padded] * 200), timeout=120)
+        until(lambda: resident(proxy.process) > before + 8 * MIB)
+        assert settled(lambda: resident(proxy.process)) < before + 80 * MIB
+        member.signal(signal.SIGCONT)
+        assert all(put.result().header.revision for put in puts) and len(list(renewals)) == 200
+
+
+def client_at(api, stack, proxy, member_id):
+    """A new client whose calls the proxy sends to this member."""
+    def attempt():
+        client = stack.enter_context(connected(api, proxy))
+        return client.get(b"k").header.member_id == member_id and client
+    return until(attempt, what="client at the member")
+
+
+def id_of(member):
+    return member.status()["header"]["member_id"]
+
+
+def test_the_death_of_the_leader_fails_only_the_writes_that_it_has(api):
+    with Cluster() as cluster, GRPCProxy(cluster.endpoints) as proxy, contextlib.ExitStack() as stack:
+        leader = cluster.leader()
+        at_leader, elsewhere = (client_at(api, stack, proxy, id_of(member)) for member in (leader, cluster.followers()[0]))
+        events, _ = watch(api, at_leader, b"k")
+        leader.signal(signal.SIGSTOP)
+        put = api.rpc.PutRequest(key=b"k")
+        read = at_leader.kv.Range.future(api.rpc.RangeRequest(key=b"k"), timeout=30)
+        lost, kept = at_leader.kv.Put.future(put, timeout=30), elsewhere.kv.Put.future(put, timeout=30)
+        until(lambda: re.search(r'started_total{grpc_method="Put".*} 2\n', get(proxy.port, "/proxy/metrics")[1]), interval=0.005)
+        leader.kill()
+        assert read.result().header.revision and kept.result().header.revision == 2
+        # Its outcome is unknown, so it is not sent again.
+        assert code_of(lost.result) == code_of(next, events) == grpc.StatusCode.UNAVAILABLE
+        assert at_leader.put(b"k", b"v", timeout=30).header.revision == 3
+
+
+@pytest.mark.extended
+def test_calls_leave_a_member_that_hangs(api):
+    with Cluster() as cluster, GRPCProxy(cluster.endpoints) as proxy, contextlib.ExitStack() as stack:
+        member = cluster.followers()[0]
+        client = client_at(api, stack, proxy, id_of(member))
+        events, _ = watch(api, client, b"k")
+        member.signal(signal.SIGSTOP)
+        # The proxy takes the members in turn, so one of these new clients is given the one that hangs.
+        for newcomer in [stack.enter_context(connected(api, proxy)) for _ in range(3)]:
+            newcomer.get(b"k", timeout=4)
+        client.get(b"k", timeout=10)
+        assert code_of(next, events) == grpc.StatusCode.UNAVAILABLE
+        client.put(b"k", b"v")
+
+
+@pytest.mark.extended
+def test_a_member_that_dies_within_a_response_ends_the_connection(api):
+    with Cluster(("apus",)) as cluster, GRPCProxy(cluster.endpoints) as proxy, connected(api, proxy) as client:
+        for number in range(8):
+            client.put(b"k%d" % number, bytes(MIB), timeout=30)
+        request = api.rpc.RangeRequest(key=b"k", range_end=b"l").SerializeToString()
+        with contextlib.closing(http2.SlowCall(proxy.endpoint, RANGE, request)) as call:
+            cluster.members[0].kill()
+            frames = http2.take_frames(bytearray(call.input.read()))
+            assert http2.HEADERS not in [kind for kind, *_ in frames]
+
+
+@pytest.mark.extended
+def test_a_rolling_restart_fails_no_write():
+    with Cluster() as cluster, GRPCProxy(cluster.endpoints) as proxy, Writer(cluster, [proxy.endpoint], timeout=30) as writer:
+        for member in cluster.members * 2:
+            writer.wait_for(20)
+            member.stop()
+            member.start().wait_ready()
+        writer.expect_kept()
+        assert len(writer.acknowledged) == writer.steps[0]
+
+
+@pytest.mark.extended
+def test_the_endpoints_follow_the_member_list(api):
+    with (Cluster() as cluster, GRPCProxy(cluster.endpoints[:1], "--endpoints-auto-sync-interval=200ms") as proxy,
+          connected(api, proxy) as client):
+        client.put(b"k", b"v")
+        proxy.wait_log("endpoints changed")
+        cluster.members[0].kill()
+        assert client.get(b"k", timeout=20).count == 1
