@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import os
 import queue
 import threading
 import time
@@ -12,11 +13,23 @@ from typing import Any
 import grpc
 from google.protobuf import message_factory
 from kit import Cluster, open_channel
+from kit.grpc_proxy import GRPCProxy
 
 from .differences import DIFFERENCES, Delta
 
 REFERENCES = ("etcd34", "etcd35")
 OPTIONS = [("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1)]
+
+
+@contextlib.contextmanager
+def entrance(member):
+    """The address at which clients reach a member. With APUS_THROUGH_PROXY=1, that of Apus is behind `grpc-proxy`."""
+    if member.kind != "apus" or not os.environ.get("APUS_THROUGH_PROXY"):
+        yield member.endpoint
+        return
+    # The member list, and the limit on requests, are then the member's own.
+    with GRPCProxy([member.endpoint], "--advertise-client-url=", "--max-send-bytes=64MiB") as proxy:
+        yield proxy.endpoint
 
 
 @dataclass
@@ -91,10 +104,10 @@ class Step:
 class Session:
     """One scenario on one server: sends requests and keeps the transcript."""
 
-    def __init__(self, api, member, kind):
-        self.api, self.member, self.kind = api, member, kind
+    def __init__(self, api, member, kind, endpoint):
+        self.api, self.member, self.kind, self.endpoint = api, member, kind, endpoint
         self.steps, self.streams = [], []
-        self.channel = open_channel(member.endpoint, options=OPTIONS)
+        self.channel = open_channel(endpoint, options=OPTIONS)
         self.rename = {f"http://{member.endpoint}": "<client-url>", member.peer_url: "<peer-url>"}
         self.stubs = {name: getattr(api.grpc, name + "Stub")(self.channel)
                       for name in ("KV", "Watch", "Lease", "Cluster", "Maintenance", "Auth")}
@@ -298,6 +311,7 @@ class Servers:
     def __init__(self, api, kinds=("apus", *REFERENCES), flags=()):
         self.api, self.kinds = api, kinds
         self.clusters = {kind: Cluster((kind,), flags=flags) for kind in kinds}
+        self.endpoints, self.entrances = {}, contextlib.ExitStack()
 
     def __enter__(self):
         try:
@@ -305,6 +319,7 @@ class Servers:
                 cluster.members[0].start()
             for kind in self.kinds:
                 self.clusters[kind].members[0].wait_ready()
+                self.endpoints[kind] = self.entrances.enter_context(entrance(self.clusters[kind].members[0]))
         except BaseException:
             self.__exit__()
             raise
@@ -315,10 +330,13 @@ class Servers:
         with contextlib.ExitStack() as stack:
             for cluster in self.clusters.values():
                 stack.push(cluster)
+            stack.push(self.entrances)
+
+    def session(self, kind):
+        return Session(self.api, self.clusters[kind].members[0], kind, self.endpoints[kind])
 
     def compare(self, scenario, name, level=True, against=REFERENCES):
-        sessions = [Session(self.api, self.clusters[kind].members[0], kind)
-                    for kind in self.kinds if kind == "apus" or kind in against]
+        sessions = [self.session(kind) for kind in self.kinds if kind == "apus" or kind in against]
         try:
             if level:
                 self._level(sessions)

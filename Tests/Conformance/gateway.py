@@ -55,7 +55,7 @@ class Gateway:
 
     def __init__(self, session):
         self.session = session
-        self.host, port = session.member.endpoint.split(":")
+        self.host, port = session.endpoint.split(":")
         self.port = int(port)
 
     def request(self, path, body=b"", method="POST", headers=None, label=None, timeout=10,
@@ -63,7 +63,9 @@ class Gateway:
         """Sends one request and records status and body; returns the decoded body."""
         if isinstance(body, (dict, list)):
             body = json.dumps(body)
-        connection = http.client.HTTPConnection(self.host, self.port, timeout=timeout)
+        # A proxy relays the API, but has pages of its own.
+        port = self.port if path.startswith("/v3") else self.session.member.client_port
+        connection = http.client.HTTPConnection(self.host, port, timeout=timeout)
         try:
             connection.request(method, path, body, headers or {})
             answer = connection.getresponse()

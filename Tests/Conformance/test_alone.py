@@ -3,14 +3,14 @@
 import grpc
 import pytest
 
-from .driver import Servers, Session
+from .driver import Servers
 from .transactions import Ops
 
 
 @pytest.fixture(scope="module")
 def apus(api):
     with Servers(api, kinds=("apus",)) as group:
-        session = Session(api, group.clusters["apus"].members[0], "apus")
+        session = group.session("apus")
         yield session
         session.close()
 

@@ -330,7 +330,7 @@ def test_locks_and_elections_use_the_callers_rights(api):
     """Both services are clients of the store, under the name of whoever calls them."""
     from . import driver
     with driver.Servers(api, kinds=("apus",)) as servers:
-        session = driver.Session(api, servers.clusters["apus"].members[0], "apus")
+        session = servers.session("apus")
         try:
             roles(session)
             session.call("Auth.AuthEnable")

@@ -11,6 +11,8 @@ import sys
 import pytest
 from kit import ROOT, Cluster
 
+from .driver import entrance
+
 HERE = pathlib.Path(__file__).parent
 CLIENTS = {
     "etcd3": ["etcd3==0.12.0", "protobuf<3.21", "tenacity<7", "grpcio", "setuptools<81"],
@@ -39,16 +41,16 @@ def python_with(name):
 
 
 @pytest.fixture(scope="module")
-def cluster():
-    with Cluster(("apus",)) as running:
-        yield running
+def port():
+    with Cluster(("apus",)) as cluster, entrance(cluster.members[0]) as endpoint:
+        yield endpoint.split(":")[1]
 
 
 @pytest.mark.parametrize(("name", "client"), [*zip(CLIENTS, CLIENTS), ("recipes", "aetcd")])
-def test_documented_examples(cluster, name, client):
+def test_documented_examples(port, name, client):
     python = python_with(client)
     done = subprocess.run(
-        [str(python), str(HERE / "clients" / f"use_{name}.py"), str(cluster.members[0].client_port)],
+        [str(python), str(HERE / "clients" / f"use_{name}.py"), port],
         capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0, f"{done.stdout}\n{done.stderr}"
     assert done.stdout.splitlines()[-1] == "all done"
