@@ -57,8 +57,9 @@ package final class CallSession {
   /// Bytes that are put together for one write, about.
   package static let writeBytes = 1 << 20
   private static let bodyBytesKept = 64 << 10
-  /// A call that takes pieces gets messages of up to this size whole.
-  static let wholeMessageBytesMax = 256 << 10
+  /// A call that takes pieces gets messages of up to this size whole. It is small, because a server
+  /// interleaves its responses, and all of them would wait here for their last frames.
+  static let wholeMessageBytesMax = FrameHead.payloadBytesMax
   /// What stands before a request that a reserved place takes.
   package static let frameRoom = [UInt8](repeating: 0, count: GRPCMessageFramer.prefixBytes)
 
