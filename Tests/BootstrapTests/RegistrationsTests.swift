@@ -37,6 +37,11 @@ import Testing
     #expect(refusal { try registered(size: size) }.hasPrefix("discovery: \(words)"))
   }
 
+  @Test func aDeletedSizeIsNoReasonToFoundAgain() {
+    #expect(refusal { try registered(size: nil, "a=http://h:1") }.contains("do not found it again"))
+    #expect(!refusal { try registered(size: nil) }.contains("do not found it again"))
+  }
+
   @Test func foundersNeedValidURLsAndTheirOwnNames() {
     #expect(refusal { try registered(size: "1", "a=b").members() }.contains("invalid peer URL"))
     #expect(

@@ -16,11 +16,12 @@ struct CallNamespace {
     keys = KeyNamespace(prefix: self.prefix)
   }
 
+  /// A read or a deletion without a key is left for the member to refuse, as etcd's proxy refuses it.
   func request(_ bytes: [UInt8], of method: EtcdMethod) throws -> [UInt8] {
     switch method {
     case .range, .rangeStream:
       try recode(bytes) { (request: inout Etcdserverpb_RangeRequest) in
-        request = keys.apply(to: request)
+        if !request.key.isEmpty { request = keys.apply(to: request) }
       }
     case .put:
       try recode(bytes) { (request: inout Etcdserverpb_PutRequest) in
@@ -28,7 +29,7 @@ struct CallNamespace {
       }
     case .deleteRange:
       try recode(bytes) { (request: inout Etcdserverpb_DeleteRangeRequest) in
-        request = keys.apply(to: request)
+        if !request.key.isEmpty { request = keys.apply(to: request) }
       }
     case .txn:
       try recode(bytes) { (request: inout Etcdserverpb_TxnRequest) in

@@ -163,9 +163,14 @@ final class RelayedCall {
 
   private func didQueueResponse() {
     if isRepeatable { dropRequest() }
-    // Clients resume watches and renewals elsewhere, but would have to begin a download again.
-    let resumes = method == .watch || method == .leaseKeepAlive
-    upstream?.isMovable = resumes && outstandingBytes == 0
+    // Clients resume these streams elsewhere and repeat a read, but would have to begin a download again.
+    upstream?.isMovable =
+      switch method {
+      case .watch, .leaseKeepAlive: true
+      case .range: outstandingBytes > 0
+      case .other: rpc.path == "/v3electionpb.Election/Observe"
+      default: false
+      }
     if rpc.queuedBytes > ProxyLimits.streamUnreadBytes { upstream?.pause() }
     connection.touch()
   }

@@ -145,6 +145,7 @@ def test_a_namespace(api, single):
         done = client.kv.Txn(rpc.TxnRequest(compare=[rpc.Compare(key=b"a", target="VALUE", value=b"own")], success=[nested]), timeout=10)
         assert [kv.key for kv in done.responses[0].response_txn.responses[0].response_range.kvs] == [b"a"]
         assert [kv.key for part in client.kv.RangeStream(everything, timeout=10) for kv in part.range_response.kvs] == [b"a"]
+        assert code_of(client.kv.DeleteRange, rpc.DeleteRangeRequest(range_end=b"\0"), timeout=10) == grpc.StatusCode.INVALID_ARGUMENT
         deleted = client.kv.DeleteRange(rpc.DeleteRangeRequest(key=b"\0", range_end=b"\0", prev_kv=True), timeout=10)
         assert [kv.key for kv in deleted.prev_kvs] == [b"a"]
         client.put(b"\0", b"own")
@@ -366,13 +367,15 @@ def test_calls_leave_a_member_that_hangs(api):
 
 
 @pytest.mark.extended
-def test_a_member_that_dies_within_a_response_ends_the_connection(api):
-    with Cluster(("apus",)) as cluster, GRPCProxy(cluster.endpoints) as proxy, connected(api, proxy) as client:
+@pytest.mark.parametrize("failure", [signal.SIGKILL, signal.SIGSTOP], ids=["dies", "hangs"])
+def test_a_member_that_fails_within_a_response_ends_the_connection(api, failure):
+    with Cluster() as cluster, GRPCProxy(cluster.endpoints) as proxy, connected(api, proxy) as client:
         for number in range(8):
             client.put(b"k%d" % number, bytes(MIB), timeout=30)
         request = api.rpc.RangeRequest(key=b"k", range_end=b"l").SerializeToString()
         with contextlib.closing(http2.SlowCall(proxy.endpoint, RANGE, request)) as call:
-            cluster.members[0].kill()
+            sender = max(cluster.members, key=lambda member: member.metric("etcd_network_client_grpc_sent_bytes_total"))
+            sender.kill() if failure == signal.SIGKILL else sender.signal(failure)
             frames = http2.take_frames(bytearray(call.input.read()))
             assert http2.HEADERS not in [kind for kind, *_ in frames]
 

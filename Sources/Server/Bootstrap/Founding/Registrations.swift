@@ -17,7 +17,13 @@ struct Registrations {
   /// - Throws: ``ConfigurationError`` that begins with etcd's words.
   init(_ keys: RegistryKeys, size text: String?, entries: [Entry]) throws(ConfigurationError) {
     let advice = "put the number of founders at \(keys.size) in the registry"
-    guard let text else { throw ConfigurationError("discovery: size key not found; \(advice)") }
+    guard let text else {
+      let warning =
+        "members have registered under this token before. If their cluster has ever run, do not "
+        + "found it again, but replace this member or restore a backup. Otherwise "
+      throw ConfigurationError(
+        "discovery: size key not found; \(entries.isEmpty ? "" : warning)\(advice)")
+    }
     guard let size = Int(text), size > 0 else {
       throw ConfigurationError("discovery: size key is bad; \(advice)")
     }

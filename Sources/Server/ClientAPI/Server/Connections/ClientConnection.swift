@@ -20,14 +20,16 @@ final class ClientConnection: GRPCServerDelegate {
   /// The user's name in the client's certificate, if the trusted authority vouches for it and
   /// `--client-cert-auth` asks for it.
   var certificateName: AuthName? {
-    didSet { clientNumber = certificateName.map { UInt64(truncatingIfNeeded: $0.hashValue) } ?? id }
+    didSet { clientNumber = ownName.map { UInt64(truncatingIfNeeded: $0.hashValue) } ?? id }
   }
+  /// A certificate without a name, such as a proxy's, may stand for many clients.
+  private var ownName: AuthName? { certificateName?.isEmpty == false ? certificateName : nil }
   // Exclusivity checks are off for the marked properties. Each is read or changed in one step.
   /// See ``ClientIdentity/connection(_:)``.
   private(set) var clientNumber: UInt64
   /// The name of an anonymous client in logs and metrics.
   private(set) lazy var clientName =
-    certificateName.map { "certificate:\($0)" }
+    ownName.map { "certificate:\($0)" }
     ?? "address:\(HTTPSettings.hostName(stream.peerAddress))"
   private let endpoint: ClientEndpoint
   @exclusivity(unchecked) private var sniffer: ProtocolSniffer? = ProtocolSniffer()
