@@ -61,13 +61,14 @@ import Testing
   }
 
   @Test func aReleaseThatCannotReturnIsNoLongerRecorded() {
-    func record(at version: String, hasEtcd: Bool = false) -> Release? {
+    func record(at version: String, among: [Release] = [.own], hasEtcd: Bool = false) -> Release? {
       cluster(version, oldest: Release(3, 5, 1))
-        .oldestReleaseToRecord(among: [.own, .own], hasEtcd: hasEtcd)
+        .oldestReleaseToRecord(among: among, hasEtcd: hasEtcd)
     }
     #expect(record(at: "3.7.0") == .own)
     #expect(record(at: "3.0.0", hasEtcd: true) == .own)
     #expect(record(at: "3.0.0") == nil)
+    #expect(record(at: "3.0.0", among: [.own, .own]) == .own)
     #expect(record(at: "3.5.0", hasEtcd: true) == nil)
     #expect(cluster("3.7.0", oldest: .own).oldestReleaseToRecord(among: [.own]) == nil)
     #expect(cluster(nil, oldest: .own).applyRules == .complete)

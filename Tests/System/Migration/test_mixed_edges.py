@@ -486,14 +486,27 @@ def test_every_release_can_be_the_late_founder(kind):
         late.start().wait_ready(60, needs=founders)
         founders[0].kill()
         until(lambda: cluster.ctl("put", "k", "v", endpoints=[late.endpoint]).returncode == 0, 20)
-        assert all(member.client_url in cluster.listed([late.endpoint]) for member in founders)
+        listed = cluster.listed([late.endpoint])
+        assert all(member.client_url in listed[member.name]["clientURLs"] for member in founders)
     finally:
         cluster.__exit__()
 
 
-def test_the_rules_of_a_past_release_do_not_return_with_an_export():
-    """etcd 3.5.1 applies forbidden puts in nested transactions, and an export has no cluster version."""
+def expect_forbidden_put_nowhere(entrance, members, cluster):
+    """etcd 3.5.1 applies forbidden puts in nested transactions."""
     api = protos.load()
+    for command in ("user add root:pw", "user grant-role root root", "user add nobody:pw", "auth enable"):
+        cluster.ctl(*command.split(), endpoints=[entrance.endpoint], check=True)
+    nested = api.rpc.TxnRequest(success=[{"request_txn": {"success": [{"request_put": {"key": b"forbidden"}}]}}])
+    with open_channel(entrance.endpoint) as channel, pytest.raises(grpc.RpcError, match="permission denied"):
+        token = api.grpc.AuthStub(channel).Authenticate(api.rpc.AuthenticateRequest(name="nobody", password="pw"), timeout=20).token
+        api.grpc.KVStub(channel).Txn(nested, metadata=[("token", token)], timeout=20)
+    for member in members:
+        assert rpc(member, "KV.Range", api.rpc.RangeRequest(key=b"forbidden"), "pw").count == 0, member.name
+
+
+def test_the_rules_of_a_past_release_do_not_return_with_an_export():
+    """An export has no cluster version."""
     with Cluster(("etcd35", "apus", "apus")) as cluster:
         former, exported, leader = cluster.members
         wait_for_version(leader, "3.5")
@@ -507,14 +520,24 @@ def test_the_rules_of_a_past_release_do_not_return_with_an_export():
         shutil.rmtree(exported.data)
         output.rename(exported.data)
         exported.start().wait_ready()
-        for command in ("user add root:pw", "user grant-role root root", "user add nobody:pw", "auth enable"):
-            cluster.ctl(*command.split(), endpoints=[leader.endpoint], check=True)
-        nested = api.rpc.TxnRequest(success=[{"request_txn": {"success": [{"request_put": {"key": b"forbidden"}}]}}])
-        with open_channel(leader.endpoint) as channel, pytest.raises(grpc.RpcError, match="permission denied"):
-            token = api.grpc.AuthStub(channel).Authenticate(api.rpc.AuthenticateRequest(name="nobody", password="pw"), timeout=20).token
-            api.grpc.KVStub(channel).Txn(nested, metadata=[("token", token)], timeout=20)
-        for member in cluster.members:
-            assert rpc(member, "KV.Range", api.rpc.RangeRequest(key=b"forbidden"), "pw").count == 0, member.name
+        expect_forbidden_put_nowhere(leader, cluster.members, cluster)
+
+
+def test_a_swapped_member_follows_the_same_rules_while_a_founder_is_missing():
+    """The snapshot that etcd leaves behind does not say which release the others follow."""
+    cluster = Cluster(("apus", "etcd35", "apus"), flags=["--snapshot-count=5"])
+    founders = cluster.members[:2]
+    try:
+        for member in founders:
+            member.start()
+        for member in founders:
+            member.wait_ready()
+        for _ in range(12):
+            cluster.ctl("put", "k", "v", endpoints=[founders[0].endpoint], check=True)
+        swap(founders[1], "apus")
+        expect_forbidden_put_nowhere(founders[1], founders, cluster)
+    finally:
+        cluster.__exit__()
 
 
 def test_a_member_restarts_at_version_3_0_while_a_founder_hangs():

@@ -48,7 +48,9 @@ extension Membership {
     let real = versions.filter { !$0.isImitated }
     let etcd = real.filter { $0 != .own }.min()
     guard let cluster = decidedVersion, versions.contains(cluster.imitated) else {
-      guard let etcd, etcd < .own else { return isRecordOutdated(hasEtcd: hasEtcd) ? .own : nil }
+      guard let etcd, etcd < .own else {
+        return isRecordOutdated(among: versions, hasEtcd: hasEtcd) ? .own : nil
+      }
       return isComplete || oldestRelease?.mark == .left || etcd < oldestRelease ?? .own ? etcd : nil
     }
     if let seen = (etcd ?? (hasEtcd ? real.first : nil)).map(cluster.recording) {
@@ -66,10 +68,11 @@ extension Membership {
 
   /// Whether the recorded release can no longer be a member. The record must not stay then, because it
   /// would rule again without a cluster version: after an export, or after a restore with etcd's tools.
-  private func isRecordOutdated(hasEtcd: Bool) -> Bool {
+  private func isRecordOutdated(among versions: [Release], hasEtcd: Bool) -> Bool {
     guard let old = oldestRelease, old.minor < Release.own.minor else { return false }
+    guard decidedVersion == nil else { return excludesOlderReleases }
     // etcd 3.7 exits at the announcements of 3.5 and older.
-    return excludesOlderReleases
-      || decidedVersion == nil && hasEtcd && old.newerMember ?? old < Release(3, 6)
+    return versions.count(where: { $0 == .own }) == members.count
+      || hasEtcd && old.newerMember ?? old < Release(3, 6)
   }
 }

@@ -43,6 +43,9 @@ package actor Publisher: ProtocolActor {
   private var contradictedAt = Instant.zero
   private var underWay: Set<Subject> = []
   private var isPublished = false
+  /// Whether a member may have started since this one last announced the oldest release. A store that
+  /// etcd has written lacks that record, and without a cluster version nothing stands in for it.
+  private var mustRepeatRecord = true
 
   package init(host: any PublisherHost, peerGuard: PeerGuard, runtime: any ProtocolRuntime) {
     self.runtime = runtime
@@ -64,6 +67,7 @@ package actor Publisher: ProtocolActor {
 
   /// A peer has connected or disconnected, so it may run another program.
   package func linkChanged(to peer: MemberID) {
+    mustRepeatRecord = true
     doubt(peer)
     review()
   }
@@ -89,8 +93,12 @@ package actor Publisher: ProtocolActor {
     // Until it is published, a member may be replaying an outdated membership. But without a cluster
     // version, only the record keeps it from logging password hashes beside etcd 3.4.
     let mayRecord = isPublished || versions.membership.decidedVersion == nil && versions.hasEtcd34
-    let release = mayRecord ? versions.oldestReleaseToRecord(since: contradictedAt) : nil
-    guard !isPublished || release != nil else { return }
+    let repeats = isPublished && mustRepeatRecord && versions.membership.decidedVersion == nil
+    let release =
+      (mayRecord ? versions.oldestReleaseToRecord(since: contradictedAt) : nil)
+      ?? (repeats ? versions.membership.oldestRelease : nil)
+    guard !isPublished || release != nil, !underWay.contains(.member) else { return }
+    if release != nil { mustRepeatRecord = false }
     // The release travels with this member's attributes, because etcd understands that request.
     let own = PublishedMember(
       id: host.owner.nodeID, name: host.configuration.name,
@@ -195,7 +203,10 @@ package actor Publisher: ProtocolActor {
         log.warn("failed to publish local member to cluster through raft; trying again")
       }
     }
-    if !isApplied { try await runtime.sleep(for: retryInterval) }
+    if !isApplied {
+      mustRepeatRecord = true
+      try await runtime.sleep(for: retryInterval)
+    }
     underWay.remove(subject)
     review()
   }

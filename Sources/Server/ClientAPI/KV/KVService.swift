@@ -106,9 +106,12 @@ struct KVService {
     }
   }
 
-  /// Members of older releases do not check everything when they apply a transaction.
+  /// Members of older releases do not check everything when they apply a transaction. Without a
+  /// cluster version, this member may not know yet that the others follow such a release.
   private func checkRights(_ request: Txn, of caller: AuthCaller) throws(EtcdError) {
-    guard pipeline.member.storeStatus.rules != .complete, pipeline.member.storeStatus.auth.isEnabled
+    guard pipeline.member.storeStatus.auth.isEnabled,
+      pipeline.member.storeStatus.rules != .complete
+        || pipeline.member.storeStatus.membership.clusterVersion != ProductVersion.etcdMinor
     else { return }
     try pipeline.member.storeStatus.auth.checkTxn(caller, request, nil)
   }
