@@ -30,6 +30,12 @@ final class RelayedCall {
   private var proxy: Proxy { connection.proxy }
   private var registry: ProxyRegistry? { method == .memberList ? proxy.registry : nil }
 
+  /// Clients resume these streams elsewhere, but would have to begin a download again.
+  private var isResumable: Bool {
+    method == .watch || method == .leaseKeepAlive
+      || method == .other && rpc.path == "/v3electionpb.Election/Observe"
+  }
+
   /// The client's call keeps this alive until it is over.
   init(_ rpc: ServerCall, on connection: ProxyConnection) {
     self.rpc = rpc
@@ -85,7 +91,7 @@ final class RelayedCall {
   private func begin(_ call: TransportCall) {
     upstream = call
     attempts += 1
-    call.isMovable = method.isSafe
+    call.isMovable = method.isSafe || isResumable
     call.onMessage = { self.memberSent($0) }
     call.onEnd = { self.memberFinished($0) }
     if rpc.takesPieces, proxy.namespace == nil {
@@ -163,14 +169,7 @@ final class RelayedCall {
 
   private func didQueueResponse() {
     if isRepeatable { dropRequest() }
-    // Clients resume these streams elsewhere and repeat a read, but would have to begin a download again.
-    upstream?.isMovable =
-      switch method {
-      case .watch, .leaseKeepAlive: true
-      case .range: outstandingBytes > 0
-      case .other: rpc.path == "/v3electionpb.Election/Observe"
-      default: false
-      }
+    upstream?.isMovable = isResumable
     if rpc.queuedBytes > ProxyLimits.streamUnreadBytes { upstream?.pause() }
     connection.touch()
   }

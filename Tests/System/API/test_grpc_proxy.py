@@ -372,8 +372,9 @@ def test_a_member_that_fails_within_a_response_ends_the_connection(api, failure)
     with Cluster() as cluster, GRPCProxy(cluster.endpoints) as proxy, connected(api, proxy) as client:
         for number in range(8):
             client.put(b"k%d" % number, bytes(MIB), timeout=30)
-        request = api.rpc.RangeRequest(key=b"k", range_end=b"l").SerializeToString()
-        with contextlib.closing(http2.SlowCall(proxy.endpoint, RANGE, request)) as call:
+        request = api.rpc.WatchRequest(create_request={"key": b"k", "range_end": b"l", "start_revision": 1}).SerializeToString()
+        with contextlib.closing(http2.SlowCall(proxy.endpoint, b"/etcdserverpb.Watch/Watch", request)) as call:
+            settled(lambda: sum(member.metric("etcd_network_client_grpc_sent_bytes_total") for member in cluster.members) // MIB)
             sender = max(cluster.members, key=lambda member: member.metric("etcd_network_client_grpc_sent_bytes_total"))
             sender.kill() if failure == signal.SIGKILL else sender.signal(failure)
             frames = http2.take_frames(bytearray(call.input.read()))

@@ -534,7 +534,15 @@ def test_a_swapped_member_follows_the_same_rules_while_a_founder_is_missing():
             member.wait_ready()
         for _ in range(12):
             cluster.ctl("put", "k", "v", endpoints=[founders[0].endpoint], check=True)
-        swap(founders[1], "apus")
+
+        def records():
+            return sum(path.read_bytes().count(b"oldestRelease") for path in founders[0].data.rglob("*.wal"))
+
+        founders[1].stop()
+        before = records()
+        founders[1].kind = "apus"
+        founders[1].start().wait_ready()
+        until(lambda: records() > before, 20)
         expect_forbidden_put_nowhere(founders[1], founders, cluster)
     finally:
         cluster.__exit__()

@@ -93,7 +93,9 @@ package actor Publisher: ProtocolActor {
     // Until it is published, a member may be replaying an outdated membership. But without a cluster
     // version, only the record keeps it from logging password hashes beside etcd 3.4.
     let mayRecord = isPublished || versions.membership.decidedVersion == nil && versions.hasEtcd34
-    let repeats = isPublished && mustRepeatRecord && versions.membership.decidedVersion == nil
+    let repeats =
+      isPublished && mustRepeatRecord && versions.membership.decidedVersion == nil
+      && !versions.isUndecided
     let release =
       (mayRecord ? versions.oldestReleaseToRecord(since: contradictedAt) : nil)
       ?? (repeats ? versions.membership.oldestRelease : nil)
