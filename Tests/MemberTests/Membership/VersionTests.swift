@@ -65,7 +65,8 @@ import Testing
       cluster(version, oldest: Release(3, 5, 1))
         .oldestReleaseToRecord(among: among, hasEtcd: hasEtcd)
     }
-    #expect(record(at: "3.7.0") == .own)
+    #expect(record(at: "3.7.0", among: [.own, .own]) == .own)
+    #expect(record(at: "3.7.0") == nil)
     #expect(record(at: "3.0.0", hasEtcd: true) == .own)
     #expect(record(at: "3.0.0") == nil)
     #expect(record(at: "3.0.0", among: [.own, .own]) == .own)

@@ -329,7 +329,8 @@ def test_peers_that_have_no_business_here():
         removed = cluster.add("apus", "gone")
         removed.wait_ready()
         removed_id = cluster.listed()["gone"]["ID"]
-        cluster.remove("gone")
+        # The member that is removed may stop before it has answered.
+        cluster.remove("gone", endpoints=cluster.endpoints[:3])
         ours, etcd, third = cluster.members
         ids = {m.name: m.status()["header"]["member_id"] for m in cluster.members}
         cluster_id = ours.status()["header"]["cluster_id"]

@@ -70,9 +70,10 @@ extension Membership {
   /// would rule again without a cluster version: after an export, or after a restore with etcd's tools.
   private func isRecordOutdated(among versions: [Release], hasEtcd: Bool) -> Bool {
     guard let old = oldestRelease, old.minor < Release.own.minor else { return false }
-    guard decidedVersion == nil else { return excludesOlderReleases }
+    // Another member may still reach an older etcd, and would record it again.
+    let areAllNewest = versions.count(where: { $0 == .own }) == members.count
+    guard decidedVersion == nil else { return areAllNewest && excludesOlderReleases }
     // etcd 3.7 exits at the announcements of 3.5 and older.
-    return versions.count(where: { $0 == .own }) == members.count
-      || hasEtcd && old.newerMember ?? old < Release(3, 6)
+    return areAllNewest || hasEtcd && old.newerMember ?? old < Release(3, 6)
   }
 }
