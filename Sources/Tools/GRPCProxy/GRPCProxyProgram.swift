@@ -23,7 +23,7 @@ public enum GRPCProxyProgram {
     }
   }
 
-  /// Writes on a thread of its own, so that calls do not wait for whoever reads the log.
+  /// Writes on a thread of its own, so that a slow reader of the log does not delay calls.
   private static func sink(_ flags: FlagValues) -> LogSink {
     var options = LogOptions()
     options.outputs = ["stderr"]

@@ -3,7 +3,7 @@ import ApusHTTP
 import ApusHTTP1
 import ApusTCPGateway
 
-/// Reads the first bytes of a connection, and hands it to whoever serves what they ask for. Its
+/// Reads the first bytes of a connection, and hands it to the handler of that protocol. Its
 /// stream keeps it alive. Loop thread only.
 final class Reception {
   private enum Phase {
