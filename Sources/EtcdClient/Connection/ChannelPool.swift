@@ -41,6 +41,8 @@ final class ChannelPool: @unchecked Sendable {
   private var waitingCountToPurge = waitingCountMin
   /// Links that are told of the next change of a connection or of a member's health.
   var waitingLinks: [ObjectIdentifier: RelayLink] = [:]
+  /// Set for a proxy, which must know a member's program before that member hangs.
+  var identifiesMembers = false
   private var operations: [UInt64: any ClientOperation] = [:]
   private var lastOperation: UInt64 = 0
   private var isClosed = false
@@ -131,6 +133,9 @@ final class ChannelPool: @unchecked Sendable {
   /// Tries the waiting attempts again, after a connection or a member's health has changed.
   func dispatchWaiting() {
     guard !isClosed else { return }
+    if identifiesMembers, hasSeveralEndpoints {
+      for member in members { member.identify() }
+    }
     waiting = waiting.filter { !$0.isEnded && !send($0) }
     for link in exchange(&waitingLinks, with: [:]).values { link.onChange() }
   }

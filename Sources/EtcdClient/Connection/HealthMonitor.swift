@@ -39,6 +39,9 @@ final class HealthMonitor {
   private static let searchTime: Duration = .seconds(5)
   /// After an election the members recover at slightly different moments.
   private static let recoveryGrace: Duration = .milliseconds(100)
+  /// How long a relayed call without a deadline waits for a suspect member. Ending it costs more than
+  /// a move: a write has an unknown outcome, and a download begins again.
+  private static let stuckTime: Duration = .seconds(5)
   /// The key that `etcdctl endpoint health` reads.
   private static let probe = Etcdserverpb_RangeRequest(counting: Data("health".utf8)).payload
 
@@ -147,11 +150,21 @@ final class HealthMonitor {
       log("member fails health checks; preferring other members", member)
       return pool.dispatchWaiting()
     }
-    let hasAlternative = pool.members.contains { other in
-      !other.health.isSuspect && other.transport != nil && other.health.lastSuccess > since
-        && now - other.health.recoveredAt > Self.recoveryGrace
+    func hasAlternative(healthyFor time: Duration) -> Bool {
+      pool.members.contains { other in
+        !other.health.isSuspect && other.transport != nil && other.health.lastSuccess > since
+          && now - other.health.recoveredAt > time
+      }
     }
-    if hasAlternative { member.moveCalls() }
+    if hasAlternative(healthyFor: Self.recoveryGrace) { member.moveCalls() }
+    guard now - since > Self.stuckTime, hasAlternative(healthyFor: Self.stuckTime) else { return }
+    // The client may repeat the call before this member sees the cancellation. etcd then deletes the
+    // key of a cancelled `Lock`, even if the repeated call holds the lock with it. Apus spares a key
+    // that was taken over, but only Apus marks it as such.
+    let endsWrites = pool.members.allSatisfy(\.runsApus)
+    for transport in member.transports {
+      transport.endCalls(stuckSince: now - Self.stuckTime, includingWrites: endsWrites)
+    }
   }
 
   private func log(_ message: Logger.Message, _ member: MemberLink) {

@@ -1,5 +1,7 @@
 // The connections to one member.
 
+import ApusHTTP
+
 /// The connections to one endpoint, and the health of the member behind it. Loop thread only.
 ///
 /// One connection is enough unless the server limits the concurrent streams of a connection. Then
@@ -13,6 +15,9 @@ final class MemberLink {
   private var overflow: [Channel] = []
   /// The connections of ``RelayLink``s, whose calls the health monitor looks after too.
   var guests: [ObjectIdentifier: Channel] = [:]
+  /// False until ``identify()`` has shown it. It is remembered while the member is unreachable.
+  private(set) var runsApus = false
+  private weak var identified: Transport?
 
   init(endpoint: Endpoint, makeChannel: @escaping () -> Channel) {
     self.endpoint = endpoint
@@ -32,6 +37,24 @@ final class MemberLink {
   var lastError: String? { primary.lastError }
 
   func connectIfIdle() { primary.connectIfIdle() }
+
+  /// Finds out whether the member runs Apus, once for each connection, because a restart may have
+  /// replaced the program.
+  ///
+  /// gRPC refuses an unknown method in other words than an unknown service. Unlike a real call, this
+  /// needs neither a login nor a leader, and leaves no entry in the member's audit log.
+  func identify() {
+    guard let transport, transport !== identified else { return }
+    identified = transport
+    runsApus = false
+    let call = transport.startCall(
+      .other, kind: .probe, metadata: [HTTPField(":path", "/apuspb.Usage/None")])
+    call.onEnd = { [weak self] status in
+      self?.runsApus = status.message == "unknown method None for service apuspb.Usage"
+    }
+    call.send([])
+    call.halfClose()
+  }
 
   /// Returns a connection with room for a long-lived stream, or starts to open one and returns nil.
   func transportForStream() -> Transport? {

@@ -101,8 +101,9 @@ package final class RelayLink {
 
 extension EtcdClient {
   /// Connects to all members ahead of the first links, so that these do not all choose the member
-  /// that answers first. Loop thread only.
+  /// that answers first, and finds out which of them run Apus. Loop thread only.
   package func connectToAllMembers() {
+    core.pool.identifiesMembers = true
     for member in core.pool.members { member.connectIfIdle() }
   }
 }

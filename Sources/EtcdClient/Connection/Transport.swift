@@ -78,7 +78,7 @@ final class Transport: @unchecked Sendable {
     loop.preconditionOnLoop()
     startTicking()
     let place = session.begin(method, metadata)
-    let call = TransportCall(self, place, kind)
+    let call = TransportCall(self, place, method, kind)
     calls[place] = call
     if kind == .stream { streamCount += 1 }
     return call
@@ -98,6 +98,17 @@ final class Transport: @unchecked Sendable {
   /// Ends the calls that can continue at another member, with the status `moved`.
   func moveCalls() {
     for call in calls.values.filter(\.isMovable) { call.cancel(reporting: .moved) }
+  }
+
+  /// Ends the unbounded calls that have waited for the member since before `moment`, with the status
+  /// `moved`. A response that is still arriving, or that waits for its reader, is left alone.
+  func endCalls(stuckSince moment: Instant, includingWrites: Bool) {
+    for call in calls.values.filter(\.isUnbounded) where includingWrites || call.method.isSafe {
+      if call.isAnswered {
+        call.lastActive = call.isHeldBack ? Instant.now : max(call.lastActive, lastRead)
+      }
+      if max(call.started, call.lastActive) < moment { call.cancel(reporting: .moved) }
+    }
   }
 
   fileprivate func removeCall(at place: Int) -> TransportCall? {
@@ -236,10 +247,15 @@ package final class TransportCall {
     case probe
   }
 
+  let method: EtcdMethod
   let kind: Kind
   let started = Instant.now
   /// Whether the call may be ended so that its owner repeats it at a healthier member.
   package var isMovable = false
+  /// Whether the call is relayed without a deadline, so that it could wait for its member for ever.
+  package var isUnbounded = false
+  /// When its response was last seen to arrive or to be held back. Kept only at a suspect member.
+  fileprivate var lastActive = Instant.zero
   /// Whether the call has failed because its member is gone, is leaving, or does not respond.
   package fileprivate(set) var hasLostMember = false
   fileprivate var isAnswered = false
@@ -251,7 +267,8 @@ package final class TransportCall {
   private var transport: Transport?
   private let place: Int
 
-  fileprivate init(_ transport: Transport, _ place: Int, _ kind: Kind) {
+  fileprivate init(_ transport: Transport, _ place: Int, _ method: EtcdMethod, _ kind: Kind) {
+    self.method = method
     self.kind = kind
     self.transport = transport
     self.place = place
@@ -288,6 +305,11 @@ package final class TransportCall {
   package func pause() { transport?.session.pause(place) }
 
   package func resume() { transport?.session.resume(place) }
+
+  fileprivate var isHeldBack: Bool {
+    guard let session = transport?.session else { return false }
+    return session.holdsWindow || session.calls[place].isPaused
+  }
 
   package func cancel() {
     guard let transport else { return }

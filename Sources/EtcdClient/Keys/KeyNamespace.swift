@@ -13,11 +13,14 @@ package struct KeyNamespace: Sendable {
   // MARK: Requests
 
   package func apply<Request: KeyRangeRequest>(to request: Request) -> Request {
-    // An empty key stays empty, so that the server refuses it as it would without a namespace.
-    guard !prefix.isEmpty, !(request.key.isEmpty && request.rangeEnd.isEmpty) else {
-      return request
-    }
+    guard !prefix.isEmpty else { return request }
     var request = request
+    if request.key.isEmpty {
+      // An empty key stays empty, so that the server refuses it as it would without a namespace.
+      // Only in a watch does the server read it as the lowest key, which is outside the namespace.
+      guard request is Etcdserverpb_WatchCreateRequest else { return request }
+      request.key = KeyRange.zero
+    }
     request.key = prefix + request.key
     if request.rangeEnd == KeyRange.zero {
       request.rangeEnd = KeyRange.end(ofPrefix: prefix)

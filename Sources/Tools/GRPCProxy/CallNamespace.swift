@@ -16,12 +16,11 @@ struct CallNamespace {
     keys = KeyNamespace(prefix: self.prefix)
   }
 
-  /// A read or a deletion without a key is left for the member to refuse, as etcd's proxy refuses it.
   func request(_ bytes: [UInt8], of method: EtcdMethod) throws -> [UInt8] {
     switch method {
     case .range, .rangeStream:
       try recode(bytes) { (request: inout Etcdserverpb_RangeRequest) in
-        if !request.key.isEmpty { request = keys.apply(to: request) }
+        request = keys.apply(to: request)
       }
     case .put:
       try recode(bytes) { (request: inout Etcdserverpb_PutRequest) in
@@ -29,7 +28,7 @@ struct CallNamespace {
       }
     case .deleteRange:
       try recode(bytes) { (request: inout Etcdserverpb_DeleteRangeRequest) in
-        if !request.key.isEmpty { request = keys.apply(to: request) }
+        request = keys.apply(to: request)
       }
     case .txn:
       try recode(bytes) { (request: inout Etcdserverpb_TxnRequest) in
@@ -61,9 +60,7 @@ struct CallNamespace {
   }
 
   private func apply(to request: inout Etcdserverpb_WatchRequest) {
-    guard case .createRequest(var watch) = request.requestUnion else { return }
-    // A member reads the empty key of a watch as this one, which lies outside the namespace.
-    if watch.key.isEmpty, watch.rangeEnd.isEmpty { watch.key = KeyRange.zero }
+    guard case .createRequest(let watch) = request.requestUnion else { return }
     request.createRequest = keys.apply(to: watch)
   }
 

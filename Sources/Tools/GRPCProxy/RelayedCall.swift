@@ -92,6 +92,7 @@ final class RelayedCall {
     upstream = call
     attempts += 1
     call.isMovable = method.isSafe || isResumable
+    call.isUnbounded = rpc.deadline == nil
     call.onMessage = { self.memberSent($0) }
     call.onEnd = { self.memberFinished($0) }
     if rpc.takesPieces, proxy.namespace == nil {

@@ -1,5 +1,6 @@
 """`apus grpc-proxy start`. The conformance suite can run through it too: see docs/testing.md."""
 
+import base64
 import concurrent.futures
 import contextlib
 import json
@@ -15,7 +16,7 @@ import urllib.request
 
 import grpc
 import pytest
-from kit import BUILD, Cluster, Writer, free_ports, http2, until, users
+from kit import APUSCTL, BUILD, Cluster, Writer, free_ports, http2, until, users
 from kit.certificates import Authority
 from kit.client import Client, get
 from kit.diagnosis import doctor
@@ -46,8 +47,8 @@ def open_stream(method, first, **options):
     return method(iter(requests.get, None), **{"timeout": 30, **options}), requests
 
 
-def watch(api, client, key, **options):
-    request = api.rpc.WatchRequest(create_request=api.rpc.WatchCreateRequest(key=key))
+def watch(api, client, key, range_end=b"", **options):
+    request = api.rpc.WatchRequest(create_request=api.rpc.WatchCreateRequest(key=key, range_end=range_end))
     call, requests = open_stream(api.grpc.WatchStub(client.channel).Watch, request, **options)
     assert next(call).created
     return call, requests
@@ -133,11 +134,12 @@ def test_a_namespace(api, single):
         leases = api.grpc.LeaseStub(client.channel)
         lease = leases.LeaseGrant(rpc.LeaseGrantRequest(TTL=60), timeout=10).ID
         (events, _), (nameless, _) = watch(api, client, b"a"), watch(api, client, b"")
+        unlimited, _ = watch(api, client, b"", b"\0")
         for key in (b"tenant0", b"\0"):
             direct.kv.Put(rpc.PutRequest(key=key, value=b"foreign", lease=lease), timeout=10)
         client.kv.Put(rpc.PutRequest(key=b"a", value=b"own", lease=lease), timeout=10)
         assert direct.get(b"tenant/a").kvs[0].value == b"own"
-        assert next(events).events[0].kv.key == b"a"
+        assert next(events).events[0].kv.key == next(unlimited).events[0].kv.key == b"a"
         assert leases.LeaseTimeToLive(rpc.LeaseTimeToLiveRequest(ID=lease, keys=True), timeout=10).keys == [b"a"]
 
         everything = rpc.RangeRequest(key=b"\0", range_end=b"\0")
@@ -152,6 +154,19 @@ def test_a_namespace(api, single):
         assert next(nameless).events[0].kv.value == b"own"
         assert code_of(client.channel.unary_unary(RANGE.decode()), b"\x0a\x05a", timeout=10) == grpc.StatusCode.INTERNAL
         assert get(proxy.port, "/v3/kv/range", "POST", body='{"key": "dGVuYW50MA=="}')[0] == 501
+
+
+def test_a_namespace_gives_no_key_to_a_transaction_without_one(api, single):
+    keyless = {"range_end": b"\0"}
+    deletion = {"success": [{"request_delete_range": keyless}]}
+    with (GRPCProxy(single.endpoints, "--namespace=kept/") as proxy, connected(api, proxy) as client,
+          connected(api, single.members[0]) as direct):
+        client.put(b"k", b"v")
+        for fields in (deletion, {"failure": [{"request_txn": deletion}]}, {"success": [{"request_range": keyless}]}, {"compare": [keyless]}):
+            for caller in (direct, client):
+                with pytest.raises(grpc.RpcError, match="key is not provided"):
+                    caller.kv.Txn(api.rpc.TxnRequest(**fields), timeout=10)
+        assert client.get(b"k").count == 1
 
 
 def test_each_call_has_its_own_token(api, tmp_path):
@@ -230,6 +245,20 @@ def test_tls_on_both_sides_and_metrics_alone(tmp_path):
             with pytest.raises(urllib.error.HTTPError, match="404"):
                 page(f"{url}/version", context("client"))
     assert "non empty Common Name (named)" in refusal(*inner.ctl_flags("named"))
+
+
+def test_a_certificate_without_a_name_is_no_client_of_its_own(api, tmp_path):
+    """Otherwise all clients of the proxy would have one fair share together."""
+    authority = Authority(tmp_path / "ca")
+    authority.sign("member")
+    authority.sign("anonymous", common_name="")
+    flags = [*authority.server_flags("member"), "--trusted-ca-file", authority.root, "--client-cert-auth"]
+    with (Cluster(("apus",), flags, client_scheme="https") as cluster,
+          GRPCProxy(cluster.endpoints, *authority.ctl_flags("anonymous")) as proxy, connected(api, proxy) as client):
+        client.put(b"k", b"v", timeout=10)
+        report = subprocess.check_output([APUSCTL, "--endpoints", *cluster.endpoints, *authority.ctl_flags("anonymous"),
+                                          "usage", "--load", "--by=client", "-w", "json"], timeout=30)
+        assert [base64.b64decode(row["name"]) for row in json.loads(report)["rows"]] == [b"address:127.0.0.1"]
 
 
 def refusal(*flags):
@@ -364,6 +393,80 @@ def test_calls_leave_a_member_that_hangs(api):
         client.get(b"k", timeout=10)
         assert code_of(next, events) == grpc.StatusCode.UNAVAILABLE
         client.put(b"k", b"v")
+
+
+def grant(api, client):
+    return api.grpc.LeaseStub(client.channel).LeaseGrant(api.rpc.LeaseGrantRequest(TTL=600), timeout=10).ID
+
+
+def contenders(api, client, name):
+    """The leases in the queue of a lock or an election, the holder first."""
+    request = api.rpc.RangeRequest(key=name + b"/", range_end=name + b"0", sort_target="CREATE", sort_order="ASCEND")
+    return [kv.lease for kv in client.kv.Range(request, timeout=10).kvs]
+
+
+def test_calls_without_a_deadline_end_at_a_member_that_hangs(api):
+    with Cluster() as cluster, GRPCProxy(cluster.endpoints) as proxy, contextlib.ExitStack() as stack:
+        member = cluster.followers()[0]
+        client = client_at(api, stack, proxy, id_of(member))
+        locks, elections = api.lock_grpc.LockStub(client.channel), api.election_grpc.ElectionStub(client.channel)
+        holder, waiter = grant(api, client), grant(api, client)
+        held = locks.Lock(api.lock.LockRequest(name=b"lock", lease=holder), timeout=10)
+        elections.Campaign(api.election.CampaignRequest(name=b"election", lease=holder), timeout=10)
+        # Observers are moved like watches, so they do not wait for their deadline.
+        observed, vacant = (elections.Observe(api.election.LeaderRequest(name=name), timeout=30) for name in (b"election", b"vacant"))
+        assert next(observed).kv.lease == holder
+        request = api.lock.LockRequest(name=b"lock", lease=waiter)
+        stuck = [locks.Lock.future(request), elections.Campaign.future(api.election.CampaignRequest(name=b"election", lease=waiter))]
+        until(lambda: contenders(api, client, b"lock") == contenders(api, client, b"election") == [holder, waiter])
+
+        member.signal(signal.SIGSTOP)
+        stuck.append(client.kv.Put.future(api.rpc.PutRequest(key=b"abandoned")))
+        patient = client.kv.Put.future(api.rpc.PutRequest(key=b"patient"), timeout=60)
+        assert code_of(next, observed) == code_of(next, vacant) == grpc.StatusCode.UNAVAILABLE
+        assert [code_of(call.result, 30) for call in stuck] == [grpc.StatusCode.UNAVAILABLE] * 3
+        locks.Unlock(api.lock.UnlockRequest(key=held.key), timeout=10)
+        locks.Lock(request, timeout=10)
+
+        # The member cleans up after both calls, and must spare the key that now holds the lock.
+        member.signal(signal.SIGCONT)
+        assert patient.result().header.revision
+        until(lambda: contenders(api, client, b"election") == [holder])
+        assert settled(lambda: contenders(api, client, b"lock")) == [waiter]
+        assert client.get(b"abandoned").count == 0
+
+
+@pytest.mark.extended
+def test_a_lock_call_stays_at_an_etcd_that_hangs(api):
+    """After a cancellation, etcd would delete the key even if a repeated call held the lock."""
+    with Cluster(("etcd35",) * 3) as cluster, GRPCProxy(cluster.endpoints) as proxy, contextlib.ExitStack() as stack:
+        member = cluster.followers()[0]
+        client = client_at(api, stack, proxy, id_of(member))
+        locks = api.lock_grpc.LockStub(client.channel)
+        held = locks.Lock(api.lock.LockRequest(name=b"lock", lease=grant(api, client)), timeout=10)
+        waiting = locks.Lock.future(api.lock.LockRequest(name=b"lock", lease=grant(api, client)))
+        until(lambda: watchers(member) == 1)
+        member.signal(signal.SIGSTOP)
+        with pytest.raises(grpc.FutureTimeoutError):
+            waiting.result(10)
+        member.signal(signal.SIGCONT)
+        locks.Unlock(api.lock.UnlockRequest(key=held.key), timeout=10)
+        assert waiting.result(30).key
+
+
+@pytest.mark.extended
+def test_a_download_ends_only_when_it_waits_for_a_member_that_hangs(api):
+    with Cluster() as cluster, GRPCProxy(cluster.endpoints) as proxy, connected(api, proxy) as client:
+        for number in range(8):
+            client.put(b"k%d" % number, bytes(MIB), timeout=30)
+        request = api.rpc.RangeRequest(key=b"k", range_end=b"l").SerializeToString()
+        with contextlib.closing(http2.SlowCall(proxy.endpoint, RANGE, request)) as call:
+            sender = max(cluster.members, key=lambda member: member.metric("etcd_network_client_grpc_sent_bytes_total"))
+            sender.signal(signal.SIGSTOP)
+            time.sleep(10)
+            assert "apus_grpc_proxy_client_connections 2\n" in get(proxy.port, "/proxy/metrics")[1]
+            call.socket.sendall(b"".join(http2.frame(http2.WINDOW, 0, stream, (1 << 30).to_bytes(4, "big")) for stream in (0, 1)))
+            assert len(call.input.read()) < 7 * MIB
 
 
 @pytest.mark.extended
