@@ -14,13 +14,15 @@ import Testing
       as: 1)
   }
 
-  private func answer(_ peer: MemberID, _ release: Release?, askedAt: UInt64, isEtcd: Bool = false)
-  {
+  private func answer(
+    _ peer: MemberID, _ release: Release?, askedAt: UInt64, isEtcd: Bool = false,
+    cluster: Release? = nil
+  ) {
     let time = Instant(nanoseconds: askedAt)
     let answer = release.map {
-      PeerVersions.Answer(release: $0, isNewestEtcd: isEtcd, askedAt: time)
+      PeerVersions.Answer(release: $0, clusterVersion: cluster, isNewestEtcd: isEtcd, askedAt: time)
     }
-    versions.peers[peer]?.ended(questionOf: time, with: answer)
+    versions.ended(questionTo: peer, of: time, with: answer)
   }
 
   @Test(arguments: [nil, "3.0.0", "3.5.0"])
@@ -66,6 +68,55 @@ import Testing
     answer(3, Release(3, 5, 30), askedAt: 2)
     let expected: Release? = hasLeft ? Release(3, 5, 30) : nil
     #expect(versions.oldestReleaseToRecord(since: .zero) == expected)
+  }
+
+  @Test func anEtcdThatIsKeptOutIsNotRecorded() {
+    let etcd = Release(3, 5, 1)
+    found(version: nil)
+    versions.leader = 2
+    answer(3, etcd, askedAt: 1)
+    #expect(versions.oldestReleaseToRecord(since: .zero) == nil)
+    answer(2, .own, askedAt: 1)
+    #expect(versions.oldestReleaseToRecord(since: .zero) == etcd)
+    answer(2, .own, askedAt: 2, cluster: Release(3, 7))
+    #expect(versions.oldestReleaseToRecord(since: .zero) == nil)
+    found(version: "3.7.0")
+    #expect(versions.oldestReleaseToRecord(since: .zero) == nil)
+    found(version: "3.0.0")
+    #expect(versions.oldestReleaseToRecord(since: .zero) == etcd)
+  }
+
+  @Test func aLostVersionComesOnlyFromACurrentAnswerOfTheLeader() {
+    found(version: nil)
+    answer(2, .own, askedAt: 1, cluster: Release(3, 7))
+    #expect(versions.lostVersion == nil)
+    versions.leader = 2
+    #expect(versions.lostVersion == .clusterVersion(Release(3, 7)))
+    found(version: "3.6.0")
+    #expect(versions.lostVersion == nil)
+    found(version: nil)
+    answer(2, nil, askedAt: 2)
+    #expect(versions.lostVersion == nil)
+  }
+
+  @Test func aHangingFounderDoesNotDelayTheRepetitionOfTheRecord() {
+    found(version: "3.0.0", oldest: Release(3, 5, 1))
+    versions.proposedRecord = Release(3, 5, 1)
+    #expect(versions.recordToRepeat == nil)
+    answer(2, .own, askedAt: 1)
+    #expect(versions.isUndecided && versions.recordToRepeat == Release(3, 5, 1))
+  }
+
+  @Test func anOlderReleaseThatAnotherMemberRecordsAgainStays() {
+    found(version: "3.0.0", oldest: Release(3, 5, 1))
+    answer(2, .own, askedAt: 1, isEtcd: true)
+    versions.proposedRecord = versions.oldestReleaseToRecord(since: .zero)
+    #expect(versions.proposedRecord == .own)
+    answer(2, .own, askedAt: 2, isEtcd: true)
+    #expect(versions.oldestReleaseToRecord(since: .zero) == nil && versions.recordToRepeat == nil)
+    versions.peers[2]?.changedAt = Instant(nanoseconds: 3)
+    answer(2, .own, askedAt: 3, isEtcd: true)
+    #expect(versions.oldestReleaseToRecord(since: .zero) == .own)
   }
 
   @Test func aSilentPeerDoesNotDelayWhatAnotherHasSaid() {

@@ -45,7 +45,8 @@ extension AutopilotWorld {
     case "/version":
       reply(
         PeerResponse(json: [
-          "etcdserver": "\(machine.release)", "etcdcluster": ProductVersion.etcdMinor,
+          "etcdserver": "\(machine.release)",
+          "etcdcluster": member.membership.clusterVersion ?? "not_decided",
         ]))
     case "/members":
       let headers = [

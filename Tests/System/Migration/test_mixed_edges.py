@@ -506,6 +506,16 @@ def expect_forbidden_put_nowhere(entrance, members, cluster):
         assert rpc(member, "KV.Range", api.rpc.RangeRequest(key=b"forbidden"), "pw").count == 0, member.name
 
 
+def restart_on_export(member, kind):
+    member.stop()
+    output = member.data.with_name("exported")
+    subprocess.run([APUSUTL, "export", "--data-dir", member.data, "--output-dir", output], capture_output=True, check=True)
+    shutil.rmtree(member.data)
+    output.rename(member.data)
+    member.kind = kind
+    return member.start()
+
+
 def test_the_rules_of_a_past_release_do_not_return_with_an_export():
     """An export has no cluster version."""
     with Cluster(("etcd35", "apus", "apus")) as cluster:
@@ -515,13 +525,22 @@ def test_the_rules_of_a_past_release_do_not_return_with_an_export():
         for member in cluster.members:
             wait_for_version(member, "3.7")
         cluster.move_leader(leader)
-        exported.stop()
-        output = exported.data.with_name("exported")
-        subprocess.run([APUSUTL, "export", "--data-dir", exported.data, "--output-dir", output], capture_output=True, check=True)
-        shutil.rmtree(exported.data)
-        output.rename(exported.data)
-        exported.start().wait_ready()
+        restart_on_export(exported, "apus").wait_ready()
         expect_forbidden_put_nowhere(leader, cluster.members, cluster)
+
+
+def test_apus_on_an_export_does_not_follow_an_etcd_that_is_kept_out():
+    with Cluster(("apus",) * 5) as cluster:
+        kept_out, exported, leader, *_ = cluster.members
+        for member in cluster.members:
+            wait_for_version(member, "3.7")
+        cluster.move_leader(leader)
+        restart_on_export(kept_out, "etcd35")
+        leader.wait_log("older than the cluster version")
+        restart_on_export(exported, "apus").wait_ready()
+        expect_forbidden_put_nowhere(leader, cluster.members[1:], cluster)
+        # Without the version, it would admit that etcd as soon as it leads.
+        wait_for_version(exported, "3.7")
 
 
 def test_a_swapped_member_follows_the_same_rules_while_a_founder_is_missing():

@@ -32,8 +32,6 @@ def test_an_older_etcd_is_kept_out_until_all_members_have_moved():
         first.wait_log("local version is too low")
         assert not any(b"written-later" in path.read_bytes() for path in first.data.glob("member/wal/*.wal"))
 
-        # The leader records etcd's release within seconds. An export is refused while that entry is not known to be committed.
-        until(lambda: any(b"3.5.1" in path.read_bytes() for path in others[0].data.glob("member/wal/*.wal")), 30)
         for member in others:
             cluster.ctl("put", "other", "key", endpoints=[member.endpoint], check=True)
         for member in others:

@@ -5,6 +5,7 @@ import StoreActor
 struct PeerVersions {
   struct Answer {
     let release: Release
+    var clusterVersion: Release?
     /// Whether it is etcd, although it reports the same version as Apus.
     var isNewestEtcd = false
     let askedAt: Instant
@@ -17,7 +18,7 @@ struct PeerVersions {
     /// Questions from before this time may have had another answer.
     var changedAt = Instant.zero
 
-    mutating func ended(questionOf time: Instant, with new: Answer?) {
+    fileprivate mutating func ended(questionOf time: Instant, with new: Answer?) {
       if let new, time >= answer?.askedAt ?? .zero { answer = new }
       endedQuestion = max(time, endedQuestion ?? .zero)
     }
@@ -28,15 +29,26 @@ struct PeerVersions {
     var current: Release? { !isAwaited && answer?.askedAt == endedQuestion ? answer?.release : nil }
   }
 
+  private static let newestVersion = Release.own.withoutPatch
+
   var own = Release.own
+  var leader: MemberID = 0
   private(set) var membership = Membership()
   /// All other members.
   var peers: [MemberID: Peer] = [:]
+  /// What this member has last proposed as the oldest release, unless a peer may have started since.
+  var proposedRecord: Release?
 
   mutating func follow(_ new: Membership, as local: MemberID) {
     membership = new
     let others = new.members.filter { $0.id != local }
     peers = Dictionary(uniqueKeysWithValues: others.map { ($0.id, peers[$0.id] ?? Peer()) })
+  }
+
+  mutating func ended(questionTo peer: MemberID, of time: Instant, with answer: Answer?) {
+    let wasAwaited = peers[peer]?.isAwaited
+    peers[peer]?.ended(questionOf: time, with: answer)
+    if wasAwaited != peers[peer]?.isAwaited { proposedRecord = nil }
   }
 
   private var latest: [Release] { [own] + peers.values.compactMap(\.answer?.release) }
@@ -77,10 +89,43 @@ struct PeerVersions {
     }
   }
 
+  /// An export omits the newest cluster version. A follower that has caught up and still lacks it gets
+  /// it back through the log, or it would admit an older etcd, and lower the version once it leads.
+  var lostVersion: Announcement? {
+    guard membership.clusterVersion == nil, membership.downgrade?.isEnabled != true,
+      let leader = peers[leader], leader.current != nil,
+      leader.answer?.clusterVersion == Self.newestVersion
+    else { return nil }
+    return .clusterVersion(Self.newestVersion)
+  }
+
   /// A silent peer counts with its latest answer, unless that is older than `time`.
   func oldestReleaseToRecord(since time: Instant) -> Release? {
-    let answers = peers.values.compactMap(\.answer).filter { $0.askedAt >= time }
+    let answers = peers.values.compactMap(\.answer).filter {
+      $0.askedAt >= time && !mayBeKeptOut($0.release)
+    }
+    // If an older release is recorded again after this member has replaced it, another member
+    // reaches that release. It must win, or the two would overwrite each other for ever.
+    let isOverruled = membership.decidedVersion == nil && proposedRecord == .own
     return membership.oldestReleaseToRecord(
-      among: [own] + answers.map(\.release), hasEtcd: answers.contains(where: \.isNewestEtcd))
+      among: [own] + answers.map(\.release),
+      hasEtcd: !isOverruled && answers.contains(where: \.isNewestEtcd))
+  }
+
+  /// A store that etcd has written lacks the record, and without a cluster version nothing stands in
+  /// for it. So the record is repeated for each peer that may have started.
+  var recordToRepeat: Release? {
+    membership.decidedVersion == nil && proposedRecord == nil ? membership.oldestRelease : nil
+  }
+
+  /// A release that takes no part in Raft must not be recorded, because only the members that lack
+  /// the cluster version would follow it. Those have started on an export, so they go by the leader.
+  private func mayBeKeptOut(_ release: Release) -> Bool {
+    guard release < Self.newestVersion else { return false }
+    guard membership.clusterVersion == nil, let leader = peers[leader] else {
+      return membership.excludesOlderReleases
+    }
+    // A leader that lacks a version too sets one within seconds, which ends the wait for its answer.
+    return leader.answer.map { $0.clusterVersion == Self.newestVersion } ?? true
   }
 }

@@ -36,16 +36,12 @@ package actor Publisher: ProtocolActor {
   private var questions: [MemberID: (due: Instant, open: Int)] = [:]
   /// What peers have stated before this member's store has listed them.
   private var statements: [MemberID: PeerVersions.Answer] = [:]
-  private var leader: MemberID = 0
   private var patienceEnds = Instant.never
   /// When another member last recorded a release that this member's answers contradict. Older answers
   /// do not count, or two members that reach different peers would overwrite each other for ever.
   private var contradictedAt = Instant.zero
   private var underWay: Set<Subject> = []
   private var isPublished = false
-  /// Whether a member may have started since this one last announced the oldest release. A store that
-  /// etcd has written lacks that record, and without a cluster version nothing stands in for it.
-  private var mustRepeatRecord = true
 
   package init(host: any PublisherHost, peerGuard: PeerGuard, runtime: any ProtocolRuntime) {
     self.runtime = runtime
@@ -67,7 +63,6 @@ package actor Publisher: ProtocolActor {
 
   /// A peer has connected or disconnected, so it may run another program.
   package func linkChanged(to peer: MemberID) {
-    mustRepeatRecord = true
     doubt(peer)
     review()
   }
@@ -86,26 +81,27 @@ package actor Publisher: ProtocolActor {
     for member in versions.membership.members where member.id != host.owner.nodeID {
       askIfDue(member)
     }
-    guard leader != 0, versions.membership[id: host.owner.nodeID] != nil,
+    guard versions.leader != 0, versions.membership[id: host.owner.nodeID] != nil,
       !versions.isUndecided || runtime.now >= patienceEnds
     else { return }
     if isCurrentLeader, let change = versions.versionChange { announce(change, about: .cluster) }
-    // Until it is published, a member may be replaying an outdated membership. But without a cluster
-    // version, only the record keeps it from logging password hashes beside etcd 3.4.
-    let mayRecord = isPublished || versions.membership.decidedVersion == nil && versions.hasEtcd34
-    let repeats =
-      isPublished && mustRepeatRecord && versions.membership.decidedVersion == nil
-      && !versions.isUndecided
-    let release =
-      (mayRecord ? versions.oldestReleaseToRecord(since: contradictedAt) : nil)
-      ?? (repeats ? versions.membership.oldestRelease : nil)
+    if isPublished, let lost = versions.lostVersion { announce(lost, about: .cluster) }
+    let release = dueRecord
     guard !isPublished || release != nil, !underWay.contains(.member) else { return }
-    if release != nil { mustRepeatRecord = false }
+    if let release { versions.proposedRecord = release }
     // The release travels with this member's attributes, because etcd understands that request.
     let own = PublishedMember(
       id: host.owner.nodeID, name: host.configuration.name,
       clientURLs: host.configuration.advertiseClientURLs.map(\.description), oldestRelease: release)
     announce(.member(own), about: .member)
+  }
+
+  private var dueRecord: Release? {
+    let change = versions.oldestReleaseToRecord(since: contradictedAt)
+    if isPublished { return change ?? versions.recordToRepeat }
+    // Until it is published, a member may be replaying an outdated membership. But without a cluster
+    // version, only the record keeps it from logging password hashes beside etcd 3.4.
+    return versions.membership.decidedVersion == nil && versions.hasEtcd34 ? change : nil
   }
 
   /// A leader that is still replaying its log may have yet to apply a later cluster version.
@@ -119,11 +115,12 @@ package actor Publisher: ProtocolActor {
     versions.follow(new, as: host.owner.nodeID)
     versions.own = host.ownVersion
     for (peer, answer) in statements where new[id: peer] != nil {
-      versions.peers[peer]?.ended(questionOf: answer.askedAt, with: answer)
+      versions.ended(questionTo: peer, of: answer.askedAt, with: answer)
       statements[peer] = nil
     }
     questions = questions.filter { new[id: $0.key] != nil }
-    let hasNewLeader = exchange(&leader, with: host.raft.leader) != leader && leader != 0
+    let leader = host.raft.leader
+    let hasNewLeader = exchange(&versions.leader, with: leader) != leader && leader != 0
     if hasNewLeader { patienceEnds = min(patienceEnds, runtime.now + Self.patience) }
     // The answer of a member with --compatible-with depends on the cluster version.
     if hasNewLeader || (old.clusterVersion, old.downgrade) != (new.clusterVersion, new.downgrade) {
@@ -161,7 +158,7 @@ package actor Publisher: ProtocolActor {
     for url in peer.peerURLs where answer == nil {
       answer = try await version(at: url, askedAt: time)
     }
-    versions.peers[peer.id]?.ended(questionOf: time, with: answer)
+    versions.ended(questionTo: peer.id, of: time, with: answer)
     questions[peer.id]?.open -= 1
     // At the newest cluster version, only a restart can change an answer.
     let mayChange = !versions.membership.excludesOlderReleases
@@ -174,15 +171,18 @@ package actor Publisher: ProtocolActor {
   private func version(at url: String, askedAt time: Instant) async throws -> PeerVersions.Answer? {
     let timeout = host.configuration.requestTimeout
     guard let response = try await runtime.get(url, "/version", timeout: timeout),
-      response.status == 200,
-      let release = Release.server(in: String(decoding: response.body, as: UTF8.self))
+      response.status == 200
     else { return nil }
-    guard release == .own, !versions.membership.excludesOlderReleases else {
-      return PeerVersions.Answer(release: release, askedAt: time)
+    let body = String(decoding: response.body, as: UTF8.self)
+    guard let release = Release.server(in: body) else { return nil }
+    var answer = PeerVersions.Answer(
+      release: release, clusterVersion: Release.cluster(in: body), askedAt: time)
+    guard release == .own, !versions.membership.excludesOlderReleases else { return answer }
+    guard let history = try await runtime.get(url, HistoryReport.path, timeout: timeout) else {
+      return nil
     }
-    return try await runtime.get(url, HistoryReport.path, timeout: timeout).map {
-      PeerVersions.Answer(release: release, isNewestEtcd: $0.status == 404, askedAt: time)
-    }
+    answer.isNewestEtcd = history.status == 404
+    return answer
   }
 
   // MARK: - Proposals
@@ -206,7 +206,7 @@ package actor Publisher: ProtocolActor {
       }
     }
     if !isApplied {
-      mustRepeatRecord = true
+      versions.proposedRecord = nil
       try await runtime.sleep(for: retryInterval)
     }
     underWay.remove(subject)
