@@ -84,6 +84,25 @@ extension KeyIndex {
     return nil
   }
 
+  /// Finds the changes up to revision `last` that are not their key's newest as of `main`.
+  ///
+  /// - Returns: the key to continue with after about `keys` keys, or nil at the end.
+  func findSuperseded(
+    through last: Int64, at main: Int64, from key: Bytes, keys: Int,
+    _ found: (DroppedRecord) -> Void
+  ) -> Bytes? {
+    let end = scanEntries(KeyBounds(.from(key)), visits: keys) { _, entry in
+      let newest = newestMark(in: entry, at: main)
+      for position in 0..<markCount(of: entry) - 1 {
+        let mark = mark(position, of: entry)
+        guard mark.main <= last, mark != newest else { break }
+        found(DroppedRecord(revision: mark.revision, isTombstone: mark.isTombstone))
+      }
+    }
+    guard case .paused(let next) = end else { return nil }
+    return next
+  }
+
   /// How many of an entry's oldest changes no read at `main` or later needs.
   private func unneededCount(of entry: KeyEntry, at main: Int64) -> Int {
     let count = markCount(of: entry)

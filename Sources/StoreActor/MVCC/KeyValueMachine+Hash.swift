@@ -26,6 +26,12 @@ public struct HashCursor: Sendable {
   fileprivate var keepRevision: Int64
   /// Whether this is a compaction's hash, which covers the history before its records are removed.
   fileprivate var isOfCompaction = false
+  /// Such a hash first collects the old records that do not count, in one pass through the index,
+  /// because a search for each record's key would cost several cache misses. Other hashes must
+  /// search, since a compaction under way leaves records that the index has forgotten.
+  fileprivate var superseded = UnneededRecords()
+  /// Where that pass continues.
+  fileprivate var nextKey: Bytes?
 
   /// Compactions are frequent, so they rely on the checksums of long values, which the scrubber verifies.
   fileprivate var part: RecordPart { isOfCompaction ? .stored : .whole }
@@ -95,6 +101,7 @@ extension KeyValueMachine {
     var cursor = startedHash(compactRevision)
     cursor.compactRevision = previous
     cursor.isOfCompaction = true
+    cursor.nextKey = []
     if cursor.keepRevision != cursor.revision {
       // A compaction keeps a tombstone at its own revision, so the kept set is then not empty.
       let last = Revision(main: cursor.revision, sub: .max)
@@ -119,6 +126,14 @@ extension KeyValueMachine {
       cursor = startedHash(cursor.revision)
     }
     guard let first = cursor.next else { return true }
+    if let key = cursor.nextKey {
+      // A record takes about as long as ten keys.
+      cursor.nextKey = index.findSuperseded(
+        through: cursor.compactRevision, at: cursor.keepRevision, from: key,
+        keys: min(records, .max / 10) * 10
+      ) { cursor.superseded.add($0) }
+      guard cursor.nextKey == nil else { return false }
+    }
     let damagedReads = store.damagedReads
     var crc = cursor.crc
     var left = records
@@ -134,7 +149,7 @@ extension KeyValueMachine {
       left -= 1 + bytes.count >> 11
       visited += 1
       let record = StoredRecord(bytes)
-      if counts(revision, isTombstone, record.fields, cursor) {
+      if counts(revision, isTombstone, record.fields, &cursor) {
         crc = record.extend(Self.extend(crc, revision, isTombstone))
       }
       return true
@@ -148,11 +163,17 @@ extension KeyValueMachine {
 
   private func counts(
     _ revision: Revision, _ isTombstone: Bool, _ record: UnsafeRawBufferPointer,
-    _ cursor: HashCursor
+    _ cursor: inout HashCursor
   ) -> Bool {
     guard revision.main <= cursor.compactRevision else { return true }
     // A tombstone below the limit is dropped; one at the limit is kept by newer etcd only.
     if isTombstone { return false }
+    if cursor.isOfCompaction {
+      while let old = cursor.superseded.popFirst(through: revision) {
+        if old.revision == revision { return false }
+      }
+      return true
+    }
     let fields = StoredKeyValue(trusted: record)
     let key = UnsafeRawBufferPointer(rebasing: record[fields.key])
     return index.newestMark(of: key, at: cursor.keepRevision).revision == revision

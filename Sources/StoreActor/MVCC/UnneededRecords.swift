@@ -20,15 +20,16 @@ struct UnneededRecords: Sendable {
       Mark(record.revision, isTombstone: record.isTombstone))
   }
 
-  mutating func popFirst() -> DroppedRecord? {
+  /// - Returns: nil also if the first record lies after `last`.
+  mutating func popFirst(through last: Revision = Revision(main: .max)) -> DroppedRecord? {
     while current.isEmpty {
       if order == nil { order = blocks.keys.sorted(by: >) }
       guard let next = order?.popLast() else { return nil }
       current = (blocks.removeValue(forKey: next) ?? []).sorted { $0.revision > $1.revision }
     }
-    return current.popLast().map {
-      DroppedRecord(revision: $0.revision, isTombstone: $0.isTombstone)
-    }
+    guard let first = current.last, first.revision <= last else { return nil }
+    current.removeLast()
+    return DroppedRecord(revision: first.revision, isTombstone: first.isTombstone)
   }
 
   var isEmpty: Bool { current.isEmpty && order?.isEmpty ?? blocks.isEmpty }

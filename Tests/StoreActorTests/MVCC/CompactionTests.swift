@@ -98,6 +98,28 @@ struct CompactionTests {
     }
   }
 
+  @Test func hashOfACompactionWhileTheIndexGrows() throws {
+    var (machine, random) = (Machine.fresh, SeededGenerator(seed: 6))
+    func change() throws {
+      let key = "k\(Int.random(in: 0..<2000, using: &random))"
+      if Int.random(in: 0..<4, using: &random) == 0 {
+        machine.delete(key, to: key + "2")
+      } else {
+        try machine.put(key)
+      }
+    }
+    for _ in 0..<5 {
+      for _ in 0..<1000 { try change() }
+      let (previous, limit) = (machine.compactRevision, machine.currentRevision - 100)
+      let before = try machine.hashKV(limit)
+      try machine.compact(at: limit)
+      var cursor = machine.beginCompactionHash(after: previous)
+      while try !machine.advance(&cursor, records: 7) { try change() }
+      #expect(cursor.result == before)
+      while !machine.compactionStep(keys: 100) {}
+    }
+  }
+
   /// etcd keeps the tombstone at the limit; that is enough for it to leave out what goes.
   @Test func hashOfACompactionAtADeletion() throws {
     var machine = Machine.fresh
