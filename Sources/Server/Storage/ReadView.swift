@@ -115,12 +115,15 @@ public final class ReadView {
 
   func join(_ parts: RecordParts) -> UnsafeRawBufferPointer { joined.join(parts) }
 
+  /// - Parameter hints: see ``ScatteredReads``.
   @inline(__always)
-  func parts(at revision: Revision) throws(BackendError) -> RecordParts? {
-    if let found = cache.record(at: revision), let parts = verified(found, at: revision) {
+  func parts(at revision: Revision, hints: Bool = false) throws(BackendError) -> RecordParts? {
+    if let found = cache.record(at: revision), !hints || found.value == nil,
+      let parts = verified(found, at: revision)
+    {
       return parts
     }
-    return try find(revision)
+    return try find(revision, hints: hints)
   }
 
   /// Verifies a cached record again, because the kernel may have evicted and reread its pages.
@@ -141,10 +144,10 @@ public final class ReadView {
     return record.place.matches(value) ? record.parts(value: value) : nil
   }
 
-  private func find(_ revision: Revision) throws(BackendError) -> RecordParts? {
+  private func find(_ revision: Revision, hints: Bool) throws(BackendError) -> RecordParts? {
     if lastKey == nil { lastKey = try records.last()?.key.baseAddress }
     guard let entry = try search(revision) else { return nil }
-    let parts = try read(.whole, of: entry).get()
+    let parts = try read(.whole, of: entry, hints: hints).get()
     if let lastKey, let start = entry.key.baseAddress, entry.key.count == RevisionKey.byteCount,
       abs(start - lastKey) >= environment.pageBytes
     {
@@ -176,7 +179,7 @@ public final class ReadView {
   /// - Returns: a failure if only the value is damaged.
   /// - Throws: for any other damage.
   private func read(
-    _ part: RecordPart, of entry: TableCursor.Entry
+    _ part: RecordPart, of entry: TableCursor.Entry, hints: Bool = false
   ) throws(BackendError) -> Result<RecordParts, BackendError> {
     let readsValue = part == .whole || part == .stored
     let (stored, isValueDamaged) = try environment.record(entry, readsValue: readsValue)
@@ -189,6 +192,7 @@ public final class ReadView {
     }
     let file = try files.file(of: record.place)
     let value = try file.uncheckedValue(at: record.place)
+    if hints { EdgeReadAhead.fetch(value) }
     guard part == .whole, let error = file.damage(of: value, at: record.place) else {
       return .success(record.parts(value: value))
     }

@@ -99,6 +99,7 @@ public actor KVStore {
     output.finishBatch(hasApplied: store.machine.applied != appliedBefore)
     committer.finishBatch()
     compaction.finishBatch()
+    readers.dispatch()
     scheduler.finishBatch()
   }
 

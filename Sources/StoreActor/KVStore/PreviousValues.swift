@@ -11,6 +11,7 @@ final class PreviousValues {
   /// The last revision whose size was examined, during one walk over a list of changes.
   struct Verdict {
     fileprivate var revision: Int64 = 0
+    fileprivate var positions = 0..<0
     fileprivate var isLarge = false
     fileprivate var damaged: Set<Revision> = []
   }
@@ -23,6 +24,10 @@ final class PreviousValues {
   @exclusivity(unchecked) var firstDeferred: Int64?
   /// The streams that wait for each slice. Those that ask at the same time share the work.
   private var waiting: [[ObjectIdentifier]: [WatchHub.StreamID]] = [:]
+  /// The batches whose values are to be copied before a compaction removes them.
+  private var unsaved: [WatchBatch] = []
+  /// Whether values are being copied, so that a compaction must not remove them yet.
+  private(set) var isSaving = false
 
   init(_ store: StoreState, _ readers: ReaderPool) { (self.store, self.readers) = (store, readers) }
 
@@ -30,7 +35,7 @@ final class PreviousValues {
   func value(before change: Change, among changes: [Change], _ verdict: inout Verdict)
     -> PreviousValue?
   {
-    guard changes.count > 1, isLarge(change.revision.main, among: changes, &verdict),
+    guard changes.count > 1, defers(change.revision.main, among: changes, &verdict),
       // A failed read now ends only the watchers that need the value, and later their whole stream.
       verdict.damaged.isEmpty
         || record(of: change.key, before: change.revision).map(verdict.damaged.contains) != true
@@ -55,6 +60,17 @@ final class PreviousValues {
     store.machine.kv.index.revision(of: key, at: revision.main - 1)
   }
 
+  /// The disk reads the values of a small revision side by side, so that this thread waits only once.
+  private func defers(_ revision: Int64, among all: [Change], _ verdict: inout Verdict) -> Bool {
+    guard revision != verdict.revision, !isLarge(revision, among: all, &verdict) else {
+      return verdict.isLarge
+    }
+    guard verdict.positions.count > 1, store.buffers.needsHints else { return false }
+    let records = all[verdict.positions].compactMap { record(of: $0.key, before: $0.revision) }
+    store.buffers.readAhead(records[...], bytesMax: Limits.watchQueueBytes)
+    return false
+  }
+
   private func isLarge(_ revision: Int64, among all: [Change], _ verdict: inout Verdict) -> Bool {
     guard revision != verdict.revision else { return verdict.isLarge }
     let start = all.indices.partitionPoint { all[$0].revision.main < revision }
@@ -65,7 +81,8 @@ final class PreviousValues {
         && changes.reduce(0) { $0 + (Self.size($1, keptRevision, &store.machine) ?? 0) }
           > Limits.watchQueueBytes
     let damaged = isLarge ? Set(store.backend.damagedValues.unmended) : []
-    verdict = Verdict(revision: revision, isLarge: isLarge, damaged: damaged)
+    verdict = Verdict(
+      revision: revision, positions: changes.indices, isLarge: isLarge, damaged: damaged)
     return isLarge
   }
 
@@ -76,25 +93,62 @@ final class PreviousValues {
     let slice = events.map(ObjectIdentifier.init)
     waiting[slice, default: []].append(stream)
     guard waiting[slice]?.count == 1 else { return }
-    let records = events.filter(\.isDeferred).compactMap { record(of: $0.key, before: $0.revision) }
-    // The files may count as warm although nobody has read these values for a long time.
-    readers.load(.load(records)) { [unowned self] in
+    load(events) { [unowned self] in
       let (content, streams) = (encode(events), waiting.removeAndShrink(slice) ?? [])
       store.host.deliver(streams.map { WatchDelivery(stream: $0, outputs: [], slice: content) })
     }
+  }
+
+  /// The files may count as warm although nobody has read these values for a long time.
+  private func load(_ events: ArraySlice<WatchEvent>, then completion: @escaping () -> Void) {
+    let records = events.filter(\.needsStore).compactMap { record(of: $0.key, before: $0.revision) }
+    readers.load(.load(records), then: completion)
+  }
+
+  private func deferredValue(of event: WatchEvent) -> Bytes? {
+    guard event.isDeferred else { return nil }
+    return event.savedValue ?? Self.record(event.key, event.revision, keptRevision, &store.machine)
   }
 
   private func encode(_ events: ArraySlice<WatchEvent>) -> WatchSlice {
     var isDamaged = false
     let encoded = FieldOutput.make(atMost: events.reduce(0) { $0 + $1.byteCount }) { output in
       for event in events {
-        let previous =
-          event.isDeferred
-          ? Self.record(event.key, event.revision, keptRevision, &store.machine) : nil
+        let previous = deferredValue(of: event)
         if !event.write(adding: previous, to: &output) { isDamaged = true }
       }
     }
     return isDamaged ? .damaged : .events(encoded)
+  }
+
+  // MARK: - Compactions
+
+  /// Begins to copy the deferred values into their events, for each batch that fits into the memory.
+  func save(_ batches: [WatchBatch]) {
+    unsaved += batches
+    if !isSaving { saveNextBatch() }
+  }
+
+  private func saveNextBatch() {
+    isSaving = true
+    while let batch = unsaved.popLast() {
+      let events = batch.events.filter(\.needsStore)
+      let bytes = events.reduce(0) { $0 + $1.deferredBytes }
+      if bytes > 0, bytes <= store.settings.memory.freeForEvents { return saveSlices(events[...]) }
+    }
+    isSaving = false
+  }
+
+  private func saveSlices(_ events: ArraySlice<WatchEvent>) {
+    guard !events.isEmpty else { return saveNextBatch() }
+    let slice = events.prefix(events.leading(bytesMax: Limits.readerBatchBytes).count)
+    load(slice) { [unowned self] in
+      for event in slice {
+        guard let value = deferredValue(of: event) else { continue }
+        event.save(value, chargedTo: store.settings.memory.events)
+      }
+      saveSlices(events.dropFirst(slice.count))
+    }
   }
 
   // These take the state machine as `inout`, because the compiler would otherwise copy it.

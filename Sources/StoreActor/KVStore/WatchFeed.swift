@@ -15,6 +15,8 @@ final class WatchFeed: StoreJob {
     var idleSince: Instant?
     /// The oldest revision whose previous values it has yet to ask for, until a receipt exceeds this one.
     var deferred: (revision: Int64, receipt: Int, askedAt: Instant)?
+    /// The batches with such values, each until a receipt exceeds its own or a compaction passes it.
+    var unsent: [(batch: WatchBatch, receipt: Int)] = []
   }
 
   private let store: StoreState
@@ -68,6 +70,7 @@ final class WatchFeed: StoreJob {
       flow.sent = receipt
       flow.deferred?.askedAt = store.clock()
       if receipt > flow.deferred?.receipt ?? .max { flow.deferred = nil }
+      if !flow.unsent.isEmpty { flow.unsent.removeAll { receipt > $0.receipt } }
       // Waiting for half of the window makes the next pass over the history worth its cost.
       let hasRoom = flow.idleSince == nil || flow.delivered - flow.sent <= hub.memory.window / 2
       flow.idleSince = hasRoom ? nil : store.clock()
@@ -106,12 +109,27 @@ final class WatchFeed: StoreJob {
     let fetching = flows.values.compactMap(\.deferred).filter { now < $0.askedAt + patience }
     let deferred = fetching.map(\.revision) + [previous.firstDeferred]
     let hasValues = now < wait.until && deferred.contains { $0 ?? .max <= revision }
-    reprieve = isNeeded || hasValues ? wait : nil
+    reprieve = wait
+    if !isNeeded, !hasValues { releaseHistory() }
   }
 
   func endReprieve() {
     hub.compacted(to: hub.compactRevision)
-    reprieve = nil
+    releaseHistory()
+  }
+
+  /// Lets the compaction go on once the unsent previous values are in memory, as they are in etcd
+  /// (`sendLoop` in server/etcdserver/api/v3rpc/watch.go).
+  private func releaseHistory() {
+    let limit = hub.compactRevision
+    func isPassed(_ batch: WatchBatch) -> Bool { batch.events.first?.revision.main ?? 0 <= limit }
+    var batches: [WatchBatch] = []
+    for stream in flows.compactMap({ $1.unsent.isEmpty ? nil : $0 }).sorted() {
+      batches += flows[stream]?.unsent.map(\.batch).filter(isPassed) ?? []
+      flows[stream]?.unsent.removeAll { isPassed($0.batch) }
+    }
+    previous.save(batches)
+    if !previous.isSaving { reprieve = nil }
   }
 
   func storeReplaced() {
@@ -202,6 +220,9 @@ final class WatchFeed: StoreJob {
       var flow = flows[deliveries[index].stream] ?? Flow()
       let earlier = flow.deferred ?? (revision, 0, store.clock())
       flow.deferred = (min(revision, earlier.revision), flow.delivered, earlier.askedAt)
+      for case .events(let batch) in deliveries[index].outputs where batch.isDeferred {
+        flow.unsent.append((batch, flow.delivered))
+      }
       flows[deliveries[index].stream] = flow
     }
   }
@@ -209,8 +230,7 @@ final class WatchFeed: StoreJob {
   func send(_ deliveries: consuming [WatchDelivery]) {
     // A stream may have a quarter of what is free in the events' half of the responses, so that slow
     // ones leave memory for reads. Whatever the others hold, it has its share of another eighth.
-    let half = store.settings.memory.responses.limit / 2
-    let free = half - store.settings.memory.events.used
+    let (half, free) = (store.settings.memory.eventBytesMax, store.settings.memory.freeForEvents)
     let window = max(free / 4, half / 4 / max(1, flows.count), Limits.socketBytesMax)
     hub.memory.window = min(window, store.settings.memory.watchWindowMax)
     for index in deliveries.indices {
@@ -236,4 +256,9 @@ final class WatchFeed: StoreJob {
     flow.lastReceipt = flow.delivered
     return flow.delivered
   }
+}
+
+extension MemoryBudget {
+  fileprivate var eventBytesMax: Int { responses.limit / 2 }
+  var freeForEvents: Int { eventBytesMax - events.used }
 }

@@ -11,8 +11,8 @@ extension KeyIndex {
   /// The size of the live record that the change of a key at this revision has replaced or deleted.
   func bytesReplaced(of key: Bytes, at revision: Revision) -> Int? {
     let entry = entry(at: find(key))
-    var position = markCount(of: entry) - 2
-    while position >= 0, mark(position, of: entry).revision >= revision { position -= 1 }
+    let position =
+      (0..<markCount(of: entry) - 1).partitionPoint { mark($0, of: entry).revision < revision } - 1
     guard position >= 0, !mark(position, of: entry).isTombstone else { return nil }
     let older = entry.history >= 0 ? histories[Int(entry.history)] : []
     guard position == 0 else { return Int(older[position - 1].successorBytes) }

@@ -1,5 +1,5 @@
 public import ApusActors
-import Glibc
+import ApusStorage
 
 /// The threads of the store's readers, and what decides when they are used.
 public struct ReaderSettings: Sendable {
@@ -9,13 +9,8 @@ public struct ReaderSettings: Sendable {
   public var hasSpareCores = false
   /// Whether the files count as cold until ``StoreInput/filesReadAhead``.
   public var awaitsReadAhead = false
-  /// How often the calling thread has waited for the disk in a page fault. A simulation replaces it.
-  public var pageFaults: @Sendable () -> Int = {
-    var usage = rusage()
-    // 1 is RUSAGE_THREAD (getrusage(2)), which Swift's Glibc module does not declare.
-    getrusage(1, &usage)
-    return usage.ru_majflt
-  }
+  /// A simulation replaces it.
+  public var pageFaults: @Sendable () -> Int = majorPageFaults
 
   public init() {}
 }

@@ -1,5 +1,6 @@
 public import ApusBase
 import ApusScheduling
+import Synchronization
 
 /// The encoded key-value that a change has replaced.
 public enum PreviousValue: Sendable {
@@ -29,6 +30,7 @@ public final class WatchEvent: Sendable {
   /// Whether the store could not read its value, or the previous one.
   let isDamaged: Bool
   private let memory: Permit
+  private let saved = AtomicLazyReference<SavedValue>()
 
   init(change: Change, previous: PreviousValue?, budget: Budget?) {
     (key, revision) = (change.key, change.revision)
@@ -53,6 +55,13 @@ public final class WatchEvent: Sendable {
 
   var deferredBytes: Int { byteCount - encoded.count }
   var isDeferred: Bool { deferredBytes > 0 }
+  var savedValue: Bytes? { saved.load()?.record }
+  var needsStore: Bool { isDeferred && saved.load() == nil }
+
+  /// Keeps a copy of the deferred value, which a compaction is about to remove from the store.
+  func save(_ record: Bytes, chargedTo budget: Budget) {
+    _ = saved.storeIfNil(SavedValue(record, budget))
+  }
 
   /// Writes the event, with its deferred value if there is one.
   ///
@@ -70,6 +79,16 @@ public final class WatchEvent: Sendable {
     fields.withUnsafeBytes { output.raw($0) }
     output.message(3, previous)
     return true
+  }
+}
+
+private final class SavedValue: Sendable {
+  let record: Bytes
+  private let memory: Permit
+
+  init(_ record: Bytes, _ budget: Budget) {
+    self.record = record
+    memory = Permit(of: budget, bytes: record.count)
   }
 }
 

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusScheduling
 import EtcdAPI
 import FoundationEssentials
 import RaftActor
@@ -84,8 +85,24 @@ struct PreviousValuesTests {
     #expect(!harness.store.status.space.isCompacting)
   }
 
-  @Test func afterAPhysicalCompactionTheEventsLackTheirValues() throws {
+  @Test func theValuesOutliveAPhysicalCompactionUntilTheyAreSent() throws {
+    let memory = harness.store.settings.memory.events
     try compact(isPhysical: true)
+    #expect(!harness.store.status.space.isCompacting)
+    harness.halfASecond()
+    askForValues()
+    harness.settle()
+    #expect(try receivedValues().joined().count { $0 == 600 } == 400)
+    let held = memory.used
+    harness.readEvents()
+    harness.halfASecond()
+    #expect((200 * 600..<2 * 200 * 600).contains(held - memory.used))
+  }
+
+  @Test func withoutMemoryForCopiesTheEventsLackTheirValues() throws {
+    let memory = harness.store.settings.memory
+    let others = SharedPermit(of: memory.events, bytes: memory.freeForEvents - 100_000)
+    try withExtendedLifetime(others) { try compact(isPhysical: true) }
     askForValues()
     harness.settle()
     #expect(try receivedValues().joined().count { $0 == 0 } == 400)

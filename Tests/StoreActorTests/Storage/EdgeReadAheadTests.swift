@@ -67,6 +67,19 @@ import Testing
     // Reading around every fault would fetch the rest of the file; around the first ones, 16 MiB.
     #expect(try FileResidency.share(path) - before < 0.2)
   }
+
+  @Test func theNeighboursOfScatteredValuesStayOnDisk() throws {
+    try fill(9000, longBytes: 8000)
+    let path = scratch.file("store/values-00000001.packed")
+    guard try FileResidency.dropped(path) else { return }
+    let records = try BufferedRecordStore(backend: try open())
+    for main: Int64 in 2..<10 { _ = try records.record(at: Revision(main: main)) }
+    let before = try FileResidency.share(path)
+    for main in stride(from: Int64(2), to: 9000, by: 30) {
+      #expect(try records.record(at: Revision(main: main))?.count ?? 0 > 8000)
+    }
+    #expect(try FileResidency.share(path) - before < 0.15)
+  }
 }
 
 /// How much of a file the kernel holds in memory.

@@ -72,9 +72,9 @@ def test_every_kind_of_watcher_gets_the_values_and_then_the_next_event(api):
         until(lambda: member.metric(HELD) == 0)
 
 
-@pytest.mark.parametrize("is_physical", [False, True])
-def test_a_compaction_overtakes_a_client_that_reads_slowly(api, is_physical):
-    with filled(api, 20_000) as (member, client, pairs), contextlib.closing(http2.Connection(member.endpoint)) as connection:
+@pytest.mark.parametrize(("is_physical", "fits_memory"), [(False, False), (True, False), (True, True)])
+def test_a_compaction_overtakes_a_client_that_reads_slowly(api, is_physical, fits_memory):
+    with filled(api, 1000 if fits_memory else 20_000) as (member, client, pairs), contextlib.closing(http2.Connection(member.endpoint)) as connection:
         request = api.rpc.WatchRequest(create_request=WATCHED).SerializeToString()
         connection.send_all(b"/etcdserverpb.Watch/Watch", [request])
         until(lambda: member.metric("etcd_debugging_mvcc_watcher_total") == 1)
@@ -82,7 +82,7 @@ def test_a_compaction_overtakes_a_client_that_reads_slowly(api, is_physical):
         until(lambda: member.metric(HELD) > 0)
         client.kv.Compact(api.rpc.CompactionRequest(revision=revision, physical=is_physical), timeout=30)
         client.put(key(0), b"next", timeout=30)
-        assert member.metric(HELD) < 2 << 20
+        assert member.metric(HELD) < (8 if fits_memory else 2) << 20
 
         connection.socket.sendall(http2.frame(http2.WINDOW, 0, connection.stream, (1 << 30).to_bytes(4)))
         received, responses = bytearray(), []
@@ -94,7 +94,8 @@ def test_a_compaction_overtakes_a_client_that_reads_slowly(api, is_physical):
         _, deletion, following = responses
         assert [event.kv.key for event in deletion.events] == sorted(pairs) and following.events[0].kv.value == b"next"
         kept = previous(event for event in deletion.events if event.HasField("prev_kv"))
-        assert kept.items() <= pairs.items() and (len(kept) < KEYS) == is_physical
+        assert kept.items() <= pairs.items() and (len(kept) < KEYS) == (is_physical and not fits_memory)
+        until(lambda: member.metric(HELD) == 0)
 
 
 def test_a_damaged_value_fails_the_stream_once_and_then_only_its_watcher(api):

@@ -20,6 +20,9 @@ public final class BufferedRecordStore {
   /// See ``RecordStore/damagedReads``.
   public var damagedReads: Int { damagedCount }
   @exclusivity(unchecked) private var damagedCount = 0
+  @exclusivity(unchecked) private var scattered = ScatteredReads()
+  /// Whether this thread's recent reads of single records have waited for the disk.
+  public var needsHints: Bool { scattered.needHints }
 
   public init(backend: Backend) throws(BackendError) {
     self.backend = backend
@@ -114,16 +117,17 @@ public final class BufferedRecordStore {
   public func withRecord<Result>(
     at revision: Revision, _ body: (UnsafeRawBufferPointer) -> Result
   ) throws(BackendError) -> Result? {
-    try withParts(at: revision) { body(view.join($0)) }
+    if !isBuffered(revision) { scattered.count() }
+    return try withParts(at: revision, hints: scattered.needHints) { body(view.join($0)) }
   }
 
   @inline(__always)
   public func withParts<Result>(
-    at revision: Revision, _ body: (RecordParts) -> Result
+    at revision: Revision, hints: Bool = false, _ body: (RecordParts) -> Result
   ) throws(BackendError) -> Result? {
     if hasRemovals, isRemoved(revision) { return nil }
     guard let firstBuffered, revision >= firstBuffered else {
-      return try view.parts(at: revision).map(body)
+      return try view.parts(at: revision, hints: hints).map(body)
     }
     if let first = active.firstRevision, revision >= first {
       return active.withRecord(at: revision) { body(RecordParts(head: $0)) }
@@ -133,7 +137,7 @@ public final class BufferedRecordStore {
         return pending.buffer.withRecord(at: revision) { body(RecordParts(head: $0)) }
       }
     }
-    return try view.parts(at: revision).map(body)
+    return try view.parts(at: revision, hints: hints).map(body)
   }
 
   /// The record at `revision` with or without its value, which may be damaged.
