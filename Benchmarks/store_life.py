@@ -3,6 +3,7 @@
 import contextlib
 import os
 import pathlib
+import sys
 import time
 from collections.abc import Iterator
 from itertools import pairwise
@@ -102,6 +103,7 @@ class Life:
         seconds, read = (now - (then if process is self.member.process else 0) for now, then in zip(totals(), before, strict=True))
         self.steps[name] = {"took-s": round(took, 1), "cpu-s": round(seconds, 2), "read-mib": round(read),
                             "written-mib": round(written_mib(self.cluster.folder) - written), "pause-s": round(pause, 2)}
+        print(f"{self.member.kind}, {name}: {self.steps[name]}", file=sys.stderr)
 
 
 def life(kind: str, keys: int) -> Figures:

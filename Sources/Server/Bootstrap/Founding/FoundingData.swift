@@ -45,7 +45,7 @@ package struct FoundingData: Sendable {
 
 extension FoundingData {
   init(_ machine: StateMachine<DiskRecords>, _ backend: Backend) throws {
-    let hash = try machine.kv.hashKV(0)
+    let hash = try machine.kv.hashKV(0, job: .hashingHistory(of: backend))
     var tables = CRC32C.extend(0, UInt64(hash.revision).bigEndianBytes)
     let view = try backend.makeReadView()
     var hasUsers = false

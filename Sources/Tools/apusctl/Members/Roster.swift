@@ -34,7 +34,8 @@ struct Roster {
     if let member = try members.find(name) { return member }
     // A member has no name until it has started.
     if let unnamed = members.first(where: \.name.isEmpty) {
-      throw NotYet("no member is named \(name), and member \(unnamed.label) has not started")
+      throw NotYet(
+        "no member is named \(name), and member \(unnamed.label) has not started or is catching up")
     }
     throw CommandFailure.badArguments("no member is named \(name); there are \(members.labels)")
   }
