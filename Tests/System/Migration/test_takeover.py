@@ -36,6 +36,7 @@ def check_serving(cluster, told, leases):
     for member in cluster.members:
         cluster.ctl("put", f"after/{member.name}", "x", endpoints=[member.endpoint], check=True)
     cluster.ctl("get", "after", endpoints=cluster.endpoints, check=True)
+    cluster.wait_applied()
     hashes = {json.dumps(row["HashKV"]["hash"]) for row in json.loads(cluster.ctl(
         "endpoint", "hashkv", "--rev", str(told[1] + 3), "-w", "json", check=True).stdout)}
     assert len(hashes) == 1
