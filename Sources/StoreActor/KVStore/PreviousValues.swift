@@ -25,7 +25,7 @@ final class PreviousValues {
   /// The streams that wait for each slice. Those that ask at the same time share the work.
   private var waiting: [[ObjectIdentifier]: [WatchHub.StreamID]] = [:]
   /// The batches whose values are to be copied before a compaction removes them.
-  private var unsaved: [WatchBatch] = []
+  private var unsaved: [UnsentBatch] = []
   /// Whether values are being copied, so that a compaction must not remove them yet.
   private(set) var isSaving = false
 
@@ -124,29 +124,29 @@ final class PreviousValues {
   // MARK: - Compactions
 
   /// Begins to copy the deferred values into their events, for each batch that fits into the memory.
-  func save(_ batches: [WatchBatch]) {
-    unsaved += batches
+  func save(_ batches: [UnsentBatch]) {
+    var seen: Set<UnsentBatch.Identity> = []
+    unsaved += batches.filter { batch in batch.identity.map { seen.insert($0).inserted } ?? true }
     if !isSaving { saveNextBatch() }
   }
 
   private func saveNextBatch() {
-    isSaving = true
-    while let batch = unsaved.popLast() {
-      let events = batch.events.filter(\.needsStore)
-      let bytes = events.reduce(0) { $0 + $1.deferredBytes }
-      if bytes > 0, bytes <= store.settings.memory.freeForEvents { return saveSlices(events[...]) }
-    }
-    isSaving = false
+    isSaving = !unsaved.isEmpty
+    guard let batch = unsaved.popLast() else { return }
+    let events: [WatchEvent] = batch.events.filter(\.needsStore)
+    let bytes = events.reduce(0) { $0 + $1.deferredBytes }
+    saveSlices(bytes <= store.settings.memory.freeForEvents ? events[...] : [])
   }
 
+  /// Even an empty slice goes to a reader, so that writes are applied between two batches.
   private func saveSlices(_ events: ArraySlice<WatchEvent>) {
-    guard !events.isEmpty else { return saveNextBatch() }
     let slice = events.prefix(events.leading(bytesMax: Limits.readerBatchBytes).count)
     load(slice) { [unowned self] in
       for event in slice {
         guard let value = deferredValue(of: event) else { continue }
         event.save(value, chargedTo: store.settings.memory.events)
       }
+      guard slice.count < events.count else { return saveNextBatch() }
       saveSlices(events.dropFirst(slice.count))
     }
   }

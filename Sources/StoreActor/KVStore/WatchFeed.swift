@@ -15,8 +15,15 @@ final class WatchFeed: StoreJob {
     var idleSince: Instant?
     /// The oldest revision whose previous values it has yet to ask for, until a receipt exceeds this one.
     var deferred: (revision: Int64, receipt: Int, askedAt: Instant)?
-    /// The batches with such values, each until a receipt exceeds its own or a compaction passes it.
-    var unsent: [(batch: WatchBatch, receipt: Int)] = []
+    /// The batches with such values, until they are sent or a compaction passes them.
+    var unsent: [UnsentBatch] = []
+
+    mutating func asked(for slice: ArraySlice<WatchEvent>, now: Instant) {
+      deferred?.askedAt = now
+      for position in unsent.indices {
+        guard !unsent[position].advance(to: slice) else { return }
+      }
+    }
   }
 
   private let store: StoreState
@@ -63,7 +70,7 @@ final class WatchFeed: StoreJob {
     case .cancel(let stream, let watchID): hub.cancel(stream: stream, watchID: watchID)
     case .progress(let stream): hub.requestProgress(stream: stream)
     case .complete(let stream, let events):
-      flows[stream]?.deferred?.askedAt = store.clock()
+      flows[stream]?.asked(for: events, now: store.clock())
       previous.complete(events, for: stream)
     case .sent(let stream, let receipt):
       guard var flow = flows[stream] else { break }
@@ -122,11 +129,10 @@ final class WatchFeed: StoreJob {
   /// (`sendLoop` in server/etcdserver/api/v3rpc/watch.go).
   private func releaseHistory() {
     let limit = hub.compactRevision
-    func isPassed(_ batch: WatchBatch) -> Bool { batch.events.first?.revision.main ?? 0 <= limit }
-    var batches: [WatchBatch] = []
+    var batches: [UnsentBatch] = []
     for stream in flows.compactMap({ $1.unsent.isEmpty ? nil : $0 }).sorted() {
-      batches += flows[stream]?.unsent.map(\.batch).filter(isPassed) ?? []
-      flows[stream]?.unsent.removeAll { isPassed($0.batch) }
+      batches += flows[stream]?.unsent.filter { $0.isAffected(byCompactionAt: limit) } ?? []
+      flows[stream]?.unsent.removeAll { $0.isAffected(byCompactionAt: limit) }
     }
     previous.save(batches)
     if !previous.isSaving { reprieve = nil }
@@ -216,12 +222,13 @@ final class WatchFeed: StoreJob {
   }
 
   private func noteDeferred(from revision: Int64, in deliveries: inout [WatchDelivery]) {
-    for index in deliveries.indices where deliveries[index].markDeferred() {
+    var sizes: [UInt64: Int] = [:]
+    for index in deliveries.indices where deliveries[index].markDeferred(knownSizes: &sizes) {
       var flow = flows[deliveries[index].stream] ?? Flow()
       let earlier = flow.deferred ?? (revision, 0, store.clock())
       flow.deferred = (min(revision, earlier.revision), flow.delivered, earlier.askedAt)
       for case .events(let batch) in deliveries[index].outputs where batch.isDeferred {
-        flow.unsent.append((batch, flow.delivered))
+        flow.unsent.append(UnsentBatch(batch, receipt: flow.delivered))
       }
       flows[deliveries[index].stream] = flow
     }

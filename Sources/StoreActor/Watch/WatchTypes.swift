@@ -102,10 +102,13 @@ public struct WatchDelivery: Sendable {
   }
 
   /// Marks the batches that have deferred values, and returns whether there are any.
-  mutating func markDeferred() -> Bool {
+  mutating func markDeferred(knownSizes: inout [UInt64: Int]) -> Bool {
     let before = eventBytes
     for case (let position, .events(var batch)) in outputs.enumerated() {
-      let bytes = batch.events.reduce(0) { $0 + $1.deferredBytes }
+      // Thousands of streams may share one long list.
+      let known = batch.listNumber.flatMap { knownSizes[$0] }
+      let bytes = known ?? batch.events.reduce(0) { $0 + $1.deferredBytes }
+      if let list = batch.listNumber { knownSizes[list] = bytes }
       batch.isDeferred = bytes > 0
       outputs[position] = .events(batch)
       eventBytes -= bytes

@@ -125,7 +125,8 @@ import Testing
     let stream = try #require(server.takeWatchStream())
     let output = WatchOutput.deletion("a", at: 2, previous: .deferred(byteCount: 1 << 32))
     var delivery = WatchDelivery(stream: stream, outputs: [output])
-    _ = delivery.markDeferred()
+    var sizes: [UInt64: Int] = [:]
+    _ = delivery.markDeferred(knownSizes: &sizes)
     server.receive(.watch([delivery]))
     #expect(client.status?.code == .resourceExhausted && client.messages.isEmpty)
     #expect(client.status?.hint == "create the watch with the option fragment")

@@ -37,8 +37,8 @@ struct PreviousValuesTests {
     harness.settle()
   }
 
-  private func askForValues() {
-    harness.store.inbox.send(.watch(zip(1..., batches).map { .complete($0, $1.events[...]) }))
+  private func askForValues(from start: Int = 0) {
+    harness.store.inbox.send(.watch(zip(1..., batches).map { .complete($0, $1.events[start...]) }))
   }
 
   /// The lengths of the previous values in each stream's slice.
@@ -99,12 +99,18 @@ struct PreviousValuesTests {
     #expect((200 * 600..<2 * 200 * 600).contains(held - memory.used))
   }
 
-  @Test func withoutMemoryForCopiesTheEventsLackTheirValues() throws {
+  @Test(arguments: [(0, 0), (100, 200)])
+  func valuesAreCopiedOnlyIfTheUnsentOnesFit(sent: Int, kept: Int) throws {
+    harness.settle()
+    askForValues(from: sent)
+    harness.settle()
     let memory = harness.store.settings.memory
     let others = SharedPermit(of: memory.events, bytes: memory.freeForEvents - 100_000)
     try withExtendedLifetime(others) { try compact(isPhysical: true) }
-    askForValues()
+    askForValues(from: sent)
     harness.settle()
-    #expect(try receivedValues().joined().count { $0 == 0 } == 400)
+    let values = try receivedValues().dropFirst(2).joined()
+    #expect(values.count == 2 * (200 - sent))
+    #expect(values.count(where: { $0 == 600 }) == kept)
   }
 }
