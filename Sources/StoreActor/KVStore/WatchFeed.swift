@@ -15,8 +15,12 @@ final class WatchFeed: StoreJob {
     var idleSince: Instant?
     /// The oldest revision whose previous values it has yet to ask for, until a receipt exceeds this one.
     var deferred: (revision: Int64, receipt: Int, askedAt: Instant)?
-    /// The batches with such values, until they are sent or a compaction passes them.
+    /// The batches with such values, in the order in which they are sent.
     var unsent: [UnsentBatch] = []
+
+    mutating func batches(overtakenAt revision: Int64) -> [UnsentBatch] {
+      unsent.indices.compactMap { unsent[$0].overtake(byCompactionAt: revision) ? unsent[$0] : nil }
+    }
 
     mutating func asked(for slice: ArraySlice<WatchEvent>, now: Instant) {
       deferred?.askedAt = now
@@ -35,6 +39,8 @@ final class WatchFeed: StoreJob {
   private var mayCatchUp = true
   private var isAtReader = false
   private var flows: [WatchHub.StreamID: Flow] = [:]
+  /// The last compaction for which previous values were copied.
+  private var releasedRevision: Int64?
   /// While a compaction waits for watchers: the previous compact revision, and the end of the wait.
   private(set) var reprieve: (keptRevision: Int64, until: Instant)? {
     didSet { previous.keptRevision = reprieve?.keptRevision }
@@ -129,12 +135,13 @@ final class WatchFeed: StoreJob {
   /// (`sendLoop` in server/etcdserver/api/v3rpc/watch.go).
   private func releaseHistory() {
     let limit = hub.compactRevision
-    var batches: [UnsentBatch] = []
-    for stream in flows.compactMap({ $1.unsent.isEmpty ? nil : $0 }).sorted() {
-      batches += flows[stream]?.unsent.filter { $0.isAffected(byCompactionAt: limit) } ?? []
-      flows[stream]?.unsent.removeAll { $0.isAffected(byCompactionAt: limit) }
+    // Only once, so that new watchers at that revision cannot hold the compaction up for ever.
+    if releasedRevision != limit {
+      guard previous.firstDeferred ?? .max > limit else { return }
+      releasedRevision = limit
+      let streams = flows.compactMap { $1.unsent.isEmpty ? nil : $0 }.sorted()
+      previous.save(streams.flatMap { flows[$0]?.batches(overtakenAt: limit) ?? [] })
     }
-    previous.save(batches)
     if !previous.isSaving { reprieve = nil }
   }
 

@@ -11,6 +11,7 @@ struct UnsentBatch {
   /// A higher receipt shows that the batch has been sent.
   let receipt: Int
   private let listNumber: UInt64?
+  private var isOvertaken = false
 
   init(_ batch: WatchBatch, receipt: Int) {
     (events, listNumber, self.receipt) = (batch.events[...], batch.listNumber, receipt)
@@ -19,8 +20,11 @@ struct UnsentBatch {
   /// Batches with the same identity have the same events.
   var identity: Identity? { listNumber.map { Identity(list: $0, start: events.startIndex) } }
 
-  func isAffected(byCompactionAt revision: Int64) -> Bool {
-    events.first.map { $0.revision.main <= revision } ?? false
+  /// Returns true for the first compaction that would remove some of its values.
+  mutating func overtake(byCompactionAt revision: Int64) -> Bool {
+    guard !isOvertaken, let first = events.first else { return false }
+    isOvertaken = first.revision.main <= revision
+    return isOvertaken
   }
 
   /// Drops the events before a slice that the stream has asked for.
