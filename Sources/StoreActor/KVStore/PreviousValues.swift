@@ -25,7 +25,7 @@ final class PreviousValues {
   /// The streams that wait for each slice. Those that ask at the same time share the work.
   private var waiting: [[ObjectIdentifier]: [WatchHub.StreamID]] = [:]
   /// The batches whose values are to be copied before a compaction removes them.
-  private var unsaved: [UnsentBatch] = []
+  private var unsaved: [ArraySlice<WatchEvent>] = []
   /// Whether values are being copied, so that a compaction must not remove them yet.
   private(set) var isSaving = false
 
@@ -126,14 +126,19 @@ final class PreviousValues {
   /// Begins to copy the deferred values into their events, for each batch that fits into the memory.
   func save(_ batches: [UnsentBatch]) {
     var seen: Set<UnsentBatch.Identity> = []
-    unsaved += batches.filter { batch in batch.identity.map { seen.insert($0).inserted } ?? true }
+    for batch in batches {
+      let events = batch.events
+      guard !events.isEmpty else { continue }
+      if let identity = batch.identity, !seen.insert(identity).inserted { continue }
+      unsaved.append(events)
+    }
     if !isSaving { saveNextBatch() }
   }
 
   private func saveNextBatch() {
     isSaving = !unsaved.isEmpty
     guard let batch = unsaved.popLast() else { return }
-    let events: [WatchEvent] = batch.events.filter(\.needsStore)
+    let events: [WatchEvent] = batch.filter(\.needsStore)
     let bytes = events.reduce(0) { $0 + $1.deferredBytes }
     saveSlices(bytes <= store.settings.memory.freeForEvents ? events[...] : [])
   }

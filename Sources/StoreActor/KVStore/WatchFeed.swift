@@ -235,7 +235,7 @@ final class WatchFeed: StoreJob {
       let earlier = flow.deferred ?? (revision, 0, store.clock())
       flow.deferred = (min(revision, earlier.revision), flow.delivered, earlier.askedAt)
       for case .events(let batch) in deliveries[index].outputs where batch.isDeferred {
-        flow.unsent.append(UnsentBatch(batch, receipt: flow.delivered))
+        flow.unsent.append(UnsentBatch(batch, of: &deliveries[index], receipt: flow.delivered))
       }
       flows[deliveries[index].stream] = flow
     }

@@ -1,5 +1,13 @@
 import ApusBase
 
+/// The events of a deferred batch. Only its delivery holds them, so that disconnecting a stalled client
+/// frees their memory at once, and no further client is disconnected for it.
+final class DeferredEvents: Sendable {
+  let all: [WatchEvent]
+
+  init(_ all: [WatchEvent]) { self.all = all }
+}
+
 /// The part of a batch whose deferred previous values its stream has yet to get.
 struct UnsentBatch {
   struct Identity: Hashable {
@@ -7,18 +15,24 @@ struct UnsentBatch {
     let start: Int
   }
 
-  private(set) var events: ArraySlice<WatchEvent>
+  private weak var list: DeferredEvents?
+  private var start = 0
   /// A higher receipt shows that the batch has been sent.
   let receipt: Int
   private let listNumber: UInt64?
   private var isOvertaken = false
 
-  init(_ batch: WatchBatch, receipt: Int) {
-    (events, listNumber, self.receipt) = (batch.events[...], batch.listNumber, receipt)
+  init(_ batch: WatchBatch, of delivery: inout WatchDelivery, receipt: Int) {
+    (listNumber, self.receipt) = (batch.listNumber, receipt)
+    let list = DeferredEvents(batch.events)
+    delivery.deferred.append(list)
+    self.list = list
   }
 
-  /// Batches with the same identity have the same events.
-  var identity: Identity? { listNumber.map { Identity(list: $0, start: events.startIndex) } }
+  var events: ArraySlice<WatchEvent> { list?.all[start...] ?? [] }
+
+  /// Batches with the same identity have the same events, as long as their streams are open.
+  var identity: Identity? { listNumber.map { Identity(list: $0, start: start) } }
 
   /// Returns true for the first compaction that would remove some of its values.
   mutating func overtake(byCompactionAt revision: Int64) -> Bool {
@@ -31,9 +45,9 @@ struct UnsentBatch {
   ///
   /// - Returns: false if the slice belongs to another batch.
   mutating func advance(to slice: ArraySlice<WatchEvent>) -> Bool {
-    let start = slice.startIndex
-    guard events.indices.contains(start), events[start] === slice.first else { return false }
-    events = events[start...]
+    let (rest, first) = (events, slice.startIndex)
+    guard rest.indices.contains(first), rest[first] === slice.first else { return false }
+    start = first
     return true
   }
 }

@@ -93,6 +93,7 @@ public struct WatchDelivery: Sendable {
   public var receipt: Int?
   /// The answer to ``WatchCommand/complete(_:_:)``. Such a delivery has no outputs.
   public var slice: WatchSlice?
+  var deferred: [DeferredEvents] = []
 
   public var answerCount: Int { outputs.count { if case .events = $0 { false } else { true } } }
 

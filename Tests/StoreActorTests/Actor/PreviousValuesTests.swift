@@ -82,7 +82,12 @@ struct PreviousValuesTests {
     harness.settle()
     for _ in 0..<60 { harness.halfASecond() }
     try compact(isPhysical: false)
+    // The compaction goes on at the first tick after the values are copied.
+    harness.halfASecond()
     #expect(!harness.store.status.space.isCompacting)
+    askForValues()
+    harness.settle()
+    #expect(try receivedValues().joined().count { $0 == 600 } == 400)
   }
 
   @Test func theValuesOutliveAPhysicalCompactionUntilTheyAreSent() throws {
