@@ -29,10 +29,12 @@ public struct OwnedFile: ~Copyable {
 
   deinit { close(descriptor) }
 
-  public func byteCount() throws(BackendError) -> Int {
+  public func byteCount() throws(BackendError) -> Int { Int(try status().st_size) }
+
+  func status() throws(BackendError) -> stat {
     var status = stat()
     guard fstat(descriptor, &status) == 0 else { throw .system(path, "fstat", errno) }
-    return Int(status.st_size)
+    return status
   }
 
   /// Reads until `buffer` is full or the file ends; returns the bytes read.

@@ -5,7 +5,7 @@ import ApusStorage
 /// Keeps the previous values that slow watchers have yet to get when the store is about to lose them.
 ///
 /// It copies them into their events. If a batch does not fit into the memory, its large values stay in
-/// their files, which are pinned. Values are given up only if the disk has no room for them either.
+/// their files, which are pinned. Values are given up only if the disk lacks free space too.
 final class UnsentValueKeeper {
   /// Only events hold the files, so that they are free as soon as those are sent.
   private struct Pin {
@@ -40,8 +40,10 @@ final class UnsentValueKeeper {
 
   /// Gives disk space back. What is still unsent may fit into the memory by now.
   func releaseFiles(of batches: @autoclosure () -> [UnsentBatch]) {
-    let kept = store.backend.filesInUse(walDirectory: store.settings.walDirectory)
-    guard pins.contains(where: { $0.files?.areAll(among: kept) == false }) else { return }
+    // After an error, nobody knows whether a release would free anything. The next tick tries again.
+    guard let kept = try? store.backend.filesInUse(walDirectory: store.settings.walDirectory),
+      pins.contains(where: { $0.files?.areAll(among: kept) == false })
+    else { return }
     let lists = distinctEvents(of: batches()).filter { $0.contains { $0.pinnedValue != nil } }
     ending = (pins, kept, lists)
     save(lists)

@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import re
+import resource
 import shutil
 import signal
 import time
@@ -165,6 +166,17 @@ def test_a_tight_disk_costs_no_value_in_a_file_that_stays_anyway(api, tmp_path, 
         make_disk_tight(member)
         # The store looks at the disk with each tick.
         time.sleep(1.5)
+        assert previous(read_responses(api, connection, 2)[1].events) == {key(number): bytes(100_000) for number in range(200)}
+
+
+def test_a_tight_disk_costs_no_value_while_the_wal_cannot_be_listed(api, tmp_path):
+    with overtaken_on_a_small_disk(api, tmp_path, is_in_wal=True) as (member, client, connection):
+        client.maintenance.Defragment(api.rpc.DefragmentRequest(), timeout=60)
+        make_disk_tight(member)
+        limits = resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+        time.sleep(1)
+        resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, limits)
         assert previous(read_responses(api, connection, 2)[1].events) == {key(number): bytes(100_000) for number in range(200)}
 
 

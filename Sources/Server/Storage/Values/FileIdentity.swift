@@ -6,20 +6,28 @@ public struct FileIdentity: Hashable, Sendable {
   private let device: dev_t
   private let inode: ino_t
 
-  init?(path: String) {
+  init(_ status: stat) { (device, inode) = (status.st_dev, status.st_ino) }
+
+  /// - Returns: nil if there is no such file.
+  init?(path: String) throws(BackendError) {
     var status = stat()
-    guard stat(path, &status) == 0 else { return nil }
-    (device, inode) = (status.st_dev, status.st_ino)
+    guard lstat(path, &status) == 0 else {
+      if errno == ENOENT { return nil }
+      throw .system(path, "lstat", errno)
+    }
+    self.init(status)
   }
 }
 
 extension Backend {
   /// The files that take their space whether or not they are pinned. Link counts cannot tell that,
   /// because the store may have linked one WAL segment several times.
-  public func filesInUse(walDirectory: String?) -> Set<FileIdentity> {
-    let segments = walDirectory.flatMap { directory in
-      try? Directory.names(directory).compactMap { FileIdentity(path: "\(directory)/\($0)") }
+  public func filesInUse(walDirectory: String?) throws(BackendError) -> Set<FileIdentity> {
+    var files = Set(values.files.all.values.map(\.identity))
+    guard let walDirectory else { return files }
+    for name in try FileSystem.names(in: walDirectory) {
+      if let segment = try FileIdentity(path: "\(walDirectory)/\(name)") { files.insert(segment) }
     }
-    return Set(values.files.all.values.compactMap(\.identity)).union(segments ?? [])
+    return files
   }
 }

@@ -9,12 +9,12 @@ public final class PinnedFiles: Sendable {
   public init() {}
 
   public func areAll(among others: Set<FileIdentity>) -> Bool {
-    files.withLock { $0.values.allSatisfy { $0.isAmong(others) } }
+    files.withLock { $0.values.allSatisfy { others.contains($0.identity) } }
   }
 
   /// Gives up files although their records may be unread.
   public func release(except kept: Set<FileIdentity>) {
-    files.withLock { $0 = $0.filter { $0.value.isAmong(kept) } }
+    files.withLock { $0 = $0.filter { kept.contains($0.value.identity) } }
   }
 }
 

@@ -35,7 +35,7 @@ final class ValueFile: Sendable {
 
   let name: Name
   let path: String
-  let identity: FileIdentity?
+  let identity: FileIdentity
   /// The file's size when it was opened, as far as a record can refer to it.
   let byteCount: Int
   // Safe on any thread: the map is read-only, stays for as long as this object, and is read only where writing is done.
@@ -45,7 +45,7 @@ final class ValueFile: Sendable {
   init(_ name: Name, _ file: borrowing OwnedFile, capacity: Int = 0) throws(BackendError) {
     self.name = name
     path = file.path
-    identity = FileIdentity(path: file.path)
+    identity = FileIdentity(try file.status())
     byteCount = min(try file.byteCount(), ValuePlace.offsetMax)
     let count = max(byteCount, capacity)
     let start = count > 0 ? mmap(nil, count, PROT_READ, MAP_SHARED, file.descriptor, 0) : nil
@@ -54,8 +54,6 @@ final class ValueFile: Sendable {
   }
 
   deinit { munmap(UnsafeMutableRawPointer(mutating: map.baseAddress), map.count) }
-
-  func isAmong(_ files: Set<FileIdentity>) -> Bool { identity.map(files.contains) ?? false }
 
   /// Whether this is a snapshot that only the store still has, with an end that no offset can reach.
   /// ``BulkLoader`` has copied the values there.
