@@ -5,6 +5,7 @@ is to see that each answer is right at its revision, and that the order agrees w
 """
 
 import bisect
+import contextlib
 import dataclasses
 import itertools
 from collections import defaultdict
@@ -19,6 +20,7 @@ from .wal import CONFIGURATION, PAYLOAD, fields
 
 READS = {"range"}
 WRITES = {"put", "delete", "txn", "revoke"}
+AUTH_CHANGES = ("auth_enable", "auth_role_grant_permission", "auth_role_revoke_permission")
 LIMIT = 20  # violations kept per rule
 
 
@@ -335,6 +337,14 @@ class Checker:
 
     # Phase F: leases, and what all members say in the end.
 
+    def revokers(self, lease):
+        """The last four hex digits of the members that proposed to revoke it, in order. Those begin a request's ID.
+
+        A former leader that runs etcd can revoke a lease that was renewed under its successor (etcd #15247).
+        """
+        entries = {index: entry for log in self.history.logs.values() for index, entry in log.committed.items()}
+        return [f"{request.header.ID >> 48:04x}" for _, request in requests(entries) if lease == request.lease_revoke.ID]
+
     def check_leases(self):
         renewals = defaultdict(list)
         for op in self.history.ops:
@@ -345,7 +355,8 @@ class Checker:
                 lasts = op.response.TTL * 1e9 * (1 - self.history.clock_error)
                 if revoke is None and op.response.TTL > 0 and op.called + lasts > time:
                     early = (op.called + lasts - time) / 1e9
-                    self.report("L1", time, f"lease {lease} ended {early:.3f} s early, position {position}; {op}")
+                    self.report("L1", time, f"lease {lease} ended {early:.3f} s early, position {position}, "
+                                f"revoked by members {self.revokers(lease)}; {op}")
                 if revoke is not None and revoke.outcome == OK and op.called > revoke.returned \
                         and op.response.TTL > 0:
                     self.report("L2", op.returned, f"kept alive after {revoke}: {op}")
@@ -392,17 +403,12 @@ class Checker:
 
     def check_order(self, agreed):
         """Each put is in the log, as often as in the store's history and in the same order."""
-        raft = protos.load().internal
         revisions = {(key, kv.value): revision for revision, events in self.events.items()
                      for kind, key, kv, _ in events if kind == PUT}
-        first, shown = min(agreed), 0
-        for index, (_, (_, kind, data)) in sorted(agreed.items()):
-            if kind != PAYLOAD or not data:
-                continue
-            try:
-                request = raft.InternalRaftRequest.FromString(data)
-            except DecodeError:
-                continue  # an older form, of etcd's own business
+        first, shown, stale_auth = min(agreed), 0, -1
+        for index, request in requests({index: entry for index, (_, entry) in agreed.items()}):
+            if any(map(request.HasField, AUTH_CHANGES)):
+                stale_auth = max(stale_auth, request.header.auth_revision)
             name = next((each for each in ("put", "txn") if request.HasField(each)), None)
             found = {revisions.pop((put.key, put.value), None)
                      for put in (puts_of(name, getattr(request, name)) if name else ())} - {None}
@@ -410,12 +416,22 @@ class Checker:
                 self.report("L5", NEVER, f"entry {index} makes revisions {found} after {shown}: {request}")
             shown = max(found | {shown})
             op = self.writers.get((request.put.key, request.put.value)) if name == "put" else None
-            # Whether a limited user's was refused is only known once it is applied.
-            if op and not op.user and not found and not request.put.lease and op.outcome != REFUSED:
+            # Leases and credentials are checked when the entry is applied. Even root's can be stale by then.
+            may_fail = request.put.lease or request.header.auth_revision <= stale_auth
+            if op and not op.user and not found and not may_fail and op.outcome != REFUSED:
                 self.report("L5", NEVER, f"entry {index} is in no revision: {request}")
         # What came before the oldest log's first entry is not to be found there.
         if first <= 1 and revisions:
             self.report("L5", NEVER, f"in no log: {sorted((r, k) for (k, _), r in revisions.items())[:5]}")
+
+
+def requests(entries):
+    """Yields the index and the request of each entry that holds one, in order."""
+    for index, (_, kind, data) in sorted(entries.items()):
+        if kind == PAYLOAD and data:
+            # etcd also writes requests of its v2 API.
+            with contextlib.suppress(DecodeError):
+                yield index, protos.load().internal.InternalRaftRequest.FromString(data)
 
 
 def same(entry):

@@ -453,14 +453,17 @@ def log_in_other_order(world):
         log.entries[first], log.entries[second] = log.entries[second], log.entries[first]
 
 
-def entry_in_no_revision(world):
+def append_entry(world, **fields):
+    for log in world.history.logs.values():
+        log.entries[len(log.entries) + 1] = (2, wal.PAYLOAD, api.internal.InternalRaftRequest(**fields).SerializeToString())
+        log.commit += 1
+
+
+def entry_in_no_revision(world, auth_revision=0):
     """Committed and never applied: an acknowledged write that no store shows."""
     op = Op(50_000, 7, "b", 1, "put", rpc.PutRequest(key=b"k/0", value=b"forgotten"), world.time)
     world.history.ops.append(op)
-    request = api.internal.InternalRaftRequest(put=op.request)
-    for log in world.history.logs.values():
-        log.entries[len(log.entries) + 1] = (2, wal.PAYLOAD, request.SerializeToString())
-        log.commit += 1
+    append_entry(world, put=op.request, header={"auth_revision": auth_revision})
 
 
 def shown_beyond_permission(world):
@@ -512,6 +515,20 @@ def watched_without_right(world):
     limited(world)
     world.history.rights.pop()
     world.history.rights[1].last = 0
+
+
+@pytest.mark.parametrize(("auth_revision", "broken"), [(0, set()), (12, set()), (13, {"L5"})])
+def test_only_missing_or_stale_credentials_excuse_an_unapplied_put(world, auth_revision, broken):
+    append_entry(world, auth_role_grant_permission={"name": "guests"}, header={"auth_revision": 12})
+    entry_in_no_revision(world, auth_revision)
+    assert rules(world) == broken
+
+
+def test_an_early_expiry_names_the_member_that_proposed_it(world):
+    early_expiry(world)
+    for lease in world.leases:
+        append_entry(world, lease_revoke={"ID": lease}, header={"ID": 0x9FCD << 48 | 7})
+    assert "revoked by members ['9fcd']" in str(check(world.history)[0])
 
 
 def test_limited_users_within_their_rights(world):
