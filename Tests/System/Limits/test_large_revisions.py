@@ -169,14 +169,23 @@ def test_a_tight_disk_costs_no_value_in_a_file_that_stays_anyway(api, tmp_path, 
         assert previous(read_responses(api, connection, 2)[1].events) == {key(number): bytes(100_000) for number in range(200)}
 
 
-def test_a_tight_disk_costs_no_value_while_the_wal_cannot_be_listed(api, tmp_path):
-    with overtaken_on_a_small_disk(api, tmp_path, is_in_wal=True) as (member, client, connection):
+@pytest.mark.parametrize("is_in_wal", [True, False])
+def test_a_tight_disk_waits_until_the_wal_can_be_listed_and_follows_its_symlinks(api, tmp_path, is_in_wal):
+    with overtaken_on_a_small_disk(api, tmp_path, is_in_wal=is_in_wal) as (member, client, connection):
         client.maintenance.Defragment(api.rpc.DefragmentRequest(), timeout=60)
-        make_disk_tight(member)
+        wal = member.data / "member/wal"
+        (wal / "loop").symlink_to("loop")
+        for segment in list(wal.glob("*.wal")):
+            segment.symlink_to(segment.rename(member.data.with_name(segment.name)))
         limits = resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE)
         resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+        make_disk_tight(member)
         time.sleep(1)
         resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, limits)
+        if not is_in_wal:
+            until(lambda: not held_value_files(member))
+            return
+        time.sleep(1)
         assert previous(read_responses(api, connection, 2)[1].events) == {key(number): bytes(100_000) for number in range(200)}
 
 

@@ -8,12 +8,12 @@ public struct FileIdentity: Hashable, Sendable {
 
   init(_ status: stat) { (device, inode) = (status.st_dev, status.st_ino) }
 
-  /// - Returns: nil if there is no such file.
+  /// Follows symbolic links, as opening the file does. Returns nil if the path leads to no file.
   init?(path: String) throws(BackendError) {
     var status = stat()
-    guard lstat(path, &status) == 0 else {
-      if errno == ENOENT { return nil }
-      throw .system(path, "lstat", errno)
+    guard stat(path, &status) == 0 else {
+      if errno == ENOENT || errno == ENOTDIR || errno == ELOOP { return nil }
+      throw .system(path, "stat", errno)
     }
     self.init(status)
   }
