@@ -15,12 +15,11 @@ from kit import protos
 
 from .history import NEVER, OK, REFUSED, UNKNOWN
 from .model import DELETE, PUT, Past, View, contains, did_change, puts_of, without_headers
-from .rights import check_rights
+from .rights import AuthRevision, check_rights
 from .wal import CONFIGURATION, PAYLOAD, fields
 
 READS = {"range"}
 WRITES = {"put", "delete", "txn", "revoke"}
-AUTH_CHANGES = ("auth_enable", "auth_role_grant_permission", "auth_role_revoke_permission")
 LIMIT = 20  # violations kept per rule
 
 
@@ -405,10 +404,9 @@ class Checker:
         """Each put is in the log, as often as in the store's history and in the same order."""
         revisions = {(key, kv.value): revision for revision, events in self.events.items()
                      for kind, key, kv, _ in events if kind == PUT}
-        first, shown, stale_auth = min(agreed), 0, -1
+        first, shown, auth = min(agreed), 0, AuthRevision()
         for index, request in requests({index: entry for index, (_, entry) in agreed.items()}):
-            if any(map(request.HasField, AUTH_CHANGES)):
-                stale_auth = max(stale_auth, request.header.auth_revision)
+            auth.apply(request)
             name = next((each for each in ("put", "txn") if request.HasField(each)), None)
             found = {revisions.pop((put.key, put.value), None)
                      for put in (puts_of(name, getattr(request, name)) if name else ())} - {None}
@@ -417,7 +415,7 @@ class Checker:
             shown = max(found | {shown})
             op = self.writers.get((request.put.key, request.put.value)) if name == "put" else None
             # Leases and credentials are checked when the entry is applied. Even root's can be stale by then.
-            may_fail = request.put.lease or request.header.auth_revision <= stale_auth
+            may_fail = request.put.lease or request.header.auth_revision < auth.current
             if op and not op.user and not found and not may_fail and op.outcome != REFUSED:
                 self.report("L5", NEVER, f"entry {index} is in no revision: {request}")
         # What came before the oldest log's first entry is not to be found there.

@@ -154,6 +154,25 @@ class Administrator:
         return bounds is not None
 
 
+class AuthRevision:
+    """Follows the revision of the auth store through a log. A write with an older one is refused (`isOpPermitted` in etcd)."""
+
+    def __init__(self):
+        self.current, self.revoked = 0, set()
+
+    def apply(self, request):
+        grant, revoke = request.auth_role_grant_permission, request.auth_role_revoke_permission
+        self.current = max(self.current, request.header.auth_revision, request.HasField("auth_enable"))
+        if not request.header.username:
+            return
+        if grant.name:
+            self.revoked.discard((grant.name, grant.perm.key, grant.perm.range_end))
+            self.current += 1
+        elif revoke.role and (permission := (revoke.role, revoke.key, revoke.range_end)) not in self.revoked:
+            self.revoked.add(permission)
+            self.current += 1
+
+
 def request_role(request):
     return getattr(request, "role", None) or request.name
 

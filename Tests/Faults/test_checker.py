@@ -517,9 +517,11 @@ def watched_without_right(world):
     world.history.rights[1].last = 0
 
 
-@pytest.mark.parametrize(("auth_revision", "broken"), [(0, set()), (12, set()), (13, {"L5"})])
+@pytest.mark.parametrize(("auth_revision", "broken"), [(0, set()), (14, set()), (15, {"L5"})])
 def test_only_missing_or_stale_credentials_excuse_an_unapplied_put(world, auth_revision, broken):
-    append_entry(world, auth_role_grant_permission={"name": "guests"}, header={"auth_revision": 12})
+    # A repeated grant makes a revision, but a repeated revocation fails.
+    for change in 2 * [{"auth_role_grant_permission": {"name": "ann"}}] + 2 * [{"auth_role_revoke_permission": {"role": "ann"}}]:
+        append_entry(world, **change, header={"username": "root", "auth_revision": 12})
     entry_in_no_revision(world, auth_revision)
     assert rules(world) == broken
 
