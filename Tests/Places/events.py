@@ -90,7 +90,8 @@ async def restart(site, _):
     await asyncio.sleep(2)
     member.kill()
     site.disks[0].start(member)
-    await asyncio.sleep(3 + 3 * site.place.slowest_sync)
+    # Apus needs three syncs more than etcd before it serves (docs/compatibility.md).
+    await asyncio.sleep(3 + (6 if member.kind == "apus" else 3) * site.place.slowest_sync)
 
 
 async def move_leader(site, _):
