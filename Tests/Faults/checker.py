@@ -7,6 +7,7 @@ is to see that each answer is right at its revision, and that the order agrees w
 import bisect
 import contextlib
 import dataclasses
+import functools
 import itertools
 from collections import defaultdict
 
@@ -336,13 +337,18 @@ class Checker:
 
     # Phase F: leases, and what all members say in the end.
 
-    def revokers(self, lease):
-        """The last four hex digits of the members that proposed to revoke it, in order. Those begin a request's ID.
+    @functools.cached_property
+    def revokers(self):
+        """For each lease, the last four hex digits of the members that proposed to revoke it, in order. Those begin a request's ID.
 
         A former leader that runs etcd can revoke a lease that was renewed under its successor (etcd #15247).
         """
         entries = {index: entry for log in self.history.logs.values() for index, entry in log.committed.items()}
-        return [f"{request.header.ID >> 48:04x}" for _, request in requests(entries) if lease == request.lease_revoke.ID]
+        members = defaultdict(list)
+        for _, request in requests(entries):
+            if request.HasField("lease_revoke"):
+                members[request.lease_revoke.ID].append(f"{request.header.ID >> 48:04x}")
+        return members
 
     def check_leases(self):
         renewals = defaultdict(list)
@@ -355,7 +361,7 @@ class Checker:
                 if revoke is None and op.response.TTL > 0 and op.called + lasts > time:
                     early = (op.called + lasts - time) / 1e9
                     self.report("L1", time, f"lease {lease} ended {early:.3f} s early, position {position}, "
-                                f"revoked by members {self.revokers(lease)}; {op}")
+                                f"revoked by members {self.revokers[lease]}; {op}")
                 if revoke is not None and revoke.outcome == OK and op.called > revoke.returned \
                         and op.response.TTL > 0:
                     self.report("L2", op.returned, f"kept alive after {revoke}: {op}")
