@@ -155,7 +155,11 @@ class Administrator:
 
 
 class AuthRevision:
-    """Follows the revision of the auth store through a log. A write with an older one is refused (`isOpPermitted` in etcd)."""
+    """Follows the revision of the auth store through a log. A write with an older one is refused (`isOpPermitted` in etcd).
+
+    The log may begin after a grant, so the first revocation of each permission counts. If that one was a retry, the result is
+    one too high. That can excuse an unacknowledged put, but never an acknowledged one.
+    """
 
     def __init__(self):
         self.current, self.revoked = 0, set()

@@ -75,6 +75,20 @@ def test_a_founder_that_cannot_start_takes_no_place():
         assert not registered(registry)
 
 
+def test_deleting_the_size_key_stops_only_an_emptied_sole_founder():
+    with Cluster(["apus"]) as registry, founders(registry, ["apus"]) as cluster:
+        (member,) = cluster.members
+        registry.ctl("put", f"{FOLDER}/_config/size", "1", check=True)
+        cluster.start().ctl("put", "k", "v", check=True)
+        registry.ctl("del", f"{FOLDER}/_config/size", check=True)
+        member.kill()
+        member.start().wait_ready()
+        assert cluster.ctl("get", "k", check=True).stdout == "k\nv\n"
+        member.kill()
+        shutil.rmtree(member.data)
+        expect_exit(member, "discovery: size key not found")
+
+
 @pytest.mark.extended
 def test_an_emptied_founder_stops_when_the_others_return():
     with Cluster(["apus"]) as registry, founders(registry, ["apus"] * 3) as cluster:
