@@ -90,6 +90,27 @@ def test_deleting_the_size_key_stops_only_an_emptied_sole_founder():
 
 
 @pytest.mark.extended
+def test_a_late_founder_joins_when_the_size_key_is_stored_again():
+    with Cluster(["apus"]) as registry, founders(registry, ["apus"] * 3) as cluster:
+        first, second, late = cluster.members
+        registry.ctl("put", f"{FOLDER}/_config/size", "3", check=True)
+        late.start().wait_log("waiting for peers from discovery service")
+        late.kill()
+        first.start()
+        second.start().wait_ready()
+        first.wait_ready()
+        cluster.ctl("put", "k", "v", endpoints=[first.endpoint], check=True)
+        listed = cluster.ctl("member", "list", endpoints=[first.endpoint], check=True).stdout
+        assert [member.client_url in listed for member in cluster.members] == [True, True, False]
+
+        registry.ctl("del", f"{FOLDER}/_config/size", check=True)
+        expect_exit(late, "discovery: size key not found")
+        registry.ctl("put", f"{FOLDER}/_config/size", "3", check=True)
+        late.start().wait_ready()
+        assert cluster.ctl("get", "k", endpoints=[late.endpoint], check=True).stdout == "k\nv\n"
+
+
+@pytest.mark.extended
 def test_an_emptied_founder_stops_when_the_others_return():
     with Cluster(["apus"]) as registry, founders(registry, ["apus"] * 3) as cluster:
         registry.ctl("put", f"{FOLDER}/_config/size", "3", check=True)
