@@ -36,7 +36,8 @@ def exercise(cluster):
     fill(leader.client_url, 2000, size=1000, access=access)
     bench(leader.client_url, "lease-grant", "--total=10", *access)
     put_load_on(cluster, access)
-    follower = cluster.followers()[0]
+    # Under load, the leadership can have moved, and the member that is compacted below must keep running.
+    follower = next(member for member in cluster.followers() if member is not leader)
     follower.stop(60)
     revision = until(leader.status, 120, "status")["header"]["revision"]
     cluster.ctl("compact", "--command-timeout=30s", str(revision), endpoints=[leader.endpoint], check=True)
