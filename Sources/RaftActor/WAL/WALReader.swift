@@ -131,7 +131,8 @@ extension WALReader {
     var snapshots: [SnapshotMetadata] = []
     var tail: WALTail?
     for name in names.reversed() {
-      let found = try storage.withContent(of: path(name)) { (bytes) throws(WALError) in
+      let found = try storage.withSparseContent(of: path(name)) {
+        (bytes, holeStart) throws(WALError) in
         var found = SegmentSummary()
         var scanner = WALRecordScanner(bytes, crc: nil)
         let step = try scan(&scanner) { (record) throws(WALError) in
@@ -139,7 +140,8 @@ extension WALReader {
         }
         if tail == nil {
           tail = try WALTail.judge(
-            step, in: bytes, offset: scanner.offset, crc: scanner.crc, segment: name,
+            step, in: bytes, holeStart: holeStart, offset: scanner.offset, crc: scanner.crc,
+            segment: name,
             directory: directory, mark: mark, unsyncedBytesMax: unsyncedBytesMax)
         } else {
           try requireComplete(step, name, bytes, scanner.offset)

@@ -154,6 +154,14 @@ struct WALStorage {
     of path: String, upTo limit: Int = .max,
     _ body: (UnsafeRawBufferPointer) throws(WALError) -> Value
   ) throws(WALError) -> Value {
+    try withSparseContent(of: path, upTo: limit) { (bytes, _) throws(WALError) in try body(bytes) }
+  }
+
+  /// Also tells `body` from where on there are only zeros. A look at those costs a fault for each page.
+  func withSparseContent<Value>(
+    of path: String, upTo limit: Int = .max,
+    _ body: (UnsafeRawBufferPointer, _ holeStart: Int) throws(WALError) -> Value
+  ) throws(WALError) -> Value {
     let file = try attempt("open", path) { () throws(SystemCallError) in
       try files.openForReading(path)
     }
@@ -167,10 +175,9 @@ struct WALStorage {
       let end = min(size, files.endOfData(file) ?? size)
       let proof = end..<min(size, end + Self.zeroBlockBytes)
       try fill(buffer, 0..<proof.upperBound, from: file, path)
-      if WALTail.endOfContent(UnsafeRawBufferPointer(rebasing: buffer[proof])) > 0 {
-        try fill(buffer, proof.upperBound..<size, from: file, path)
-      }
-      return try body(UnsafeRawBufferPointer(buffer))
+      let isHole = WALTail.endOfContent(UnsafeRawBufferPointer(rebasing: buffer[proof])) == 0
+      if !isHole { try fill(buffer, proof.upperBound..<size, from: file, path) }
+      return try body(UnsafeRawBufferPointer(buffer), isHole ? end : size)
     }
   }
 

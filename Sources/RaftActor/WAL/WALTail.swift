@@ -24,15 +24,17 @@ extension WALTail {
   /// that, and only for that: a record that was acknowledged must never vanish silently.
   /// - Parameters:
   ///   - step: why reading stopped at `offset`; not a record.
+  ///   - holeStart: from here on, `bytes` are known to be zero.
   ///   - mark: how far the log is known to be synced, if that is known.
   ///   - unsyncedBytesMax: the most a writer leaves unsynced.
   /// - Throws: `WALError.corrupt`, or `endsEarly` if more than that was synced already.
   static func judge(
-    _ step: WALRecordStep, in bytes: UnsafeRawBufferPointer, offset: Int, crc: UInt32,
+    _ step: WALRecordStep, in bytes: UnsafeRawBufferPointer, holeStart: Int, offset: Int,
+    crc: UInt32,
     segment: WALSegmentName, directory: String, mark: SyncedMark?, unsyncedBytesMax: Int
   ) throws(WALError) -> WALTail {
     let path = directory + "/" + segment.name
-    let dirtyEnd = max(offset, endOfContent(bytes))
+    let dirtyEnd = max(offset, endOfContent(UnsafeRawBufferPointer(rebasing: bytes[..<holeStart])))
     if let mark, mark.sequence > segment.sequence {
       throw .endsEarly(
         file: directory,
