@@ -29,7 +29,9 @@ struct JSONRoute: Sendable {
   ) {
     self.method = method
     decode = { (text) throws(JSONFailure) in try JSONMapping.decode(Request.self, text) }
-    encode = { try JSONMapping.encode(Response.self, $0) }
+    let shape: JSONShape? =
+      method == .range ? .rangeResponse : method == .watch ? .watchResponse : nil
+    encode = { try shape?.json(of: $0) ?? JSONMapping.encode(Response.self, $0) }
   }
 
   /// For a method whose messages hold JSON already.

@@ -19,15 +19,35 @@ enum JSONPrinter {
     isHex ? .string(Shown.hex(id)) : .int(id).unlessEmpty
   }
 
+  /// A range can have a million of these, so their members are written without a tree of values.
   static func keyValue(_ keyValue: Mvccpb_KeyValue) -> JSONValue {
-    [
-      "key": .base64(keyValue.key).unlessEmpty,
-      "create_revision": .int(keyValue.createRevision).unlessEmpty,
-      "mod_revision": .int(keyValue.modRevision).unlessEmpty,
-      "version": .int(keyValue.version).unlessEmpty,
-      "value": .base64(keyValue.value).unlessEmpty,
-      "lease": .int(keyValue.lease).unlessEmpty,
-    ]
+    var text = Bytes()
+    text.reserveCapacity((keyValue.key.count + keyValue.value.count) / 3 * 4 + 128)
+    func begin(_ name: StaticString) {
+      text.append(literal: text.isEmpty ? "{\"" : ",\"")
+      text.append(literal: name)
+      text.append(literal: "\":")
+    }
+    func add(_ name: StaticString, _ number: Int64) {
+      guard number != 0 else { return }
+      begin(name)
+      text += String(number).utf8
+    }
+    func add(_ name: StaticString, _ data: Data) {
+      guard !data.isEmpty else { return }
+      begin(name)
+      text.append(literal: "\"")
+      data.withUnsafeBytes { text.append(base64: $0) }
+      text.append(literal: "\"")
+    }
+    add("key", keyValue.key)
+    add("create_revision", keyValue.createRevision)
+    add("mod_revision", keyValue.modRevision)
+    add("version", keyValue.version)
+    add("value", keyValue.value)
+    add("lease", keyValue.lease)
+    text.append(literal: text.isEmpty ? "{}" : "}")
+    return .verbatim(String(decoding: text, as: UTF8.self))
   }
 
   // MARK: Keys
