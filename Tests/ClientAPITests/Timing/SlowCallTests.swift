@@ -179,6 +179,15 @@ import Testing
     #expect(steps == ["queue-window 400"])
   }
 
+  @Test func aWindowThatTheStoresDiskHasClosedNamesThatDisk() throws {
+    let calls = try (0..<50).map { _ in try put() }
+    _ = try server.takeProposals()
+    server.member.storeStatus.isWriteBufferFull = true
+    pass(400)
+    server.cancel(calls[49])
+    #expect(steps.sorted() == ["queue-store 300", "queue-window 100"])
+  }
+
   @Test(arguments: [(0, "receive"), (5, "queue-memory")])
   func anUploadWaitsForMemoryOrForItsClient(number: Int, step: String) throws {
     let calls = try (0..<6).map { _ in try #require(server.open(.put).rpc.userData as? Call) }

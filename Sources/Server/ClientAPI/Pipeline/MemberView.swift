@@ -122,6 +122,11 @@ final class MemberView {
     writableBytes = isApplyLagging || storeStatus.isWriteBufferFull ? 0 : max(1, spaceLeft)
   }
 
+  /// Why writes wait for the window.
+  var windowStep: CallStep {
+    storeStatus.isWriteBufferFull ? .storeDisk : isApplyLagging ? .apply : .window
+  }
+
   /// etcd looks only at the current distance between commit and apply. Here one batch of ten
   /// thousand clients exceeds that distance for milliseconds, so only a lag that lasts counts.
   var isApplyLagging: Bool {

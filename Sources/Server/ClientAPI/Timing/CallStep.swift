@@ -1,7 +1,7 @@
 /// What a call spends its time on, in the usual order. docs/operate/slow-requests.md has the cures.
 enum CallStep: Int, CaseIterable {
   case memory, receive, serve
-  case order, unreadResponses, catchUp, password, rate, quota, window
+  case order, unreadResponses, catchUp, password, rate, quota, window, storeDisk
   case election
   /// From a proposal until its result. The ``RaftTimeline`` divides it into the next four.
   case raft
@@ -23,6 +23,7 @@ enum CallStep: Int, CaseIterable {
     case .rate: ("queue-rate", "waiting for the write rate of a prefix")
     case .quota: ("queue-quota", "waiting for other writes under a nearly full quota")
     case .window: ("queue-window", "waiting because too many writes were in flight")
+    case .storeDisk: ("queue-store", "waiting for the disk of this member's store")
     case .election: ("no-leader", "waiting because no leader could be reached")
     case .raft: ("raft", "replicating and applying the write")
     case .leader: ("leader", "waiting for the leader, or the network to it")

@@ -5,7 +5,7 @@ import ApusBase
 struct CallTimes: Sendable {
   private(set) var current = CallStep.receive
   private var since: Instant
-  private var nanoseconds = InlineArray<19, UInt64>(repeating: 0)
+  private var nanoseconds = InlineArray<20, UInt64>(repeating: 0)
 
   init(start: Instant) { since = start }
 

@@ -43,6 +43,8 @@ struct WriteQueue: ~Copyable {
   private var quotas: QuotaPolicy
   private var outbox: Outbox
   private var lateness = Lateness()
+  /// ``MemberView/windowStep`` at the last tick.
+  private var windowStep = CallStep.window
   private let member: MemberView
 
   init(_ member: MemberView) {
@@ -165,7 +167,7 @@ struct WriteQueue: ~Copyable {
     }
     charge(write, to: own)
     write.move(to: .waiting(obstacle))
-    write.call?.begin(CallStep(obstacle))
+    write.call?.begin(obstacle == .window ? windowStep : CallStep(obstacle))
     return true
   }
 
@@ -315,6 +317,9 @@ struct WriteQueue: ~Copyable {
     let now = member.now
     if member.isHeldByWAL {
       for (_, write) in writes.filter({ $0.state == .sent }) { write.call?.chargeTickToDisk() }
+    }
+    if case let step = member.windowStep, exchange(&windowStep, with: step) != step {
+      for (_, write) in writes.filter({ $0.state == .waiting(.window) }) { write.call?.begin(step) }
     }
     for (write, error) in rates.tick() { fail(write, .error(error)) }
     for (_, write) in writes.filter({ $0.time.deadline <= now }) {
