@@ -131,8 +131,8 @@ extension AuthState {
     if isEnabled, name == .root { throw .invalidAuthManagement }
     guard roles.removeValue(forKey: name) != nil else { throw .roleNotFound }
     storeRole(name, &writes)
-    let holders = users.compactMap { $1.record.roles.contains(name) ? $0 : nil }
-    for user in holders.sorted() { _ = removeRole(name, fromUser: user, &writes) }
+    rightsOfRole[name] = nil
+    for user in holders(of: name).sorted() { _ = removeRole(name, fromUser: user, &writes) }
     countChange(&writes)
   }
 
@@ -163,7 +163,7 @@ extension AuthState {
     }
     roles[name]?.keyPermission = permissions
     storeRole(name, &writes)
-    refreshUsers(withRole: name)
+    permissionsChanged(ofRole: name)
     countChange(&writes)
   }
 
@@ -186,7 +186,7 @@ extension AuthState {
     guard kept.count < permissions.count else { throw .permissionNotGranted }
     roles[name]?.keyPermission = kept
     storeRole(name, &writes)
-    refreshUsers(withRole: name)
+    permissionsChanged(ofRole: name)
     countChange(&writes)
   }
 

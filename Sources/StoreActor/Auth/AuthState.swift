@@ -14,7 +14,7 @@ public struct AuthState: Sendable {
     case write
   }
 
-  /// What a user's roles add up to.
+  /// What a role grants, or what a user's roles add up to.
   struct Rights: Equatable, Sendable {
     var isRoot = false
     var read = KeyIntervals()
@@ -42,6 +42,8 @@ public struct AuthState: Sendable {
   var tokensGoodSince: UInt64 = 1
   var users: [AuthName: User] = [:]
   var roles: [AuthName: Authpb_Role] = [:]
+  /// A role without permissions may be missing.
+  var rightsOfRole: [AuthName: Rights] = [:]
 
   public init() {}
 
@@ -56,6 +58,7 @@ public struct AuthState: Sendable {
     for role in roles { self.roles[AuthName(Bytes(role.name))] = role }
     for user in users { self.users[user.name] = User(record: user, passwordSince: 0) }
     loadedRevision = self.revision
+    rightsOfRole = self.roles.mapValues(Self.rights)
     for name in self.users.keys { refresh(name) }
   }
 
@@ -168,31 +171,28 @@ public struct AuthState: Sendable {
 
   /// Works out anew what a user may do.
   mutating func refresh(_ name: AuthName) {
-    guard let record = users[name]?.record else { return }
-    var rights = Rights()
-    var read: [KeyRange] = []
-    var write: [KeyRange] = []
-    for role in record.roles {
-      if role == .root { rights.isRoot = true }
-      for permission in roles[role]?.keyPermission ?? [] {
-        let range = KeyRange(
-          key: Bytes(permission.key), rangeEnd: Bytes(permission.rangeEnd))
-        switch permission.permType {
-        case .read: read.append(range)
-        case .write: write.append(range)
-        case .readwrite:
-          read.append(range)
-          write.append(range)
-        case .UNRECOGNIZED: break
-        }
-      }
-    }
-    rights.read = KeyIntervals(read)
-    rights.write = KeyIntervals(write)
-    users[name]?.rights = rights
+    guard let held = users[name]?.record.roles else { return }
+    let granted = held.compactMap { rightsOfRole[$0] }
+    users[name]?.rights = Rights(
+      isRoot: held.contains(.root), read: KeyIntervals(unionOf: granted.map(\.read)),
+      write: KeyIntervals(unionOf: granted.map(\.write)))
   }
 
-  mutating func refreshUsers(withRole role: AuthName) {
-    for (name, user) in users where user.record.roles.contains(role) { refresh(name) }
+  mutating func permissionsChanged(ofRole role: AuthName) {
+    rightsOfRole[role] = roles[role].map(Self.rights)
+    for name in holders(of: role) { refresh(name) }
+  }
+
+  func holders(of role: AuthName) -> [AuthName] {
+    users.compactMap { $1.record.roles.contains(role) ? $0 : nil }
+  }
+
+  private static func rights(of role: Authpb_Role) -> Rights {
+    func keys(_ type: Authpb_Permission.TypeEnum) -> KeyIntervals {
+      let granted = role.keyPermission.filter { $0.permType == type || $0.permType == .readwrite }
+      return KeyIntervals(
+        granted.map { KeyRange(key: Bytes($0.key), rangeEnd: Bytes($0.rangeEnd)) })
+    }
+    return Rights(read: keys(.read), write: keys(.write))
   }
 }

@@ -2,8 +2,7 @@ import ApusBase
 
 /// A set of keys made of intervals: sorted, merged where they overlap or touch.
 ///
-/// Merging makes every question one binary search: a range is inside the set exactly if one interval
-/// holds all of it.
+/// Merging makes every question one binary search in each layer. Only a union has several layers.
 public struct KeyIntervals: Equatable, Sendable {
   /// `start <= key < end`; nil = no upper bound.
   struct Interval: Equatable, Sendable {
@@ -11,14 +10,26 @@ public struct KeyIntervals: Equatable, Sendable {
     var end: Bytes?
   }
 
-  private(set) var intervals: [Interval] = []
+  /// A union shares the storage of sets with more intervals, so that a large role is not copied for
+  /// each of its users.
+  private static let copiedIntervalsMax = 16
+
+  private var layers: [[Interval]] = []
+
+  var intervals: [Interval] { layers.count == 1 ? layers[0] : Self.merged(layers.joined()) }
 
   public init() {}
 
   /// Empty ranges hold no key and are left out.
   public init(_ ranges: [KeyRange]) {
-    let sorted = ranges.compactMap(Self.interval).sorted { $0.start.precedes($1.start) }
-    for next in sorted { append(next) }
+    layers = [Self.merged(ranges.compactMap(Self.interval))].filter { !$0.isEmpty }
+  }
+
+  init(unionOf sets: [KeyIntervals]) {
+    let all = sets.flatMap(\.layers)
+    let small = all.filter { $0.count <= Self.copiedIntervalsMax }
+    layers = all.filter { $0.count > Self.copiedIntervalsMax }
+    layers += small.count > 1 ? [Self.merged(small.joined())] : small
   }
 
   private static func interval(_ range: KeyRange) -> Interval? {
@@ -30,11 +41,13 @@ public struct KeyIntervals: Equatable, Sendable {
     }
   }
 
-  private mutating func append(_ next: Interval) {
-    guard let last = intervals.last, Self.reaches(last.end, next.start) else {
-      return intervals.append(next)
+  private static func merged(_ intervals: some Sequence<Interval>) -> [Interval] {
+    intervals.sorted { $0.start.precedes($1.start) }.reduce(into: []) { merged, next in
+      guard let last = merged.last, reaches(last.end, next.start) else {
+        return merged.append(next)
+      }
+      if !reaches(last.end, next.end) { merged[merged.count - 1].end = next.end }
     }
-    if !Self.reaches(last.end, next.end) { intervals[intervals.count - 1].end = next.end }
   }
 
   /// Whether an interval that ends at `end` goes as far as `other`.
@@ -46,11 +59,25 @@ public struct KeyIntervals: Equatable, Sendable {
 
   /// Whether every key of `range` is in the set. An empty range is judged by its start, as in etcd.
   public func covers(_ range: KeyRange) -> Bool {
-    guard let interval = interval(at: range.start) else { return false }
-    switch range {
-    case .single: return true
-    case .span(_, let end): return Self.reaches(interval.end, end)
-    case .from: return interval.end == nil
+    var key = range.start
+    while let interval = interval(at: key) {
+      guard let reached = interval.end else { return true }
+      switch range {
+      case .single: return true
+      case .span(_, let end) where !reached.precedes(end): return true
+      // Another layer may go on from there.
+      case .span, .from: key = reached
+      }
+    }
+    return false
+  }
+
+  /// Whether any key of `range` is in the set.
+  func overlaps(_ range: KeyRange) -> Bool {
+    guard let wanted = Self.interval(range) else { return false }
+    return layers.contains { layer in
+      let ended = layer.indices.partitionPoint { Self.reaches(wanted.start, layer[$0].end) }
+      return ended < layer.count && !Self.reaches(layer[ended].start, wanted.end)
     }
   }
 
@@ -64,12 +91,12 @@ public struct KeyIntervals: Equatable, Sendable {
     return next
   }
 
-  /// The interval that holds `key`.
+  /// An interval that holds `key`.
   private func interval(at key: Bytes) -> Interval? {
-    let begun = intervals.indices.partitionPoint { !key.precedes(intervals[$0].start) }
-    guard begun > 0 else { return nil }
-    let candidate = intervals[begun - 1]
-    guard let end = candidate.end else { return candidate }
-    return key.precedes(end) ? candidate : nil
+    for layer in layers {
+      let begun = layer.indices.partitionPoint { !key.precedes(layer[$0].start) }
+      if begun > 0, !Self.reaches(key, layer[begun - 1].end) { return layer[begun - 1] }
+    }
+    return nil
   }
 }

@@ -21,6 +21,8 @@ public struct SimpleTokens: Sendable {
   }
 
   private var entries: [String: Entry] = [:]
+  private var lettersOfUser: [AuthName: Set<String>] = [:]
+  private var nextExpiry = Instant.zero
   private let ttl: Duration
 
   /// - Parameter ttl: time without use after which a token is forgotten.
@@ -32,7 +34,9 @@ public struct SimpleTokens: Sendable {
   public mutating func assign(
     _ letters: String, index: LogIndex, to user: AuthName, now: Instant
   ) {
+    remove(letters)
     entries[letters] = Entry(user: user, index: index, usedAt: now)
+    lettersOfUser[user, default: []].insert(letters)
   }
 
   /// Finds a token's user and lengthens the token's life.
@@ -52,15 +56,23 @@ public struct SimpleTokens: Sendable {
   }
 
   public mutating func remove(ofUser user: AuthName) {
-    entries = entries.filter { $0.value.user != user }
+    for letters in lettersOfUser.removeAndShrink(user) ?? [] { remove(letters) }
   }
 
-  public mutating func removeAll() { entries = [:] }
+  public mutating func removeAll() { (entries, lettersOfUser) = ([:], [:]) }
 
   /// Forgets what was not used for too long.
   public mutating func expire(now: Instant) {
-    guard entries.contains(where: { now - $0.value.usedAt >= ttl }) else { return }
-    entries = entries.filter { now - $0.value.usedAt < ttl }
+    guard now >= nextExpiry else { return }
+    for letters in entries.compactMap({ now - $1.usedAt >= ttl ? $0 : nil }) { remove(letters) }
+    // A lookup checks the time itself, so expired tokens can be collected in batches.
+    nextExpiry = now + ttl / 10
+  }
+
+  private mutating func remove(_ letters: String) {
+    guard let user = entries.removeAndShrink(letters)?.user else { return }
+    lettersOfUser[user]?.remove(letters)
+    if lettersOfUser[user]?.isEmpty == true { lettersOfUser.removeAndShrink(user) }
   }
 }
 

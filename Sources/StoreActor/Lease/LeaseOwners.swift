@@ -1,9 +1,9 @@
-import ApusBase
+public import ApusBase
 import ApusUsage
 
 /// How many leases each user has granted. A lease has no key, so this is what ties it to a tenant.
 public struct LeaseOwners: Equatable, Sendable {
-  private(set) var total = 0
+  public private(set) var total = 0
   private var counts: [Bytes: Int] = [:]
 
   /// - Parameter owner: empty if the lease has none.
@@ -20,12 +20,23 @@ public struct LeaseOwners: Equatable, Sendable {
     if let count = counts[owner] { counts[owner] = count > 1 ? count - 1 : nil }
   }
 
-  func count(of user: Bytes) -> Int { counts[user] ?? 0 }
+  public func count(of user: Bytes) -> Int { counts[user] ?? 0 }
 
-  /// The leases that count against the quota of a prefix.
-  public func count(under prefix: [UInt8], _ auth: AuthState) -> Int {
-    guard !prefix.isEmpty else { return total }
-    return counts.reduce(0) { $0 + (auth.isTenant(AuthName($1.key), of: prefix) ? $1.value : 0) }
+  /// The leases that count against each quota of the table.
+  func counts(under quotas: QuotaTable, _ auth: AuthState) -> [Int] {
+    var sums = quotas.accounts.map { _ in (leases: 0, lastOwner: -1) }
+    var positionsOfRole: [AuthName: [Int]] = [:]
+    for (owner, (name, count)) in counts.enumerated() {
+      for role in auth.tenant(AuthName(name))?.record.roles ?? [] {
+        guard let keys = auth.rightsOfRole[role]?.write else { continue }
+        let positions = positionsOfRole[role] ?? quotas.positions(overlapping: keys)
+        positionsOfRole[role] = positions
+        for position in positions where sums[position].lastOwner != owner {
+          sums[position] = (sums[position].leases + count, owner)
+        }
+      }
+    }
+    return zip(quotas.accounts, sums).map { $0.prefix.isEmpty ? total : $1.leases }
   }
 
   /// The users with most leases, and then one row for all other leases.
@@ -40,10 +51,15 @@ public struct LeaseOwners: Equatable, Sendable {
 }
 
 extension AuthState {
-  /// Whether a user's leases count against the quota of a prefix. That of all keys counts all leases.
-  func isTenant(_ name: AuthName, of prefix: Bytes) -> Bool {
-    guard !prefix.isEmpty else { return true }
-    guard isEnabled, let rights = users[name]?.rights, !rights.isRoot else { return false }
-    return !rights.write.parts(of: KeyRange(prefix: prefix)).isEmpty
+  /// A tenant's leases count against the quota of each prefix in which it may write. The quota of all
+  /// keys counts all leases.
+  func tenant(_ name: AuthName) -> User? {
+    guard isEnabled, let user = users[name], !user.rights.isRoot else { return nil }
+    return user
+  }
+
+  public func tenants(of prefix: Bytes) -> [Bytes] {
+    let range = KeyRange(prefix: prefix)
+    return users.keys.filter { tenant($0)?.rights.write.overlaps(range) == true }.map(\.bytes)
   }
 }

@@ -35,8 +35,8 @@ extension QuotaTable {
   public func claims(ofLeaseFor user: AuthName, _ auth: AuthState) -> [QuotaClaim] {
     var charge = QuotaCharge()
     charge.leases = 1
-    return accounts.reversed()
-      .filter { $0.balance.limits.leases != nil && auth.isTenant(user, of: $0.prefix) }
+    return positions(overlapping: auth.tenant(user)?.rights.write ?? KeyIntervals())
+      .map { accounts[$0] }.filter { $0.balance.limits.leases != nil }
       .map { QuotaClaim(account: $0, charge: charge) }
   }
 

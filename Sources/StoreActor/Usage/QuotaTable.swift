@@ -39,7 +39,7 @@ public struct QuotaTable: Sendable {
   }
 
   public subscript(prefix: Bytes) -> QuotaAccount? {
-    let position = accounts.indices.partitionPoint { accounts[$0].prefix.precedes(prefix) }
+    let position = position(from: prefix)
     return position < accounts.count && accounts[position].prefix == prefix
       ? accounts[position] : nil
   }
@@ -47,7 +47,26 @@ public struct QuotaTable: Sendable {
   /// The positions of the quotas that cover a key, innermost first. No quota covers a definition,
   /// so that a quota on all keys can still be raised.
   func positions(covering key: Bytes) -> [Int] {
-    guard !key.definesQuota else { return [] }
+    key.definesQuota ? [] : positions(ofPrefixesOf: key)
+  }
+
+  /// The positions of the quotas that cover any of these keys, inner ones before those around them.
+  /// The quota of all keys is always among them.
+  func positions(overlapping keys: KeyIntervals) -> [Int] {
+    var found = Set(positions(ofPrefixesOf: []))
+    for interval in keys.intervals {
+      found.formUnion(positions(ofPrefixesOf: interval.start))
+      found.formUnion(
+        position(from: interval.start)..<(interval.end.map(position) ?? accounts.count))
+    }
+    return found.sorted(by: >)
+  }
+
+  private func position(from key: Bytes) -> Int {
+    accounts.indices.partitionPoint { accounts[$0].prefix.precedes(key) }
+  }
+
+  private func positions(ofPrefixesOf key: Bytes) -> [Int] {
     // Every prefix of the key is also a prefix of the last one that does not sort after the key.
     var position = accounts.indices.partitionPoint { !key.precedes(accounts[$0].prefix) } - 1
     var found: [Int] = []
@@ -106,10 +125,12 @@ public final class SharedQuotas: Sendable {
   }
 
   public func rows(leases: LeaseOwners, _ auth: AuthState, now: Instant) -> [UsageRow] {
-    table.accounts.map { account in
+    let table = table
+    guard !table.accounts.isEmpty else { return [] }
+    return zip(table.accounts, leases.counts(under: table, auth)).map { account, leaseCount in
       let balance = account.balance
       var row = UsageRow(name: account.prefix, isPrefix: true, figures: balance.use(now: now))
-      row.figures.leases = leases.count(under: account.prefix, auth)
+      row.figures.leases = leaseCount
       row.limits = balance.limits
       return row
     }

@@ -44,18 +44,20 @@ extension SharedQuotas {
   }
 
   private func define(_ changes: [Change], index: KeyIndex, now: Instant) {
-    var accounts = table.accounts
+    let old = table
+    // Nil stands for a quota that has been removed.
+    var changed: [Bytes: QuotaAccount?] = [:]
     for change in changes {
       let prefix = Bytes(change.key.dropFirst(QuotaLimits.keyPrefix.count))
-      let position = accounts.firstIndex { $0.prefix == prefix }
-      switch (position, Self.limits(in: change.keyValue)) {
-      case (let position?, let limits?): accounts[position].change { $0.limits = limits }
-      case (let position?, nil): accounts.remove(at: position)
-      case (nil, let limits?): accounts.append(Self.count(prefix, limits, in: index, now: now))
-      case (nil, nil): break
+      let limits = Self.limits(in: change.keyValue)
+      if let limits, let account = changed[prefix, default: old[prefix]] {
+        account.change { $0.limits = limits }
+      } else {
+        changed[prefix] = .some(limits.map { Self.count(prefix, $0, in: index, now: now) })
       }
     }
-    table = QuotaTable(accounts)
+    let kept = old.accounts.filter { !changed.keys.contains($0.prefix) }
+    table = QuotaTable(kept + changed.values.compactMap(\.self))
   }
 
   /// Nil for a deletion, and for a value that is damaged or was not checked by an Apus member.

@@ -60,7 +60,7 @@ final class UsageRead: LongRead {
         let range = KeyRange(prefix: row.name)
         if readable.covers(range) {
           report.rows.append(row)
-        } else if !readable.parts(of: range).isEmpty {
+        } else if readable.overlaps(range) {
           row.figures = UsageFigures()
           report.sharedQuotas.append(row)
         }

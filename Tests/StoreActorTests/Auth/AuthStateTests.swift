@@ -356,7 +356,7 @@ private func refusal(_ body: () throws(EtcdError) -> Void) -> EtcdError? {
     tokens.expire(now: 297)
     #expect(tokens.count == 1)
     #expect(tokens.lookUp("abc.7", applied: 9, now: 298) == .invalid)
-    tokens.expire(now: 298)
+    tokens.expire(now: 307)
     #expect(tokens.count == 0)
   }
 

@@ -52,6 +52,23 @@ import Testing
     }
   }
 
+  @Test(arguments: 0..<20)
+  func aUnionAnswersLikeOneSetOfAllItsRanges(_ seed: UInt64) {
+    var random = SeededGenerator(seed: seed)
+    func span(upTo length: UInt8) -> KeyRange {
+      let start = UInt8.random(in: 0..<240, using: &random)
+      return .span(start: [start], end: [start + .random(in: 1...length, using: &random)])
+    }
+    let ranges = [3, 60, 0, 60, 5].map { count in (0..<count).map { _ in span(upTo: 3) } }
+    let union = KeyIntervals(unionOf: ranges.map { KeyIntervals($0) })
+    let whole = KeyIntervals(ranges.flatMap { $0 })
+    #expect(union.intervals == whole.intervals)
+    for asked in (0..<200).map({ _ in span(upTo: 8) }) {
+      #expect(union.covers(asked) == whole.covers(asked))
+      #expect(union.overlaps(asked) == !whole.parts(of: asked).isEmpty)
+    }
+  }
+
   @Test func touchingRangesAreOne() {
     let set = KeyIntervals([
       .span(start: [1], end: [3]), .span(start: [3], end: [5]), .single([5]),

@@ -24,6 +24,8 @@ struct QuotaPolicy: ~Copyable {
   private var lanes: [Bytes: Lane] = [:]
   /// The lanes in which writes wait.
   private var blocked: [Lane] = []
+  /// The users whose leases count against each prefix, as of one revision of the users and roles.
+  private var tenants: (authRevision: UInt64, byPrefix: [Bytes: [Bytes]]) = (0, [:])
 
   init(_ member: MemberView) { self.member = member }
 
@@ -85,16 +87,27 @@ struct QuotaPolicy: ~Copyable {
     return first.map { ($0, nil) }
   }
 
-  private func balance(_ claim: QuotaClaim) -> QuotaBalance {
+  private mutating func balance(_ claim: QuotaClaim) -> QuotaBalance {
     var balance = claim.account.balance
-    if claim.charge.leases > 0 {
-      let status = member.storeStatus
-      balance.leases = status.leaseOwners.count(under: claim.account.prefix, status.auth)
-    }
+    if claim.charge.leases > 0 { balance.leases = leases(under: claim.account.prefix) }
     return balance
   }
 
-  private func refusal(of request: QuotaRequest, _ resource: QuotaResource, _ claim: QuotaClaim)
+  private mutating func leases(under prefix: Bytes) -> Int {
+    let (owners, auth) = (member.storeStatus.leaseOwners, member.storeStatus.auth)
+    guard !prefix.isEmpty else { return owners.total }
+    // Enabling authentication makes no new revision.
+    guard auth.isEnabled else { return 0 }
+    let hasRemovedQuotas = tenants.byPrefix.count > member.quotas.table.accounts.count
+    if tenants.authRevision != auth.revision || hasRemovedQuotas { tenants = (auth.revision, [:]) }
+    let users = tenants.byPrefix[prefix] ?? auth.tenants(of: prefix)
+    tenants.byPrefix[prefix] = users
+    return users.reduce(0) { $0 + owners.count(of: $1) }
+  }
+
+  private mutating func refusal(
+    of request: QuotaRequest, _ resource: QuotaResource, _ claim: QuotaClaim
+  )
     -> EtcdError
   {
     let (prefix, auth) = (claim.account.prefix, member.storeStatus.auth)
