@@ -217,14 +217,20 @@ final class LeaseKeeper {
     let remaining = try shared.synchronize(&store.machine.lessor) { lessor, _, now in
       try lessor.timeToLive(lease, now: now)
     }
-    return try Etcdserverpb_LeaseTimeToLiveResponse.with {
+    let head: Bytes = try Etcdserverpb_LeaseTimeToLiveResponse.with {
       $0.header = store.machine.header()
       $0.id = lease
       $0.ttl = remaining?.remaining ?? -1
       $0.grantedTtl = remaining?.granted ?? 0
-      if withKeys, remaining != nil {
-        $0.keys = (store.machine.lessor.keys(of: lease) ?? []).map { .init($0) }
-      }
     }.serializedBytes()
+    guard withKeys, remaining != nil, let keys = store.machine.lessor.keys(of: lease) else {
+      return head
+    }
+    // swift-protobuf would need a copy of each key.
+    let byteCount = keys.reduce(head.count) { $0 + FieldSize.content($1.count) }
+    return FieldOutput.make(atMost: byteCount) { output in
+      output.raw(head)
+      for key in keys { output.message(5, key) }
+    }
   }
 }
