@@ -10,6 +10,7 @@ public protocol StoreHost: AnyObject, Sendable {
   /// Answers, by the ids of their requests.
   func reply(_ replies: StoreReplies)
   /// Encoded watch responses of one stream, in order.
+  /// The ``PreviousValueReader`` calls this too, on its own thread.
   func deliver(_ deliveries: [WatchDelivery])
   /// Sends part of a large response. The store continues after ``StoreInput/continueRead(id:)``.
   func send(_ answer: AnswerPieces)

@@ -99,8 +99,6 @@ public enum WatchCommand: Sendable {
   case progress(UInt64)
   /// Returns a ``WatchDelivery/receipt``.
   case sent(UInt64, receipt: Int)
-  /// Asks for the ``WatchDelivery/slice`` of these events.
-  case complete(UInt64, ArraySlice<WatchEvent>)
 }
 
 /// What reaches the store's actor.
@@ -194,8 +192,6 @@ public enum StoreMeasure: Sendable {
   case expired(leases: Int)
   indirect case access(AccessChange)
   indirect case watchPause(WatchPause)
-  /// The store no longer keeps the files of values that a slow watcher has yet to get.
-  case previousValuesReleased
   indirect case leaseEnded(LeaseEnd)
   /// One slice of a compaction.
   case compactionStep(took: Duration)

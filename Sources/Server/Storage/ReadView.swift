@@ -172,12 +172,14 @@ public final class ReadView {
     return try read(.length, of: entry).get()
   }
 
-  /// Nil unless the record's value is in a value file.
-  func pin(at revision: Revision, in pinned: PinnedFiles) throws(BackendError) -> PinnedRecord? {
-    guard let entry = try search(revision),
-      let record = SeparatedRecord(try environment.record(entry, readsValue: false).payload)
-    else { return nil }
-    return PinnedRecord(record, in: try files.file(of: record.place), pinned)
+  /// Does not touch a large value.
+  func pin(at revision: Revision) throws(BackendError) -> PinnedRecord? {
+    guard let entry = try search(revision) else { return nil }
+    let stored = try read(.stored, of: entry).get().head
+    guard let record = SeparatedRecord(stored) else {
+      return PinnedRecord(stored: Bytes(stored), file: nil)
+    }
+    return PinnedRecord(stored: Bytes(stored), file: try files.file(of: record.place))
   }
 
   func prefetch(_ revisions: [Revision]) { cache.prefetch(revisions) }

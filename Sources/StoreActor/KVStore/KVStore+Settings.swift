@@ -23,8 +23,6 @@ extension KVStore {
     /// The longest delay of an LMDB commit, in ticks and in applied entries.
     public var commitTicks = 1
     public var commitEntries: UInt64 = 10_000
-    /// Where the segments are that value files may share their space with.
-    public var walDirectory: String?
 
     public init(
       quotaBytes: Int64?, electionTimeout: Duration,

@@ -64,7 +64,8 @@ public actor KVStore {
     committer = Committer(store)
     readers = ReaderPool(store, inbox: inbox)
     damage = DamageWatch(store)
-    watches = WatchFeed(store, readers)
+    watches = WatchFeed(
+      store, readers, executor: settings.readers.previousValueExecutor ?? executor)
     leaseKeeper = LeaseKeeper(store, leases)
     space = SpaceKeeper(store, committer)
     longReads = LongReads(store, readers, hashes)

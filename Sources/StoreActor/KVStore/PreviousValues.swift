@@ -1,3 +1,4 @@
+import ApusActors
 import ApusBase
 import ApusScheduling
 import ApusStorage
@@ -5,8 +6,7 @@ import ApusStorage
 /// Supplies the values that watched changes have replaced.
 ///
 /// The deletion of a prefix replaces more than the store's thread may wait for, or the memory may hold.
-/// So the events of a large revision get only the sizes of their previous values. Each stream asks for
-/// the values later, one slice at a time, and a reader brings them into memory.
+/// So the values of a large revision are deferred: the ``PreviousValueReader`` takes them over.
 final class PreviousValues {
   /// The last revision whose size was examined, during one walk over a list of changes.
   struct Verdict {
@@ -17,30 +17,60 @@ final class PreviousValues {
   }
 
   private let store: StoreState
-  private let readers: ReaderPool
+  private let reader: PreviousValueReader
   /// The oldest readable revision, while a compaction waits for watchers.
   @exclusivity(unchecked) var keptRevision: Int64?
-  /// The oldest revision with deferred values among the events that the hub has queued.
-  @exclusivity(unchecked) var firstDeferred: Int64?
-  /// The streams that wait for each slice. Those that ask at the same time share the work.
-  private var waiting: [[ObjectIdentifier]: [WatchHub.StreamID]] = [:]
+  /// The values that the current walk has deferred, and a view that has their records.
+  private var unpinned: (values: [DeferredValue], view: LentView)?
+  /// Whether the hub has queued events with deferred values.
+  @exclusivity(unchecked) private var hasDeferred = false
 
-  init(_ store: StoreState, _ readers: ReaderPool) { (self.store, self.readers) = (store, readers) }
+  init(_ store: StoreState, executor: any ActorExecutor) {
+    self.store = store
+    reader = PreviousValueReader(
+      backend: store.backend, memory: store.settings.memory.events, host: store.host,
+      executor: executor)
+    reader.start()
+  }
 
   /// - Parameter changes: in order of revision, and with the others of its revision.
   func value(before change: Change, among changes: [Change], _ verdict: inout Verdict)
     -> PreviousValue?
   {
-    guard changes.count > 1, defers(change.revision.main, among: changes, &verdict),
+    if changes.count > 1, defers(change.revision.main, among: changes, &verdict),
+      let value = Self.deferredValue(change, keptRevision, &store.machine),
       // A failed read now ends only the watchers that need the value, and later their whole stream.
-      verdict.damaged.isEmpty
-        || record(of: change.key, before: change.revision).map(verdict.damaged.contains) != true
-    else {
-      return Self.record(change.key, change.revision, keptRevision, &store.machine)
-        .map(PreviousValue.record)
+      !verdict.damaged.contains(value.revision), !store.buffers.isBuffered(value.revision),
+      unpinned != nil || openView()
+    {
+      unpinned?.values.append(value)
+      hasDeferred = true
+      return .deferred(value)
     }
-    firstDeferred = min(firstDeferred ?? .max, change.revision.main)
-    return Self.size(change, keptRevision, &store.machine).map(PreviousValue.deferred)
+    return Self.record(change.key, change.revision, keptRevision, &store.machine)
+      .map(PreviousValue.record)
+  }
+
+  /// During an installation, a new view may show the snapshot.
+  private func openView() -> Bool {
+    guard !store.isInstalling, store.backend.openViews < Limits.viewsWhileDeferringMax,
+      let buffers = try? BufferedRecordStore(backend: store.backend)
+    else { return false }
+    let records = DiskRecords(buffers: buffers, failed: store.machine.kv.store.failed)
+    unpinned = ([], LentView(records: records))
+    return true
+  }
+
+  /// Must follow each walk over a list of changes.
+  func finishWalk() {
+    guard hasDeferred, let (values, view) = unpinned.take() else { return }
+    reader.inbox.send(.pin(values, view))
+  }
+
+  /// Takes all that the hub has queued.
+  func markDeferred(in deliveries: inout [WatchDelivery]) {
+    guard exchange(&hasDeferred, with: false) else { return }
+    DeferredValues.attach(to: &deliveries, reader: reader.inbox)
   }
 
   /// The records that ``value(before:among:_:)`` would read for these changes.
@@ -52,7 +82,7 @@ final class PreviousValues {
     }
   }
 
-  func record(of key: Bytes, before revision: Revision) -> Revision? {
+  private func record(of key: Bytes, before revision: Revision) -> Revision? {
     store.machine.kv.index.revision(of: key, at: revision.main - 1)
   }
 
@@ -82,45 +112,6 @@ final class PreviousValues {
     return isLarge
   }
 
-  // MARK: - Slices
-
-  /// Delivers a ``WatchSlice`` of these events to the stream.
-  func complete(_ events: ArraySlice<WatchEvent>, for stream: WatchHub.StreamID) {
-    let slice = events.map(ObjectIdentifier.init)
-    waiting[slice, default: []].append(stream)
-    guard waiting[slice]?.count == 1 else { return }
-    load(events) { [unowned self] in
-      let (content, streams) = (encode(events), waiting.removeAndShrink(slice) ?? [])
-      store.host.deliver(streams.map { WatchDelivery(stream: $0, outputs: [], slice: content) })
-    }
-  }
-
-  /// The files may count as warm although nobody has read these values for a long time.
-  func load(_ events: ArraySlice<WatchEvent>, then completion: @escaping () -> Void) {
-    readers.load(.loadPinned(events.compactMap(\.pinnedValue))) {}
-    readers.load(.load(storedRecords(of: events)), then: completion)
-  }
-
-  func storedRecords(of events: ArraySlice<WatchEvent>) -> [Revision] {
-    events.filter(\.needsStore).compactMap { record(of: $0.key, before: $0.revision) }
-  }
-
-  func deferredValue(of event: WatchEvent) -> Bytes? {
-    guard event.isDeferred else { return nil }
-    return event.savedValue ?? Self.record(event.key, event.revision, keptRevision, &store.machine)
-  }
-
-  private func encode(_ events: ArraySlice<WatchEvent>) -> WatchSlice {
-    var isDamaged = false
-    let encoded = FieldOutput.make(atMost: events.reduce(0) { $0 + $1.byteCount }) { output in
-      for event in events {
-        let previous = deferredValue(of: event)
-        if !event.write(adding: previous, to: &output) { isDamaged = true }
-      }
-    }
-    return isDamaged ? .damaged : .events(encoded)
-  }
-
   // These take the state machine as `inout`, because the compiler would otherwise copy it.
 
   @inline(never)
@@ -128,6 +119,17 @@ final class PreviousValues {
     _ key: Bytes, _ revision: Revision, _ kept: Int64?, _ machine: inout StateMachine<DiskRecords>
   ) -> Bytes? {
     machine.kv.previousKeyValue(of: key, before: revision.main, kept: kept)
+  }
+
+  @inline(never)
+  private static func deferredValue(
+    _ change: Change, _ kept: Int64?, _ machine: inout StateMachine<DiskRecords>
+  ) -> DeferredValue? {
+    let (key, main) = (change.key, change.revision.main)
+    guard let record = machine.kv.previousRecord(of: key, before: main, kept: kept),
+      let bytes = machine.kv.index.bytesReplaced(of: key, at: Revision(main: main))
+    else { return nil }
+    return DeferredValue(revision: record, byteCount: bytes)
   }
 
   @inline(never)

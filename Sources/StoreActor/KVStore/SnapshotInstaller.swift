@@ -84,7 +84,6 @@ final class SnapshotInstaller {
         "the received store ends at entry \(contents.consistentIndex), its message says "
           + "\(snapshot.metadata.index)")
     }
-    watches.storeWillBeReplaced()
     let oldestRelease = store.machine.membership.oldestRelease
     store.machine = try StoreLoader.load(
       backend: store.backend, settings: store.machine.settings, lessor: store.machine.lessor,

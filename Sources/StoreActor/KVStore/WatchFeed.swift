@@ -1,3 +1,4 @@
+import ApusActors
 import ApusBase
 import ApusScheduling
 import ApusStorage
@@ -10,24 +11,22 @@ final class WatchFeed: StoreJob {
   private let readers: ReaderPool
   @exclusivity(unchecked) private var hub: WatchHub
   private let previous: PreviousValues
-  private let keeper: UnsentValueKeeper
   private let load: LoadRecorder
   /// False after a pass found every lagging watcher blocked, until that may have changed.
   private var mayCatchUp = true
   private var isAtReader = false
   private var flows: [WatchHub.StreamID: WatchFlow] = [:]
-  /// The last compaction for which previous values were copied.
-  private var releasedRevision: Int64?
+  private var pinning: [WatchHub.StreamID: PinningDeliveries] = [:]
   /// While a compaction waits for watchers: the previous compact revision, and the end of the wait.
   private(set) var reprieve: (keptRevision: Int64, until: Instant)? {
     didSet { previous.keptRevision = reprieve?.keptRevision }
   }
 
-  init(_ store: StoreState, _ readers: ReaderPool) {
+  /// - Parameter executor: for the ``PreviousValueReader``.
+  init(_ store: StoreState, _ readers: ReaderPool, executor: any ActorExecutor) {
     self.store = store
     self.readers = readers
-    previous = PreviousValues(store, readers)
-    keeper = UnsentValueKeeper(store, readers, previous)
+    previous = PreviousValues(store, executor: executor)
     load = LoadRecorder(store.settings.load, seed: ~store.machine.settings.member)
     hub = WatchHub(
       currentRevision: store.machine.kv.currentRevision,
@@ -41,9 +40,12 @@ final class WatchFeed: StoreJob {
     switch command {
     case .open(let stream, let address): hub.openStream(id: stream, clientAddress: address)
     case .close(let stream):
-      hub.closeStream(id: stream)
+      hub.closeStream(id: stream, removing: 2)
+      pinning.removeAndShrink(stream)
       flows.removeAndShrink(stream)
     case .create(let stream, let request, let caller):
+      // Removals keep pace with creations, however busy the store is.
+      hub.removeClosed(atMost: 1)
       // etcd gives the reason in the form of a Go gRPC error.
       let refusal = store.refusal(of: request, caller).map {
         "rpc error: code = \($0.code.name) desc = \($0.message)"
@@ -53,13 +55,11 @@ final class WatchFeed: StoreJob {
         isAuthEnabled: store.machine.auth.isEnabled)
     case .cancel(let stream, let watchID): hub.cancel(stream: stream, watchID: watchID)
     case .progress(let stream): hub.requestProgress(stream: stream)
-    case .complete(let stream, let events):
-      flows[stream]?.asked(for: events, now: store.clock())
-      previous.complete(events, for: stream)
     case .sent(let stream, let receipt):
       guard var flow = flows[stream] else { break }
       flow.sent = receipt
-      if !flow.unsent.isEmpty { flow.dropSentBatches(now: store.clock()) }
+      pinning[stream]?.sent(through: receipt, now: store.clock())
+      if pinning[stream]?.isEmpty == true { pinning.removeAndShrink(stream) }
       // Waiting for half of the window makes the next pass over the history worth its cost.
       let hasRoom = flow.idleSince == nil || flow.delivered - flow.sent <= hub.memory.window / 2
       flow.idleSince = hasRoom ? nil : store.clock()
@@ -73,7 +73,7 @@ final class WatchFeed: StoreJob {
     mayCatchUp = true
     if !isAtReader { hub.shrinkIfSparse() }
     if reprieve != nil { compacted(to: hub.compactRevision) }
-    if keeper.canReleaseFiles, isDiskTight() { keeper.releaseFiles(of: unsentBatches) }
+    if !pinning.isEmpty { endOverdueStreams(isDiskTight) }
     hub.cancelSuspended(now: store.clock())
     let interval = store.settings.progressTicks
     if interval > 0, store.ticks % interval == 0 { hub.progressTick() }
@@ -85,52 +85,35 @@ final class WatchFeed: StoreJob {
     guard !hub.pass(revision) else { return }
     var verdict = PreviousValues.Verdict()
     hub.notify(changes, revision: revision) { previous.value(before: $0, among: changes, &verdict) }
+    previous.finishWalk()
   }
 
   /// Cancels the watchers that need older revisions. Their clients would then list everything again,
-  /// so those that keep reading get ``Limits/watcherGrace`` to pass the compaction. So do the
-  /// streams that are still fetching previous values.
+  /// so those that keep reading get ``Limits/watcherGrace`` to pass the compaction.
   func compacted(to revision: Int64) {
     let now = store.clock()
     let wait = reprieve ?? (keptRevision: hub.compactRevision, until: now + Limits.watcherGrace)
     let isNeeded = hub.compacted(to: revision) { stream in
       now < min(wait.until, (flows[stream]?.idleSince ?? now) + WatchFlow.patience)
     }
-    let hasValues =
-      now < wait.until && flows.values.contains { $0.isFetching(before: revision, now: now) }
-    reprieve = wait
-    if !isNeeded, !hasValues { releaseHistory() }
+    reprieve = isNeeded ? wait : nil
   }
 
   func endReprieve() {
     hub.compacted(to: hub.compactRevision)
-    releaseHistory()
+    reprieve = nil
   }
 
-  /// Lets the compaction go on once the unsent previous values are safe from it. etcd holds them in
-  /// memory (`sendLoop` in server/etcdserver/api/v3rpc/watch.go).
-  private func releaseHistory() {
-    let limit = hub.compactRevision
-    // Only once, so that new watchers at that revision cannot hold the compaction up for ever.
-    if releasedRevision != limit {
-      guard previous.firstDeferred ?? .max > limit else { return }
-      releasedRevision = limit
-      keeper.save(streamsWithValues.flatMap { flows[$0]?.takeBatches(overtakenAt: limit) ?? [] })
+  /// A message may be half sent, so the whole stream has to end, and not just one watcher.
+  private func endOverdueStreams(_ isDiskTight: () -> Bool) {
+    let (now, compacted) = (store.clock(), hub.compactRevision)
+    let overdue = pinning.filter {
+      $1.areOverdue(now: now, compactRevision: compacted, isDiskTight: isDiskTight)
     }
-    if !keeper.isSaving { reprieve = nil }
-  }
-
-  private var streamsWithValues: [WatchHub.StreamID] {
-    flows.compactMap { $1.unsent.isEmpty ? nil : $0 }.sorted()
-  }
-
-  private var unsentBatches: [UnsentBatch] { streamsWithValues.flatMap { flows[$0]?.unsent ?? [] } }
-
-  /// The new store may be compacted.
-  func storeWillBeReplaced() {
-    let deliveries = takeDeliveries()
-    if !deliveries.isEmpty { send(deliveries) }
-    keeper.saveAtOnce(unsentBatches)
+    for stream in overdue.keys.sorted() {
+      pinning.removeAndShrink(stream)
+      store.host.deliver([WatchDelivery(stream: stream, outputs: [], slice: .overdue)])
+    }
   }
 
   func storeReplaced() {
@@ -153,12 +136,13 @@ final class WatchFeed: StoreJob {
 
   // MARK: - Catching up
 
-  var hasWork: Bool { hub.hasUnsynced && mayCatchUp && !isAtReader }
+  var hasWork: Bool { hub.hasUnsynced && mayCatchUp && !isAtReader || hub.hasClosed }
 
   private var passBytes: Int { min(Limits.readerBatchBytes, hub.memory.window) }
 
   /// Makes one pass over the history for lagging watchers, and more if the writes require it.
   func step() {
+    hub.removeClosed(atMost: Limits.watcherRemovalsPerSlice)
     guard hub.hasUnsynced, !isAtReader else { return }
     repeat {
       guard let request = hub.nextCatchUp() else { return mayCatchUp = false }
@@ -201,27 +185,19 @@ final class WatchFeed: StoreJob {
     hub.catchUp(request, changes: changes, through: through) {
       previous.value(before: $0, among: changes, &verdict)
     }
+    previous.finishWalk()
   }
 
   // MARK: - Output
 
   func takeDeliveries() -> [WatchDelivery] {
-    let firstDeferred = previous.firstDeferred.take()
     guard hub.hasOutput else { return [] }
     var deliveries = hub.takeOutput()
     if store.machine.kv.store.damagedReads > 0 {
       for index in deliveries.indices { hub.cancelDamaged(in: &deliveries[index]) }
     }
-    if firstDeferred != nil { noteDeferred(in: &deliveries) }
+    previous.markDeferred(in: &deliveries)
     return deliveries
-  }
-
-  private func noteDeferred(in deliveries: inout [WatchDelivery]) {
-    var sizes: [UInt64: Int] = [:]
-    for index in deliveries.indices where deliveries[index].markDeferred(knownSizes: &sizes) {
-      let stream = deliveries[index].stream
-      flows[stream, default: WatchFlow()].addBatches(of: &deliveries[index], now: store.clock())
-    }
   }
 
   func send(_ deliveries: consuming [WatchDelivery]) {
@@ -244,10 +220,19 @@ final class WatchFeed: StoreJob {
   /// one wakes this thread.
   private func charge(_ delivery: WatchDelivery, to flow: inout WatchFlow) -> Int? {
     flow.delivered += delivery.eventBytes + delivery.ownBytes
+    if let values = delivery.deferred?.total {
+      // One large revision leaves room for the events that follow it. Otherwise a physical compaction
+      // would cancel even a quick watcher.
+      flow.delivered += min(values.bytes, hub.memory.window / 2)
+      if values.firstWithFiles < .max {
+        pinning[delivery.stream, default: PinningDeliveries()]
+          .add(receipt: flow.delivered, revision: values.firstWithFiles, now: store.clock())
+      }
+    }
     if flow.idleSince != nil || flow.delivered - flow.sent >= hub.memory.window {
       flow.idleSince = flow.idleSince ?? store.clock()
       hub.streamBlocked(id: delivery.stream)
-    } else if flow.unsent.isEmpty, flow.delivered - flow.lastReceipt < hub.memory.window / 16 {
+    } else if delivery.deferred == nil, flow.delivered - flow.lastReceipt < hub.memory.window / 16 {
       return nil
     }
     flow.lastReceipt = flow.delivered
@@ -257,5 +242,5 @@ final class WatchFeed: StoreJob {
 
 extension MemoryBudget {
   fileprivate var eventBytesMax: Int { responses.limit / 2 }
-  var freeForEvents: Int { eventBytesMax - events.used }
+  fileprivate var freeForEvents: Int { eventBytesMax - events.used }
 }

@@ -80,7 +80,7 @@ extension KeyValueMachine {
   }
 
   @inline(__always)
-  private func previousRecord(of key: Bytes, before revision: Int64, kept: Int64?) -> Revision? {
+  func previousRecord(of key: Bytes, before revision: Int64, kept: Int64?) -> Revision? {
     revision - 1 >= kept ?? compactRevision ? index.revision(of: key, at: revision - 1) : nil
   }
 }

@@ -9,9 +9,6 @@ enum ReaderJob: Sendable {
   case fetch(ArraySlice<Revision>, buffered: [Revision: Bytes], bytesMax: Int)
   /// Brings these records into the page cache. They need not exist any more.
   case load([Revision])
-  /// The same without their large values.
-  case locate([Revision])
-  case loadPinned([PinnedRecord])
   /// Brings a part of the history into the page cache.
   case loadHistory(from: Revision, records: Int, bytes: Int, reading: RecordPart = .whole)
 }
@@ -72,11 +69,6 @@ actor RecordReader: InboxActor {
     case .load(let revisions):
       records.buffers.readAhead(revisions[...], bytesMax: Limits.readerBatchBytes)
       for revision in revisions { try? records.buffers.withParts(at: revision) { _ in } }
-    case .locate(let revisions):
-      for revision in revisions { _ = try? records.buffers.byteCount(at: revision) }
-    case .loadPinned(let pinned):
-      for record in pinned { record.readAhead() }
-      for record in pinned { record.load() }
     case .loadHistory(let first, var count, var bytes, let part):
       try? records.buffers.scan(from: first, reading: part) { _, _, record in
         (count, bytes) = (count - 1, bytes - record.count)

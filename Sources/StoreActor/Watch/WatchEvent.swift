@@ -1,22 +1,20 @@
 public import ApusBase
 import ApusScheduling
-import ApusStorage
-import Synchronization
 
 /// The encoded key-value that a change has replaced.
 public enum PreviousValue: Sendable {
   /// Empty if the value is damaged.
   case record(Bytes)
-  /// It stays in the store until a stream asks for it with ``WatchCommand/complete(_:_:)``.
-  case deferred(byteCount: Int)
+  case deferred(DeferredValue)
 }
 
-/// Events of a batch, with the previous values that were deferred.
+/// Events with the previous values that were deferred, or the reason why the stream has to end.
 public enum WatchSlice: Sendable {
-  /// Fields of a WatchResponse. As in etcd, an event lacks a previous value that was compacted
-  /// before it could be sent.
+  /// Fields of a WatchResponse.
   case events(Bytes)
   case damaged
+  /// The stream has kept the files of its values open for too long.
+  case overdue
 }
 
 /// One change in one wire form (with or without the previous key-value), encoded once and shared
@@ -24,99 +22,39 @@ public enum WatchSlice: Sendable {
 public final class WatchEvent: Sendable {
   public let key: Bytes
   public let revision: Revision
-  /// Field 11 of a WatchResponse, tag and length included: ready to splice, unless it ``isDeferred``.
+  /// Field 11 of a WatchResponse, tag and length included: ready to splice. A deferred value follows it.
   public let encoded: Bytes
   /// Its size in a response, which includes a deferred value.
   public let byteCount: Int
   /// Whether the store could not read its value, or the previous one.
   let isDamaged: Bool
   private let memory: Permit
-  private let saved = AtomicLazyReference<SavedSlot>()
+  let deferred: DeferredValue?
 
   init(change: Change, previous: PreviousValue?, budget: Budget?) {
     (key, revision) = (change.key, change.revision)
     let isDelete = change.kind == .delete
-    var count = (isDelete ? 2 : 0) + FieldSize.content(change.keyValue.count)
-    var (record, deferredBytes): (Bytes?, Int) = (nil, 0)
+    var (record, deferred): (Bytes?, DeferredValue?) = (nil, nil)
     switch previous {
-    case .record(let bytes): (record, count) = (bytes, count + FieldSize.content(bytes.count))
-    case .deferred(let byteCount): deferredBytes = FieldSize.content(byteCount)
+    case .record(let bytes): record = bytes
+    case .deferred(let value): deferred = value
     case nil: break
     }
+    let previousBytes = record?.count ?? deferred?.byteCount
+    let count =
+      (isDelete ? 2 : 0) + FieldSize.content(change.keyValue.count)
+      + (previousBytes.map(FieldSize.content) ?? 0)
+    self.deferred = deferred
     isDamaged = change.keyValue.isEmpty || record?.isEmpty == true
-    byteCount = FieldSize.content(count + deferredBytes)
-    memory = Permit(of: budget, bytes: count + key.count + WatchDelivery.overheadBytes)
-    encoded = FieldOutput.make(atMost: FieldSize.content(count)) { output in
+    byteCount = FieldSize.content(count)
+    let encodedBytes = byteCount - (deferred?.byteCount ?? 0)
+    memory = Permit(of: budget, bytes: encodedBytes + key.count + WatchDelivery.overheadBytes)
+    encoded = FieldOutput.make(atMost: encodedBytes) { output in
       output.lengthPrefix(11, count)
       if isDelete { output.integer(1, 1) }
       output.message(2, change.keyValue)
-      if let record { output.message(3, record) }
-    }
-  }
-
-  var deferredBytes: Int { byteCount - encoded.count }
-  var isDeferred: Bool { deferredBytes > 0 }
-  var needsStore: Bool { isDeferred && saved.load() == nil }
-  var needsDisk: Bool { needsStore || pinnedValue != nil }
-
-  var savedValue: Bytes? {
-    if case .copy(let bytes) = saved.load()?.value { bytes } else { pinnedValue?.read() }
-  }
-
-  var pinnedValue: PinnedRecord? {
-    if case .pinned(let record) = saved.load()?.value { record } else { nil }
-  }
-
-  /// Keeps the deferred value, which the store is about to lose. A copy can replace a pin.
-  func save(_ value: SavedValue, chargedTo budget: Budget) {
-    (saved.load() ?? saved.storeIfNil(SavedSlot())).set(value, chargedTo: budget)
-  }
-
-  /// Writes the event, with its deferred value if there is one.
-  ///
-  /// - Returns: false if the value does not have the size that was announced, and so is damaged.
-  func write(adding previous: Bytes?, to output: inout FieldOutput) -> Bool {
-    guard let previous else {
-      output.raw(encoded)
-      return true
-    }
-    // The fields follow a tag of one byte and a varint.
-    let fields = encoded.dropFirst().drop { $0 >= 0x80 }.dropFirst()
-    let count = fields.count + FieldSize.content(previous.count)
-    guard FieldSize.content(count) == byteCount else { return false }
-    output.lengthPrefix(11, count)
-    fields.withUnsafeBytes { output.raw($0) }
-    output.message(3, previous)
-    return true
-  }
-}
-
-enum SavedValue: Sendable {
-  case copy(Bytes)
-  case pinned(PinnedRecord)
-
-  fileprivate var memoryBytes: Int {
-    switch self {
-    case .copy(let bytes): bytes.count
-    case .pinned(let record): record.memoryBytes
-    }
-  }
-}
-
-/// Few events save a value, so the others do not pay for this lock.
-private final class SavedSlot: Sendable {
-  private struct Content: ~Copyable, Sendable {
-    var value: SavedValue?
-    var memory: Permit?
-  }
-
-  private let content = Mutex(Content())
-
-  var value: SavedValue? { content.withLock { $0.value } }
-
-  func set(_ value: SavedValue, chargedTo budget: Budget) {
-    content.withLock {
-      $0 = Content(value: value, memory: Permit(of: budget, bytes: value.memoryBytes))
+      if let previousBytes { output.lengthPrefix(3, previousBytes) }
+      if let record { output.raw(record) }
     }
   }
 }

@@ -11,39 +11,30 @@ struct WatchFlow {
   var sent = 0
   /// While the window is full: since when the client has taken nothing.
   var idleSince: Instant?
-  /// The batches with previous values that it has yet to get, in the order in which they are sent.
-  private(set) var unsent: [UnsentBatch] = []
-  /// When it last made progress towards those.
-  private var askedAt = Instant.zero
+}
 
-  /// Whether it is still fetching values that a compaction at this revision would remove.
-  func isFetching(before revision: Int64, now: Instant) -> Bool {
-    now < askedAt + Self.patience && unsent.contains { $0.isOvertaken(byCompactionAt: revision) }
+/// The deliveries that a stream has not sent yet, and whose previous values keep files open.
+struct PinningDeliveries {
+  private var unsent: [(receipt: Int, revision: Int64, deliveredAt: Instant)] = []
+  private var progressAt = Instant.zero
+
+  var isEmpty: Bool { unsent.isEmpty }
+
+  mutating func add(receipt: Int, revision: Int64, now: Instant) {
+    if isEmpty { progressAt = now }
+    unsent.append((receipt, revision, now))
   }
 
-  mutating func addBatches(of delivery: inout WatchDelivery, now: Instant) {
-    if unsent.isEmpty { askedAt = now }
-    for case .events(let batch) in delivery.outputs where batch.isDeferred {
-      unsent.append(UnsentBatch(batch, of: &delivery, receipt: delivered))
-    }
+  mutating func sent(through receipt: Int, now: Instant) {
+    progressAt = now
+    unsent.removeAll { $0.receipt <= receipt }
   }
 
-  mutating func asked(for slice: ArraySlice<WatchEvent>, now: Instant) {
-    askedAt = now
-    for position in unsent.indices {
-      guard !unsent[position].advance(to: slice) else { return }
-    }
-  }
-
-  mutating func dropSentBatches(now: Instant) {
-    askedAt = now
-    unsent.removeAll { [sent] in sent > $0.receipt }
-  }
-
-  /// Returns each batch only for the first compaction that would remove some of its values.
-  mutating func takeBatches(overtakenAt revision: Int64) -> [UnsentBatch] {
-    let positions = unsent.indices.filter { unsent[$0].isOvertaken(byCompactionAt: revision) }
-    for position in positions { unsent[position].isReleased = true }
-    return positions.map { unsent[$0] }
+  /// The files cost space once their values are compacted, and may do so after a defragmentation.
+  /// A stream that keeps reading loses them only if they are compacted and that space is needed.
+  func areOverdue(now: Instant, compactRevision: Int64, isDiskTight: () -> Bool) -> Bool {
+    let compacted = unsent.first { $0.revision <= compactRevision }
+    if now >= progressAt + Limits.watcherGrace { return compacted != nil || isDiskTight() }
+    return now >= (compacted?.deliveredAt ?? .never) + Limits.watcherGrace && isDiskTight()
   }
 }

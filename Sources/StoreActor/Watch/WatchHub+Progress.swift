@@ -12,14 +12,8 @@ extension WatchHub {
   /// last tick is told the current revision, if it is synced and has reached its start. A stream
   /// that takes no events gets no reports either.
   public mutating func progressTick() {
-    for position in streams.indices { tick(position) }
-  }
-
-  private mutating func tick(_ position: Int) {
-    let reporting = streams[position].watchers
-      .filter { $0.value >= 0 && watchers[$0.value].wantsProgress }
-      .sorted { $0.key < $1.key }
-    for (id, slot) in reporting {
+    let ordered = reporting.map { (watchers[$0].stream, watchers[$0].id, $0) }.sorted { $0 < $1 }
+    for (position, id, slot) in ordered {
       let isDue =
         watchers[slot].isQuiet && watchers[slot].isSynced
         && watchers[slot].start <= currentRevision && !streams[position].isBlocked

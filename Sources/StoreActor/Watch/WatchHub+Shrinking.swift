@@ -4,7 +4,7 @@ extension WatchHub {
   /// Streams and watchers get new slots, so no ``CatchUpRequest`` may be outstanding.
   public mutating func shrinkIfSparse() {
     let slots = watchers.count + streams.count
-    guard slots > 1024, index.count + streamSlots.count < slots / 8 else { return }
+    guard slots > 1024, index.count + streamSlots.count < slots / 8, !hasClosed else { return }
     let openStreams = streamSlots.values.sorted()
     let liveWatchers = watchers.indices.filter { watchers[$0].isLive }
     let newStream = Self.newSlots(keeping: openStreams, of: streams.count)
@@ -23,7 +23,8 @@ extension WatchHub {
       return stream
     }
     streamSlots = streamSlots.mapValues { newStream[$0] }
-    streamsWithOutput = streamsWithOutput.map { newStream[$0] }
+    streamsWithOutput = streamsWithOutput.map { newStream[$0] }.filter { $0 >= 0 }
+    reporting = Set(reporting.map { newWatcher[$0] })
     watchers = liveWatchers.map { watchers[$0] }
     index = WatcherIndex()
     for slot in watchers.indices {
@@ -31,7 +32,7 @@ extension WatchHub {
       index.insert(slot, range: watchers[slot].range)
       if !watchers[slot].isSynced { index.mute(slot) }
     }
-    (freeStreams, freeSlots, matched) = ([], [], [])
+    (freeStreams, freeSlots, matched, closed) = ([], [], [], [])
   }
 
   /// The new slot for each old one that is kept.

@@ -35,6 +35,8 @@ public struct WatchHub: Sendable {
     /// Batches before this position are closed: a progress report follows them.
     var mergeFrom = 0
     var isBlocked = false
+    /// A closed stream keeps its slot until its watchers have been removed.
+    var isClosed = false
     var laggingCount = 0
     /// Its lagging watchers while it is blocked, where no pass has to look at them.
     var parked: [WatcherReference] = []
@@ -82,6 +84,8 @@ public struct WatchHub: Sendable {
     /// Set from a suspension until it has caught up again.
     var wasSuspended = false
 
+    /// The oldest revision that it reads while it is lagging.
+    var oldestNeeded: Int64 { wantsPrevious ? next - 1 : next }
     var isSuspended: Bool { suspendedUntil != .never }
   }
 
@@ -108,9 +112,13 @@ public struct WatchHub: Sendable {
   var streamSlots: [StreamID: Int] = [:]
   var watchers: [Watcher] = []
   var freeSlots: [Int] = []
+  /// The closed streams, and the slots that their watchers had.
+  var closed: [(stream: Int, slots: [Int])] = []
+  /// The slots of the watchers that want progress notifications.
+  var reporting: Set<Int> = []
   var index = WatcherIndex()
   var queued = QueuedBatches()
-  /// Streams that have output, in the order of their first one.
+  /// Streams that have output, in the order of their first one. Some may have been closed since.
   var streamsWithOutput: [Int] = []
   /// Lagging watchers that are not parked; entries of ended watchers are dropped on the way.
   var lagging: [WatcherReference] = []
@@ -154,18 +162,40 @@ public struct WatchHub: Sendable {
   }
 
   /// Ends every watcher of the stream and drops what is queued for it. Unknown ids are ignored.
-  public mutating func closeStream(id: StreamID) {
+  ///
+  /// - Parameter count: how many watchers to remove now. ``removeClosed(atMost:)`` removes the rest.
+  public mutating func closeStream(id: StreamID, removing count: Int = .max) {
     guard let position = streamSlots.removeAndShrink(id) else { return }
-    let stream = streams[position]
-    // In id order: removals shape the order in which the remaining watchers are matched.
-    for watchID in stream.watchers.keys.sorted() {
-      if let slot = stream.watchers[watchID], slot != Self.reserved { removeWatcher(slot) }
+    var slots = exchange(&streams[position].watchers, with: [:]).values.filter {
+      $0 != Self.reserved
     }
-    pendingEvents -= stream.queuedEvents
-    streamsWithOutput.removeAll { $0 == position }
+    // Removals shape the order in which other watchers are matched, and a simulation must repeat.
+    if slots.count <= Limits.watcherRemovalsPerSlice { slots.sort(by: >) }
+    closed.append((position, slots))
+    (streams[position].isClosed, streams[position].isBlocked) = (true, true)
+    streams[position].queue = []
+    pendingEvents -= streams[position].queuedEvents
+    if streamsWithOutput.last == position { streamsWithOutput.removeLast() }
     if !hasOutput { queued.removeAll() }
-    streams[position] = Stream(id: id)
-    freeStreams.append(position)
+    removeClosed(atMost: count)
+  }
+
+  public var hasClosed: Bool { !closed.isEmpty }
+
+  /// Removes watchers of closed streams. All of them at once could hold up the writes.
+  public mutating func removeClosed(atMost count: Int) {
+    var left = count
+    while let position = closed.last?.stream {
+      while left > 0, let slot = closed[closed.count - 1].slots.popLast() {
+        left -= 1
+        // A compaction may have ended the watcher, and another may have its slot by now.
+        if watchers[slot].isLive, watchers[slot].stream == position { removeWatcher(slot) }
+      }
+      guard closed.last?.slots.isEmpty == true else { return }
+      closed.removeLast()
+      streams[position] = Stream(id: streams[position].id)
+      freeStreams.append(position)
+    }
   }
 
   /// The stream takes no more events for now (full window or queue). Its watchers fall behind.
@@ -260,11 +290,11 @@ public struct WatchHub: Sendable {
     guard laggingCount > 0 else { return false }
     var isNeeded = false
     for reference in lagging + streams.flatMap(\.parked) + suspended
-    where isLive(reference) && watchers[reference.slot].next < compactRevision {
+    where isLive(reference) && watchers[reference.slot].oldestNeeded < compactRevision {
       let stream = watchers[reference.slot].stream
       if isSpared(streams[stream].id) {
         isNeeded = true
-      } else {
+      } else if watchers[reference.slot].next < compactRevision {
         endByCompaction(reference.slot)
       }
     }
@@ -279,7 +309,7 @@ public struct WatchHub: Sendable {
   public mutating func takeOutput() -> [WatchDelivery] {
     var deliveries: [WatchDelivery] = []
     deliveries.reserveCapacity(streamsWithOutput.count)
-    for position in streamsWithOutput {
+    for position in streamsWithOutput where !streams[position].queue.isEmpty {
       deliveries.append(
         WatchDelivery(
           stream: streams[position].id, outputs: streams[position].takeOutputs(from: &queued),
@@ -295,6 +325,7 @@ public struct WatchHub: Sendable {
   }
 
   mutating func queue(_ output: WatchOutput, on position: Int) {
+    guard !streams[position].isClosed else { return }
     if streams[position].queue.isEmpty { streamsWithOutput.append(position) }
     streams[position].queue.append(.output(output))
   }
@@ -346,6 +377,7 @@ public struct WatchHub: Sendable {
       watchers[slot].generation = generation
     }
     index.insert(slot, range: watcher.range)
+    if watcher.wantsProgress { reporting.insert(slot) }
     streams[watcher.stream].watchers[watcher.id] = slot
     streams[watcher.stream].watcherCount += 1
     streams[watcher.stream].highestStart = max(
@@ -357,6 +389,7 @@ public struct WatchHub: Sendable {
   private mutating func removeWatcher(_ slot: Int) {
     let stream = watchers[slot].stream
     index.remove(slot)
+    if watchers[slot].wantsProgress { reporting.remove(slot) }
     if !watchers[slot].isSynced {
       laggingCount -= 1
       streams[stream].laggingCount -= 1

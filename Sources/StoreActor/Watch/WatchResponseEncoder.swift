@@ -83,19 +83,6 @@ public struct WatchResponseEncoder: Sendable {
     return messages
   }
 
-  /// A field that clients ignore. It takes the place of values that were compacted after the length of
-  /// their message had been sent.
-  ///
-  /// - Parameter byteCount: at least 8, which is less than any key-value takes.
-  public static func padding(byteCount: Int) -> Bytes {
-    // Field 19,000, which no message may declare (protobuf.dev, "Assigning Field Numbers"), and a varint
-    // that takes five bytes whatever its value.
-    let length = (0..<5).map { (place: Int) in
-      UInt8((byteCount - 8) >> (7 * place) & 0x7f) | (place < 4 ? 0x80 : 0)
-    }
-    return [0xc2, 0xa3, 0x09] + length + Bytes(repeating: 0, count: byteCount - 8)
-  }
-
   private mutating func writeEvents(of batch: WatchBatch, to writer: inout ProtobufWriter) {
     if let number = batch.listNumber, number == lastList.number,
       batch.bytes <= Limits.smallResponseBytes

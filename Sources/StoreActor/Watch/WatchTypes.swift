@@ -55,8 +55,6 @@ public struct WatchBatch: Sendable {
   public let fragment: Bool
   /// Batches of one hub that have the same number have the same events.
   var listNumber: UInt64?
-  /// Whether some of its previous values are still in the store.
-  public internal(set) var isDeferred = false
 }
 
 /// One answer or notification of a watch stream, in the order in which it must be sent.
@@ -91,30 +89,16 @@ public struct WatchDelivery: Sendable {
   public var term: Term = 0
   /// To be returned once the outputs are sent, which makes room for more.
   public var receipt: Int?
-  /// The answer to ``WatchCommand/complete(_:_:)``. Such a delivery has no outputs.
+  /// The answer to ``DeferredValues/complete(_:for:)``. Such a delivery has no outputs.
   public var slice: WatchSlice?
-  var deferred: [DeferredEvents] = []
+  /// Set if any of its events has a deferred value.
+  public internal(set) var deferred: DeferredValues?
 
   public var answerCount: Int { outputs.count { if case .events = $0 { false } else { true } } }
 
   /// The memory that it does not share with other streams.
   public var ownBytes: Int {
     outputs.count * Self.overheadBytes + eventCount * MemoryLayout<WatchEvent>.stride
-  }
-
-  /// Marks the batches that have deferred values, and returns whether there are any.
-  mutating func markDeferred(knownSizes: inout [UInt64: Int]) -> Bool {
-    let before = eventBytes
-    for case (let position, .events(var batch)) in outputs.enumerated() {
-      // Thousands of streams may share one long list.
-      let known = batch.listNumber.flatMap { knownSizes[$0] }
-      let bytes = known ?? batch.events.reduce(0) { $0 + $1.deferredBytes }
-      if let list = batch.listNumber { knownSizes[list] = bytes }
-      batch.isDeferred = bytes > 0
-      outputs[position] = .events(batch)
-      eventBytes -= bytes
-    }
-    return eventBytes < before
   }
 }
 

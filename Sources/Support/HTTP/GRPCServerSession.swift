@@ -39,8 +39,9 @@ public final class GRPCServerSession: HTTP2Session {
   @exclusivity(unchecked) private var writable: [ServerCall] = []
   @exclusivity(unchecked) var compressing = FirstInFirstOut<ServerCall>()
   /// Plain HTTP streams that were answered before their request ended, and when to reset them. The
-  /// reset is delayed, because clients such as curl would otherwise miss the response.
-  private var unread: [(stream: Int32, until: Instant)] = []
+  /// reset is delayed, because clients such as curl would otherwise miss the response. The next tick
+  /// sets the time, because `now` may be old.
+  private var unread: [(stream: Int32, until: Instant?)] = []
   private var drain = Drain.none
   private var isTerminating = false
 
@@ -158,6 +159,12 @@ public final class GRPCServerSession: HTTP2Session {
     if case .announced = drain { !hasFailed && !isTerminating } else { false }
   }
 
+  /// When ``tick(now:)`` has work, unless there is input or output before.
+  public var dueAt: Instant {
+    guard case .none = drain, unread.isEmpty, let keepalive else { return now }
+    return keepalive.dueAt
+  }
+
   /// Time-driven work: keepalive and the second step of a shutdown. Once a second is enough.
   ///
   /// - Returns: false if the connection is over, as with ``receive(_:now:)``.
@@ -261,7 +268,7 @@ extension GRPCServerSession {
       return
     }
     if isPlainRequest(stream) {
-      unread.append((stream, now + Self.unreadTimeMax))
+      unread.append((stream, nil))
     } else {
       connection.reset(stream, NGHTTP2_NO_ERROR)
     }
@@ -275,7 +282,8 @@ extension GRPCServerSession {
 
   /// Resets streams whose clients were answered long ago and still send.
   private func endUnread() {
-    while let first = unread.first, first.until <= now {
+    unread = unread.map { ($0.stream, $0.until ?? now + Self.unreadTimeMax) }
+    while let first = unread.first, first.until ?? .never <= now {
       unread.removeFirst()
       connection.reset(first.stream, NGHTTP2_NO_ERROR)
     }

@@ -57,6 +57,9 @@ struct Keepalive {
     pingSent = nil
   }
 
+  /// When ``tick(now:)`` has work.
+  var dueAt: Instant { pingSent.map { $0 + timeout } ?? lastRead + interval }
+
   mutating func tick(now: Instant) -> OnTick {
     if let pingSent {
       return now >= pingSent + timeout ? .dead : .nothing

@@ -57,6 +57,7 @@ public enum Limits {
   /// is disconnected. A garbage collection or a retransmission timeout is over sooner.
   public static let slowClientPatience: Duration = .seconds(5)
   /// A compaction waits this long for the watchers that it has overtaken, if their clients read.
+  /// A stream that reads nothing may keep the files of its previous values open for as long.
   public static let watcherGrace: Duration = .seconds(60)
 
   // MARK: - The event loop
@@ -79,6 +80,8 @@ public enum Limits {
   /// A revision with more changes, or whose previous values exceed such a queue, leaves those values in
   /// the store until they are sent. This is etcd's limit for the operations of a transaction.
   public static let eventsWithImmediatePrevious = 128
+  /// Deferring takes a read view for a moment. It stops at this many, which leaves most to others.
+  public static let viewsWhileDeferringMax = 256
   /// The connections that may wait for the member to join its cluster.
   public static let earlyConnectionsMax = 1024
 
@@ -123,6 +126,8 @@ public enum Limits {
   /// The keys or records that a slice of reading looks at, and the bytes that it copies.
   public static let sliceVisits = 250
   public static let sliceBytes = 256 << 10
+  /// The watchers of closed streams that a slice removes.
+  public static let watcherRemovalsPerSlice = 250
   /// Measuring a paced range copies nothing, and for most keys it looks only at the index.
   public static let measuringVisits = 32 * sliceVisits
   /// Each slice of a paced range costs two handoffs between threads, so it is longer than others.

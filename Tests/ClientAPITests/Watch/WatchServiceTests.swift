@@ -1,3 +1,4 @@
+import ApusActors
 import ApusBase
 import ApusHTTP
 import ApusScheduling
@@ -31,7 +32,6 @@ import Testing
       case .cancel(_, let watch): "cancel \(watch)"
       case .progress: "progress"
       case .sent(_, let receipt): "sent \(receipt)"
-      case .complete(_, let events): "complete \(events.count)"
       }
     }
   }
@@ -123,11 +123,11 @@ import Testing
     let server = try TestServer()
     let client = try server.call(.watch, create("a")).client
     let stream = try #require(server.takeWatchStream())
-    let output = WatchOutput.deletion("a", at: 2, previous: .deferred(byteCount: 1 << 32))
-    var delivery = WatchDelivery(stream: stream, outputs: [output])
-    var sizes: [UInt64: Int] = [:]
-    _ = delivery.markDeferred(knownSizes: &sizes)
-    server.receive(.watch([delivery]))
+    let value = DeferredValue(revision: Revision(main: 1), byteCount: 1 << 32)
+    let output = WatchOutput.deletion("a", at: 2, previous: .deferred(value))
+    var deliveries = [WatchDelivery(stream: stream, outputs: [output])]
+    DeferredValues.attach(to: &deliveries, reader: Inbox(name: "unused"))
+    server.receive(.watch(deliveries))
     #expect(client.status?.code == .resourceExhausted && client.messages.isEmpty)
     #expect(client.status?.hint == "create the watch with the option fragment")
     #expect(told(server) == ["close"])

@@ -20,7 +20,7 @@ struct PreviousValuesTests {
   }
 
   init() throws {
-    harness = try StoreHarness(compactionPause: nil, isCold: true)
+    harness = try StoreHarness(compactionPause: nil, isCold: false)
     try harness.fill("k", 200, value: String(repeating: "v", count: 600))
     harness.halfASecond()
     let create = WatchCreate(key: Bytes("k".utf8), rangeEnd: Bytes("l".utf8), prevKV: true)
@@ -30,15 +30,26 @@ struct PreviousValuesTests {
       Etcdserverpb_DeleteRangeRequest.with { ($0.key, $0.rangeEnd) = (Data([107]), Data([108])) })
   }
 
-  private func compact(isPhysical: Bool) throws {
+  private func compact() throws {
     try harness.apply(
       .compaction,
-      Etcdserverpb_CompactionRequest.with { ($0.revision, $0.physical) = (4, isPhysical) })
-    harness.settle()
+      Etcdserverpb_CompactionRequest.with { ($0.revision, $0.physical) = (4, true) })
+    harness.settleWithoutReaders()
   }
 
-  private func askForValues(from start: Int = 0) {
-    harness.store.inbox.send(.watch(zip(1..., batches).map { .complete($0, $1.events[start...]) }))
+  private func askForValues() {
+    for (delivery, batch) in zip(harness.record.deliveries.filter { $0.deferred != nil }, batches) {
+      delivery.deferred?.complete(batch.events, for: delivery.stream)
+    }
+  }
+
+  private var overdueStreams: [UInt64] {
+    harness.record.deliveries.compactMap { if case .overdue = $0.slice { $0.stream } else { nil } }
+  }
+
+  private func pass(seconds: UInt64) {
+    harness.now += seconds * 1_000_000_000
+    harness.halfASecond()
   }
 
   /// The lengths of the previous values in each stream's slice.
@@ -52,7 +63,7 @@ struct PreviousValuesTests {
 
   @Test func writesGoOnWhileTheValuesAreLoadedOnceForBothStreams() throws {
     harness.settleWithoutReaders()
-    #expect(batches.map(\.isDeferred) == [true, true])
+    #expect(harness.record.deliveries.count { $0.deferred != nil } == 2)
     #expect(batches.allSatisfy { $0.bytes > 200 * 600 })
     #expect(harness.record.deliveries.allSatisfy { $0.eventBytes < 200 * 30 })
     askForValues()
@@ -66,61 +77,49 @@ struct PreviousValuesTests {
       ])
   }
 
-  @Test func aCompactionWaitsUntilTheValuesAreSent() throws {
-    try compact(isPhysical: false)
+  @Test func theValuesDoNotWaitForTheStore() throws {
+    harness.settleWithoutReaders()
+    askForValues()
+    while harness.readerExecutor.step() {}
+    #expect(try receivedValues().joined().count { $0 == 600 } == 400)
+  }
+
+  @Test(arguments: [false, true])
+  func theValuesOutliveACompactionWithoutACopy(arePinnedFirst: Bool) throws {
+    if arePinnedFirst { harness.settle() }
+    try compact()
+    #expect(!harness.store.status.space.isCompacting)
     harness.halfASecond()
     askForValues()
     harness.settle()
     #expect(try receivedValues().joined().count { $0 == 600 } == 400)
-    #expect(harness.store.status.space.isCompacting)
+    #expect(harness.store.settings.memory.events.used < 200 * 400)
     harness.readEvents()
-    harness.halfASecond()
-    #expect(!harness.store.status.space.isCompacting)
+    #expect(harness.store.settings.memory.events.used == 0 && harness.backend.openViews == 1)
   }
 
-  @Test func aCompactionDoesNotWaitForStreamsThatHaveStoppedAsking() throws {
+  @Test func onlyAStalledStreamEndsAndOnlyAfterACompaction() throws {
     harness.settle()
-    for _ in 0..<60 { harness.halfASecond() }
-    try compact(isPhysical: false)
-    // The compaction goes on at the first tick after the values are copied.
-    harness.halfASecond()
-    #expect(!harness.store.status.space.isCompacting)
-    askForValues()
-    harness.settle()
-    #expect(try receivedValues().joined().count { $0 == 600 } == 400)
-  }
-
-  @Test func theValuesOutliveAPhysicalCompactionUntilTheyAreSent() throws {
-    let memory = harness.store.settings.memory.events
-    try compact(isPhysical: true)
-    #expect(!harness.store.status.space.isCompacting)
-    harness.halfASecond()
-    askForValues()
-    harness.settle()
-    #expect(try receivedValues().joined().count { $0 == 600 } == 400)
-    let held = memory.used
+    pass(seconds: 100)
+    #expect(overdueStreams.isEmpty)
+    harness.store.inbox.send(.watch([.sent(1, receipt: 0)]))
+    try compact()
+    pass(seconds: 50)
+    #expect(overdueStreams == [2])
     harness.readEvents()
-    harness.halfASecond()
-    #expect((200 * 600..<2 * 200 * 600).contains(held - memory.used))
+    pass(seconds: 100)
+    #expect(overdueStreams.isEmpty)
   }
 
-  /// The memory has room for 100 values, but not for 200.
-  @Test(arguments: [0, 100])
-  func valuesThatDoNotFitStayInTheirFiles(sent: Int) throws {
-    harness.settle()
-    askForValues(from: sent)
-    harness.settle()
-    let memory = harness.store.settings.memory
-    let others = SharedPermit(of: memory.events, bytes: memory.freeForEvents - 100_000)
-    try withExtendedLifetime(others) {
-      try compact(isPhysical: true)
-      #expect(!harness.store.status.space.isCompacting && memory.freeForEvents > 0)
+  @Test(arguments: [false, true], [false, true])
+  func aSlowStreamEndsOnlyIfItsCompactedValuesFillATightDisk(isCompacted: Bool, isTight: Bool) {
+    var pinning = PinningDeliveries()
+    pinning.add(receipt: 9, revision: 4, now: .zero)
+    let verdicts = [59, 60].map { (seconds: Int) in
+      let now = Instant.zero + .seconds(seconds)
+      pinning.sent(through: 0, now: now)
+      return pinning.areOverdue(now: now, compactRevision: isCompacted ? 4 : 3) { isTight }
     }
-    harness.now += 86_400 * 1_000_000_000
-    harness.halfASecond()
-    askForValues(from: sent)
-    harness.settle()
-    let values = try receivedValues().dropFirst(2).joined()
-    #expect(Array(values) == Array(repeating: 600, count: 2 * (200 - sent)))
+    #expect(verdicts == [false, isCompacted && isTight])
   }
 }

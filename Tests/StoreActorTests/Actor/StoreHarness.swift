@@ -84,6 +84,7 @@ final class StoreHarness {
     settings.compactionPause = compactionPause
     settings.memory = memory
     settings.readers.executors = isCold ? [readerExecutor] : []
+    settings.readers.previousValueExecutor = readerExecutor
     settings.readers.awaitsReadAhead = isCold
     settings.readers.pageFaults = { 0 }
     settings.spacePolicy = .auto

@@ -133,6 +133,30 @@ import Testing
     #expect(store.take().lines == ["created 0 @1", "events 0 @2: +a/2", "canceled 0 @2"])
   }
 
+  @Test func aStreamThatClosesInSlicesSparesTheWatchersThatTakeItsSlots() {
+    var store = opened()
+    store.writeMany(3, key: "a")
+    for _ in 0..<3 { store.hub.create(stream: 1, request: .init("a", from: 2)) }
+    for _ in 0..<3 { store.hub.create(stream: 1, request: .init("a")) }
+    store.hub.closeStream(id: 1, removing: 1)
+    #expect(store.hub.statistics.watchers == 5)
+    store.compact(4)
+    store.hub.openStream(id: 2)
+    for _ in 0..<3 { store.hub.create(stream: 2, request: .init("a")) }
+    store.write(Store.put("a"))
+    store.hub.removeClosed(atMost: 5)
+    #expect(!store.hub.hasClosed && !store.hub.hasUnsynced && store.hub.statistics.watchers == 3)
+    #expect(store.hub.takeOutput().map { [Int($0.stream), $0.eventCount] } == [[2, 3]])
+  }
+
+  @Test func aCompactionWaitsForThePreviousValuesOfItsOwnRevision() {
+    var store = opened()
+    store.writeMany(3, key: "a")
+    store.hub.create(stream: 1, request: WatchCreate("a", from: 3).with { $0.prevKV = true })
+    let waits = [true, false].map { isSpared in store.hub.compacted(to: 3) { _ in isSpared } }
+    #expect(waits == [true, false] && store.hub.statistics.watchers == 1)
+  }
+
   @Test func closingAStreamEndsItsWatchersAndOutput() {
     var store = opened()
     store.hub.openStream(id: 2)

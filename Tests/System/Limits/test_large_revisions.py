@@ -3,12 +3,10 @@
 import base64
 import contextlib
 import http.client
+import itertools
 import json
-import os
 import pathlib
 import re
-import resource
-import shutil
 import signal
 import time
 
@@ -16,7 +14,6 @@ import grpc
 import pytest
 from kit import Cluster, http2, until
 from kit.client import Client
-from kit.disks import mounted
 from kit.store_files import flip
 
 KEYS = 3000
@@ -67,19 +64,9 @@ def delete_with_stalled_watch(api, member, connection):
     return client.kv.DeleteRange(api.rpc.DeleteRangeRequest(**DELETED), timeout=30).header.revision
 
 
-def read_bytes(connection, count):
-    connection.socket.sendall(http2.frame(http2.WINDOW, 0, connection.stream, count.to_bytes(4)))
-    received = bytearray()
-    for kind, _, payload in connection.frames():
-        received += payload if kind == http2.DATA else b""
-        if len(received) >= count:
-            break
-    return received
-
-
-def read_responses(api, connection, count, start=b""):
+def read_responses(api, connection, count):
     connection.socket.sendall(http2.frame(http2.WINDOW, 0, connection.stream, (1 << 30).to_bytes(4)))
-    received, responses = bytearray(start), []
+    received, responses = bytearray(), []
     for kind, _, payload in connection.frames():
         received += payload if kind == http2.DATA else b""
         responses += map(api.rpc.WatchResponse.FromString, http2.take_messages(received))
@@ -115,9 +102,9 @@ def test_every_kind_of_watcher_gets_the_values_and_then_the_next_event(api):
         until(lambda: member.metric(HELD) == 0)
 
 
-@pytest.mark.parametrize(("is_physical", "fits_memory"), [(False, False), (True, False), (True, True)])
-def test_a_compaction_overtakes_a_client_that_reads_slowly(api, is_physical, fits_memory):
-    with filled(api, 1000 if fits_memory else 20_000) as (member, client, pairs), contextlib.closing(http2.Connection(member.endpoint)) as connection:
+@pytest.mark.parametrize(("is_physical", "size"), [(False, 20_000), (True, 20_000), (True, 1000)])
+def test_a_compaction_overtakes_a_client_that_reads_slowly(api, is_physical, size):
+    with filled(api, size) as (member, client, pairs), contextlib.closing(http2.Connection(member.endpoint)) as connection:
         revision = delete_with_stalled_watch(api, member, connection)
         until(lambda: member.metric(HELD) > 0)
         client.kv.Compact(api.rpc.CompactionRequest(revision=revision, physical=is_physical), timeout=30)
@@ -125,7 +112,7 @@ def test_a_compaction_overtakes_a_client_that_reads_slowly(api, is_physical, fit
             client.maintenance.Defragment(api.rpc.DefragmentRequest(), timeout=60)
             assert not list(member.store_tree.parent.glob("values-*"))
         client.put(key(0), b"next", timeout=30)
-        assert member.metric(HELD) < (8 if fits_memory else 2) << 20
+        assert member.metric(HELD) < 3 << 20
 
         _, deletion, following = read_responses(api, connection, 3)
         assert [event.kv.key for event in deletion.events] == sorted(pairs) and following.events[0].kv.value == b"next"
@@ -134,92 +121,45 @@ def test_a_compaction_overtakes_a_client_that_reads_slowly(api, is_physical, fit
         until(lambda: member.metric(HELD) == 0)
 
 
-@contextlib.contextmanager
-def overtaken_on_a_small_disk(api, tmp_path, live_bytes=0, is_in_wal=False):
-    """A compaction has removed 20 MB of values that the connection has yet to read. They were written between live ones."""
-    cluster = Cluster(["apus"], flags=[f"--memory-budget={32 << 20}", "--max-wals=1", "--snapshot-count=10", "--snapshot-catchup-entries=1"])
-    member, = cluster.members
-    member.data = tmp_path / "disk/data"
-    with (mounted(tmp_path / "disk", "mount", "-t", "tmpfs", "-o", "size=600m", "tmpfs"), cluster,
-          contextlib.closing(http2.Connection(member.endpoint)) as connection):
-        client = Client(api, member.endpoint)
-        for number in range(200):
-            client.put(key(number), bytes(100_000), timeout=30)
-            client.put(b"other%d" % number, bytes(live_bytes), timeout=30)
-        if not is_in_wal:
-            client.maintenance.Defragment(api.rpc.DefragmentRequest(), timeout=60)
+def test_each_watcher_of_a_single_key_gets_its_value(api):
+    with filled(api, 1500) as (_, client, pairs):
+        client.maintenance.Hash(api.rpc.HashRequest(), timeout=60)
+        for compression in None, grpc.Compression.Gzip:
+            keys = sorted(pairs)[:1500] if compression else sorted(pairs)[1500:]
+            requests = (api.rpc.WatchRequest(create_request={"key": each, "prev_kv": True}) for each in keys)
+            stream = api.grpc.WatchStub(client.channel).Watch(requests, timeout=90, compression=compression)
+            assert all(next(stream).created for _ in keys)
+            client.kv.DeleteRange(api.rpc.DeleteRangeRequest(key=keys[0], range_end=keys[-1] + b"0"), timeout=30)
+            received = {keys[each.watch_id]: previous(each.events) for each in itertools.islice(stream, len(keys))}
+            assert received == {each: {each: pairs[each]} for each in keys}
+
+
+def test_a_stalled_watcher_holds_two_large_revisions_at_most(api):
+    with Cluster(["apus"]) as cluster, contextlib.closing(http2.Connection(cluster.endpoints[0])) as connection:
+        client = Client(api, cluster.endpoints[0])
+        request = api.rpc.WatchRequest(create_request=WATCHED | {"filters": ["NOPUT"]})
+        connection.send_all(b"/etcdserverpb.Watch/Watch", [request.SerializeToString()])
+        pairs = {key(number): bytes(1 << 20) for number in range(9)}
+        for _ in range(4):
+            for name, value in pairs.items():
+                client.put(name, value, timeout=30)
+            client.maintenance.Hash(api.rpc.HashRequest(), timeout=60)
+            revision = client.kv.DeleteRange(api.rpc.DeleteRangeRequest(**DELETED), timeout=30).header.revision
+        client.kv.Compact(api.rpc.CompactionRequest(revision=revision, physical=True), timeout=30)
+        _, first, second, end = read_responses(api, connection, 4)
+        assert previous(first.events) == previous(second.events) == pairs
+        assert end.canceled and end.compact_revision == revision
+
+
+@pytest.mark.extended
+def test_a_stalled_stream_gives_its_compacted_files_back_after_a_minute(api):
+    with filled(api, 20_000) as (member, client, _), contextlib.closing(http2.Connection(member.endpoint)) as connection:
         revision = delete_with_stalled_watch(api, member, connection)
         client.kv.Compact(api.rpc.CompactionRequest(revision=revision, physical=True), timeout=30)
-        yield member, client, connection
-
-
-def make_disk_tight(member):
-    with member.data.with_name("other").open("w") as file:
-        os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(member.data).free - (200 << 20))
-
-
-@pytest.mark.parametrize(("live_bytes", "is_in_wal", "defragments"), [(200_000, False, False), (0, True, False), (0, True, True)])
-def test_a_tight_disk_costs_no_value_in_a_file_that_stays_anyway(api, tmp_path, live_bytes, is_in_wal, defragments):
-    with overtaken_on_a_small_disk(api, tmp_path, live_bytes, is_in_wal) as (member, client, connection):
-        if defragments:
-            client.maintenance.Defragment(api.rpc.DefragmentRequest(), timeout=60)
-        make_disk_tight(member)
-        # The store looks at the disk with each tick.
-        time.sleep(1.5)
-        assert previous(read_responses(api, connection, 2)[1].events) == {key(number): bytes(100_000) for number in range(200)}
-
-
-@pytest.mark.parametrize("is_in_wal", [True, False])
-def test_a_tight_disk_waits_until_the_wal_can_be_listed_and_follows_its_symlinks(api, tmp_path, is_in_wal):
-    with overtaken_on_a_small_disk(api, tmp_path, is_in_wal=is_in_wal) as (member, client, connection):
         client.maintenance.Defragment(api.rpc.DefragmentRequest(), timeout=60)
-        wal = member.data / "member/wal"
-        (wal / "loop").symlink_to("loop")
-        for segment in list(wal.glob("*.wal")):
-            segment.symlink_to(segment.rename(member.data.with_name(segment.name)))
-        limits = resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE)
-        resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
-        make_disk_tight(member)
-        time.sleep(1)
-        resource.prlimit(member.process.pid, resource.RLIMIT_NOFILE, limits)
-        if not is_in_wal:
-            until(lambda: not held_value_files(member))
-            return
-        time.sleep(1)
-        assert previous(read_responses(api, connection, 2)[1].events) == {key(number): bytes(100_000) for number in range(200)}
-
-
-@pytest.mark.parametrize("rest_fits_memory", [False, True])
-def test_a_tight_disk_gets_the_space_of_unsent_values_back(api, tmp_path, rest_fits_memory):
-    with overtaken_on_a_small_disk(api, tmp_path) as (member, client, connection):
-        client.maintenance.Defragment(api.rpc.DefragmentRequest(), timeout=60)
-        start = read_bytes(connection, 15_000_000 if rest_fits_memory else 1)
         assert held_value_files(member)
-        make_disk_tight(member)
-        until(lambda: not held_value_files(member))
-        events = read_responses(api, connection, 2, start)[1].events
-        assert [event.kv.key for event in events] == list(map(key, range(200)))
-        assert (previous(events) == {key(number): bytes(100_000) for number in range(200)}) == rest_fits_memory
-        until(lambda: ("its events can lack prev_kv" in member.log_text()) != rest_fits_memory)
-
-
-def test_a_segment_that_is_pinned_under_two_names_is_freed_after_the_wal_has_dropped_it(api, tmp_path):
-    with (overtaken_on_a_small_disk(api, tmp_path, is_in_wal=True) as (member, client, _),
-          contextlib.closing(http2.Connection(member.endpoint)) as second):
-        # Once the store has collected the first name, the next values get another.
-        until(lambda: member.metric("etcd_mvcc_db_total_size_in_bytes") < 10 << 20)
-        for number in range(200):
-            client.put(key(number), bytes(100_000), timeout=30)
-        revision = delete_with_stalled_watch(api, member, second)
-        client.kv.Compact(api.rpc.CompactionRequest(revision=revision, physical=True), timeout=30)
-        pinned = held_value_files(member)
-        assert len(pinned) > 1
-        for _ in range(100):
-            client.put(b"other", bytes(400_000), timeout=30)
-        revision = client.put(b"other", b"", timeout=30).header.revision
-        client.kv.Compact(api.rpc.CompactionRequest(revision=revision, physical=True), timeout=30)
-        make_disk_tight(member)
-        until(lambda: client.put(b"other", b"", timeout=30) and not pinned & held_value_files(member), 60)
+        member.wait_log("does not read its events in time", timeout=90)
+        until(lambda: not held_value_files(member) and member.metric(WATCHERS) == 0)
 
 
 def test_unsent_values_outlive_a_compacted_snapshot(api):
@@ -244,9 +184,8 @@ def test_unsent_values_outlive_a_compacted_snapshot(api):
                 time.sleep(0.05)
             follower.signal(signal.SIGCONT)
             follower.wait_log("applied snapshot", timeout=60)
-            # The values fit into the memory, so the files of the former store are freed.
-            until(lambda: former_files and not former_files & held_value_files(follower))
             assert previous(read_responses(api, connection, 2)[1].events) == pairs
+            until(lambda: former_files and not former_files & held_value_files(follower))
 
 
 def test_a_damaged_value_fails_the_stream_once_and_then_only_its_watcher(api):

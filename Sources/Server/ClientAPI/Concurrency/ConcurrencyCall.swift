@@ -38,6 +38,12 @@ final class ConcurrencyCall: CallObserver {
 
   private var isOverdue: Bool { !hasLeft && (call.deadline ?? .never) <= pipeline.member.now }
 
+  /// When ``tick()`` has work.
+  var dueAt: Instant {
+    guard !isRemoved else { return .never }
+    return min(hasLeft ? .never : call.deadline ?? .never, mustRetry ? nextRetryAt : .never)
+  }
+
   // MARK: - Events
 
   func advance(_ event: ConcurrencyEvent) {
@@ -109,7 +115,9 @@ final class ConcurrencyCall: CallObserver {
       if machine is AcquireMachine { call.handBack() } else { call.fail(.stopped) }
     // These services are clients of the store: what they fail with has lost its code.
     case .fail(let error): call.finish(GRPCStatus(.unknown, error.message))
-    case .retryLater: mustRetry = true
+    case .retryLater:
+      mustRetry = true
+      calls.schedule(self)
     }
   }
 

@@ -8,6 +8,7 @@ final class ConcurrencyCalls {
   let watches: WatchService
   /// By id.
   private var calls: [UInt64: ConcurrencyCall] = [:]
+  private var agenda = Agenda()
 
   init(_ pipeline: RequestPipeline, _ watches: WatchService) {
     self.pipeline = pipeline
@@ -52,18 +53,27 @@ final class ConcurrencyCalls {
   func add(_ call: Call, _ machine: any ConcurrencyMachine) -> ConcurrencyCall {
     let new = ConcurrencyCall(pipeline.member.ids.next(), call, machine, in: self)
     calls[new.id] = new
+    schedule(new)
     return new
   }
 
   // MARK: - Calls that last
 
-  func remove(_ call: ConcurrencyCall) { calls[call.id] = nil }
+  func remove(_ call: ConcurrencyCall) {
+    calls.removeAndShrink(call.id)
+    agenda.remove(call.id)
+  }
 
   // MARK: - Time
 
+  func schedule(_ call: ConcurrencyCall) { agenda.schedule(call.id, at: call.dueAt) }
+
   /// One heartbeat interval has passed.
   func tick() {
-    for call in inOrder { call.tick() }
+    for call in agenda.takeDue(now: pipeline.member.now).compactMap({ calls[$0] }) {
+      call.tick()
+      schedule(call)
+    }
   }
 
   func endLeaderlessObservers() {

@@ -151,6 +151,7 @@ final class KeepAliveStream: CallObserver {
     guard !call.isOver else { return }
     if retries.isEmpty { retryAt = pipeline.member.now + Self.retryInterval }
     retries.append(renewal)
+    service.scheduleRetry(of: self)
   }
 
   var waitsForRetry: Bool { !retries.isEmpty }

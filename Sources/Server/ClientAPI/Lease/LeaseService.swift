@@ -11,6 +11,8 @@ final class LeaseService {
   private let pipeline: RequestPipeline
   let renewalBudget = KeepAliveStream.Budget()
   private var keepAlives = RequestTable<KeepAliveStream>()
+  /// The IDs of the streams that have renewals to repeat.
+  private var retrying: Set<UInt64> = []
   /// Those that have ended are removed with each tick.
   private var lookups: [LeaseLookup] = []
 
@@ -84,8 +86,13 @@ final class LeaseService {
   func retry(leaderChanged: Bool = false) {
     lookups.removeAll(where: \.call.isOver)
     for lookup in lookups { lookup.retry(leaderChanged: leaderChanged) }
-    for stream in streams(where: \.waitsForRetry) { stream.retry(leaderChanged: leaderChanged) }
+    for stream in exchange(&retrying, with: []).sorted().compactMap({ keepAlives[$0] }) {
+      stream.retry(leaderChanged: leaderChanged)
+      if stream.waitsForRetry { scheduleRetry(of: stream) }
+    }
   }
+
+  func scheduleRetry(of stream: KeepAliveStream) { retrying.insert(stream.id) }
 
   /// There has been no leader for long.
   func endLeaderless() {

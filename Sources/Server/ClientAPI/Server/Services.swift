@@ -343,7 +343,10 @@ final class Services {
     watch.tick()
     leaderlessTicks = pipeline.member.leader == 0 ? leaderlessTicks + 1 : 0
     if !isElectionYoung { endWaitForLeader() }
-    if leaderlessTicks >= 3 * pipeline.member.settings.electionTicks {
+    // New calls that need a leader are refused meanwhile, so not every tick has to look for them.
+    if leaderlessTicks > 0,
+      leaderlessTicks.isMultiple(of: 3 * pipeline.member.settings.electionTicks)
+    {
       watch.endLeaderless()
       lease.endLeaderless()
       concurrency.endLeaderlessObservers()

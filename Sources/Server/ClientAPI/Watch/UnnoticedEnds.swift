@@ -45,6 +45,9 @@ struct UnnoticedEnds {
   /// successor (`handleError` in WatchImpl.java).
   mutating func clientFinished() { ends = [:] }
 
+  var deadline: Instant { ends.values.lazy.map(\.deadline).min() ?? .never }
+  var isEmpty: Bool { ends.isEmpty }
+
   /// The error with which the stream must end now, if any.
   func failure(now: Instant) -> EtcdError? {
     guard !ends.isEmpty, let first = ends.values.min(by: { $0 < $1 }), first.deadline <= now

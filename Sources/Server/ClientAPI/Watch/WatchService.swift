@@ -13,6 +13,7 @@ final class WatchService {
   // Unchecked exclusivity: no access to this value calls anything outside of it.
   @exclusivity(unchecked) var encoder: WatchResponseEncoder
   private var streams: [UInt64: WatchStream] = [:]
+  private var agenda = Agenda()
 
   init(_ pipeline: RequestPipeline) {
     self.pipeline = pipeline
@@ -25,6 +26,7 @@ final class WatchService {
   func open(_ call: Call, consumer: ((Bytes) -> Void)? = nil) -> WatchStream {
     let stream = WatchStream(id: pipeline.member.ids.next(), call, self, consumer)
     streams[stream.id] = stream
+    schedule(stream)
     tell(.open(stream.id, clientAddress: call.clientAddress))
     return stream
   }
@@ -81,6 +83,7 @@ final class WatchService {
             stream.unnoticed.note(
               output, hasIgnoredBefore: stream.call.connection?.hasIgnoredWatchEnd == true,
               now: pipeline.member.now)
+            if !stream.unnoticed.isEmpty { agenda.schedule(stream.id, at: .zero) }
             stream.call.audit?.watcherAnswered(output, on: stream.call)
           }
         }
@@ -99,34 +102,43 @@ final class WatchService {
 
   func ended(_ id: UInt64) {
     streams.removeAndShrink(id)
+    agenda.remove(id)
     pipeline.member.host.load.setClient(nil, of: id)
     tell(.close(id))
   }
 
+  func schedule(_ stream: WatchStream) { agenda.schedule(stream.id, at: stream.dueAt) }
+
   func tick() {
-    for stream in inOrder(where: \.awaitsMemory) { stream.becameWritable() }
     let now = pipeline.member.now
-    end { stream in
-      if (stream.call.deadline ?? .never) <= now { return .deadlineExceeded }
-      guard let failure = stream.unnoticed.failure(now: now) else { return nil }
-      stream.call.connection?.hasIgnoredWatchEnd = true
-      return failure
+    for stream in inOrder(agenda.takeDue(now: now).compactMap { streams[$0] }) {
+      if stream.awaitsMemory { stream.becameWritable() }
+      // A lock or an election ends its own call.
+      guard stream.call.method == .watch, !stream.call.isOver else { continue }
+      if (stream.call.deadline ?? .never) <= now {
+        stream.call.fail(.deadlineExceeded)
+      } else if let failure = stream.unnoticed.failure(now: now) {
+        stream.call.connection?.hasIgnoredWatchEnd = true
+        stream.call.fail(failure)
+      } else {
+        schedule(stream)
+      }
     }
   }
 
   /// Ends the streams that require a leader, after a long time without one.
-  func endLeaderless() { end { $0.call.needsLeader ? .noLeader : nil } }
+  func endLeaderless() { end(with: .noLeader, where: \.needsLeader) }
 
-  func shutDown() { end { _ in .stopped } }
+  func shutDown() { end(with: .stopped) { _ in true } }
 
-  private func end(with failure: (WatchStream) -> EtcdError?) {
-    for stream in inOrder(where: { $0.call.method == .watch && failure($0) != nil }) {
-      if let error = failure(stream) { stream.call.fail(error) }
+  private func end(with error: EtcdError, where isMeant: (Call) -> Bool) {
+    for stream in inOrder(streams.values.filter { $0.call.method == .watch && isMeant($0.call) }) {
+      stream.call.fail(error)
     }
   }
 
-  private func inOrder(where isMeant: (WatchStream) -> Bool) -> [WatchStream] {
-    streams.values.filter(isMeant).sorted { ($0.lentAt, $0.id) < ($1.lentAt, $1.id) }
+  private func inOrder(_ streams: [WatchStream]) -> [WatchStream] {
+    streams.sorted { ($0.lentAt, $0.id) < ($1.lentAt, $1.id) }
   }
 }
 

@@ -1,6 +1,8 @@
 import ApusBase
 import ApusHTTP
+import ApusObservability
 import ApusScheduling
+import EtcdAPI
 import StoreActor
 
 /// A cursor over the outputs of one stream. Their events stay shared with other streams, and become
@@ -18,10 +20,13 @@ final class WatchStream: CallObserver {
   private var waitingAnswers = 0
   /// The large batch that the connection is sending. Keeping it keeps its events accounted for.
   private var lent: (WatchBatch, SharedPermit)?
-  /// The next output, while its previous values are being fetched.
-  private var deferred: DeferredBatch?
+  /// The outputs before `position`, while their previous values are being fetched.
+  private var deferred: DeferredMessages?
+  private var lastReceipt = (value: 0, at: Instant.zero)
   private var hasEnded = false
-  private(set) var awaitsMemory = false
+  private(set) var awaitsMemory = false {
+    didSet { if awaitsMemory { service.schedule(self) } }
+  }
   private(set) var lentAt = Instant.zero
   var unnoticed = UnnoticedEnds()
 
@@ -31,13 +36,13 @@ final class WatchStream: CallObserver {
     waitingEvents = Permit(of: call.connection?.account.waitingEvents)
   }
 
+  /// When a tick has work for this stream.
+  var dueAt: Instant { awaitsMemory ? .zero : min(call.deadline ?? .never, unnoticed.deadline) }
+
   func clientFinished() { unnoticed.clientFinished() }
 
   func add(_ delivery: WatchDelivery) {
-    if let slice = delivery.slice {
-      deferred?.received(slice)
-      return becameWritable()
-    }
+    if let slice = delivery.slice { return received(slice) }
     if waiting.count == 0, send(delivery) { return }
     waiting.append(delivery)
     count(delivery, times: 1)
@@ -45,11 +50,35 @@ final class WatchStream: CallObserver {
     if waitingAnswers > Limits.readWindow { call.pauseReceiving() }
   }
 
+  private func received(_ slice: WatchSlice) {
+    switch slice {
+    case .events(let encoded):
+      deferred?.received(encoded)
+      becameWritable()
+    case .damaged: call.fail(EtcdError(KVError.damagedValue))
+    case .overdue:
+      call.pipeline.member.log.warn(
+        "ending a watch stream whose client does not read its events in time, "
+          + "because their previous values take disk space", ("remote-addr", call.clientAddress))
+      call.fail(
+        EtcdError(.unavailable, "apus: the client has not read its events in time: watch again"))
+    }
+  }
+
+  private func confirm(_ receipt: Int) {
+    lastReceipt = (receipt, call.pipeline.member.now)
+    service.tell(.sent(id, receipt: receipt))
+  }
+
   func becameWritable() {
     (lent, awaitsMemory) = (call.takesMore ? nil : lent, false)
     while let delivery = waiting.first, send(delivery) {
       _ = waiting.popFirst()
       count(delivery, times: -1)
+    }
+    // One delivery can take long, and the store must know that the client still reads.
+    if waiting.count > 0, call.pipeline.member.now >= lastReceipt.at + .seconds(1) {
+      confirm(lastReceipt.value)
     }
     if waitingAnswers <= Limits.readWindow { call.resumeReceiving() }
   }
@@ -67,26 +96,31 @@ final class WatchStream: CallObserver {
 
   /// Sends outputs while the call takes more, and returns whether that was all of them.
   private func send(_ delivery: WatchDelivery) -> Bool {
-    while position < delivery.outputs.count {
-      guard call.takesMore else { return false }
-      if let batch = largeBatch(delivery.outputs[position]) {
-        let term = delivery.term
-        guard batch.isDeferred ? fetch(batch, term: term) : lend(batch, term: term) else {
-          return false
-        }
+    while position < delivery.outputs.count || deferred != nil {
+      if deferred?.isDone == true {
+        deferred = nil
+      } else if !call.takesMore {
+        return false
+      } else if let deferred {
+        fetchSlice(of: deferred, from: delivery.deferred)
+        return false
+      } else if isDeferred(delivery.outputs[position], in: delivery) {
+        deferBatches(of: delivery)
+      } else if let batch = largeBatch(delivery.outputs[position]) {
+        guard lend(batch, term: delivery.term) else { return false }
         position += 1
       } else {
         copySmallOutputs(of: delivery)
       }
     }
     position = 0
-    if let receipt = delivery.receipt { service.tell(.sent(id, receipt: receipt)) }
+    if let receipt = delivery.receipt { confirm(receipt) }
     return true
   }
 
   private func largeBatch(_ output: WatchOutput) -> WatchBatch? {
     guard case .events(let batch) = output, consumer == nil,
-      batch.bytes > Limits.smallResponseBytes || batch.isDeferred
+      batch.bytes > Limits.smallResponseBytes
     else { return nil }
     return batch
   }
@@ -95,7 +129,9 @@ final class WatchStream: CallObserver {
     let total = delivery.eventBytes + delivery.outputs.count * WatchResponseEncoder.headBytesMax
     var (messages, bytes) = (FramedMessages(expected: min(total, 2 * Limits.smallResponseBytes)), 0)
     for output in delivery.outputs[position...] {
-      guard bytes < Limits.smallResponseBytes, largeBatch(output) == nil else { break }
+      guard bytes < Limits.smallResponseBytes, largeBatch(output) == nil,
+        !isDeferred(output, in: delivery)
+      else { break }
       messages.append { writer in
         service.encoder.write(output, term: delivery.term, to: &writer)
         bytes = writer.bytes.count
@@ -112,17 +148,27 @@ final class WatchStream: CallObserver {
     return memory.admitsResponse(bytes, held: call.account.used, ignoring: memory.events.used)
   }
 
-  /// Asks the store for the batch's next slice, and returns whether it has been sent instead.
-  private func fetch(_ batch: WatchBatch, term: Term) -> Bool {
-    let rest = deferred ?? DeferredBatch(service.encoder.messages(of: batch, term: term), for: call)
-    deferred = rest.isDone ? nil : rest
-    guard !rest.isDone, !rest.isAtStore, !hasEnded else { return rest.isDone }
-    awaitsMemory = rest.neededBytes.map { !mayCopy(bytes: $0) } ?? false
-    if !awaitsMemory, let events = rest.request() {
-      lentAt = call.pipeline.member.now
-      service.tell(.complete(id, events))
+  private func isDeferred(_ output: WatchOutput, in delivery: WatchDelivery) -> Bool {
+    if delivery.deferred != nil, case .events = output { true } else { false }
+  }
+
+  /// Takes the batches that follow each other, so that small ones share a slice.
+  private func deferBatches(of delivery: WatchDelivery) {
+    var messages: [WatchMessage] = []
+    for output in delivery.outputs[position...] {
+      guard messages.count < Limits.sliceVisits, case .events(let batch) = output else { break }
+      messages += service.encoder.messages(of: batch, term: delivery.term)
+      position += 1
     }
-    return false
+    deferred = DeferredMessages(messages, for: call)
+  }
+
+  private func fetchSlice(of messages: DeferredMessages, from values: DeferredValues?) {
+    guard !messages.isAtReader, !hasEnded else { return }
+    awaitsMemory = messages.neededBytes.map { !mayCopy(bytes: $0) } ?? false
+    guard !awaitsMemory, let events = messages.request() else { return }
+    lentAt = call.pipeline.member.now
+    values?.complete(events, for: id)
   }
 
   private func lend(_ batch: WatchBatch, term: Term) -> Bool {

@@ -36,7 +36,6 @@ extension MemberWiring {
     settings.spacePolicy = configuration.makesRoom ? .auto : .manual
     settings.commitTicks = Int(
       max(1, configuration.backendBatchInterval.nanoseconds / max(1, tick)))
-    settings.walDirectory = configuration.directory.wal
     settings.commitEntries = configuration.backendBatchLimit
     let store = KVStore(
       machine: storage.machine.take(), backend: storage.backend, inbox: storeInbox,
@@ -63,6 +62,7 @@ extension MemberWiring {
     readers.executors = try (1...max(2, clientLoops.count)).map {
       try ThreadExecutor(name: "apus-reader-\($0)")
     }
+    readers.previousValueExecutor = try ThreadExecutor(name: "apus-previous")
     readers.awaitsReadAhead = true
     try ThreadExecutor(name: "apus-read-ahead").execute { [backend = storage.backend, storeInbox] in
       backend.readValuesAhead(bytesMax: MemoryLimit.bytes / 2)

@@ -52,10 +52,6 @@ struct StoreMeasures: Sendable {
         if let roles = change.roles { line.add(roles.name, roles.value) }
       }
     case .watchPause(let pause): log.report(pause)
-    case .previousValuesReleased:
-      log.warn(
-        "disk space is low, so the member has freed removed values that it kept for a slow watcher; "
-          + "its events can lack prev_kv; add disk space or raise --memory-budget")
     case .leaseEnded, .defragmentationLacksSpace: break
     case .compactionStep(let took):
       metrics.mvcc.compactionPause.observe(took.inSeconds * 1000)

@@ -152,11 +152,9 @@ public final class BufferedRecordStore {
     return try view.unverifiedParts(at: revision)?.byteCount
   }
 
-  /// Nil unless the record's value is in a value file. The value is not read.
-  public func pin(at revision: Revision, in files: PinnedFiles) throws(BackendError)
-    -> PinnedRecord?
-  {
-    isBuffered(revision) ? nil : try view.pin(at: revision, in: files)
+  /// Finds only committed records.
+  public func pin(at revision: Revision) throws(BackendError) -> PinnedRecord? {
+    try view.pin(at: revision)
   }
 
   /// Whether the record may be missing from the files, and so from the views of other threads.

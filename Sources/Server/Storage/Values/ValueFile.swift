@@ -34,7 +34,6 @@ final class ValueFile: Sendable {
 
   let name: Name
   let path: String
-  let identity: FileIdentity
   /// The file's size when it was opened, as far as a record can refer to it.
   let byteCount: Int
   // Safe on any thread: the map is read-only, stays for as long as this object, and is read only where writing is done.
@@ -44,8 +43,7 @@ final class ValueFile: Sendable {
   init(_ name: Name, _ file: borrowing OwnedFile, capacity: Int = 0) throws(BackendError) {
     self.name = name
     path = file.path
-    let status = try file.status()
-    (identity, byteCount) = (status.identity, min(status.byteCount, ValuePlace.offsetMax))
+    byteCount = min(try file.byteCount(), ValuePlace.offsetMax)
     let count = max(byteCount, capacity)
     let start = count > 0 ? mmap(nil, count, PROT_READ, MAP_SHARED, file.descriptor, 0) : nil
     guard start != MAP_FAILED else { throw .system(file.path, "mmap", errno) }

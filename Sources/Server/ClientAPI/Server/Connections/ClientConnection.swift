@@ -40,6 +40,10 @@ final class ClientConnection: GRPCServerDelegate {
   private var lastUsedAt: Instant
   /// Whether a request has begun since the last tick. Setting this costs less than a timestamp.
   private var hasNewRequest = false
+  /// Whether ticks pass it by until it has input or output, or its keepalive is due.
+  @exclusivity(unchecked) private var isAsleep = true
+  /// Whether it had an open request when it fell asleep, so that `lastUsedAt` is too old.
+  private var sleptInUse = false
   private var sniffedBytes = 0
   /// See ``UnnoticedEnds``.
   var hasIgnoredWatchEnd = false
@@ -85,6 +89,7 @@ final class ClientConnection: GRPCServerDelegate {
 
   func receive(_ bytes: UnsafeRawBufferPointer, now: Instant) {
     guard !isClosed, !isLingering else { return }
+    if isAsleep { wake() }
     guard sniffer == nil else { return sniff(bytes, now: now) }
     backlog.receivedBytes += bytes.count
     if let session {
@@ -140,7 +145,15 @@ final class ClientConnection: GRPCServerDelegate {
 
   func touch() {
     touchCount += 1
-    if touchCount == 1 { endpoint.connections.touched(self) }
+    guard touchCount == 1 else { return }
+    endpoint.connections.touched(self)
+    if isAsleep { wake() }
+  }
+
+  @inline(never)
+  private func wake() {
+    isAsleep = false
+    endpoint.connections.schedule(self, at: .zero)
   }
 
   /// Writes the output of this event loop iteration, normally with one system call.
@@ -217,11 +230,12 @@ final class ClientConnection: GRPCServerDelegate {
     stream.shutdown()
   }
 
-  /// Time-driven work, about once a second. May close the connection.
+  /// Time-driven work, about once a second unless the connection is asleep. May close the connection.
   func tick(now: Instant) {
     guard !isClosed else { return }
     if idleSince == nil { lastUsedAt = now }
-    hasNewRequest = false
+    let wasBusy = hasNewRequest
+    (hasNewRequest, sleptInUse, isAsleep) = (false, false, false)
     countUnread()
     let isRefusing = stream.queuedBytes > 0 || session?.awaitsWindow == true
     account.observe(delivered: stream.deliveredBytes, isRefusing: isRefusing, now: now)
@@ -229,10 +243,22 @@ final class ClientConnection: GRPCServerDelegate {
       if isLingering || !session.tick(now: now) { close() }
       endpoint.services.pipeline.admission.pruneReads(of: self, now: now)
       setFirstWindow(of: session)
-      touch()
+      if session.wantsWrite || session.isFinished || !isQuiet { touch() }
     } else if let since = owingSince, now - since > Self.headTime {
       close()
     }
+    guard !isClosed else { return }
+    isAsleep = !wasBusy && touchCount == 0 && isQuiet
+    sleptInUse = isAsleep && idleSince == nil
+    endpoint.connections.schedule(self, at: isAsleep ? session?.dueAt ?? .never : now)
+  }
+
+  /// Whether it has nothing that a tick would have to watch or to undo.
+  private var isQuiet: Bool {
+    guard account.unreadBytes == 0, account.queuedReads == 0, owingSince == nil else {
+      return false
+    }
+    return session.map { $0.firstWindowBytes > Limits.callOverheadBytes } ?? true
   }
 
   /// When an incomplete preface or request head began to arrive. Nil if there is none.
@@ -243,7 +269,7 @@ final class ClientConnection: GRPCServerDelegate {
   /// Since when the connection has had no request; nil while it is in use.
   var idleSince: Instant? {
     let isIdle = session.map { $0.openCallCount == 0 } ?? http1?.isExpendable ?? true
-    return isIdle && !hasNewRequest ? lastUsedAt : nil
+    return isIdle && !hasNewRequest && !sleptInUse ? lastUsedAt : nil
   }
 
   /// Sends what is queued, then closes.

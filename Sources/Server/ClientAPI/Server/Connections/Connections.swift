@@ -23,6 +23,7 @@ final class Connections {
   private let threads: ClientThreads
   private let usesCertificateNames: Bool
   private var open: [UInt64: ClientConnection] = [:]
+  private var agenda = Agenda()
   /// The next connection ID. It is unique across the member's servers.
   private var next: UInt64
   /// Accepted before the member has joined; they are read from then on.
@@ -127,6 +128,7 @@ final class Connections {
 
   func closed(_ connection: ClientConnection) {
     open[connection.id] = nil
+    agenda.remove(connection.id)
     threads.connections.subtract(1, ordering: .relaxed)
   }
 
@@ -139,6 +141,10 @@ final class Connections {
     for connection in exchange(&early, with: []) { read(from: connection) }
   }
 
+  func schedule(_ connection: ClientConnection, at time: Instant) {
+    agenda.schedule(connection.id, at: time)
+  }
+
   /// One heartbeat interval has passed.
   func tick() {
     hasEvicted = false
@@ -146,7 +152,11 @@ final class Connections {
     if exchange(&knownShortages, with: shortages) != shortages, !open.isEmpty { closeOwnIdlest() }
     guard pipeline.member.now >= inspectedAt + .seconds(1) else { return }
     inspectedAt = pipeline.member.now
-    for connection in open.values { connection.tick(now: pipeline.member.now) }
+    let (due, memory) = (agenda.takeDue(now: inspectedAt), pipeline.member.settings.memory)
+    // While memory is short, quiet connections get a narrow first window too.
+    for id in memory.requests.used > memory.burstBytes ? Array(open.keys) : due {
+      open[id]?.tick(now: pipeline.member.now)
+    }
     closeStalled()
   }
 
