@@ -16,7 +16,7 @@ from kit.certificates import Authority, peer_flags
 RUN, ADVANCE, SERIALIZE, INSTRUMENT, ZERO, DUMP = range(6)
 # Only a hang takes this long, even at idle priority on a busy machine.
 PATIENCE = 1800
-WINDOW = 1 << 30
+WINDOW, FRAME = 1 << 30, 1 << 14
 # callgrind counts `rep movsb` once for each byte, so a copy that depends on the kernel's socket buffers would move a row by 9 %.
 # With this, memcpy uses vector instructions for any length (glibc manual, "Hardware Capability Tunables").
 VECTOR_COPIES = f"glibc.cpu.x86_rep_movsb_threshold={1 << 30}"
@@ -148,7 +148,8 @@ def counts(profile):
 class Client:
     """A gRPC connection for one method. It never blocks, because members run only between its steps."""
 
-    def __init__(self, cluster, member):
+    def __init__(self, cluster, member, token=None):
+        self.token = token
         self.cluster, self.stream, self.input, self.bodies, self.responses = cluster, -1, bytearray(), {}, []
         self.socket = socket.socket()
         # The kernel would otherwise size the window by timing, and with it the member's writes.
@@ -166,13 +167,16 @@ class Client:
     def headers(self, method):
         """Opens a stream. Like gRPC's clients, it sends the fields once, and then refers to HPACK's dynamic table."""
         self.stream += 2
-        fields = {":path": f"/etcdserverpb.{method}", ":authority": "localhost", "content-type": "application/grpc", "te": "trailers"}
+        fields = {":path": f"/{method}" if "." in method else f"/etcdserverpb.{method}", ":authority": "localhost", "content-type": "application/grpc", "te": "trailers"}
         block = b"\xc1\xc0\xbf\xbe" if self.stream > 1 else b"".join(
             b"\x40" + http2.literal(name.encode(), value.encode())[1:] for name, value in fields.items())
-        return http2.frame(http2.HEADERS, http2.END_HEADERS, self.stream, b"\x83\x86" + block)
+        token = http2.literal(b"token", self.token) if self.token else b""
+        return http2.frame(http2.HEADERS, http2.END_HEADERS, self.stream, b"\x83\x86" + block + token)
 
     def data(self, message, flags):
-        return http2.frame(http2.DATA, flags, self.stream, http2.prefixed(message))
+        body = http2.prefixed(message)
+        return b"".join(http2.frame(http2.DATA, flags if at + FRAME >= len(body) else 0, self.stream, body[at:at + FRAME])
+                        for at in range(0, len(body), FRAME))
 
     def send_calls(self, method, messages):
         self.socket.sendall(b"".join(self.headers(method) + self.data(message, http2.END_STREAM) for message in messages))

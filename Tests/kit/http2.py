@@ -40,7 +40,9 @@ def take_messages(buffer):
 
 def literal(name, value):
     """A header that is not indexed."""
-    return b"\0" + bytes([len(name)]) + name + bytes([len(value)]) + value
+    # This is enough for 254 bytes (RFC 7541, 5.1).
+    length = [len(value)] if len(value) < 127 else [127, len(value) - 127]
+    return b"\0" + bytes([len(name)]) + name + bytes(length) + value
 
 
 def post(path, authority):
