@@ -72,6 +72,19 @@ import Testing
     #expect(scene.run(seconds: 3).first == .change(.add(added, isExtra: true)))
   }
 
+  @Test(arguments: [true, false]) func aHigherLimitIsNotUsedIfASilentMemberMayBeEtcd(may: Bool) {
+    let names = ["a", "b", "c", "d"]
+    var flags = settings("a", listed: names)
+    flags.maxLearners = 2
+    var scene = Scene(flags)
+    scene.observation.view.members[2].isLearner = true
+    scene.observation.mayHaveEtcd = may
+    scene.start(settings("d", listed: names))
+    let added = ClusterView.Member(
+      id: scene.applicant?.ticket.id ?? 0, address("d"), isLearner: !may)
+    #expect(scene.run(seconds: 13).first == .change(.add(added)))
+  }
+
   @Test func aMemberDoesNotLeaveAtTheCostOfTheQuorum() {
     var scene = Scene()
     scene.followers[3] = settings("c")

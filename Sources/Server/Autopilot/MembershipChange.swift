@@ -4,7 +4,7 @@ import StoreActor
 
 /// A membership change that ``Autopilot`` asks for. Each is one of etcd's ordinary changes.
 public enum MembershipChange: Equatable, Sendable {
-  /// An extra learner exceeds `--max-learners` until it is promoted.
+  /// An extra learner is added whatever the members' `--max-learners` is.
   case add(ClusterView.Member, isExtra: Bool = false)
   case promote(ClusterView.Member)
   case remove(ClusterView.Member, RemovalReason)

@@ -25,6 +25,7 @@ struct MembershipPlan {
   private let settings: AutopilotSettings
   private let leader: MemberID
   private let view: ClusterView
+  private let mayHaveEtcd: Bool
   private let progress: [MemberID: Observation.Progress]
   private let health: FollowerHealth
   private let reports: Reports
@@ -36,6 +37,7 @@ struct MembershipPlan {
     self.settings = settings
     leader = observation.id
     view = observation.view
+    mayHaveEtcd = observation.mayHaveEtcd
     progress = observation.progress
     self.health = health
     self.reports = reports
@@ -160,22 +162,31 @@ struct MembershipPlan {
     // The operator's own learners must not prevent a repair, and a member without data must not count
     // for the quorum. So a future voter may exceed the limit, if every member would apply that.
     let isAtLimit = learners.count >= settings.maxLearners
-    let isLearner = !isAtLimit || others.allSatisfy(acceptsExtraLearner)
-    if isAtLimit {
-      guard asksForVote else { return .wait(.learnerLimit) }
+    guard asksForVote || !isAtLimit else { return .wait(.learnerLimit) }
+    // etcd goes by a limit of its own, which it does not report. It exits when a learner that it has
+    // refused publishes its name (`UpdateAttributes` in etcdserver/api/membership/cluster.go).
+    let needsConsent = isAtLimit || !learners.isEmpty
+    let isExtra = needsConsent && others.allSatisfy(acceptsExtraLearner)
+    if needsConsent {
       needsMemberReports = true
+      guard isExtra || isOverdue else { return .wait(.admission) }
     }
+    let mayBeRefused =
+      isAtLimit || mayHaveEtcd
+      || others.contains { reports.member($0) != nil && !acceptsExtraLearner($0) }
+    let isLearner = !needsConsent || isExtra || !mayBeRefused
     if !isLearner {
       // The last resort is a vote from the start, if the other voters are a quorum without it.
-      guard isOverdue else { return .wait(.admission) }
       let voters = others.filter { !$0.isLearner }
-      guard health.hasQuorum(voters, of: voters.count + 1) else { return .wait(.learnerLimit) }
+      guard asksForVote, health.hasQuorum(voters, of: voters.count + 1) else {
+        return .wait(.learnerLimit)
+      }
     }
     if let predecessor = predecessors.first { return removal(of: predecessor, .replaced) }
     return .change(
       .add(
         ClusterView.Member(id: applicant.id, applicant.address, isLearner: isLearner),
-        isExtra: isAtLimit && isLearner))
+        isExtra: isExtra))
   }
 
   /// A member whose URL has passed to an applicant has lost its data, and applies no more entries.

@@ -26,6 +26,8 @@ public struct Observation: Sendable {
   /// Whether `view` includes every membership change in the Raft log, and no leadership transfer is
   /// in progress.
   var isSettled = false
+  /// Whether the log shows that a member may run etcd, even one that is down.
+  var mayHaveEtcd = false
   /// See ``LeaderFitness``.
   public var canLead = true
   var hasSpace = true
@@ -59,6 +61,7 @@ extension Observation {
     self.init(
       id: raft.id, view: ClusterView(cluster: cluster, membership), leader: raft.leader,
       term: raft.term, commit: raft.commit, applied: applied.index)
+    mayHaveEtcd = membership.oldestEtcd != nil
     guard raft.role == .leader else { return }
     isSettled =
       applied.term == raft.term && raft.pendingConfIndex <= min(applied.index, raft.applied)

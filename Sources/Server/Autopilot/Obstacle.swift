@@ -63,9 +63,9 @@ public enum Obstacle: String, Codable, CaseIterable, Sendable {
     case .unreachable:
       "the leader cannot reach the member at its peer URL; check DNS, firewalls and certificates"
     case .learnerLimit:
-      "the cluster has as many learners as --max-learners allows. A future voter may exceed that "
-        + "limit only while all members are running this release of Apus or a later one; start or "
-        + "upgrade them, or promote or remove a learner"
+      "the cluster has as many learners as --max-learners allows, or one beside etcd. A future "
+        + "voter may exceed that limit only while all members are running this release of Apus or a "
+        + "later one; start or upgrade them, or promote or remove a learner"
     case .unhealthy:
       "the change would leave too few healthy voters for a quorum; start the members that are down"
     case .lastVoter:

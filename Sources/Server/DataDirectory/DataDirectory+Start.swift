@@ -70,7 +70,7 @@ extension DataDirectory {
   ///
   /// - Returns: a store whose last entry is `recovered.snapshot` or one of `recovered.entries`.
   public func open(
-    options: BackendOptions, maxLearners: Int, log: EtcdLogger
+    options: BackendOptions, log: EtcdLogger
   ) throws -> sending (wal: WriteAheadLog, recovered: WALRecovered, backend: Backend) {
     let job = LongJob(.start, .init("preparing the WAL and the store"))
     defer { job.end() }
@@ -105,7 +105,7 @@ extension DataDirectory {
           + "users and roles")
     }
     var executor = PlanExecutor(
-      layout: layout, log: log, options: options, maxLearners: maxLearners,
+      layout: layout, log: log, options: options,
       recovered: opened.recovered, backend: backend)
     try executor.run(plan, wal: opened.log)
     let backend = try executor.store()

@@ -16,7 +16,7 @@ struct EtcdImport {
   /// Only reads. Returns nil if the WAL does not continue the file.
   ///
   /// - Parameter recovered: the WAL from its newest snapshot record on.
-  init?(_ layout: MemberDirectory, _ recovered: WALRecovered, maxLearners: Int) throws {
+  init?(_ layout: MemberDirectory, _ recovered: WALRecovered) throws {
     (self.layout, path) = (layout, layout.etcdStore)
     let start = recovered.snapshot
     var contents = try SnapshotFile.metadata(of: path)
@@ -48,7 +48,7 @@ struct EtcdImport {
     guard version.map({ $0 < Release(3, 6) }) ?? true, !contents.isWrittenByApus,
       try !listsMembersAlone(contents, recovered)
     else { return }
-    overrides.replaceMembership(try membership(recovered, through: end, maxLearners: maxLearners))
+    overrides.replaceMembership(try membership(recovered, of: contents))
   }
 
   /// The store appears in one step, and the file is not changed.
@@ -58,9 +58,9 @@ struct EtcdImport {
   static func run(
     _ layout: MemberDirectory, _ recovered: WALRecovered?, into directory: String,
     replacingStore proof: Proof? = nil,
-    maxLearners: Int = .max, options: BackendOptions = BackendOptions(), sharesFile: Bool = false
+    options: BackendOptions = BackendOptions(), sharesFile: Bool = false
   ) throws -> SnapshotContents {
-    guard let recovered, let source = try Self(layout, recovered, maxLearners: maxLearners) else {
+    guard let recovered, let source = try Self(layout, recovered) else {
       throw StorageError("the WAL \(layout.wal) does not continue \(layout.etcdStore)")
     }
     // Under another name, the file could still be changed after it is deleted here.
@@ -100,7 +100,7 @@ struct EtcdImport {
 
   /// Before 3.6 the authoritative membership is in the newest `.snap` file and in the WAL.
   private func membership(
-    _ recovered: WALRecovered, through end: LogIndex, maxLearners: Int
+    _ recovered: WALRecovered, of contents: SnapshotContents
   ) throws -> Membership {
     var membership = Membership()
     if recovered.snapshot.index > 0 {
@@ -116,11 +116,16 @@ struct EtcdImport {
         guard let older = try unlessDamaged(reader.recover(from: before, isCopy: true)) else {
           throw StorageError("\(path), which lists the members, cannot be used: \(error)")
         }
-        return try self.membership(older, through: end, maxLearners: maxLearners)
+        return try self.membership(older, of: contents)
       }
     }
-    for entry in recovered.entries where entry.index <= end {
-      membership.follow(entry, maxLearners: maxLearners)
+    // etcd has judged these entries by a limit of its own. Its tables may be stale, but they show
+    // whether it has ever accepted a second learner.
+    let accepted = contents.members.map(\.key) + contents.removedMembers
+    for entry in recovered.entries where entry.index <= contents.consistentIndex {
+      let change = entry.kind == .configurationChange ? try? ConfChange(decoding: entry.data) : nil
+      let wasAccepted = change.map { accepted.contains(Bytes($0.nodeID.hex.utf8)) } ?? false
+      membership.follow(entry, maxLearners: wasAccepted ? .max : 1)
     }
     return membership
   }

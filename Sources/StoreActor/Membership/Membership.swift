@@ -111,7 +111,7 @@ public struct Membership: Equatable, Sendable {
 
   /// Applies one change, the same on every member.
   ///
-  /// - Parameter maxLearners: cap on learners; must be equal on all members.
+  /// - Parameter maxLearners: the limit for an entry that states none (``MemberContext/maxLearners``).
   /// - Throws: why the change is void; the caller passes a change with node id 0 to Raft then.
   public mutating func apply(
     _ change: ConfChange, maxLearners: Int
@@ -126,7 +126,7 @@ public struct Membership: Equatable, Sendable {
       if context.isPromote {
         try promote(change.nodeID)
       } else {
-        try add(context.record, maxLearners: context.isExtraLearner ? .max : maxLearners)
+        try add(context.record, maxLearners: context.learnerLimit ?? maxLearners)
       }
     case .removeNode:
       guard let position = position(of: change.nodeID) else { throw .idNotFound }

@@ -3,12 +3,15 @@ import FoundationEssentials
 
 /// The JSON context of a membership change.
 public struct MemberContext: Equatable, Sendable {
-  public let record: MemberRecord
+  public var record: MemberRecord
   /// Tells a promotion from an addition: the kind of change is the same.
   public let isPromote: Bool
-  /// The learner is added although `--max-learners` is reached, because it is about to become a
-  /// voter. Only Apus reads this, so a leader sets it only if all members report that they do.
+  /// The learner is added whatever the limit is. Only Apus reads this, so a leader sets it only if
+  /// all members report that they do.
   public let isExtraLearner: Bool
+  /// The limit by which all members judge this addition of a learner. etcd and Apus up to 0.6.0
+  /// neither write nor read it.
+  public var maxLearners: Int?
 
   public init(record: MemberRecord, isPromote: Bool = false, isExtraLearner: Bool = false) {
     self.record = record
@@ -22,16 +25,22 @@ public struct MemberContext: Equatable, Sendable {
       record = decoded.record
       isPromote = decoded.isPromote ?? false
       isExtraLearner = decoded.isExtraLearner ?? false
+      maxLearners = decoded.maxLearners
     } catch {
       throw .malformed("\(error)")
     }
   }
 
+  /// Nil if the entry leaves the limit to each member's flag.
+  var learnerLimit: Int? { isExtraLearner ? .max : maxLearners }
+
   public func encoded() -> Bytes {
     let json = MemberRecord.json(
       id: record.id, peerURLs: isPromote ? nil : record.peerURLs, name: record.name,
       clientURLs: record.clientURLs, isLearner: record.isLearner, isPromote: isPromote)
-    return isExtraLearner ? Bytes(json.dropLast()) + Bytes(#","isExtraLearner":true}"#.utf8) : json
+    let extra = isExtraLearner ? #","isExtraLearner":true"# : ""
+    let limit = maxLearners.map { #","maxLearners":\#($0)"# } ?? ""
+    return Bytes(json.dropLast()) + Bytes("\(extra)\(limit)}".utf8)
   }
 
   fileprivate struct Wire: Decodable {
@@ -42,6 +51,7 @@ public struct MemberContext: Equatable, Sendable {
     var isLearner: Bool?
     var isPromote: Bool?
     var isExtraLearner: Bool?
+    var maxLearners: Int?
 
     var record: MemberRecord {
       MemberRecord(

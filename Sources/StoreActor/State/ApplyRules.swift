@@ -79,6 +79,20 @@ extension Membership {
     return rules
   }
 
+  /// The oldest etcd that may be a member; nil if none is known. Rules that are kept only for the
+  /// way back do not count.
+  public var oldestEtcd: Release? {
+    guard let release = rulingRelease, release != .own, !release.isImitated, release.mark != .left
+    else { return nil }
+    return release.newerMember ?? release.withoutMark
+  }
+
+  /// The limit of learners under which a member with this `--max-learners` proposes. Before 3.6,
+  /// etcd's is a constant (`maxLearners` in etcdserver/api/membership/cluster.go).
+  public func learnerLimit(flag: Int) -> Int {
+    oldestEtcd ?? .own < Release(3, 6) ? min(flag, 1) : flag
+  }
+
   private var rulingRelease: Release? {
     guard let cluster = decidedVersion else { return oldestRelease }
     // The recorded release may predate an upgrade, so it counts only if it matches the cluster

@@ -91,8 +91,8 @@ public struct ApplyOutput: Sendable {
 ///
 /// Members that apply the same entries hold the same state. Apart from the reply and the quota
 /// alarm, nothing depends on time or on whether a client is waiting. As in etcd, two settings
-/// affect the state and must be equal on all members: the maximum number of learners, and the
-/// election timeout, from which the minimum lease TTL is derived.
+/// affect the state and must be equal on all members: the election timeout, from which the minimum
+/// lease TTL is derived, and the maximum number of learners, for entries that do not state it.
 public struct StateMachine<Records: RecordStore> {
   public struct Settings: Sendable {
     public var member: MemberID

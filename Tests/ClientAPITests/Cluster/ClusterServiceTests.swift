@@ -146,6 +146,7 @@ import Testing
 
   @Test(arguments: [
     (Release(3, 5, 31), false), (Release(3, 6, 11), false), (Release(3, 6, 12), true),
+    (Release(3, 5).imitated, true), (Release(3, 5).recording(Release(3, 6, 11)), false),
   ])
   func aLearnerIsUpdatedOnlyIfItStaysOne(oldest: Release, isProposed: Bool) throws {
     server.join(2, learners: [3])
@@ -155,6 +156,18 @@ import Testing
       .memberUpdate,
       Etcdserverpb_MemberUpdateRequest.with { ($0.id, $0.peerUrls) = (3, ["http://b:1"]) })
     #expect(server.takeRaftRequests().isEmpty != isProposed)
+  }
+
+  @Test(arguments: [true, false])
+  func aLearnerIsRefusedWithoutAnEntryAfterCatchingUp(wasPromoted: Bool) throws {
+    server.join(2, learners: [3])
+    server.follow(2)
+    let client = try server.call(.memberAdd, learner()).client
+    #expect(client.error == nil)
+    if wasPromoted { server.member.storeStatus.membership.reconcile(ConfState(voters: [3])) }
+    server.catchUp()
+    #expect(client.error == (wasPromoted ? nil : EtcdError.tooManyLearners.message))
+    #expect(server.takeRaftRequests().isEmpty != wasPromoted)
   }
 
   @Test func aSecondChangeWaitsForTheFirst() throws {

@@ -4,6 +4,18 @@ import StoreActor
 import Testing
 
 @Suite struct PortabilityTests {
+  @Test(arguments: [nil, 0, 1, 2], [0, 1])
+  func aLearnerIsJudgedByTheFlagOnlyIfItsEntryStatesNoLimit(stated: Int?, flag: Int) {
+    var context = MemberContext(record: MemberRecord(id: 2, peerURLs: ["b"], isLearner: true))
+    context.maxLearners = stated
+    let change = ConfChange(kind: .addLearnerNode, nodeID: 2, context: context.encoded())
+    let entry = Entry(term: 2, index: 9, kind: .configurationChange, data: change.encoded())
+    var membership = Membership()
+    membership.follow(entry, maxLearners: flag)
+    #expect(membership.members.isEmpty == ((stated ?? flag) == 0))
+    #expect(entry.isPortable == (stated == 1))
+  }
+
   @Test(arguments: [0, 200])
   func aDowngradeIsUnportableWhoeverAskedForIt(nameBytes: Int) {
     func isPortable(_ kind: InternalRequestEnvelope.Kind) -> Bool {

@@ -105,8 +105,7 @@ package struct StorageLoader: Sendable {
   private func restart(_ directory: DataDirectory) throws -> MemberStorage {
     try Damage.requireNoDivergence(configuration, log: self.log)
     let isForced = configuration.forceNewCluster
-    let (log, recovered, backend) = try directory.open(
-      options: options, maxLearners: configuration.maxLearners, log: self.log)
+    let (log, recovered, backend) = try directory.open(options: options, log: self.log)
     if configuration.initialClusterState == .new, recovered.isUntouched {
       // The first start was interrupted between creating the WAL and writing its first entries.
       let source = InitialClusterSource(configuration: configuration, log: self.log)

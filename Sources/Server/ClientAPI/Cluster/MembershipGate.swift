@@ -26,7 +26,7 @@ final class MembershipGate {
       case uncertain(until: Instant)
     }
 
-    /// The read that precedes each repetition of a lost proposal.
+    /// The read that precedes each repetition of a lost proposal, and a refusal of a learner.
     enum CatchUp { case due, underWay, done }
 
     let id: UInt64
@@ -128,10 +128,14 @@ final class MembershipGate {
     member.refreshStatus()
     do { try rules.check(change.request, member.raftStatus) } catch { return refuse(change, error) }
     guard isLeaderReady, !awaitsHandover(change), !awaitsCatchUp(change) else { return }
-    propose(change)
+    let entry = change.request.confChange(
+      id: change.id, in: member.storeStatus.membership, maxLearners: member.settings.maxLearners)
+    guard rules.exceedsLearnerLimit(entry) else { return propose(change, as: entry) }
+    // The caller may have just promoted or removed a learner through another member.
+    if hasCaughtUp(for: change) { refuse(change, .tooManyLearners) }
   }
 
-  private func propose(_ change: Change) {
+  private func propose(_ change: Change, as entry: ConfChange) {
     let checkedAt =
       if case .automatic(_, let index) = change.request { index } else {
         member.storeStatus.applied
@@ -139,9 +143,8 @@ final class MembershipGate {
     change.state = .proposed(lostAt: member.now + member.electionTimeout)
     change.openProposals += 1
     change.catchUp = .due
-    let payload = change.request.confChange(id: change.id).encoded()
     member.host.raft.send(
-      .changeConfiguration(id: change.id, payload: payload, checkedAt: checkedAt))
+      .changeConfiguration(id: change.id, payload: entry.encoded(), checkedAt: checkedAt))
   }
 
   private var rules: ReconfigurationRules {
@@ -167,14 +170,17 @@ final class MembershipGate {
   /// An etcd leader silently drops a change that meets another one, and would accept its repetition
   /// unchecked (`stepLeader` in raft.go). So a follower must first have applied that other change.
   private func awaitsCatchUp(_ change: Change) -> Bool {
-    guard change.openProposals > 0, !member.isLeader else { return false }
+    change.openProposals > 0 && !member.isLeader && !hasCaughtUp(for: change)
+  }
+
+  private func hasCaughtUp(for change: Change) -> Bool {
     if change.catchUp == .due {
       change.catchUp = .underWay
       pipeline.reads.read(.nothing, .linearizable) { outcome in
         change.catchUp = if case .message = outcome { .done } else { .due }
       }
     }
-    return change.catchUp != .done
+    return change.catchUp == .done
   }
 
   func retrySoon(_ change: Change) {

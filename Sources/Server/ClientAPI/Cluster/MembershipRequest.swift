@@ -11,7 +11,8 @@ enum MembershipRequest {
   /// Automatic membership has judged it by its own rules, against the state at this index.
   case automatic(ConfChange, checkedAt: LogIndex)
 
-  func confChange(id: UInt64) -> ConfChange {
+  /// The content of the Raft entry, with all that members need to apply it alike.
+  func confChange(id: UInt64, in membership: Membership, maxLearners: Int) -> ConfChange {
     var change: ConfChange =
       switch self {
       case .add(let record): .adding(record)
@@ -25,6 +26,15 @@ enum MembershipRequest {
       case .automatic(let change, _): change
       }
     change.id = id
+    guard var context = try? MemberContext(decoding: change.context) else { return change }
+    if change.kind == .addLearnerNode {
+      context.maxLearners = membership.learnerLimit(flag: maxLearners)
+    } else if change.kind == .updateNode {
+      // An older etcd that replays the entry takes this field from it (`UpdateRaftAttributes` in
+      // etcdserver/api/membership/cluster.go).
+      context.record.isLearner = membership.isLearner(change.nodeID)
+    }
+    change.context = context.encoded()
     return change
   }
 }

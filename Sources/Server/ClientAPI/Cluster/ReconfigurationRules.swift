@@ -78,13 +78,23 @@ struct ReconfigurationRules {
       && connected < Self.quorum(voters.count + 1)
   }
 
+  /// Such an entry must stay out of the log, because a member that judges it by a higher limit of
+  /// its own would add the learner.
+  func exceedsLearnerLimit(_ change: ConfChange) -> Bool {
+    var trial = membership
+    do { try trial.apply(change, maxLearners: .max) } catch { return error == .tooManyLearners }
+    return false
+  }
+
   private func checkUpdate(_ id: MemberID) throws(EtcdError) {
     // The oldest member may have the fix while a newer minor version lacks it.
-    let isSafe = membership.release >= Release(3, 6) && membership.applyRules.keepsLearnersInUpdates
-    guard membership.isLearner(id), !isSafe else { return }
+    let isSafe =
+      membership.oldestEtcd.map { $0 >= Release(3, 6) && ApplyRules($0).keepsLearnersInUpdates }
+      ?? true
+    guard membership.isLearner(id), !isSafe || membership.decidedVersion == nil else { return }
     throw EtcdError(
       .failedPrecondition,
-      "apus: cannot change the peer URLs of a learner while the cluster has a member of etcd "
+      "apus: cannot change the peer URLs of a learner while the cluster may have a member of etcd "
         + "3.6.11 or older, which would then treat it as a voter; promote the learner first, or "
         + "remove it and add it again")
   }

@@ -45,6 +45,7 @@ public struct ServerSettings: Sendable {
   public var barsRemovedMembers = false
   /// Whether this member is named in `--leaving-members`.
   public var isLeaving = false
+  public var maxLearners = 1
   /// `--serving-learner`.
   public var servesAsLearner = false
   /// `--auth-legacy-calls`.

@@ -11,7 +11,6 @@ struct PlanExecutor: Sendable {
   let log: EtcdLogger
   // Only the steps of a start need these four.
   var options = BackendOptions()
-  var maxLearners = Int.max
   var recovered: WALRecovered?
   var backend: Backend?
   /// Where the steps have put what they have set aside.
@@ -50,7 +49,7 @@ struct PlanExecutor: Sendable {
     case .importDatabase(let proof, let sharesFile):
       log.info("taking over a data directory of etcd", ("path", layout.etcdStore))
       let contents = try EtcdImport.run(
-        layout, recovered, into: layout.store, replacingStore: proof, maxLearners: maxLearners,
+        layout, recovered, into: layout.store, replacingStore: proof,
         options: options, sharesFile: sharesFile)
       hasImported = true
       log.info(

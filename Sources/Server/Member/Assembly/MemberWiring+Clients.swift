@@ -66,6 +66,7 @@ extension MemberWiring {
     settings.renewsWithoutStore = configuration.featureGates.isEnabled(.fastLeaseKeepAlive)
     settings.barsRemovedMembers = configuration.membership == .auto
     settings.isLeaving = configuration.leavingMembers.contains(configuration.name)
+    settings.maxLearners = configuration.maxLearners
     settings.servesAsLearner = configuration.servesAsLearner
     return settings
   }

@@ -109,6 +109,7 @@ extension ClientServer {
     settings.writeWindowBytes =
       plant == .windowNeverAges ? Limits.writeQueueBytes : options.flow.writeWindowBytes
     settings.memory = host.memory
+    settings.maxLearners = 2
     settings.servesAsLearner = servesAsLearner
     let auth = ServerAuth(
       provider: .simple, tokens: SharedTokens(ttl: .seconds(Int64.max)),
