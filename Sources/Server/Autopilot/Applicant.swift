@@ -81,8 +81,8 @@ public struct Applicant: Sendable {
 
   private var refusesToFound: Bool { ticket.knowsCluster || !settings.mayFound || !callers.isEmpty }
 
-  /// Only the first founder decides, so all founders get the same IDs. The others find their IDs in
-  /// its member list.
+  /// Only the first voter decides, so all founders get the same IDs. The others find their IDs in
+  /// its member list. Permanent learners join afterwards, unless nobody else could vote.
   private mutating func decideFounding(_ responses: [String: Report], _ now: Instant) -> Decision {
     let founders = settings.founders
     guard !refusesToFound, founders.contains(settings.address) else { return .wait(.cluster) }
@@ -93,10 +93,17 @@ public struct Applicant: Sendable {
     guard
       reports.allSatisfy({ $0.founders == founders && $0.clusterToken == settings.clusterToken })
     else { return .wait(.foundersDiffer) }
-    guard founders.first == settings.address, reports.map(\.address) == Array(founders.dropFirst())
+    guard reports.map(\.address) == founders.filter({ $0 != settings.address }),
+      let own = report.applicant
     else { return .wait(.founders) }
-    let members = zip([ticket.id] + reports.map(\.id), founders)
-      .map { ClusterView.Member(id: $0, $1, isLearner: false) }.sorted { $0.id < $1.id }
+    let all = (reports + [own]).sorted { $0.address.name < $1.address.name }
+    let hasVoter = all.contains { ChosenID.asksForVote($0.id) }
+    func votes(_ id: MemberID) -> Bool { !hasVoter || ChosenID.asksForVote(id) }
+    guard all.first(where: { votes($0.id) || $0.defersToVoters != true }) == own else {
+      return .wait(.founders)
+    }
+    let members = all.map { ClusterView.Member(id: $0.id, $0.address, isLearner: !votes($0.id)) }
+      .sorted { $0.id < $1.id }
     // Responses are from different moments. Equal IDs in two rounds prove that all founders were
     // without data in between, because an ID is lost with its disk. That period must outlast a
     // round, so that no founder still gets the response of a former member. It also gives members
@@ -105,8 +112,9 @@ public struct Applicant: Sendable {
     guard let since = blankFounders?.since, roundBeganAt >= since + settings.pollTimeout else {
       return .wait(.founders)
     }
-    let cluster = ChosenID.cluster(founders: members)
-    return .found(ClusterView(cluster: cluster, members: members), as: ticket.id)
+    let voters = members.filter { !$0.isLearner }
+    let cluster = ChosenID.cluster(founders: voters)
+    return .found(ClusterView(cluster: cluster, members: voters), as: ticket.id)
   }
 
   // MARK: - Joining

@@ -51,7 +51,7 @@ public struct AutopilotSettings: Sendable {
   /// How long a member that is not in a cluster waits for the responses of one round.
   public var pollTimeout: Duration { .seconds(1) + electionTimeout }
 
-  /// Sorted by name. The first one decides when the cluster is founded.
+  /// Sorted by name. The first voter decides when the cluster is founded.
   var founders: [MemberAddress] {
     listed.filter { !leaving.contains($0.name) }.sorted { $0.name < $1.name }
   }

@@ -48,6 +48,8 @@ public struct ApplicantReport: Codable, Equatable, Sendable {
   public var refusesToFound: Bool
   /// The cluster that it asks to join or leave; nil until it has found exactly one with a leader.
   public var cluster: ClusterID?
+  /// Whether it leaves the founding to a voter if it is to be a learner. Nil up to release 0.6.0.
+  public var defersToVoters: Bool? = true
 }
 
 /// The report of a running member.

@@ -79,12 +79,12 @@ package struct AutomaticStart: Sendable {
     self.examined = examined
     lastSeen = examined
     former = cause.map { (copy, $0) }
-    let staysLearner = copy.members.contains {
-      copy.owners.contains($0.id) && $0.isLearner && !ChosenID.asksForVote($0.id)
-    }
+    // A promotion outlasts the flag with which the member joined.
+    let asksForVote = copy.members.first { copy.owners.contains($0.id) }
+      .map { !$0.isLearner || ChosenID.asksForVote($0.id) }
     applicant = Applicant(
       settings: settings, ticket: ticket,
-      asksForVote: !staysLearner && !settings.isPermanentLearner, seed: seed)
+      asksForVote: asksForVote ?? !settings.isPermanentLearner, seed: seed)
     try host.save(applicant.ticket)
   }
 
