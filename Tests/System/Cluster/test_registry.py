@@ -10,6 +10,8 @@ from kit import PROGRAMS, RELEASES, Cluster
 from kit.certificates import Authority
 from kit.users import ROOT, enable
 
+from .automatic import QUICK, has, put
+
 FOLDER = "/_etcd/registry/blue"
 
 
@@ -149,3 +151,17 @@ def test_a_registry_that_is_secured_and_late(tmp_path):
         registry.start()
         member.wait_ready()
         assert "rootpw" not in member.log_text()
+
+
+def test_a_founder_by_discovery_is_repaired_without_its_member_list():
+    with Cluster(["apus"]) as registry, founders(registry, ["apus"] * 3, *QUICK, "--snapshot-count=5") as cluster:
+        registry.ctl("put", f"{FOLDER}/_config/size", "3", check=True)
+        member = cluster.start().members[0]
+        registry.ctl("del", f"{FOLDER}/_config/size", check=True)
+        for number in range(30):
+            put(cluster, member, f"key{number}")
+        member.stop()
+        with member.store_tree.open("r+b") as file:
+            file.write(bytes(member.store_tree.stat().st_size))
+        member.start().wait_log("repaired the store", 40)
+        assert has(cluster, member, "key29")

@@ -2,10 +2,10 @@ import ApusActors
 import ApusBase
 package import ApusConfiguration
 package import ApusObservability
-import ApusPeerTransport
+package import ApusPeerTransport
 
 /// Finds the members of the cluster to found or join: in the flags, in DNS, or in a registry. It
-/// blocks, and is used only by a member without a Raft log.
+/// blocks, and is used only by a member without a Raft log or without its member list.
 package struct InitialClusterSource: Sendable {
   let configuration: MemberConfiguration
   let log: EtcdLogger
@@ -30,6 +30,17 @@ package struct InitialClusterSource: Sendable {
       log: log, services: BlockingResolver.services, address: BlockingResolver.address(of:)
     ).find()
     return configuration
+  }
+
+  /// Where a member that has lost its member list may find its cluster.
+  package func peerURLs(dialing: PeerDialer) throws -> [String] {
+    let members =
+      try configuration.registry.map { registry in
+        try LoopRuntime.run(dialing: dialing, log: log) {
+          try await RegistryDiscovery(registry, for: configuration, runtime: $0).registered()
+        }
+      } ?? expected().initialCluster
+    return members.filter { $0.name != configuration.name }.flatMap(\.peerURLs).map(\.description)
   }
 
   /// The members of a new cluster with their ids.

@@ -65,6 +65,14 @@ struct RegistryDiscovery {
     }
   }
 
+  /// The members that have registered. It writes nothing, and needs no size key.
+  func registered() async throws -> [MemberConfiguration.InitialMember] {
+    defer { client.close() }
+    return try await client.get(.prefix(keys.members)).flatMap {
+      (try? MemberConfiguration.InitialMember.parseList($0.value.string)) ?? []
+    }
+  }
+
   /// An earlier process may have left the key with another name, so each one writes it once.
   private mutating func register() async throws -> Registrations {
     let found = try await read()

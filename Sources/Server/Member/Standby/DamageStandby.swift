@@ -63,12 +63,12 @@ struct DamageStandby {
       "the member is in standby because its \(damage.summary); it serves only health "
         + "checks and metrics", ("error", damage.reason))
     ServiceManager.current?.notify("READY=1\nSTATUS=In standby: the \(damage.summary)")
-    let files = StandbyFiles(configuration.directory, log: log) { listedPeers() }
+    let dialing = server.security.dialing
+    let files = StandbyFiles(configuration.directory, log: log) { listedPeers(dialing) }
     if damage.kind == .store { offerRecords(of: files, on: server) }
     // The thread is not joined, because the repair survives an exit at any point.
     let runtime = LoopRuntime(
-      loop: loop, thread: try ThreadExecutor(name: "apus-repair"), dialing: server.security.dialing,
-      log: log)
+      loop: loop, thread: try ThreadExecutor(name: "apus-repair"), dialing: dialing, log: log)
     let repair = StandbyRepair(
       damage, configuration, disk: files, metrics: metrics.damage, runtime: runtime)
     runtime.spawn { finish(try await repair.run()) }
@@ -88,10 +88,16 @@ struct DamageStandby {
     }
   }
 
-  private func listedPeers() -> [String] {
-    let flags = try? InitialClusterSource(configuration: configuration, log: log).expected()
-    let others = (flags?.initialCluster ?? []).filter { $0.name != configuration.name }
-    return others.flatMap(\.peerURLs).map(\.description)
+  private func listedPeers(_ dialing: PeerDialer) -> [String] {
+    do {
+      return try InitialClusterSource(configuration: configuration, log: log)
+        .peerURLs(dialing: dialing)
+    } catch {
+      log.warn(
+        "cannot discover the other members; replace the --discovery-* flags with --initial-cluster, "
+          + "and restart this member", ("error", "\(error)"))
+      return []
+    }
   }
 
   private func finish(_ outcome: StandbyRepair.Outcome) {
