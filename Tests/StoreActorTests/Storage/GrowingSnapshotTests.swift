@@ -88,6 +88,28 @@ import Testing
     #expect(try append(revoked, to: &file) <= 16 * 4_096)
   }
 
+  @Test(arguments: ["a", "b"])
+  mutating func anUnfinishedCompactionIsNotLeftToEtcdForARecreatedKey(written: String) throws {
+    let (old, new) = (Bytes("a".utf8), Bytes(written.utf8))
+    let first = try commit {
+      $0.putRecord(Revision(main: 2), isTombstone: false, StoredKeyValue.encode(key: old))
+    }
+    var file = try GrowingSnapshot(first, at: path)
+    let source = try commit {
+      $0.putRecord(Revision(main: 3), isTombstone: true, StoredKeyValue.encodeTombstone(key: old))
+      $0.putRecord(Revision(main: 3, sub: 1), isTombstone: false, StoredKeyValue.encode(key: new))
+      $0.put(.meta, BackendKey.scheduledCompactRevision, RevisionKey.bytes(Revision(main: 3)))
+    }
+    #expect(try file.survivesCompaction(of: source) == (old != new))
+    file = try GrowingSnapshot(source, at: path)
+    var records: [Bytes] = []
+    _ = try SnapshotFile.read(path, overrides: SnapshotOverrides()) {
+      (bucket, key, _, _) throws(BackendError) in if bucket == .key { records.append(Bytes(key)) }
+    }
+    #expect(records.count == (old == new ? 1 : 3))
+    #expect(records.last == RevisionKey.bytes(Revision(main: 3, sub: 1)))
+  }
+
   @Test mutating func aCompactionIsLeftToEtcdUnlessItHasPassedTheFile() throws {
     var file = try GrowingSnapshot(commit(values: [5, 5]), at: path)
     let source = try commit(values: [5]) { batch in

@@ -69,8 +69,14 @@ final class DatabaseWriter: Sendable {
   }
 
   /// Whether the file should be written anew even if it lacks nothing.
-  var needsShrinking: Bool {
-    state.withLock { $0.file.map { isOversized($0, adding: 0) } ?? false }
+  func needsRewrite(compactedAt revision: Int64) throws -> Bool {
+    try state.withLock { state in
+      guard let file = state.file else { return false }
+      if isOversized(file, adding: 0) { return true }
+      // After a crash, etcd would replay the compaction from the WAL.
+      return try file.checkedCompaction < revision
+        && state.file?.survivesCompaction(of: backend.makeSnapshotSource(.init())) == false
+    }
   }
 
   func requireSpace() throws {
@@ -150,8 +156,9 @@ final class DatabaseWriter: Sendable {
     _ state: inout State, _ source: SnapshotSource, removedThrough removed: Int64, mayAppend: Bool
   ) throws {
     var file: GrowingSnapshot
-    if mayAppend, let last = state.file.take(),
+    if mayAppend, var last = state.file.take(),
       last.isContinued(by: source, removedThrough: removed),
+      try last.survivesCompaction(of: source),
       let written = state.written?.fingerprint, try files.confirm(written),
       let opened = try? OwnedFile(path: layout.etcdStore, flags: O_WRONLY)
     {

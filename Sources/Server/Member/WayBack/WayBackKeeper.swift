@@ -162,7 +162,9 @@ actor WayBackKeeper: InboxActor {
         return pins = []
       }
       try await scrubIfDue()
-      let needsShrinking = try await onDisk { $0.needsShrinking }
+      let needsRewrite =
+        schedule.isFailing
+        ? false : try await onDisk { try $0.needsRewrite(compactedAt: status.compactRevision) }
       guard pins.isEmpty else {
         for _ in pins.indices { try await export(pins.removeFirst()) }
         return
@@ -173,8 +175,7 @@ actor WayBackKeeper: InboxActor {
       // What etcd replays counts against its quota.
       let bytesMax = min(space.walFreeBytes, quotaBytes / 16)
       guard hasReplayed,
-        schedule.isDue(at: point, bytesMax: bytesMax, now: runtime.now)
-          || needsShrinking && !schedule.isFailing,
+        schedule.isDue(at: point, bytesMax: bytesMax, now: runtime.now) || needsRewrite,
         !awaitsPin
       else { return }
       if !isRetaining { try await reopen(status) }

@@ -19,14 +19,19 @@ public struct GrowingSnapshot: Sendable {
   private let generation: UInt64
   private let initialStoreBytes: Int
   private let finishedCompaction: Bytes?
+  /// The newest compaction that etcd is known to finish correctly on this file.
+  public private(set) var checkedCompaction: Int64
 
   /// Writes a new file. It is durable on return, but its name is not.
   public init(_ source: SnapshotSource, at path: String) throws(BackendError) {
     let view = source.takeView()
     (generation, initialStoreBytes) = (source.generation, source.storeBytes)
     finishedCompaction = try view.get(.meta, BackendKey.finishedCompactRevision).map { Bytes($0) }
+    var overrides = source.overrides
+    checkedCompaction = try ScheduledCompaction(view, overrides).revision
+    try overrides.compactRecreatedKeys(in: view)
     let file = try OwnedFile(path: path, flags: O_RDWR | O_CREAT | O_TRUNC)
-    try write(view, source.overrides, to: file)
+    try write(view, overrides, to: file)
     initialBytes = byteCount
   }
 
@@ -37,6 +42,16 @@ public struct GrowingSnapshot: Sendable {
   public func isContinued(by source: SnapshotSource, removedThrough removed: Int64) -> Bool {
     let last = writer.lastGrowingKey?.withBuffer { RevisionKey.parse($0)?.revision.main }
     return source.generation == generation && removed <= last ?? 0
+  }
+
+  /// Whether etcd would lose no key if it carried out the store's newest compaction on this file.
+  public mutating func survivesCompaction(of source: SnapshotSource) throws -> Bool {
+    try source.inspect { view in
+      let compaction = try ScheduledCompaction(view, source.overrides)
+      if compaction.revision != checkedCompaction, try compaction.changesKeyTwice() { return false }
+      checkedCompaction = compaction.revision
+      return true
+    }
   }
 
   /// About the size of a new file for such a store. Up to an eighth is padding, depending on
@@ -55,7 +70,8 @@ public struct GrowingSnapshot: Sendable {
 
   /// After an error the file is intact, but this value must not be used again.
   ///
-  /// - Precondition: ``isContinued(by:removedThrough:)``, and nobody else has changed the file.
+  /// - Precondition: ``isContinued(by:removedThrough:)`` and ``survivesCompaction(of:)``, and nobody
+  ///   else has changed the file.
   public mutating func append(_ source: SnapshotSource, to file: borrowing OwnedFile)
     throws(BackendError)
   {

@@ -29,6 +29,14 @@ public final class SnapshotSource: Sendable {
     SnapshotChunks(view: takeView(), overrides: overrides)
   }
 
+  /// Reads from the view without taking it.
+  func inspect(_ body: (ReadView) throws -> Bool) throws -> Bool {
+    try slot.withLock { slot in
+      guard let view = slot else { preconditionFailure("the view was taken") }
+      return try body(view)
+    }
+  }
+
   func takeView() -> sending ReadView {
     let view = slot.withLock { slot in
       let view = slot

@@ -73,6 +73,7 @@ struct EtcdExport {
     var overrides = try StoreLoader.replay(plan.committed, on: backend) { [console] in
       console.exit(with: $0)
     }
+    try overrides.compactRecreatedKeys(in: backend.makeReadView())
     overrides.setConfState(plan.position.confState)
     overrides.setPortableVersion(keepsClusterVersion: plan.membership.clusterVersion != nil)
     // etcd up to 3.5 reads the members from the snapshot's data.
