@@ -26,7 +26,7 @@ public protocol QuotaHost: Sendable {
 
 /// The actor that watches this member's share of disk space: raises the NOSPACE alarm once, however
 /// many requests run into the quota, and warns before it comes to that. Under ``SpacePolicy/auto`` it also
-/// clears the alarm when there is room again.
+/// clears the alarm, and those of former members, when there is room again.
 public actor QuotaMonitor: InboxActor {
   public nonisolated let executor: any ActorExecutor
   public nonisolated let inbox: Inbox<QuotaInput>
@@ -64,28 +64,29 @@ public actor QuotaMonitor: InboxActor {
     case .space(let space):
       size = space.usedBytes
       warnEarly(space)
-      if space.hasRoomAgain { clear() }
+      let owner = space.alarmIsRaised ? member : space.orphanedAlarm
+      if let owner, space.hasRoomAgain { clear(of: owner) }
     }
   }
 
   private func raise(_ message: String) {
     guard !isProposing else { return }
     host.warn(message, usedBytes: size, quotaBytes: quota ?? 0)
-    propose(.activate)
+    propose(.activate, for: member)
   }
 
-  private func clear() {
+  private func clear(of owner: MemberID) {
     guard !isProposing else { return }
     host.warn(
       "space is available again; clearing alarm NOSPACE", usedBytes: size, quotaBytes: quota ?? 0)
-    propose(.deactivate)
+    propose(.deactivate, for: owner)
   }
 
-  private func propose(_ action: Etcdserverpb_AlarmRequest.AlarmAction) {
+  private func propose(_ action: Etcdserverpb_AlarmRequest.AlarmAction, for owner: MemberID) {
     isProposing = true
     var request = ProtobufWriter()
     request.field(1, UInt64(action.rawValue))
-    request.field(2, member)
+    request.field(2, owner)
     request.field(3, UInt64(Etcdserverpb_AlarmType.nospace.rawValue))
     host.propose(alarm: request.bytes)
   }
@@ -119,7 +120,7 @@ extension SpacePolicy {
 
 extension StoreSpace {
   fileprivate var hasRoomAgain: Bool {
-    policy == .auto && alarmIsRaised && diskHasRoom
+    policy == .auto && diskHasRoom
       && usedBytes < SpaceQuota.alarmClearsBelow(quotaBytes ?? .max)
   }
 }

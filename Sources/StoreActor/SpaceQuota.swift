@@ -1,4 +1,4 @@
-import ApusBase
+public import ApusBase
 
 /// Who makes room in the store (`--space-policy`).
 public enum SpacePolicy: Sendable {
@@ -29,6 +29,8 @@ public struct StoreSpace: Equatable, Sendable {
   public var isCompacting: Bool
   /// This member has told that its space is used up.
   public var alarmIsRaised: Bool
+  /// A former member whose NOSPACE alarm is still raised, as after a rejoin or a restore.
+  public var orphanedAlarm: MemberID?
   /// The file system has room for some more segments of the log.
   public var diskHasRoom: Bool
 

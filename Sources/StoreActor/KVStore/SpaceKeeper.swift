@@ -57,7 +57,16 @@ final class SpaceKeeper {
       shortage: quota.shortage(used: used, isUnderAlarm: store.machine.alarms.contains(.nospace)),
       usefulRevision: quota.usefulRevision, compactRevision: compactRevision,
       isCompacting: quota.measuredBuffer != nil || hasUnfinishedCompaction,
-      alarmIsRaised: store.hasOwnSpaceAlarm, diskHasRoom: quota.diskShortfall == 0)
+      alarmIsRaised: store.hasOwnSpaceAlarm, orphanedAlarm: orphanedAlarm,
+      diskHasRoom: quota.diskShortfall == 0)
+  }
+
+  /// A learner's space says nothing about the voters'. Only an operator raises an alarm for ID 0.
+  private var orphanedAlarm: MemberID? {
+    store.machine.alarms.alarms.first {
+      $0.kind == .nospace && $0.member != 0 && store.machine.membership[id: $0.member] == nil
+        && store.isVoter
+    }?.member
   }
 
   func tick(isCompacting: Bool) {
