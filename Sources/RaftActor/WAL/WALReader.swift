@@ -287,6 +287,38 @@ extension WALReader {
 }
 
 extension WALReader {
+  /// The newest consecutive entries that a snapshot record covers, of about `bytesMax` of memory.
+  /// There are none if the snapshot came from a leader or a restore.
+  public func entries(through base: SnapshotMetadata, bytesMax: Int) throws(WALError) -> [Entry] {
+    var (run, bytes) = (ArraySlice<Entry>(), 0)
+    func size(_ entry: Entry) -> Int { entry.data.count + MemoryLayout<Entry>.stride }
+    func append(_ entry: Entry) {
+      // This removes the entries that were overwritten, or all of them before a gap.
+      while let last = run.last, last.index + 1 != entry.index { bytes -= size(run.removeLast()) }
+      run.append(entry)
+      bytes += size(entry)
+      while let first = run.first, bytes - size(first) > bytesMax {
+        bytes -= size(run.removeFirst())
+      }
+    }
+    for name in try contiguous(segments()).filter({ $0.firstIndex <= base.index }).suffix(2) {
+      _ = try forEachRecord(in: name) { (record) throws(WALError) in
+        var summary = SegmentSummary()
+        try summarise(record, name, into: &summary)
+        if record.kind == .entry {
+          let entry: Entry = try decode(record, in: name)
+          if entry.index <= base.index { append(entry) }
+        } else if let snapshot = summary.snapshots.last,
+          run.contains(where: { $0.index == snapshot.index && $0.term != snapshot.term })
+        {
+          // A leader's snapshot has replaced entries that were never committed.
+          (run, bytes) = ([], 0)
+        }
+      }
+    }
+    return run.last?.index == base.index && run.last?.term == base.term ? Array(run) : []
+  }
+
   /// Reads the entries after a store's last one, up to the first damage or gap: for a WAL that
   /// ``recover(from:isCopy:)`` refuses.
   public func readablePrefix(after index: LogIndex, term: Term) throws(WALError) -> WALRecovered {

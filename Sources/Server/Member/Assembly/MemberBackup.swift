@@ -15,6 +15,8 @@ final class MemberBackup: Sendable {
   /// How long a member that is shutting down waits for its last entries to be archived.
   private static let stopTimeout = Duration.seconds(3)
   private static let electionTimeoutsPerSurvey = 5
+  /// Entries are archived at the latest when this many bytes are waiting.
+  private static let recentBytes = 4 << 20
 
   private let target: any BackupTarget
   private let configuration: BackupConfiguration
@@ -42,7 +44,7 @@ final class MemberBackup: Sendable {
     // times, so they get the time of this start, and the archiver marks them as late.
     let storage = wiring.storage
     feed.applied(
-      Archiver.recoverable(from: storage.entries, applied: storage.applied),
+      Archiver.recoverable(from: recentEntries(wiring), applied: storage.applied),
       revision: storage.revision, began: .now)
     let settings = settings(wiring.configuration, storage)
     let host = MemberArchiverHost(wiring, store, settings: settings)
@@ -60,6 +62,25 @@ final class MemberBackup: Sendable {
     wiring.metrics.backup.isEnabled.set(true)
     wiring.metrics.backup.interval.set(configuration.interval.components.seconds)
     log.info("continuous backup is enabled", ("target", target.description))
+  }
+
+  /// The timeline continues only if these include the last archived entry. A start reads the WAL from
+  /// its newest snapshot record, which can be at its very end, above all with the way back.
+  private func recentEntries(_ wiring: MemberWiring) -> [Entry] {
+    let storage = wiring.storage
+    let applied = storage.entries.prefix { $0.index <= storage.applied }
+    let wanted = min(Self.recentBytes, configuration.bufferBytes / 8)
+    let missing = applied.reduce(wanted) { $0 - $1.data.count }
+    guard missing > 0, storage.base.index > 0 else { return storage.entries }
+    do {
+      return try WALReader(directory: wiring.configuration.directory.wal)
+        .entries(through: storage.base, bytesMax: missing) + applied
+    } catch {
+      log.warn(
+        "cannot read older entries of the WAL, so the backup may begin a new timeline",
+        ("error", "\(error)"))
+      return storage.entries
+    }
   }
 
   fileprivate var report: BackupReport? { host.withLock { $0 }?.latest.withLock { $0 } }
