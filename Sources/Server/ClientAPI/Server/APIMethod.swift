@@ -45,7 +45,7 @@ enum APIMethod: Int, CaseIterable {
 
     case .alarm: Row(.maintenance, "Alarm", .administers, .afterValidation, entry: .alarm)
     case .status: Row(.maintenance, "Status", .reads, .tightenedToUser(.status), atLearners: true)
-    case .defragment: Row(.maintenance, "Defragment", .administers, .root)
+    case .defragment: Row(.maintenance, "Defragment", .administers, .root, atLearners: true)
     case .hash: Row(.maintenance, "Hash", .reads, .root)
     case .hashKV: Row(.maintenance, "HashKV", .reads, .root, atLearners: true)
     case .snapshot:

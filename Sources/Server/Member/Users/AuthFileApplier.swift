@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusBootstrap
 import ApusClientAPI
 import ApusConfiguration
 import ApusObservability
@@ -10,7 +11,7 @@ import SwiftProtobuf
 /// The actor that applies `--auth-file` once the member has joined, and before it serves clients.
 ///
 /// It proposes one change of its ``AuthPlan`` at a time. It has a thread of its own, because it
-/// hashes passwords.
+/// hashes passwords. A learner changes nothing, because it may be a trial or a rarely visited copy.
 actor AuthFileApplier: InboxActor {
   enum Input: Sendable {
     /// The member has applied an entry that it proposed, so its users and roles are recent.
@@ -21,6 +22,7 @@ actor AuthFileApplier: InboxActor {
 
   nonisolated let executor: any ActorExecutor
   nonisolated let inbox = Inbox<Input>(name: "auth file", limit: 16)
+  private let member: MemberID
   private let store: KVStore
   private let servers: ServerInboxes
   private let controller: Inbox<ControllerInput>
@@ -31,6 +33,7 @@ actor AuthFileApplier: InboxActor {
   init(_ plan: AuthPlan, _ wiring: MemberWiring, _ store: KVStore) throws {
     self.plan = plan
     executor = try ThreadExecutor(name: "apus-auth-file")
+    member = wiring.storage.member
     self.store = store
     servers = wiring.servers
     controller = wiring.controllerInbox
@@ -40,6 +43,13 @@ actor AuthFileApplier: InboxActor {
 
   func handle(_ input: Input) {
     switch input {
+    case .start where store.status.membership.isLearner(member):
+      if plan.nextChange(of: store.status.auth) != nil {
+        log.warn(
+          "the auth file differs from the cluster's users and roles, and a learner does not apply "
+            + "it; update the file before this member restarts as a voter")
+      }
+      controller.send(.authFileApplied(true))
     case .start(let besideEtcd34):
       if besideEtcd34, plan.nextChange(of: store.status.auth) != nil {
         // etcd 3.4 ignores a request's password hash, and would accept the empty password instead.
