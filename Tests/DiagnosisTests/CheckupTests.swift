@@ -68,9 +68,12 @@ private func edit(_ member: inout MemberFigures, _ change: (inout MemberFigures.
 @Test func aHealthyClusterHasEveryCheckSeenThatItsMetricsAllow() {
   let checkup = Checkup(cluster { backUp(&$0, "apus_backup_restorable 1") })
   #expect(checkup.findings == [])
-  #expect(checkup.outcomes.filter { $0.state != .ok }.map(\.check) == ["rollback", "copies"])
+  #expect(
+    checkup.outcomes.filter { $0.state != .ok }.map(\.check) == [
+      "rollback", "copies", "production",
+    ])
   #expect(checkup.json["healthy"]?.flag == true)
-  #expect(checkup.json["checks"]?.elements?.count == 24)
+  #expect(checkup.json["checks"]?.elements?.count == 26)
 }
 
 @Test func theSlowestRequestsOfAllMembersAreListedWithoutAFinding() throws {
@@ -528,7 +531,7 @@ private func whatIsWrongIsNamedWithItsFigure(_ wrong: Case) throws {
   #expect(
     unseen == [
       "integrity", "backup", "reserve", "disk", "network", "load", "jobs", "clocks", "space",
-      "history", "values", "writes", "watches", "clients", "rollback", "copies",
+      "history", "values", "writes", "watches", "clients", "rollback", "copies", "production",
     ])
   #expect(!checkup.outcomes.contains { $0.state == .unseen && $0.unseen.isEmpty })
 }
@@ -606,4 +609,41 @@ private let sending = job(#"kind="send",peer="a",phase="sending a snapshot""#, r
     "apus_way_back_open{release=\"3.5\"} 1\napus_etcd_db_size_bytes 1e9\napus_etcd_db_replay_bytes "
   #expect(Checkup.wayBack(cluster { $0.members = [member(1, metrics + "0")] }).state == .ok)
   #expect(Checkup.wayBack(cluster { $0.members = [member(1, metrics + "1e9")] }).state == .warning)
+}
+
+@Test(arguments: [(12, true), (9, false)])
+func memberListsAreComparedOnlyAtTheSameEntry(applied: Int, isNamed: Bool) {
+  func page(_ peers: [Int], at index: Int) -> String {
+    peers.map { "etcd_network_known_peers{Remote=\"\($0)\"} 1\n" }.joined()
+      + "etcd_server_proposals_applied_total \(index)"
+  }
+  let figures = cluster {
+    $0.members[0] = member(1, page([1, 2, 3], at: 20), before: page([1, 2, 3], at: 10))
+    $0.members[1] = member(2, page([1, 2, 3, 4], at: applied), before: page([1, 2, 3, 4], at: 5))
+  }
+  let text = "m1 and m2 have different member lists; only one of them has 4"
+  #expect(Checkup(figures).findings.map(\.text) == (isNamed ? [text] : []))
+}
+
+@Test func adviceIsListedWithoutAFinding() {
+  let figures = cluster {
+    $0.members = (1...3).map { id in
+      member(
+        id,
+        """
+        apus_setting{name="max_learners"} 1
+        apus_setting{name="lease_ttl_min_seconds"} \(id)
+        apus_setting{name="mutual_tls"} \(id % 2)
+        """)
+    }
+  }
+  let checkup = Checkup(figures)
+  #expect(checkup.isHealthy)
+  #expect(
+    checkup.outcomes.flatMap(\.details) == [
+      "the shortest lease TTL differs (m1 1, m2 2, m3 3); give all members the same --election-timeout",
+      "require mutual TLS from clients and peers on m2", "enable authentication",
+      "set --backup-to with --backup-key-file on m1, m2, m3", "set --membership=auto on m1, m2, m3",
+      "set --space-policy=auto on m1, m2, m3",
+    ])
 }

@@ -10,7 +10,7 @@ public struct Checkup: Sendable {
       Self.versions, Self.reserve, Self.disk, Self.network, Self.load, Self.requests, Self.lag,
       Self.jobs, Self.clocks,
       Self.certificates, Self.space, Self.history, Self.values, Self.writes, Self.watches,
-      Self.clients, Self.wayBack, Self.keptFiles,
+      Self.clients, Self.wayBack, Self.keptFiles, Self.membership, Self.production,
     ].map { $0(figures) }
   }
 

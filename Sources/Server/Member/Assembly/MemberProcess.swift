@@ -35,6 +35,7 @@ final class MemberProcess {
     metrics.setup.setDirectories(
       data: configuration.directory.store, wal: configuration.directory.wal)
     metrics.setup.hasForceFlag.set(configuration.forceNewCluster)
+    metrics.setup.report(configuration)
     metrics.autopilot.isEnabled.set(configuration.membership == .auto)
     metrics.autopilot.leaderPriority.set(configuration.leaderPriority)
     for gate in FeatureGates.Gate.allCases {

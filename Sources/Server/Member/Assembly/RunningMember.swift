@@ -95,6 +95,7 @@ final class RunningMember: SupervisedMember {
     let status = store.status
     initialCluster?.tick(status)
     alarms.tick(status)
+    metrics.setup.isAuthEnabled.set(status.auth.isEnabled)
     store.inbox.send(.tick)
     compactor.inbox.send(
       .tick(revision: status.revision, isLeader: raft.status.role == .leader, status.space))

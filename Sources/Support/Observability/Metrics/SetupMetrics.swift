@@ -11,6 +11,8 @@ public struct SetupMetrics: Sendable {
   public let isServingLearner: Gauge
   public let learnerLag: Gauge
   public let authToken: Labelled<Gauge>
+  public let isAuthEnabled: Gauge
+  public let settings: Labelled<Gauge>
   private let directories: Directories
 
   init(_ registry: MetricsRegistry) {
@@ -40,6 +42,11 @@ public struct SetupMetrics: Sendable {
       "apus_auth_token_info",
       "Kind of token that this member accepts, and the SHA-256 of its public key, as labels.",
       labels: ["kind", "key"])
+    isAuthEnabled = registry.gauge(
+      "apus_auth_enabled", "1 if authentication is enabled, otherwise 0.")
+    settings = registry.gauges(
+      "apus_setting", "The settings that doctor compares: a number, or 1 for on and 0 for off.",
+      labels: ["name"])
     let directories = Directories()
     self.directories = directories
     registry.computedGauges(
