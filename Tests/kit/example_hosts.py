@@ -13,7 +13,7 @@ from . import crashes
 from .paths import BUILD, ETCD_BIN, ROOT, UNPACKED
 from .waiting import until
 
-ADDRESSES = {"n1": "10.0.1.10", "n2": "10.0.1.11", "n3": "10.0.1.12", "n4": "10.0.1.13"}
+ADDRESSES = {f"n{number}": f"10.0.1.{9 + number}" for number in range(1, 8)}
 # The shell is the first process of its PID namespace, so everything that it starts ends with it.
 ISOLATED = ["unshare", "--net", "--mount", "--uts", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc"]
 
@@ -22,6 +22,9 @@ INSTALL = """
 mount -t tmpfs run /run
 mkdir /run/etc /run/overlay /run/apus /run/etcd /run/bin /run/work
 mount -t overlay etc -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/overlay /etc
+mkdir -p /run/share/apus /run/share-overlay
+cp -r {root}/packaging/production /run/share/apus
+mount -t overlay share -o lowerdir=/usr/share,upperdir=/run/share,workdir=/run/share-overlay /usr/share
 mount --bind {build} /run/apus
 mount --bind {etcd} /run/etcd
 mount --bind {work} /run/work

@@ -24,6 +24,8 @@ def on(hosts, text, *output):
     return manual.Block(__file__, "", f"{text}\n", steps=[hosts.split()], output=list(output))
 
 
+MOUNT_BACKUP = "install -d -o apus shared /var/lib/apus/backup; mount --bind shared /var/lib/apus/backup"
+
 # What happens before the first block of a section.
 BEFORE = {
     "authentication#enable-authentication": [on(MEMBERS, "ROOT_PASSWORD='a secret' APP_PASSWORD=wonderland")],
@@ -34,13 +36,14 @@ BEFORE = {
     "change-addresses#one-member-at-a-time": [on("n3", "apusctl put example kept; ip address flush eth0; ip address add 10.0.1.22/24 dev eth0")],
     "change-addresses#all-addresses-have-changed": [on(name, f"ip address flush eth0; ip address add 10.0.2.{number}/24 dev eth0")
                                                     for name, number in (("n1", 10), ("n2", 11), ("n3", 22))],
-    "continuous-backup#turn-it-on": [on(MEMBERS, "install -d -o apus shared /var/lib/apus/backup; mount --bind shared /var/lib/apus/backup")],
+    "continuous-backup#turn-it-on": [on(MEMBERS, MOUNT_BACKUP)],
     "disaster-recovery#force-a-new-cluster": [on("n1", "apusctl put example kept; apusctl member verify n1"), on(MEMBERS, "SURVIVOR=n1")],
     "discovery#found-the-cluster": [on("n4", """printf '%s\\n' ETCD_{LISTEN,ADVERTISE}_CLIENT_URLS=http://$IP:2379 >> /etc/default/apus
                                                 systemctl start apus""")],
     "membership#replace-a-failed-member": [on(MEMBERS, "FAILED=n3 PEER_URL=http://10.0.1.12:2380")],
     "point-in-time-restore#find-the-change": [on("n1", "apusctl put /config/replicas three; apusctl del --prefix /config/; apusctl backup check"),
                                               on(MEMBERS, "BACKUP=file:///var/lib/apus/backup REVISION=2 TOKEN=restored-1")],
+    "production#set-up-the-cluster": [on(MEMBERS, MOUNT_BACKUP)],
     "quotas#find-what-fills-the-store": [on("n1", """for n in 1 2 3; do head -c 100000 /dev/zero | apusctl put /shop/carts/anna; done
                                                      apusctl put /shop/prices/apple 3; apusctl endpoint health""")],
     "root-password#set-a-new-password": [on("n1", "apusctl user add root:lost; apusctl user add app:kept; apusctl auth enable")],
@@ -134,6 +137,8 @@ def prerequisites(page, secured=False):
             return linked(SYSTEMD)
         case "certificates":
             return linked(TLS) + connection("with-tls")
+        case "production":
+            return linked(TLS, "create-certificates", "install-the-certificates") + connection("with-tls")
         case "enable-tls":
             return cluster() + linked(TLS, "create-certificates", "install-the-certificates")
         case "point-in-time-restore" | "kubernetes-recovery":

@@ -51,6 +51,15 @@ def test_lint(helm, values):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+def test_the_production_values_match_the_packaged_settings(render):
+    resources = render(yaml.safe_load((CHART / "values-production.yaml").read_text()))
+    packaged = dict(re.findall(r"^(ETCD_\w+)=(.*)", (ROOT / "packaging/production/settings").read_text(), re.MULTILINE))
+    assert packaged.keys() <= variables(resources).keys()
+    # Paths and addresses differ in a pod.
+    assert {name: value for name, value in packaged.items() if "/" not in value}.items() <= variables(resources).items()
+    assert resources["StatefulSet/apus"]["spec"]["replicas"] == 3 and "PrometheusRule/apus" in resources
+
+
 def test_the_values_of_chart_0_1_0_give_the_defaults(render):
     """With --reuse-values, Helm does not add the defaults of newer values. Setting a value to null removes it."""
     existing = {"issuer": "existing"}

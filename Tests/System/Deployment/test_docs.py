@@ -12,7 +12,7 @@ from .guides import MEMBERS, OPERATOR_PAGES, follow, follow_with_tls_and_users, 
 PAGES = [ROOT / "README.md", ROOT / "docs/getting-started.md", *filter(manual.runnable, sorted(ROOT.glob("docs/develop/*.md"))), *OPERATOR_PAGES]
 SECURED = ["backup-restore", "point-in-time-restore", "membership", "disaster-recovery", "upgrades", "corruption"]
 # Other tests here run every block of these pages, so running them once more on their own is left to the extended tests.
-COVERED = [*SECURED, "second-site", "systemd", "tls"]
+COVERED = [*SECURED, "second-site", "systemd", "tls", "production"]
 # The first needs a restart with slow disks, which takes long. Quicker tests cover the features of the others.
 EXTENDED = [*COVERED, "slow-requests", "discovery", "read-replicas"]
 

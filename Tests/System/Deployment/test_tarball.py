@@ -142,6 +142,7 @@ def test_an_ordinary_user_installs_and_upgrades(arguments, prefix):
         (unpacked / "bin").mkdir(parents=True)
         for file in ("tarball/install", "helm/apus/alerts.yaml", "helm/apus/dashboard.json"):
             shutil.copy(ROOT / "packaging" / file, unpacked)
+        shutil.copytree(ROOT / "packaging/production", unpacked / "production")
         (unpacked / "bin/apusctl").symlink_to("apus")
         for version in ("old", "new"):
             (unpacked / "bin/apus").write_text(f"#!/bin/sh\necho {version}\n")
