@@ -1,0 +1,118 @@
+"""Pairs of features that the production configuration avoids, or meets only with rare timing."""
+
+import pytest
+from kit import Cluster, swaps, until
+from kit.backups import control, histories
+from kit.diagnosis import doctor, findings
+
+from ..Cluster.automatic import AUTO, QUICK, leads, lose_disk, put, restart, settles, unstarted
+
+
+def add_learner(cluster, name, *flags):
+    learner = cluster.add("apus", name, learner=True, flags=flags, endpoints=cluster.endpoints[:1])
+    learner.wait_ready()
+    return learner
+
+
+def refuses_a_learner(cluster, member):
+    done = cluster.ctl("member", "add", "extra", "--learner", f"--peer-urls={cluster.new_member('apus', 'extra').peer_url}", endpoints=[member.endpoint])
+    assert done.returncode != 0
+    return "too many learner members" in done.stderr
+
+
+@pytest.mark.parametrize("first", ["apus", "etcd35"])
+def test_members_agree_on_learners_whatever_their_limits_were_and_are(first):
+    with Cluster([first], QUICK) as cluster:
+        (voter,) = cluster.members
+        site = add_learner(cluster, "site")
+        assert refuses_a_learner(cluster, voter)
+        voter.kind = "apus"
+        restart(voter, "--max-learners=2").wait_ready()
+        new = add_learner(cluster, "new", "--max-learners=3")
+        cluster.wait_applied()
+        assert [member.metric("etcd_network_known_peers") for member in (voter, site, new)] == [3, 3, 3]
+        assert "--max-learners differs (m1 2, new 3, site 1)" in str(doctor(cluster)[1]["membership"])
+
+
+def test_a_higher_limit_is_not_used_beside_etcd():
+    with unstarted(["apus", "apus", "etcd35"], QUICK) as cluster:
+        first, second, etcd = voters = list(cluster.members)
+        cluster.start()
+        restart(first, *AUTO, "--max-learners=2", "--leader-priority=2").wait_ready()
+        leads(first)
+        site = add_learner(cluster, "site", "--permanent-learner")
+        until(lambda: refuses_a_learner(cluster, first), 30)
+        assert "etcd on m3 allows one learner" in str(findings(doctor(cluster)[1]))
+        lose_disk(second)
+        restart(second, *AUTO, "--max-learners=2")
+        settles(cluster, voters, [site])
+        put(cluster, etcd, "key")
+
+
+def test_a_listed_learner_is_no_founder_and_keeps_a_vote_that_it_was_given():
+    with unstarted(["apus", "apus"], AUTO) as cluster:
+        learner, voter = cluster.members
+        learner.flags = ["--permanent-learner"]
+        cluster.start()
+        settles(cluster, [voter], [learner])
+        cluster.promote(learner.name)
+        found = str(findings(doctor(cluster)[1]))
+        assert "two voters" in found and "the voter m1 runs with --permanent-learner" in found
+        learner.stop()
+        restart(voter, "--force-new-cluster").wait_ready()
+        learner.start()
+        settles(cluster, [voter, learner])
+
+
+@pytest.mark.parametrize("etcd", swaps.ETCDS)
+@pytest.mark.parametrize("crashes", [False, True])
+def test_etcd_gets_no_compaction_that_would_lose_recreated_keys(etcd, crashes):
+    with swaps.compatible(["apus"], ETCD_ETCD_DB_MAX_AGE="1s") as cluster:
+        (member,) = cluster.members
+        for key in "abc":
+            swaps.put(member, key, "superseded" if key == "a" else "old")
+        until(lambda: b"superseded" in swaps.database(member).read_bytes(), 30, despite=FileNotFoundError)
+        cluster.ctl("txn", stdin="\ndel --from-key a\nput a new\nput b new\n\n\n", check=True)
+        cluster.ctl("compact", "--physical", "5", check=True)
+        if not crashes:
+            member.stop()
+        # This also shows the fault where no etcd with the bug is installed.
+        until(lambda: b"superseded" not in swaps.database(member).read_bytes(), 30, "database without the old record")
+        for kind in (etcd, etcd, "apus"):
+            swaps.swap(member, kind)
+            assert cluster.ctl("get", "--from-key", "a", check=True).stdout.split() == ["a", "new", "b", "new"]
+
+
+def test_the_alarm_of_a_former_member_is_cleared(api):
+    with Cluster(["apus"], [*QUICK, "--space-policy=auto"]) as cluster:
+        (voter,) = cluster.members
+        other = add_learner(cluster, "other")
+        alarm = api.rpc.AlarmRequest(action="ACTIVATE", memberID=other.status()["header"]["member_id"], alarm="NOSPACE")
+        other.kill()
+        swaps.rpc(voter, "Maintenance.Alarm", alarm)
+        assert "space exceeded" in cluster.ctl("put", "key", "1", endpoints=[voter.endpoint]).stderr
+        cluster.remove("other", endpoints=[voter.endpoint])
+        put(cluster, voter, "key")
+
+
+def test_the_backup_continues_after_a_snapshot_record_at_the_end_of_the_wal(tmp_path):
+    with swaps.compatible(["apus"], ETCD_BACKUP_TO=f"file://{tmp_path}") as cluster:
+        (member,) = cluster.members
+        swaps.wait_until_open(member, "3.5")
+        swaps.put(member, "key")
+        control(cluster, "check")
+        cluster.ctl("defrag", check=True)
+        until(lambda: list(member.data.glob(f"member/snap/*-{member.status()['raftIndex']:016x}.snap")), 30, "snapshot")
+        until(lambda: member.metric("apus_etcd_db_replay_bytes") == 0, 30, "finished export")
+        restart(member).wait_ready()
+        control(cluster, "check")
+        assert len(histories(f"file://{tmp_path}")) == 1
+
+
+def test_a_learner_is_defragmented_and_does_not_apply_its_auth_file(tmp_path):
+    (tmp_path / "auth.yaml").write_text("users: [{name: root, roles: [root]}]")
+    with Cluster(["apus"], QUICK) as cluster:
+        learner = add_learner(cluster, "site", f"--auth-file={tmp_path}/auth.yaml")
+        assert cluster.ctl("user", "list", endpoints=cluster.endpoints[:1], check=True).stdout == ""
+        assert "a learner does not apply it" in learner.log_text()
+        cluster.ctl("defrag", endpoints=[learner.endpoint], check=True)
