@@ -72,10 +72,10 @@ DIFFERENCES = [
             "storageVersion", "dbSizeQuota", "downgradeInfo", "hash_revision", "value.version")
         or d.label == "HTTP /v3/maintenance/snapshot" and d.path.endswith(".result.version")),
     Difference(
-        "keys-only-lease", BOTH, "etcd 3.7",
-        "A `keys_only` range omits `lease`, unless it is sorted by value. Releases up to 3.6 include it.",
-        lambda d: d.label in ("KV.Range", "KV.Txn") and d.path.endswith(".lease")
-        and d.apus is None),
+        "sort-before-limit", BOTH, "Apus",
+        "A range with a `sort_target` and no `sort_order` is sorted before its `limit` applies. etcd sorts only the first keys.",
+        lambda d: d.label == "KV.Range" and d.path.startswith("kvs")
+        and d.request.sort_target != 0 and d.request.sort_order == 0 and d.request.limit > 0),
     Difference(
         "sort-options", BOTH, "etcd 3.7",
         "An unknown `sort_order` or `sort_target` is refused with `etcdserver: invalid sort option`. Releases "

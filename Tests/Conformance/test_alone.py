@@ -40,3 +40,13 @@ def test_kept_value_of_a_key_deleted_in_the_same_txn(apus, flag):
     assert answer.succeeded and answer.header.revision == before + 1
     rows = kv.Range(rpc.RangeRequest(key=b"\0", range_end=b"\0")).kvs
     assert [(row.key, row.value, row.version, row.lease) for row in rows] == [(b"k", b"", 1, 0)]
+
+
+def test_a_key_that_is_deleted_and_written_at_the_compacted_revision(apus):
+    """Releases that keep the deletion at that revision lose the new value (etcd#22376)."""
+    rpc, kv = apus.api.rpc, apus.stubs["KV"]
+    kv.Put(rpc.PutRequest(key=b"zz", value=b"old"), timeout=5)
+    steps = [{"request_delete_range": {"key": b"zz", "range_end": b"\0"}}, {"request_put": {"key": b"zz", "value": b"new"}}]
+    revision = kv.Txn(rpc.TxnRequest(success=steps), timeout=5).header.revision
+    kv.Compact(rpc.CompactionRequest(revision=revision, physical=True), timeout=30)
+    assert kv.Range(rpc.RangeRequest(key=b"zz"), timeout=5).kvs[0].value == b"new"

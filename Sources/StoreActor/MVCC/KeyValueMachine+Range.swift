@@ -53,27 +53,22 @@ extension KeyValueMachine {
 
   // MARK: - Rows
 
-  /// One row. A key-only row comes from the index, which has no lease; etcd 3.7 leaves it out, too.
+  /// A key-only row has its lease, as up to etcd 3.6. That 3.7 omits it is a bug (etcd#22209).
   private func withRow(
     _ visible: VisibleKey, keysOnly: Bool, _ body: (RecordParts) -> Void
   ) {
     guard keysOnly else { return store.withParts(at: visible.mark.revision, body) }
-    guard visible.isLatest else {
-      return withKeyRow(at: visible.mark.revision, keepsLease: false, body)
-    }
-    StoredKeyValue.encode(
-      key: visible.key, createRevision: visible.entry.created, modRevision: visible.mark.main,
-      version: visible.entry.version
-    ).withUnsafeBytes { body(RecordParts(head: $0)) }
+    guard let row = visible.keyRow else { return withKeyRow(at: visible.mark.revision, body) }
+    row.withUnsafeBytes { body(RecordParts(head: $0)) }
   }
 
-  private func withKeyRow(at revision: Revision, keepsLease: Bool, _ body: (RecordParts) -> Void) {
+  private func withKeyRow(at revision: Revision, _ body: (RecordParts) -> Void) {
     store.fields(at: revision).withUnsafeBytes { record in
       let fields = StoredKeyValue(trusted: record)
       StoredKeyValue.encode(
         key: UnsafeRawBufferPointer(rebasing: record[fields.key]),
         createRevision: fields.createRevision, modRevision: fields.modRevision,
-        version: fields.version, lease: keepsLease ? fields.lease : 0
+        version: fields.version, lease: fields.lease
       ).withUnsafeBytes { body(RecordParts(head: $0)) }
     }
   }
@@ -198,8 +193,8 @@ extension KeyValueMachine {
   private func scanned(_ cursor: inout RangeCursor, _ end: KeyIndex.ScanEnd, visits: Int) {
     var end = end
     // Beyond the limit, the keys only have to be counted, which is about eight visits for a leaf.
-    if case .paused(let next) = end, !cursor.countIsKnown,
-      cursor.sorter?.hasAll ?? (cursor.rowsWanted == 0), var rest = cursor.rest
+    if case .paused(let next) = end, !cursor.countIsKnown, cursor.hasFoundAll,
+      var rest = cursor.rest
     {
       rest.start = next
       let counted = index.count(rest, at: cursor.revision, leavesMax: visits / 8)
@@ -218,19 +213,20 @@ extension KeyValueMachine {
     guard let bounds = cursor.rest, var sorter = cursor.sorter.take() else { return }
     var kept = 0
     let end = index.scan(bounds, at: cursor.revision, visitsMax: visits) { visible in
-      if !sorter.hasAll { kept += offer(visible, to: &sorter) }
+      kept += offer(visible, keysOnly: cursor.keysOnly, to: &sorter)
       cursor.addToCount()
-      return !sorter.hasAll && kept < bytes
+      return kept < bytes
     }
     cursor.sorter = sorter
     scanned(&cursor, end, visits: visits)
   }
 
-  private func offer(_ visible: VisibleKey, to sorter: inout RowSorter) -> Int {
+  private func offer(_ visible: VisibleKey, keysOnly: Bool, to sorter: inout RowSorter) -> Int {
     let revision = visible.mark.revision
     guard sorter.needsRecord, !visible.isLatest || sorter.target == .value else {
       return sorter.offer(
-        revision, created: visible.entry.created, version: visible.entry.version, value: nil)
+        revision, created: visible.entry.created, version: visible.entry.version, value: nil,
+        encoded: { keysOnly ? visible.keyRow : nil })
     }
     return store.withRecord(at: revision) { record in
       let fields = StoredKeyValue(trusted: record)
@@ -244,20 +240,21 @@ extension KeyValueMachine {
   /// Sorts the selected rows, and then reads their records.
   private func collect(_ cursor: inout RangeCursor, visits: Int, bytes: Int) {
     guard var sorter = cursor.sorter.take() else { return }
-    let byValue = sorter.target == .value
     let before = cursor.rows.byteCount
     var isDone = false
     if sorter.arrange(visits) {
       var left = visits - cursor.unread.count
       while left > 0, cursor.rows.byteCount - before < bytes {
-        guard let revision = sorter.next() else {
+        guard let row = sorter.next() else {
           isDone = true
           break
         }
-        if cursor.keysOnly {
-          withKeyRow(at: revision, keepsLease: byValue) { cursor.add($0) }
+        if !row.encoded.isEmpty {
+          row.encoded.withUnsafeBytes { cursor.add(RecordParts(head: $0)) }
+        } else if cursor.keysOnly {
+          withKeyRow(at: row.revision) { cursor.add($0) }
         } else {
-          cursor.unread.append(revision)
+          cursor.unread.append(row.revision)
         }
         left -= 1
       }
@@ -265,6 +262,15 @@ extension KeyValueMachine {
     cursor.sorter = sorter
     if isDone { cursor.endSorting() }
     readRecords(&cursor, visits: visits, bytes: bytes)
+  }
+}
+
+extension VisibleKey {
+  /// The row without its value, if the index has all of it. The index has no lease IDs.
+  fileprivate var keyRow: Bytes? {
+    guard isLatest, !mark.isLeased else { return nil }
+    return StoredKeyValue.encode(
+      key: key, createRevision: entry.created, modRevision: mark.main, version: entry.version)
   }
 }
 

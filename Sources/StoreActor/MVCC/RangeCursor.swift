@@ -80,7 +80,8 @@ public struct RangeCursor: Sendable {
   var rowsWanted: Int { limit - rowsFound }
   /// Whether the limit is reached, so that at most counting is left.
   var isPageFull: Bool { rowsRead >= limit }
-  var hasAll: Bool { countIsKnown && (sorter?.hasAll ?? (rowsFound >= limit)) }
+  var hasFoundAll: Bool { sorter == nil && rowsFound >= limit }
+  var hasAll: Bool { countIsKnown && hasFoundAll }
 
   /// The count is final from the start, so that reading may stop at the limit.
   mutating func knowCount(_ count: Int) {

@@ -7,7 +7,16 @@ import EtcdAPI
 /// the response are kept, each as its sort key and revision, so the request's limit bounds the
 /// memory. Each step is logarithmic in the number of kept rows. Ties stay in key order, in either
 /// direction.
+///
+/// The order NONE ascends. etcd then applies the limit before it sorts (`rangeLimit` in
+/// txn/range.go), and so returns the wrong rows.
 struct RowSorter: Sendable {
+  struct Row: Sendable {
+    let revision: Revision
+    /// The row as the response has it; empty if it must be read from its record.
+    var encoded: Bytes = []
+  }
+
   private struct Item: Sendable {
     /// What rows are sorted by, if it is a number.
     let number: Int64
@@ -15,7 +24,7 @@ struct RowSorter: Sendable {
     let value: Bytes
     /// The row's position in key order.
     let position: Int
-    let revision: Revision
+    var row: Row
   }
 
   /// A separate type, because a closure that captured the sorter would retain its heap and cause a
@@ -40,31 +49,27 @@ struct RowSorter: Sendable {
   private let filter: Filter
   private let ranking: Ranking
   private let limit: Int
-  /// With order NONE etcd reads only one row more than the limit, and sorts those.
-  private let offersMax: Int
-  private var offers = 0
   private var matches = 0
   private var offeredValueBytes = 0
+  private var encodedBytes = 0
   /// The best rows so far. The top of the heap is the row that comes last in the response.
   private var heap = BinaryHeap<Item>()
-  /// The revisions of the response's rows, in reverse order. Filled after all rows were offered.
-  private var order: [Revision] = []
+  /// The response's rows, in reverse order. Filled after all rows were offered.
+  private var order: [Row] = []
 
   init(_ request: RangeOperation) {
     target = request.sortTarget
     filter = Filter(request)
     ranking = Ranking(isByValue: target == .value, descends: request.sortOrder == .descend)
     limit = request.limit > 0 ? Int(request.limit) : .max
-    let readsAll = request.sortOrder != .none || !filter.isEmpty || limit == .max
-    offersMax = readsAll ? .max : limit + 1
   }
 
   var keptCount: Int { heap.count + order.count }
   /// An estimate of its memory.
-  var byteCount: Int { keptCount * (MemoryLayout<Item>.stride + offeredValueBytes / (matches + 1)) }
+  var byteCount: Int {
+    keptCount * (MemoryLayout<Item>.stride + offeredValueBytes / (matches + 1)) + encodedBytes
+  }
 
-  /// Further rows would be passed over.
-  var hasAll: Bool { offers >= offersMax }
   /// Whether more rows match than the limit allows. Final once all rows were offered.
   var more: Bool { matches > limit }
 
@@ -76,11 +81,13 @@ struct RowSorter: Sendable {
   /// Considers a row.
   ///
   /// - Parameter value: what it is sorted by, if that is the value.
+  /// - Parameter encoded: the row, if it is known without its record. It is not asked for when the
+  ///   row replaces another, because most of those are replaced in turn.
   /// - Returns: the bytes kept of it.
   mutating func offer(
-    _ revision: Revision, created: Int64, version: Int64, value: UnsafeRawBufferPointer?
+    _ revision: Revision, created: Int64, version: Int64, value: UnsafeRawBufferPointer?,
+    encoded: () -> Bytes? = { nil }
   ) -> Int {
-    offers += 1
     guard filter.passes(created: created, mod: revision.main) else { return 0 }
     matches += 1
     offeredValueBytes += value?.count ?? 0
@@ -95,26 +102,31 @@ struct RowSorter: Sendable {
     }
     let isFull = heap.count >= limit
     if isFull, let last = heap.first, !precedes(number, value, last) { return 0 }
-    let item = Item(
-      number: number, value: value.map { Bytes($0) } ?? [], position: position, revision: revision)
+    var item = Item(
+      number: number, value: value.map { Bytes($0) } ?? [], position: position,
+      row: Row(revision: revision))
     if isFull {
       heap.replaceFirst(item, by: ranking.follows)
     } else {
+      item.row.encoded = encoded() ?? []
+      encodedBytes += item.row.encoded.count
       heap.insert(item, by: ranking.follows)
     }
-    return item.value.count + MemoryLayout<Item>.stride
+    return item.value.count + item.row.encoded.count + MemoryLayout<Item>.stride
   }
 
   /// Puts up to `count` of the rows into order; true once all are.
   mutating func arrange(_ count: Int) -> Bool {
     for _ in 0..<min(count, heap.count) {
-      order.append(heap.removeFirst(by: ranking.follows).revision)
+      order.append(heap.removeFirst(by: ranking.follows).row)
     }
     return heap.isEmpty
   }
 
-  /// Where the next row of the answer is stored.
-  mutating func next() -> Revision? { order.popLast() }
+  mutating func next() -> Row? {
+    encodedBytes -= order.last?.encoded.count ?? 0
+    return order.popLast()
+  }
 
   // MARK: - Order
 

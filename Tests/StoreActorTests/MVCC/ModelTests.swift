@@ -191,11 +191,13 @@ struct ModelTests {
     }
     let result = try machine.range(request)
     let limit = request.limit == 0 ? sorted.count : Int(request.limit)
-    let keys = sorted.prefix(limit).map { Bytes($0.record[$0.fields.key]) }
-    #expect(result.rows.records.map { Bytes($0[StoredKeyValue($0).key]) } == keys)
-    if !request.keysOnly {
-      #expect(result.rows.records == sorted.prefix(limit).map(\.record))
+    let withoutValues = sorted.prefix(limit).map { _, record, fields in
+      StoredKeyValue.encode(
+        key: Bytes(record[fields.key]), createRevision: fields.createRevision,
+        modRevision: fields.modRevision, version: fields.version, lease: fields.lease)
     }
+    let expected = request.keysOnly ? withoutValues : sorted.prefix(limit).map(\.record)
+    #expect(result.rows.records == expected)
     #expect(result.more == (sorted.count > limit) && result.count == all.count)
     var cursor = try machine.openRange(request)
     while try !machine.advance(&cursor, visits: 3) {}

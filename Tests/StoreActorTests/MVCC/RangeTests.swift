@@ -52,13 +52,13 @@ struct RangeTests {
     #expect(try keys(machine) { $0.sortOrder = .descend } == ["d", "c", "b", "a"])
   }
 
-  @Test func sortWithoutOrderReadsOnlyOneRowMoreThanTheLimit() throws {
+  @Test func sortWithoutOrderAscends() throws {
     let machine = try sample()
-    let quirk = try machine.read("a", to: "z") {
+    let unordered = try machine.read("a", to: "z") {
       $0.sortTarget = .value
       $0.limit = 2
     }
-    #expect(quirk.keys == ["b", "c"] && quirk.more && quirk.count == 4)
+    #expect(unordered.keys == ["d", "b"] && unordered.more && unordered.count == 4)
     let ordered = try machine.read("a", to: "z") {
       $0.sortTarget = .value
       $0.sortOrder = .ascend
@@ -102,20 +102,20 @@ struct RangeTests {
     #expect(old.keys == ["a"] && old.more && old.count == 2 && old.revision == 6)
   }
 
-  @Test func keysOnlyHasNoLeaseUnlessSortedByValue() throws {
+  @Test func keysOnlyOmitsNothingButTheValue() throws {
     let machine = try sample()
     #expect(try machine.read("b").text == ["b=2(3,6,2)@7"])
-    #expect(try machine.read("b") { $0.keysOnly = true }.text == ["b=(3,6,2)"])
+    #expect(try machine.read("b") { $0.keysOnly = true }.text == ["b=(3,6,2)@7"])
     #expect(
       try machine.read("b") {
         $0.keysOnly = true
         $0.revision = 5
       }.text == ["b=(3,3,1)"])
-    let byMod = try machine.read("b", to: "c") {
+    let byMod = try machine.read("a", to: "d") {
       $0.keysOnly = true
       $0.sortTarget = .mod
     }
-    #expect(byMod.text == ["b=(3,6,2)"])
+    #expect(byMod.text == ["a=(2,2,1)", "c=(4,4,1)", "b=(3,6,2)@7"])
     let byValue = try machine.read("a", to: "d") {
       $0.keysOnly = true
       $0.sortTarget = .value
