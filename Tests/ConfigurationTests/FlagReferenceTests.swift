@@ -28,7 +28,7 @@ import Testing
       "hash-check-interval", "leader-priority", "leaving-members", "membership", "repair-attempts",
       "scrub-interval", "auth-legacy-calls", "fast-failover", "leader-handover",
       "unsafe-sync-delay", "compatible-with", "etcd-db-max-age", "permanent-learner",
-      "serving-learner",
+      "serving-learner", "force-new-cluster-bump-amount",
     ]
     #expect(FlagTable.all.filter { !own.contains($0.name) }.count == 113)
     #expect(Set(FlagTable.all.map(\.name)).count == FlagTable.all.count)

@@ -311,8 +311,8 @@ extension FlagTable {
       "Time in seconds after which an unused simple token expires."),
     FlagSpec(
       "auth-legacy-calls", .words,
-      "Calls to allow as older etcd releases do: 'member-list' and 'status' without a login, and "
-        + "'compact' for users without the root role."),
+      "Calls to allow as older etcd releases do: 'member-list', 'status' and 'lease-keepalive' "
+        + "without a login, and 'compact' for users without the root role."),
     FlagSpec(
       "auth-file", .path,
       "YAML file with users and roles. At each start, the member applies it and enables "
@@ -404,6 +404,12 @@ extension FlagTable {
       "force-new-cluster", .bool,
       "Force a new cluster with this member as its only member, keeping its data. If the flag "
         + "stays set, later starts ignore it while a peer responds or is in --initial-cluster."),
+    FlagSpec(
+      "force-new-cluster-bump-amount", .unsigned, default: "0",
+      "In OpenShift's etcd, the number by which --force-new-cluster raises the revision.",
+      support: .missing(
+        "revisions can repeat after a forced start, so restart all clients that watch, or restore "
+          + "with apusutl snapshot restore --bump-revision")),
     FlagSpec(
       "unsafe-no-fsync", .bool,
       "Disable fsync. Unsafe: a crash of the machine loses acknowledged writes."),

@@ -329,4 +329,6 @@ public enum LegacyCall: String, CaseIterable, Sendable {
   case compact
   /// Reading a member's status without a login.
   case status
+  /// Renewing any lease without a valid login.
+  case leaseKeepAlive = "lease-keepalive"
 }

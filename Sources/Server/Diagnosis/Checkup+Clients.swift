@@ -25,10 +25,13 @@ extension Checkup {
       }
       // A lease of an hour is renewed every twenty minutes, but a refused renewal is soon repeated.
       if member.metrics?.keepsRefusing("lease-keepalive", since: figures.time - 900) == true {
+        let clients = member.metrics?.refusedRenewers(since: figures.time - 900)
         outcome.warn(
-          "\(member.label) is refusing lease renewals without a login, so those leases expire",
-          "its server log names the clients; etcd's grpc-proxy drops the token of a renewal, so "
-            + "replace it with apus grpc-proxy")
+          "\(member.label) is refusing lease renewals of \(clients ?? "some clients"), so their "
+            + "leases may expire",
+          "its server log has the reason; if a client does not log in again (Patroni up to 4.1.0, "
+            + "aetcd), set --auth-legacy-calls=lease-keepalive; etcd's grpc-proxy drops the token "
+            + "of a renewal, so replace it with apus grpc-proxy")
       }
     }
     let apus = figures.members.filter { $0.apusVersion != nil }
@@ -44,8 +47,9 @@ extension Checkup {
     if !others.isEmpty {
       outcome.unseen = [
         "whether clients of \(others.labels) list the members before they log in (Patroni up to "
-          + "4.1.0, etcdctl 3.5.1), or compact without the root role (Kubernetes); with "
-          + "authentication, Apus refuses both unless --auth-legacy-calls allows them"
+          + "4.1.0, etcdctl 3.5.1), renew leases with an expired token (Patroni, aetcd), or "
+          + "compact without the root role (Kubernetes); with "
+          + "authentication, Apus refuses these unless --auth-legacy-calls allows them"
       ]
     } else if apus.isEmpty {
       outcome.unseen = ["no member reports on refused calls"]
@@ -59,6 +63,15 @@ extension Metrics {
   fileprivate func keepsRefusing(_ call: String, since time: Double) -> Bool {
     let times = series("apus_auth_last_refused_legacy_call_timestamp_seconds")
     return refusals(of: call) > 1 && times.contains { $0["call"] == call && $0.value >= time }
+  }
+
+  /// Nil if the member names none, like releases up to 0.6.0.
+  fileprivate func refusedRenewers(since time: Double) -> String? {
+    let clients = series("apus_auth_last_refused_renewal_timestamp_seconds")
+      .filter { $0.value >= time }.sorted { $0.value > $1.value }.compactMap { $0["client"] }
+    guard !clients.isEmpty else { return nil }
+    let rest = clients.count > 5 ? " and \(clients.count - 5) more" : ""
+    return clients.prefix(5).joined(separator: ", ") + rest
   }
 
   fileprivate func refusals(of call: String) -> Double {

@@ -43,7 +43,7 @@ extension AuthState {
     } else {
       record.hasNoPassword = true
     }
-    users[name] = User(record: record, passwordSince: revision + 1)
+    users[name] = User(record: record, passwordSince: revision + 1, addedAt: revision + 1)
     store(name, &writes)
     countChange(&writes)
   }

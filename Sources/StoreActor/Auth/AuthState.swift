@@ -27,6 +27,8 @@ public struct AuthState: Sendable {
     /// The revision at which this member saw the password set, or 0. It is not stored, and
     /// so differs between members: it must never decide how an entry is applied.
     var passwordSince: UInt64
+    /// The same for the addition of the user.
+    var addedAt: UInt64 = 0
   }
 
   /// Any password may have changed up to this revision, at which the users were read from the store.
@@ -109,6 +111,11 @@ public struct AuthState: Sendable {
     }
     guard caller.revision < loadedRevision, let passwordID else { return false }
     return passwordID != self.passwordID(of: caller.name)
+  }
+
+  /// Whether the user who logged in has been deleted since, even if its name is in use again.
+  public func hasDeleted(_ caller: AuthCaller) -> Bool {
+    caller.revision < revision && users[caller.name]?.addedAt ?? .max > caller.revision
   }
 
   /// Whether a signed token that does not name its password is older than what this member knows.

@@ -33,6 +33,14 @@ final class Callers {
       applied: member.storeStatus.applied, now: member.now)
   }
 
+  /// The user of the call's token, unless that token is invalid or may have been revoked.
+  func tokenHolder(of call: Call) -> AuthCaller? {
+    guard call.showsToken, member.storeStatus.auth.isEnabled else { return nil }
+    return try? authenticator.caller(
+      Credentials(of: call), state: member.storeStatus.auth, applied: member.storeStatus.applied,
+      now: member.now)
+  }
+
   func requireUser(_ call: Call) throws {
     guard member.storeStatus.auth.isEnabled else { return }
     if try caller(of: call) == .anonymous { throw EtcdError.userEmpty }

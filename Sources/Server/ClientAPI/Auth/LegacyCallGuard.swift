@@ -8,9 +8,32 @@ import EtcdAPI
 /// in the server log. The clients concerned worked before a migration, and their own errors do not
 /// point to the cause.
 final class LegacyCallGuard {
-  private static let warningInterval: Duration = .seconds(60)
+  private enum Lack: String {
+    case login = "a client without a login"
+    case validToken = "a client whose token is no longer valid"
+    case rootRole = "a user without the root role"
+    case permission = "a user who may not write the lease's keys"
 
-  private var nextWarningAt: [APIMethod: Instant] = [:]
+    var advice: String {
+      switch self {
+      case .login: "make the client log in first"
+      case .validToken: "make the client log in again"
+      case .rootRole: "grant the role"
+      case .permission: "grant the permission"
+      }
+    }
+  }
+
+  private static let renewalLacks: [(error: EtcdError, lack: Lack)] = [
+    (.userEmpty, .login), (.invalidAuthToken, .validToken), (.authRevisionOld, .validToken),
+    (.permissionDenied, .permission),
+  ]
+  private static let warningInterval: Duration = .seconds(60)
+  private static let clientsPerInterval = 10
+
+  /// The clients that the server log has named in this interval.
+  private var named: [APIMethod: Set<String>] = [:]
+  private var intervalEnd = Instant.zero
 
   func admit(_ call: Call, needsRoot: Bool = false) throws {
     let (member, callers) = (call.pipeline.member, call.pipeline.callers)
@@ -21,33 +44,43 @@ final class LegacyCallGuard {
       if needsRoot, !isAllowed { try callers.requireRoot(call) }
     } catch let error as EtcdError where error == .userEmpty || error == .permissionDenied {
       let lacksLogin = error == .userEmpty
-      report(call, lacksLogin, allowedBy: needsRoot && lacksLogin ? nil : call.method.legacyCall)
+      report(
+        call, of: call.clientName, lacksLogin ? .login : .rootRole,
+        allowedBy: needsRoot && lacksLogin ? nil : call.method.legacyCall)
       throw error
     }
   }
 
-  private func report(_ call: Call, _ lacksLogin: Bool, allowedBy kind: LegacyCall?) {
+  /// Explains why a renewal has failed, if older etcd releases would have served it.
+  func renewalFailed(_ call: Call, of client: String, with error: EtcdError) {
+    guard let lack = Self.renewalLacks.first(where: { $0.error == error })?.lack else { return }
+    call.pipeline.member.metrics.clients.noteRefusedRenewal(of: client, at: WallClock.seconds)
+    report(call, of: client, lack, allowedBy: .leaseKeepAlive)
+  }
+
+  private func report(_ call: Call, of client: String, _ lack: Lack, allowedBy kind: LegacyCall?) {
     let member = call.pipeline.member
-    var advice = lacksLogin ? "make the client log in first" : "grant the role"
+    var advice = lack.advice
     if let kind {
       count(kind.rawValue, in: member.metrics.clients)
       advice += ", or set --auth-legacy-calls=\(kind.rawValue)"
-    } else if call.method == .leaseKeepAlive {
-      count("lease-keepalive", in: member.metrics.clients)
+    }
+    if kind == .leaseKeepAlive, lack == .login {
       advice += "; if the client is etcd's grpc-proxy, replace it with apus grpc-proxy"
     }
-    guard member.now >= nextWarningAt[call.method] ?? .zero else { return }
-    nextWarningAt[call.method] = member.now + Self.warningInterval
+    if member.now >= intervalEnd { (named, intervalEnd) = ([:], member.now + Self.warningInterval) }
+    guard named[call.method, default: []].count < Self.clientsPerInterval,
+      named[call.method, default: []].insert(client).inserted
+    else { return }
     let refused =
       switch call.method {
       case .memberList: "the member list"
       case .compact: "a compaction"
       default: "a call"
       }
-    let client = lacksLogin ? "a client without a login" : "a user without the root role"
     member.log.warn(
-      "refused \(refused) to \(client), which older etcd releases allow",
-      ("method", call.method.path), ("client", call.clientName),
+      "refused \(refused) to \(lack.rawValue), which older etcd releases allow",
+      ("method", call.method.path), ("client", client),
       ("remote-addr", call.connection?.stream.peerAddress ?? ""), ("advice", advice))
   }
 

@@ -73,7 +73,7 @@ struct Authenticator {
   /// - Parameters:
   ///   - state: users and roles as this member knows them.
   ///   - applied: the last entry applied here, looked up before the call.
-  ///   - method: nil for a request that is no RPC.
+  ///   - method: nil refuses every token that may have been revoked.
   /// - Throws: ``TokenPending``, or the refusal as ``EtcdError``.
   mutating func caller(
     _ credentials: Credentials, of method: APIMethod? = nil, state: AuthState, applied: LogIndex,

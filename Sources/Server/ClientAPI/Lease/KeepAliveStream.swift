@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusConfiguration
 import ApusHTTP
 import ApusScheduling
 import EtcdAPI
@@ -9,6 +10,9 @@ import StoreActor
 ///
 /// etcd's Go client renews all its leases on one stream. One at a time, a follower could serve
 /// only one of them per round trip to the leader.
+///
+/// Like a watch, the stream outlives its token, because a client cannot replace the token of an
+/// open call. etcd 3.7 checks it for each renewal (`checkLeaseRenew` in v3_server.go).
 final class KeepAliveStream: CallObserver {
   /// Counts the renewals under way on all streams of a client server, to bound their memory.
   final class Budget {
@@ -54,6 +58,8 @@ final class KeepAliveStream: CallObserver {
   /// To be repeated at `retryAt`: there is no leader, or it did not answer.
   private var retries: [Renewal] = []
   private var retryAt = Instant.never
+  /// The user whose token was valid at some time on this stream.
+  private var login: AuthCaller?
   private var isPaused = false
   private var hasClientFinished = false
 
@@ -63,11 +69,12 @@ final class KeepAliveStream: CallObserver {
     self.service = service
     pipeline = call.pipeline
     budget = service.renewalBudget
+    login = pipeline.callers.tokenHolder(of: call)
   }
 
   func renew(_ lease: LeaseID) {
-    if open.count == 0, queue.count == 0, let caller = try? caller(reportsRefusal: false),
-      let ttl = pipeline.leaseReads.renewAtOnce(lease, caller: caller)
+    if open.count == 0, queue.count == 0,
+      let ttl = try? pipeline.leaseReads.renewAtOnce(lease, caller: caller())
     {
       let encoder = pipeline.member.encoder(term: pipeline.member.storeStatus.appliedTerm)
       return call.send(
@@ -107,14 +114,23 @@ final class KeepAliveStream: CallObserver {
     }
   }
 
-  /// - Parameter reportsRefusal: false for a first look, so that a refusal is counted once.
-  private func caller(reportsRefusal: Bool = true) throws -> AuthCaller {
-    let caller = try pipeline.callers.caller(of: call)
-    if pipeline.member.storeStatus.auth.isEnabled, caller == .anonymous {
-      guard reportsRefusal else { throw EtcdError.userEmpty }
-      try pipeline.legacyCalls.admit(call)
+  /// The caller whose present permissions decide a renewal; nil if none are checked.
+  private func caller() throws -> AuthCaller? {
+    guard pipeline.member.storeStatus.auth.isEnabled else {
+      return try pipeline.callers.caller(of: call)
     }
-    return caller
+    // A lookup also extends the life of a simple token, which the client's other calls need.
+    if login?.proof != .revision { login = pipeline.callers.tokenHolder(of: call) ?? login }
+    if pipeline.member.settings.legacyCalls.contains(.leaseKeepAlive) { return nil }
+    guard let login else {
+      let caller = try pipeline.callers.caller(of: call)
+      guard caller != .anonymous else { throw EtcdError.userEmpty }
+      return caller
+    }
+    guard !pipeline.member.storeStatus.auth.hasDeleted(login) else {
+      throw EtcdError.permissionDenied
+    }
+    return AuthCaller(established: login.name)
   }
 
   /// The leader renews; a follower forwards to it, and repeats that until the request times out.
@@ -126,7 +142,9 @@ final class KeepAliveStream: CallObserver {
           self.answered(renewal, $0.asRenewal)
         }
       }
-      guard pipeline.member.storeStatus.auth.isEnabled else { return askLeader(renewal) }
+      guard pipeline.member.storeStatus.auth.isEnabled, caller != nil else {
+        return askLeader(renewal)
+      }
       // Permissions are checked here, where the caller is known; the leader knows only members.
       pipeline.leaseReads.askForRenewal(
         .leaseAccess(renewal.lease, .write), .leases, caller: caller
@@ -191,7 +209,10 @@ final class KeepAliveStream: CallObserver {
     while !call.isOver, let first = open.popFirst() {
       switch first.result {
       case nil: return open.prepend(first)
-      case .failure(let error): call.fail(error)
+      case .failure(let error):
+        let client = login.map { call.clientName($0) } ?? call.clientName
+        pipeline.legacyCalls.renewalFailed(call, of: client, with: error)
+        call.fail(error)
       case .success(let ttl):
         let encoder = pipeline.member.encoder(term: first.term)
         call.send(encoder.renewal(of: first.lease, ttl: ttl, revision: first.revision))

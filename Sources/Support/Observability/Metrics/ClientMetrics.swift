@@ -11,6 +11,7 @@ public struct ClientMetrics: Sendable {
   public let stalledConnections: Counter
   public let refusedLegacyCalls: Labelled<Counter>
   public let lastRefusedLegacyCall: Labelled<Gauge>
+  private let lastRefusedRenewal: Labelled<Gauge>
   private let memoryUsed: Labelled<Gauge>
   private let memoryLimit: Labelled<Gauge>
 
@@ -20,12 +21,16 @@ public struct ClientMetrics: Sendable {
       "Clients disconnected because they did not read their responses while memory was short.")
     refusedLegacyCalls = registry.counters(
       "apus_auth_refused_legacy_calls_total",
-      "Rejected calls that --auth-legacy-calls would allow, and lease renewals without a login.",
+      "Rejected calls that --auth-legacy-calls would allow.",
       labels: ["call"])
     lastRefusedLegacyCall = registry.gauges(
       "apus_auth_last_refused_legacy_call_timestamp_seconds",
       "When apus_auth_refused_legacy_calls_total last rose, as a Unix time.",
       labels: ["call"])
+    lastRefusedRenewal = registry.gauges(
+      "apus_auth_last_refused_renewal_timestamp_seconds",
+      "When a lease renewal was last rejected for its login or permissions, as a Unix time.",
+      labels: ["client"])
     memoryUsed = registry.gauges(
       "apus_memory_budget_used_bytes",
       "Memory held for clients: incoming requests, queued requests, overflow and responses.",
@@ -71,6 +76,10 @@ public struct ClientMetrics: Sendable {
   }
 
   public func countRefusedRead(of client: String) { counter(refusedReads, client).increment() }
+
+  public func noteRefusedRenewal(of client: String, at unixTime: Int64) {
+    lastRefusedRenewal.series([client], namedMax: Self.namedMax, others: ["others"]).set(unixTime)
+  }
 
   public func countLongRead(bytes: Int, of client: String) {
     counter(longReadBytes, client).increment(by: UInt64(bytes))
