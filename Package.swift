@@ -429,7 +429,7 @@ let package = Package(
       dependencies: [
         "ApusScheduling", "ApusClientAPI", "ApusConfiguration", "ApusObservability", "ApusBase",
         "ApusActors", "ApusHTTP", "RaftActor", "ApusStorage", "StoreActor", "EtcdAPI",
-        "ApusUsage", "ApusTestSupport", protobuf,
+        "ApusHTTP1", "ApusUsage", "ApusTestSupport", protobuf,
       ],
       swiftSettings: settings),
     .testTarget(

@@ -15,13 +15,13 @@ from .waiting import until
 class GRPCProxy:
     """It advertises its own address, unless a flag says otherwise. Use as a context manager."""
 
-    def __init__(self, endpoints, *flags, kind="apus"):
+    def __init__(self, endpoints, *flags, kind="apus", prefix=()):
         self.kind, self.port = kind, free_ports(1)[0]
         self.endpoint = f"127.0.0.1:{self.port}"
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix="apus-test-"))
         with open(self.folder / "log", "wb") as log:
             self.process = subprocess.Popen(
-                [PROGRAMS[kind], "grpc-proxy", "start", f"--endpoints={','.join(endpoints)}", f"--listen-addr={self.endpoint}",
+                [*prefix, PROGRAMS[kind], "grpc-proxy", "start", f"--endpoints={','.join(endpoints)}", f"--listen-addr={self.endpoint}",
                  f"--advertise-client-url={self.endpoint}", *flags], cwd=self.folder, stdout=log, stderr=log)
 
     def __enter__(self):

@@ -52,7 +52,7 @@ private final class PageRequest<Page: Sendable>: ClientOperation {
     timer.schedule(after: timeout.timerDelay)
     request.timer = timer
     request.connector = Connector.connect(
-      to: endpoint.address, timeout: timeout.timerDelay, loop: pool.loop,
+      to: pool.address(of: endpoint), timeout: timeout.timerDelay, loop: pool.loop,
       security: pool.pageSecurity(endpoint).map {
         TLSDialer(source: $0, serverName: pool.configuration.serverName(at: endpoint))
       }

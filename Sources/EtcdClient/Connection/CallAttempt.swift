@@ -5,7 +5,7 @@ import ApusBase
 import ApusHTTP
 import EtcdAPI
 import FoundationEssentials
-import SwiftProtobuf
+package import SwiftProtobuf
 
 /// An encoded request and the rules for sending it.
 struct CallRequest: Sendable {
@@ -37,7 +37,7 @@ extension HTTPField {
 extension Message {
   /// The encoding of a request that the client builds itself. Encoding a proto3 message fails only
   /// beyond 2 GiB.
-  var payload: [UInt8] { (try? serializedBytes()) ?? [] }
+  package var payload: [UInt8] { (try? serializedBytes()) ?? [] }
 }
 
 extension Etcdserverpb_RangeRequest {

@@ -65,11 +65,13 @@ final class Channel: @unchecked Sendable {
   }
 
   /// Starts to connect, unless that is under way, done, or pausing after a failure.
-  func connectIfIdle() {
+  ///
+  /// - Parameter address: replaces that of the endpoint.
+  func connectIfIdle(to address: ConnectAddress? = nil) {
     loop.preconditionOnLoop()
     guard case .idle = state else { return }
     let connector = Connector.connect(
-      to: endpoint.address,
+      to: address ?? endpoint.address,
       timeout: configuration.connectTimeout.timerDelay,
       loop: loop, security: security
     ) { result in

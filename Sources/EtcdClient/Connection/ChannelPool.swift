@@ -91,6 +91,11 @@ final class ChannelPool: @unchecked Sendable {
     dispatchWaiting()
   }
 
+  /// See ``MemberLink/address``.
+  func address(of endpoint: Endpoint) -> ConnectAddress {
+    members.first { $0.endpoint == endpoint }?.address ?? endpoint.address
+  }
+
   private func member(at endpoint: Endpoint) -> MemberLink {
     if let known = members.first(where: { $0.endpoint == endpoint }) ?? named[endpoint] {
       return known
@@ -133,7 +138,7 @@ final class ChannelPool: @unchecked Sendable {
   /// Tries the waiting attempts again, after a connection or a member's health has changed.
   func dispatchWaiting() {
     guard !isClosed else { return }
-    if identifiesMembers, hasSeveralEndpoints {
+    if identifiesMembers {
       for member in members { member.identify() }
     }
     waiting = waiting.filter { !$0.isEnded && !send($0) }

@@ -4,7 +4,6 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import EtcdAPI
-import FoundationEssentials
 import Logging
 
 /// What the probes have shown about one member.
@@ -17,6 +16,10 @@ struct MemberHealth {
   fileprivate var lastProbe = Instant.zero
   /// The connection of the probe that is in flight.
   fileprivate weak var probed: Transport?
+  /// The probe that suits the member. It holds for one connection, because a restart may have
+  /// replaced the program.
+  fileprivate var probe = HealthProbe.read
+  fileprivate weak var probeHoldsFor: Transport?
   fileprivate var fastestProbe: Duration?
   /// When a relayed call last had to wait for a connection to the member.
   var lastAwaited = Instant.zero
@@ -42,16 +45,11 @@ final class HealthMonitor {
   /// How long a relayed call without a deadline waits for a suspect member. Ending it costs more than
   /// a move: a write has an unknown outcome, and a download begins again.
   private static let stuckTime: Duration = .seconds(5)
-  /// The key that `etcdctl endpoint health` reads.
-  private static let probe = Etcdserverpb_RangeRequest(counting: Data("health".utf8)).payload
 
   private unowned let pool: ChannelPool
   private let interval: Duration
   private var timer: LoopTimer?
   private var hasNewCalls = false
-  /// A proxy has no login, and each of its reads would be a refusal in the member's audit log. It
-  /// asks for no key instead, which a member rejects only if it runs and has a leader.
-  private var lacksLogin = false
 
   init(pool: ChannelPool, interval: Duration) {
     self.pool = pool
@@ -112,16 +110,19 @@ final class HealthMonitor {
 
   private func sendProbe(to member: MemberLink) {
     guard member.health.probed == nil, let transport = member.transport else { return }
-    let call = transport.startCall(
-      .range, kind: .probe, metadata: [.requiresLeader] + pool.tokens.fields)
+    if member.health.probeHoldsFor !== transport {
+      member.health.probeHoldsFor = transport
+      member.health.probe = pool.identifiesMembers ? .check : .read
+    }
+    let probe = member.health.probe
+    let call = probe.start(on: transport, token: pool.tokens.fields)
     member.health.probed = transport
     member.health.lastProbe = call.started
     call.onEnd = { [weak self] status in
       member.health.probed = nil
-      if status.message == EtcdError.userEmpty.message, self?.pool.configuration.credentials == nil
-      {
-        self?.lacksLogin = true
-      }
+      member.health.probe = probe.next(after: status, avoiding: self?.denials(at: member) ?? [])
+      // The refusal of an unknown check says nothing about the member's health.
+      if probe == .check, member.health.probe == .read { return self?.sendProbe(to: member) ?? () }
       // Any other error, such as "permission denied", comes from a working member.
       if status.isTransient || status.message == EtcdError.learnerUnsupported.message {
         self?.didFail(member)
@@ -129,8 +130,12 @@ final class HealthMonitor {
         self?.didPass(member)
       }
     }
-    call.send(lacksLogin ? [] : Self.probe)
-    call.halfClose()
+  }
+
+  /// A proxy knows which members run etcd, which has no audit log.
+  private func denials(at member: MemberLink) -> [EtcdError] {
+    if pool.identifiesMembers { return member.runsApus ? [.userEmpty, .permissionDenied] : [] }
+    return pool.configuration.credentials == nil ? [.userEmpty] : []
   }
 
   private func didPass(_ member: MemberLink) {

@@ -1,5 +1,6 @@
 // The connections to one member.
 
+import ApusActors
 import ApusHTTP
 
 /// The connections to one endpoint, and the health of the member behind it. Loop thread only.
@@ -35,6 +36,16 @@ final class MemberLink {
 
   /// Why the member cannot be reached; nil unless the last connection or attempt has failed.
   var lastError: String? { primary.lastError }
+
+  /// Where further connections go. While one is open they follow it, so that they need no name
+  /// server, and reach the member whose health is known.
+  var address: ConnectAddress {
+    // An IPv6 literal is kept, because it may have a zone.
+    guard case .tcp(let name, let port) = endpoint.address, !name.contains(":"),
+      let host = transport?.peerHost
+    else { return endpoint.address }
+    return .tcp(host: host, port: port)
+  }
 
   func connectIfIdle() { primary.connectIfIdle() }
 

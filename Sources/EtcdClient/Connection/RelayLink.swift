@@ -1,5 +1,6 @@
 // The connections over which a proxy relays the calls of one of its clients.
 
+package import ApusActors
 import ApusBase
 package import ApusHTTP
 
@@ -35,6 +36,9 @@ package final class RelayLink {
 
   package var memberCount: Int { pool.members.count }
 
+  /// Whether the member of the last call that has started is known to run Apus.
+  package var isAtApus: Bool { current?.member.runsApus == true }
+
   /// Returns nil if there is no connection yet. `onChange` then follows.
   package func startCall(_ method: EtcdMethod, metadata: [HTTPField]) -> TransportCall? {
     pool.noteRelayedCall()
@@ -69,7 +73,7 @@ package final class RelayLink {
     }
     guard let current else { return nil }
     if let transport = current.channel.readyTransport { return transport }
-    current.channel.connectIfIdle()
+    current.channel.connectIfIdle(to: current.member.address)
     current.member.health.lastAwaited = .now
     return nil
   }
@@ -100,6 +104,9 @@ package final class RelayLink {
 }
 
 extension EtcdClient {
+  /// See ``MemberLink/address``. Loop thread only.
+  package func address(of endpoint: Endpoint) -> ConnectAddress { core.pool.address(of: endpoint) }
+
   /// Connects to all members ahead of the first links, so that these do not all choose the member
   /// that answers first, and finds out which of them run Apus. Loop thread only.
   package func connectToAllMembers() {

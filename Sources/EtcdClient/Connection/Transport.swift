@@ -84,6 +84,14 @@ final class Transport: @unchecked Sendable {
     return call
   }
 
+  /// The server's IP address, for a connection over TCP.
+  var peerHost: String? {
+    let address = stream.peerAddress
+    return address.lastIndex(of: ":").map {
+      String(address[..<$0].filter { $0 != "[" && $0 != "]" })
+    }
+  }
+
   /// See ``CallSession/holdsWindow``.
   func holdWindow(_ holds: Bool) { session.holdsWindow = holds }
 
@@ -97,7 +105,9 @@ final class Transport: @unchecked Sendable {
 
   /// Ends the calls that can continue at another member, with the status `moved`.
   func moveCalls() {
-    for call in calls.values.filter(\.isMovable) { call.cancel(reporting: .moved) }
+    for call in calls.values.filter(\.isMovable) {
+      if let onMoveWanted = call.onMoveWanted { onMoveWanted() } else { call.move() }
+    }
   }
 
   /// Ends the unbounded calls that have waited for the member since before `moment`, with the status
@@ -107,7 +117,7 @@ final class Transport: @unchecked Sendable {
       if call.isAnswered {
         call.lastActive = call.isHeldBack ? Instant.now : max(call.lastActive, lastRead)
       }
-      if max(call.started, call.lastActive) < moment { call.cancel(reporting: .moved) }
+      if max(call.started, call.lastActive) < moment { call.move() }
     }
   }
 
@@ -252,6 +262,8 @@ package final class TransportCall {
   let started = Instant.now
   /// Whether the call may be ended so that its owner repeats it at a healthier member.
   package var isMovable = false
+  /// Leaves that decision to the owner. It is called repeatedly while the member is suspect.
+  package var onMoveWanted: (() -> Void)?
   /// Whether the call is relayed without a deadline, so that it could wait for its member for ever.
   package var isUnbounded = false
   /// When its response was last seen to arrive or to be held back. Kept only at a suspect member.
@@ -273,6 +285,12 @@ package final class TransportCall {
     self.transport = transport
     self.place = place
   }
+
+  /// Begins the call at the server without waiting for its first message.
+  package func sendHeaders() { transport?.session.enqueue(place) }
+
+  /// See ``CallSession/widenWindow(of:by:)``.
+  package func widenWindow(by bytes: Int) { transport?.session.widenWindow(of: place, by: bytes) }
 
   package func send(_ message: [UInt8]) { transport?.session.send(message, on: place) }
 
@@ -319,11 +337,12 @@ package final class TransportCall {
     transport.session.cancel(place)
   }
 
-  fileprivate func cancel(reporting status: GRPCStatus) {
+  /// Ends the call with the status `moved`.
+  package func move() {
     let onEnd = self.onEnd
     cancel()
     hasLostMember = true
-    onEnd?(status)
+    onEnd?(.moved)
   }
 
   fileprivate func end(_ status: GRPCStatus) {
@@ -337,6 +356,7 @@ package final class TransportCall {
     onMessage = nil
     onEnd = nil
     onPiece = nil
+    onMoveWanted = nil
     onSent = nil
   }
 }

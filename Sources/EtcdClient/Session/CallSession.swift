@@ -186,6 +186,13 @@ package final class CallSession {
     if wantsWrite { announceOutput() }
   }
 
+  /// Lets the server send `bytes` further ahead on a call whose response has begun.
+  func widenWindow(of call: Int, by bytes: Int) {
+    guard !calls[call].hasRemoteEnded else { return }
+    control.appendWindowUpdate(bytes, stream: calls[call].stream)
+    announceOutput()
+  }
+
   /// Asks for a sign of life.
   package func ping() {
     control.appendFrame(.ping, count: 8)
@@ -238,7 +245,8 @@ package final class CallSession {
     return endReason == nil
   }
 
-  private func enqueue(_ call: Int) {
+  /// Also sends the headers of a call that has no message yet.
+  func enqueue(_ call: Int) {
     guard !calls[call].isQueued else { return }
     calls[call].isQueued = true
     unsent.append(Queued(call: Int32(call), generation: calls[call].generation))

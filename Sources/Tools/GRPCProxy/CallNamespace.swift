@@ -1,3 +1,5 @@
+import ApusBase
+import ApusHTTP
 import EtcdAPI
 import EtcdClient
 import FoundationEssentials
@@ -8,12 +10,31 @@ import SwiftProtobuf
 /// As in etcd's proxy, the services for locks and elections are left alone. Otherwise a lock could
 /// have two holders while both kinds of proxy run.
 struct CallNamespace {
+  private static let otherPaths = [
+    "/v3lockpb.Lock/", "/v3electionpb.Election/", "/grpc.health.v1.Health/",
+    "/etcdserverpb.Maintenance/Hash",
+  ]
+
   private let prefix: Data
   private let keys: KeyNamespace
 
   init(prefix: String) {
     self.prefix = Data(prefix.utf8)
     keys = KeyNamespace(prefix: self.prefix)
+  }
+
+  /// Why a call cannot be relayed; nil if it can. Only the methods of etcd's proxy pass, because
+  /// any other may name stored keys, or vouch for a backup that does.
+  func refusal(of method: EtcdMethod, path: String) -> GRPCStatus? {
+    let passes =
+      method == .other
+      ? Self.otherPaths.contains { path.hasPrefix($0) } : path.hasPrefix("/etcdserverpb.")
+    guard !passes else { return nil }
+    // On UNIMPLEMENTED, apusctl would take the proxy for etcd, and undo from a backup all the same.
+    return GRPCStatus(
+      .permissionDenied,
+      "apus: the proxy cannot keep this call inside its --namespace; send it to a member, and name "
+        + "the keys with their prefix")
   }
 
   func request(_ bytes: [UInt8], of method: EtcdMethod) throws -> [UInt8] {

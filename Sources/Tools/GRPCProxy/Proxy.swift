@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusHTTP
 import ApusObservability
+import ApusScheduling
 import ApusTLS
 import EtcdClient
 
@@ -28,6 +29,9 @@ final class Proxy: @unchecked Sendable {
   private var registration: Task<Void, Never>?
   private var isStopping = false
 
+  var memory: ProxyMemory { options.memory }
+  var servesOnlyMetrics: Bool { options.security.isNamed }
+
   init(_ options: ProxyOptions, loop: EventLoop, log: EtcdLogger) throws {
     self.options = options
     self.loop = loop
@@ -45,17 +49,17 @@ final class Proxy: @unchecked Sendable {
     connectionCount = metrics.gauge(
       "apus_grpc_proxy_client_connections", "Open HTTP/2 connections of clients.")
     pages = ProxyPages(client: client, metrics: metrics, loop: loop)
-    tunnels = HTTPTunnels(client: client, security: options.security.members, loop: loop)
+    tunnels = HTTPTunnels(client: client, options: options, loop: loop)
   }
 
   func start() throws(ListenError) {
-    try listen(on: options.listenAddress, usesTLS: true, servesCalls: true)
+    try listen(on: options.listenAddress, usesTLS: true, servesCalls: !servesOnlyMetrics)
     if let (address, usesTLS) = options.metricsAddress {
       try listen(on: address, usesTLS: usesTLS, servesCalls: false)
     }
     client.connectToAllMembers()
     LoopTimer(loop: loop) { self.tick() }.schedule(after: .seconds(1), every: .seconds(1))
-    if let registry, let (prefix, ttl) = options.registration {
+    if !servesOnlyMetrics, let registry, let (prefix, ttl) = options.registration {
       let client = client.with(namespace: options.namespace)
       registration = Task {
         await registry.register(with: client, prefix: prefix, ttl: ttl)
@@ -90,6 +94,20 @@ final class Proxy: @unchecked Sendable {
   private func tick() {
     let now = Instant.now
     for connection in connections.values { connection.tick(now: now) }
+    if memory.isShort { dropStalledClients(now: now) }
+    memory.admitWaiting()
+  }
+
+  private func dropStalledClients(now: Instant) {
+    let stalled = connections.values.filter { $0.hasStalled(now: now) }
+    for connection in stalled.sorted(by: { $0.responses.used > $1.responses.used })
+    where memory.isShort {
+      log.warn(
+        "disconnected a client that does not read its responses",
+        ("remote-addr", connection.clientAddress),
+        ("advice", "fix the client, or raise --memory-budget"))
+      connection.drop()
+    }
   }
 
   /// - Parameter usesTLS: whether the listener uses the proxy's certificate, if it has one.

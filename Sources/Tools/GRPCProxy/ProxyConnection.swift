@@ -13,6 +13,13 @@ final class ProxyConnection: GRPCServerDelegate, @unchecked Sendable {
   let proxy: Proxy
   private(set) lazy var link = RelayLink(proxy.client) { [weak self] in self?.touch() }
   private lazy var session = GRPCServerSession(proxy.sessions, delegate: self)
+  /// This connection's parts of ``ProxyMemory``.
+  let responses: Budget
+  let windows: Budget
+  var jsonRequestCount = 0
+  private var unread: Permit
+  /// When the client last kept up, and what it has been sent since.
+  private var progress = (at: Instant.now, bytes: 0)
   private let stream: StreamConnection
   private let servesCalls: Bool
   /// Calls without a connection to a member, in their order.
@@ -21,7 +28,7 @@ final class ProxyConnection: GRPCServerDelegate, @unchecked Sendable {
   private var uploads = FirstInFirstOut<(call: RelayedCall, bytes: Int)>()
   private var uploadBytes = 0
   /// The calls of a connection nearly always have the same metadata.
-  private var lastMetadata: (received: HeaderFields, relayed: [HTTPField]) = (HeaderFields(), [])
+  private var lastMetadata: (received: HeaderFields?, relayed: [HTTPField]) = (nil, [])
   private var isFlushScheduled = false
   private var isAbandoned = false
   private var isClosed = false
@@ -30,6 +37,9 @@ final class ProxyConnection: GRPCServerDelegate, @unchecked Sendable {
     self.stream = stream
     self.proxy = proxy
     self.servesCalls = servesCalls
+    responses = Budget(within: proxy.memory.responses)
+    windows = Budget(limit: ProxyLimits.connectionUnreadBytes, within: proxy.memory.windows)
+    unread = Permit(of: responses)
     // Frames that wait for the socket cannot be passed by those of another stream.
     stream.limitUnsent(to: Limits.socketBytesMax)
     (stream.lowWatermark, stream.highWatermark) = (0, 1)
@@ -48,7 +58,18 @@ final class ProxyConnection: GRPCServerDelegate, @unchecked Sendable {
     for call in waiting { call.expire(now: now) }
     waiting.removeAll(where: \.isOver)
     guard session.tick(now: now) || session.isDrained else { return close() }
-    if session.wantsWrite { touch() }
+    if unread.bytes == 0 || progress.bytes >= ProxyLimits.stall.bytes { progress = (now, 0) }
+    if session.wantsWrite || unread.bytes > 0 { touch() }
+  }
+
+  var clientAddress: String { stream.peerAddress }
+
+  func hasStalled(now: Instant) -> Bool { now - progress.at > ProxyLimits.stall.time }
+
+  /// Closes the connection, and discards what the client has not read.
+  func drop() {
+    close()
+    stream.close()
   }
 
   /// Asks the client to go elsewhere. Open calls may finish.
@@ -67,6 +88,7 @@ final class ProxyConnection: GRPCServerDelegate, @unchecked Sendable {
     guard !exchange(&isClosed, with: true) else { return }
     session.close()
     link.close()
+    unread.resize(to: 0)
     (waiting, uploads) = ([], FirstInFirstOut())
     proxy.closed(self)
     stream.closeWhenFlushed()
@@ -80,6 +102,8 @@ final class ProxyConnection: GRPCServerDelegate, @unchecked Sendable {
     proxy.loop.execute { self.flush() }
   }
 
+  func countUnread() { unread.resize(to: session.queuedBytes + stream.queuedBytes) }
+
   private func flush() {
     isFlushScheduled = false
     if isAbandoned { close() }
@@ -89,10 +113,17 @@ final class ProxyConnection: GRPCServerDelegate, @unchecked Sendable {
     session.compressSlice()
     if session.isCompressing { touch() }
     if stream.isWritable, session.wantsWrite {
-      stream.write(session.takeOutput(limitBytes: Limits.outputBytesPerTurn))
+      // The last write stays in memory for as long as the client does not read.
+      let output = session.takeOutput(
+        limitBytes: windows.used > 0 ? Limits.outputBytesPerTurn : ProxyLimits.streamUnreadBytes)
+      progress.bytes += output.count
+      stream.write(output)
       if stream.isWritable, session.wantsWrite { touch() }
     }
-    link.holdsResponses = session.queuedBytes > ProxyLimits.connectionUnreadBytes
+    countUnread()
+    proxy.memory.admitWaiting()
+    link.holdsResponses =
+      session.queuedBytes > (proxy.memory.isShort ? 0 : ProxyLimits.connectionUnreadBytes)
     guard session.isFinished else { return }
     // A client that has drained closes the connection itself. Doing it here, while the client still
     // sends, would reset the connection and discard the last responses.
@@ -107,7 +138,8 @@ final class ProxyConnection: GRPCServerDelegate, @unchecked Sendable {
       let relayed = call.fields.all.filter {
         ![":authority", "host", "content-length", "user-agent"].contains($0.name)
       }
-      lastMetadata = (call.fields, relayed)
+      // Apus then takes no name in the proxy's certificate for a user, not even a URI or a host.
+      lastMetadata = (call.fields, relayed + [HTTPField("apus-relayed", "true")])
     }
     return lastMetadata.relayed
   }
@@ -134,10 +166,10 @@ final class ProxyConnection: GRPCServerDelegate, @unchecked Sendable {
   private func admitUploads() {
     while let (call, bytes) = uploads.first {
       if !call.isOver {
-        let memory = proxy.sessions.configuration.receiveBudget
+        let memory = proxy.memory.requests
         let hasRoom =
           uploadBytes + bytes <= ProxyLimits.uploadBytes
-          && memory?.used ?? 0 < ProxyLimits.requestMemoryBytes / 4
+          && memory.used < memory.limit / 4
         guard uploadBytes == 0 || hasRoom else { return }
         call.uploadBytes = bytes
         uploadBytes += bytes
@@ -151,12 +183,18 @@ final class ProxyConnection: GRPCServerDelegate, @unchecked Sendable {
 
   private func relayed(_ rpc: ServerCall) -> RelayedCall? { rpc.userData as? RelayedCall }
 
+  private func json(_ rpc: ServerCall) -> JSONRequest? { rpc.userData as? JSONRequest }
+
   func callStarted(_ rpc: ServerCall) {
     guard servesCalls else {
+      let advice = proxy.servesOnlyMetrics ? ProxySecurity.namedAdvice : "use --listen-addr"
       return rpc.finish(
-        GRPCStatus(.unimplemented, "apus: this port serves only metrics; use --listen-addr"))
+        GRPCStatus(.unimplemented, "apus: this port serves only metrics; \(advice)"))
     }
     let call = RelayedCall(rpc, on: self)
+    if let refusal = proxy.namespace?.refusal(of: call.method, path: rpc.path) {
+      return call.finish(refusal)
+    }
     if !waiting.isEmpty || !call.start() { postpone(call) }
   }
 
@@ -174,9 +212,15 @@ final class ProxyConnection: GRPCServerDelegate, @unchecked Sendable {
 
   func callHalfClosed(_ rpc: ServerCall) { relayed(rpc)?.clientFinished() }
 
-  func callCancelled(_ rpc: ServerCall) { relayed(rpc)?.finish(GRPCStatus(.cancelled)) }
+  func callCancelled(_ rpc: ServerCall) {
+    relayed(rpc)?.finish(GRPCStatus(.cancelled))
+    json(rpc)?.end()
+  }
 
-  func callWritable(_ rpc: ServerCall) { relayed(rpc)?.clientHasRead() }
+  func callWritable(_ rpc: ServerCall) {
+    relayed(rpc)?.clientHasRead()
+    json(rpc)?.clientHasRead()
+  }
 
   func httpRequest(_ request: ServerCall, method: String) {
     let path = String(request.path.prefix { $0 != "?" })
@@ -185,16 +229,20 @@ final class ProxyConnection: GRPCServerDelegate, @unchecked Sendable {
         status: page.status, headers: page.headers, body: method == "HEAD" ? [] : page.body)
       self?.touch()
     }
-    if servesCalls, HTTPTunnels.covers(path) {
-      respond(Page(505, "apus: the proxy relays the JSON API only over HTTP/1.1"))
-    } else if session.queuedBytes > ProxyLimits.connectionUnreadBytes {
+    if session.queuedBytes > ProxyLimits.connectionUnreadBytes
+      || jsonRequestCount >= ProxyLimits.jsonRequestsMax
+    {
       respond(Page(429, "apus: read the earlier responses of this connection first"))
+    } else if servesCalls, HTTPTunnels.covers(path) {
+      JSONRequest(request, on: self, respond: respond).start(method: method)
     } else {
       proxy.pages.serve(path, respond: respond)
     }
   }
 
-  func httpRequest(_ request: ServerCall, received bytes: UnsafeRawBufferPointer) {}
+  func httpRequest(_ request: ServerCall, received bytes: UnsafeRawBufferPointer) {
+    json(request)?.clientSent(bytes)
+  }
 
-  func httpRequestEnded(_ request: ServerCall) {}
+  func httpRequestEnded(_ request: ServerCall) { json(request)?.clientFinished() }
 }

@@ -3,6 +3,7 @@ import ApusBase
 import ApusCommandKit
 import ApusConfiguration
 import ApusHTTP
+import ApusHTTP1
 import ApusObservability
 import ApusScheduling
 import ApusTCPGateway
@@ -28,6 +29,8 @@ struct ProxyOptions {
     Flag("resolver-ttl", .int64, "0", "seconds for which a proxy stays listed after a crash"),
     Flag("max-send-bytes", .size, "1572864", "largest request to relay"),
     Flag("max-recv-bytes", .size, "2147483647", "largest response to relay"),
+    Flag("memory-budget", .size, "536870912", "memory for the requests and responses of clients"),
+    Flag("cors", .list, "", "origins whose web pages may use the JSON API, or * for all"),
     Flag("max-concurrent-streams", .int64, "4294967295", "open calls of one client connection"),
     Flag("grpc-keepalive-min-time", .duration, "5s", "shortest time between a client's pings"),
     Flag("grpc-keepalive-interval", .duration, "2h0m0s", "silence after which a client is pinged"),
@@ -55,6 +58,8 @@ struct ProxyOptions {
   let metricsAddress: (address: ListenAddress, usesTLS: Bool)?
   let endpoints: [Endpoint]
   let security: ProxySecurity
+  let origins: OriginPolicy
+  let memory: ProxyMemory
   let namespace: String
   let advertisedAddress: String
   let registration: (prefix: String, ttl: Duration)?
@@ -79,7 +84,15 @@ struct ProxyOptions {
     namespace = flags.string("namespace")
     advertisedAddress = flags.string("advertise-client-url")
     registration = try Self.registration(flags)
-    sessions = Self.sessions(flags)
+    origins = try Self.origins(flags, isSecure: security.clients != nil)
+    guard flags.size("memory-budget") >= 1 << 20 else {
+      throw ConfigurationError("--memory-budget must be at least 1MiB")
+    }
+    var sessions = Self.sessions(flags)
+    memory = ProxyMemory(
+      bytes: Int(flags.size("memory-budget")), requestBytesMax: sessions.receiveMessageBytesMax)
+    sessions.receiveBudget = memory.requests
+    self.sessions = sessions
     members = Self.members(flags, security, log)
   }
 
@@ -102,6 +115,17 @@ struct ProxyOptions {
       }
       return endpoint
     }
+  }
+
+  private static func origins(_ flags: Values, isSecure: Bool) throws -> OriginPolicy {
+    let given = flags.list("cors")
+    let origins = given == ["*"] ? [] : given
+    if let wrong = origins.first(where: { (try? EtcdURL($0)) == nil }) {
+      throw ConfigurationError(
+        "cannot parse --cors \(wrong.goQuoted); expected * or URLs such as https://HOST:PORT")
+    }
+    return OriginPolicy(
+      origins: origins, isCORSGiven: !given.isEmpty, isSecure: isSecure, servesUI: false)
   }
 
   private static func metricsAddress(_ flags: Values) throws -> (ListenAddress, Bool)? {
@@ -143,8 +167,6 @@ struct ProxyOptions {
     sessions.streamWindowBytes = ProxyLimits.firstWindowBytes
     sessions.wideWindowBytes = 2 << 20
     sessions.writableLowBytes = ProxyLimits.streamUnreadBytes
-    sessions.receiveBudget = Budget(
-      limit: max(ProxyLimits.requestMemoryBytes, 8 * sessions.receiveMessageBytesMax))
     sessions.acceptsHTTP = true
     sessions.routes = EtcdMethod.allCases.map { "\($0.path)" }
     return sessions

@@ -21,6 +21,10 @@ struct Page: Sendable {
   init(_ status: Int, _ text: String) {
     self.init(status, type: "text/plain; charset=utf-8", body: Array((text + "\n").utf8))
   }
+
+  init(_ error: HTTP1Error) {
+    self.init(error.responseStatus, HTTP1Encoder.reason(error.responseStatus))
+  }
 }
 
 /// The pages for monitoring. Loop thread only; hence the unchecked conformance.
@@ -104,7 +108,9 @@ final class ProxyPages: @unchecked Sendable {
       _ = try await client.range(
         request, CallOptions(timeout: .after(Self.healthTimeout), requireLeader: true))
     } catch {
-      if error.matches(.userEmpty) { lacksLogin.store(true, ordering: .relaxed) }
+      if error.matches(.userEmpty) || error.matches(.permissionDenied) {
+        lacksLogin.store(true, ordering: .relaxed)
+      }
       // A member that has these objections is running, and has a leader.
       if ![.userEmpty, .permissionDenied, .keyNotProvided].contains(where: error.matches) {
         reason = "GET ERROR:\(error.connectionError ?? error.message)"

@@ -11,7 +11,8 @@ struct ProxySecurity {
 
   static let flags: [ProxyOptions.Flag] = [
     Flag("cacert", .string, "", "CA that the members' certificates must have"),
-    Flag("cert", .string, "", "certificate to show to members; it must have no common name"),
+    Flag(
+      "cert", .string, "", "certificate to show to members; to relay calls, without a common name"),
     Flag("key", .string, "", "private key of --cert"),
     .toggle("insecure-skip-tls-verify", "do not verify the members' certificates"),
     Flag("cert-file", .string, "", "certificate to show to clients"),
@@ -26,15 +27,32 @@ struct ProxySecurity {
     Flag("data-dir", .string, "default.proxy", "directory in which that certificate is kept"),
   ]
 
+  static let namedAdvice = "to relay calls, give the proxy a --cert without a common name"
+
   /// Nil for a side without TLS.
   let clients: TLSContextSource?
   let members: TLSContextSource?
+  /// Whether `--cert` has a common name, as that of OpenShift's proxy for metrics does. The proxy
+  /// then relays nothing, because etcd would take every client for that user.
+  let isNamed: Bool
 
   /// Reads all files, so that a mistake is found at the start.
   init(_ flags: ProxyOptions.Values, host: String, endpoints: [Endpoint], log: EtcdLogger) throws {
     clients = try Self.serving(flags, host: host, log)
-    members = Self.dialing(flags, endpoints, log)
-    for source in [clients, members] { _ = try source?.current() }
+    _ = try clients?.current()
+    guard var settings = Self.dialing(flags, endpoints, log) else {
+      (members, isNamed) = (nil, false)
+      return
+    }
+    let unchecked = TLSContextSource(.client, settings)
+    _ = try unchecked.current()
+    settings.isAnonymous = true
+    let anonymous = TLSContextSource(.client, settings)
+    isNamed = !flags.string("metrics-addr").isEmpty && (try? anonymous.current()) == nil
+    members = isNamed ? unchecked : anonymous
+    _ = try members?.current()
+    guard isNamed else { return }
+    log.warn("serving only metrics, because --cert has a common name", ("advice", Self.namedAdvice))
   }
 
   private static func serving(
@@ -100,7 +118,7 @@ struct ProxySecurity {
 
   private static func dialing(
     _ flags: ProxyOptions.Values, _ endpoints: [Endpoint], _ log: EtcdLogger
-  ) -> TLSContextSource? {
+  ) -> TLSSettings? {
     var settings = EtcdClient.TLS.defaults
     settings.trustedCAFile = flags.string("cacert")
     settings.certificateFile = flags.string("cert")
@@ -114,8 +132,7 @@ struct ProxySecurity {
     if !settings.verifiesPeer {
       log.warn("--insecure-skip-tls-verify lets anybody pose as a member; use it only for tests")
     }
-    settings.isAnonymous = true
-    return TLSContextSource(.client, settings)
+    return settings
   }
 
   private static func ignore(

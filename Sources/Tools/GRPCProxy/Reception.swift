@@ -83,7 +83,7 @@ final class Reception {
       try codec.receive(bytes) { if case .head(let read) = $0, head == nil { head = read } }
     } catch {
       guard head != nil else {
-        return respond(Page(error.responseStatus, HTTP1Encoder.reason(error.responseStatus)))
+        return respond(Page(error))
       }
     }
     guard let head else { return phase = .readingHead(codec, received: received) }
@@ -91,9 +91,7 @@ final class Reception {
     guard servesCalls, HTTPTunnels.covers(head.path) else {
       return proxy.pages.serve(head.path) { self.respond($0, omitsBody: head.method == "HEAD") }
     }
-    guard proxy.namespace == nil else {
-      return respond(Page(501, "apus: the JSON API would bypass --namespace; use gRPC"))
-    }
+    if let refusal = proxy.tunnels.refusal(of: head.headers) { return respond(refusal) }
     tunnel(received)
   }
 
@@ -102,13 +100,28 @@ final class Reception {
     proxy.tunnels.connect { [self] member in
       guard case .answering = phase else { return member?.close() ?? () }
       if let member {
-        Relay(client: stream, endpoint: member).start(readClient: handOver, onSilence: {})
+        Relay(client: stream, endpoint: member).start(readClient: handOverToTunnel, onSilence: {})
         received.withUnsafeBytes(receive)
       } else {
-        respond(Page(502, "apus: the proxy cannot reach any member; check its --endpoints"))
+        respond(HTTPTunnels.unreachable)
       }
       stream.resumeReading()
     }
+  }
+
+  private func handOverToTunnel(
+    _ onBytes: @escaping StreamConnection.BytesHandler,
+    _ onEnd: @escaping StreamConnection.EndHandler
+  ) {
+    let requests = TunnelGuard(proxy.tunnels)
+    let check: StreamConnection.BytesHandler = { [weak self] bytes in
+      if let refusal = requests.refusal(of: bytes) {
+        self?.respond(refusal)
+      } else {
+        onBytes(bytes)
+      }
+    }
+    handOver(check, onEnd)
   }
 
   private func respond(_ page: Page, omitsBody: Bool = false) {

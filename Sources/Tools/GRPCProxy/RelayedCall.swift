@@ -1,9 +1,11 @@
+import ApusActors
 import ApusBase
 import ApusHTTP
 import ApusObservability
 import ApusScheduling
 import EtcdAPI
 import EtcdClient
+import SwiftProtobuf
 
 /// One call of a client, and the call to a member that carries it. Loop thread only.
 ///
@@ -24,16 +26,18 @@ final class RelayedCall {
   private var attempts = 0
   /// Accounts for the requests that are held here or wait for the member.
   private var permit: Permit
-  /// What the client has yet to get of a response that is relayed in pieces.
-  private var outstandingBytes = 0
+  private var flow: ResponseFlow?
+  /// Set for the streams that the proxy resumes.
+  private let replay: (any StreamReplay)?
+  /// The members that have refused to continue such a stream since it last worked.
+  private var refusals = 0
 
   private var proxy: Proxy { connection.proxy }
   private var registry: ProxyRegistry? { method == .memberList ? proxy.registry : nil }
 
-  /// Clients resume these streams elsewhere, but would have to begin a download again.
+  /// The proxy or the client resumes these streams, whereas a download would have to begin again.
   private var isResumable: Bool {
-    method == .watch || method == .leaseKeepAlive
-      || method == .other && rpc.path == "/v3electionpb.Election/Observe"
+    replay != nil || method == .other && rpc.path == "/v3electionpb.Election/Observe"
   }
 
   /// The client's call keeps this alive until it is over.
@@ -42,7 +46,13 @@ final class RelayedCall {
     self.connection = connection
     method = EtcdMethod(rawValue: rpc.route) ?? .other
     counters = connection.proxy.callMetrics.method(path: rpc.path)
-    permit = Permit(of: connection.proxy.sessions.configuration.receiveBudget)
+    permit = Permit(of: connection.proxy.memory.requests)
+    switch method {
+    case .watch: replay = WatchReplay()
+    case .leaseKeepAlive: replay = RenewalReplay()
+    default: replay = nil
+    }
+    isRepeatable = replay == nil
     counters?.started.increment()
     rpc.userData = self
   }
@@ -71,6 +81,7 @@ final class RelayedCall {
   func finish(_ status: GRPCStatus) {
     guard !exchange(&isOver, with: true) else { return }
     upstream.take()?.cancel()
+    flow.take()?.end()
     dropRequest()
     counters?.handled(code: status.code.rawValue)
     rpc.finish(status)
@@ -92,14 +103,28 @@ final class RelayedCall {
     upstream = call
     attempts += 1
     call.isMovable = method.isSafe || isResumable
-    call.isUnbounded = rpc.deadline == nil
+    call.isUnbounded = rpc.deadline == nil && replay == nil
     call.onMessage = { self.memberSent($0) }
     call.onEnd = { self.memberFinished($0) }
-    if rpc.takesPieces, proxy.namespace == nil {
-      call.takePieces { self.memberSent(piece: $0, of: $1) }
-    }
+    call.takePieces { self.memberSent(piece: $0, of: $1) }
+    let isRewritten = !rpc.takesPieces || proxy.namespace != nil
+    flow = ResponseFlow(
+      call, on: connection, need: isRewritten ? .toRewrite : replay == nil ? .never : .toMove,
+      isLasting: isResumable)
+    if let replay { resume(replay, on: call) }
     if let request { call.send(request) }
     if rpc.isHalfClosed { call.halfClose() }
+  }
+
+  private func resume(_ replay: any StreamReplay, on call: TransportCall) {
+    let move = StreamMove(replay, link: connection.link, metadata: connection.metadata(of: rpc))
+    call.onMoveWanted = { [self] in
+      move.consider(call) { replay.canMove && self.flow?.isWithinResponse != true }
+    }
+    // A member ends a stream that needs a leader even if it has no request yet.
+    call.sendHeaders()
+    for request in replay.start(atApus: connection.link.isAtApus) { call.send(request) }
+    flow?.noteUnread(rpc.queuedBytes)
   }
 
   private func dropRequest() {
@@ -117,10 +142,12 @@ final class RelayedCall {
       rpc.send(message: registry.memberList)
       return finish(.ok)
     }
-    guard let upstream, let message = translate(bytes, with: CallNamespace.request) else { return }
+    guard let upstream, var message = translate(bytes, with: CallNamespace.request) else { return }
+    if let replay { message = replay.sending(message) }
     if request != nil { dropRequest() }
     if isRepeatable { request = message }
-    guard permit.tryResize(to: upstream.unsentBytes + message.count + (request?.count ?? 0)) else {
+    let keptBytes = request?.count ?? replay?.byteCount ?? 0
+    guard permit.tryResize(to: upstream.unsentBytes + message.count + keptBytes) else {
       return finish(
         GRPCStatus(.resourceExhausted, "apus: the proxy holds too many requests; retry later"))
     }
@@ -129,7 +156,7 @@ final class RelayedCall {
     guard !isRepeatable, upstream.unsentBytes > ProxyLimits.streamUnsentBytes else { return }
     rpc.pauseReceiving()
     upstream.whenSent { [self] in
-      permit.resize(to: 0)
+      permit.resize(to: replay?.byteCount ?? 0)
       rpc.resumeReceiving()
       connection.touch()
     }
@@ -155,6 +182,18 @@ final class RelayedCall {
   // MARK: Responses
 
   private func memberSent(_ bytes: UnsafeRawBufferPointer) {
+    flow?.noteArrival(of: bytes.count)
+    relay(bytes)
+  }
+
+  private func relay(_ bytes: UnsafeRawBufferPointer) {
+    if let replay {
+      replay.scan(bytes)
+      let verdict = replay.endResponse()
+      if verdict == .refused { return memberRefused(bytes) }
+      if !replay.isStarting { (attempts, refusals) = (0, 0) }
+      if verdict == .drop { return }
+    }
     guard let message = translate(bytes, with: CallNamespace.response) else { return }
     counters?.messagesSent.increment()
     rpc.send(message: message)
@@ -162,8 +201,15 @@ final class RelayedCall {
   }
 
   private func memberSent(piece: UnsafeRawBufferPointer, of byteCount: Int?) {
+    guard let flow else { return }
+    if flow.collects(piece, of: byteCount) {
+      flow.takeComplete()?.withUnsafeBytes(relay)
+      return
+    }
+    replay?.scan(piece)
+    // Only events are this large, and those are always relayed.
+    if flow.outstandingBytes == 0 { _ = replay?.endResponse() }
     if byteCount != nil { counters?.messagesSent.increment() }
-    outstandingBytes += (byteCount ?? 0) - piece.count
     rpc.send(pieces: piece.isEmpty ? [] : [Array(piece)], announcing: byteCount)
     didQueueResponse()
   }
@@ -171,27 +217,55 @@ final class RelayedCall {
   private func didQueueResponse() {
     if isRepeatable { dropRequest() }
     upstream?.isMovable = isResumable
-    if rpc.queuedBytes > ProxyLimits.streamUnreadBytes { upstream?.pause() }
+    flow?.noteUnread(rpc.queuedBytes)
     connection.touch()
   }
 
-  func clientHasRead() { upstream?.resume() }
+  func clientHasRead() { flow?.clientHasRead() }
 
-  private func memberFinished(_ status: GRPCStatus) {
+  // MARK: Failures
+
+  /// The stream fails as a whole, because many clients ignore the cancellation of one watcher.
+  private func memberRefused(_ bytes: UnsafeRawBufferPointer) {
+    let reason =
+      (try? Etcdserverpb_WatchResponse(serializedBytes: Array(bytes)))?.cancelReason ?? ""
+    let text = reason.isEmpty ? "the cluster was replaced" : reason
+    upstream?.cancel()
+    memberFinished(
+      GRPCStatus(.unavailable, "apus: the proxy cannot resume the watch; create it again: \(text)"),
+      isRefusal: true)
+  }
+
+  private func memberFinished(_ status: GRPCStatus, isRefusal: Bool = false) {
     guard let call = upstream.take(), !status.isOK else { return finish(status) }
+    let isLost = call.hasLostMember || replay != nil && status.message == EtcdError.stopped.message
     // gRPC reports a status in the middle of a message as an internal error. A lost connection is
     // what the client would have seen without the proxy, and what makes it retry.
-    if outstandingBytes > 0, call.hasLostMember { return connection.abandon() }
-    let isRejected = [EtcdError.noLeader, .learnerUnsupported].contains {
-      $0.message == status.message
-    }
+    if flow?.isWithinResponse == true { return isLost ? connection.abandon() : finish(status) }
+    flow.take()?.end()
+    let isRejected =
+      isRefusal
+      || [EtcdError.noLeader, .learnerUnsupported].contains { $0.message == status.message }
     if isRejected || status == .refused { connection.link.leaveMember(of: call) }
     let members = connection.link.memberCount
+    if let replay {
+      if isRejected { refusals += 1 }
+      let mayResume = isRejected ? refusals < members : isLost || status == .refused
+      return mayResume && replay.canMove ? resumeSoon() : finish(status)
+    }
     let mayRepeat =
       isRejected
       // A lock may have joined its queue before its member lost the leader.
       ? attempts < members && method != .other
-      : attempts <= members && (status == .refused || call.hasLostMember && method.isSafe)
+      : attempts <= members && (status == .refused || isLost && method.isSafe)
     if isRepeatable, mayRepeat { connection.postpone(self) } else { finish(status) }
+  }
+
+  private func resumeSoon() {
+    guard attempts > 1 else { return connection.postpone(self) }
+    rpc.pauseReceiving()
+    LoopTimer(loop: proxy.loop) { [self] in
+      if !isOver { connection.postpone(self) }
+    }.schedule(after: ProxyLimits.resumeDelay)
   }
 }

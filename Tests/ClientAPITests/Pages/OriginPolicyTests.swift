@@ -1,4 +1,5 @@
 import ApusHTTP
+import ApusHTTP1
 import Testing
 
 @testable import ApusClientAPI

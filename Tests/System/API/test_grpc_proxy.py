@@ -3,8 +3,8 @@
 import base64
 import concurrent.futures
 import contextlib
+import http.client
 import json
-import queue
 import re
 import signal
 import socket
@@ -16,12 +16,14 @@ import urllib.request
 
 import grpc
 import pytest
-from kit import APUSCTL, BUILD, Cluster, Writer, free_ports, http2, until, users
+from kit import APUSCTL, BUILD, Cluster, Writer, free_ports, http2, name_server, until, users
 from kit.certificates import Authority
-from kit.client import Client, get
+from kit.client import get
 from kit.diagnosis import doctor
 from kit.grpc_proxy import GRPCProxy
 from kit.load import resident
+from kit.streams import client_at, code_of, connected, id_of, open_stream, settled, watch, watchers
+from kit.websocket_client import WebSocket
 
 MIB = 1 << 20
 RANGE = b"/etcdserverpb.KV/Range"
@@ -33,49 +35,9 @@ def single():
         yield cluster
 
 
-@contextlib.contextmanager
-def connected(api, server):
-    client = Client(api, server.endpoint)
-    with client.channel:
-        yield client
-
-
-def open_stream(method, first, **options):
-    """A bidirectional call that stays open, and the queue for its further requests."""
-    requests: queue.Queue = queue.Queue()
-    requests.put(first)
-    return method(iter(requests.get, None), **{"timeout": 30, **options}), requests
-
-
-def watch(api, client, key, range_end=b"", **options):
-    request = api.rpc.WatchRequest(create_request=api.rpc.WatchCreateRequest(key=key, range_end=range_end))
-    call, requests = open_stream(api.grpc.WatchStub(client.channel).Watch, request, **options)
-    assert next(call).created
-    return call, requests
-
-
-def watchers(member):
-    return member.metric("etcd_debugging_mvcc_watcher_total")
-
-
-def code_of(call, *arguments, **options):
-    with pytest.raises(grpc.RpcError) as caught:
-        call(*arguments, **options)
-    return caught.value.code()
-
-
 def page(url, context=None):
     with urllib.request.urlopen(url, timeout=10, context=context) as response:
         return response.read().decode()
-
-
-def settled(measure):
-    """The first value that has not changed for half a second."""
-    def is_steady():
-        before = measure()
-        time.sleep(0.5)
-        return measure() == before and [before]
-    return until(is_steady, 60, "steady value")[0]
 
 
 def test_calls_are_relayed_as_they_are(api, single):
@@ -231,8 +193,12 @@ def test_tls_on_both_sides_and_metrics_alone(tmp_path):
             cluster.ctl_flags = []
             assert put() == ""
 
-        inner.sign("anonymous", common_name="")
-        with GRPCProxy([f"https://127.0.0.1:{private}"], *inner.ctl_flags("anonymous"), *serving, "--advertise-client-url=",
+        inner.sign("root")
+        with GRPCProxy(cluster.endpoints, *inner.ctl_flags("root"), f"--metrics-addr=http://127.0.0.1:{public}") as proxy:
+            assert "without a common name" in cluster.ctl("put", "k", "v", endpoints=[proxy.endpoint]).stderr
+            assert get(proxy.port, "/v3/kv/range", "POST", body="{}")[0] == 404
+
+        with GRPCProxy([f"https://127.0.0.1:{private}"], *inner.ctl_flags("named"), *serving, "--advertise-client-url=",
                        f"--metrics-addr=https://127.0.0.1:{public}") as proxy:
             proxy.wait_log("started gRPC proxy")
             url = f"https://127.0.0.1:{public}"
@@ -261,6 +227,80 @@ def test_a_certificate_without_a_name_is_no_client_of_its_own(api, tmp_path):
         assert [base64.b64decode(row["name"]) for row in json.loads(report)["rows"]] == [b"address:127.0.0.1"]
 
 
+def test_no_name_in_its_certificate_logs_a_client_in(tmp_path):
+    authority = Authority(tmp_path / "ca")
+    authority.sign("member")
+    authority.sign("proxy", common_name="", names="DNS:root")
+    flags = [*authority.server_flags("member"), "--trusted-ca-file", authority.root, "--client-cert-auth", "--client-cert-user=dns", "--bcrypt-cost=4"]
+    with Cluster(("apus",), flags, client_scheme="https") as cluster, GRPCProxy(cluster.endpoints, *authority.ctl_flags("proxy")) as proxy:
+        for words in ("user add root:pw", "auth enable", "put k v"):
+            cluster.ctl(*authority.ctl_flags("proxy"), *words.split(), check=True)
+        assert "user name is empty" in cluster.ctl("put", "k", "v", endpoints=[proxy.endpoint]).stderr
+
+
+@pytest.mark.parametrize("kind", ["apus", "etcd35"])
+def test_foreign_web_pages_are_refused_over_tls(kind, tmp_path):
+    authority = Authority(tmp_path / "ca")
+    authority.sign("proxy")
+    value = base64.b64encode(bytes(300_000)).decode()
+    with Cluster((kind,)) as cluster, GRPCProxy(cluster.endpoints, *authority.server_flags("proxy")) as proxy:
+        def curl(version, path, *flags, **body):
+            command = ["curl", "-s", version, "--noproxy", "*", *authority.curl_flags(), *flags, "-d@-", f"https://{proxy.endpoint}/v3/{path}"]
+            return json.loads(subprocess.check_output(command, input=json.dumps(body).encode(), timeout=30))
+
+        for version in ("--http2", "--http1.1"):
+            assert "header" in curl(version, "kv/put", f"-HOrigin: https://{proxy.endpoint}", key="aw==", value=value)
+            for header in ("Origin: https://other.example", "Sec-Fetch-Site: cross-site"):
+                assert "--cors" in curl(version, "kv/put", "-H", header, key="aw==")["message"]
+            assert curl(version, "kv/range", key="aw==")["kvs"][0]["value"] == value
+        # A browser reuses the connection of an innocent request.
+        context = ssl.create_default_context(cafile=authority.root)
+        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", proxy.port, context=context, timeout=10)) as browser:
+            browser.request("GET", "/version")
+            assert b"etcdcluster" in browser.getresponse().read()
+            browser.request("POST", "/v3/kv/put", '{"key": "aw=="}', {"Origin": "https://other.example"})
+            assert browser.getresponse().status == 403
+        assert curl("--http2", "kv/range", key="aw==")["kvs"][0]["version"] == "2"
+
+
+def test_named_origins_and_websockets_pass(single):
+    with GRPCProxy(single.endpoints, "--cors=https://own.example:443") as proxy:
+        assert [get(proxy.port, "/version", headers={"Origin": f"https://{name}.example"})[0] for name in ("own", "other")] == [200, 403]
+        stream = WebSocket(proxy.port, "/v3/watch")
+        with stream.socket:
+            for _ in range(2):
+                stream.send('{"create_request": {"key": "aw=="}}')
+                assert json.loads(stream.receive()[1])["result"]["created"]
+
+
+def test_tools_are_right_in_a_namespace_or_refuse(tmp_path):
+    with Cluster(("apus",), [f"--backup-to=file://{tmp_path}"]) as cluster, GRPCProxy(cluster.endpoints, "--namespace=shop/") as proxy:
+        def run(*words, at=proxy):
+            return subprocess.run([APUSCTL, "--endpoints", at.endpoint, *words], capture_output=True, text=True, timeout=60, check=False)
+
+        for value in ("good", "bad"):
+            run("put", "k", value)
+        until(lambda: run("backup", "check", at=cluster.members[0]).returncode == 0, 60)
+        undo = ["undo", "--prefix=k", "--to-revision=2", "--yes"]
+        for words, text in (([*undo, f"--from=file://{tmp_path}"], "--namespace"), (["quota", "set", "k", "--keys=1"], "--namespace"),
+                            (["doctor"], "gRPC proxy"), (["usage", "--load"], "gRPC proxy"), (["backup", "check"], "gRPC proxy")):
+            done = run(*words)
+            assert done.returncode == 1 and text in done.stderr, done
+        assert run("get", "--prefix", "").stdout == "k\nbad\n"
+        assert run(*undo).returncode == 0 and run("get", "k").stdout == "k\ngood\n"
+
+
+@pytest.mark.extended
+@pytest.mark.skipif(not name_server.is_possible(), reason="needs port 53 and the right to mount")
+def test_new_clients_are_served_while_names_do_not_resolve(api, single, tmp_path):
+    with (name_server.NameServer(tmp_path, {"m.apus.test": "127.0.0.1"}) as names,
+          GRPCProxy([f"m.apus.test:{single.members[0].client_port}"], prefix=names.prefix()) as proxy, connected(api, proxy) as client):
+        until(lambda: get(proxy.port, "/health")[0] == 200)
+        names.failing.add("m.apus.test")
+        client.put(b"k", b"v", timeout=10)
+        assert [get(proxy.port, path)[0] for path in ("/version", "/metrics")] == [200, 200]
+
+
 def refusal(*flags):
     done = subprocess.run([BUILD / "apus", "grpc-proxy", "start", "--listen-addr=127.0.0.1:0", "--endpoints=127.0.0.1:1", *flags],
                           capture_output=True, text=True, timeout=30, check=False)
@@ -272,6 +312,7 @@ def test_flags_that_cannot_work_are_refused():
     for flags, text in (
             (["--resolver-prefix=p"], "--resolver-ttl"), (["--trusted-ca-file=ca.pem"], "needs --cert-file"),
             (["--metrics-addr=https://127.0.0.1:0"], "needs --cert-file"), (["--tls-min-version=1.3"], "use TLS1.2 or TLS1.3"),
+            (["--memory-budget=512"], "at least 1MiB"), (["--cors=example.test"], "expected * or URLs"),
             (["--listen-addr=127.0.0.1:1"], "is the proxy itself"), (["--cacert=missing.pem"], "missing.pem")):
         assert text in refusal(*flags)
 
@@ -351,18 +392,6 @@ def test_requests_wait_at_the_client_while_the_member_hangs(api):
         assert all(put.result().header.revision for put in puts) and len(list(renewals)) == 200
 
 
-def client_at(api, stack, proxy, member_id):
-    """A new client whose calls the proxy sends to this member."""
-    def attempt():
-        client = stack.enter_context(connected(api, proxy))
-        return client.get(b"k").header.member_id == member_id and client
-    return until(attempt, what="client at the member")
-
-
-def id_of(member):
-    return member.status()["header"]["member_id"]
-
-
 def test_the_death_of_the_leader_fails_only_the_writes_that_it_has(api):
     with Cluster() as cluster, GRPCProxy(cluster.endpoints) as proxy, contextlib.ExitStack() as stack:
         leader = cluster.leader()
@@ -376,8 +405,9 @@ def test_the_death_of_the_leader_fails_only_the_writes_that_it_has(api):
         leader.kill()
         assert read.result().header.revision and kept.result().header.revision == 2
         # Its outcome is unknown, so it is not sent again.
-        assert code_of(lost.result) == code_of(next, events) == grpc.StatusCode.UNAVAILABLE
+        assert code_of(lost.result) == grpc.StatusCode.UNAVAILABLE
         assert at_leader.put(b"k", b"v", timeout=30).header.revision == 3
+        assert next(events).events[0].kv.mod_revision == 2
 
 
 @pytest.mark.extended
@@ -391,8 +421,8 @@ def test_calls_leave_a_member_that_hangs(api):
         for newcomer in [stack.enter_context(connected(api, proxy)) for _ in range(3)]:
             newcomer.get(b"k", timeout=4)
         client.get(b"k", timeout=10)
-        assert code_of(next, events) == grpc.StatusCode.UNAVAILABLE
         client.put(b"k", b"v")
+        assert next(events).events[0].kv.value == b"v"
 
 
 def grant(api, client):
@@ -472,7 +502,8 @@ def test_a_download_ends_only_when_it_waits_for_a_member_that_hangs(api):
 @pytest.mark.extended
 @pytest.mark.parametrize("failure", [signal.SIGKILL, signal.SIGSTOP], ids=["dies", "hangs"])
 def test_a_member_that_fails_within_a_response_ends_the_connection(api, failure):
-    with Cluster() as cluster, GRPCProxy(cluster.endpoints) as proxy, connected(api, proxy) as client:
+    """The budget has no room for a complete event."""
+    with Cluster() as cluster, GRPCProxy(cluster.endpoints, "--memory-budget=8MiB") as proxy, connected(api, proxy) as client:
         for number in range(8):
             client.put(b"k%d" % number, bytes(MIB), timeout=30)
         request = api.rpc.WatchRequest(create_request={"key": b"k", "range_end": b"l", "start_revision": 1}).SerializeToString()
@@ -480,6 +511,7 @@ def test_a_member_that_fails_within_a_response_ends_the_connection(api, failure)
             settled(lambda: sum(member.metric("etcd_network_client_grpc_sent_bytes_total") for member in cluster.members) // MIB)
             sender = max(cluster.members, key=lambda member: member.metric("etcd_network_client_grpc_sent_bytes_total"))
             sender.kill() if failure == signal.SIGKILL else sender.signal(failure)
+            call.socket.settimeout(90)
             frames = http2.take_frames(bytearray(call.input.read()))
             assert http2.HEADERS not in [kind for kind, *_ in frames]
 

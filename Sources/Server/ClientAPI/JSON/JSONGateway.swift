@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusHTTP
+import ApusHTTP1
 import ApusObservability
 import EtcdAPI
 import RaftActor

@@ -1,5 +1,6 @@
 import ApusBase
 import ApusHTTP
+import ApusHTTP1
 import ApusObservability
 import EtcdAPI
 import RaftActor

@@ -54,7 +54,7 @@ final class Call {
   /// Its ``AnswerWeight``.
   var answerWeight = 0
   var showsToken = false
-  /// Whether a JSON gateway has relayed the call.
+  /// Whether a JSON gateway or the gRPC proxy has relayed the call.
   var isRelayed = false
   private var isTimeNoted = false
   /// Its request waits until this member has caught up; what arrives behind it waits as well.

@@ -26,7 +26,7 @@ struct BackupMembers {
     client = session.client
     list = try await reporting { () async throws(EtcdClientError) in
       try await session.client.memberList(linearizable: false)
-    }
+    }.ofMembers()
     // Behind a port-forward, a member is reachable only at the endpoint that was given.
     let advertised = list.members.flatMap(\.clientUrls).compactMap { try? Endpoint($0) }
     let endpoints =

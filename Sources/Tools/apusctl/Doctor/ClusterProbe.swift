@@ -58,7 +58,7 @@ struct ClusterProbe {
   /// - Parameter previous: supplies the member list if no endpoint does any more.
   func survey(after previous: Survey? = nil) async throws(CommandFailure) -> Survey {
     let given = await observe(session.endpoints, withList: true)
-    let list = try await memberList(given, previous)
+    let list = try await memberList(given, previous).ofMembers()
     let cluster = list.header.clusterID
     let members = list.members.sorted { $0.name < $1.name }
     // Behind a port-forward, a member is reachable only at the endpoint that was given.
@@ -87,6 +87,7 @@ struct ClusterProbe {
   private func memberList(
     _ given: [Observation], _ previous: Survey?
   ) async throws(CommandFailure) -> Etcdserverpb_MemberListResponse {
+    if let proxies = given.compactMap(\.list).first(where: \.listsProxies) { return proxies }
     let cluster = given.lazy.compactMap(\.list).first?.header.clusterID
     let newest = given.filter { $0.list?.header.clusterID == cluster }
       .max { $0.answer?.raftAppliedIndex ?? 0 < $1.answer?.raftAppliedIndex ?? 0 }

@@ -31,7 +31,7 @@ enum MemberChoice {
     case .name(let name):
       let list = try await reporting { () async throws(EtcdClientError) in
         try await session.client.memberList(linearizable: true)
-      }
+      }.ofMembers()
       guard let member = try list.members.find(name) else {
         throw .badArguments("no member is named \(name); there are \(list.members.labels)")
       }

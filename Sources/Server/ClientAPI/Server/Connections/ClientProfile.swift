@@ -23,7 +23,7 @@ final class ClientProfile {
     hasValidVersion = stated.map { String(validating: $0, as: UTF8.self) != nil } ?? true
     requiresLeader = fields.first("hasleader") == "true"
     showsToken = fields.first("token") != nil || fields.first("authorization") != nil
-    isRelayed = fields.first("grpcgateway-accept") != nil
+    isRelayed = fields.first("grpcgateway-accept") != nil || fields.first("apus-relayed") != nil
     let version = fields.first("client-api-version")
     func counter(_ type: String) -> Counter {
       guard let version else { return requests.series(type, "unknown") }

@@ -1,5 +1,5 @@
 import ApusBase
-import ApusHTTP
+package import ApusHTTP
 
 /// Decides which web pages may use the API through a browser.
 ///
@@ -8,41 +8,51 @@ import ApusHTTP
 /// WebSocket handshake. Both carry an `Origin` header that the page cannot set (Fetch Standard, 3.1;
 /// RFC 6455, 10.2).
 ///
-/// On a TLS port, and on every port if `--cors` is given, only the member's own origin and the
+/// On a TLS port, and on every port if `--cors` is given, only the server's own origin and the
 /// origins that `--cors` names are served. Other ports are open as in etcd, except to writes that
 /// the browser itself marks as coming from another origin.
-struct OriginPolicy {
-  let settings: HTTPSettings
-  /// Whether the request arrived over TLS.
-  let isSecure: Bool
+package struct OriginPolicy {
+  private let origins: [String]
+  private let isCORSGiven: Bool
+  private let isSecure: Bool
+  private let servesUI: Bool
 
-  static let refusal = GRPCStatus(
+  /// - Parameters:
+  ///   - origins: those that `--cors` names; empty for `*`.
+  ///   - isSecure: whether the request arrived over TLS.
+  package init(origins: [String], isCORSGiven: Bool, isSecure: Bool, servesUI: Bool) {
+    self.origins = origins
+    self.isCORSGiven = isCORSGiven
+    self.isSecure = isSecure
+    self.servesUI = servesUI
+  }
+
+  package static let refusal = GRPCStatus(
     .permissionDenied,
     "apus: requests from this origin are not allowed; add the origin to --cors to allow them")
 
-  private var checksOrigin: Bool { isSecure || settings.isCORSGiven }
+  private var checksOrigin: Bool { isSecure || isCORSGiven }
 
   /// Whether the request is refused, whichever RPC it is for.
-  func refuses(_ headers: HTTP1Headers) -> Bool {
+  package func refuses(_ headers: HTTP1Headers) -> Bool {
     checksOrigin && isCrossOrigin(headers) && allowedOrigin(headers) == nil
   }
 
-  /// Whether an open port refuses this RPC.
-  func refusesWrite(_ method: APIMethod, _ headers: HTTP1Headers) -> Bool {
-    !checksOrigin && settings.servesUI && method.changesSomething
-      && Self.isMarkedCrossOrigin(headers)
+  /// Whether an open port refuses an RPC that changes something.
+  package func refusesWrite(_ headers: HTTP1Headers) -> Bool {
+    !checksOrigin && servesUI && Self.isMarkedCrossOrigin(headers)
   }
 
   /// The value of `Access-Control-Allow-Origin`, or nil to omit the header. Without it, a page can
   /// neither read a response nor pass the preflight request that gRPC's content type needs.
-  func allowedOrigin(_ headers: HTTP1Headers) -> String? {
+  package func allowedOrigin(_ headers: HTTP1Headers) -> String? {
     let text = headers.first("origin")
-    guard !settings.origins.isEmpty else {
-      let isWithheld = isSecure && !settings.isCORSGiven && isCrossOrigin(headers)
+    guard !origins.isEmpty else {
+      let isWithheld = isSecure && !isCORSGiven && isCrossOrigin(headers)
       return isWithheld ? nil : "*"
     }
     guard let origin = text.flatMap(WebOrigin.init) else { return nil }
-    return settings.origins.contains { WebOrigin($0) == origin } ? text : nil
+    return origins.contains { WebOrigin($0) == origin } ? text : nil
   }
 
   private func isCrossOrigin(_ headers: HTTP1Headers) -> Bool {

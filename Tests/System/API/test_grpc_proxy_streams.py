@@ -1,0 +1,140 @@
+"""Watches and lease renewals behind the gRPC proxy, for clients that do not resume them."""
+
+import contextlib
+import itertools
+import queue
+import signal
+import time
+
+import grpc
+import pytest
+from kit import Cluster, http2, until, users
+from kit.grpc_proxy import GRPCProxy
+from kit.load import resident
+from kit.slow_syncs import SlowSyncs
+from kit.streams import client_at, code_of, connected, id_of, renewer, settled, watch, watchers
+
+MIB = 1 << 20
+WATCH = b"/etcdserverpb.Watch/Watch"
+
+
+def extended(*values):
+    return pytest.param(*values, marks=pytest.mark.extended)
+
+
+@pytest.mark.parametrize("kind, flag", [("apus", "--namespace="), extended("apus", "--namespace=shop/"), extended("apus", "--memory-budget=2MiB"),
+                                        extended("etcd35", "--namespace="), extended("etcd34", "--namespace=")])
+def test_streams_outlast_their_members_and_get_each_event_once(api, kind, flag):
+    with (Cluster((kind,) * 3) as cluster, GRPCProxy(cluster.endpoints, flag) as proxy, connected(api, proxy) as client,
+          connected(api, proxy) as writer):
+        members = {id_of(member): member for member in cluster.members}
+        events, requests = watch(api, client, b"k", timeout=180)
+
+        def ask(**request):
+            requests.put(api.rpc.WatchRequest(**request))
+            return next(events)
+
+        assert [ask(create_request={"key": b"k", "watch_id": wanted}).watch_id for wanted in (0, 0, 3)] == [1, 2, 3]
+        response = ask(cancel_request={"watch_id": 1})
+        renew = renewer(api, client, api.grpc.LeaseStub(client.channel).LeaseGrant(api.rpc.LeaseGrantRequest(TTL=600), timeout=10).ID)
+        for failure in ("hang", "stop", "kill"):
+            member = members[response.header.member_id]
+            member.signal(signal.SIGSTOP) if failure == "hang" else getattr(member, failure)()
+            until(lambda: writer.get(b"k"), 30, despite=grpc.RpcError)
+            written = [writer.put(b"k", bytes(size), timeout=30).header.revision for size in (1, 30_000, 200_000)]
+            seen: dict[int, list[int]] = {0: [], 2: [], 3: []}
+            while sum(map(len, seen.values())) < 9:
+                response = next(events)
+                assert response.events and not response.created
+                seen[response.watch_id] += [event.kv.mod_revision for event in response.events]
+            assert list(seen.values()) == [written] * 3 and renew() == 600
+            member.signal(signal.SIGCONT) if failure == "hang" else member.start().wait_ready()
+        assert ask(create_request={"key": b"k"}).watch_id == 4
+        assert ask(cancel_request={"watch_id": 0}).canceled
+        until(lambda: sum(map(watchers, cluster.members)) == 3)
+
+
+def test_requests_under_way_and_idle_watchers_outlast_a_restart(api):
+    with (Cluster(("apus",), ["--watch-progress-notify-interval=100ms"]) as cluster, GRPCProxy(cluster.endpoints) as proxy,
+          connected(api, proxy) as client):
+        member, = cluster.members
+        events, requests = watch(api, client, b"idle", timeout=60)
+        revision = [client.put(b"other", b"").header.revision for _ in range(3)][-1]
+        client.kv.Compact(api.rpc.CompactionRequest(revision=revision), timeout=10)
+        requests.put(api.rpc.WatchRequest(create_request={"key": b"clock", "progress_notify": True}))
+        assert [next(events).watch_id for _ in range(4)] == [1] * 4
+        member.signal(signal.SIGSTOP)
+        for request in ({"create_request": {"key": b"late"}}, {"cancel_request": {"watch_id": 1}}):
+            requests.put(api.rpc.WatchRequest(**request))
+        assert code_of(client.get, b"k", timeout=0.3) == grpc.StatusCode.DEADLINE_EXCEEDED
+        member.kill()
+        member.start().wait_ready()
+        answers = (response for response in events if response.created or response.canceled)
+        assert [(answer.watch_id, answer.canceled) for answer in itertools.islice(answers, 2)] == [(2, False), (1, True)]
+        client.put(b"idle", b"v", timeout=30)
+        assert next(events).events[0].kv.key == b"idle"
+
+
+@pytest.mark.parametrize("obstacle", ["token", extended("compaction")])
+def test_a_watch_that_no_other_member_would_accept_waits_for_its_own(api, obstacle):
+    with Cluster(flags=["--bcrypt-cost=4"]) as cluster, GRPCProxy(cluster.endpoints) as proxy, contextlib.ExitStack() as stack:
+        def ctl(*words):
+            cluster.ctl(*users.ROOT, *words, endpoints=[leader.endpoint], stdin="new\n", check=True)
+
+        leader, member = cluster.leader(), cluster.followers()[0]
+        client = client_at(api, stack, proxy, id_of(member))
+        users.enable(cluster)
+        events, _ = watch(api, client, b"app/k", metadata=[("token", users.login(member.endpoint))], timeout=60)
+        for words in ["user passwd app --interactive=false"] if obstacle == "token" else ["put a v", "put a v", "compaction 3"]:
+            ctl(*words.split())
+        member.signal(signal.SIGSTOP)
+        proxy.wait_log("member fails health checks")
+        time.sleep(1.5)
+        member.signal(signal.SIGCONT)
+        ctl("put", "app/k", "v")
+        assert next(events).events[0].kv.value == b"v"
+        if obstacle == "token":
+            member.kill()
+            assert code_of(next, events) == grpc.StatusCode.UNAVAILABLE and "invalid auth token" in events.details()
+
+
+def test_with_users_it_leaves_a_hanging_disk_and_causes_no_denial(api, tmp_path):
+    with Cluster(flags=["--bcrypt-cost=4"]) as cluster, contextlib.ExitStack() as stack:
+        leader, member = cluster.leader(), cluster.followers()[0]
+        member.stop()
+        member.flags = [*member.flags, f"--audit-log={tmp_path}/audit"]
+        syncs = SlowSyncs(member.start)
+        member.wait_ready()
+        client = client_at(api, stack, stack.enter_context(GRPCProxy(cluster.endpoints)), stalled := id_of(member))
+        users.enable(cluster)
+        token = users.login(member.endpoint)
+        events, _ = watch(api, client, b"app/k", metadata=[("token", token)])
+        syncs.delay = lambda: 15
+        users.put(leader.endpoint, token)
+        assert next(events).header.member_id != stalled
+        assert "Range" not in (tmp_path / "audit").read_text()
+        member.kill()
+
+
+def test_a_stream_without_a_request_learns_that_there_is_no_leader(api):
+    with Cluster(("apus",) * 2) as cluster, GRPCProxy(cluster.endpoints) as proxy, connected(api, proxy) as client:
+        methods = api.grpc.WatchStub(client.channel).Watch, api.grpc.LeaseStub(client.channel).LeaseKeepAlive
+        streams = [method(iter(queue.Queue().get, None), metadata=[("hasleader", "true")], timeout=30) for method in methods]
+        cluster.leader().kill()
+        assert [stream.details() for stream in streams] == ["etcdserver: no leader"] * 2
+
+
+@pytest.mark.parametrize("count, budget, flag, drops", [(100, 64, "--namespace=", False), (60, 32, "--namespace=shop/", True),
+                                                        extended(900, 512, "--namespace=", False)])
+def test_stalled_watchers_stay_within_the_budget(api, count, budget, flag, drops):
+    with (Cluster(("apus",)) as cluster, GRPCProxy(cluster.endpoints, f"--memory-budget={budget}MiB", flag) as proxy,
+          connected(api, proxy) as client, contextlib.ExitStack() as stack):
+        request = api.rpc.WatchRequest(create_request={"key": b"k"}).SerializeToString()
+        for _ in range(count):
+            stack.callback(http2.SlowCall(proxy.endpoint, WATCH, request).close)
+        events, _ = watch(api, client, b"k", timeout=120)
+        before = resident(proxy.process)
+        for _ in range(3):
+            assert client.put(b"k", bytes(MIB), timeout=30).header.revision == next(events).events[0].kv.mod_revision
+        assert settled(lambda: resident(proxy.process)) < before + budget * MIB
+        assert ("does not read its responses" in proxy.log_text()) == drops
