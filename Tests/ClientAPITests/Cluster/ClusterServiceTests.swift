@@ -166,8 +166,8 @@ import Testing
     #expect(client.error == nil)
     if wasPromoted { server.member.storeStatus.membership.reconcile(ConfState(voters: [3])) }
     server.catchUp()
-    #expect(client.error == (wasPromoted ? nil : EtcdError.tooManyLearners.message))
     #expect(server.takeRaftRequests().isEmpty != wasPromoted)
+    #expect(client.error == (wasPromoted ? nil : EtcdError.tooManyLearners.message))
   }
 
   @Test func aSecondChangeWaitsForTheFirst() throws {

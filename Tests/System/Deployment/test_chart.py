@@ -54,9 +54,11 @@ def test_lint(helm, values):
 def test_the_production_values_match_the_packaged_settings(render):
     resources = render(yaml.safe_load((CHART / "values-production.yaml").read_text()))
     packaged = dict(re.findall(r"^(ETCD_\w+)=(.*)", (ROOT / "packaging/production/settings").read_text(), re.MULTILINE))
-    assert packaged.keys() <= variables(resources).keys()
+    flags = (each.removeprefix("--").partition("=") for each in pod(resources)["spec"]["containers"][0]["args"])
+    rendered = variables(resources) | {f"ETCD_{name.upper().replace('-', '_')}": value for name, _, value in flags}
+    assert packaged.keys() <= rendered.keys()
     # Paths and addresses differ in a pod.
-    assert {name: value for name, value in packaged.items() if "/" not in value}.items() <= variables(resources).items()
+    assert {name: value for name, value in packaged.items() if "/" not in value}.items() <= rendered.items()
     assert resources["StatefulSet/apus"]["spec"]["replicas"] == 3 and "PrometheusRule/apus" in resources
 
 

@@ -69,18 +69,21 @@ def test_a_listed_learner_is_no_founder_and_keeps_a_vote_that_it_was_given():
 def test_etcd_gets_no_compaction_that_would_lose_recreated_keys(etcd, crashes):
     with swaps.compatible(["apus"], ETCD_ETCD_DB_MAX_AGE="1s") as cluster:
         (member,) = cluster.members
+        # A small database would be written anew anyway, because it soon grows by half.
+        swaps.put(member, "0", "x" * 1_000_000)
+        until(lambda: swaps.database(member).stat().st_size > 1_000_000, 30, despite=FileNotFoundError)
         for key in "abc":
             swaps.put(member, key, "superseded" if key == "a" else "old")
-        until(lambda: b"superseded" in swaps.database(member).read_bytes(), 30, despite=FileNotFoundError)
-        cluster.ctl("txn", stdin="\ndel --from-key a\nput a new\nput b new\n\n\n", check=True)
-        cluster.ctl("compact", "--physical", "5", check=True)
+        cluster.ctl("txn", stdin="\ndel --from-key a\nput a new\nput b recreated\n\n\n", check=True)
+        until(lambda: b"recreated" in swaps.database(member).read_bytes(), 30)
+        cluster.ctl("compact", "--physical", "6", check=True)
         if not crashes:
             member.stop()
         # This also shows the fault where no etcd with the bug is installed.
         until(lambda: b"superseded" not in swaps.database(member).read_bytes(), 30, "database without the old record")
         for kind in (etcd, etcd, "apus"):
             swaps.swap(member, kind)
-            assert cluster.ctl("get", "--from-key", "a", check=True).stdout.split() == ["a", "new", "b", "new"]
+            assert cluster.ctl("get", "--from-key", "a", check=True).stdout.split() == ["a", "new", "b", "recreated"]
 
 
 def test_the_alarm_of_a_former_member_is_cleared(api):
