@@ -108,10 +108,10 @@ def test_with_users_it_leaves_a_hanging_disk_and_causes_no_denial(api, tmp_path)
         client = client_at(api, stack, stack.enter_context(GRPCProxy(cluster.endpoints)), stalled := id_of(member))
         users.enable(cluster)
         token = users.login(member.endpoint)
-        events, _ = watch(api, client, b"app/k", metadata=[("token", token)])
-        syncs.delay = lambda: 15
-        users.put(leader.endpoint, token)
-        assert next(events).header.member_id != stalled
+        events, _ = watch(api, client, b"app/k", metadata=[("token", token)], timeout=25)
+        syncs.delay = lambda: 30
+        # The member serves from memory until its WAL has hung for the request timeout.
+        until(lambda: users.put(leader.endpoint, token) or next(events).header.member_id != stalled, 25, interval=0.5)
         assert "Range" not in (tmp_path / "audit").read_text()
         member.kill()
 

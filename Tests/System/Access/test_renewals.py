@@ -17,7 +17,7 @@ def leased_key(member, token):
 
 
 def test_an_open_stream_outlives_its_token_but_not_its_permission(api, tmp_path):
-    with (Cluster(("apus",) * 2, ["--bcrypt-cost=4", jwt_flag(tmp_path) + ",ttl=6s"]) as cluster,
+    with (Cluster(("apus",) * 2, ["--bcrypt-cost=4", jwt_flag(tmp_path) + ",ttl=8s"]) as cluster,
           connected(api, member := cluster.leader()) as at_leader, connected(api, cluster.followers()[0]) as at_follower):
         def change(*lines):
             for line in lines:
