@@ -21,7 +21,8 @@ def settled(site):
     def is_content():
         report = json.loads(site.ask("apusctl doctor --interval=200ms --keys=false -w json || true"))
         checks.update({check["check"]: check for check in report["checks"]})
-        return not findings() and checks["members"]["seen"].startswith(f"{len(site.members)} of {len(site.members)} ")
+        have_answered = checks["members"]["seen"].startswith(f"{len(site.members)} of {len(site.members)} ")
+        return have_answered and not checks["members"]["unseen"] and not findings()
 
     def findings():
         return [finding for name in JUDGED for finding in checks[name]["findings"]]

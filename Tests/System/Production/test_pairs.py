@@ -24,6 +24,7 @@ def refuses_a_learner(cluster, member):
 def test_members_agree_on_learners_whatever_their_limits_were_and_are(first):
     with Cluster([first], QUICK) as cluster:
         (voter,) = cluster.members
+        until(lambda: swaps.versions(voter)["etcdcluster"] != "not_decided", 30, "cluster version")
         site = add_learner(cluster, "site")
         assert refuses_a_learner(cluster, voter)
         voter.kind = "apus"
