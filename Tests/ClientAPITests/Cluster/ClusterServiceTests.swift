@@ -163,7 +163,7 @@ import Testing
     server.join(2, learners: [3])
     server.follow(2)
     let client = try server.call(.memberAdd, learner()).client
-    #expect(client.error == nil)
+    #expect(server.takeRaftRequests().isEmpty && client.error == nil)
     if wasPromoted { server.member.storeStatus.membership.reconcile(ConfState(voters: [3])) }
     server.catchUp()
     #expect(server.takeRaftRequests().isEmpty != wasPromoted)
