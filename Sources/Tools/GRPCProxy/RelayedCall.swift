@@ -229,7 +229,7 @@ final class RelayedCall {
   private func memberRefused(_ bytes: UnsafeRawBufferPointer) {
     let reason =
       (try? Etcdserverpb_WatchResponse(serializedBytes: Array(bytes)))?.cancelReason ?? ""
-    let text = reason.isEmpty ? "the cluster was replaced" : reason
+    let text = reason.isEmpty ? "the cluster was replaced, or its revision has gone back" : reason
     upstream?.cancel()
     memberFinished(
       GRPCStatus(.unavailable, "apus: the proxy cannot resume the watch; create it again: \(text)"),

@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import queue
+import shutil
 import signal
 import time
 
@@ -73,6 +74,17 @@ def test_requests_under_way_and_idle_watchers_outlast_a_restart(api):
         assert [(answer.watch_id, answer.canceled) for answer in itertools.islice(answers, 2)] == [(2, False), (1, True)]
         client.put(b"idle", b"v", timeout=30)
         assert next(events).events[0].kv.key == b"idle"
+
+
+def test_a_watch_fails_if_the_revision_has_gone_back(api):
+    with Cluster(("apus",)) as cluster, GRPCProxy(cluster.endpoints) as proxy, connected(api, proxy) as client:
+        member, = cluster.members
+        events, _ = watch(api, client, b"k", timeout=60)
+        assert client.put(b"k", b"", timeout=30).header.revision == next(events).header.revision
+        member.kill()
+        shutil.rmtree(member.data)
+        member.start()
+        assert code_of(next, events) == grpc.StatusCode.UNAVAILABLE and "gone back" in events.details()
 
 
 @pytest.mark.parametrize("obstacle", ["token", extended("compaction")])

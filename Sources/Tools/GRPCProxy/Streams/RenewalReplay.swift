@@ -10,8 +10,8 @@ final class RenewalReplay: StreamReplay {
   var canMove: Bool { true }
   /// No lease has the ID 0, so this tests only the login.
   var trial: (method: EtcdMethod, request: Bytes)? { (.leaseKeepAlive, []) }
-  /// Short, because a client that logs in again can still save its leases.
-  var hangTimeout: Duration { .seconds(3) }
+  /// Short while a renewal waits, because a client that logs in again can still save its leases.
+  var hangTimeout: Duration { .seconds(unanswered.count > 0 ? 3 : 60) }
 
   func start(atApus: Bool) -> [Bytes] {
     isStarting = true

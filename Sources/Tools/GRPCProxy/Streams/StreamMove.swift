@@ -45,7 +45,7 @@ final class StreamMove {
       trial = nil
       guard status.code != .unavailable else { return }
       let hasPassed = status.isOK || status.message == EtcdError.futureRevision.message
-      isRefused = !hasPassed && (!clientResumes || status.code == .outOfRange)
+      isRefused = !hasPassed && !clientResumes
       if !isRefused, canMove() { call.move() }
     }
     trial?.send(request)

@@ -44,6 +44,7 @@ final class WatchReplay: StreamReplay {
   private var awaitsProgress = false
   private var isAtApus = false
   private var cluster: UInt64 = 0
+  private var highestRevision: Int64 = 0
   private var response = WatchResponseScanner()
   /// Go's client loses events if the fragments of a response do not follow each other.
   private(set) var canMove = true
@@ -139,6 +140,9 @@ final class WatchReplay: StreamReplay {
     let response = exchange(&response, with: WatchResponseScanner())
     let id = response.watchID
     canMove = !response.isFragment
+    if !isStarting || !response.isCreated {
+      highestRevision = max(highestRevision, response.revision)
+    }
     if response.isCreated { return created(response) }
     if response.isCanceled {
       byteCount -= watchers.removeValue(forKey: id)?.byteCount ?? 0
@@ -165,7 +169,8 @@ final class WatchReplay: StreamReplay {
     if let id = repeated.popFirst() {
       // The revisions of another cluster have another meaning.
       let continues = !response.isCanceled && response.watchID == id && response.cluster == cluster
-      return continues ? .drop : .refused
+      // A member with a lower revision lags, or was restored and will use revisions again.
+      return continues && response.revision >= highestRevision ? .drop : .refused
     }
     guard case .create(var watcher) = pending.popFirst() else { return .relay }
     pendingIDs.remove(watcher.request.watchID)
