@@ -28,9 +28,9 @@ def key(number):
 
 
 @contextlib.contextmanager
-def filled(api, size):
+def filled(api, size, budget=32 << 20):
     """Yields a member, its client and its pairs, of which some have several versions and one is empty."""
-    with Cluster(["apus"], flags=[f"--memory-budget={32 << 20}"]) as cluster:
+    with Cluster(["apus"], flags=[f"--memory-budget={budget}"]) as cluster:
         client, pairs = Client(api, cluster.endpoints[0]), {}
         for numbers in range(KEYS), range(0, KEYS, 30), range(0, KEYS, 60):
             for at in range(0, len(numbers), 25):
@@ -160,6 +160,23 @@ def test_a_stalled_stream_gives_its_compacted_files_back_after_a_minute(api):
         assert held_value_files(member)
         member.wait_log("does not read its events in time", timeout=90)
         until(lambda: not held_value_files(member) and member.metric(WATCHERS) == 0)
+
+
+@pytest.mark.extended
+def test_a_client_that_reads_one_json_message_for_over_a_minute_gets_the_next(api):
+    with filled(api, 3000, budget=256 << 20) as (member, client, _), contextlib.closing(http.client.HTTPConnection(member.endpoint, timeout=60)) as gateway:
+        client.maintenance.Hash(api.rpc.HashRequest(), timeout=60)
+        gateway.request("POST", "/v3/watch", json.dumps({"create_request": {"key": "aw==", "range_end": "bA==", "prev_kv": True}}))
+        lines = gateway.getresponse()
+        lines.readline()
+        for end in key(KEYS - 200), b"l":
+            revision = client.kv.DeleteRange(api.rpc.DeleteRangeRequest(key=b"k", range_end=end), timeout=30).header.revision
+        client.kv.Compact(api.rpc.CompactionRequest(revision=revision), timeout=30)
+        for _ in range(65):
+            lines.read(100_000)
+            time.sleep(1)
+        lines.readline()
+        assert sum("prev_kv" in event for event in json.loads(lines.readline())["result"]["events"]) == 200
 
 
 def test_unsent_values_outlive_a_compacted_snapshot(api):

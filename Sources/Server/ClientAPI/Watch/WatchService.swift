@@ -115,6 +115,7 @@ final class WatchService {
       if stream.awaitsMemory { stream.becameWritable() }
       // A lock or an election ends its own call.
       guard stream.call.method == .watch, !stream.call.isOver else { continue }
+      stream.reportProgress(now: now)
       if (stream.call.deadline ?? .never) <= now {
         stream.call.fail(.deadlineExceeded)
       } else if let failure = stream.unnoticed.failure(now: now) {

@@ -22,7 +22,9 @@ final class WatchStream: CallObserver {
   private var lent: (WatchBatch, SharedPermit)?
   /// The outputs before `position`, while their previous values are being fetched.
   private var deferred: DeferredMessages?
-  private var lastReceipt = (value: 0, at: Instant.zero)
+  private var lastReceipt = 0
+  /// While deliveries wait: what the client had taken at the last check, and when the next is due.
+  private var progress = (takenBytes: 0, dueAt: Instant.never)
   private var hasEnded = false
   private(set) var awaitsMemory = false {
     didSet { if awaitsMemory { service.schedule(self) } }
@@ -37,7 +39,9 @@ final class WatchStream: CallObserver {
   }
 
   /// When a tick has work for this stream.
-  var dueAt: Instant { awaitsMemory ? .zero : min(call.deadline ?? .never, unnoticed.deadline) }
+  var dueAt: Instant {
+    awaitsMemory ? .zero : min(call.deadline ?? .never, unnoticed.deadline, progress.dueAt)
+  }
 
   func clientFinished() { unnoticed.clientFinished() }
 
@@ -46,6 +50,10 @@ final class WatchStream: CallObserver {
     if waiting.count == 0, send(delivery) { return }
     waiting.append(delivery)
     count(delivery, times: 1)
+    if progress.dueAt == .never {
+      progress = (takenBytes, call.pipeline.member.now + .seconds(1))
+      service.schedule(self)
+    }
     // The store answers requests even if the window is full, so they have to stop too.
     if waitingAnswers > Limits.readWindow { call.pauseReceiving() }
   }
@@ -66,8 +74,19 @@ final class WatchStream: CallObserver {
   }
 
   private func confirm(_ receipt: Int) {
-    lastReceipt = (receipt, call.pipeline.member.now)
+    lastReceipt = receipt
     service.tell(.sent(id, receipt: receipt))
+  }
+
+  private var takenBytes: Int { call.sentBytes - call.queuedBytes }
+
+  /// One message can take minutes, and the store must know that the client still reads, or would.
+  func reportProgress(now: Instant) {
+    guard now >= progress.dueAt else { return }
+    if waiting.count > 0, takenBytes != progress.takenBytes || call.takesMore {
+      confirm(lastReceipt)
+    }
+    progress = (takenBytes, waiting.count > 0 ? now + .seconds(1) : .never)
   }
 
   func becameWritable() {
@@ -75,10 +94,6 @@ final class WatchStream: CallObserver {
     while let delivery = waiting.first, send(delivery) {
       _ = waiting.popFirst()
       count(delivery, times: -1)
-    }
-    // One delivery can take long, and the store must know that the client still reads.
-    if waiting.count > 0, call.pipeline.member.now >= lastReceipt.at + .seconds(1) {
-      confirm(lastReceipt.value)
     }
     if waitingAnswers <= Limits.readWindow { call.resumeReceiving() }
   }
