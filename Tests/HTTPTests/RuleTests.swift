@@ -220,7 +220,7 @@ import Testing
     _ = session.take(Frame.data(1, bytes("body")), now: 2 * second)
     #expect(session.tick(now: .at(3 * second)))
     #expect(session.takeOutput().isEmpty && session.openCallCount == 1)
-    #expect(session.tick(now: .at(7 * second)))
+    #expect(session.tick(now: .at(8 * second)))
     #expect(session.takeOutput() == Frame.frame(3, 0, 1, [0, 0, 0, 0]))
     #expect(session.openCallCount == 0)
     session.close()

@@ -183,7 +183,8 @@ import Testing
     let calls = try (0..<50).map { _ in try put() }
     _ = try server.takeProposals()
     server.member.storeStatus.isWriteBufferFull = true
-    pass(400)
+    pass(100)
+    pass(300)
     server.cancel(calls[49])
     #expect(steps.sorted() == ["queue-store 300", "queue-window 100"])
   }
