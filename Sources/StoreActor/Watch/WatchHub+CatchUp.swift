@@ -75,6 +75,9 @@ extension WatchHub {
     revisionsRead += max(0, through + 1 - request.from)
     var slice = MatchedChanges(changes, in: request.from..<through + 1, index, memory.events)
     var bytesLeft = limits.bytesPerStreamMax
+    // Beyond those bytes, a pass over a large revision goes on until it has as many events as changes.
+    if slice.largest.count <= limits.changesPerSmallRevisionMax { slice.largest = (0, 0) }
+    let eventsMin = pendingEvents + slice.largest.count
     var lowestNext = through + 1
     let laggingBefore = laggingCount
     // Watcher by watcher, so that each gets few large responses even if the pass ends early.
@@ -85,10 +88,10 @@ extension WatchHub {
       let positions = slice.positions[index.group(of: slot)] ?? []
       if positions.isEmpty {
         watchers[slot].next = through + 1
-      } else if bytesLeft > 0 {
+      } else if bytesLeft > 0 || pendingEvents < eventsMin {
         let stream = watchers[slot].stream
         let bytesBefore = streams[stream].queuedBytes
-        let refused = queue(positions, of: &slice, for: slot, previous)
+        let refused = queue(positions, of: &slice, for: slot, onlyLarge: bytesLeft <= 0, previous)
         watchers[slot].next = refused ?? through + 1
         bytesLeft -= streams[stream].queuedBytes - bytesBefore
         if refused == nil, streams[stream].queuedBytes > bytesBefore {
@@ -110,12 +113,15 @@ extension WatchHub {
   /// Queues the changes at `positions` that a watcher wants.
   /// - Returns: the revision at which its stream took no more; nil if it took all.
   private mutating func queue(
-    _ positions: [Int], of slice: inout MatchedChanges, for slot: Int,
+    _ positions: [Int], of slice: inout MatchedChanges, for slot: Int, onlyLarge: Bool,
     _ previous: (Change) -> PreviousValue?
   ) -> Int64? {
     for position in positions where wants(slice.changes[position].change, slot) {
       let revision = slice.changes[position].change.revision.main
-      guard accepts(revision, for: slot) else { return revision }
+      let isLarge = revision == slice.largest.revision
+      guard isLarge || !onlyLarge, accepts(revision, isLarge: isLarge, for: slot) else {
+        return revision
+      }
       queue(&slice.changes[position], for: slot, previous)
     }
     return nil
@@ -127,11 +133,14 @@ private struct MatchedChanges {
   var changes: [PreparedChange] = []
   /// Ascending positions in `changes`, for each group of the watcher index that has any.
   var positions: [Int: [Int]] = [:]
+  /// The revision with most of these changes.
+  var largest = (revision: Int64(0), count: 0)
 
   init(
     _ all: [Change], in revisions: Range<Int64>, _ index: borrowing WatcherIndex, _ budget: Budget?
   ) {
     var groups: [Int] = []
+    var last = largest
     for change in all {
       precondition(revisions.contains(change.revision.main), "change outside the slice")
       groups.removeAll(keepingCapacity: true)
@@ -139,6 +148,8 @@ private struct MatchedChanges {
       guard !groups.isEmpty else { continue }
       for group in groups { positions[group, default: []].append(changes.count) }
       changes.append(PreparedChange(change, budget))
+      last = (change.revision.main, last.revision == change.revision.main ? last.count + 1 : 1)
+      if last.count > largest.count { largest = last }
     }
   }
 }

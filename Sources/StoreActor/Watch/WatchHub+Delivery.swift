@@ -59,6 +59,7 @@ extension WatchHub {
     // Move the array out of `self`, so that the loop can mutate the hub.
     var found: [Int] = []
     swap(&found, &matched)
+    let isLarge = changes.count > limits.changesPerSmallRevisionMax
     for change in changes {
       assert(change.revision.main == revision)
       found.removeAll(keepingCapacity: true)
@@ -66,7 +67,7 @@ extension WatchHub {
       guard !found.isEmpty else { continue }
       var prepared = PreparedChange(change, memory.events)
       for slot in found where wants(change, slot) {
-        guard accepts(revision, for: slot) else {
+        guard accepts(revision, isLarge: isLarge, for: slot) else {
           markLagging(slot, next: revision)
           continue
         }
@@ -99,9 +100,15 @@ extension WatchHub {
   }
 
   /// Whether a watcher's stream accepts a change of this revision now. A revision is never split
-  /// between batches, so once its first change is accepted, the others are too.
-  func accepts(_ revision: Int64, for slot: Int) -> Bool {
-    watchers[slot].acceptedRevision == revision || takesEvents(watchers[slot].stream)
+  /// between batches, so once its first change is accepted, the others are too. A large one is
+  /// then also accepted for the stream's other watchers.
+  @inline(__always)
+  mutating func accepts(_ revision: Int64, isLarge: Bool, for slot: Int) -> Bool {
+    if watchers[slot].acceptedRevision == revision { return true }
+    let stream = watchers[slot].stream
+    guard isLarge else { return takesEvents(stream) }
+    if takesEvents(stream) { streams[stream].largeRevision = revision }
+    return streams[stream].largeRevision == revision && !streams[stream].isBlocked
   }
 
   /// Queues a change that the watcher's stream accepts.

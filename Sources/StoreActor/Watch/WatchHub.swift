@@ -34,6 +34,8 @@ public struct WatchHub: Sendable {
     var epoch: UInt64 = 1
     /// Batches before this position are closed: a progress report follows them.
     var mergeFrom = 0
+    /// The last large revision that it has accepted.
+    var largeRevision: Int64 = 0
     var isBlocked = false
     /// A closed stream keeps its slot until its watchers have been removed.
     var isClosed = false

@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusScheduling
 
 /// What a client asks for when it creates a watcher (etcdserverpb.WatchCreateRequest).
 public struct WatchCreate: Sendable {
@@ -133,8 +134,11 @@ struct WatcherReference: Sendable {
 /// Bounds of the hub's queues and passes.
 public struct WatchLimits: Sendable {
   /// Encoded event bytes queued per stream between two `takeOutput` calls; exceeded by at most one
-  /// batch. Also the output after which a catch-up pass turns to no further watcher.
+  /// revision. Also the output after which a catch-up pass turns to no further watcher.
   public var bytesPerStreamMax = 4 << 20
+  /// A revision with more changes is large. Watchers that it leaves behind need another pass over all
+  /// of it, so that limit does not split it between them.
+  public var changesPerSmallRevisionMax = Limits.eventsWithImmediatePrevious
   /// Distinct revisions merged into one response.
   public var revisionsPerBatchMax = 1000
   /// Merging stops at this size. A single revision may be larger: it is never split here.

@@ -45,6 +45,34 @@ import Testing
     #expect(batches.count == 10_000)
   }
 
+  @Test func aLargeRevisionLeavesNoWatcherOfAStreamBehind() {
+    var store = store(revisions: 1, keys: 1) { $0.bytesPerStreamMax = 200 }
+    for number in 0..<500 { store.hub.create(stream: 1, request: .init("\(number)")) }
+    store.write((0..<500).map { WatchedStore.put("\($0)") })
+    #expect(store.hub.statistics.pendingEvents == 500 && !store.hub.hasUnsynced)
+    store.write((0..<500).map { WatchedStore.delete("\($0)") })
+    #expect(store.hub.statistics.pendingEvents == 500)
+  }
+
+  @Test(arguments: [1, 500])
+  func watchersOfSingleKeysShareOnePassOverALargeRevision(streams: Int) {
+    var store = store(revisions: 1, keys: 1) { $0.bytesPerStreamMax = 200 }
+    store.write((0..<500).map { WatchedStore.put("\($0)") })
+    for stream in 0..<streams { store.hub.openStream(id: UInt64(2 + stream)) }
+    for number in 0..<500 {
+      store.hub.create(stream: UInt64(2 + number % streams), request: .init("\(number)", from: 3))
+    }
+    let (passes, batches) = catchUp(&store)
+    #expect(passes == 1 && batches.count == 500)
+  }
+
+  @Test func aPassServesOneWatcherOfAWholeLargeRevision() {
+    var store = store(revisions: 1, keys: 1) { $0.bytesPerStreamMax = 200 }
+    store.write((0..<500).map { WatchedStore.put("\($0)") })
+    for _ in 0..<5 { store.hub.create(stream: 1, request: .init("0", to: ":", from: 3)) }
+    #expect(catchUp(&store).passes == 5)
+  }
+
   @Test func watchersOfOneKeyGetFewResponsesInBoundedPasses() {
     var store = store(revisions: 100, keys: 1) { $0.bytesPerStreamMax = 20_000 }
     for stream in UInt64(2)...201 {

@@ -43,6 +43,7 @@ import Testing
       limits.revisionsPerBatchMax = 3
       limits.bytesPerBatchMax = 80
       limits.passSize = 6
+      limits.changesPerSmallRevisionMax = 2
       store = WatchedStore(limits: limits)
     }
 

@@ -134,6 +134,24 @@ def test_each_watcher_of_a_single_key_gets_its_value(api):
             assert received == {each: {each: pairs[each]} for each in keys}
 
 
+def test_all_watchers_of_single_keys_get_their_values_after_a_compaction(api):
+    with Cluster(["apus"]) as cluster, contextlib.closing(http2.Connection(cluster.endpoints[0])) as connection:
+        client, pairs = Client(api, cluster.endpoints[0]), {key(number): key(number) * 10_000 for number in range(200)}
+        for name, value in pairs.items():
+            client.put(name, value, timeout=30)
+        requests = [api.rpc.WatchRequest(create_request={"key": name, "prev_kv": True}).SerializeToString() for name in pairs]
+        connection.stream = 1
+        connection.socket.sendall(http2.frame(http2.HEADERS, http2.END_HEADERS, 1, http2.head(b"/etcdserverpb.Watch/Watch"))
+                                  + http2.frame(http2.DATA, 0, 1, b"".join(map(http2.prefixed, requests))))
+        until(lambda: cluster.members[0].metric(WATCHERS) == len(pairs))
+        client.kv.DeleteRange(api.rpc.DeleteRangeRequest(**DELETED), timeout=30)
+        client.put(b"other", b"", timeout=30)
+        client.kv.Compact(api.rpc.CompactionRequest(revision=len(pairs) + 3, physical=True), timeout=30)
+        responses = read_responses(api, connection, 2 * len(pairs))
+        assert not any(response.canceled for response in responses)
+        assert previous(event for response in responses for event in response.events) == pairs
+
+
 def test_a_stalled_watcher_holds_two_large_revisions_at_most(api):
     with Cluster(["apus"]) as cluster, contextlib.closing(http2.Connection(cluster.endpoints[0])) as connection:
         client = Client(api, cluster.endpoints[0])
