@@ -1,6 +1,7 @@
 import ApusBase
 import EtcdAPI
 import FoundationEssentials
+import Synchronization
 import Testing
 
 @testable import ApusCommandKit
@@ -50,6 +51,21 @@ private let fieldHeader =
     response.kvs = [pair("foo", "bar2")]
     response.count = 1
     return response
+  }
+
+  @Test(arguments: [0, 1, 500], [false, true])
+  func aRangeIsPrintedAsJSONInPieces(count: Int, more: Bool) {
+    var response = range
+    response.kvs = (0..<count).map { pair("key\($0)", String(repeating: "v", count: 3 * $0)) }
+    (response.more, response.count) = (more, more ? 1000 : 0)
+    let pieces = Mutex<[Bytes]>([])
+    let console = Console(
+      write: { piece in pieces.withLock { $0.append(piece) } }, writeError: { _ in },
+      readLine: { InputLine(hasEnd: false) }, readAll: { [] })
+    JSONPrinter.print(response, to: console)
+    let written = pieces.withLock { $0 }
+    #expect(Bytes(written.joined()) == Bytes((JSONPrinter.range(response).goText + "\n").utf8))
+    #expect(written.allSatisfy { $0.count < 100_000 })
   }
 
   @Test func ranges() {

@@ -223,14 +223,15 @@ final class LeaseKeeper {
       $0.ttl = remaining?.remaining ?? -1
       $0.grantedTtl = remaining?.granted ?? 0
     }.serializedBytes()
-    guard withKeys, remaining != nil, let keys = store.machine.lessor.keys(of: lease) else {
+    guard withKeys, remaining != nil, let keys = store.machine.lessor.sortedKeys(of: lease) else {
       return head
     }
     // swift-protobuf would need a copy of each key.
-    let byteCount = keys.reduce(head.count) { $0 + FieldSize.content($1.count) }
+    var byteCount = head.count
+    keys.visit { byteCount += FieldSize.content($0.count) }
     return FieldOutput.make(atMost: byteCount) { output in
       output.raw(head)
-      for key in keys { output.message(5, key) }
+      keys.visit { output.bytes(5, $0) }
     }
   }
 }

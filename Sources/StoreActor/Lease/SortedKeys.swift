@@ -13,6 +13,14 @@ struct SortedKeys: Sendable {
   var last: Bytes? { chunks.last?.last }
   var all: [Bytes] { Array(chunks.joined()) }
 
+  /// Visits the keys in order. Unlike ``all``, it does not copy the list.
+  @inline(__always)
+  func visit(_ body: (UnsafeRawBufferPointer) -> Void) {
+    for chunk in chunks {
+      for index in chunk.indices { chunk[index].withUnsafeBytes(body) }
+    }
+  }
+
   /// The smallest key that does not precede `bound`.
   func first(from bound: Bytes) -> Bytes? {
     position(from: bound).map { chunks[$0.chunk][$0.offset] }

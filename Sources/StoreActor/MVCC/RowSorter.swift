@@ -17,14 +17,14 @@ struct RowSorter: Sendable {
     var encoded: Bytes = []
   }
 
-  private struct Item: Sendable {
+  /// It holds no references, because each comparison would retain and release them.
+  private struct Item: BitwiseCopyable, Sendable {
     /// What rows are sorted by, if it is a number.
     let number: Int64
-    /// What rows are sorted by, if they are sorted by value.
-    let value: Bytes
     /// The row's position in key order.
     let position: Int
-    var row: Row
+    /// Its index in `rows` and `values`.
+    let slot: Int
   }
 
   /// A separate type, because a closure that captured the sorter would retain its heap and cause a
@@ -32,11 +32,13 @@ struct RowSorter: Sendable {
   private struct Ranking: Sendable {
     let isByValue: Bool
     let descends: Bool
+    /// What rows are sorted by, if they are sorted by value.
+    var values: [Bytes] = []
 
     func follows(_ left: Item, _ right: Item) -> Bool {
       let order: Int
       if isByValue {
-        order = left.value.compare(right.value)
+        order = values[left.slot].compare(values[right.slot])
       } else {
         order = left.number < right.number ? -1 : left.number > right.number ? 1 : 0
       }
@@ -45,17 +47,20 @@ struct RowSorter: Sendable {
     }
   }
 
+  private static let bytesPerRow = MemoryLayout<Item>.stride + MemoryLayout<Row>.stride
+
   let target: Etcdserverpb_RangeRequest.SortTarget
   private let filter: Filter
-  private let ranking: Ranking
+  private var ranking: Ranking
   private let limit: Int
   private var matches = 0
   private var offeredValueBytes = 0
   private var encodedBytes = 0
   /// The best rows so far. The top of the heap is the row that comes last in the response.
   private var heap = BinaryHeap<Item>()
-  /// The response's rows, in reverse order. Filled after all rows were offered.
-  private var order: [Row] = []
+  private var rows: [Row] = []
+  /// The slots of the response's rows, in reverse order. Filled after all rows were offered.
+  private var order: [Int] = []
 
   init(_ request: RangeOperation) {
     target = request.sortTarget
@@ -67,7 +72,7 @@ struct RowSorter: Sendable {
   var keptCount: Int { heap.count + order.count }
   /// An estimate of its memory.
   var byteCount: Int {
-    keptCount * (MemoryLayout<Item>.stride + offeredValueBytes / (matches + 1)) + encodedBytes
+    keptCount * (Self.bytesPerRow + offeredValueBytes / (matches + 1)) + encodedBytes
   }
 
   /// Whether more rows match than the limit allows. Final once all rows were offered.
@@ -101,31 +106,37 @@ struct RowSorter: Sendable {
     case .value: number = 0
     }
     let isFull = heap.count >= limit
-    if isFull, let last = heap.first, !precedes(number, value, last) { return 0 }
-    var item = Item(
-      number: number, value: value.map { Bytes($0) } ?? [], position: position,
-      row: Row(revision: revision))
+    let replaced = isFull ? heap.first : nil
+    if let replaced, !precedes(number, value, replaced) { return 0 }
+    let item = Item(number: number, position: position, slot: replaced?.slot ?? rows.count)
     if isFull {
+      encodedBytes -= exchange(&rows[item.slot], with: Row(revision: revision)).encoded.count
+      if let value { ranking.values[item.slot] = Bytes(value) }
       heap.replaceFirst(item, by: ranking.follows)
     } else {
-      item.row.encoded = encoded() ?? []
-      encodedBytes += item.row.encoded.count
+      rows.append(Row(revision: revision, encoded: encoded() ?? []))
+      encodedBytes += rows[item.slot].encoded.count
+      if let value { ranking.values.append(Bytes(value)) }
       heap.insert(item, by: ranking.follows)
     }
-    return item.value.count + item.row.encoded.count + MemoryLayout<Item>.stride
+    return (value?.count ?? 0) + rows[item.slot].encoded.count + Self.bytesPerRow
   }
 
   /// Puts up to `count` of the rows into order; true once all are.
   mutating func arrange(_ count: Int) -> Bool {
     for _ in 0..<min(count, heap.count) {
-      order.append(heap.removeFirst(by: ranking.follows).row)
+      let slot = heap.removeFirst(by: ranking.follows).slot
+      if ranking.isByValue { ranking.values[slot] = [] }
+      order.append(slot)
     }
     return heap.isEmpty
   }
 
   mutating func next() -> Row? {
-    encodedBytes -= order.last?.encoded.count ?? 0
-    return order.popLast()
+    guard let slot = order.popLast() else { return nil }
+    let encoded = exchange(&rows[slot].encoded, with: [])
+    encodedBytes -= encoded.count
+    return Row(revision: rows[slot].revision, encoded: encoded)
   }
 
   // MARK: - Order
@@ -135,7 +146,7 @@ struct RowSorter: Sendable {
     _ number: Int64, _ value: UnsafeRawBufferPointer?, _ other: Item
   ) -> Bool {
     if let value {
-      let order = other.value.withUnsafeBytes { value.compare($0) }
+      let order = ranking.values[other.slot].withUnsafeBytes { value.compare($0) }
       return ranking.descends ? order > 0 : order < 0
     }
     return ranking.descends ? number > other.number : number < other.number

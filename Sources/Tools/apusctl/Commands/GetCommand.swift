@@ -71,6 +71,7 @@ enum GetCommand {
   static func show(
     _ response: Etcdserverpb_RangeResponse, _ session: Session, valuesOnly: Bool = false
   ) throws(CommandFailure) {
+    if session.format == .json { return JSONPrinter.print(response, to: session.console) }
     try session.show(
       simple: {
         $0.valuesOnly = valuesOnly

@@ -6,6 +6,8 @@ import EtcdAPI
 import FoundationEssentials
 
 enum JSONPrinter {
+  private static let pieceBytes = 64 << 10
+
   static func header(_ header: Etcdserverpb_ResponseHeader, hexIDs: Bool = false) -> JSONValue {
     [
       "cluster_id": id(header.clusterID, isHex: hexIDs),
@@ -19,12 +21,18 @@ enum JSONPrinter {
     isHex ? .string(Shown.hex(id)) : .int(id).unlessEmpty
   }
 
-  /// A range can have a million of these, so their members are written without a tree of values.
   static func keyValue(_ keyValue: Mvccpb_KeyValue) -> JSONValue {
     var text = Bytes()
     text.reserveCapacity((keyValue.key.count + keyValue.value.count) / 3 * 4 + 128)
+    append(keyValue, to: &text)
+    return .verbatim(String(decoding: text, as: UTF8.self))
+  }
+
+  /// A range can have a million of these, so their members are written without a tree of values.
+  private static func append(_ keyValue: Mvccpb_KeyValue, to text: inout Bytes) {
+    let start = text.count
     func begin(_ name: StaticString) {
-      text.append(literal: text.isEmpty ? "{\"" : ",\"")
+      text.append(literal: text.count == start ? "{\"" : ",\"")
       text.append(literal: name)
       text.append(literal: "\":")
     }
@@ -46,8 +54,7 @@ enum JSONPrinter {
     add("version", keyValue.version)
     add("value", keyValue.value)
     add("lease", keyValue.lease)
-    text.append(literal: text.isEmpty ? "{}" : "}")
-    return .verbatim(String(decoding: text, as: UTF8.self))
+    text.append(literal: text.count == start ? "{}" : "}")
   }
 
   // MARK: Keys
@@ -59,6 +66,24 @@ enum JSONPrinter {
       "more": .bool(response.more).unlessEmpty,
       "count": .int(response.count).unlessEmpty,
     ]
+  }
+
+  /// Prints ``range(_:)`` in pieces. Building the whole text costs more than receiving the keys.
+  static func print(_ response: Etcdserverpb_RangeResponse, to console: Console) {
+    guard response.hasHeader, !response.kvs.isEmpty else {
+      return console.print(range(response).goText)
+    }
+    var text = Bytes("{\"header\":\(header(response.header).goText),\"kvs\":".utf8)
+    for (index, keyValue) in response.kvs.enumerated() {
+      text.append(literal: index == 0 ? "[" : ",")
+      append(keyValue, to: &text)
+      guard text.count >= pieceBytes else { continue }
+      console.write(text)
+      text.removeAll(keepingCapacity: true)
+    }
+    text.append(literal: response.more ? "],\"more\":true" : "]")
+    if response.count != 0 { text += ",\"count\":\(response.count)".utf8 }
+    console.write(text + "}\n".utf8)
   }
 
   static func put(_ response: Etcdserverpb_PutResponse) -> JSONValue {
