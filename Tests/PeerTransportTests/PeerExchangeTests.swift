@@ -132,6 +132,25 @@ extension PeerTransportTests {
       #expect(member.news.writersAttached == 0)
     }
 
+    @Test func aPostThatFailsAfterAStreamHasOpenedLeavesThePeerActive() throws {
+      let (member, slow) = (try TestPeer(1), try RawServer())
+      defer { member.stop() }
+      member.submit(
+        .members([PeerMember(id: 2, urls: ["http://127.0.0.1:\(slow.port)"])], removed: []))
+      let dials = [try slow.accept(), try slow.accept()]
+      member.submit(.send([heartbeat(1, 2, 1)]))
+      let post = try slow.accept()
+      #expect(post.receive(until: "\r\n").hasPrefix("POST /raft "))
+      let stream = try RawClient(member.port)
+      let head = postHead("/raft/stream/message/2", from: 2, count: 0, extra: "X-Raft-To: 1\r\n")
+      stream.send("GET" + head.dropFirst("POST".count))
+      member.wait("the stream") { $0.active[2] == true }
+      post.send("HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n")
+      member.wait("the failure") { $0.unreachable == [2] }
+      usleep(100_000)
+      withExtendedLifetime((slow, dials, post, stream)) { #expect(member.news.active[2] == true) }
+    }
+
     @Test func messagesForOthersAreNotDelivered() throws {
       try withPeers(2) { peers in
         let body = heartbeat(2, 9, 1).encoded()

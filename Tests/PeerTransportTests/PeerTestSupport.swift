@@ -190,9 +190,39 @@ func makeDirectory() throws -> String {
   return String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
 }
 
+/// A blocking TCP server.
+final class RawServer {
+  let port = freePort()
+  private let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+
+  init() throws {
+    var address = loopback(port)
+    // Accepted connections inherit it.
+    var limit = timeval(tv_sec: 3, tv_usec: 0)
+    setsockopt(
+      descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
+    let status = withUnsafePointer(to: &address) { pointer in
+      pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+        bind(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
+      }
+    }
+    if status != 0 || listen(descriptor, 16) != 0 { throw SetupError() }
+  }
+
+  deinit { close(descriptor) }
+
+  func accept() throws -> RawClient {
+    let connection = Glibc.accept(descriptor, nil, nil)
+    if connection < 0 { throw SetupError() }
+    return RawClient(adopting: connection)
+  }
+}
+
 /// A blocking TCP client.
 final class RawClient {
   private let descriptor: Int32
+
+  fileprivate init(adopting descriptor: Int32) { self.descriptor = descriptor }
 
   init(_ port: UInt16) throws {
     descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)

@@ -99,6 +99,8 @@ final class RemotePeer {
     case .dropped: dropped()
     case .failed(let reason):
       dropped()
+      // A stream has opened since the POST began. While it lasts, nothing would activate the peer.
+      if messageWriter.isAttached { return }
       deactivate("failed to post on pipeline: \(reason)")
     case .removed: hub.wasRemoved(by: id)
     }
