@@ -163,5 +163,8 @@ def test_a_founder_by_discovery_is_repaired_without_its_member_list():
         member.stop()
         with member.store_tree.open("r+b") as file:
             file.write(bytes(member.store_tree.stat().st_size))
-        member.start().wait_log("repaired the store", 40)
+        registry.members[0].stop()
+        member.start().wait_log("cannot discover the other members", 40)
+        registry.members[0].start()
+        member.wait_log("repaired the store", 40)
         assert has(cluster, member, "key29")

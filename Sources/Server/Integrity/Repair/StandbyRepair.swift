@@ -85,6 +85,8 @@ package actor StandbyRepair: ProtocolActor {
           return .restart
         }
       }
+      // The registry may have been down.
+      if identity?.peerURLs.isEmpty == true, configuration.registry != nil { identity = nil }
       try await runtime.sleep(for: delay)
       delay = min(delay * 2, Self.retryDelayMax)
     }

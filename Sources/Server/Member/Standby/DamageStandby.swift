@@ -94,8 +94,8 @@ struct DamageStandby {
         .peerURLs(dialing: dialing)
     } catch {
       log.warn(
-        "cannot discover the other members; replace the --discovery-* flags with --initial-cluster, "
-          + "and restart this member", ("error", "\(error)"))
+        "cannot discover the other members; if this lasts, replace the --discovery-* flags with "
+          + "--initial-cluster, and restart this member", ("error", "\(error)"))
       return []
     }
   }
