@@ -85,6 +85,24 @@ import Testing
     #expect(scene.run(seconds: 13).first == .change(.add(added)))
   }
 
+  @Test(arguments: [true, false]) func aLearnerRegainsItsPlaceBesideEtcd(isLimitFixed: Bool) {
+    let names = ["a", "b", "c", "d"]
+    var flags = settings("a", listed: names)
+    flags.maxLearners = 2
+    var scene = Scene(flags, view(names))
+    for slot in [2, 3] { scene.observation.view.members[slot].isLearner = true }
+    scene.observation.mayHaveEtcd = true
+    scene.observation.isLearnerLimitFixed = isLimitFixed
+    scene.silent = [4]
+    scene.start(settings("d", listed: names))
+    let first = scene.run(seconds: 13).first
+    let former = scene.observation.view.members.removeLast()
+    #expect(first == (isLimitFixed ? nil : .change(.remove(former, .replaced))))
+    let added = ClusterView.Member(
+      id: scene.applicant?.ticket.id ?? 0, address("d"), isLearner: true)
+    #expect(scene.run(seconds: 3).first == (isLimitFixed ? nil : .change(.add(added))))
+  }
+
   @Test func aMemberDoesNotLeaveAtTheCostOfTheQuorum() {
     var scene = Scene()
     scene.followers[3] = settings("c")

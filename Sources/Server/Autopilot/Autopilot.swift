@@ -27,6 +27,8 @@ public struct Autopilot: Sendable {
   private let settings: AutopilotSettings
   /// The processes that have asked to join or leave, by name.
   private var applicants: [String: (report: ApplicantReport, since: Instant, at: Instant)] = [:]
+  /// See ``MembershipPlan/Request/learnerPlaces``. Followers note them too, in case they come to lead.
+  private var learnerPlaces: [String: Int] = [:]
   /// When a member last reported that it wants to leave, has a priority, or is unfit to lead.
   private var memberAskedAt: Instant?
   private var responses: [String: (report: Report, at: Instant)] = [:]
@@ -89,6 +91,7 @@ public struct Autopilot: Sendable {
   /// Call this several times per election timeout.
   public mutating func step(_ observation: Observation, now: Instant) -> Output {
     forget(observation, now)
+    noteLearnerPlaces(observation)
     var output = Output()
     let reports = reports(observation)
     unfitToLead = observation.view.voters.filter {
@@ -141,6 +144,17 @@ public struct Autopilot: Sendable {
     if let asked = memberAskedAt, now - asked >= memory { memberAskedAt = nil }
   }
 
+  private mutating func noteLearnerPlaces(_ observation: Observation) {
+    let view = observation.view
+    let known = learnerPlaces
+    learnerPlaces = applicants.compactMapValues { applicant in
+      guard !observation.isLearnerLimitFixed else { return nil }
+      let address = applicant.report.address
+      return view.predecessors(of: address).contains { !$0.isMeantToVote && $0.hasRun }
+        ? view.members.count(where: \.isLearner) : known[address.name]
+    }
+  }
+
   private mutating func lead(
     _ observation: Observation, _ reports: Reports, _ now: Instant
   ) -> (Action?, urls: [String]) {
@@ -152,7 +166,8 @@ public struct Autopilot: Sendable {
       .filter { $0.report.cluster == observation.view.cluster }
       .map {
         MembershipPlan.Request(
-          report: $0.report, isOverdue: now - max($0.since, epoch.since) > memory)
+          report: $0.report, isOverdue: now - max($0.since, epoch.since) > memory,
+          learnerPlaces: learnerPlaces[$0.report.address.name] ?? 0)
       }
     let plan = MembershipPlan(settings, observation, health, reports, requests)
     refusals = plan.refusals

@@ -7,6 +7,9 @@ struct MembershipPlan {
     let report: ApplicantReport
     /// Whether the leader has had enough time to get a response from the applicant's URL.
     let isOverdue: Bool
+    /// If it replaces a permanent learner, the number of learners before that one's removal. Since
+    /// 3.6, etcd does not start with more than it allows (`Finalize` in etcdserver/bootstrap.go).
+    let learnerPlaces: Int
   }
 
   private enum Verdict {
@@ -135,7 +138,7 @@ struct MembershipPlan {
       }
     }
     if applicant.isLeaving { return predecessors.first.map { removal(of: $0, .leaving) } }
-    return admit(applicant, replacing: predecessors, isOverdue: request.isOverdue)
+    return admit(request, replacing: predecessors)
   }
 
   private mutating func isAllowed(_ address: MemberAddress) -> Bool {
@@ -146,9 +149,10 @@ struct MembershipPlan {
 
   /// Two members cannot share a peer URL, so the predecessor is removed first, but only when
   /// nothing else prevents the addition.
-  private mutating func admit(
-    _ applicant: ApplicantReport, replacing predecessors: [ClusterView.Member], isOverdue: Bool
-  ) -> Verdict {
+  private mutating func admit(_ request: Request, replacing predecessors: [ClusterView.Member])
+    -> Verdict
+  {
+    let applicant = request.report
     let asksForVote = ChosenID.asksForVote(applicant.id)
     guard predecessors.first?.isMeantToVote ?? asksForVote == asksForVote else {
       return .wait(.admission)
@@ -169,11 +173,11 @@ struct MembershipPlan {
     let isExtra = needsConsent && others.allSatisfy(acceptsExtraLearner)
     if needsConsent {
       needsMemberReports = true
-      guard isExtra || isOverdue else { return .wait(.admission) }
+      guard isExtra || request.isOverdue else { return .wait(.admission) }
     }
-    let mayBeRefused =
-      isAtLimit || mayHaveEtcd
-      || others.contains { reports.member($0) != nil && !acceptsExtraLearner($0) }
+    let hasOwnLimit =
+      mayHaveEtcd || others.contains { reports.member($0) != nil && !acceptsExtraLearner($0) }
+    let mayBeRefused = isAtLimit || hasOwnLimit && learners.count >= request.learnerPlaces
     let isLearner = !needsConsent || isExtra || !mayBeRefused
     if !isLearner {
       // The last resort is a vote from the start, if the other voters are a quorum without it.

@@ -28,6 +28,8 @@ public struct Observation: Sendable {
   var isSettled = false
   /// Whether the log shows that a member may run etcd, even one that is down.
   var mayHaveEtcd = false
+  /// Whether that etcd allows only one learner, whatever its flags are.
+  var isLearnerLimitFixed = false
   /// See ``LeaderFitness``.
   public var canLead = true
   var hasSpace = true
@@ -62,6 +64,7 @@ extension Observation {
       id: raft.id, view: ClusterView(cluster: cluster, membership), leader: raft.leader,
       term: raft.term, commit: raft.commit, applied: applied.index)
     mayHaveEtcd = membership.oldestEtcd != nil
+    isLearnerLimitFixed = membership.learnerLimit(flag: .max) == 1
     guard raft.role == .leader else { return }
     isSettled =
       applied.term == raft.term && raft.pendingConfIndex <= min(applied.index, raft.applied)

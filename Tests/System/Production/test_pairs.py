@@ -1,7 +1,9 @@
 """Pairs of features that the production configuration avoids, or meets only with rare timing."""
 
+import subprocess
+
 import pytest
-from kit import Cluster, swaps, until
+from kit import PROGRAMS, Cluster, swaps, until
 from kit.backups import control, histories
 from kit.diagnosis import doctor, findings
 
@@ -48,6 +50,22 @@ def test_a_higher_limit_is_not_used_beside_etcd():
         restart(second, *AUTO, "--max-learners=2")
         settles(cluster, voters, [site])
         put(cluster, etcd, "key")
+
+
+@pytest.mark.parametrize("etcd", swaps.ETCDS)
+def test_a_second_learner_rejoins_beside_etcd(etcd):
+    if "--max-learners" not in subprocess.run([PROGRAMS[etcd], "--help"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False).stdout:
+        pytest.skip("this etcd allows only one learner")
+    with Cluster(["apus", etcd], [*QUICK, "--max-learners=2"]) as cluster:
+        voters = list(cluster.members)
+        learners = [add_learner(cluster, name, *AUTO, "--permanent-learner") for name in ("site", "replica")]
+        voters[0].initial_cluster = learners[1].initial_cluster
+        restart(voters[0], *AUTO, "--leader-priority=2").wait_ready()
+        leads(voters[0])
+        lose_disk(learners[1])
+        learners[1].start()
+        settles(cluster, voters, learners)
+        put(cluster, voters[1], "key")
 
 
 def test_a_listed_learner_is_no_founder_and_keeps_a_vote_that_it_was_given():
