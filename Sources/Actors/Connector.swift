@@ -19,6 +19,7 @@ public final class Connector: LoopResource, @unchecked Sendable {
 
   private let loop: EventLoop
   private let address: ConnectAddress
+  private let lastKnownIP: String?
   private let source: SocketAddress?
   private let security: (any StreamSecurity)?
   private var completion: Completion?
@@ -42,6 +43,7 @@ public final class Connector: LoopResource, @unchecked Sendable {
   /// `localhost` means 127.0.0.1, then ::1; other names are looked up. Their addresses are tried in the
   /// system's order, IPv6 and IPv4 in turns, and the first connection is taken (RFC 8305).
   /// - Parameters:
+  ///   - lastKnownIP: tried if the lookup fails or is late (RFC 8767).
   ///   - source: the local IP address of connections to addresses of its family. With nil, the
   ///     kernel chooses it.
   ///   - timeout: for everything together; nil leaves it to the system.
@@ -51,11 +53,11 @@ public final class Connector: LoopResource, @unchecked Sendable {
   ///     ``cancel()`` or once the loop stops. A connection that it gets belongs to it.
   @discardableResult
   public static func connect(
-    to address: ConnectAddress, from source: String? = nil, timeout: Duration?,
-    handshakeTimeout: Duration? = nil, loop: EventLoop,
+    to address: ConnectAddress, lastKnownIP: String? = nil, from source: String? = nil,
+    timeout: Duration?, handshakeTimeout: Duration? = nil, loop: EventLoop,
     security: (any StreamSecurity)? = nil, completion: @escaping Completion
   ) -> Connector {
-    let connector = Connector(loop, address, source, security, completion)
+    let connector = Connector(loop, address, lastKnownIP, source, security, completion)
     if let timeout {
       let timer = LoopTimer(loop: loop) { connector.timeOut() }
       timer.schedule(after: timeout)
@@ -66,12 +68,13 @@ public final class Connector: LoopResource, @unchecked Sendable {
   }
 
   private init(
-    _ loop: EventLoop, _ address: ConnectAddress, _ source: String?,
+    _ loop: EventLoop, _ address: ConnectAddress, _ lastKnownIP: String?, _ source: String?,
     _ security: (any StreamSecurity)?,
     _ completion: @escaping Completion
   ) {
     self.loop = loop
     self.address = address
+    self.lastKnownIP = lastKnownIP
     self.source = source.flatMap { SocketAddress(ip: $0, port: 0) }
     self.security = security
     self.completion = completion
@@ -109,12 +112,16 @@ public final class Connector: LoopResource, @unchecked Sendable {
   private func resolve(_ host: String, _ port: UInt16) {
     lookup = PendingLookup(NameLookup.hosts, host, loop: loop) { [self] found in
       lookup = nil
-      guard found.status == 0 else {
-        return finish(.failure(StreamError(lookup: host, status: found.status)))
+      if found.status == 0 {
+        candidates = Self.inTurns(found.addresses.compactMap { $0.with(port: port) })[...]
+      } else {
+        firstError = StreamError(lookup: host, status: found.status)
       }
-      candidates = Self.inTurns(found.addresses.compactMap { $0.with(port: port) })[...]
       tryNext()
     }
+    guard let known = lastKnownIP.flatMap({ SocketAddress(ip: $0, port: port) }) else { return }
+    candidates = [known]
+    scheduleNext()
   }
 
   /// Alternates between the address families, starting with that of the first address.
@@ -131,15 +138,17 @@ public final class Connector: LoopResource, @unchecked Sendable {
   private func tryNext() {
     while let target = candidates.popFirst() {
       guard attempt(target) else { continue }
-      if !candidates.isEmpty {
-        let timer = headStart ?? LoopTimer(loop: loop) { [weak self] in self?.tryNext() }
-        headStart = timer
-        timer.schedule(after: Self.headStartTime)
-      }
+      if !candidates.isEmpty { scheduleNext() }
       return
     }
-    guard attempts.isEmpty else { return }
+    guard attempts.isEmpty, lookup == nil else { return }
     finish(.failure(firstError ?? StreamError("dial \(address.network)", errno: EDESTADDRREQ)))
+  }
+
+  private func scheduleNext() {
+    let timer = headStart ?? LoopTimer(loop: loop) { [weak self] in self?.tryNext() }
+    headStart = timer
+    timer.schedule(after: Self.headStartTime)
   }
 
   private func note(_ status: Int32, _ target: String, call: String = "connect") {
@@ -204,6 +213,8 @@ public final class Connector: LoopResource, @unchecked Sendable {
   }
 
   private func endAttempts() {
+    lookup?.cancel()
+    lookup = nil
     candidates = []
     headStart?.cancel()
     headStart = nil
@@ -240,8 +251,6 @@ public final class Connector: LoopResource, @unchecked Sendable {
   private func settle() -> Completion? {
     guard let completion else { return nil }
     self.completion = nil
-    lookup?.cancel()
-    lookup = nil
     endAttempts()
     deadline?.cancel()
     deadline = nil

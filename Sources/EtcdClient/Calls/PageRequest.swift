@@ -52,7 +52,8 @@ private final class PageRequest<Page: Sendable>: ClientOperation {
     timer.schedule(after: timeout.timerDelay)
     request.timer = timer
     request.connector = Connector.connect(
-      to: pool.address(of: endpoint), timeout: timeout.timerDelay, loop: pool.loop,
+      to: endpoint.address, lastKnownIP: pool.lastKnownIP(of: endpoint),
+      timeout: timeout.timerDelay, loop: pool.loop,
       security: pool.pageSecurity(endpoint).map {
         TLSDialer(source: $0, serverName: pool.configuration.serverName(at: endpoint))
       }

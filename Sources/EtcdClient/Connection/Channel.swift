@@ -65,13 +65,11 @@ final class Channel: @unchecked Sendable {
   }
 
   /// Starts to connect, unless that is under way, done, or pausing after a failure.
-  ///
-  /// - Parameter address: replaces that of the endpoint.
-  func connectIfIdle(to address: ConnectAddress? = nil) {
+  func connectIfIdle(lastKnownIP: String? = nil) {
     loop.preconditionOnLoop()
     guard case .idle = state else { return }
     let connector = Connector.connect(
-      to: address ?? endpoint.address,
+      to: endpoint.address, lastKnownIP: lastKnownIP,
       timeout: configuration.connectTimeout.timerDelay,
       loop: loop, security: security
     ) { result in

@@ -91,9 +91,9 @@ final class ChannelPool: @unchecked Sendable {
     dispatchWaiting()
   }
 
-  /// See ``MemberLink/address``.
-  func address(of endpoint: Endpoint) -> ConnectAddress {
-    members.first { $0.endpoint == endpoint }?.address ?? endpoint.address
+  /// See ``MemberLink/lastKnownIP``.
+  func lastKnownIP(of endpoint: Endpoint) -> String? {
+    members.first { $0.endpoint == endpoint }?.lastKnownIP
   }
 
   private func member(at endpoint: Endpoint) -> MemberLink {

@@ -37,15 +37,9 @@ final class MemberLink {
   /// Why the member cannot be reached; nil unless the last connection or attempt has failed.
   var lastError: String? { primary.lastError }
 
-  /// Where further connections go. While one is open they follow it, so that they need no name
-  /// server, and reach the member whose health is known.
-  var address: ConnectAddress {
-    // An IPv6 literal is kept, because it may have a zone.
-    guard case .tcp(let name, let port) = endpoint.address, !name.contains(":"),
-      let host = transport?.peerHost
-    else { return endpoint.address }
-    return .tcp(host: host, port: port)
-  }
+  /// Where further connections go while the name does not resolve. The name comes first, because an
+  /// idle connection does not notice that its host has vanished.
+  var lastKnownIP: String? { transport?.peerHost }
 
   func connectIfIdle() { primary.connectIfIdle() }
 

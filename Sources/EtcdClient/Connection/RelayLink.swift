@@ -1,6 +1,5 @@
 // The connections over which a proxy relays the calls of one of its clients.
 
-package import ApusActors
 import ApusBase
 package import ApusHTTP
 
@@ -73,7 +72,7 @@ package final class RelayLink {
     }
     guard let current else { return nil }
     if let transport = current.channel.readyTransport { return transport }
-    current.channel.connectIfIdle(to: current.member.address)
+    current.channel.connectIfIdle(lastKnownIP: current.member.lastKnownIP)
     current.member.health.lastAwaited = .now
     return nil
   }
@@ -104,8 +103,21 @@ package final class RelayLink {
 }
 
 extension EtcdClient {
-  /// See ``MemberLink/address``. Loop thread only.
-  package func address(of endpoint: Endpoint) -> ConnectAddress { core.pool.address(of: endpoint) }
+  /// See ``MemberLink/lastKnownIP``. Loop thread only.
+  package func lastKnownIP(of endpoint: Endpoint) -> String? { core.pool.lastKnownIP(of: endpoint) }
+
+  /// Shows a token to each working member, in a transaction that reads and writes nothing, and so
+  /// needs no permission. Loop thread only.
+  package func showToAllMembers(token: String) {
+    guard core.pool.hasSeveralEndpoints else { return }
+    for member in core.pool.members where !member.health.isSuspect {
+      let call = member.transport?.startCall(
+        .txn, kind: .unary, metadata: [HTTPField("token", token)])
+      call?.isMovable = true
+      call?.send([])
+      call?.halfClose()
+    }
+  }
 
   /// Connects to all members ahead of the first links, so that these do not all choose the member
   /// that answers first, and finds out which of them run Apus. Loop thread only.

@@ -19,6 +19,7 @@ final class Proxy: @unchecked Sendable {
   let pages: ProxyPages
   let tunnels: HTTPTunnels
   let callMetrics: GRPCMetrics
+  var tokens = SimpleTokens()
   private let options: ProxyOptions
   private let log: EtcdLogger
   private let connectionCount: Gauge
@@ -94,6 +95,7 @@ final class Proxy: @unchecked Sendable {
   private func tick() {
     let now = Instant.now
     for connection in connections.values { connection.tick(now: now) }
+    tokens.tick(now: now)
     if memory.isShort { dropStalledClients(now: now) }
     memory.admitWaiting()
   }

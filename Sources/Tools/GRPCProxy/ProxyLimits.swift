@@ -28,6 +28,8 @@ enum ProxyLimits {
   static let greetingTime: Duration = .seconds(60)
   /// Before a stream is resumed a second time without success in between.
   static let resumeDelay: Duration = .milliseconds(100)
+  /// How often the positions of idle watchers, and the simple tokens in use, are refreshed.
+  static let refreshInterval: Duration = .seconds(30)
   /// For open calls, once the proxy has been told to stop. Watches never end by themselves.
   static let drainTime: Duration = .seconds(2)
 }

@@ -31,6 +31,9 @@ final class RelayedCall {
   private let replay: (any StreamReplay)?
   /// The members that have refused to continue such a stream since it last worked.
   private var refusals = 0
+  /// Must end before such a stream is resumed again. See ``ReplayVerdict/behind(read:)``.
+  private var catchUpRead: Bytes?
+  private var refreshTimer: LoopTimer?
 
   private var proxy: Proxy { connection.proxy }
   private var registry: ProxyRegistry? { method == .memberList ? proxy.registry : nil }
@@ -62,6 +65,7 @@ final class RelayedCall {
     let now = Instant.now
     expire(now: now)
     guard !isOver else { return true }
+    if let catchUpRead { return awaitMember(with: catchUpRead, now: now) }
     if registry == nil {
       guard let call = connection.link.startCall(method, metadata: metadata(now: now)) else {
         return false
@@ -82,6 +86,7 @@ final class RelayedCall {
     guard !exchange(&isOver, with: true) else { return }
     upstream.take()?.cancel()
     flow.take()?.end()
+    refreshTimer.take()?.cancel()
     dropRequest()
     counters?.handled(code: status.code.rawValue)
     rpc.finish(status)
@@ -125,6 +130,12 @@ final class RelayedCall {
     call.sendHeaders()
     for request in replay.start(atApus: connection.link.isAtApus) { call.send(request) }
     flow?.noteUnread(rpc.queuedBytes)
+    guard method == .watch else { return }
+    refreshTimer?.cancel()
+    refreshTimer = LoopTimer(loop: proxy.loop) { [rpc] in
+      if !rpc.isHalfClosed, let request = replay.refresh() { call.send(request) }
+    }
+    refreshTimer?.schedule(after: ProxyLimits.refreshInterval, every: ProxyLimits.refreshInterval)
   }
 
   private func dropRequest() {
@@ -191,6 +202,7 @@ final class RelayedCall {
       replay.scan(bytes)
       let verdict = replay.endResponse()
       if verdict == .refused { return memberRefused(bytes) }
+      if case .behind(let read) = verdict { return memberIsBehind(read) }
       if !replay.isStarting { (attempts, refusals) = (0, 0) }
       if verdict == .drop { return }
     }
@@ -217,6 +229,12 @@ final class RelayedCall {
   private func didQueueResponse() {
     if isRepeatable { dropRequest() }
     upstream?.isMovable = isResumable
+    // At its own member, too, the responses of these streams do not extend a token's life.
+    if !isResumable || method == .leaseKeepAlive,
+      let token = rpc.metadata("token") ?? rpc.metadata("authorization")
+    {
+      proxy.tokens.noteUse(of: token, with: proxy.client)
+    }
     flow?.noteUnread(rpc.queuedBytes)
     connection.touch()
   }
@@ -226,14 +244,39 @@ final class RelayedCall {
   // MARK: Failures
 
   /// The stream fails as a whole, because many clients ignore the cancellation of one watcher.
+  private static func cannotResume(_ reason: String) -> GRPCStatus {
+    GRPCStatus(.unavailable, "apus: the proxy cannot resume the watch; create it again: \(reason)")
+  }
+
   private func memberRefused(_ bytes: UnsafeRawBufferPointer) {
     let reason =
       (try? Etcdserverpb_WatchResponse(serializedBytes: Array(bytes)))?.cancelReason ?? ""
-    let text = reason.isEmpty ? "the cluster was replaced, or its revision has gone back" : reason
     upstream?.cancel()
     memberFinished(
-      GRPCStatus(.unavailable, "apus: the proxy cannot resume the watch; create it again: \(text)"),
-      isRefusal: true)
+      Self.cannotResume(reason.isEmpty ? "the cluster was replaced" : reason), isRefusal: true)
+  }
+
+  private func memberIsBehind(_ read: Bytes) {
+    upstream.take()?.cancel()
+    flow.take()?.end()
+    catchUpRead = read
+    connection.postpone(self)
+  }
+
+  private func awaitMember(with read: Bytes, now: Instant) -> Bool {
+    guard let call = connection.link.startCall(.range, metadata: metadata(now: now)) else {
+      return false
+    }
+    (upstream, catchUpRead) = (call, nil)
+    call.isMovable = true
+    call.onEnd = { [self] status in
+      upstream = nil
+      guard status.message == EtcdError.futureRevision.message else { return resumeSoon() }
+      finish(Self.cannotResume("the revision has gone back"))
+    }
+    call.send(read)
+    call.halfClose()
+    return true
   }
 
   private func memberFinished(_ status: GRPCStatus, isRefusal: Bool = false) {

@@ -301,6 +301,21 @@ def test_new_clients_are_served_while_names_do_not_resolve(api, single, tmp_path
         assert [get(proxy.port, path)[0] for path in ("/version", "/metrics")] == [200, 200]
 
 
+@pytest.mark.extended
+@pytest.mark.skipif(not name_server.is_possible(), reason="needs port 53 and the right to mount")
+def test_new_clients_follow_a_name_away_from_a_silent_host(api, tmp_path):
+    old, new = Cluster(("apus",)), Cluster(("apus",))
+    port = old.members[0].client_port
+    new.flags = [f"--listen-client-urls={new.members[0].client_url},http://127.0.0.2:{port}"]
+    with (old, new, name_server.NameServer(tmp_path, {"m.apus.test": "127.0.0.1"}) as names,
+          GRPCProxy([f"m.apus.test:{port}"], prefix=names.prefix()) as proxy, connected(api, proxy) as client):
+        until(lambda: get(proxy.port, "/health")[0] == 200)
+        old.members[0].signal(signal.SIGSTOP)
+        names.addresses["m.apus.test"] = "127.0.0.2"
+        client.put(b"k", b"v", timeout=10)
+        assert get(proxy.port, "/version")[0] == 200
+
+
 def refusal(*flags):
     done = subprocess.run([BUILD / "apus", "grpc-proxy", "start", "--listen-addr=127.0.0.1:0", "--endpoints=127.0.0.1:1", *flags],
                           capture_output=True, text=True, timeout=30, check=False)

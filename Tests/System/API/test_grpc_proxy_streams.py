@@ -12,6 +12,7 @@ import pytest
 from kit import Cluster, http2, until, users
 from kit.grpc_proxy import GRPCProxy
 from kit.load import resident
+from kit.relay import relayed
 from kit.slow_syncs import SlowSyncs
 from kit.streams import client_at, code_of, connected, id_of, renewer, settled, watch, watchers
 
@@ -85,6 +86,55 @@ def test_a_watch_fails_if_the_revision_has_gone_back(api):
         shutil.rmtree(member.data)
         member.start()
         assert code_of(next, events) == grpc.StatusCode.UNAVAILABLE and "gone back" in events.details()
+
+
+def test_a_watch_waits_for_members_that_have_not_applied_its_last_event(api):
+    with relayed(("apus",) * 3, round_trip=0.1) as cluster, GRPCProxy(cluster.endpoints) as proxy, contextlib.ExitStack() as stack:
+        leader = cluster.leader()
+        client = client_at(api, stack, proxy, id_of(leader))
+        events, _ = watch(api, client, b"k", timeout=60)
+        first = client.put(b"k", b"", timeout=30).header.revision
+        assert next(events).events[0].kv.mod_revision == first
+        # The followers learn of that commit only from the next leader.
+        cluster.proxy.process.send_signal(signal.SIGSTOP)
+        leader.kill()
+        time.sleep(1)
+        cluster.proxy.process.send_signal(signal.SIGCONT)
+        until(lambda: client.put(b"k", b""), 30, despite=grpc.RpcError)
+        assert next(events).events[0].kv.mod_revision == first + 1
+
+
+@pytest.mark.extended
+def test_an_idle_watcher_stays_ahead_of_compactions(api):
+    with Cluster(("apus",)) as cluster, GRPCProxy(cluster.endpoints) as proxy, connected(api, proxy) as client:
+        member, = cluster.members
+        events, _ = watch(api, client, b"idle", timeout=120)
+        revision = [client.put(b"other", b"").header.revision for _ in range(3)][-1]
+        client.kv.Compact(api.rpc.CompactionRequest(revision=revision), timeout=10)
+        time.sleep(32)
+        member.stop()
+        member.start().wait_ready()
+        client.put(b"idle", b"v", timeout=30)
+        assert [event.kv.key for event in next(events).events] == [b"idle"]
+
+
+@pytest.mark.extended
+def test_the_simple_token_of_an_active_client_stays_valid_at_all_members(api):
+    with (Cluster(flags=["--bcrypt-cost=4", "--auth-token-ttl=38"]) as cluster, GRPCProxy(cluster.endpoints) as proxy,
+          contextlib.ExitStack() as stack):
+        leader, member = cluster.leader(), cluster.followers()[0]
+        client = client_at(api, stack, proxy, id_of(member))
+        users.enable(cluster)
+        token = [("token", users.login(member.endpoint))]
+        events, _ = watch(api, client, b"app/k", metadata=token, timeout=120)
+        entries = leader.raft_index("committed")
+        for _ in range(42):
+            client.kv.Range(api.rpc.RangeRequest(key=b"app/k"), metadata=token, timeout=10)
+            time.sleep(1)
+        assert leader.raft_index("committed") == entries
+        member.kill()
+        cluster.ctl(*users.ROOT, "put", "app/k", "v", endpoints=[leader.endpoint], check=True)
+        assert next(events).events[0].kv.value == b"v"
 
 
 @pytest.mark.parametrize("obstacle", ["token", extended("compaction")])

@@ -59,7 +59,8 @@ final class HTTPTunnels {
     guard let endpoint = endpoints.first else { return completion(nil) }
     let source = endpoint.isSecure == false ? nil : security
     Connector.connect(
-      to: client.address(of: endpoint), timeout: Self.connectTimeout, loop: loop,
+      to: endpoint.address, lastKnownIP: client.lastKnownIP(of: endpoint),
+      timeout: Self.connectTimeout, loop: loop,
       security: source.map { TLSDialer(source: $0, serverName: endpoint.serverName) }
     ) { [self] result in
       switch result {

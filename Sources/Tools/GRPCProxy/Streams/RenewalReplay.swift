@@ -29,6 +29,8 @@ final class RenewalReplay: StreamReplay {
     return request
   }
 
+  func refresh() -> Bytes? { nil }
+
   func scan(_ bytes: UnsafeRawBufferPointer) {}
 
   func endResponse() -> ReplayVerdict {

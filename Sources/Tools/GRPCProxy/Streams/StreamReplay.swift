@@ -21,16 +21,21 @@ protocol StreamReplay: AnyObject {
   func start(atApus: Bool) -> [Bytes]
   /// Returns what the member gets for a request of the client.
   func sending(_ request: Bytes) -> Bytes
+  /// A request of the proxy's own, which it sends now and then; nil if none is needed.
+  func refresh() -> Bytes?
   /// Takes a part of a response, or all of it.
   func scan(_ bytes: UnsafeRawBufferPointer)
   /// Called after the last part.
   func endResponse() -> ReplayVerdict
 }
 
-enum ReplayVerdict {
+enum ReplayVerdict: Equatable {
   case relay
   /// The client has not asked for this response.
   case drop
   /// This member does not continue the stream.
   case refused
+  /// This member has a lower revision than the client has seen. If it only lags, this linearizable
+  /// read waits for it. If it was restored, and will use revisions again, the read fails.
+  case behind(read: Bytes)
 }

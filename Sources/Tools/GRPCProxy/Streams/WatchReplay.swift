@@ -29,6 +29,8 @@ final class WatchReplay: StreamReplay {
 
   /// The ID in the response to a progress request.
   private static let allWatchers: Int64 = -1
+  private static let progressRequest =
+    Etcdserverpb_WatchRequest.with { $0.progressRequest = .init() }.payload
 
   private(set) var byteCount = 0
   private var watchers: [Int64: Watcher] = [:]
@@ -41,7 +43,10 @@ final class WatchReplay: StreamReplay {
   private var nextID: Int64 = 0
   /// Set after a move, because the new member would hand out the IDs of cancelled watchers again.
   private var assignsIDs = false
-  private var awaitsProgress = false
+  /// The client's progress requests without a response. A member does not respond to all of them.
+  private var awaitedProgress = 0
+  /// Whether the last progress request was the proxy's own.
+  private var isRefreshing = false
   private var isAtApus = false
   private var cluster: UInt64 = 0
   private var highestRevision: Int64 = 0
@@ -55,11 +60,15 @@ final class WatchReplay: StreamReplay {
   /// Fails if the token has expired, or if the oldest position is compacted.
   var trial: (method: EtcdMethod, request: Bytes)? {
     let oldest = watchers.values.lazy.map(\.request).min { $0.startRevision < $1.startRevision }
-    guard let oldest else { return nil }
+    return oldest.map { (.range, Self.read($0.key, at: $0.startRevision)) }
+  }
+
+  /// A read that is permitted to whoever may watch `key`.
+  private static func read(_ key: Data, at revision: Int64) -> Bytes {
     var read = Etcdserverpb_RangeRequest()
-    read.key = oldest.key.isEmpty ? Data([0]) : oldest.key
-    (read.revision, read.countOnly) = (oldest.startRevision, true)
-    return (.range, read.payload)
+    read.key = key.isEmpty ? Data([0]) : key
+    (read.revision, read.countOnly) = (revision, true)
+    return read.payload
   }
 
   // MARK: Requests
@@ -80,17 +89,23 @@ final class WatchReplay: StreamReplay {
       byteCount -= request.byteCount
       requests.append(add(request))
     }
-    if awaitsProgress, isAtApus {
-      requests.append(Etcdserverpb_WatchRequest.with { $0.progressRequest = .init() }.payload)
-    }
+    if awaitedProgress > 0, isAtApus { requests.append(Self.progressRequest) }
     return requests
+  }
+
+  /// Keeps the positions of idle watchers ahead of compactions. A member's own notifications come
+  /// only every ten minutes by default.
+  func refresh() -> Bytes? {
+    guard isAtApus, !watchers.isEmpty else { return nil }
+    isRefreshing = true
+    return Self.progressRequest
   }
 
   func sending(_ request: Bytes) -> Bytes {
     switch (try? Etcdserverpb_WatchRequest(serializedBytes: request))?.requestUnion {
     case .createRequest(let create): return add(.create(Watcher(request: create)))
     case .cancelRequest(let cancel): return add(.cancel(cancel.watchID))
-    case .progressRequest: awaitsProgress = true
+    case .progressRequest: (awaitedProgress, isRefreshing) = (awaitedProgress + 1, false)
     case nil: break
     }
     return request
@@ -150,9 +165,10 @@ final class WatchReplay: StreamReplay {
       // The header runs ahead of the events while an etcd member catches up.
       watchers[id]?.request.startRevision = revision &+ 1
     } else if id == Self.allWatchers {
-      awaitsProgress = false
       // etcd before 3.4.31 and 3.5.13 responds even if events are still to come.
       if isAtApus { for id in Array(watchers.keys) { advance(id, past: response.revision) } }
+      guard awaitedProgress > 0 else { return isRefreshing ? .drop : .relay }
+      awaitedProgress -= 1
     } else {
       advance(id, past: response.revision)
       if watchers[id]?.request.progressNotify != true { return .drop }
@@ -168,9 +184,11 @@ final class WatchReplay: StreamReplay {
   private func created(_ response: WatchResponseScanner) -> ReplayVerdict {
     if let id = repeated.popFirst() {
       // The revisions of another cluster have another meaning.
-      let continues = !response.isCanceled && response.watchID == id && response.cluster == cluster
-      // A member with a lower revision lags, or was restored and will use revisions again.
-      return continues && response.revision >= highestRevision ? .drop : .refused
+      guard !response.isCanceled, response.watchID == id, response.cluster == cluster else {
+        return .refused
+      }
+      guard response.revision < highestRevision else { return .drop }
+      return .behind(read: Self.read(watchers[id]?.request.key ?? Data(), at: highestRevision))
     }
     guard case .create(var watcher) = pending.popFirst() else { return .relay }
     pendingIDs.remove(watcher.request.watchID)
