@@ -1,6 +1,10 @@
 """Pairs of features that the production configuration avoids, or meets only with rare timing."""
 
+import signal
+import socket
 import subprocess
+import time
+import urllib.parse
 
 import pytest
 from kit import PROGRAMS, Cluster, swaps, until
@@ -66,6 +70,22 @@ def test_a_second_learner_rejoins_beside_etcd(etcd):
         learners[1].start()
         settles(cluster, voters, learners)
         put(cluster, voters[1], "key")
+
+
+def test_a_stop_is_not_lost_while_a_removed_member_restarts_itself():
+    with Cluster(["apus"], AUTO) as cluster:
+        learner = add_learner(cluster, "site")
+        url = urllib.parse.urlsplit(learner.client_url)
+        # The shutdown waits two seconds for this request. Its end and the signal then come together.
+        with socket.create_connection((url.hostname, url.port)) as client:
+            client.sendall(b"POST /v3/kv/range HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n{")
+            cluster.ctl("member", "remove", f"{learner.status()['header']['member_id']:x}", endpoints=cluster.endpoints[:1], check=True)
+            learner.wait_log("server error", 30)
+            learner.process.send_signal(signal.SIGSTOP)
+            time.sleep(2.5)
+            learner.process.terminate()
+            learner.process.send_signal(signal.SIGCONT)
+            assert learner.process.wait(20) == -signal.SIGTERM
 
 
 def test_a_listed_learner_is_no_founder_and_keeps_a_vote_that_it_was_given():

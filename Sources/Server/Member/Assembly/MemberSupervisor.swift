@@ -167,7 +167,11 @@ actor MemberSupervisor {
   // MARK: - Shutdown
 
   private func received(_ number: Int32) {
-    if rejoins, signal == 0 { signal = number }
+    if rejoins, signal == 0 {
+      // The program is about to restart itself, and would forget the signal.
+      if phase == .ended { _exit(MemberProgram.end(bySignal: number, log)) }
+      signal = number
+    }
     guard phase == .running else { return }
     signal = number
     log.info(
@@ -200,6 +204,10 @@ actor MemberSupervisor {
     deadline?.cancel()
     departure?.cancel()
     timer?.cancel()
+    if rejoins, signal == 0 {
+      // The loop polls only once more, so it would drop a signal that is caught later.
+      for source in signals { Glibc.signal(source.signal, SIG_DFL) }
+    }
     member.end(signal: signal)
   }
 }
