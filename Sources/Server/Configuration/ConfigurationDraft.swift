@@ -267,27 +267,10 @@ extension ConfigurationDraft {
   }
 
   private func checkTLSVersions() throws(Failure) {
-    func number(_ version: String) throws(Failure) -> Int {
-      switch version {
-      case "": return 0
-      case "TLS1.2": return 2
-      case "TLS1.3": return 3
-      default:
-        throw Self.refused(
-          "unexpected TLS version \(version.goQuoted) (must be one of: TLS1.2, TLS1.3)")
-      }
-    }
-    let (least, most) = (values.text("tls-min-version"), values.text("tls-max-version"))
-    let (low, high) = (try number(least), try number(most))
-    if high != 0, low > high {
-      throw Self.refused("min version (\(least)) is greater than max version (\(most))")
-    }
-    if low == 3, !values.words("cipher-suites").isEmpty {
-      throw Self.refused("cipher suites cannot be configured when only TLS1.3 is enabled")
-    }
-    for suite in values.words("cipher-suites") where !CipherSuite.isKnown(suite) {
-      throw Self.refused("unexpected TLS cipher suite \(suite.goQuoted)")
-    }
+    let problem = TLSSettings.problem(
+      minVersion: values.text("tls-min-version"), maxVersion: values.text("tls-max-version"),
+      suites: values.words("cipher-suites"))
+    if let problem { throw Self.refused(problem) }
   }
 
   private mutating func checkTLSRules() throws(Failure) {

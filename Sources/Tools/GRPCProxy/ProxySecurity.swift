@@ -92,27 +92,15 @@ struct ProxySecurity {
   }
 
   private static func protocolSettings(_ flags: ProxyOptions.Values) throws -> TLSSettings {
-    func version(_ name: String) throws -> TLSVersion? {
-      let text = flags.string(name)
-      guard text.isEmpty || TLSVersion(rawValue: text) != nil else {
-        throw ConfigurationError("--\(name) is \(text.goQuoted); use TLS1.2 or TLS1.3")
-      }
-      return TLSVersion(rawValue: text)
-    }
+    let (least, most) = (flags.string("tls-min-version"), flags.string("tls-max-version"))
     var settings = TLSSettings()
     settings.protocols = ["h2"]
-    settings.minVersion = try version("tls-min-version") ?? .tls12
-    settings.maxVersion = try version("tls-max-version")
+    settings.minVersion = TLSVersion(rawValue: least) ?? .tls12
+    settings.maxVersion = TLSVersion(rawValue: most)
     settings.cipherSuites = flags.list("listen-cipher-suites")
-    guard settings.minVersion <= settings.maxVersion ?? .tls13 else {
-      throw ConfigurationError("--tls-min-version must not be greater than --tls-max-version")
-    }
-    if let unknown = settings.cipherSuites.first(where: { !CipherSuite.isKnown($0) }) {
-      throw ConfigurationError("unexpected TLS cipher suite \(unknown.goQuoted); use Go's names")
-    }
-    guard settings.cipherSuites.isEmpty || settings.minVersion == .tls12 else {
-      throw ConfigurationError("cipher suites cannot be configured when only TLS1.3 is enabled")
-    }
+    let problem = TLSSettings.problem(
+      minVersion: least, maxVersion: most, suites: settings.cipherSuites)
+    if let problem { throw ConfigurationError(problem) }
     return settings
   }
 

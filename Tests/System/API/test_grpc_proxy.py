@@ -326,7 +326,7 @@ def refusal(*flags):
 def test_flags_that_cannot_work_are_refused():
     for flags, text in (
             (["--resolver-prefix=p"], "--resolver-ttl"), (["--trusted-ca-file=ca.pem"], "needs --cert-file"),
-            (["--metrics-addr=https://127.0.0.1:0"], "needs --cert-file"), (["--tls-min-version=1.3"], "use TLS1.2 or TLS1.3"),
+            (["--metrics-addr=https://127.0.0.1:0"], "needs --cert-file"), (["--tls-min-version=1.3"], "one of: TLS1.2, TLS1.3"),
             (["--memory-budget=512"], "at least 1MiB"), (["--cors=example.test"], "expected * or URLs"),
             (["--listen-addr=127.0.0.1:1"], "is the proxy itself"), (["--cacert=missing.pem"], "missing.pem")):
         assert text in refusal(*flags)

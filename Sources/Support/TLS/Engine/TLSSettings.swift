@@ -1,3 +1,5 @@
+import ApusBase
+
 /// A version of the protocol, in etcd's spelling.
 public enum TLSVersion: String, Sendable, Comparable {
   case tls12 = "TLS1.2"
@@ -38,4 +40,21 @@ public struct TLSSettings: Sendable, Equatable {
   public var protocols: [String] = []
 
   public init() {}
+
+  /// Why these values of the flags for versions and cipher suites cannot work, in etcd's words.
+  public static func problem(minVersion: String, maxVersion: String, suites: [String]) -> String? {
+    let versions = [minVersion, maxVersion]
+    if let unknown = versions.first(where: { !$0.isEmpty && TLSVersion(rawValue: $0) == nil }) {
+      return "unexpected TLS version \(unknown.goQuoted) (must be one of: TLS1.2, TLS1.3)"
+    }
+    let least = TLSVersion(rawValue: minVersion) ?? .tls12
+    if least > TLSVersion(rawValue: maxVersion) ?? .tls13 {
+      return "min version (\(minVersion)) is greater than max version (\(maxVersion))"
+    }
+    if least == .tls13, !suites.isEmpty {
+      return "cipher suites cannot be configured when only TLS1.3 is enabled"
+    }
+    return suites.first { !CipherSuite.isKnown($0) }
+      .map { "unexpected TLS cipher suite \($0.goQuoted)" }
+  }
 }
