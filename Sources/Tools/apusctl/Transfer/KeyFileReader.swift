@@ -13,14 +13,18 @@ final class KeyFileReader {
     var lease: Int64?
   }
 
-  private let scanner: JSONScanner
+  private let scanner: JSONReader<CommandFailure>
   /// Whether a response of `get` was cut short by `--limit`.
   private(set) var isPartial = false
   /// Whether a response of `get` has keys but no value. Its JSON also omits empty values, so this
   /// does not prove `--keys-only`.
   private(set) var lacksValues = false
 
-  init(_ input: TextInput) { scanner = JSONScanner(input) }
+  init(_ input: TextInput) {
+    scanner = JSONReader(nextPiece: input.nextPiece) { problem, line in
+      CommandFailure(CommandFailure.Code.invalidInput, "\(input.name), line \(line): \(problem)")
+    }
+  }
 
   func read(_ consume: Consumer) throws(CommandFailure) {
     while try scanner.hasDocument() {
