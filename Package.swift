@@ -116,6 +116,10 @@ let package = Package(
     .target(
       name: "ApusYAML", dependencies: ["CApusLibYAML"], path: "Sources/Support/YAML",
       swiftSettings: settings),
+    // What etcd's releases do differently, and how members agree on whose rules they follow.
+    .target(
+      name: "ApusCompatibility", dependencies: ["ApusBase"], path: "Sources/Support/Compatibility",
+      swiftSettings: settings),
     // Flow control: fair queues, budgets and their limits.
     .target(
       name: "ApusScheduling", dependencies: ["ApusBase"], path: "Sources/Support/Scheduling",
@@ -156,7 +160,8 @@ let package = Package(
     .target(
       name: "StoreActor",
       dependencies: [
-        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "RaftActor", "ApusStorage",
+        "ApusScheduling", "ApusBase", "ApusCompatibility", "EtcdAPI", "ApusActors", "RaftActor",
+        "ApusStorage",
         "ApusUsage", "CApusCrypt", protobuf,
       ],
       swiftSettings: settings + inlining),
@@ -169,12 +174,14 @@ let package = Package(
       ],
       path: "Sources/Server/Backup", swiftSettings: settings),
     .target(
-      name: "ApusObservability", dependencies: ["ApusBase", "ApusActors", "ApusHTTP"],
+      name: "ApusObservability",
+      dependencies: ["ApusBase", "ApusCompatibility", "ApusActors", "ApusHTTP"],
       path: "Sources/Support/Observability", swiftSettings: settings + inlining),
     .target(
       name: "ApusConfiguration",
       dependencies: [
-        "ApusScheduling", "ApusBase", "ApusActors", "ApusObservability", "ApusTLS", "ApusYAML",
+        "ApusScheduling", "ApusBase", "ApusCompatibility", "ApusActors", "ApusObservability",
+        "ApusTLS", "ApusYAML",
         "CApusOpenSSL",
       ],
       path: "Sources/Server/Configuration", swiftSettings: settings),
@@ -182,14 +189,16 @@ let package = Package(
     .target(
       name: "ApusDataDirectory",
       dependencies: [
-        "ApusBase", "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage",
+        "ApusBase", "ApusCompatibility", "ApusObservability", "ApusConfiguration", "RaftActor",
+        "ApusStorage",
         "StoreActor",
       ],
       path: "Sources/Server/DataDirectory", swiftSettings: settings),
     .target(
       name: "ApusPeerTransport",
       dependencies: [
-        "ApusBase", "ApusScheduling", "ApusActors", "ApusTLS", "ApusHTTP", "ApusHTTP1",
+        "ApusBase", "ApusCompatibility", "ApusScheduling", "ApusActors", "ApusTLS", "ApusHTTP",
+        "ApusHTTP1",
         "ApusObservability", "ApusConfiguration", "RaftActor",
       ],
       path: "Sources/Server/PeerTransport", swiftSettings: settings),
@@ -206,7 +215,8 @@ let package = Package(
     .target(
       name: "ApusAutopilot",
       dependencies: [
-        "ApusBase", "ApusObservability", "ApusConfiguration", "RaftActor", "StoreActor",
+        "ApusBase", "ApusCompatibility", "ApusObservability", "ApusConfiguration", "RaftActor",
+        "StoreActor",
         "ApusPeerTransport",
       ],
       path: "Sources/Server/Autopilot", swiftSettings: settings),
@@ -221,14 +231,15 @@ let package = Package(
     .target(
       name: "ApusBootstrap",
       dependencies: [
-        "ApusBase", "ApusActors", "ApusHTTP", "ApusObservability", "ApusConfiguration", "RaftActor",
+        "ApusBase", "ApusCompatibility", "ApusActors", "ApusHTTP", "ApusObservability",
+        "ApusConfiguration", "RaftActor",
         "ApusStorage", "StoreActor", "ApusDataDirectory", "ApusPeerTransport", "ApusIntegrity",
         "ApusAutopilot", "ApusTLS", "EtcdClient",
       ],
       path: "Sources/Server/Bootstrap", swiftSettings: settings),
     // Judges a cluster by its figures, for apusctl and the page.
     .target(
-      name: "ApusDiagnosis", dependencies: ["ApusBase", "ApusUsage"],
+      name: "ApusDiagnosis", dependencies: ["ApusBase", "ApusCompatibility", "ApusUsage"],
       path: "Sources/Server/Diagnosis",
       swiftSettings: settings + unoptimised),
     // Samples CPU time, and writes profiles for `go tool pprof`.
@@ -238,7 +249,8 @@ let package = Package(
     .target(
       name: "ApusClientAPI",
       dependencies: [
-        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusHTTP1",
+        "ApusScheduling", "ApusBase", "ApusCompatibility", "EtcdAPI", "ApusActors", "ApusTLS",
+        "ApusHTTP", "ApusHTTP1",
         "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
         "ApusUsage", "ApusDiagnosis", "ApusProfiling", "CApusOpenSSL", protobuf,
       ],
@@ -247,7 +259,8 @@ let package = Package(
     .target(
       name: "ApusMember",
       dependencies: [
-        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusHTTP1",
+        "ApusScheduling", "ApusBase", "ApusCompatibility", "EtcdAPI", "ApusActors", "ApusTLS",
+        "ApusHTTP", "ApusHTTP1",
         "ApusObservability", "ApusConfiguration", "RaftActor", "ApusStorage", "StoreActor",
         "ApusDataDirectory", "ApusPeerTransport", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
         "ApusUsage", "ApusIntegrity", "ApusBootstrap", "EtcdClient", "CApusIntrinsics",
@@ -257,7 +270,7 @@ let package = Package(
 
     // What the command line tools share: flags, help, forms of output.
     .target(
-      name: "ApusCommandKit", dependencies: ["ApusBase", "CApusCrash"],
+      name: "ApusCommandKit", dependencies: ["ApusBase", "ApusCompatibility", "CApusCrash"],
       path: "Sources/Tools/CommandKit",
       swiftSettings: settings),
     // A certificate authority for one cluster, for apusutl and the launcher.
@@ -277,6 +290,7 @@ let package = Package(
       dependencies: [
         "ApusBase", "ApusScheduling", "EtcdAPI", "ApusActors", "ApusTLS", "ApusHTTP", "ApusHTTP1",
         "ApusObservability", "ApusConfiguration", "ApusCommandKit", "ApusTCPGateway", "EtcdClient",
+        "ApusClientAPI",
         protobuf, logging,
       ],
       path: "Sources/Tools/GRPCProxy", swiftSettings: settings),
@@ -292,7 +306,8 @@ let package = Package(
     .target(
       name: "ApusSimulation",
       dependencies: [
-        "ApusScheduling", "ApusBase", "EtcdAPI", "ApusActors", "ApusHTTP", "ApusObservability",
+        "ApusScheduling", "ApusBase", "ApusCompatibility", "EtcdAPI", "ApusActors", "ApusHTTP",
+        "ApusObservability",
         "RaftActor", "ApusStorage", "StoreActor", "ApusClientAPI", "ApusBackup", "ApusAutopilot",
         "ApusConfiguration", "ApusDataDirectory", "ApusPeerTransport", "ApusIntegrity",
         "ApusBootstrap", "ApusUsage", protobuf,
@@ -320,7 +335,8 @@ let package = Package(
       dependencies: [
         "ApusCommandKit", "ApusSnapshotCommands", "ApusDataDirectory", "ApusConfiguration",
         "ApusCertificates", "ApusTLS", "ApusObservability", "ApusBackup", "RaftActor",
-        "ApusStorage", "StoreActor", "EtcdAPI", "ApusBase", "ApusActors", "ApusPeerTransport",
+        "ApusStorage", "StoreActor", "EtcdAPI", "ApusBase", "ApusCompatibility", "ApusActors",
+        "ApusPeerTransport",
         "CApusZlib", protobuf,
       ],
       path: "Sources/Tools/apusutl", swiftSettings: settings),
@@ -368,6 +384,9 @@ let package = Package(
       name: "ApusTestSupport", dependencies: ["ApusActors", "ApusBase"], path: "Tests/Support",
       swiftSettings: settings),
     .testTarget(name: "BaseTests", dependencies: ["ApusBase"], swiftSettings: settings),
+    .testTarget(
+      name: "CompatibilityTests", dependencies: ["ApusCompatibility", "ApusBase"],
+      swiftSettings: settings),
     .testTarget(name: "YAMLTests", dependencies: ["ApusYAML"], swiftSettings: settings),
     .testTarget(
       name: "ActorsTests", dependencies: ["ApusActors", "ApusBase"], swiftSettings: settings),
@@ -390,7 +409,8 @@ let package = Package(
     .testTarget(
       name: "StoreActorTests",
       dependencies: [
-        "ApusScheduling", "ApusStorage", "StoreActor", "ApusActors", "ApusBase", "EtcdAPI",
+        "ApusScheduling", "ApusStorage", "StoreActor", "ApusActors", "ApusBase",
+        "ApusCompatibility", "EtcdAPI",
         "ApusTestSupport", "ApusUsage", protobuf,
       ],
       swiftSettings: settings),
@@ -420,7 +440,8 @@ let package = Package(
     .testTarget(
       name: "PeerTransportTests",
       dependencies: [
-        "ApusPeerTransport", "ApusObservability", "ApusBase", "ApusActors", "ApusTLS", "ApusHTTP",
+        "ApusPeerTransport", "ApusObservability", "ApusBase", "ApusCompatibility", "ApusActors",
+        "ApusTLS", "ApusHTTP",
         "ApusHTTP1", "RaftActor", "ApusTestSupport",
       ],
       swiftSettings: settings),
@@ -428,6 +449,7 @@ let package = Package(
       name: "ClientAPITests",
       dependencies: [
         "ApusScheduling", "ApusClientAPI", "ApusConfiguration", "ApusObservability", "ApusBase",
+        "ApusCompatibility",
         "ApusActors", "ApusHTTP", "RaftActor", "ApusStorage", "StoreActor", "EtcdAPI",
         "ApusHTTP1", "ApusUsage", "ApusTestSupport", protobuf,
       ],
@@ -443,7 +465,8 @@ let package = Package(
       name: "BootstrapTests",
       dependencies: [
         "ApusBootstrap", "ApusPeerTransport", "ApusConfiguration", "ApusDataDirectory",
-        "ApusObservability", "ApusBase", "ApusActors", "RaftActor", "StoreActor",
+        "ApusObservability", "ApusBase", "ApusCompatibility", "ApusActors", "RaftActor",
+        "StoreActor",
       ],
       swiftSettings: settings),
     .testTarget(

@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusCompatibility
 public import ApusScheduling
 public import ApusStorage
 public import ApusUsage
@@ -159,7 +160,7 @@ public struct StoreStatus: Sendable {
   public var space: StoreSpace
   public var alarms: [AlarmSet.Alarm]
   public var membership: Membership
-  public var rules: ApplyRules
+  public var rules: Behaviour
   public var auth: AuthState
   public var leaseCount: Int
   public var leaseOwners = LeaseOwners()

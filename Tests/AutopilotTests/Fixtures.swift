@@ -18,7 +18,7 @@ func view(_ names: [String] = ["a", "b", "c"]) -> ClusterView {
       id: MemberID(position + 1), peerURLs: address(name).peerURLs, name: name,
       clientURLs: ["client"])
   }
-  return ClusterView(cluster: 7, Membership(members: records, removed: [], clusterVersion: nil))
+  return ClusterView(cluster: 7, Membership(members: records, removed: []))
 }
 
 /// Member 1 as a leader, and the processes around it. Changes are recorded, but not applied.

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import StoreActor
 import Testing
 
@@ -122,9 +123,10 @@ import Testing
     ([], false),
   ])
   func onlyClustersOfKnownVersionsAreJoined(versions: [String], fits: Bool) {
-    let bodies = versions.map { #"{"etcdserver":"3.9.9","etcdcluster":"\#($0)"}"# }
-    #expect(ClusterVersionWindow.isCompatible(bodies) == fits)
-    let refusal = ClusterVersionWindow.refusal(bodies)
+    let decided = versions.map { #"{"etcdserver":"3.9.9","etcdcluster":"\#($0)"}"# }
+      .compactMap { VersionAnswer(page: Bytes($0.utf8))?.clusterVersion }
+    #expect(ClusterVersionWindow.isCompatible(decided) == fits)
+    let refusal = ClusterVersionWindow.refusal(decided)
     #expect(refusal.contains("downgrade enable 3.7") == versions.contains("3.8.0"))
   }
 }
@@ -137,8 +139,7 @@ import Testing
 
   private func membership(_ members: [(MemberID, String)], removed: [MemberID] = []) -> Membership {
     Membership(
-      members: members.map { MemberRecord(id: $0.0, peerURLs: [$0.1]) }, removed: removed,
-      clusterVersion: nil)
+      members: members.map { MemberRecord(id: $0.0, peerURLs: [$0.1]) }, removed: removed)
   }
 
   @Test func whatTheClusterToldHoldsUntilTheOwnAdditionIsApplied() {

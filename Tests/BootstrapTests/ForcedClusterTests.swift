@@ -9,7 +9,7 @@ import Testing
 @Suite struct ForcedClusterTests {
   private let three = Membership(
     members: [1, 2, 3].map { MemberRecord(id: $0, peerURLs: ["http://p\($0):1"], name: "n\($0)") },
-    removed: [9], clusterVersion: "3.7.0")
+    removed: [9], versions: .init(clusterVersion: "3.7.0"))
 
   private func force(
     _ membership: Membership, commit: LogIndex, applied: LogIndex, entries: [Entry],
@@ -64,7 +64,7 @@ import Testing
 
   @Test func aMemberAloneKeepsItsLog() throws {
     let alone = Membership(
-      members: [MemberRecord(id: 2, peerURLs: ["http://p2:1"])], removed: [], clusterVersion: nil)
+      members: [MemberRecord(id: 2, peerURLs: ["http://p2:1"])], removed: [])
     let forced = try force(alone, commit: 11, applied: 11, entries: entries(11...13))
     #expect(forced.appended.isEmpty && forced.hardState.commit == 13)
     #expect(try force(alone, commit: 13, applied: 11, entries: entries(11...13)).appended.isEmpty)
@@ -75,7 +75,7 @@ import Testing
       members: [
         MemberRecord(id: 1, peerURLs: ["http://p1:1"]),
         MemberRecord(id: 2, peerURLs: ["http://p2:1"], isLearner: true),
-      ], removed: [], clusterVersion: nil)
+      ], removed: [])
     let forced = try force(learner, commit: 10, applied: 10, entries: [])
     var after = learner
     for entry in forced.appended {
@@ -86,7 +86,7 @@ import Testing
   }
 
   @Test func aRemovedMemberStaysRemoved() {
-    let gone = Membership(members: [], removed: [2], clusterVersion: nil)
+    let gone = Membership(members: [], removed: [2])
     #expect(throws: StorageError.self) {
       try force(gone, commit: 10, applied: 10, entries: [])
     }

@@ -29,7 +29,7 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
   @unchecked Sendable
 {
   var configuration: MemberConfiguration
-  var membership = Membership(members: [1, 2, 3].map(record), removed: [], clusterVersion: nil)
+  var membership = Membership(members: [1, 2, 3].map(record), removed: [])
   var contradiction: Contradiction?
   /// A peer without a lineage is etcd.
   var peers: [MemberID: (lineage: Lineage?, leader: MemberID)] = [:]
@@ -124,7 +124,7 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
   }
 
   let owner = WALMetadata(nodeID: 1, clusterID: 9)
-  let metrics = MemberMetrics().damage
+  let metrics = MemberMetrics(rpcs: []).damage
   let raft = RaftCore(
     configuration: .init(id: 1, electionTicks: 10, preVote: true),
     hardState: HardState(term: 2, commit: 0),
@@ -182,7 +182,7 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
 
   @Test(arguments: [nil, distant])
   func anEmptiedFirstMemberNeedsNoLineageToSeeItsCluster(lineage: Lineage?) {
-    scene.membership = Membership(members: [record(1)], removed: [], clusterVersion: nil)
+    scene.membership = Membership(members: [record(1)], removed: [])
     scene.meet(2, lineage)
     #expect(!scene.passes(heartbeat) && !scene.hasStopped)
     scene.meet(3, lineage)

@@ -10,7 +10,7 @@ import Testing
   }
 
   private func series(_ peer: MemberID) -> [Substring] {
-    String(decoding: MemberMetrics().render(), as: UTF8.self).split(separator: "\n")
+    String(decoding: MemberMetrics(rpcs: []).render(), as: UTF8.self).split(separator: "\n")
       .filter { $0.contains("peer=\"\(peer.hex)\"") }
   }
 

@@ -1,12 +1,13 @@
 import ApusActors
 import ApusBase
+import ApusCompatibility
 import ApusHTTP
 import Testing
 
 @testable import ApusPeerTransport
 
 @Suite struct PeerRouterTests {
-  private let router = PeerRouter(id: 0xab, clusterID: 0xc1, version: PeerVersion(3, 7, 1))
+  private let router = PeerRouter(id: 0xab, clusterID: 0xc1)
 
   private func decide(
     _ method: String, _ target: String, _ changes: [String: String?] = [:]
@@ -87,10 +88,10 @@ import Testing
   }
 
   @Test func versions() {
-    #expect(PeerVersion("3.7.1") == PeerVersion(3, 7, 1))
-    #expect(PeerVersion("3.6.0-rc.1+git") == PeerVersion(3, 6, 0))
+    #expect(Release("3.7.1") == Release(3, 7, 1))
+    #expect(Release("3.6.0-rc.1+git") == Release(3, 6, 0))
     for bad in ["", "3", "3.7", "3.7.1.2", "a.b.c", "3.7.-1", "+3.7.1", "3..1"] {
-      #expect(PeerVersion(bad) == nil)
+      #expect(Release(bad) == nil)
     }
   }
 

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusCompatibility
 import ApusHTTP
 import ApusObservability
 import ApusTestSupport
@@ -65,7 +66,7 @@ final class TestPeer: Sendable {
       news.withLock { $0.active[member] = isActive }
     }
     func linksChanged(areCongested: Bool) { news.withLock { $0.congestion.append(areCongested) } }
-    func peerStated(version: String, _ member: MemberID) {}
+    func peerStated(_ release: Release, _ member: MemberID) {}
     func called(by sender: PeerMember, isOfOtherCluster: Bool) {}
     func removedFromCluster(accordingTo peer: MemberID) { news.withLock { $0.removed += 1 } }
   }

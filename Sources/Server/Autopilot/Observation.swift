@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusCompatibility
 public import RaftActor
 public import StoreActor
 
@@ -63,8 +64,8 @@ extension Observation {
     self.init(
       id: raft.id, view: ClusterView(cluster: cluster, membership), leader: raft.leader,
       term: raft.term, commit: raft.commit, applied: applied.index)
-    mayHaveEtcd = membership.oldestEtcd != nil
-    isLearnerLimitFixed = membership.learnerLimit(flag: .max) == 1
+    isLearnerLimitFixed = membership.versions.learnerLimit(flag: .max) == 1
+    mayHaveEtcd = membership.versions.oldestEtcd != nil
     guard raft.role == .leader else { return }
     isSettled =
       applied.term == raft.term && raft.pendingConfIndex <= min(applied.index, raft.applied)

@@ -25,7 +25,7 @@ extension ProtocolRuntime {
       list.status == 200, let cluster = list.cluster,
       let records = MemberRecord.list(decodingJSON: list.body)
     else { return nil }
-    let membership = Membership(members: records, removed: [], clusterVersion: nil)
+    let membership = Membership(members: records, removed: [])
     return .member(MemberReport(view: ClusterView(cluster: cluster, membership)))
   }
 }

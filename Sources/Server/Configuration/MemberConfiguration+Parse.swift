@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import ApusObservability
 
 extension MemberConfiguration {
@@ -33,7 +34,8 @@ extension MemberConfiguration {
         ConfigurationError("\(word.goQuoted) is not a valid flag"), arguments, scanner.records)
     }
     if scanner.values.bool("version") {
-      throw ConfigurationExit(standardOutput: ProductVersion.text, exitCode: 0)
+      throw ConfigurationExit(
+        standardOutput: ProductVersion.text(etcd: "\(Release.own)"), exitCode: 0)
     }
     var path = scanner.values.text("config-file")
     if path.isEmpty { path = environment["ETCD_CONFIG_FILE"] ?? "" }
@@ -99,7 +101,7 @@ extension MemberConfiguration {
     if !draft.values.isGiven("compatible-with"),
       let preset = environment[WayBackConfiguration.defaultVariable]
     {
-      configuration.wayBack.target = .init(rawValue: preset) ?? .off
+      configuration.wayBack.target = WayBackTarget(preset) ?? .off
     }
     records.append(running(arguments))
     return .start(configuration, records + draft.records)

@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusCompatibility
 public import ApusConfiguration
 import ApusStorage
 import Glibc
@@ -61,7 +62,7 @@ public struct EtcdFiles: Sendable {
 
   /// Whether the member must keep what etcd needs. In a downgrade it does so without the setting,
   /// and so it does if it cannot find that out.
-  public func areNeeded(with target: WayBackConfiguration.Target) -> Bool {
+  public func areNeeded(with target: WayBackTarget) -> Bool {
     target != .off || (try? areMaintained) != false
   }
 

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import ApusConfiguration
 import ApusStorage
 import RaftActor
@@ -34,7 +35,7 @@ struct EtcdImport {
     overrides.setProgress(consistentIndex: end, term: term)
     // From 3.6 on, the store's own tables hold the authoritative membership.
     let version = contents.storageVersion.flatMap { Release(String(decoding: $0, as: UTF8.self)) }
-    let own = Release.own.withoutPatch
+    let own = Release.ownVersion
     if let version, version > own {
       let advice =
         recovered.isAtFounding
@@ -45,7 +46,7 @@ struct EtcdImport {
         "etcd's store \(path) has version \(version), and Apus supports versions up to \(own). "
         + advice
     }
-    guard version.map({ $0 < Release(3, 6) }) ?? true, !contents.isWrittenByApus,
+    guard version?.behaviour.hasVersionedStore != true, !contents.isWrittenByApus,
       try !listsMembersAlone(contents, recovered)
     else { return }
     overrides.replaceMembership(try membership(recovered, of: contents))
@@ -92,7 +93,7 @@ struct EtcdImport {
       .filter { $0.kind == .configurationChange && $0.index <= contents.consistentIndex }
       .compactMap { try? ConfChange(decoding: $0.data).nodeID }
     let members = contents.members.compactMap { try? MemberRecord(decodingJSON: $0.value) }
-    let listed = Membership(members: members, removed: [], clusterVersion: nil).confState
+    let listed = Membership(members: members, removed: []).confState
     return !members.isEmpty
       && Set(listed.voters).symmetricDifference(start.confState.voters).isSubset(of: changed)
       && Set(listed.learners).symmetricDifference(start.confState.learners).isSubset(of: changed)

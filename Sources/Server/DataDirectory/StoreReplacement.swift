@@ -68,7 +68,7 @@ public struct StoreReplacement: Sendable {
     let members = try contents.members.map { try MemberRecord(decodingJSON: $0.value) }
     let snapshot = SnapshotMetadata(
       index: contents.consistentIndex, term: contents.term ?? 0,
-      confState: Membership(members: members, removed: [], clusterVersion: nil).confState)
+      confState: Membership(members: members, removed: []).confState)
     let lineage = Lineage(stored: contents.lineage, index: snapshot.index, term: snapshot.term)
     let copy = try DataCopy(reading: layout)
     let (wal, recovered) = try WriteAheadLog.open(directory: layout.wal)

@@ -1,5 +1,7 @@
 // Whether the intended members vote, and whether all members apply the log alike.
 
+import ApusCompatibility
+
 extension Checkup {
   static func membership(_ figures: ClusterFigures) -> Outcome {
     var outcome = Outcome("membership")
@@ -56,7 +58,7 @@ extension Checkup {
     guard !changed.isEmpty, !others.isEmpty else { return }
     let fixed = others.filter { member in
       member.apusVersion == nil
-        && ["3.4.", "3.5."].contains { member.answer?.version.hasPrefix($0) == true }
+        && member.answer.flatMap { Release($0.version) }?.behaviour.allowsOneLearner == true
     }
     if fixed.isEmpty {
       outcome.details.append(

@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusCompatibility
 public import RaftActor
 
 /// Receives a ``PeerTransport``'s messages and events on behalf of the rest of the member.
@@ -23,7 +24,7 @@ public protocol PeerHost: AnyObject, Sendable {
   /// To be answered with ``PeerTransport/respond(id:status:headers:body:)``.
   func requested(_ request: PeerRequest)
   /// A member has opened a stream, with this text in `X-Server-Version`.
-  func peerStated(version: String, _ member: MemberID)
+  func peerStated(_ release: Release, _ member: MemberID)
   func peerChanged(_ member: MemberID, isActive: Bool)
   /// Whether proposals or entries wait for the links that a commit needs.
   func linksChanged(areCongested: Bool)

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusCompatibility
 import ApusHTTP
 import ApusObservability
 import ApusTLS
@@ -49,7 +50,7 @@ final class PeerHub {
   private var router: PeerRouter
   private let scratch = TLSScratch()
   private var isCongested = false
-  private var peerVersionMin: String { didSet { requireVersion() } }
+  private var peerVersionMin: Release { didSet { requireVersion() } }
   private var excludesOlderPeers = false { didSet { requireVersion() } }
 
   private var listeners: [Listener] = []
@@ -80,20 +81,15 @@ final class PeerHub {
     configuration: PeerConfiguration, host: any PeerHost, metrics: PeerMetrics, log: EtcdLogger,
     loop: EventLoop, post: @escaping @Sendable (PeerInput) -> Void
   ) {
-    guard let version = PeerVersion(configuration.serverVersion) else {
-      preconditionFailure("the server version has to be X.Y.Z")
-    }
     self.configuration = configuration
     self.host = host
     self.metrics = metrics
     logger = log
     self.loop = loop
     self.post = post
-    router = PeerRouter(
-      id: configuration.id, clusterID: configuration.clusterID, version: version)
+    router = PeerRouter(id: configuration.id, clusterID: configuration.clusterID)
     clusterHeaders = [HTTPField("X-Etcd-Cluster-ID", configuration.clusterID.hex)]
-    answerHeaders =
-      clusterHeaders + [HTTPField("X-Server-Version", configuration.serverVersion)]
+    answerHeaders = clusterHeaders + [HTTPField("X-Server-Version", Release.own.description)]
     peerVersionMin = configuration.peerVersionMin
     requireVersion()
   }
@@ -101,13 +97,11 @@ final class PeerHub {
   /// The router refuses an older peer's requests, and the header makes that peer refuse this member's
   /// (`checkVersionCompatibility` in etcd's server/etcdserver/api/rafthttp/util.go).
   private func requireVersion() {
-    let own = router.version
-    let minimum = excludesOlderPeers ? "\(own.major).\(own.minor).0" : peerVersionMin
-    router.peerVersionMin = PeerVersion(minimum) ?? .minimumCluster
+    router.peerVersionMin = excludesOlderPeers ? .ownVersion : peerVersionMin
     raftHeaders = [
       HTTPField("X-Server-From", configuration.id.hex),
-      HTTPField("X-Server-Version", configuration.serverVersion),
-      HTTPField("X-Min-Cluster-Version", minimum),
+      HTTPField("X-Server-Version", Release.own.description),
+      HTTPField("X-Min-Cluster-Version", router.peerVersionMin.description),
       HTTPField("X-Etcd-Cluster-ID", configuration.clusterID.hex),
       HTTPField("X-PeerURLs", configuration.advertisedURLs.joined(separator: ",")),
     ]
@@ -115,9 +109,7 @@ final class PeerHub {
   }
 
   /// Whether even the open streams with a peer of this version must end.
-  func excludes(_ version: PeerVersion) -> Bool {
-    excludesOlderPeers && version.isOlderMinor(than: router.version)
-  }
+  func excludes(_ version: Release) -> Bool { excludesOlderPeers && version < .ownVersion }
 
   /// The time of the monotonic clock.
   var now: Instant { .now }

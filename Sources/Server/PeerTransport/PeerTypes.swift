@@ -1,5 +1,6 @@
 public import ApusActors
 public import ApusBase
+public import ApusCompatibility
 public import ApusHTTP
 public import ApusTLS
 public import RaftActor
@@ -16,7 +17,7 @@ public enum PeerCommand: Sendable {
   /// The `abandoned` among those are refused without being told of their removal.
   case members([PeerMember], removed: [MemberID], abandoned: [MemberID] = [])
   /// A new value of ``PeerConfiguration/peerVersionMin``.
-  case peerVersionMin(String)
+  case peerVersionMin(Release)
   /// While it is on, peers of an older minor version than this member's are refused. Their open streams
   /// are closed too. ``peerVersionMin(_:)`` leaves those, because its value may come from an old entry.
   case excludeOlderPeers(Bool)
@@ -119,10 +120,8 @@ public struct PeerConfiguration: Sendable {
   public var snapshotDirectory: String
   /// Estimates the size of a snapshot, for the progress of the pass that measures it.
   public var storeBytes: @Sendable () -> Int = { 0 }
-  /// Strict `X.Y.Z`: etcd breaks off when it meets anything else.
-  public var serverVersion = "3.7.1"
   /// No Raft messages are exchanged with a peer of an earlier minor version.
-  public var peerVersionMin = "3.0.0"
+  public var peerVersionMin = Release.undecided
   public var electionTimeout: Duration = .seconds(1)
   /// Largest body of a request that goes to ``PeerHost/requested(_:)``.
   var requestBodyBytesMax = 64 << 10

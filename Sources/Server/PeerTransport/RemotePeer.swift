@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusCompatibility
 import ApusHTTP
 import ApusObservability
 import RaftActor
@@ -16,7 +17,7 @@ final class RemotePeer {
   let id: MemberID
   var isLearner: Bool
   /// What it stated when the latest stream was opened.
-  var version: PeerVersion?
+  var version: Release?
   let hub: PeerHub
   let addresses: PeerAddresses
   let metrics: PeerMetrics.Series

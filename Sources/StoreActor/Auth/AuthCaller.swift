@@ -1,4 +1,5 @@
 import ApusBase
+public import ApusCompatibility
 
 /// On whose behalf a request is made.
 public struct AuthCaller: Equatable, Sendable {
@@ -40,7 +41,7 @@ public struct AuthCaller: Equatable, Sendable {
   /// auth/store.go), and its clients do not try again without a password.
   ///
   /// Where older members leave rights to the one that proposes, the entry must not outlast the rights that it has seen.
-  public func revisionInLog(under rules: ApplyRules) -> UInt64 {
+  public func revisionInLog(under rules: Behaviour) -> UInt64 {
     proof == .certificate && rules == .complete ? .max : revision
   }
 

@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusCompatibility
 import ApusStorage
 public import EtcdAPI
 import FoundationEssentials
@@ -137,7 +138,7 @@ extension AuthState {
   }
 
   public mutating func grantPermission(
-    _ permission: Authpb_Permission?, toRole name: AuthName, rules: ApplyRules = .complete,
+    _ permission: Authpb_Permission?, toRole name: AuthName, rules: Behaviour = .complete,
     _ writes: inout [TableWrite]
   ) throws(EtcdError) {
     guard let permission else { throw .permissionNotGiven }

@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusCompatibility
 public import EtcdAPI
 
 /// Which rights requests need, in etcd's order of questions.
@@ -14,7 +15,7 @@ extension AuthState {
   ///   that hang on it: he must have the right to write those. nil = leases are not looked at.
   public func checkPut(
     _ caller: AuthCaller, key: Bytes, lease: LeaseID, prevKv: Bool, _ lessor: Lessor?,
-    rules: ApplyRules = .complete
+    rules: Behaviour = .complete
   ) throws(EtcdError) {
     guard isEnabled else { return }
     let key = KeyRange.single(key)
@@ -35,7 +36,7 @@ extension AuthState {
   /// Both branches, whichever is taken.
   public func checkTxn(
     _ caller: AuthCaller, _ request: Txn, _ lessor: Lessor?,
-    rules: ApplyRules = .complete
+    rules: Behaviour = .complete
   ) throws(EtcdError) {
     guard isEnabled else { return }
     for compare in request.compares { try check(caller, .read, compare.range) }
@@ -59,7 +60,7 @@ extension AuthState {
   /// Whether the caller has the right to all keys that hang on a lease.
   public func checkLease(
     _ caller: AuthCaller, _ access: Access, _ lease: LeaseID, _ lessor: Lessor?,
-    rules: ApplyRules = .complete
+    rules: Behaviour = .complete
   ) throws(EtcdError) {
     guard isEnabled, lease != 0, !(rules.letsRootEndLeases && isAdmin(caller)),
       let keys = lessor?.sortedKeys(of: lease), let first = keys.first

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+public import ApusCompatibility
 public import ApusStorage
 public import RaftActor
 
@@ -103,7 +104,9 @@ extension SnapshotOverrides {
   public mutating func setStorageVersion(of membership: Membership, olderVersion: Release?) {
     // The store may still hold a version from before a downgrade.
     remove(.meta, BackendKey.storageVersion)
-    let own = membership.decidedVersion.flatMap { $0 >= Release(3, 6) ? $0 : nil }
+    let own = membership.versions.decidedVersion.flatMap {
+      $0.behaviour.hasVersionedStore ? $0 : nil
+    }
     guard let version = own ?? olderVersion else { return }
     set(.meta, BackendKey.storageVersion, Bytes(version.description.utf8))
   }

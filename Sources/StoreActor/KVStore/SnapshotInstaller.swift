@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusCompatibility
 import ApusStorage
 import RaftActor
 
@@ -84,11 +85,11 @@ final class SnapshotInstaller {
         "the received store ends at entry \(contents.consistentIndex), its message says "
           + "\(snapshot.metadata.index)")
     }
-    let oldestRelease = store.machine.membership.oldestRelease
+    let rule = store.machine.membership.versions.rule
     store.machine = try StoreLoader.load(
       backend: store.backend, settings: store.machine.settings, lessor: store.machine.lessor,
       legacyMembership: snapshot.data, term: snapshot.metadata.term, as: .install,
       failed: store.machine.kv.store.failed)
-    store.machine.assume(oldestRelease: oldestRelease)
+    store.machine.assume(rule)
   }
 }

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import EtcdAPI
 public import RaftActor
 import SwiftProtobuf
@@ -28,11 +29,11 @@ extension Membership {
   @discardableResult
   mutating func apply(_ request: LegacyRequest) -> Bool {
     switch request.target {
-    case .clusterVersion: clusterVersion = request.value
+    case .clusterVersion: versions.clusterVersion = request.value
     case .memberAttributes(let id):
       guard let told = try? V2Attributes(decoding: Bytes(request.value.utf8)) else { return false }
       publish(id: id, name: told.name ?? "", clientURLs: told.clientURLs ?? [])
-      if let release = told.oldestRelease.flatMap(Release.init) { oldestRelease = release }
+      if let rule = told.oldestRelease.flatMap(RecordedRule.init) { versions.rule = rule }
     case nil: return false
     }
     return true
@@ -45,14 +46,14 @@ extension Membership {
   mutating func apply(_ kind: InternalRequestEnvelope.Kind, _ body: Bytes) throws -> Bool {
     switch kind {
     case .clusterVersionSet:
-      clusterVersion = try Membershippb_ClusterVersionSetRequest(serializedBytes: body).ver
+      versions.clusterVersion = try Membershippb_ClusterVersionSetRequest(serializedBytes: body).ver
     case .clusterMemberAttributesSet:
       let told = try PublishedMember(decoding: body)
       publish(id: told.id, name: told.name, clientURLs: told.clientURLs)
-      if let release = told.oldestRelease { oldestRelease = release }
+      if let rule = told.rule { versions.rule = rule }
     case .downgradeInfoSet:
       let told = try Membershippb_DowngradeInfoSetRequest(serializedBytes: body)
-      downgrade = DowngradeInfo(isEnabled: told.enabled, targetVersion: told.ver)
+      versions.downgrade = DowngradeInfo(isEnabled: told.enabled, targetVersion: told.ver)
     default: return false
     }
     return true

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import ApusStorage
 
 extension Membership {
@@ -12,21 +13,20 @@ extension Membership {
       writes.append(TableWrite(bucket: .members, key: key, value: nil))
       writes.append(TableWrite(bucket: .membersRemoved, key: key, value: Bytes("removed".utf8)))
     }
-    if let clusterVersion {
+    if let clusterVersion = versions.clusterVersion {
       writes.append(
         TableWrite(
           bucket: .cluster, key: BackendKey.clusterVersion, value: Bytes(clusterVersion.utf8)))
     }
-    if let downgrade {
+    if let downgrade = versions.downgrade {
       writes.append(
         TableWrite(
           bucket: .cluster, key: BackendKey.downgrade, value: downgrade.encodedJSON()))
     }
-    if let oldestRelease {
+    if let rule = versions.rule {
       writes.append(
         TableWrite(
-          bucket: .cluster, key: BackendKey.oldestRelease,
-          value: Bytes(oldestRelease.description.utf8)))
+          bucket: .cluster, key: BackendKey.oldestRelease, value: Bytes(rule.description.utf8)))
     }
     if let barredNames {
       writes.append(

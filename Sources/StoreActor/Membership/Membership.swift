@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusCompatibility
 public import RaftActor
 
 /// One member of the cluster, as the log describes it. Field names are those of etcd's JSON.
@@ -46,31 +47,13 @@ public enum MembershipError: Error, Equatable, Sendable, CustomStringConvertible
   }
 }
 
-/// What the log last said about going back to an older release.
-public struct DowngradeInfo: Equatable, Sendable {
-  public let isEnabled: Bool
-  /// `X.Y.Z`, or empty while none is under way.
-  public let targetVersion: String
-
-  public init(isEnabled: Bool, targetVersion: String) {
-    self.isEnabled = isEnabled
-    self.targetVersion = isEnabled ? targetVersion : ""
-  }
-}
-
 /// Who belongs to the cluster: a state machine fed by the log, equal on every member.
 public struct Membership: Equatable, Sendable {
   /// Ascending by id.
   public private(set) var members: [MemberRecord] = []
   /// Ids that may never come back, ascending.
   public private(set) var removed: [MemberID] = []
-  /// `X.Y.Z`, or nil while no leader has decided it.
-  public var clusterVersion: String?
-  /// nil while nobody ever asked for one.
-  public var downgrade: DowngradeInfo?
-  /// The release of the oldest member, as members of Apus have told in the log; nil while they have not.
-  /// A snapshot of an etcd member does not hold it.
-  public var oldestRelease: Release?
+  public var versions = VersionState()
   /// The names of members that an operator has removed and that must not join again by themselves.
   /// Nil until there has been one. Raft and the keys never depend on it, so etcd may ignore it.
   public var barredNames: [String]?
@@ -85,15 +68,10 @@ public struct Membership: Equatable, Sendable {
 
   public init() {}
 
-  public init(
-    members: [MemberRecord], removed: [MemberID], clusterVersion: String?,
-    downgrade: DowngradeInfo? = nil, oldestRelease: Release? = nil
-  ) {
+  public init(members: [MemberRecord], removed: [MemberID], versions: VersionState = .init()) {
     self.members = members.sorted { $0.id < $1.id }
     self.removed = removed.sorted()
-    self.clusterVersion = clusterVersion
-    self.downgrade = downgrade
-    self.oldestRelease = oldestRelease
+    self.versions = versions
   }
 
   public func isLearner(_ id: MemberID) -> Bool { members.contains { $0.id == id && $0.isLearner } }

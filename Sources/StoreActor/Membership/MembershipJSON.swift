@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusCompatibility
 import FoundationEssentials
 
 /// The JSON context of a membership change.
@@ -91,18 +92,20 @@ extension MemberRecord {
   }
 }
 
-extension Membership {
+extension VersionState {
   /// The page `/version`.
-  public func versionJSON(server: Release = .own, storage: String? = nil) -> String {
+  public func json(server: ReportedVersion = .release(.own), storage: String? = nil) -> String {
     // A store has a version since 3.6, which is that of its cluster.
     let json: JSONValue = [
       "etcdserver": .string(server.description),
       "etcdcluster": .string(clusterVersion ?? "not_decided"),
-      "storage": .string(clusterVersion == nil ? "unknown" : storage ?? ProductVersion.etcdMinor),
+      "storage": .string(clusterVersion == nil ? "unknown" : storage ?? "\(Release.ownVersion)"),
     ]
     return json.line()
   }
+}
 
+extension Membership {
   static func names(decodingJSON json: Bytes) throws -> [String] {
     try JSONDecoder().decode([String].self, from: Data(json))
   }
@@ -153,7 +156,7 @@ extension Membership {
       .directory(
         "/0/removed_members",
         removed.map { .leaf("/0/removed_members/\($0.hex)", "removed") }))
-    if let clusterVersion { children.append(.leaf("/0/version", clusterVersion)) }
+    if let version = versions.clusterVersion { children.append(.leaf("/0/version", version)) }
     let root = V2Node.directory(
       "/", [.directory("/0", children), .directory("/1", [])])
     let store: JSONValue = ["Root": root.json, "CurrentIndex": .int(1), "CurrentVersion": .int(2)]
@@ -171,7 +174,8 @@ extension Membership {
       let removed = (tree["removed_members"]?.children ?? [:]).keys.compactMap {
         MemberID($0, radix: 16)
       }
-      self.init(members: members, removed: removed, clusterVersion: tree["version"]?.value)
+      self.init(members: members, removed: removed)
+      versions.clusterVersion = tree["version"]?.value
     } catch {
       throw .malformed("\(error)")
     }

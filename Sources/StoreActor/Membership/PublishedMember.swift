@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusCompatibility
 
 /// What a member publishes about itself from 3.5 on (membershippb.ClusterMemberAttrSetRequest), and what
 /// members of Apus add to it.
@@ -8,18 +9,16 @@ public struct PublishedMember: Equatable, Sendable {
   public var id: MemberID
   public var name: String
   public var clientURLs: [String]
-  /// Of all members. etcd passes over fields that it does not know.
-  public var oldestRelease: Release?
+  /// etcd passes over fields that it does not know.
+  public var rule: RecordedRule?
 
-  private static let oldestReleaseField = 1000
+  private static let ruleField = 1000
 
-  public init(
-    id: MemberID, name: String, clientURLs: [String], oldestRelease: Release? = nil
-  ) {
+  public init(id: MemberID, name: String, clientURLs: [String], rule: RecordedRule? = nil) {
     self.id = id
     self.name = name
     self.clientURLs = clientURLs
-    self.oldestRelease = oldestRelease
+    self.rule = rule
   }
 
   public init(decoding bytes: Bytes) throws {
@@ -33,8 +32,8 @@ public struct PublishedMember: Equatable, Sendable {
       switch field.number {
       case 1: id = try field.uint64()
       case 2: try readAttributes(try field.buffer())
-      case Self.oldestReleaseField:
-        oldestRelease = Release(String(decoding: try field.buffer(), as: UTF8.self))
+      case Self.ruleField:
+        rule = RecordedRule(String(decoding: try field.buffer(), as: UTF8.self))
       default: break
       }
     }
@@ -55,7 +54,7 @@ public struct PublishedMember: Equatable, Sendable {
   public var attributesJSON: String {
     let json: JSONValue = [
       "name": .string(name), "clientURLs": .strings(clientURLs),
-      "oldestRelease": oldestRelease.map { .string("\($0)") },
+      "oldestRelease": rule.map { .string("\($0)") },
     ]
     return json.line()
   }
@@ -67,9 +66,7 @@ public struct PublishedMember: Equatable, Sendable {
     var writer = ProtobufWriter()
     writer.field(1, id)
     writer.field(2, always: attributes.bytes)
-    if let oldestRelease {
-      writer.field(Self.oldestReleaseField, Bytes(oldestRelease.description.utf8))
-    }
+    if let rule { writer.field(Self.ruleField, Bytes(rule.description.utf8)) }
     return writer.bytes
   }
 }

@@ -1,5 +1,6 @@
 import ApusActors
 public import ApusBase
+import ApusCompatibility
 public import ApusStorage
 import Glibc
 public import RaftActor
@@ -21,7 +22,7 @@ public enum ReceivedStore {
   public static func examine(_ path: String, _ snapshot: Snapshot) throws -> Lineage {
     let (index, term) = (snapshot.metadata.index, snapshot.metadata.term)
     let lineage = Lineage(stored: try check(path, endsAt: index).lineage, index: index, term: term)
-    guard let told = try? Membership(decodingV2Store: snapshot.data), told.isLegacy else {
+    guard let told = try? Membership(decodingV2Store: snapshot.data), told.versions.isLegacy else {
       return lineage
     }
     try WholeFile.replace(path + membersSuffix, with: snapshot.data)
@@ -109,12 +110,5 @@ extension SnapshotOverrides {
     for write in membership.tableWrites {
       if let value = write.value { set(write.bucket, write.key, value) }
     }
-  }
-}
-
-extension Membership {
-  /// It was written by a cluster whose store tables may be stale.
-  public var isLegacy: Bool {
-    clusterVersion.map { $0.hasPrefix("3.4") || $0.hasPrefix("3.5") } ?? false
   }
 }

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 public import ApusStorage
 public import RaftActor
 
@@ -12,7 +13,7 @@ extension SnapshotOverrides {
   /// own, and since 3.4.32 none below 3.5. The cluster version is removed by default, because it
   /// would exclude older members. The oldest release goes with it, or else it would rule in its place.
   public mutating func setPortableVersion(keepsClusterVersion: Bool = false) {
-    set(.meta, BackendKey.storageVersion, Bytes("3.5.0".utf8))
+    set(.meta, BackendKey.storageVersion, Bytes(Release.oldestWayBack.description.utf8))
     guard !keepsClusterVersion else { return }
     remove(.cluster, BackendKey.clusterVersion)
     remove(.cluster, BackendKey.downgrade)

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import ApusStorage
 import EtcdAPI
 import FoundationEssentials

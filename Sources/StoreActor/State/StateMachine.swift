@@ -1,4 +1,5 @@
 public import ApusBase
+public import ApusCompatibility
 public import ApusStorage
 public import EtcdAPI
 public import RaftActor
@@ -125,11 +126,11 @@ public struct StateMachine<Records: RecordStore> {
   public var lessor: Lessor
   public internal(set) var alarms: AlarmSet
   public internal(set) var membership: Membership {
-    didSet { rules = membership.applyRules }
+    didSet { rules = membership.versions.applyRules }
   }
   public internal(set) var auth: AuthState
   /// Derived from `membership`.
-  private(set) var rules: ApplyRules
+  private(set) var rules: Behaviour
   /// The last entry applied, and its term.
   public private(set) var applied: LogIndex
   public private(set) var appliedTerm: Term { didSet { responseEncoder.raftTerm = appliedTerm } }
@@ -151,7 +152,7 @@ public struct StateMachine<Records: RecordStore> {
     self.lessor = lessor
     self.alarms = alarms
     self.membership = membership
-    rules = membership.applyRules
+    rules = membership.versions.applyRules
     self.auth = auth
     self.applied = applied
     self.appliedTerm = appliedTerm
@@ -184,9 +185,9 @@ public struct StateMachine<Records: RecordStore> {
     }
   }
 
-  /// Sets the oldest member's release unless the store records it. A store from etcd never does.
-  public mutating func assume(oldestRelease: Release?) {
-    if membership.oldestRelease == nil { membership.oldestRelease = oldestRelease }
+  /// Sets the rule unless the store records one. A store from etcd never does.
+  public mutating func assume(_ rule: RecordedRule?) {
+    if membership.versions.rule == nil { membership.versions.rule = rule }
   }
 
   public mutating func takeCounts() -> ApplyCounts {

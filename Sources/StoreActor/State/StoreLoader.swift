@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusCompatibility
 public import ApusStorage
 import EtcdAPI
 public import RaftActor
@@ -104,16 +105,15 @@ public enum StoreLoader {
       members: try table(view, .members) { _, value in try MemberRecord(decodingJSON: value) },
       removed: try table(view, .membersRemoved) { key, _ in
         MemberID(String(decoding: key, as: UTF8.self), radix: 16)
-      }.compactMap { $0 },
-      clusterVersion: try view.get(.cluster, BackendKey.clusterVersion).map {
-        String(decoding: $0, as: UTF8.self)
-      },
-      downgrade: try view.get(.cluster, BackendKey.downgrade).map {
+      }.compactMap { $0 })
+    func text(_ key: Bytes) throws -> String? {
+      try view.get(.cluster, key).map { String(decoding: $0, as: UTF8.self) }
+    }
+    stored.versions = try VersionState(
+      clusterVersion: text(BackendKey.clusterVersion),
+      downgrade: view.get(.cluster, BackendKey.downgrade).map {
         try DowngradeInfo(decodingJSON: Bytes($0))
-      },
-      oldestRelease: try view.get(.cluster, BackendKey.oldestRelease).flatMap {
-        Release(String(decoding: $0, as: UTF8.self))
-      })
+      }, rule: text(BackendKey.oldestRelease).flatMap(RecordedRule.init))
     stored.barredNames = try view.get(.cluster, BackendKey.barredNames).map {
       try Membership.names(decodingJSON: Bytes($0))
     }
@@ -123,12 +123,12 @@ public enum StoreLoader {
       return stored
     }
     // The v2 store never holds these fields, so they come from the tables.
-    told.downgrade = stored.downgrade
-    told.oldestRelease = stored.oldestRelease
+    told.versions.downgrade = stored.versions.downgrade
+    told.versions.rule = stored.versions.rule
     told.barredNames = stored.barredNames
     told.abandoned = stored.abandoned
     // The tables are authoritative from 3.6 on. In older releases they may be stale.
-    return told.isLegacy || stored.members.isEmpty ? told : stored
+    return told.versions.isLegacy || stored.members.isEmpty ? told : stored
   }
 
   /// - Returns: the users and roles, and whether the database holds an auth revision.

@@ -1,9 +1,5 @@
 /// The versions this program reports.
 public enum ProductVersion {
-  /// The API level: in Status, `/version`, metrics, and to peers.
-  public static let etcd = "3.7.1"
-  /// The cluster version a cluster of such members settles on.
-  public static let etcdMinor = "3.7.0"
   /// The release. `packaging/version` sets it, and reads it for the packages.
   public static let apus = "0.6.0"
   /// The commit from which the program was built, or "none".
@@ -45,7 +41,8 @@ public enum ProductVersion {
   public static var summary: String { "Apus \(apus), commit \(commit), \(platform)" }
 
   /// The answer to `--version`: etcd's four lines, then our own.
-  public static let text = """
+  public static func text(etcd: String) -> String {
+    """
     etcd Version: \(etcd)
     Git SHA: \(commit)
     Go Version: none
@@ -53,4 +50,5 @@ public enum ProductVersion {
     Apus Version: \(apus)
 
     """
+  }
 }

@@ -1,10 +1,11 @@
 import ApusBase
+import ApusCompatibility
 import CApusCrash
 
 extension Program {
   /// The release of etcd's tools whose forms these are.
-  public static let version = "3.7.1"
-  public static let apiVersion = "3.7"
+  public static let version = Release.own.description
+  public static let apiVersion = Release.own.minorText
 
   /// Runs this process's command line, and ends it.
   ///

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusClientAPI
 import ApusHTTP
 import ApusObservability
 import ApusScheduling
@@ -46,7 +47,7 @@ final class Proxy: @unchecked Sendable {
       ? nil : ProxyRegistry(address: options.advertisedAddress, log: log)
     let metrics = MetricsRegistry()
     ProcessMetrics.register(in: metrics)
-    callMetrics = GRPCMetrics(metrics, extensive: false)
+    callMetrics = GRPCMetrics(metrics, rpcs: GRPCMetrics.api, extensive: false)
     connectionCount = metrics.gauge(
       "apus_grpc_proxy_client_connections", "Open HTTP/2 connections of clients.")
     pages = ProxyPages(client: client, metrics: metrics, loop: loop)

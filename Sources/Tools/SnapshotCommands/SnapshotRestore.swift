@@ -186,7 +186,7 @@ public struct SnapshotRestore {
   // MARK: Building
 
   private var membership: Membership {
-    Membership(members: identities.records, removed: [], clusterVersion: nil)
+    Membership(members: identities.records, removed: [])
   }
 
   private func build(writeStore: (_ scratch: String, _ file: String) throws -> Void)

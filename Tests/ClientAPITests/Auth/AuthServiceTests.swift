@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import ApusHTTP
 import ApusStorage
 import EtcdAPI
@@ -50,7 +51,7 @@ import Testing
 
   /// Members of etcd 3.4 read no hash.
   @Test func passwordsStayInClearForOldMembers() throws {
-    server.member.storeStatus.membership.clusterVersion = "3.4.0"
+    server.member.storeStatus.membership.versions.clusterVersion = "3.4.0"
     try server.call(.userAdd, Etcdserverpb_AuthUserAddRequest.with { $0.password = "secret" })
     let proposed: (id: UInt64, request: Etcdserverpb_AuthUserAddRequest) = try proposal()
     #expect(proposed.request.password == "secret" && proposed.request.hashedPassword.isEmpty)

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import EtcdAPI
 import SwiftProtobuf
 import Testing
@@ -11,8 +12,8 @@ import Testing
   throws
 {
   let server = try TestServer()
-  server.member.storeStatus.membership.clusterVersion = version
-  server.member.storeStatus.membership.oldestRelease = Release(3, 4, 23)
+  server.member.storeStatus.membership.versions.clusterVersion = version
+  server.member.storeStatus.membership.versions.rule = .oldest(Release(3, 4, 23))
   try server.call(.authStatus, Etcdserverpb_AuthStatusRequest())
   let hashed = Etcdserverpb_AuthUserChangePasswordRequest.with {
     ($0.name, $0.hashedPassword) = ("a", "aGFzaA==")

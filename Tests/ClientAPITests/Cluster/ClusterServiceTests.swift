@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import EtcdAPI
 import RaftActor
 import SwiftProtobuf
@@ -51,7 +52,7 @@ import Testing
     server.member.storeStatus.membership = Membership(
       members: server.member.storeStatus.membership.members
         + [MemberRecord(id: new, peerURLs: ["http://new:1"], isLearner: true)],
-      removed: [], clusterVersion: "3.7.0")
+      removed: [], versions: .init(clusterVersion: "3.7.0"))
     server.succeed(id)
     let message = try #require(client.messages.first)
     let answer = try Etcdserverpb_MemberAddResponse(serializedBytes: message)
@@ -145,13 +146,12 @@ import Testing
   }
 
   @Test(arguments: [
-    (Release(3, 5, 31), false), (Release(3, 6, 11), false), (Release(3, 6, 12), true),
-    (Release(3, 5).imitated, true), (Release(3, 5).recording(Release(3, 6, 11)), false),
+    ("3.5.31", false), ("3.6.11", false), ("3.6.12", true), ("3.5.999", true), ("3.5.6011", false),
   ])
-  func aLearnerIsUpdatedOnlyIfItStaysOne(oldest: Release, isProposed: Bool) throws {
+  func aLearnerIsUpdatedOnlyIfItStaysOne(rule: String, isProposed: Bool) throws {
     server.join(2, learners: [3])
-    server.member.storeStatus.membership.clusterVersion = oldest.withoutPatch.description
-    server.member.storeStatus.membership.oldestRelease = oldest
+    server.member.storeStatus.membership.versions.clusterVersion = rule.prefix(4) + "0"
+    server.member.storeStatus.membership.versions.rule = RecordedRule(rule)
     try server.call(
       .memberUpdate,
       Etcdserverpb_MemberUpdateRequest.with { ($0.id, $0.peerUrls) = (3, ["http://b:1"]) })
@@ -317,7 +317,7 @@ import Testing
   }
 
   @Test func aDowngradeOfEtcdIsCancelled() throws {
-    server.member.storeStatus.membership.downgrade = DowngradeInfo(
+    server.member.storeStatus.membership.versions.downgrade = DowngradeInfo(
       isEnabled: true, targetVersion: "3.6.0")
     let request = Etcdserverpb_DowngradeRequest.with { $0.action = .cancel }
     let client = try server.call(.downgrade, request).client

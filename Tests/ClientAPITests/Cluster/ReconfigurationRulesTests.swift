@@ -26,7 +26,7 @@ import Testing
       + learners.map { record($0, name: "m\($0)", isLearner: true) }
     return ReconfigurationRules(
       isStrict: strict, local: 1,
-      membership: Membership(members: members, removed: [], clusterVersion: nil), links: links,
+      membership: Membership(members: members, removed: []), links: links,
       now: now)
   }
 

@@ -16,7 +16,7 @@ import Testing
       members: [
         MemberRecord(id: TestMember.id, peerURLs: [], isLearner: true),
         MemberRecord(id: 2, peerURLs: []),
-      ], removed: [], clusterVersion: "3.7.0")
+      ], removed: [], versions: .init(clusterVersion: "3.7.0"))
     server.follow(2)
     return server
   }

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import ApusHTTP
 import EtcdAPI
 import RaftActor
@@ -37,7 +38,7 @@ import Testing
 
   /// Such an entry would end members of etcd before 3.6.
   @Test(arguments: [true, false]) func unknownAlarmsStayOutOfTheLog(hasOldMembers: Bool) throws {
-    server.member.storeStatus.rules = hasOldMembers ? ApplyRules(Release(3, 5)) : .complete
+    server.member.storeStatus.rules = hasOldMembers ? Release(3, 5).behaviour : .complete
     let request = Etcdserverpb_AlarmRequest.with {
       $0.action = .activate
       $0.alarm = .UNRECOGNIZED(7)

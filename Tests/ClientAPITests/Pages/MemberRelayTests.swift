@@ -14,7 +14,7 @@ import Testing
     let server = try TestServer()
     server.member.storeStatus.membership = Membership(
       members: [1, 2].map { MemberRecord(id: $0, peerURLs: ["http://a:\($0)"]) }, removed: [],
-      clusterVersion: "3.7.0")
+      versions: .init(clusterVersion: "3.7.0"))
     return server
   }
 

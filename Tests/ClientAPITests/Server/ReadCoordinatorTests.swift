@@ -80,8 +80,4 @@ import Testing
     #expect(
       APIMethod.unknown(path: "/nothing").message == #"malformed method name: "/nothing""#)
   }
-
-  @Test func everyMethodHasItsOwnCounters() {
-    #expect(Set(APIMethod.allCases.map(\.metricsIndex)).count == APIMethod.allCases.count)
-  }
 }

@@ -47,7 +47,7 @@ final class TestMember: ServerHost, @unchecked Sendable {
     alarms: [],
     membership: Membership(
       members: [MemberRecord(id: TestMember.id, peerURLs: ["http://a:1"])], removed: [],
-      clusterVersion: "3.7.0"),
+      versions: .init(clusterVersion: "3.7.0")),
     rules: .complete, auth: AuthState(), leaseCount: 0, keyCount: 0, readViews: 0,
     watch: WatchStatistics(
       streams: 0, watchers: 0, slowWatchers: 0, pendingEvents: 0, eventsDelivered: 0),

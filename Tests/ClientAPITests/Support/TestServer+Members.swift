@@ -15,7 +15,7 @@ extension TestServer {
         MemberRecord(
           id: id, peerURLs: ["http://m\(id):1"], name: "m\(id)", clientURLs: ["http://m\(id):2"],
           isLearner: learners.contains(id))
-      }, removed: [], clusterVersion: "3.7.0")
+      }, removed: [], versions: .init(clusterVersion: "3.7.0"))
     member.raftStatus.peers = ids.map { id in
       RaftCore.PeerStatus(
         id: id, isLearner: learners.contains(id), match: 10, next: 11, state: .replicate,

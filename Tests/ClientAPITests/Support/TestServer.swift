@@ -32,7 +32,8 @@ final class TestServer: @unchecked Sendable {
       provider: .simple, tokens: SharedTokens(ttl: .seconds(300)),
       workers: PasswordWorkers(executors: [workers]), bcryptCost: 4, usesCertificateNames: false)
     pipeline = RequestPipeline(
-      settings: settings, loop: answers, host: member, auth: auth, metrics: MemberMetrics(),
+      settings: settings, loop: answers, host: member, auth: auth,
+      metrics: MemberMetrics(rpcs: GRPCMetrics.api),
       log: .silent(), startedAt: .zero)
     services = Services(pipeline, inbox: Inbox(name: "server", limit: 1000), auth: auth)
     services.handle(.softState(RaftCore.SoftState(role: .leader, leader: TestMember.id, term: 2)))

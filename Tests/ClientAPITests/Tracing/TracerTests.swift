@@ -8,7 +8,7 @@ import Testing
 private let (trace, span) = ("0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331")
 
 @Suite struct TracerTests {
-  private let dropped = MemberMetrics().droppedSpans
+  private let dropped = MemberMetrics(rpcs: []).droppedSpans
 
   private func tracer(rate: Int64) -> Tracer {
     let flags = TracingConfiguration(address: "", serviceName: "etcd", instanceID: "", rate: rate)

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import StoreActor
 import Testing
 
@@ -30,7 +31,7 @@ import Testing
   }
 
   @Test mutating func etcdIsNotLeftToReplayAVersion() {
-    store.membership.clusterVersion = "3.6.0"
+    store.membership.versions.clusterVersion = "3.6.0"
     #expect(dueTime() == 0)
   }
 

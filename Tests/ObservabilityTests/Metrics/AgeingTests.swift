@@ -20,7 +20,7 @@ import Testing
   }
 
   @Test func recentIncreasesCoverTenMinutes() {
-    let metrics = MemberMetrics()
+    let metrics = MemberMetrics(rpcs: [])
     let start = Instant.now
     metrics.server.leaderChangesSeen.increment(by: 500)
     for step in 1...100 {

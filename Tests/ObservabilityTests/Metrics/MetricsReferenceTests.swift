@@ -17,7 +17,8 @@ import Testing
 
   @Test func everyExportedMetricIsListedWithItsType() {
     let page = MetricsReference.markdown
-    let types = String(decoding: MemberMetrics(extensive: true).render(), as: UTF8.self)
+    let metrics = MemberMetrics(rpcs: [("a.B", "C", .unary)], extensive: true)
+    let types = String(decoding: metrics.render(), as: UTF8.self)
       .split(separator: "\n").filter { $0.hasPrefix("# TYPE ") }.map { $0.split(separator: " ") }
     #expect(types.count > 50)
     #expect(types.filter { !page.contains("| `\($0[2])` | \($0[3]) |") }.isEmpty)

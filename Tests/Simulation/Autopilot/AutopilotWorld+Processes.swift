@@ -1,6 +1,7 @@
 import ApusAutopilot
 import ApusBase
 import ApusBootstrap
+import ApusCompatibility
 import ApusDataDirectory
 import ApusIntegrity
 import ApusObservability
@@ -94,7 +95,7 @@ extension AutopilotWorld {
           }
         } else if !isOfOtherCluster, called.connections.updateValue(run, forKey: id) != run {
           peerGuard(of: peer)?.assumeIsolated { $0.examine(id) }
-          peer.actors?.publisher.assumeIsolated { $0.linkChanged(to: id) }
+          peer.actors?.publisher.assumeIsolated { $0.handle(.linkChanged(id)) }
         }
       }
     }
@@ -149,7 +150,7 @@ extension AutopilotWorld {
       }
       for entry in effects.committed { try apply(entry, machine, member) }
       if effects.softState != nil || effects.committed.contains(where: { $0.data.first != 0 }) {
-        machine.actors?.publisher.assumeIsolated { $0.review() }
+        machine.actors?.publisher.assumeIsolated { $0.handle(.tick) }
       }
       for message in effects.sendNow { send(message, from: machine) }
       if effects.mustSync { member.syncTimer.asked(effects.sequence) }

@@ -1,6 +1,7 @@
 import ApusAutopilot
 import ApusBase
 import ApusBootstrap
+import ApusCompatibility
 import ApusHTTP
 import ApusIntegrity
 import ApusPeerTransport
@@ -46,7 +47,7 @@ extension AutopilotWorld {
       reply(
         PeerResponse(json: [
           "etcdserver": "\(machine.release)",
-          "etcdcluster": member.membership.clusterVersion ?? "not_decided",
+          "etcdcluster": member.membership.versions.clusterVersion ?? "not_decided",
         ]))
     case "/members":
       let headers = [

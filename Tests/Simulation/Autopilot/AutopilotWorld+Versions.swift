@@ -1,6 +1,7 @@
 import ApusAutopilot
 import ApusBase
 import ApusBootstrap
+import ApusCompatibility
 import RaftActor
 import StoreActor
 
@@ -40,13 +41,13 @@ extension AutopilotWorld {
     let oldest = machines.map(\.release).min() ?? .own
     try wait("the cluster does not follow its oldest member, \(oldest)") {
       machines.allSatisfy { $0.member?.isServing == true }
-        && oracle.membership.decidedVersion == oldest.withoutPatch
-        && oracle.membership.applyRules == ApplyRules(oldest)
+        && oracle.membership.versions.decidedVersion == oldest.withoutPatch
+        && oracle.membership.versions.applyRules == oldest.behaviour
     }
   }
 
   func propose(
-    _ announcement: Announcement.Encoded, id: UInt64, _ process: SimulatedProcess,
+    _ announcement: EncodedAnnouncement, id: UInt64, _ process: SimulatedProcess,
     _ member: Machine.Member
   ) throws {
     if plant == .silentPeerAwaited, process.respondedURLs.count < machines.count - 1 { return }
@@ -67,7 +68,7 @@ extension AutopilotWorld {
       "\(machine.name) runs etcd 3.4, and cannot apply entry \(entry.index)")
     member.membership.follow(entry, maxLearners: machine.flags.maxLearners)
     try require(
-      member.membership.decidedVersion ?? machine.release <= machine.release, .versions,
+      member.membership.versions.decidedVersion ?? machine.release <= machine.release, .versions,
       "the cluster version is above that of \(machine.name)")
   }
 }

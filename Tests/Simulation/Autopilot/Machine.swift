@@ -1,6 +1,7 @@
 import ApusAutopilot
 import ApusBase
 import ApusBootstrap
+import ApusCompatibility
 import ApusDataDirectory
 import ApusIntegrity
 import ApusObservability
@@ -59,7 +60,7 @@ final class Machine {
   var hasProxy = false
   /// What it answers at `/version`.
   var release = Release.own
-  let metrics = MemberMetrics()
+  let metrics = MemberMetrics(rpcs: [])
   /// The last ID that it has offered to give up.
   var offeredID: MemberID?
   /// The true logs of the members whose histories it has just fetched.

@@ -1,6 +1,7 @@
 import ApusAutopilot
 import ApusBase
 import ApusBootstrap
+import ApusCompatibility
 import ApusConfiguration
 import ApusDataDirectory
 import ApusHTTP
@@ -109,9 +110,9 @@ struct SimulatedMemberHost: PeerGuardHost, AutopilotHost, AppliedState, @uncheck
 }
 
 extension SimulatedMemberHost: PublisherHost {
-  var ownVersion: Release { machine.release }
+  var ownVersion: ReportedVersion { .release(machine.release) }
 
-  func propose(_ announcement: Announcement.Encoded) async throws -> Bool {
+  func propose(_ announcement: EncodedAnnouncement) async throws -> Bool {
     let (id, deadline) = (process.random(), process.now + configuration.requestTimeout)
     member.announcements.insert(id)
     process.later { try world.propose(announcement, id: id, process, member) }

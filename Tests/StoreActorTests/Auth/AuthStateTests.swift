@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import ApusTestSupport
 import EtcdAPI
 import FoundationEssentials
@@ -237,12 +238,12 @@ private func refusal(_ body: () throws(EtcdError) -> Void) -> EtcdError? {
   }
 
   @Test func onlyACertificateOutlastsChangesInTheLog() {
-    func revision(_ proof: AuthCaller.Proof, _ rules: ApplyRules) -> UInt64 {
+    func revision(_ proof: AuthCaller.Proof, _ rules: Behaviour) -> UInt64 {
       AuthCaller(name: "root", revision: 5, proof: proof).revisionInLog(under: rules)
     }
     #expect(revision(.certificate, .complete) == .max)
     #expect(revision(.simpleToken, .complete) == 5)
-    #expect(revision(.certificate, ApplyRules(Release(3, 5, 1))) == 5)
+    #expect(revision(.certificate, Release(3, 5, 1).behaviour) == 5)
   }
 
   @Test func callersAreToldWhatIsWrong() throws {

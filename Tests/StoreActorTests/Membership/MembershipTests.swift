@@ -78,7 +78,7 @@ import Testing
       members: [
         MemberRecord(id: 3, peerURLs: ["http://h:3"], name: "c", clientURLs: ["http://h:33"]),
         MemberRecord(id: .max, peerURLs: ["http://h:4"], isLearner: true),
-      ], removed: [9, 8], clusterVersion: "3.5.0")
+      ], removed: [9, 8], versions: .init(clusterVersion: "3.5.0"))
     #expect(try Membership(decodingV2Store: membership.v2StoreJSON()) == membership)
   }
 
@@ -88,7 +88,7 @@ import Testing
         MemberRecord(id: 1, peerURLs: ["http://h:1"], isLearner: true),
         MemberRecord(id: 2, peerURLs: ["http://h:2"]),
         MemberRecord(id: 3, peerURLs: ["http://h:3"], isLearner: true),
-      ], removed: [], clusterVersion: nil)
+      ], removed: [])
     membership.reconcile(ConfState(voters: [1, 7], learners: [2]))
     #expect(membership.members.map(\.isLearner) == [false, true, true])
   }

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import EtcdAPI
 import FoundationEssentials
 import RaftActor
@@ -12,7 +13,7 @@ extension Applier {
   /// Beside members of this release.
   fileprivate mutating func beside(_ release: String) throws {
     let version = try #require(Release(release))
-    let told = PublishedMember(id: 9, name: "", clientURLs: [], oldestRelease: version)
+    let told = PublishedMember(id: 9, name: "", clientURLs: [], rule: .oldest(version))
     try apply(
       InternalRequestEnvelope.wrap(
         .clusterMemberAttributesSet, payload: told.encoded, requestID: 1))
@@ -43,65 +44,21 @@ private func nested(_ operation: Etcdserverpb_RequestOp, levels: Int) -> Etcdser
 }
 
 @Suite struct ApplyRulesTests {
-  /// First patch releases, from etcd's own source.
-  @Test(arguments: [
-    ("3.4.24", "3.4.25", \ApplyRules.refusesEmptyPermissions),
-    ("3.5.7", "3.5.8", \.refusesEmptyPermissions),
-    ("3.5.7", "3.6.0", \.refusesEmptyPermissions),
-    ("3.4.26", "3.4.27", \.letsRootEndLeases),
-    ("3.5.9", "3.5.10", \.letsRootEndLeases),
-    ("3.4.41", "3.4.42", \.guardsNestedTxns),
-    ("3.5.27", "3.5.28", \.guardsNestedTxns),
-    ("3.4.43", "3.4.44", \.guardsPutsInTxns),
-    ("3.5.29", "3.5.30", \.guardsPutsInTxns),
-    ("3.6.10", "3.6.11", \.guardsPutsInTxns),
-    ("3.4.45", "3.5.33", \.countsNestedPuts),
-    ("3.6.13", "3.6.14", \.countsNestedPuts),
-    ("3.7.0", "3.7.1", \.countsNestedPuts),
-    ("3.4.27", "3.4.28", \.refusesLongPasswords),
-    ("3.6.8", "3.6.9", \.guardsNestedTxns),
-    ("3.5.30", "3.5.31", \.keepsLearnersInUpdates),
-    ("3.6.11", "3.6.12", \.keepsLearnersInUpdates),
-  ])
-  func rulesBeganWithReleases(
-    _ last: String, _ first: String, _ rule: any KeyPath<ApplyRules, Bool> & Sendable
-  ) throws {
-    #expect(!ApplyRules(try #require(Release(last)))[keyPath: rule])
-    #expect(ApplyRules(try #require(Release(first)))[keyPath: rule])
-  }
-
-  @Test func theOldestMemberDecides() {
-    var membership = Membership()
-    #expect(membership.applyRules == .complete)
-    membership.clusterVersion = "3.0.0"
-    #expect(membership.applyRules == .complete)
-    membership.oldestRelease = Release(3, 5, 9)
-    #expect(membership.applyRules == ApplyRules(Release(3, 5, 9)))
-    membership.clusterVersion = "3.5.0"
-    #expect(membership.applyRules == ApplyRules(Release(3, 5, 9)))
-    // What was said of the members is older than the cluster's version.
-    membership.clusterVersion = "3.6.0"
-    // Without a mark in the record, nested transactions are guarded.
-    #expect(membership.applyRules == ApplyRules(Release(3, 6, 9)))
-    membership.clusterVersion = "3.7.0"
-    #expect(membership.applyRules == .complete)
-  }
-
   @Test func theReleaseIsStoredAndPublishedInBothForms() throws {
     var applier = Applier()
     try applier.beside("3.5.9")
     let write = applier.output.writes.first { $0.key == BackendKey.oldestRelease }
     #expect(write?.bucket == .cluster && write?.value == Bytes("3.5.9".utf8))
     var old = Applier()
-    let told = PublishedMember(id: 9, name: "n", clientURLs: ["u"], oldestRelease: Release(3, 4, 5))
+    let told = PublishedMember(id: 9, name: "n", clientURLs: ["u"], rule: .oldest(Release(3, 4, 5)))
     #expect(try PublishedMember(decoding: told.encoded) == told)
     try old.apply(
       LegacyRequest.memberAttributes(id: 1, member: 9, attributes: told.attributesJSON).encoded())
-    #expect(old.machine.membership.oldestRelease == Release(3, 4, 5))
+    #expect(old.machine.membership.versions.rule == .oldest(Release(3, 4, 5)))
     // Without one nothing is taken back.
     try old.apply(
       LegacyRequest.memberAttributes(id: 1, member: 9, attributes: "{}").encoded())
-    #expect(old.machine.membership.oldestRelease == Release(3, 4, 5))
+    #expect(old.machine.membership.versions.rule == .oldest(Release(3, 4, 5)))
   }
 
   @Test func putsInNestedTransactionsUnderNospace() throws {

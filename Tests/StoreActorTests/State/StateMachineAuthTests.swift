@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import EtcdAPI
 import FoundationEssentials
 import RaftActor
@@ -242,8 +243,8 @@ private func txn(_ operations: Etcdserverpb_RequestOp...) -> Etcdserverpb_TxnReq
     let long = Bytes(repeating: 0xe9, count: 80)
     for (release, isRefused) in [("3.4.27", false), ("3.4.28", true)] {
       var applier = Applier()
-      applier.machine.membership.clusterVersion = "3.4.0"
-      applier.machine.membership.oldestRelease = Release(release)
+      applier.machine.membership.versions.clusterVersion = "3.4.0"
+      applier.machine.membership.versions.rule = RecordedRule(release)
       try applier.apply(.authUserAdd, texts: [0x61], long)
       #expect((applier.failure == .passwordTooLong) == isRefused, "\(release)")
       try applier.apply(.authUserAdd, texts: [0x62], [0x61, 0, 0x62])

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import ApusTestSupport
 import EtcdAPI
 import FoundationEssentials
@@ -212,7 +213,7 @@ struct Applier {
     try applier.apply(LegacyRequest.clusterVersion(id: 2, version: "3.5.0").encoded())
     #expect(applier.machine.membership[id: 9]?.name == "n9")
     #expect(applier.machine.membership[id: 9]?.clientURLs == ["http://h:2"])
-    #expect(applier.machine.membership.clusterVersion == "3.5.0")
+    #expect(applier.machine.membership.versions.clusterVersion == "3.5.0")
   }
 
   @Test func aDowngradeIsRecordedAsEtcdDoes() throws {
@@ -237,7 +238,7 @@ struct Applier {
           == Bytes("{\"target-version\":\"\(target)\",\"enabled\":\(isEnabled)}".utf8))
       #expect(applier.output.membershipChanged)
       let info = DowngradeInfo(isEnabled: isEnabled, targetVersion: target)
-      #expect(applier.machine.membership.downgrade == info)
+      #expect(applier.machine.membership.versions.downgrade == info)
       #expect(try write?.value.map { try DowngradeInfo(decodingJSON: $0) } == info)
     }
   }
@@ -296,7 +297,7 @@ struct Applier {
     }
     #expect(followed == applier.machine.membership)
     #expect(followed.members.map(\.name) == ["n8"])
-    #expect(followed.removed == [9] && followed.clusterVersion == "3.6.0")
+    #expect(followed.removed == [9] && followed.versions.clusterVersion == "3.6.0")
   }
 
   @Test func aVoidMembershipChangeIsPassedOnWithoutANode() throws {

@@ -16,7 +16,7 @@ import grpc
 import pytest
 from kit import APUSUTL, Cluster, open_channel, protos
 from kit.certificates import Authority
-from kit.swaps import ETCDS, rpc, swap, wait_for_version
+from kit.swaps import ETCDS, compatible, rpc, swap, wait_for_version, wait_until_open
 from kit.users import ROOT, check_rights, enable, login, put
 
 from .mixed_clusters import expect_agreement, lead_by, until
@@ -585,6 +585,33 @@ def test_a_swapped_member_follows_the_same_rules_while_a_founder_is_missing():
         expect_forbidden_put_nowhere(founders[1], founders, cluster)
     finally:
         cluster.__exit__()
+
+
+@pytest.mark.parametrize("etcd", ETCDS)
+def test_a_member_that_returns_from_etcd_follows_the_same_rules(etcd):
+    """etcd keeps the rule that its store had when it started. Up to 3.5, it checks no permission during an alarm."""
+    api = protos.load()
+    cluster = compatible(("apus",) * 3)
+    swapped, _, plain = cluster.members
+    plain.environment["ETCD_COMPATIBLE_WITH"] = "off"
+    with cluster:
+        wait_until_open(swapped, "3.5")
+        swapped.stop()
+        swap(swapped, etcd)
+        # No page shows the rule. Members record it within a second of a new connection.
+        time.sleep(2)
+        # After etcd's next snapshot, a takeover does not find the new rule in the WAL.
+        for _ in range(50):
+            rpc(swapped, "KV.Put", api.rpc.PutRequest(key=b"k"))
+        swap(swapped, "apus")
+        time.sleep(2)
+        for command in ("user add root:pw", "user grant-role root root", "user add nobody:pw", "auth enable"):
+            cluster.ctl(*command.split(), endpoints=[plain.endpoint], check=True)
+        rpc(plain, "Maintenance.Alarm", api.rpc.AlarmRequest(action="ACTIVATE", alarm="NOSPACE"), "pw")
+        denied = cluster.ctl("--user=nobody:pw", "del", "k", endpoints=[plain.endpoint])
+        assert "permission denied" in denied.stderr
+        for member in cluster.members:
+            assert rpc(member, "KV.Range", api.rpc.RangeRequest(key=b"k"), "pw").count == 1, member.name
 
 
 def test_a_member_restarts_at_version_3_0_while_a_founder_hangs():

@@ -1,4 +1,5 @@
 package import ApusBase
+import ApusCompatibility
 import ApusConfiguration
 import ApusIntegrity
 import ApusObservability
@@ -12,7 +13,7 @@ package struct ExistingCluster: Equatable, Sendable {
   /// Ascending by id, with this member.
   package let members: [MemberRecord]
   /// The oldest release among the members that reported theirs.
-  var oldestRelease: Release?
+  var rule: RecordedRule?
 }
 
 extension ExistingCluster {
@@ -107,29 +108,29 @@ extension ExistingCluster {
   ) async throws {
     let bodies = try await members.filter { $0.id != local }.compactMap(\.peerURLs.first)
       .concurrentCompactMap { try await runtime.get($0, "/version", timeout: timeout) }
-      .filter { $0.status == 200 }.map { String(decoding: $0.body, as: UTF8.self) }
+      .filter { $0.status == 200 }.map(\.body)
+    let answers = bodies.compactMap(VersionAnswer.init(page:))
     // Like etcd's `isCompatibleWithVers`, this passes over a member that knows no version yet.
-    let decided = bodies.filter { Release.cluster(in: $0) != nil }
+    let decided = answers.compactMap(\.clusterVersion)
     guard isAdmitted && decided.isEmpty || ClusterVersionWindow.isCompatible(decided) else {
-      runtime.log.warn("the running cluster does not fit this member", ("versions", bodies))
-      throw ConfigurationError(ClusterVersionWindow.refusal(bodies))
+      let pages = bodies.map { String(decoding: $0, as: UTF8.self) }
+      runtime.log.warn("the running cluster does not fit this member", ("versions", pages))
+      throw ConfigurationError(ClusterVersionWindow.refusal(decided))
     }
-    oldestRelease = bodies.compactMap(Release.server).min()
-    if oldestRelease?.needsMark == true { oldestRelease?.mark = .present }
+    rule = RecordedRule(assumedFrom: answers.map(\.server))
   }
 }
 
 /// Which clusters a member of this version may join.
 enum ClusterVersionWindow {
-  private static let oldest = Release(3, 0)
-  private static let own = Release.own.withoutPatch
+  private static let own = Release.ownVersion
 
   /// A higher cluster version allows entries and fields that this member would not apply. etcd's
   /// downgrade rules them out, but it lowers the version only while all members respond
   /// (`decideClusterVersion` in server/etcdserver/version/monitor.go).
-  static func refusal(_ bodies: [String]) -> String {
+  static func refusal(_ versions: [Release]) -> String {
     let text = "incompatible with current running cluster"
-    guard let theirs = bodies.compactMap(Release.cluster).max(), theirs > own else { return text }
+    guard let theirs = versions.max(), theirs > own else { return text }
     let advice =
       own.isOneMinorBelow(theirs)
       ? "Remove this new member from the cluster, run `etcdctl downgrade enable "
@@ -140,25 +141,8 @@ enum ClusterVersionWindow {
       + "above \(own). \(advice)"
   }
 
-  /// - Parameter bodies: the bodies of the other members' `/version`, of those that answered.
-  static func isCompatible(_ bodies: [String]) -> Bool {
-    !bodies.isEmpty
-      && bodies.allSatisfy { body in
-        Release.cluster(in: body).map { (oldest...own).contains($0) } ?? false
-      }
-  }
-}
-
-extension Release {
-  /// The server's version in the body of `/version`.
-  static func server(in body: String) -> Release? {
-    struct Answer: Decodable { var etcdserver: String }
-    return Answer(peerJSON: Bytes(body.utf8)).flatMap { Release($0.etcdserver) }
-  }
-
-  /// The cluster's version in the body of `/version`; nil while none is decided.
-  static func cluster(in body: String) -> Release? {
-    struct Answer: Decodable { var etcdcluster: String }
-    return Answer(peerJSON: Bytes(body.utf8)).flatMap { Release($0.etcdcluster) }
+  /// - Parameter versions: the cluster versions that the other members have stated.
+  static func isCompatible(_ versions: [Release]) -> Bool {
+    !versions.isEmpty && versions.allSatisfy((.undecided...own).contains)
   }
 }

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusCompatibility
 package import ApusConfiguration
 package import ApusDataDirectory
 import ApusIntegrity
@@ -192,7 +193,7 @@ package struct StorageLoader: Sendable {
     // Only now, because the previous release must still be able to start after a failure above.
     try backend.upgradeFormat(log: self.log)
     try machine.kv.store.buffers.renew()
-    machine.assume(oldestRelease: joining?.oldestRelease)
+    machine.assume(joining?.rule)
     if !machine.lessor.missingLeases.isEmpty {
       self.log.warn(
         "failed to attach a lease: keys name leases that are not in the store, and stay until they are "

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusCompatibility
 import EtcdAPI
 import FoundationEssentials
 import RaftActor
@@ -38,7 +39,7 @@ struct AuthService {
     var request = try Etcdserverpb_AuthUserAddRequest(copying: message)
     try checkReadable(hash: request.hashedPassword)
     // Without options, etcd 3.4.0 to 3.4.3 store no password (`UserAdd` in auth/store.go).
-    if pipeline.member.storeStatus.membership.hasOldAuth, !request.hasOptions {
+    if pipeline.member.storeStatus.membership.versions.hasOldAuth, !request.hasOptions {
       request.options = .init()
     }
     guard request.options.noPassword else {
@@ -138,7 +139,7 @@ struct AuthService {
     for call: Call
   ) throws {
     try Self.checkHashable(request[keyPath: password])
-    guard !pipeline.member.storeStatus.membership.hasOldAuth else {
+    guard !pipeline.member.storeStatus.membership.versions.hasOldAuth else {
       return try propose(kind, try request.serializedBytes(), for: call)
     }
     // Only root costs the members a hash.
@@ -159,7 +160,7 @@ struct AuthService {
 
   /// etcd 3.4 does not know the field, and would set the empty password.
   private func checkReadable(hash: String) throws(EtcdError) {
-    guard !hash.isEmpty, pipeline.member.storeStatus.membership.hasOldAuth else { return }
+    guard !hash.isEmpty, pipeline.member.storeStatus.membership.versions.hasOldAuth else { return }
     throw EtcdError(
       .failedPrecondition,
       "apus: members of etcd 3.4 cannot read a hashed password; send the password itself")
@@ -190,11 +191,6 @@ extension StoreStatus {
   var appliesWithoutRights: Bool {
     rules.forgetsRightsUnderAlarm && auth.isEnabled && alarms.stopWrites
   }
-}
-
-extension Membership {
-  /// Members of etcd 3.4 are there, which know less of users.
-  var hasOldAuth: Bool { (decidedVersion ?? oldestRelease)?.withoutPatch == Release(3, 4) }
 }
 
 extension InternalRequestEnvelope.Kind {

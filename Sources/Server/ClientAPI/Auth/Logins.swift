@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import EtcdAPI
 import RaftActor
 import StoreActor
@@ -68,7 +69,8 @@ final class Logins {
     switch provider {
     case .none: throw EtcdError.authFailed
     case .simple:
-      let countsFromEntry = countsFromEntry || pipeline.member.storeStatus.membership.hasOldAuth
+      let countsFromEntry =
+        countsFromEntry || pipeline.member.storeStatus.membership.versions.hasOldAuth
       if !countsFromEntry { response.token = SimpleTokens.countedBeforeEntry(response.token) }
       login.call.reply(response)
     case .jwt(let tokens):

@@ -80,11 +80,6 @@ struct ClusterService {
   }
 }
 
-extension Membership {
-  /// The release that all members understand.
-  var release: Release { clusterVersion.flatMap(Release.init) ?? Release(3, 0) }
-}
-
 extension Etcdserverpb_Member {
   init(_ record: MemberRecord) {
     self.init()

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import ApusObservability
 import EtcdAPI
 import RaftActor
@@ -20,7 +21,7 @@ struct DowngradeRequests {
   }
 
   private func cancel(_ call: Call) throws {
-    guard pipeline.member.storeStatus.membership.downgrade?.isEnabled == true else {
+    guard versions.isDowngrading else {
       // Which etcd 3.7 does not call an error either.
       pipeline.member.log.warn(
         "failed to cancel downgrade", ("error", "etcdserver: no inflight downgrade job"))
@@ -41,56 +42,28 @@ struct DowngradeRequests {
     call.reply(
       Etcdserverpb_DowngradeResponse.with {
         $0.header = pipeline.member.header()
-        $0.version = clusterMinorVersion ?? ""
+        $0.version = versions.version?.minorText ?? ""
       })
   }
 
   /// Checks in etcd's order.
   private func validate(_ call: Call, _ text: String, enables: Bool) throws(EtcdError) {
-    guard let target = DowngradeTarget(text) else { throw .downgradeVersionMalformed }
-    guard clusterMinorVersion != nil else { throw .clusterVersionUnknown }
+    guard let target = Release(text) ?? Release(text + ".0") else {
+      throw .downgradeVersionMalformed
+    }
+    guard versions.version != nil else { throw .clusterVersionUnknown }
     pipeline.reads.catchUp(for: call) {
-      let membership = pipeline.member.storeStatus.membership
-      guard target.isOneMinorBelow(membership.release) else {
-        throw EtcdError.downgradeVersionInvalid
-      }
-      guard membership.downgrade?.isEnabled != true else { throw EtcdError.downgradeInProgress }
-      guard membership.release > .oldestWayBack else { throw EtcdError.downgradeVersionInvalid }
+      let version = versions.version ?? .undecided
+      guard target.isOneMinorBelow(version) else { throw EtcdError.downgradeVersionInvalid }
+      guard !versions.isDowngrading else { throw EtcdError.downgradeInProgress }
+      guard version > .oldestWayBack else { throw EtcdError.downgradeVersionInvalid }
       guard enables else { return reply(call) }
       let request = Membershippb_DowngradeInfoSetRequest.with {
-        ($0.enabled, $0.ver) = (true, target.description)
+        ($0.enabled, $0.ver) = (true, target.withoutPatch.description)
       }
       try propose(try request.serializedBytes(), for: call)
     }
   }
 
-  /// `3.7`.
-  private var clusterMinorVersion: String? {
-    pipeline.member.storeStatus.membership.clusterVersion.flatMap(Release.init)?.minorText
-  }
-}
-
-/// The version that a downgrade names: `X.Y`, or a whole semantic version.
-struct DowngradeTarget: Equatable, CustomStringConvertible {
-  let major: UInt64
-  let minor: UInt64
-
-  init?(_ text: String) {
-    let core = text.prefix { $0 != "-" && $0 != "+" }
-    let parts = core.split(separator: ".", omittingEmptySubsequences: false)
-    guard (2...3).contains(parts.count), parts.count == 3 || core.count == text.count else {
-      return nil
-    }
-    let numbers = parts.compactMap { part in
-      part.allSatisfy { ("0"..."9").contains($0) } ? UInt64(part) : nil
-    }
-    guard numbers.count == parts.count else { return nil }
-    (major, minor) = (numbers[0], numbers[1])
-  }
-
-  var description: String { "\(major).\(minor).0" }
-
-  func isOneMinorBelow(_ version: Release) -> Bool {
-    Release(Int(clamping: major), Int(clamping: minor)).isOneMinorBelow(version)
-  }
+  private var versions: VersionState { pipeline.member.storeStatus.membership.versions }
 }

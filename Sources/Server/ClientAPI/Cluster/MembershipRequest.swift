@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import RaftActor
 import StoreActor
 
@@ -28,7 +29,7 @@ enum MembershipRequest {
     change.id = id
     guard var context = try? MemberContext(decoding: change.context) else { return change }
     if change.kind == .addLearnerNode {
-      context.maxLearners = membership.learnerLimit(flag: maxLearners)
+      context.maxLearners = membership.versions.learnerLimit(flag: maxLearners)
     } else if change.kind == .updateNode {
       // An older etcd that replays the entry takes this field from it (`UpdateRaftAttributes` in
       // etcdserver/api/membership/cluster.go).

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import ApusConfiguration
 import EtcdAPI
 import RaftActor
@@ -87,11 +88,10 @@ struct ReconfigurationRules {
   }
 
   private func checkUpdate(_ id: MemberID) throws(EtcdError) {
-    // The oldest member may have the fix while a newer minor version lacks it.
-    let isSafe =
-      membership.oldestEtcd.map { $0 >= Release(3, 6) && ApplyRules($0).keepsLearnersInUpdates }
-      ?? true
-    guard membership.isLearner(id), !isSafe || membership.decidedVersion == nil else { return }
+    let isSafe = membership.versions.oldestEtcd?.behaviour.keepsLearnersInUpdates ?? true
+    guard membership.isLearner(id), !isSafe || membership.versions.decidedVersion == nil else {
+      return
+    }
     throw EtcdError(
       .failedPrecondition,
       "apus: cannot change the peer URLs of a learner while the cluster may have a member of etcd "

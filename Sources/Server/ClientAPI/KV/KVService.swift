@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusCompatibility
 import ApusHTTP
 import EtcdAPI
 import FoundationEssentials
@@ -111,7 +112,7 @@ struct KVService {
   private func checkRights(_ request: Txn, of caller: AuthCaller) throws(EtcdError) {
     guard pipeline.member.storeStatus.auth.isEnabled,
       pipeline.member.storeStatus.rules != .complete
-        || pipeline.member.storeStatus.membership.clusterVersion != ProductVersion.etcdMinor
+        || pipeline.member.storeStatus.membership.versions.version != .ownVersion
     else { return }
     try pipeline.member.storeStatus.auth.checkTxn(caller, request, nil)
   }

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import EtcdAPI
 import StoreActor
 import SwiftProtobuf
@@ -13,7 +14,7 @@ struct WrappedTxn {
   let request: Bytes
 
   /// Whether members could disagree about it.
-  static func isNeeded(for request: Txn, _ rules: ApplyRules) -> Bool {
+  static func isNeeded(for request: Txn, _ rules: Behaviour) -> Bool {
     guard rules.dropsUnaskedRanges else { return false }
     return (request.success + request.failure).contains { operation in
       if case .range(let range) = operation { range.revision != 0 } else { false }

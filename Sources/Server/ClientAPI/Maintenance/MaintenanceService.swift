@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusCompatibility
 import ApusObservability
 import ApusStorage
 import EtcdAPI
@@ -23,7 +24,7 @@ final class MaintenanceService {
     call.reply(
       Etcdserverpb_StatusResponse.with {
         $0.header = pipeline.member.header()
-        $0.version = ProductVersion.etcd
+        $0.version = Release.own.description
         $0.dbSize = store.sizeBytes
         $0.dbSizeInUse = store.sizeInUseBytes
         $0.dbSizeQuota = pipeline.member.settings.reportedQuota
@@ -33,9 +34,9 @@ final class MaintenanceService {
         $0.raftAppliedIndex = store.applied
         $0.isLearner = pipeline.member.isLearner
         $0.storageVersion =
-          pipeline.member.metrics.wayBack.state?.storageVersion ?? ProductVersion.etcdMinor
+          pipeline.member.metrics.wayBack.state?.storageVersion ?? "\(Release.ownVersion)"
         $0.downgradeInfo = .with {
-          guard let downgrade = store.membership.downgrade else { return }
+          guard let downgrade = store.membership.versions.downgrade else { return }
           $0.enabled = downgrade.isEnabled
           $0.targetVersion = downgrade.targetVersion
         }

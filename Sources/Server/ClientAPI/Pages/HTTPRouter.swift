@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import ApusHTTP
 import ApusHTTP1
 import ApusObservability
@@ -54,7 +55,7 @@ struct HTTPRouter {
         exchange.respond(
           PageResponse(
             status: 200, contentType: "application/json",
-            body: pipeline.member.storeStatus.membership.versionJSON(
+            body: pipeline.member.storeStatus.membership.versions.json(
               storage: pipeline.member.metrics.wayBack.state?.storageVersion)))
       }
     case "/metrics": metrics.serve(exchange)

@@ -1,5 +1,5 @@
 import ApusBase
-import ApusObservability
+public import ApusObservability
 
 /// The metrics of calls.
 extension Call {
@@ -71,19 +71,10 @@ extension APIMethod {
   }
 }
 
-extension APIMethod {
-  /// Where the method's counters are.
-  var metricsIndex: Int { Self.metricsIndexes[rawValue] }
-
-  private static let metricsIndexes: [Int] = {
-    let metrics = MemberMetrics()
-    return allCases.map { method in
-      guard
-        let index = metrics.grpc.methods.firstIndex(where: {
-          "/\($0.service)/\($0.name)" == method.path
-        })
-      else { preconditionFailure("no counters for \(method.path)") }
-      return index
-    }
-  }()
+extension GRPCMetrics {
+  /// The methods of the API. A method's counters are at its raw value.
+  public static let api: [RPC] = APIMethod.allCases.map {
+    let type: CallType = $0.isBidirectional ? .bidiStream : $0.isStream ? .serverStream : .unary
+    return ($0.name.service, $0.name.method, type)
+  }
 }

@@ -87,7 +87,7 @@ final class Call {
     self.pipeline = pipeline
     startedAt = pipeline.member.now
     times = CallTimes(start: startedAt)
-    counters = pipeline.member.metrics.grpc.methods[method.metricsIndex]
+    counters = pipeline.member.metrics.grpc.methods[method.rawValue]
   }
 
   // MARK: - The client's side

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import ApusScheduling
 import ApusUsage
 import EtcdAPI

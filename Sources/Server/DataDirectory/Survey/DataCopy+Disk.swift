@@ -26,7 +26,7 @@ extension DataCopy {
         try unlessDamaged(SnapshotFile.metadata(of: layout.receivedSnapshot(wal.snapshot.index)))
         ?? unlessDamaged(SnapshotFile.metadata(of: layout.etcdStore))
       let listed = file?.members.compactMap { try? MemberRecord(decodingJSON: $0.value) } ?? []
-      var membership = Membership(members: listed, removed: [], clusterVersion: nil)
+      var membership = Membership(members: listed, removed: [])
       // An export may be far behind the store, and without one the whole WAL is replayed.
       let base = file?.consistentIndex ?? 0
       let later = try unlessDamaged(reader.recover(from: base, isCopy: true))

@@ -46,7 +46,7 @@ public struct DataCopy: Codable, Equatable, Sendable {
     holdsWrites =
       !isWALWhole || base.index > 0 || store.map(whole.coverage) != .complete
       || wal.entries.contains { !$0.concernsOnlyMembers }
-    var membership = Membership(members: members, removed: [], clusterVersion: nil)
+    var membership = Membership(members: members, removed: [])
     for entry in wal.entries where entry.index > store?.index ?? 0 {
       membership.follow(entry, maxLearners: .max)
     }

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusBootstrap
 import ApusClientAPI
+import ApusCompatibility
 import ApusConfiguration
 import ApusObservability
 import StoreActor
@@ -49,10 +50,10 @@ actor MemberController: InboxActor {
   func handle(_ input: ControllerInput) {
     switch input {
     case .tick: tick()
-    case .statusChanged: protocols.publisher.assumeIsolated { $0.review() }
+    case .statusChanged: protocols.publisher.assumeIsolated { $0.handle(.tick) }
     case .membership(let membership):
-      tellVersion(membership.clusterVersion)
-      tellDowngrade(membership.downgrade)
+      tellVersion(membership.versions.clusterVersion)
+      tellDowngrade(membership.versions.downgrade)
     case .published: published()
     case .authFileApplied(true): serve()
     case .authFileApplied(false): retriesAuthFile = true
@@ -101,7 +102,7 @@ actor MemberController: InboxActor {
   }
 
   private func tellTokenCount() {
-    let countsFromEntry = protocols.publisher.assumeIsolated { $0.countsTokensFromEntry }
+    let countsFromEntry = protocols.publisher.assumeIsolated { $0.core.countsTokensFromEntry }
     if countsFromEntry != toldTokenCount { servers.send(.tokensCountFromEntry(countsFromEntry)) }
     toldTokenCount = countsFromEntry
   }
@@ -121,7 +122,8 @@ actor MemberController: InboxActor {
   private func applyAuthFile() {
     retriesAuthFile = false
     guard let authFile else { return serve() }
-    authFile.inbox.send(.start(besideEtcd34: protocols.publisher.assumeIsolated { $0.hasEtcd34 }))
+    let hasEtcd34 = protocols.publisher.assumeIsolated { $0.core.hasEtcd34 }
+    authFile.inbox.send(.start(besideEtcd34: hasEtcd34))
   }
 
   private func serve() {

@@ -3,6 +3,7 @@ import ApusAutopilot
 import ApusBase
 import ApusBootstrap
 import ApusClientAPI
+import ApusCompatibility
 import ApusConfiguration
 import ApusDataDirectory
 import ApusHTTP
@@ -30,7 +31,7 @@ final class MemberProcess {
     hasForceFlag = configuration.forceNewCluster
     if ProcessRestart.hasHappened { self.configuration.forceNewCluster = false }
     self.log = log
-    metrics = MemberMetrics(extensive: configuration.extensiveMetrics)
+    metrics = MemberMetrics(rpcs: GRPCMetrics.api, extensive: configuration.extensiveMetrics)
     metrics.server.quotaBackendBytes.set(configuration.quotaBackendBytes)
     metrics.setup.setDirectories(
       data: configuration.directory.store, wal: configuration.directory.wal)
@@ -144,9 +145,9 @@ final class MemberProcess {
     log.info(
       "Initialize and start etcd server", ("name", configuration.name),
       ("data-dir", configuration.dataDirectory), ("apus-version", ProductVersion.apus),
-      ("api-version", ProductVersion.etcd))
+      ("api-version", Release.own.description))
     log.info(
-      "starting an etcd server", ("etcd-version", ProductVersion.etcd),
+      "starting an etcd server", ("etcd-version", Release.own.description),
       ("listen-client-urls", configuration.listenClientURLs),
       ("listen-peer-urls", configuration.listenPeerURLs),
       ("advertise-client-urls", configuration.advertiseClientURLs),

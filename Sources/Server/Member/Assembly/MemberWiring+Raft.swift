@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusBootstrap
+import ApusCompatibility
 import ApusConfiguration
 import ApusObservability
 import ApusPeerTransport
@@ -52,8 +53,7 @@ extension MemberWiring {
       listen: configuration.listenPeerURLs.map(\.listenAddress), dialing: security.dialing,
       snapshotDirectory: snapshotDirectory)
     peers.storeBytes = { [backend = storage.backend] in backend.sizeInUseBytes }
-    peers.serverVersion = ProductVersion.etcd
-    peers.peerVersionMin = storage.membership.peerVersionMin
+    peers.peerVersionMin = storage.membership.versions.peerVersionMin
     peers.electionTimeout = configuration.electionTimeout
     peers.frequentConnectionsMax = DescriptorLimit.leaseConnectionsMax
     let (security, loop) = (security, loop)

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusBootstrap
 import ApusClientAPI
+import ApusCompatibility
 import ApusConfiguration
 import ApusObservability
 import ApusScheduling
@@ -78,7 +79,7 @@ extension MemberWiring {
 
   func makeStreamer() -> SnapshotStreamer {
     SnapshotStreamer(
-      version: ProductVersion.etcdMinor, executor: exportThread,
+      version: Release.ownVersion.description, executor: exportThread,
       host: MemberStreamerHost(servers: servers))
   }
 

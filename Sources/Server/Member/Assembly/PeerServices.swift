@@ -3,6 +3,7 @@ import ApusBackup
 import ApusBase
 import ApusBootstrap
 import ApusClientAPI
+import ApusCompatibility
 import ApusConfiguration
 import ApusHTTP
 import ApusIntegrity
@@ -27,7 +28,7 @@ actor PeerServices: InboxActor {
   let servers: ServerInboxes
   private let peers: PeerTransport
   private let store: KVStore
-  private let wayBack: WayBackConfiguration.Target
+  private let wayBack: WayBackTarget
   private let backup: MemberBackup?
   private let cluster: ClusterID
   private let originHeaders: [HTTPField]
@@ -57,9 +58,8 @@ actor PeerServices: InboxActor {
     case ("/members", "GET"):
       respond(request.id, json: membersPage)
     case ("/version", "GET"):
-      let membership = store.status.membership
-      let version = wayBack.reportedVersion(in: membership)
-      respond(request.id, json: membership.versionJSON(server: version))
+      let versions = store.status.membership.versions
+      respond(request.id, json: versions.json(server: wayBack.reportedVersion(in: versions)))
     case ("/downgrade/enabled", "GET"):
       pending[request.id] = .downgrade
       read(
@@ -210,7 +210,7 @@ actor PeerServices: InboxActor {
     case .promotion: promoted(id)
     case .relayed, .renewals: respond(id, 200, "application/protobuf", message)
     case .downgrade:
-      respond(id, 200, "\(store.status.membership.downgrade?.isEnabled ?? false)")
+      respond(id, 200, "\(store.status.membership.versions.isDowngrading)")
     case .renewal:
       var response = try Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: message)
       guard response.ttl > 0 else { return respond(id, 404, "lease not found\n") }

@@ -2,6 +2,7 @@ import ApusActors
 import ApusBase
 import ApusBootstrap
 import ApusClientAPI
+import ApusCompatibility
 import ApusConfiguration
 import ApusDataDirectory
 import ApusObservability
@@ -24,7 +25,7 @@ final class MemberPeerHost: PeerHost {
   /// The last snapshot that Raft was given. The WAL may need its file, even if it arrives again.
   private let admitted = Atomic<LogIndex>(0)
   private let etcdFiles: EtcdFiles
-  private let wayBack: WayBackConfiguration.Target
+  private let wayBack: WayBackTarget
   private let wayBackKeeper: Inbox<WayBackInput>
   private let log: EtcdLogger
   private let failsOverFast: Bool
@@ -116,14 +117,13 @@ final class MemberPeerHost: PeerHost {
 
   func linksChanged(areCongested: Bool) { servers.send(.linksCongested(areCongested)) }
 
-  func peerStated(version: String, _ member: MemberID) {
-    guard let release = Release(version) else { return }
-    protocols.publisher.assumeIsolated { $0.stated(release, by: member) }
+  func peerStated(_ release: Release, _ member: MemberID) {
+    protocols.publisher.assumeIsolated { $0.handle(.stated(release, by: member)) }
   }
 
   func peerChanged(_ member: MemberID, isActive: Bool) {
     servers.send(.linkChanged(member, isActive: isActive))
-    protocols.publisher.assumeIsolated { $0.linkChanged(to: member) }
+    protocols.publisher.assumeIsolated { $0.handle(.linkChanged(member)) }
     guard isActive else { return }
     protocols.peerGuard.assumeIsolated { $0.examine(member) }
     raft.send(.peerConnected)

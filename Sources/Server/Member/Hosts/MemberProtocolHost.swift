@@ -3,6 +3,7 @@ import ApusAutopilot
 import ApusBase
 import ApusBootstrap
 import ApusClientAPI
+import ApusCompatibility
 import ApusConfiguration
 import ApusDataDirectory
 import ApusIntegrity
@@ -158,9 +159,11 @@ extension MemberProtocolHost: AutopilotHost {
 }
 
 extension MemberProtocolHost: PublisherHost {
-  var ownVersion: Release { configuration.wayBack.target.reportedVersion(in: store.membership) }
+  var ownVersion: ReportedVersion {
+    configuration.wayBack.target.reportedVersion(in: store.membership.versions)
+  }
 
-  func propose(_ announcement: Announcement.Encoded) async -> Bool {
+  func propose(_ announcement: EncodedAnnouncement) async -> Bool {
     await withUnsafeContinuation { task in
       let done: @Sendable (StoreReply.Outcome) -> Void = { task.resume(returning: $0.isMessage) }
       let (kind, payload) = (announcement.kind, announcement.payload)

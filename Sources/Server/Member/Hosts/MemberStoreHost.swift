@@ -3,6 +3,7 @@ import ApusBackup
 import ApusBase
 import ApusBootstrap
 import ApusClientAPI
+import ApusCompatibility
 import ApusConfiguration
 import ApusObservability
 import ApusPeerTransport
@@ -140,10 +141,10 @@ final class MemberStoreHost: StoreHost {
       .members(
         joining.peers(of: membership), removed: membership.removed, abandoned: membership.abandoned)
     )
-    peers.submit(.peerVersionMin(membership.peerVersionMin))
+    peers.submit(.peerVersionMin(membership.versions.peerVersionMin))
     controller.send(.membership(membership))
     peerMetrics.update(members: membership.members.map(\.id))
-    measures.clusterVersion(membership.clusterVersion)
+    measures.clusterVersion(membership.versions.version)
     if membership.removed.contains(joining.local) { supervisor.send(.removalApplied) }
   }
 

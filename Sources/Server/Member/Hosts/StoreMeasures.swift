@@ -1,6 +1,7 @@
 import ApusBase
 import ApusBootstrap
 import ApusClientAPI
+import ApusCompatibility
 import ApusConfiguration
 import ApusObservability
 import ApusStorage
@@ -100,10 +101,8 @@ struct StoreMeasures: Sendable {
 
   func snapshotInstalled() { metrics.server.snapshotApplyInProgress.set(false) }
 
-  func clusterVersion(_ version: String?) {
-    guard let version else { return }
-    let minor = version.split(separator: ".").prefix(2).joined(separator: ".")
-    metrics.info.setClusterVersion(minor)
+  func clusterVersion(_ version: Release?) {
+    if let version { metrics.info.setClusterVersion(version.minorText) }
   }
 }
 

@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusBootstrap
+import ApusClientAPI
 import ApusConfiguration
 import ApusHTTP
 import ApusIntegrity
@@ -41,7 +42,7 @@ struct DamageStandby {
 
   /// - Returns: the signal that has ended it.
   func run() throws -> Int32 {
-    let metrics = MemberMetrics(extensive: false)
+    let metrics = MemberMetrics(rpcs: GRPCMetrics.api)
     let (gauge, label) =
       switch damage.kind {
       case .history: (metrics.damage.historiesDiffer, "OTHER HISTORY")

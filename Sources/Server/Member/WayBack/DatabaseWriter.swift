@@ -1,5 +1,6 @@
 import ApusBase
 import ApusBootstrap
+import ApusCompatibility
 import ApusConfiguration
 import ApusDataDirectory
 import ApusObservability

@@ -1,6 +1,7 @@
 import ApusActors
 import ApusBase
 import ApusBootstrap
+import ApusCompatibility
 import ApusConfiguration
 import ApusDataDirectory
 import ApusObservability
@@ -34,7 +35,7 @@ actor WayBackKeeper: InboxActor {
   nonisolated let executor: any ActorExecutor
   nonisolated let inbox: Inbox<WayBackInput>
   private let runtime: any ProtocolRuntime
-  private let target: WayBackConfiguration.Target
+  private let target: WayBackTarget
   private let layout: MemberDirectory
   private let files: EtcdFiles
   private let writer: DatabaseWriter
@@ -105,7 +106,7 @@ actor WayBackKeeper: InboxActor {
     case .tick: break
     }
     let membership = store.status.membership
-    let release = target.release(in: membership)
+    let release = target.release(in: membership.versions)
     report(release, membership)
     guard !isBusy, release != nil || isRetaining else { return }
     isBusy = true
@@ -125,11 +126,12 @@ actor WayBackKeeper: InboxActor {
   }
 
   private func report(_ release: Release?, _ membership: Membership) {
-    let stored = schedule.exported?.membership
+    let stored = schedule.exported?.membership.versions
     metrics.state = release.map { release in
       WayBackMetrics.State(
         release: release.minorText,
-        isOpen: !isDatabaseLost && stored?.admits(release) == true && membership.admits(release),
+        isOpen: !isDatabaseLost && stored?.admits(release) == true
+          && membership.versions.admits(release),
         storageVersion: stored?.decidedVersion?.description)
     }
     let age = schedule.age(at: runtime.now) + (stored == nil ? ageAtStart : .zero)
@@ -145,7 +147,7 @@ actor WayBackKeeper: InboxActor {
       let status = store.status
       // The entries that are being replayed may begin a downgrade, and would outdate an export.
       let hasReplayed = status.applied >= commitAtStart
-      if hasReplayed, target.release(in: status.membership) == nil {
+      if hasReplayed, target.release(in: status.membership.versions) == nil {
         return try await close(because: "--compatible-with is off")
       }
       let space = try await onDisk { $0.space }
@@ -289,9 +291,4 @@ actor WayBackKeeper: InboxActor {
     self.thread = thread
     return try await thread.perform { [writer] in Result { try work(writer) } }.get()
   }
-}
-
-extension Membership {
-  /// Whether that release of etcd starts in this cluster (`MustDetectDowngrade` in etcdserver).
-  fileprivate func admits(_ release: Release) -> Bool { decidedVersion ?? release <= release }
 }

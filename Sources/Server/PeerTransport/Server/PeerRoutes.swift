@@ -1,4 +1,5 @@
 public import ApusBase
+import ApusCompatibility
 public import ApusHTTP
 
 /// What to do with a request on the peer port, by its head alone.
@@ -75,8 +76,7 @@ struct PeerRouter {
 
   let id: MemberID
   let clusterID: ClusterID
-  let version: PeerVersion
-  var peerVersionMin = PeerVersion.minimumCluster
+  var peerVersionMin = Release.undecided
 
   func decide(
     _ head: HTTP1RequestHead, standing: (MemberID) -> Standing
@@ -139,21 +139,20 @@ struct PeerRouter {
 
   /// Whether the sender states a version that the cluster has left behind.
   func isOutdated(_ headers: HTTP1Headers) -> Bool {
-    headers.first("X-Server-Version").flatMap { PeerVersion($0) }?
-      .isOlderMinor(than: peerVersionMin) ?? false
+    headers.first("X-Server-Version").flatMap(Release.init) ?? peerVersionMin < peerVersionMin
   }
 
   private func incompatibility(_ headers: HTTP1Headers) -> PeerRefusal? {
     guard let server = Self.version(headers.first("X-Server-Version")),
       let minimum = Self.version(headers.first("X-Min-Cluster-Version")),
-      !server.isOlderMinor(than: .minimumCluster), !version.isOlderMinor(than: minimum)
+      server >= .undecided, minimum.withoutPatch <= .ownVersion
     else { return .incompatibleVersion }
     return headers.first("X-Etcd-Cluster-ID") == clusterID.hex ? nil : .clusterMismatch
   }
 
-  private static func version(_ text: String?) -> PeerVersion? {
-    guard let text, !text.isEmpty else { return .absent }
-    return PeerVersion(text)
+  private static func version(_ text: String?) -> Release? {
+    guard let text, !text.isEmpty else { return .unstated }
+    return Release(text)
   }
 
   private static func sender(_ id: MemberID, _ headers: HTTP1Headers) -> PeerSender? {

@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusCompatibility
 import ApusHTTP
 import ApusHTTP1
 import ApusObservability
@@ -180,8 +181,8 @@ final class PeerServerConnection {
     connection.write(head)
     peer.attach(connection, kind: kind)
     if let version = request.head.headers.first("X-Server-Version") {
-      peer.version = PeerVersion(version)
-      hub.host.peerStated(version: version, from)
+      peer.version = Release(version)
+      if let release = peer.version { hub.host.peerStated(release, from) }
     }
   }
 

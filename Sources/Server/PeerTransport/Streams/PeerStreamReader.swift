@@ -1,5 +1,6 @@
 import ApusActors
 import ApusBase
+import ApusCompatibility
 import ApusHTTP
 import ApusHTTP1
 import ApusObservability
@@ -172,8 +173,8 @@ final class PeerStreamReader {
       refusal = (head.status, [])
       return
     }
-    let version = head.headers.first("X-Server-Version").map { PeerVersion($0) } ?? .absent
-    guard let version, version >= .oldestWithStreams else {
+    let version = head.headers.first("X-Server-Version").map(Release.init) ?? .unstated
+    guard let version, version.behaviour.hasRaftStreams else {
       failure = "unsupported stream type"
       return
     }

@@ -8,11 +8,10 @@ public struct GRPCMetrics: Sendable {
     case bidiStream = "bidi_stream"
   }
 
+  public typealias RPC = (service: String, name: String, type: CallType)
+
   /// The counters of one method. Kept by the client server next to the method's handler.
   public final class Method: Sendable {
-    public let service: String
-    public let name: String
-    public let type: CallType
     public let started: Counter
     public let messagesReceived: Counter
     public let messagesSent: Counter
@@ -22,12 +21,8 @@ public struct GRPCMetrics: Sendable {
     public let handlingTime: Histogram?
 
     fileprivate init(
-      _ service: String, _ name: String, _ type: CallType, started: Counter, received: Counter,
-      sent: Counter, handled: [Counter], time: Histogram?
+      started: Counter, received: Counter, sent: Counter, handled: [Counter], time: Histogram?
     ) {
-      self.service = service
-      self.name = name
-      self.type = type
       self.started = started
       messagesReceived = received
       messagesSent = sent
@@ -42,14 +37,14 @@ public struct GRPCMetrics: Sendable {
     }
   }
 
-  /// In the order of ``table``.
+  /// In the order in which the RPCs were given.
   public let methods: [Method]
-  private let indexByPath: [String: Int]
+  private let byPath: [String: Method]
 
   /// - Parameter path: `/package.Service/Method`.
-  public func method(path: String) -> Method? { indexByPath[path].map { methods[$0] } }
+  public func method(path: String) -> Method? { byPath[path] }
 
-  public init(_ registry: MetricsRegistry, extensive: Bool) {
+  public init(_ registry: MetricsRegistry, rpcs: [RPC], extensive: Bool) {
     let labels = ["grpc_method", "grpc_service", "grpc_type"]
     let started = registry.counters(
       "grpc_server_started_total", "Total number of RPCs started on the server.", labels: labels)
@@ -67,22 +62,15 @@ public struct GRPCMetrics: Sendable {
       ? registry.histograms(
         "grpc_server_handling_seconds", "Latency of RPCs handled by the server.", labels: labels,
         bounds: [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]) : nil
-    var methods: [Method] = []
-    var index: [String: Int] = [:]
-    for (service, names) in Self.table {
-      for (name, type) in names {
-        let values = [name, service, type.rawValue]
-        index["/\(service)/\(name)"] = methods.count
-        methods.append(
-          Method(
-            service, name, type, started: started.series(values),
-            received: received.series(values), sent: sent.series(values),
-            handled: Self.codes.map { handled.series([$0] + values) },
-            time: times?.series(values)))
-      }
+    methods = rpcs.map { rpc in
+      let values = [rpc.name, rpc.service, rpc.type.rawValue]
+      return Method(
+        started: started.series(values), received: received.series(values),
+        sent: sent.series(values), handled: Self.codes.map { handled.series([$0] + values) },
+        time: times?.series(values))
     }
-    self.methods = methods
-    indexByPath = index
+    byPath = Dictionary(
+      uniqueKeysWithValues: zip(rpcs.map { "/\($0.service)/\($0.name)" }, methods))
   }
 
   /// Status names by number.
@@ -90,47 +78,5 @@ public struct GRPCMetrics: Sendable {
     "OK", "Canceled", "Unknown", "InvalidArgument", "DeadlineExceeded", "NotFound",
     "AlreadyExists", "PermissionDenied", "ResourceExhausted", "FailedPrecondition", "Aborted",
     "OutOfRange", "Unimplemented", "Internal", "Unavailable", "DataLoss", "Unauthenticated",
-  ]
-
-  private static func unary(_ names: String...) -> [(String, CallType)] {
-    names.map { ($0, .unary) }
-  }
-
-  private static let table: [(String, [(String, CallType)])] = [
-    (
-      "etcdserverpb.KV",
-      unary("Range", "Put", "DeleteRange", "Txn", "Compact") + [("RangeStream", .serverStream)]
-    ),
-    ("etcdserverpb.Watch", [("Watch", .bidiStream)]),
-    (
-      "etcdserverpb.Lease",
-      unary("LeaseGrant", "LeaseRevoke", "LeaseTimeToLive", "LeaseLeases")
-        + [("LeaseKeepAlive", .bidiStream)]
-    ),
-    (
-      "etcdserverpb.Cluster",
-      unary("MemberAdd", "MemberRemove", "MemberUpdate", "MemberList", "MemberPromote")
-    ),
-    (
-      "etcdserverpb.Maintenance",
-      unary("Alarm", "Status", "Defragment", "Hash", "HashKV", "MoveLeader", "Downgrade")
-        + [("Snapshot", .serverStream)]
-    ),
-    (
-      "etcdserverpb.Auth",
-      unary(
-        "AuthEnable", "AuthDisable", "AuthStatus", "Authenticate", "UserAdd", "UserGet",
-        "UserList", "UserDelete", "UserChangePassword", "UserGrantRole", "UserRevokeRole",
-        "RoleAdd", "RoleGet", "RoleList", "RoleDelete", "RoleGrantPermission",
-        "RoleRevokePermission")
-    ),
-    (
-      "v3electionpb.Election",
-      unary("Campaign", "Proclaim", "Leader", "Resign") + [("Observe", .serverStream)]
-    ),
-    ("apuspb.Backup", unary("History", "Control")),
-    ("apuspb.Usage", unary("Report")),
-    ("v3lockpb.Lock", unary("Lock", "Unlock")),
-    ("grpc.health.v1.Health", unary("Check", "List") + [("Watch", .serverStream)]),
   ]
 }

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 
 /// The metrics of one member, under etcd's names, types and buckets.
 ///
@@ -32,7 +33,7 @@ public struct MemberMetrics: Sendable {
   public let droppedSpans: Counter
 
   /// - Parameter extensive: `--metrics=extensive`: RPC latency histograms as well.
-  public init(extensive: Bool = false) {
+  public init(rpcs: [GRPCMetrics.RPC], extensive: Bool = false) {
     let registry = MetricsRegistry()
     self.registry = registry
     server = ServerMetrics(registry)
@@ -52,7 +53,7 @@ public struct MemberMetrics: Sendable {
     autopilot = AutopilotMetrics(registry)
     clients = ClientMetrics(registry)
     network = NetworkMetrics(registry)
-    grpc = GRPCMetrics(registry, extensive: extensive)
+    grpc = GRPCMetrics(registry, rpcs: rpcs, extensive: extensive)
     http = HTTPMetrics(registry)
     recent = RecentMetrics(registry, server, disk, network)
     lostAuditLines = registry.counter(
@@ -189,7 +190,7 @@ public struct InfoMetrics: Sendable {
       p + "go_version", "Toolchain that built the program, as a label.",
       labels: ["server_go_version"])
     toolchain.series(ProductVersion.toolchain).set(1)
-    version.series(ProductVersion.etcd).set(1)
+    version.series(Release.own.description).set(1)
   }
 
   public func setFeature(_ name: String, stage: String, isEnabled: Bool) {

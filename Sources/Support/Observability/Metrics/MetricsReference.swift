@@ -32,8 +32,9 @@ enum MetricsReference {
     """
 
   static var markdown: String {
-    let metrics = Dictionary(grouping: MemberMetrics(extensive: true).registry.descriptors) {
-      metric in sections.firstIndex { $0.prefixes.contains { metric.name.hasPrefix($0) } }
+    let descriptors = MemberMetrics(rpcs: [], extensive: true).registry.descriptors
+    let metrics = Dictionary(grouping: descriptors) { metric in
+      sections.firstIndex { $0.prefixes.contains { metric.name.hasPrefix($0) } }
     }
     var text = introduction
     for (index, section) in sections.enumerated() {

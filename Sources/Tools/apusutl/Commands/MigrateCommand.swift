@@ -2,6 +2,7 @@
 
 import ApusBase
 import ApusCommandKit
+import ApusCompatibility
 import ApusConfiguration
 import ApusSnapshotCommands
 import Glibc
@@ -36,13 +37,14 @@ enum MigrateCommand {
     defer { withExtendedLifetime(member) {} }
     switch try member.location() {
     case .apus:
-      guard target == .newest else {
+      guard target == .ownVersion else {
         throw CommandFailure(
           CommandFailure.Code.error,
           "\(directory.path) is a member of Apus: \"export --data-dir \(directory.path) --output-dir NEW\" "
-            + "makes a data directory for etcd 3.4 to \(StorageVersion.newest)")
+            + "makes a data directory for etcd \(Release.oldestSupported.minorText) to "
+            + Release.own.minorText)
       }
-      log.info("storage version up-to-date", ("storage-version", target.description))
+      log.info("storage version up-to-date", ("storage-version", target.minorText))
     case .etcd(let file):
       try member.lockDatabase(isExclusive: true)
       let migration = StorageMigration(
@@ -52,23 +54,23 @@ enum MigrateCommand {
     }
   }
 
-  private static func target(_ text: String) throws(CommandFailure) -> StorageVersion {
+  private static func target(_ text: String) throws(CommandFailure) -> Release {
     let parts = text.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
     guard parts.count == 2 else {
       throw .badArguments(
         "wrong target version format, expected \"X.Y\", got \(GoText.quote(text))")
     }
-    let version: StorageVersion
+    let version: Release
     do throws(GoNumberError) {
-      version = StorageVersion(
-        major: try GoNumber.int64(parts[0], base: 10), minor: try GoNumber.int64(parts[1], base: 10)
-      )
+      version = try Release(
+        Int(GoNumber.int64(parts[0], base: 10)), Int(GoNumber.int64(parts[1], base: 10)))
     } catch {
       throw .badArguments("failed to parse target version: \(error.description)")
     }
-    guard version >= .oldest else {
+    guard version >= .oldestWayBack else {
       throw .badArguments(
-        "target version \"\(version)\" not supported. Minimal \"\(StorageVersion.oldest)\"")
+        "target version \"\(version.minorText)\" not supported. Minimal "
+          + Release.oldestWayBack.minorText.goQuoted)
     }
     return version
   }

@@ -2,6 +2,7 @@
 
 import ApusBase
 import ApusCommandKit
+import ApusCompatibility
 import ApusConfiguration
 import ApusDataDirectory
 import ApusSnapshotCommands
@@ -45,7 +46,7 @@ struct EtcdExport {
       }
     }
     guard let (owner, plan) = exported else { return }
-    if let version = plan.membership.clusterVersion {
+    if let version = plan.membership.versions.clusterVersion {
       log.info("etcd must support the cluster version", ("cluster-version", version))
     } else if plan.membership.members.count > 1 {
       log.info("for an etcd release before 3.7, all members must be stopped and exported")
@@ -75,7 +76,8 @@ struct EtcdExport {
     }
     try overrides.compactRecreatedKeys(in: backend.makeReadView())
     overrides.setConfState(plan.position.confState)
-    overrides.setPortableVersion(keepsClusterVersion: plan.membership.clusterVersion != nil)
+    overrides.setPortableVersion(
+      keepsClusterVersion: plan.membership.versions.clusterVersion != nil)
     // etcd up to 3.5 reads the members from the snapshot's data.
     let snapshot = Snapshot(metadata: plan.position, data: plan.membership.v2StoreJSON())
     let progress = GrowingFile(

@@ -1,4 +1,5 @@
 import ApusBase
+import ApusCompatibility
 import ApusDataDirectory
 import RaftActor
 import StoreActor
@@ -36,8 +37,10 @@ struct ExportPlan {
     }
     // Without the version an older etcd starts too. That is safe if the member is alone, or if the
     // members that still run Apus refuse such a peer.
-    if !keepsClusterVersion, membership.members.count == 1 || membership.excludesOlderReleases {
-      membership.clusterVersion = nil
+    if !keepsClusterVersion,
+      membership.members.count == 1 || membership.versions.excludesOlderReleases
+    {
+      membership.versions.clusterVersion = nil
     }
     position = SnapshotMetadata(
       index: commit, term: wal.entries.last { $0.index <= commit }?.term ?? wal.snapshot.term,

@@ -88,7 +88,7 @@ struct PeerQuestion {
 
 extension ClientServer {
   /// The same for all members: nobody reads them here, and there are many.
-  private static let metrics = MemberMetrics()
+  private static let metrics = MemberMetrics(rpcs: GRPCMetrics.api)
 
   static func simulated(
     _ id: MemberID, _ inbox: Inbox<ServerInput>, _ host: SimulatedServerHost,

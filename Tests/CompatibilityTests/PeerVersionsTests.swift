@@ -1,28 +1,26 @@
 import ApusBase
-import StoreActor
 import Testing
 
-@testable import ApusBootstrap
+@testable import ApusCompatibility
 
 @Suite final class PeerVersionsTests {
   private var versions = PeerVersions()
 
-  private func found(version: String?, oldest: Release? = nil) {
-    let members = [1, 2, 3].map { MemberRecord(id: $0, peerURLs: []) }
-    versions.follow(
-      Membership(members: members, removed: [], clusterVersion: version, oldestRelease: oldest),
-      as: 1)
+  private func found(
+    version: String?, oldest: Release? = nil, _ presence: RecordedRule.Presence = .unstated
+  ) {
+    versions.state = VersionState(
+      clusterVersion: version, rule: oldest.map { .oldest($0, presence) })
+    versions.peers.merge([2: .init(), 3: .init()]) { old, _ in old }
   }
 
   private func answer(
     _ peer: MemberID, _ release: Release?, askedAt: UInt64, isEtcd: Bool = false,
     cluster: Release? = nil
   ) {
-    let time = Instant(nanoseconds: askedAt)
-    let answer = release.map {
-      PeerVersions.Answer(release: $0, clusterVersion: cluster, isNewestEtcd: isEtcd, askedAt: time)
-    }
-    versions.ended(questionTo: peer, of: time, with: answer)
+    var answer = release.map { VersionAnswer(.release($0), clusterVersion: cluster) }
+    answer?.isNewestEtcd = isEtcd
+    versions.ended(questionTo: peer, of: Instant(nanoseconds: askedAt), with: answer)
   }
 
   @Test(arguments: [nil, "3.0.0", "3.5.0"])
@@ -60,14 +58,14 @@ import Testing
   @Test(arguments: [false, true]) func aPeerThatHasNeverAnsweredMayRunTheRecordedRelease(
     hasLeft: Bool
   ) {
-    found(version: "3.5.0", oldest: Release(hasLeft ? "3.5.1+left" : "3.5.1"))
-    versions.own = Release(3, 5).imitated
+    found(version: "3.5.0", oldest: Release(3, 5, 1), hasLeft ? .left : .unstated)
+    versions.own = .holding(Release(3, 5))
     answer(3, .own, askedAt: 1, isEtcd: true)
-    #expect(versions.oldestReleaseToRecord(since: .zero)?.newerMember == (hasLeft ? .own : nil))
-    versions.own = .own
+    #expect(versions.ruleToRecord(since: .zero) == (hasLeft ? RecordedRule("3.5.7001") : nil))
+    versions.own = .release(.own)
     answer(3, Release(3, 5, 30), askedAt: 2)
-    let expected: Release? = hasLeft ? Release(3, 5, 30) : nil
-    #expect(versions.oldestReleaseToRecord(since: .zero) == expected)
+    let expected = hasLeft ? RecordedRule("3.5.30") : nil
+    #expect(versions.ruleToRecord(since: .zero) == expected)
   }
 
   @Test func anEtcdThatIsKeptOutIsNotRecorded() {
@@ -75,15 +73,15 @@ import Testing
     found(version: nil)
     versions.leader = 2
     answer(3, etcd, askedAt: 1)
-    #expect(versions.oldestReleaseToRecord(since: .zero) == nil)
+    #expect(versions.ruleToRecord(since: .zero) == nil)
     answer(2, .own, askedAt: 1)
-    #expect(versions.oldestReleaseToRecord(since: .zero) == etcd)
+    #expect(versions.ruleToRecord(since: .zero) == .oldest(etcd))
     answer(2, .own, askedAt: 2, cluster: Release(3, 7))
-    #expect(versions.oldestReleaseToRecord(since: .zero) == nil)
+    #expect(versions.ruleToRecord(since: .zero) == nil)
     found(version: "3.7.0")
-    #expect(versions.oldestReleaseToRecord(since: .zero) == nil)
+    #expect(versions.ruleToRecord(since: .zero) == nil)
     found(version: "3.0.0")
-    #expect(versions.oldestReleaseToRecord(since: .zero) == etcd)
+    #expect(versions.ruleToRecord(since: .zero) == .oldest(etcd))
   }
 
   @Test func aLostVersionComesOnlyFromACurrentAnswerOfTheLeader() {
@@ -108,7 +106,7 @@ import Testing
     versions.peers[2]?.hasConnected = true
     answer(2, nil, askedAt: 2)
     #expect(versions.isVersionLost && versions.versionChange == .clusterVersion(Release(3, 7)))
-    #expect(versions.oldestReleaseToRecord(since: .zero) == nil)
+    #expect(versions.ruleToRecord(since: .zero) == nil)
     answer(3, Release(3, 6, 5), askedAt: 2, cluster: Release(3, 6))
     #expect(!versions.isVersionLost)
   }
@@ -124,31 +122,40 @@ import Testing
 
   @Test func aHangingFounderDoesNotDelayTheRepetitionOfTheRecord() {
     found(version: "3.0.0", oldest: Release(3, 5, 1))
-    versions.proposedRecord = Release(3, 5, 1)
-    #expect(versions.recordToRepeat == nil)
+    versions.proposedRule = RecordedRule("3.5.1")
+    #expect(versions.ruleToRepeat == nil)
     answer(2, .own, askedAt: 1)
-    #expect(versions.isUndecided && versions.recordToRepeat == Release(3, 5, 1))
+    #expect(versions.isUndecided && versions.ruleToRepeat == RecordedRule("3.5.1"))
+  }
+
+  @Test(arguments: ["3.5.0", "3.7.0"]) func theRuleIsRepeatedAfterATakeover(version: String) {
+    found(version: version, oldest: Release(3, 5, 30))
+    answer(2, .own, askedAt: 1, isEtcd: true)
+    answer(2, nil, askedAt: 2)
+    #expect(versions.ruleToRepeat == nil)
+    answer(2, .own, askedAt: 3)
+    #expect(versions.ruleToRepeat == (version == "3.5.0" ? versions.state.rule : nil))
   }
 
   @Test func anOlderReleaseThatAnotherMemberRecordsAgainStays() {
     found(version: "3.0.0", oldest: Release(3, 5, 1))
     answer(2, .own, askedAt: 1, isEtcd: true)
-    versions.proposedRecord = versions.oldestReleaseToRecord(since: .zero)
-    #expect(versions.proposedRecord == .own)
+    versions.proposedRule = versions.ruleToRecord(since: .zero)
+    #expect(versions.proposedRule == .newest)
     answer(2, .own, askedAt: 2, isEtcd: true)
-    #expect(versions.oldestReleaseToRecord(since: .zero) == nil && versions.recordToRepeat == nil)
+    #expect(versions.ruleToRecord(since: .zero) == nil && versions.ruleToRepeat == nil)
     versions.peers[2]?.changedAt = Instant(nanoseconds: 3)
     answer(2, .own, askedAt: 3, isEtcd: true)
-    #expect(versions.oldestReleaseToRecord(since: .zero) == .own)
+    #expect(versions.ruleToRecord(since: .zero) == .newest)
   }
 
   @Test func aSilentPeerDoesNotDelayWhatAnotherHasSaid() {
     found(version: "3.5.0", oldest: Release(3, 5, 1))
-    versions.own = Release(3, 5).imitated
-    answer(2, versions.own, askedAt: 1)
+    versions.own = .holding(Release(3, 5))
+    versions.ended(questionTo: 2, of: Instant(nanoseconds: 1), with: VersionAnswer(versions.own))
     answer(2, nil, askedAt: 3)
     answer(3, .own, askedAt: 3, isEtcd: true)
-    #expect(versions.oldestReleaseToRecord(since: .zero)?.newerMember == .own)
-    #expect(versions.oldestReleaseToRecord(since: Instant(nanoseconds: 2)) == nil)
+    #expect(versions.ruleToRecord(since: .zero) == RecordedRule("3.5.7001"))
+    #expect(versions.ruleToRecord(since: Instant(nanoseconds: 2)) == nil)
   }
 }
