@@ -8,5 +8,6 @@ struct Simulate: ParsableCommand {
     abstract:
       "Runs clusters in a deterministic simulation, one per seed, and checks invariants at every "
       + "step.",
-    subcommands: [RunCommand.self, PlantsCommand.self], defaultSubcommand: RunCommand.self)
+    subcommands: [RunCommand.self, PlantsCommand.self, VersionsCommand.self],
+    defaultSubcommand: RunCommand.self)
 }
