@@ -82,6 +82,11 @@ CURVE = [1, 4, 16, 64, 256, 1000, 4000, 10000]
 SHARES = (0.9, 1.0)
 
 
+def turns(names: Collection[str], number: int) -> list[str]:
+    """The order in a round. It is reversed in every other one, so that a machine that speeds up or slows down favours nobody."""
+    return list(names)[::-1 if number % 2 else 1]
+
+
 def take_turns(clusters: dict[str, Cluster], workloads: dict[str, list[str]], rounds: int, seconds: int, access: Sequence[str] = ()) -> Figures:
     """Every round of every workload on one cluster after the other, so that a slow minute of the machine is everybody's.
 
@@ -96,14 +101,18 @@ def take_turns(clusters: dict[str, Cluster], workloads: dict[str, list[str]], ro
     figures: Figures = {}
     for workload, arguments in workloads.items():
         figures[workload] = {name: [] for name in clusters}
-        for _ in range(rounds):
-            for name, cluster in clusters.items():
+        # Round 0 does not count: the first reads after a pause have come out a third slower than later ones.
+        for number in range(rounds + 1):
+            for name in turns(clusters, number):
+                cluster = clusters[name]
                 # Who leads may have changed under load.
                 endpoint = cluster.leader().endpoint
                 words = [*arguments, *access]
                 if workload == AT_FOLLOWER:
                     words, endpoint = [*words, "--put-endpoints", endpoint], cluster.followers()[0].endpoint
-                figures[workload][name].append(drive(cluster, endpoint, words, seconds) | {"settled": settled})
+                measured = drive(cluster, endpoint, words, seconds if number else 1)
+                if number:
+                    figures[workload][name].append(measured | {"settled": settled})
                 # The next one is not to pay for what this one has left to do.
                 settled = settle(cluster, endpoint, access)
         rates = (f"{name} {statistics.median(each['rate'] for each in of):,.0f}/s" for name, of in figures[workload].items())
@@ -221,7 +230,7 @@ class Run:
         """What `figures` returns for each kind, round by round: the kinds take turns."""
         rounds: Figures = {kind: [] for kind in kinds}
         for number in range(self.options.rounds):
-            for kind in kinds:
+            for kind in turns(kinds, number):
                 print(f"{what}, round {number + 1} of {self.options.rounds}: {kind}", flush=True)
                 rounds[kind].append(figures(kind))
         return rounds
@@ -337,7 +346,7 @@ def version_of(program: str | pathlib.Path) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--rounds", type=int, default=4)
     parser.add_argument("--seconds", type=int, default=3, help="duration of each load")
     parser.add_argument("--peer", action="append", help="an etcd binary to compare with; can be repeated (default: etcd 3.5 from PyPI)")
     parser.add_argument("--only", action="append", metavar="NAME",

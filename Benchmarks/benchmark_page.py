@@ -49,7 +49,7 @@ the machine, so look at the ratios.
 - "16 x 64" means 16 connections with 64 requests in flight on each."""
         if "workloads" in self.figures:
             text += f"""
-- Each figure is the median of {self.figures['rounds']} rounds of {self.figures['seconds']} s. The clusters run at the same time and receive each workload in turn.
+- Each figure is the median of {self.figures['rounds']} rounds of {self.figures['seconds']} s, after a warm-up. The clusters run at the same time and receive each workload in turn, in an order that is reversed in every other round.
   After a workload, its cluster is left alone until it is idle and responds quickly again."""
         return text
 
