@@ -20,6 +20,11 @@ def output(*command, **options):
 VERSION = output(ROOT / "packaging/version").strip()
 
 
+def test_packages_name_the_release_of_etcd_that_the_program_reports():
+    assert output(BUILD / "apus", "--version").startswith(f"etcd Version: {output(ROOT / 'packaging/version', '--etcd')}")
+    assert output(ROOT / "packaging/version", "--etcd").count(".") == 2
+
+
 def test_programs_and_chart_have_one_version():
     chart = yaml.safe_load((ROOT / "packaging/helm/apus/Chart.yaml").read_text())
     reported = {output(BUILD / program, "--version").split()[-1] for program in ("apus", "launcher", "apus-bench")}
