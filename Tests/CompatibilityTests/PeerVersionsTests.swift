@@ -131,7 +131,11 @@ import Testing
   @Test(arguments: ["3.5.0", "3.7.0"]) func theRuleIsRepeatedAfterATakeover(version: String) {
     found(version: version, oldest: Release(3, 5, 30))
     answer(2, .own, askedAt: 1, isEtcd: true)
-    answer(2, nil, askedAt: 2)
+    #expect(versions.ruleToRepeat == nil, "the silent member may be an older etcd")
+    answer(3, .own, askedAt: 1)
+    #expect((versions.ruleToRepeat != nil) == (version == "3.5.0"), "a start may be a takeover")
+    versions.mayHaveTakeover = false
+    answer(2, .own, askedAt: 2, isEtcd: true)
     #expect(versions.ruleToRepeat == nil)
     answer(2, .own, askedAt: 3)
     #expect(versions.ruleToRepeat == (version == "3.5.0" ? versions.state.rule : nil))

@@ -23,7 +23,7 @@ public protocol PeerHost: AnyObject, Sendable {
   func snapshotReceived(_ message: Message, path: String)
   /// To be answered with ``PeerTransport/respond(id:status:headers:body:)``.
   func requested(_ request: PeerRequest)
-  /// A member has opened a stream, with this text in `X-Server-Version`.
+  /// A member has opened a stream, with this release in `X-Server-Version`.
   func peerStated(_ release: Release, _ member: MemberID)
   func peerChanged(_ member: MemberID, isActive: Bool)
   /// Whether proposals or entries wait for the links that a commit needs.

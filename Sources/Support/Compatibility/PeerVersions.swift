@@ -45,14 +45,14 @@ struct PeerVersions {
   var peers: [MemberID: Peer] = [:]
   /// What this member has last proposed as the rule, unless a peer may have started since.
   var proposedRule: RecordedRule?
-  /// Whether a peer has gone from etcd to Apus since this member has last recorded the rule.
-  var hasTakeover = false
+  /// Whether a member may have gone from etcd to Apus since this process has last recorded the rule.
+  var mayHaveTakeover = true
 
   mutating func ended(questionTo peer: MemberID, of time: Instant, with answer: VersionAnswer?) {
     let old = peers[peer]
     peers[peer]?.ended(questionOf: time, with: answer)
     let isTakeover = old?.answer?.isEtcd == true && peers[peer]?.answer?.isEtcd == false
-    if isTakeover { hasTakeover = true }
+    if isTakeover { mayHaveTakeover = true }
     if isTakeover || old?.isAwaited != peers[peer]?.isAwaited { proposedRule = nil }
   }
 
@@ -133,10 +133,11 @@ struct PeerVersions {
   }
 
   /// A store that etcd has written lacks the record, or has an outdated one. So the record is repeated
-  /// after a takeover. Without a cluster version nothing stands in for it, and any start counts as one.
+  /// after a takeover, once all answers show that it is right. Without a cluster version nothing stands
+  /// in for it, so it is repeated at once for each peer that may have started.
   var ruleToRepeat: RecordedRule? {
-    let isDue = state.decidedVersion == nil || hasTakeover && !state.excludesOlderReleases
-    return isDue && proposedRule == nil ? state.rule : nil
+    let isDue = mayHaveTakeover && !state.excludesOlderReleases && current.count > peers.count
+    return (isDue || state.decidedVersion == nil) && proposedRule == nil ? state.rule : nil
   }
 
   /// A release that takes no part in Raft must not be recorded, because only the members that lack

@@ -133,7 +133,7 @@ public struct VersionCore {
       underWay.remove(announcement)
       guard isApplied else { return known.proposedRule = nil }
       if case .member(let rule?) = announcement, rule == known.proposedRule {
-        known.hasTakeover = false
+        known.mayHaveTakeover = false
       }
       if announcement.isAboutMember, !exchange(&isPublished, with: true) {
         actions.append(.published)

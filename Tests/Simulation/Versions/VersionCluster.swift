@@ -15,6 +15,8 @@ struct VersionCluster {
     var isLoneExport = false
     /// Whether it got its program while a member was silent, and they have not all caught up since.
     var wasSwappedUnseen = false
+    /// Whether it got its program while it lacked entries, and the members have not all caught up since.
+    var replaysForeignEntries = false
     /// How many entries of ``log`` it has applied.
     var applied = 0
     /// Nil unless a process of Apus exists.
@@ -58,6 +60,7 @@ struct VersionCluster {
   /// The announcements and the faults since the last step.
   var announcements = 0
   var faults: [VersionFault] = []
+  var lastStep = VersionStep.heal
   var steppedAt = Instant.zero
 
   init(plant: VersionPlant?) { self.plant = plant }

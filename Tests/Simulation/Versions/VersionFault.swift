@@ -63,7 +63,7 @@ extension VersionCluster {
       record(.oldestIgnored)
     }
     for member in members.indices where !links.contains(false) {
-      members[member].wasSwappedUnseen = false
+      (members[member].wasSwappedUnseen, members[member].replaysForeignEntries) = (false, false)
     }
     let done = members.map(\.applied).min() ?? 0
     log.removeFirst(done)

@@ -8,6 +8,8 @@ public enum VersionPlant: String, CaseIterable, Sendable {
   case versionNotLearned
   /// Besides that, a member at the newest cluster version replaces an older rule without all answers.
   case ruleReplacedEarly
+  /// The rule is not repeated after a takeover in a cluster that has a version.
+  case takeoverIgnored
 
   /// How it must show.
   var fault: VersionFault {
@@ -15,7 +17,9 @@ public enum VersionPlant: String, CaseIterable, Sendable {
   }
 
   func spoil(_ event: VersionCore.Event) -> VersionCore.Event {
-    guard self != .ruleNotRepeated, case .answered(let answer?, let peer, let time) = event else {
+    guard self == .versionNotLearned || self == .ruleReplacedEarly,
+      case .answered(let answer?, let peer, let time) = event
+    else {
       return event
     }
     var blind = VersionAnswer(answer.server)
@@ -24,7 +28,7 @@ public enum VersionPlant: String, CaseIterable, Sendable {
   }
 
   func drops(_ announcement: Announcement, _ status: VersionCore.Status) -> Bool {
-    self == .ruleNotRepeated && status.versions.decidedVersion == nil
+    self == (status.versions.decidedVersion == nil ? .ruleNotRepeated : .takeoverIgnored)
       && announcement == status.versions.rule.map { .member($0) }
   }
 

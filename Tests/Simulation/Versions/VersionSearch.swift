@@ -62,7 +62,6 @@ public struct VersionSearch {
   }
 
   private mutating func note(_ fault: VersionFault, _ history: [VersionStep]) {
-    //DEBUG
     guard found[fault] == nil else {
       found[fault]?.count += 1
       return
@@ -86,7 +85,8 @@ extension VersionCluster {
       [
         member.program, member.state, member.condition, member.hasStarted, member.applied,
         member.excludesOlderPeers, leader == number, cut == number, links[number],
-        Set(member.heard.values), member.wasSwappedUnseen, member.isLoneExport,
+        Set(member.heard.values), member.wasSwappedUnseen, member.replaysForeignEntries,
+        member.isLoneExport,
       ]
     }
     return Outline(members: Dictionary(outlines.map { ($0, 1) }, uniquingKeysWith: +), log: log)

@@ -36,6 +36,8 @@ enum VersionStep: Equatable, CustomStringConvertible {
   case found([MemberProgram], silent: VersionCluster.Condition?)
   /// Starts the program on the member's data directory.
   case swap(Int, to: MemberProgram)
+  /// Does so while all members are stopped.
+  case swapAll(Int, to: MemberProgram)
   /// Starts the program on an export of that directory.
   case export(Int, to: MemberProgram)
   /// Stops and exports all members. The others go on with their programs.
@@ -58,6 +60,7 @@ enum VersionStep: Equatable, CustomStringConvertible {
     case .found(let programs, nil): return "found \(programs)"
     case .found(let programs, let silent?): return "found \(programs.dropLast()) and a \(silent) m3"
     case .swap(let member, let program): return "start \(name(member)) as \(program)"
+    case .swapAll(let member, let program): return "restart all, \(name(member)) as \(program)"
     case .export(let member, let program): return "export \(name(member)) for \(program)"
     case .exportAll(let member, let program): return "export all, \(name(member)) for \(program)"
     case .restore(let member, let program): return "restore all, \(name(member)) as \(program)"
@@ -68,6 +71,14 @@ enum VersionStep: Equatable, CustomStringConvertible {
     case .lead(let member): return "elect \(name(member))"
     case .downgrade: return "enable a downgrade"
     case .cancelDowngrade: return "cancel the downgrade"
+    }
+  }
+
+  /// Whether it brings a program into Raft that was not there, so that members have to ask for its release.
+  var bringsMember: Bool {
+    switch self {
+    case .found, .swap, .swapAll, .export, .exportAll, .restore, .heal: true
+    case .stop, .hang, .cut, .lead, .downgrade, .cancelDowngrade: false
     }
   }
 
@@ -83,7 +94,7 @@ enum VersionStep: Equatable, CustomStringConvertible {
 
   static let operations: [VersionStep] =
     [.downgrade, .cancelDowngrade] + (0..<3).map(lead)
-    + [Self.swap, export, exportAll, restore].flatMap { step in
+    + [Self.swap, swapAll, export, exportAll, restore].flatMap { step in
       (0..<3).flatMap { member in MemberProgram.all.map { step(member, $0) } }
     }
 }
@@ -91,12 +102,15 @@ enum VersionStep: Equatable, CustomStringConvertible {
 extension VersionCluster {
   /// Takes the step. Returns false if it is impossible, or if a program refuses it.
   mutating func take(_ step: VersionStep) -> Bool {
-    (faults, announcements, steppedAt) = ([], 0, now)
+    (faults, announcements, steppedAt, lastStep) = ([], 0, now, step)
     switch step {
     case .swap(let member, let program), .export(let member, let program),
       .exportAll(let member, let program):
       let isNew = program != members[member].program || !members[member].hasStarted
-      if isNew, hasSilence { members[member].wasSwappedUnseen = true }
+      let hasSilentPeer = members.indices.contains { $0 != member && !reaches(member, $0) }
+      let isBehind = members[member].applied < log.count
+      if isNew, hasSilentPeer || cut != nil { members[member].wasSwappedUnseen = true }
+      if isNew, isBehind { members[member].replaysForeignEntries = true }
     default: break
     }
     return perform(step)
@@ -110,6 +124,9 @@ extension VersionCluster {
       return (0..<(silent == nil ? 3 : 2)).allSatisfy { start($0, programs[$0]) }
     case .swap(let member, let program):
       return members[member].isOpen(to: program) && startAlone(member, program)
+    case .swapAll(let member, let program):
+      return !links.contains(false) && members[member].isOpen(to: program)
+        && members[member].state.version != nil && startAll(member, program)
     case .export(let member, let program): return export(member) && startAlone(member, program)
     case .exportAll(let member, let program):
       // The manual has the operator stop a healthy cluster, whose members all have the same entries.
@@ -162,10 +179,7 @@ extension VersionCluster {
   }
 
   private mutating func startAll(_ changed: Int, _ program: MemberProgram) -> Bool {
-    for member in members.indices {
-      stop(member)
-      members[member].isLoneExport = false
-    }
+    for member in members.indices { stop(member) }
     return members.indices.allSatisfy { start($0, $0 == changed ? program : members[$0].program) }
   }
 }

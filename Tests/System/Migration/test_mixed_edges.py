@@ -588,7 +588,8 @@ def test_a_swapped_member_follows_the_same_rules_while_a_founder_is_missing():
 
 
 @pytest.mark.parametrize("etcd", ETCDS)
-def test_a_member_that_returns_from_etcd_follows_the_same_rules(etcd):
+@pytest.mark.parametrize("others_restart", [False, True])
+def test_a_member_that_returns_from_etcd_follows_the_same_rules(etcd, others_restart):
     """etcd keeps the rule that its store had when it started. Up to 3.5, it checks no permission during an alarm."""
     api = protos.load()
     cluster = compatible(("apus",) * 3)
@@ -603,7 +604,14 @@ def test_a_member_that_returns_from_etcd_follows_the_same_rules(etcd):
         # After etcd's next snapshot, a takeover does not find the new rule in the WAL.
         for _ in range(50):
             rpc(swapped, "KV.Put", api.rpc.PutRequest(key=b"k"))
-        swap(swapped, "apus")
+        restarted = cluster.members if others_restart else [swapped]
+        for member in restarted:
+            member.stop()
+        swapped.kind = "apus"
+        for member in restarted:
+            member.start()
+        for member in restarted:
+            member.wait_ready(60)
         time.sleep(2)
         for command in ("user add root:pw", "user grant-role root root", "user add nobody:pw", "auth enable"):
             cluster.ctl(*command.split(), endpoints=[plain.endpoint], check=True)
