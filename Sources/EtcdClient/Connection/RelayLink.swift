@@ -2,6 +2,7 @@
 
 import ApusBase
 package import ApusHTTP
+import EtcdAPI
 
 /// Starts calls on connections of its own, because a member gives each connection a fair share and
 /// its own flow control. The choice of members and their health come from the client's pool.
@@ -35,8 +36,12 @@ package final class RelayLink {
 
   package var memberCount: Int { pool.members.count }
 
-  /// Whether the member of the last call that has started is known to run Apus.
-  package var isAtApus: Bool { current?.member.runsApus == true }
+  /// Whether the member of the last call that has started is known to run Apus. That is known only
+  /// for the host that the pool has reached, and a name can have several.
+  package var isAtApus: Bool {
+    guard let current, current.member.runsApus == true else { return false }
+    return current.channel.readyTransport?.peerHost == current.member.lastKnownIP
+  }
 
   /// Returns nil if there is no connection yet. `onChange` then follows.
   package func startCall(_ method: EtcdMethod, metadata: [HTTPField]) -> TransportCall? {
@@ -106,15 +111,33 @@ extension EtcdClient {
   /// See ``MemberLink/lastKnownIP``. Loop thread only.
   package func lastKnownIP(of endpoint: Endpoint) -> String? { core.pool.lastKnownIP(of: endpoint) }
 
-  /// Shows a token to each working member, in a transaction that reads and writes nothing, and so
-  /// needs no permission. Loop thread only.
-  package func showToAllMembers(token: String) {
+  /// Shows a token to each working member that is not known to refuse it. Loop thread only.
+  package func show(
+    token: String, except refusing: Set<Endpoint>, refusedAt: @escaping (Endpoint) -> Void
+  ) {
     guard core.pool.hasSeveralEndpoints else { return }
-    for member in core.pool.members where !member.health.isSuspect {
+    // etcd waits until it has applied the index that a simple token names, even if it never will.
+    let metadata = [
+      HTTPField("token", token), HTTPField("grpc-timeout", "2S"), HTTPField("apus-relayed", "true"),
+    ]
+    for member in core.pool.members
+    where !member.health.isSuspect && !refusing.contains(member.endpoint) {
+      // An empty transaction needs no permission, but it makes a full etcd 3.5 raise NOSPACE. etcd
+      // renews the token of a range before it checks the permission.
+      let isApus = member.runsApus == true
+      var request = ProtobufWriter()
+      if !isApus {
+        request.field(1, [0] as [UInt8])
+        request.field(7, true)  // serializable
+        request.field(9, true)  // count_only
+      }
       let call = member.transport?.startCall(
-        .txn, kind: .unary, metadata: [HTTPField("token", token)])
+        isApus ? .txn : .range, kind: .unary, metadata: metadata)
       call?.isMovable = true
-      call?.send([])
+      call?.onEnd = { [endpoint = member.endpoint] status in
+        if status.message == EtcdError.invalidAuthToken.message { refusedAt(endpoint) }
+      }
+      call?.send(request.bytes)
       call?.halfClose()
     }
   }

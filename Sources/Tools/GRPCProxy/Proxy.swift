@@ -20,7 +20,7 @@ final class Proxy: @unchecked Sendable {
   let pages: ProxyPages
   let tunnels: HTTPTunnels
   let callMetrics: GRPCMetrics
-  var tokens = SimpleTokens()
+  let tokens = SimpleTokens()
   private let options: ProxyOptions
   private let log: EtcdLogger
   private let connectionCount: Gauge

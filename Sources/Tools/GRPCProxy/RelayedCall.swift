@@ -229,8 +229,8 @@ final class RelayedCall {
   private func didQueueResponse() {
     if isRepeatable { dropRequest() }
     upstream?.isMovable = isResumable
-    // At its own member, too, the responses of these streams do not extend a token's life.
-    if !isResumable || method == .leaseKeepAlive,
+    // Other calls, such as health checks, succeed with any token, or do not extend its life.
+    if [.range, .put, .deleteRange, .txn, .leaseKeepAlive].contains(method),
       let token = rpc.metadata("token") ?? rpc.metadata("authorization")
     {
       proxy.tokens.noteUse(of: token, with: proxy.client)

@@ -6,23 +6,27 @@ import EtcdClient
 ///
 /// Each member forgets a simple token that it has not seen for `--auth-token-ttl`. etcd's proxy
 /// prevents that by spreading a client's calls over all members.
-struct SimpleTokens {
+final class SimpleTokens {
   private static let countMax = 100_000
   private static let lengthMax = 64
 
-  /// The tokens that all members have seen in this interval.
-  private var shown: Set<String> = []
+  /// The tokens that were shown in this interval, with the members that do not know them. Such a
+  /// member never learns of a token again, and each refusal is a line in its audit log.
+  private var shown: [String: Set<Endpoint>] = [:]
+  private var shownBefore: [String: Set<Endpoint>] = [:]
   private var intervalEnd = Instant.zero
 
-  mutating func noteUse(of token: String, with client: EtcdClient) {
+  func noteUse(of token: String, with client: EtcdClient) {
     // A JWT is longer, and expires at a fixed time.
-    guard token.utf8.count <= Self.lengthMax, shown.count < Self.countMax,
-      shown.insert(token).inserted
+    guard token.utf8.count <= Self.lengthMax, shown.count < Self.countMax, shown[token] == nil
     else { return }
-    client.showToAllMembers(token: token)
+    let refusing = shownBefore[token] ?? []
+    shown[token] = refusing
+    client.show(token: token, except: refusing) { [self] in shown[token]?.insert($0) }
   }
 
-  mutating func tick(now: Instant) {
-    if now >= intervalEnd { (shown, intervalEnd) = ([], now + ProxyLimits.refreshInterval) }
+  func tick(now: Instant) {
+    guard now >= intervalEnd else { return }
+    (shownBefore, shown, intervalEnd) = (shown, [:], now + ProxyLimits.refreshInterval)
   }
 }
