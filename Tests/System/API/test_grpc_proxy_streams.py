@@ -200,3 +200,32 @@ def test_stalled_watchers_stay_within_the_budget(api, count, budget, flag, drops
             assert client.put(b"k", bytes(MIB), timeout=30).header.revision == next(events).events[0].kv.mod_revision
         assert settled(lambda: resident(proxy.process)) < before + budget * MIB
         assert ("does not read its responses" in proxy.log_text()) == drops
+
+
+def test_tokens_that_etcd_waits_for_leave_no_calls_behind(api):
+    """etcd waits until it has applied the index in a simple token, but not for a health check or a renewal of 3.5.1."""
+    with Cluster(("etcd35",) * 2, flags=["--bcrypt-cost=4"]) as cluster:
+        users.enable(cluster)
+        with GRPCProxy(cluster.endpoints) as proxy, connected(api, proxy) as client:
+            check = client.channel.unary_unary("/grpc.health.v1.Health/Check")
+            check(b"", timeout=10)
+            before = [member.metric("go_goroutines") for member in cluster.members]
+            for number in range(100):
+                token = [("token", f"x{number}.99999999")]
+                check(b"", metadata=token, timeout=10)
+                next(api.grpc.LeaseStub(client.channel).LeaseKeepAlive(iter([api.rpc.LeaseKeepAliveRequest(ID=1)]), metadata=token, timeout=10))
+            until(lambda: all(member.metric("go_goroutines") < count + 50 for member, count in zip(cluster.members, before)), 10)
+
+
+def test_a_read_with_a_token_sends_no_transaction_to_etcd(api):
+    """Even an empty one makes a full etcd 3.5 raise NOSPACE."""
+    def handled(member, method):
+        return member.metric(f'grpc_server_started_total{{grpc_method="{method}"')
+
+    with Cluster(("etcd35",) * 2, flags=["--bcrypt-cost=4"]) as cluster:
+        users.enable(cluster)
+        with GRPCProxy(cluster.endpoints) as proxy, connected(api, proxy) as client:
+            before = [handled(member, "Txn") for member in cluster.members]
+            client.kv.Range(api.rpc.RangeRequest(key=b"app/k"), metadata=[("token", users.login(cluster.endpoints[0]))], timeout=10)
+            time.sleep(1)
+            assert [handled(member, "Txn") for member in cluster.members] == before
