@@ -10,8 +10,8 @@ final class SimpleTokens {
   private static let countMax = 100_000
   private static let lengthMax = 64
 
-  /// The tokens that were shown in this interval, with the members that do not know them. Such a
-  /// member never learns of a token again, and each refusal is a line in its audit log.
+  /// The tokens that were shown in this interval, with the members that have refused them. These
+  /// are not asked again, because each refusal is a line in their audit log.
   private var shown: [String: Set<Endpoint>] = [:]
   private var shownBefore: [String: Set<Endpoint>] = [:]
   private var intervalEnd = Instant.zero
