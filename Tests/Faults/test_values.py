@@ -10,11 +10,10 @@ import time
 
 import grpc
 import pytest
-from kit import APUSUTL, protos, until
+from kit import APUSUTL, open_channel, protos, until
 
 from .failing_disks import name, takes_writes
 from .injectors import FaultCluster
-from .recorder import Stubs
 
 # The log is let go of early, so that it cannot make up for what the store loses.
 FLAGS = ("--backend-batch-limit=4", "--snapshot-count=5", "--max-wals=1")
@@ -32,9 +31,9 @@ class Writer:
 
     @contextlib.contextmanager
     def connected(self):
-        calls = Stubs(protos.load(), self.member.endpoint)
-        with calls.channel:
-            yield calls.kv
+        # The recorder's channels give up on a handshake after 50 ms, and these calls are not repeated.
+        with open_channel(self.member.endpoint, [("grpc.max_receive_message_length", -1)]) as channel:
+            yield protos.load().grpc.KVStub(channel)
 
     def write(self):
         """A few values that stay for some rounds, among values that are replaced."""
