@@ -44,6 +44,11 @@ let httpParser: Target =
   ? .systemLibrary(name: "CApusLLHTTP", path: "Sources/CLibraries/CLLHTTP")
   : .systemLibrary(name: "CApusHTTPParser", path: "Sources/CLibraries/CHTTPParser")
 
+func unitTests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
+  .testTarget(
+    name: name, dependencies: dependencies, path: "Tests/Unit/\(name)", swiftSettings: settings)
+}
+
 let package = Package(
   name: "Apus",
   products: [
@@ -312,7 +317,7 @@ let package = Package(
         "ApusConfiguration", "ApusDataDirectory", "ApusPeerTransport", "ApusIntegrity",
         "ApusBootstrap", "ApusUsage", protobuf,
       ],
-      path: "Tests/Simulation", swiftSettings: settings),
+      path: "Tests/Programs/Simulation", swiftSettings: settings),
 
     // Programs.
     .executableTarget(
@@ -357,7 +362,7 @@ let package = Package(
       path: "Sources/Tools/apus-bench", swiftSettings: settings),
     .executableTarget(
       name: "simulate", dependencies: ["ApusSimulation", "ApusBase", arguments],
-      path: "Tests/simulate", swiftSettings: settings),
+      path: "Tests/Programs/simulate", swiftSettings: settings),
     .executableTarget(
       name: "fuzz",
       dependencies: [
@@ -365,7 +370,7 @@ let package = Package(
         "StoreActor", "ApusConfiguration", "ApusClientAPI", "ApusBackup", "ApusSimulation",
         protobuf, arguments,
       ],
-      path: "Tests/fuzz", swiftSettings: settings),
+      path: "Tests/Programs/fuzz", swiftSettings: settings),
 
     // Counted by scripts/test budget.
     .executableTarget(
@@ -373,159 +378,111 @@ let package = Package(
       dependencies: [
         "ApusBase", "EtcdAPI", "EtcdClient", "ApusHTTP", "RaftActor", "StoreActor", protobuf,
       ],
-      path: "Tests/Budget/HotPaths", swiftSettings: settings),
+      path: "Tests/Programs/hot-paths", swiftSettings: settings),
 
-    // What the client's pages show, run by Tests/System/API/test_client.py.
+    // What the client's pages show, run by Tests/Process/System/API/test_client.py.
     .executableTarget(
-      name: "client-examples", dependencies: ["EtcdClient", logging], path: "Tests/ClientExamples",
+      name: "client-examples", dependencies: ["EtcdClient", logging],
+      path: "Tests/Programs/client-examples",
       swiftSettings: settings),
 
     .target(
-      name: "ApusTestSupport", dependencies: ["ApusActors", "ApusBase"], path: "Tests/Support",
+      name: "ApusTestSupport", dependencies: ["ApusActors", "ApusBase"], path: "Tests/Unit/Support",
       swiftSettings: settings),
-    .testTarget(name: "BaseTests", dependencies: ["ApusBase"], swiftSettings: settings),
-    .testTarget(
-      name: "CompatibilityTests", dependencies: ["ApusCompatibility", "ApusBase"],
-      swiftSettings: settings),
-    .testTarget(name: "YAMLTests", dependencies: ["ApusYAML"], swiftSettings: settings),
-    .testTarget(
-      name: "ActorsTests", dependencies: ["ApusActors", "ApusBase"], swiftSettings: settings),
-    .testTarget(
-      name: "SchedulingTests", dependencies: ["ApusScheduling", "ApusBase"],
-      swiftSettings: settings),
-    .testTarget(
-      name: "TLSTests", dependencies: ["ApusTLS", "ApusActors", "ApusBase", "CApusOpenSSL"],
-      swiftSettings: settings),
-    .testTarget(
-      name: "HTTPTests",
-      dependencies: [
-        "ApusScheduling", "ApusHTTP", "ApusHTTP1", "ApusBase", "CApusNGHTTP2", "ApusTestSupport",
-      ],
-      swiftSettings: settings),
-    .testTarget(
-      name: "RaftActorTests",
-      dependencies: ["RaftActor", "ApusActors", "ApusBase", "ApusTestSupport"],
-      swiftSettings: settings),
-    .testTarget(
-      name: "StoreActorTests",
-      dependencies: [
+    unitTests("BaseTests", ["ApusBase", "EtcdAPI", protobuf]),
+    unitTests("CompatibilityTests", ["ApusCompatibility", "ApusBase"]),
+    unitTests("YAMLTests", ["ApusYAML"]),
+    unitTests("ActorsTests", ["ApusActors", "ApusBase"]),
+    unitTests("SchedulingTests", ["ApusScheduling", "ApusBase"]),
+    unitTests("TLSTests", ["ApusTLS", "ApusActors", "ApusBase", "CApusOpenSSL"]),
+    unitTests(
+      "HTTPTests",
+      ["ApusScheduling", "ApusHTTP", "ApusHTTP1", "ApusBase", "CApusNGHTTP2", "ApusTestSupport"]),
+    unitTests("HTTP1Tests", ["ApusHTTP1", "ApusHTTP", "ApusBase"]),
+    unitTests("RaftActorTests", ["RaftActor", "ApusActors", "ApusBase", "ApusTestSupport"]),
+    unitTests("StorageTests", ["ApusStorage", "RaftActor", "ApusBase", "ApusTestSupport"]),
+    unitTests(
+      "StoreActorTests",
+      [
         "ApusScheduling", "ApusStorage", "StoreActor", "ApusActors", "ApusBase",
-        "ApusCompatibility", "EtcdAPI",
-        "ApusTestSupport", "ApusUsage", protobuf,
-      ],
-      swiftSettings: settings),
-    .testTarget(
-      name: "BackupTests",
-      dependencies: ["ApusBackup", "ApusBase", "RaftActor", "ApusStorage", "StoreActor"],
-      swiftSettings: settings),
-    .testTarget(
-      name: "ObservabilityTests",
-      dependencies: ["ApusObservability", "ApusConfiguration", "ApusBase", "ApusActors"],
-      swiftSettings: settings),
-    .testTarget(
-      name: "ConfigurationTests",
-      dependencies: ["ApusConfiguration", "ApusObservability", "ApusBase", "ApusTLS"],
-      swiftSettings: settings),
-    .testTarget(
-      name: "TCPGatewayTests", dependencies: ["ApusTCPGateway", "ApusActors"],
-      swiftSettings: settings),
-    .testTarget(
-      name: "DataDirectoryTests",
-      dependencies: ["ApusDataDirectory", "ApusConfiguration", "ApusBase", "RaftActor"],
-      swiftSettings: settings),
-    .testTarget(
-      name: "AutopilotTests",
-      dependencies: ["ApusAutopilot", "ApusBase", "ApusPeerTransport", "RaftActor", "StoreActor"],
-      swiftSettings: settings),
-    .testTarget(
-      name: "PeerTransportTests",
-      dependencies: [
+        "ApusCompatibility", "EtcdAPI", "ApusTestSupport", "ApusUsage", protobuf,
+      ]),
+    unitTests("UsageTests", ["ApusUsage", "ApusBase"]),
+    unitTests("BackupTests", ["ApusBackup", "ApusBase", "RaftActor", "ApusStorage", "StoreActor"]),
+    unitTests(
+      "ObservabilityTests", ["ApusObservability", "ApusConfiguration", "ApusBase", "ApusActors"]),
+    unitTests(
+      "ConfigurationTests", ["ApusConfiguration", "ApusObservability", "ApusBase", "ApusTLS"]),
+    unitTests("TCPGatewayTests", ["ApusTCPGateway", "ApusActors"]),
+    unitTests(
+      "DataDirectoryTests", ["ApusDataDirectory", "ApusConfiguration", "ApusBase", "RaftActor"]),
+    unitTests(
+      "AutopilotTests",
+      ["ApusAutopilot", "ApusBase", "ApusPeerTransport", "RaftActor", "StoreActor"]),
+    unitTests(
+      "PeerTransportTests",
+      [
         "ApusPeerTransport", "ApusObservability", "ApusBase", "ApusCompatibility", "ApusActors",
-        "ApusTLS", "ApusHTTP",
-        "ApusHTTP1", "RaftActor", "ApusTestSupport",
-      ],
-      swiftSettings: settings),
-    .testTarget(
-      name: "ClientAPITests",
-      dependencies: [
+        "ApusTLS", "ApusHTTP", "ApusHTTP1", "RaftActor", "ApusTestSupport",
+      ]),
+    unitTests(
+      "ClientAPITests",
+      [
         "ApusScheduling", "ApusClientAPI", "ApusConfiguration", "ApusObservability", "ApusBase",
-        "ApusCompatibility",
-        "ApusActors", "ApusHTTP", "RaftActor", "ApusStorage", "StoreActor", "EtcdAPI",
-        "ApusHTTP1", "ApusUsage", "ApusTestSupport", protobuf,
-      ],
-      swiftSettings: settings),
-    .testTarget(
-      name: "IntegrityTests",
-      dependencies: [
+        "ApusCompatibility", "ApusActors", "ApusHTTP", "RaftActor", "ApusStorage", "StoreActor",
+        "EtcdAPI", "ApusHTTP1", "ApusUsage", "ApusTestSupport", protobuf,
+      ]),
+    unitTests(
+      "IntegrityTests",
+      [
         "ApusIntegrity", "ApusPeerTransport", "ApusBase", "ApusHTTP", "RaftActor", "StoreActor",
         "ApusTestSupport",
-      ],
-      swiftSettings: settings),
-    .testTarget(
-      name: "BootstrapTests",
-      dependencies: [
+      ]),
+    unitTests(
+      "BootstrapTests",
+      [
         "ApusBootstrap", "ApusPeerTransport", "ApusConfiguration", "ApusDataDirectory",
         "ApusObservability", "ApusBase", "ApusCompatibility", "ApusActors", "RaftActor",
         "StoreActor",
-      ],
-      swiftSettings: settings),
-    .testTarget(
-      name: "MemberTests",
-      dependencies: [
+      ]),
+    unitTests(
+      "MemberTests",
+      [
         "ApusMember", "ApusBootstrap", "ApusClientAPI", "ApusPeerTransport", "ApusConfiguration",
         "ApusDataDirectory", "ApusObservability", "ApusBase", "ApusActors", "ApusHTTP", "RaftActor",
         "StoreActor", "EtcdAPI", "ApusTestSupport", protobuf,
-      ],
-      swiftSettings: settings),
-    .testTarget(
-      name: "EtcdClientTests",
-      dependencies: [
+      ]),
+    unitTests(
+      "EtcdClientTests",
+      [
         "EtcdClient", "EtcdAPI", "ApusBase", "ApusActors", "ApusHTTP", "ApusTestSupport", protobuf,
         logging,
-      ],
-      swiftSettings: settings),
-    .testTarget(
-      name: "DiagnosisTests", dependencies: ["ApusDiagnosis", "ApusBase", "ApusUsage"],
-      swiftSettings: settings),
-    .testTarget(name: "ProfilingTests", dependencies: ["ApusProfiling"], swiftSettings: settings),
-    .testTarget(
-      name: "ApusctlTests",
-      dependencies: [
-        "apusctl", "ApusCommandKit", "EtcdClient", "EtcdAPI", "ApusBase", "ApusActors", protobuf,
-      ],
-      swiftSettings: settings),
-    .testTarget(
-      name: "ApusutlTests",
-      dependencies: [
+      ]),
+    unitTests("DiagnosisTests", ["ApusDiagnosis", "ApusBase", "ApusUsage"]),
+    unitTests("ProfilingTests", ["ApusProfiling"]),
+    unitTests(
+      "ApusctlTests",
+      ["apusctl", "ApusCommandKit", "EtcdClient", "EtcdAPI", "ApusBase", "ApusActors", protobuf]),
+    unitTests(
+      "SnapshotCommandsTests", ["ApusSnapshotCommands", "ApusCommandKit", "ApusConfiguration"]),
+    unitTests(
+      "ApusutlTests",
+      [
         "apusutl", "ApusCommandKit", "ApusSnapshotCommands", "ApusConfiguration", "RaftActor",
         "ApusStorage", "StoreActor", "ApusBackup", "ApusBase",
-      ],
-      swiftSettings: settings),
-    .testTarget(
-      name: "SimulationTests",
-      dependencies: ["ApusSimulation", "ApusBase", "RaftActor", "StoreActor"],
-      swiftSettings: settings),
-    .testTarget(
-      name: "launcherTests",
-      dependencies: [
-        "ApusLauncher", "ApusConfiguration", "ApusActors", "ApusBase", "ApusTestSupport", arguments,
-      ],
-      swiftSettings: settings),
+      ]),
+    unitTests("SimulationTests", ["ApusSimulation", "ApusBase", "RaftActor", "StoreActor"]),
+    unitTests(
+      "launcherTests",
+      ["ApusLauncher", "ApusConfiguration", "ApusActors", "ApusBase", "ApusTestSupport", arguments]),
   ]
 )
 
-// `swift build` makes all there is; scripts/build asks for what users start.
-if Context.environment["APUS_PROGRAMS"] == "users" {
-  let forDevelopment = [
-    "ApusSimulation", "simulate", "fuzz", "hot-paths", "client-examples", "ApusTestSupport",
-  ]
-  package.targets.removeAll { $0.type == .test || forDevelopment.contains($0.name) }
-}
-
-// SwiftPM links all test targets into one program, whatever the filter. So `scripts/test unit
-// --filter` reduces the package to the targets that it names here, and their dependencies.
+// `swift build` makes all there is, or one product at a time, and links all test targets into one
+// program. So the scripts reduce the package to the targets that they name, and their dependencies.
 if let wanted = Context.environment["APUS_TARGETS"]?.split(separator: " "), !wanted.isEmpty {
   var needed = Set(wanted.map(String.init))
+  if needed.contains("launcher") { needed.insert("ApusLauncher") }
   // Targets are listed after their dependencies, so one pass from the end finds them all.
   for target in package.targets.reversed() where needed.contains(target.name) {
     for case .byNameItem(let name, _) in target.dependencies { needed.insert(name) }

@@ -5,7 +5,7 @@ extension Array where Element == UInt8 {
   ///
   /// Decoders leave the closure through this, never as a `Result`: in optimised builds without
   /// `-cross-module-optimization` Swift 6.3.1 takes the last `Bool` of a struct in a `Result` for false, if the
-  /// error's type is of another module (Tests/System/API/test_plain_release.py).
+  /// error's type is of another module (Tests/Process/System/API/test_plain_release.py).
   @inlinable
   public func withBuffer<Value, Failure: Error>(
     _ body: (UnsafeRawBufferPointer) throws(Failure) -> Value
