@@ -119,9 +119,9 @@ extension WatchHub {
     for position in positions where wants(slice.changes[position].change, slot) {
       let revision = slice.changes[position].change.revision.main
       let isLarge = revision == slice.largest.revision
-      guard isLarge || !onlyLarge, accepts(revision, isLarge: isLarge, for: slot) else {
-        return revision
-      }
+      guard isLarge || !onlyLarge,
+        accepts(revision, for: slot) || isLarge && takesOneCopy(watchers[slot].stream)
+      else { return revision }
       queue(&slice.changes[position], for: slot, previous)
     }
     return nil

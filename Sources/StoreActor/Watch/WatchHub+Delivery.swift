@@ -59,7 +59,6 @@ extension WatchHub {
     // Move the array out of `self`, so that the loop can mutate the hub.
     var found: [Int] = []
     swap(&found, &matched)
-    let isLarge = changes.count > limits.changesPerSmallRevisionMax
     for change in changes {
       assert(change.revision.main == revision)
       found.removeAll(keepingCapacity: true)
@@ -67,7 +66,7 @@ extension WatchHub {
       guard !found.isEmpty else { continue }
       var prepared = PreparedChange(change, memory.events)
       for slot in found where wants(change, slot) {
-        guard accepts(revision, isLarge: isLarge, for: slot) else {
+        guard accepts(revision, for: slot) || completes(revision, for: slot) else {
           markLagging(slot, next: revision)
           continue
         }
@@ -100,15 +99,22 @@ extension WatchHub {
   }
 
   /// Whether a watcher's stream accepts a change of this revision now. A revision is never split
-  /// between batches, so once its first change is accepted, the others are too. A large one is
-  /// then also accepted for the stream's other watchers.
-  @inline(__always)
-  mutating func accepts(_ revision: Int64, isLarge: Bool, for slot: Int) -> Bool {
-    if watchers[slot].acceptedRevision == revision { return true }
-    let stream = watchers[slot].stream
-    guard isLarge else { return takesEvents(stream) }
-    if takesEvents(stream) { streams[stream].largeRevision = revision }
-    return streams[stream].largeRevision == revision && !streams[stream].isBlocked
+  /// between batches, so once its first change is accepted, the others are too.
+  func accepts(_ revision: Int64, for slot: Int) -> Bool {
+    watchers[slot].acceptedRevision == revision || takesEvents(watchers[slot].stream)
+  }
+
+  /// A full stream still takes the rest of the revision that has filled it. Otherwise a physical
+  /// compaction could cancel its other watchers, although the client reads.
+  private func completes(_ revision: Int64, for slot: Int) -> Bool {
+    streams[watchers[slot].stream].lastRevision == revision && takesOneCopy(watchers[slot].stream)
+  }
+
+  /// Whether the stream is within its limit if one copy of each event is free. A single watcher could
+  /// take that copy too, whereas the repeats for overlapping watchers have no such bound.
+  func takesOneCopy(_ stream: Int) -> Bool {
+    !streams[stream].isBlocked
+      && streams[stream].encodedBytes - queued.encodedBytes < streamBytesMax
   }
 
   /// Queues a change that the watcher's stream accepts.
@@ -126,9 +132,10 @@ extension WatchHub {
 
   /// Whether events of one more revision may be queued on the stream.
   func takesEvents(_ stream: Int) -> Bool {
-    !streams[stream].isBlocked
-      && streams[stream].queuedBytes < min(limits.bytesPerStreamMax, memory.window)
+    !streams[stream].isBlocked && streams[stream].queuedBytes < streamBytesMax
   }
+
+  private var streamBytesMax: Int { min(limits.bytesPerStreamMax, memory.window) }
 }
 
 extension WatchHub.Stream {
@@ -154,7 +161,9 @@ extension WatchHub.Stream {
     if !continues { watcher.batch.revisionCount += 1 }
     watcher.acceptedRevision = event.revision
     watcher.isQuiet = false
+    lastRevision = event.revision
     queuedBytes += event.bytes
+    encodedBytes += event.encodedBytes
     queuedEvents += 1
   }
 

@@ -136,8 +136,8 @@ public struct WatchLimits: Sendable {
   /// Encoded event bytes queued per stream between two `takeOutput` calls; exceeded by at most one
   /// revision. Also the output after which a catch-up pass turns to no further watcher.
   public var bytesPerStreamMax = 4 << 20
-  /// A revision with more changes is large. Watchers that it leaves behind need another pass over all
-  /// of it, so that limit does not split it between them.
+  /// A revision with more changes is large. Watchers that a pass leaves behind need another one over
+  /// all of it, so a pass may exceed that limit by one copy of it.
   public var changesPerSmallRevisionMax = Limits.eventsWithImmediatePrevious
   /// Distinct revisions merged into one response.
   public var revisionsPerBatchMax = 1000

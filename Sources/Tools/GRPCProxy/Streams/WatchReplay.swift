@@ -63,7 +63,7 @@ final class WatchReplay: StreamReplay {
     return oldest.map { (.range, Self.read($0.key, at: $0.startRevision)) }
   }
 
-  /// A read that is permitted to whoever may watch `key`.
+  /// A read that is permitted to any user who may watch `key`.
   private static func read(_ key: Data, at revision: Int64) -> Bytes {
     var read = Etcdserverpb_RangeRequest()
     read.key = key.isEmpty ? Data([0]) : key

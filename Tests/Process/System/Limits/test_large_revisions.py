@@ -134,9 +134,10 @@ def test_each_watcher_of_a_single_key_gets_its_value(api):
             assert received == {each: {each: pairs[each]} for each in keys}
 
 
-def test_all_watchers_of_single_keys_get_their_values_after_a_compaction(api):
+@pytest.mark.parametrize(("count", "repeats"), [(200, 10_000), (100, 20_000)])
+def test_all_watchers_of_single_keys_get_their_values_after_a_compaction(api, count, repeats):
     with Cluster(["apus"]) as cluster, contextlib.closing(http2.Connection(cluster.endpoints[0])) as connection:
-        client, pairs = Client(api, cluster.endpoints[0]), {key(number): key(number) * 10_000 for number in range(200)}
+        client, pairs = Client(api, cluster.endpoints[0]), {key(number): key(number) * repeats for number in range(count)}
         for name, value in pairs.items():
             client.put(name, value, timeout=30)
         requests = [api.rpc.WatchRequest(create_request={"key": name, "prev_kv": True}).SerializeToString() for name in pairs]

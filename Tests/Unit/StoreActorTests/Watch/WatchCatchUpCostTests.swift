@@ -54,6 +54,21 @@ import Testing
     #expect(store.hub.statistics.pendingEvents == 500)
   }
 
+  @Test func aRevisionWithFewLargeEventsLeavesNoWatcherOfAStreamBehind() {
+    var store = store(revisions: 1, keys: 1) { $0.bytesPerStreamMax = 20 }
+    for number in 0..<50 { store.hub.create(stream: 1, request: .init("\(number)")) }
+    _ = store.hub.takeOutput()
+    store.write((0..<50).map { WatchedStore.put("\($0)") })
+    #expect(store.hub.statistics.pendingEvents == 50 && !store.hub.hasUnsynced)
+  }
+
+  @Test func overlappingWatchersOfAStreamDoNotMultiplyARevision() {
+    var store = store(revisions: 1, keys: 1) { $0.bytesPerStreamMax = 200 }
+    for number in 100..<600 { store.hub.create(stream: 1, request: .init("\(number)", to: ":")) }
+    store.write((100..<600).map { WatchedStore.put("\($0)") })
+    #expect((500..<5_000).contains(store.hub.statistics.pendingEvents))
+  }
+
   @Test(arguments: [1, 500])
   func watchersOfSingleKeysShareOnePassOverALargeRevision(streams: Int) {
     var store = store(revisions: 1, keys: 1) { $0.bytesPerStreamMax = 200 }
