@@ -107,9 +107,16 @@ package actor AutopilotRunner: ProtocolActor {
   /// must stop the cluster's writes.
   package func escapeFullDisk() async throws -> Bool {
     checkFitness()
-    try await pollVoters()
-    if let move = autopilot.reviewLeadership(observe(), now: runtime.now) { begin(move) }
-    return autopilot.leadership.isHandingOver(now: runtime.now) || host.raft.role != .leader
+    // Just after an election, the followers' progress and reports are still missing.
+    let deadline = runtime.now + electionTimeout
+    while true {
+      try await pollVoters()
+      if let move = autopilot.reviewLeadership(observe(), now: runtime.now) { begin(move) }
+      guard host.raft.role == .leader, !autopilot.leadership.isHandingOver(now: runtime.now)
+      else { return true }
+      guard runtime.now < deadline, autopilot.mayEscapeFullDisk(observe()) else { return false }
+      try await runtime.sleep(for: host.configuration.heartbeatInterval)
+    }
   }
 
   private func compare() async throws {
