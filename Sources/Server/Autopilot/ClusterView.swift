@@ -59,6 +59,8 @@ public struct ClusterView: Codable, Equatable, Sendable {
 
   public subscript(id id: MemberID) -> Member? { members.first { $0.id == id } }
 
+  public var everAdded: Set<MemberID> { Set(members.map(\.id) + removed) }
+
   var voters: [Member] { members.filter { !$0.isLearner } }
 
   /// The members that cannot stay if a member with this address is added.

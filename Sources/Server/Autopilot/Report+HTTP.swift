@@ -28,6 +28,12 @@ extension ProtocolRuntime {
     let membership = Membership(members: records, removed: [])
     return .member(MemberReport(view: ClusterView(cluster: cluster, membership)))
   }
+
+  /// Nil unless the peer is a member that knows the removed members too, which etcd does not report.
+  package func view(at url: String, timeout: Duration) async throws -> ClusterView? {
+    try await get(url, Report.path, timeout: timeout).flatMap { Report(json: $0.body) }?.member?
+      .view
+  }
 }
 
 extension ApplicantReport {

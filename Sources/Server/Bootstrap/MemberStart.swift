@@ -96,7 +96,7 @@ package actor MemberStart: ProtocolActor {
         if admission.isFounder { return .found(try admission.founders()) }
         var cluster = ExistingCluster(
           id: admission.view.cluster, local: admission.id,
-          members: admission.view.members.map(\.record))
+          members: admission.view.members.map(\.record), everAdded: admission.view.everAdded)
         try await cluster.checkVersions(isAdmitted: true, timeout: timeout, runtime)
         return .join(cluster)
       }

@@ -99,13 +99,18 @@ public struct StateMachine<Records: RecordStore> {
     public var member: MemberID
     public var cluster: ClusterID
     public var maxLearners: Int
+    /// For a joiner: all members that the cluster has added until then, including those removed since.
+    public var everAdded: Set<MemberID>?
     /// The value of ``BackendKey/walTie``, which the first commit after each load stores.
     public var walTie: Bytes?
 
-    public init(member: MemberID, cluster: ClusterID, maxLearners: Int) {
+    public init(
+      member: MemberID, cluster: ClusterID, maxLearners: Int, everAdded: Set<MemberID>? = nil
+    ) {
       self.member = member
       self.cluster = cluster
       self.maxLearners = maxLearners
+      self.everAdded = everAdded
     }
   }
 
@@ -320,7 +325,7 @@ public struct StateMachine<Records: RecordStore> {
         index: entry.index, reason: "a membership change that is unreadable: \(error)")
     }
     do {
-      try membership.apply(change, maxLearners: settings.maxLearners)
+      try membership.apply(change, maxLearners: learnerLimit(for: change))
       storeMembership(output: &output)
       reply(change.id, .message([]), output: &output)
     } catch {
@@ -328,6 +333,15 @@ public struct StateMachine<Records: RecordStore> {
       change.nodeID = 0
     }
     output.configurationChange = change
+  }
+
+  /// etcd and Apus up to 0.6.0 log the learners that they refuse, but not their limit, which may have
+  /// changed since. So a joiner that replays such entries goes by their known results.
+  private func learnerLimit(for change: ConfChange) -> Int {
+    guard let added = settings.everAdded, membership[id: settings.member] == nil else {
+      return settings.maxLearners
+    }
+    return added.contains(change.nodeID) ? .max : 0
   }
 
   /// Etcd's older way to publish members and the version. Other requests of that kind mean nothing

@@ -1,3 +1,4 @@
+import ApusAutopilot
 package import ApusBase
 import ApusCompatibility
 import ApusConfiguration
@@ -14,6 +15,8 @@ package struct ExistingCluster: Equatable, Sendable {
   package let members: [MemberRecord]
   /// The oldest release among the members that reported theirs.
   var rule: RecordedRule?
+  /// The present and the removed members. Nil if only etcd has responded, which does not list the latter.
+  var everAdded: Set<MemberID>?
 }
 
 extension ExistingCluster {
@@ -93,11 +96,25 @@ extension ExistingCluster {
         id: peer.cluster, members: peer.members, expected: flags.initialCluster, name: flags.name,
         maxLearners: flags.maxLearners, resolve: HostResolution(log: runtime.log).resolve)
       try await cluster.checkVersions(isAdmitted: false, timeout: flags.requestTimeout, runtime)
+      try await cluster.askForRemovedMembers(
+        beginningAt: url.description, timeout: flags.requestTimeout, runtime)
       return cluster
     }
     throw ConfigurationError(
       "cannot fetch cluster info from peer urls: could not retrieve cluster information from the "
         + "given URLs")
+  }
+
+  private mutating func askForRemovedMembers(
+    beginningAt first: String, timeout: Duration, _ runtime: any ProtocolRuntime
+  ) async throws {
+    let others = members.filter { $0.id != local && !$0.peerURLs.contains(first) }
+    for url in [first] + others.compactMap(\.peerURLs.first) {
+      guard let view = try await runtime.view(at: url, timeout: timeout), view.cluster == id,
+        view[id: local] != nil
+      else { continue }
+      return everAdded = view.everAdded
+    }
   }
 
   /// Joining a cluster of another generation would bring entries that one side cannot apply.

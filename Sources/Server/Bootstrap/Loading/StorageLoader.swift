@@ -168,7 +168,9 @@ package struct StorageLoader: Sendable {
         ? Self.leaseCheckpointInterval : nil)
     var machine = try StoreLoader.load(
       backend: backend,
-      settings: .init(member: member, cluster: cluster, maxLearners: configuration.maxLearners),
+      settings: .init(
+        member: member, cluster: cluster, maxLearners: configuration.maxLearners,
+        everAdded: joining?.everAdded),
       lessor: lessor, position: base, failed: failed)
     // A store with a damaged value has no hash, and reports that once it runs.
     if !isNew, !configuration.forceNewCluster,

@@ -41,6 +41,20 @@ def test_members_agree_on_learners_whatever_their_limits_were_and_are(first):
         assert "--max-learners differs (m1 2, new 3, site 1)" in str(doctor(cluster)[1]["membership"])
 
 
+def test_a_joiner_replays_the_learners_that_a_leading_etcd_has_refused_and_accepted():
+    with Cluster(["etcd35", "apus"]) as cluster:
+        etcd, voter = cluster.members
+        cluster.move_leader(etcd)
+        add_learner(cluster, "former")
+        cluster.remove("former")
+        site = add_learner(cluster, "site")
+        assert refuses_a_learner(cluster, etcd)
+        new = cluster.add("apus", "new", flags=["--max-learners=3"], endpoints=[etcd.endpoint])
+        new.wait_ready()
+        cluster.wait_applied()
+        assert [member.metric("etcd_network_known_peers") for member in (voter, site, new)] == [4, 4, 4]
+
+
 def test_a_higher_limit_is_not_used_beside_etcd():
     with unstarted(["apus", "apus", "etcd35"], QUICK) as cluster:
         first, second, etcd = voters = list(cluster.members)
