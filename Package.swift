@@ -400,7 +400,8 @@ let package = Package(
       ["ApusScheduling", "ApusHTTP", "ApusHTTP1", "ApusBase", "CApusNGHTTP2", "ApusTestSupport"]),
     unitTests("HTTP1Tests", ["ApusHTTP1", "ApusHTTP", "ApusBase"]),
     unitTests("RaftActorTests", ["RaftActor", "ApusActors", "ApusBase", "ApusTestSupport"]),
-    unitTests("StorageTests", ["ApusStorage", "RaftActor", "ApusBase", "ApusTestSupport"]),
+    unitTests(
+      "StorageTests", ["ApusStorage", "StoreActor", "RaftActor", "ApusBase", "ApusTestSupport"]),
     unitTests(
       "StoreActorTests",
       [

@@ -37,7 +37,7 @@ jobs:
       - name: Test the programs that were optimised at link time
         if: matrix.architecture == 'x86_64'
         run: |
-          export APUS_BUILD=$PWD/.build-lto/release APUS_BUILD_ONCE=1
+          export APUS_BUILD=$PWD/.build-lto/release
           scripts/test
           scripts/test conformance
           scripts/test extended -k 'test_tarball.py or test_etcd_shape.py'

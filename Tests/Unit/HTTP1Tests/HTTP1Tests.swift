@@ -3,6 +3,12 @@ import ApusHTTP
 import ApusHTTP1
 import Testing
 
+private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
+
+private func pattern(_ count: Int) -> [UInt8] {
+  (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 31) }
+}
+
 @Suite struct HTTP1Tests {
   /// What a server codec says about `input`, fed `piece` bytes at a time.
   private func read(
@@ -208,7 +214,7 @@ import Testing
 @Suite struct SnifferTests {
   @Test(arguments: [1, 5, 100])
   func decides(piece: Int) {
-    #expect(decidePieces(Frame.preface, piece) == .http2)
+    #expect(decidePieces(bytes("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), piece) == .http2)
     #expect(decidePieces(bytes("GET / HTTP/1.1\r\n"), piece) == .http1)
     #expect(decidePieces(bytes("PRIVATE / HTTP/1.1\r\n"), piece) == .http1)
     #expect(decidePieces(bytes("PUT / HTTP/1.1\r\n"), piece) == .http1)

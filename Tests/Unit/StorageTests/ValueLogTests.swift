@@ -6,6 +6,7 @@ import RaftActor
 import Testing
 
 @testable import ApusStorage
+@testable import StoreActor
 
 /// A store with a real log beside it, and what it should hold.
 private final class Fixture {
