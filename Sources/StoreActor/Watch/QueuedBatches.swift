@@ -9,9 +9,7 @@ struct QueuedBatches: Sendable {
   struct Event {
     fileprivate let position: Int
     let revision: Int64
-    /// Its size in a response, and that size without a deferred value.
     let bytes: Int
-    let encodedBytes: Int
   }
 
   struct Batch: Sendable {
@@ -41,17 +39,15 @@ struct QueuedBatches: Sendable {
 
   var batches: [Batch] = []
   private var events: [WatchEvent] = []
-  /// The sum over the list, in which each event stands once.
-  private(set) var encodedBytes = 0
   private var lastTaken: (position: Int, events: [WatchEvent])?
   /// See ``WatchBatch/listNumber``.
   private var listNumber: UInt64 = 0
 
+  var eventCount: Int { events.count }
+
   mutating func add(_ event: consuming WatchEvent) -> Event {
     let added = Event(
-      position: events.count, revision: event.revision.main, bytes: event.byteCount,
-      encodedBytes: event.encoded.count)
-    encodedBytes += added.encodedBytes
+      position: events.count, revision: event.revision.main, bytes: event.byteCount)
     events.append(event)
     return added
   }
@@ -95,6 +91,6 @@ struct QueuedBatches: Sendable {
     if events.count + batches.count > 4096 { (batches, events) = ([], []) }
     batches.removeOneByOne()
     events.removeOneByOne()
-    (lastTaken, encodedBytes) = (nil, 0)
+    lastTaken = nil
   }
 }

@@ -116,11 +116,13 @@ extension WatchHub {
     _ positions: [Int], of slice: inout MatchedChanges, for slot: Int, onlyLarge: Bool,
     _ previous: (Change) -> PreviousValue?
   ) -> Int64? {
+    let stream = watchers[slot].stream
     for position in positions where wants(slice.changes[position].change, slot) {
       let revision = slice.changes[position].change.revision.main
       let isLarge = revision == slice.largest.revision
       guard isLarge || !onlyLarge,
-        accepts(revision, for: slot) || isLarge && takesOneCopy(watchers[slot].stream)
+        watchers[slot].acceptedRevision == revision || takesEvents(stream)
+          || isLarge && takesRepeats(stream)
       else { return revision }
       queue(&slice.changes[position], for: slot, previous)
     }

@@ -59,14 +59,20 @@ extension WatchHub {
     // Move the array out of `self`, so that the loop can mutate the hub.
     var found: [Int] = []
     swap(&found, &matched)
+    var changesLeft = changes.count + 1
     for change in changes {
+      changesLeft -= 1
       assert(change.revision.main == revision)
       found.removeAll(keepingCapacity: true)
       index.match(change.key, into: &found)
       guard !found.isEmpty else { continue }
       var prepared = PreparedChange(change, memory.events)
       for slot in found where wants(change, slot) {
-        guard accepts(revision, for: slot) || completes(revision, for: slot) else {
+        // A revision is never split between batches, so its first change decides for the others.
+        guard
+          watchers[slot].acceptedRevision == revision
+            || admits(slot, at: change.revision, changesLeft: changesLeft)
+        else {
           markLagging(slot, next: revision)
           continue
         }
@@ -98,23 +104,33 @@ extension WatchHub {
     }
   }
 
-  /// Whether a watcher's stream accepts a change of this revision now. A revision is never split
-  /// between batches, so once its first change is accepted, the others are too.
-  func accepts(_ revision: Int64, for slot: Int) -> Bool {
-    watchers[slot].acceptedRevision == revision || takesEvents(watchers[slot].stream)
+  /// Whether a synced watcher may begin a revision at this change.
+  @inline(__always)
+  private mutating func admits(_ slot: Int, at change: Revision, changesLeft: Int) -> Bool {
+    let stream = watchers[slot].stream
+    // A full stream still takes the rest of the revision that has filled it. Otherwise a physical
+    // compaction could cancel its other watchers, although the client reads.
+    guard takesEvents(stream) || streams[stream].lastRevision == change.main && takesRepeats(stream)
+    else { return false }
+    return changesLeft <= limits.changesPerSmallRevisionMax
+      || admitsOverlap(slot, at: change, changesLeft: changesLeft)
   }
 
-  /// A full stream still takes the rest of the revision that has filled it. Otherwise a physical
-  /// compaction could cancel its other watchers, although the client reads.
-  private func completes(_ revision: Int64, for slot: Int) -> Bool {
-    streams[watchers[slot].stream].lastRevision == revision && takesOneCopy(watchers[slot].stream)
+  /// Range watchers that begin together may each get all the remaining changes, and no limit can stop
+  /// them later, so they are charged in advance.
+  private mutating func admitsOverlap(_ slot: Int, at change: Revision, changesLeft: Int) -> Bool {
+    if case .single = watchers[slot].range { return true }
+    let (stream, last) = (watchers[slot].stream, streams[watchers[slot].stream].overlap)
+    let count = last.change == change ? last.watcherCount + 1 : 1
+    streams[stream].overlap = (change, count)
+    return count <= limits.overlap.watchersMin || count * changesLeft <= limits.overlap.eventsMax
   }
 
-  /// Whether the stream is within its limit if one copy of each event is free. A single watcher could
-  /// take that copy too, whereas the repeats for overlapping watchers have no such bound.
-  func takesOneCopy(_ stream: Int) -> Bool {
-    !streams[stream].isBlocked
-      && streams[stream].encodedBytes - queued.encodedBytes < streamBytesMax
+  /// Whether the stream is within its limit if only references to shared events count, and the first
+  /// one to each event is free. A single watcher could hold those too.
+  func takesRepeats(_ stream: Int) -> Bool {
+    let repeats = streams[stream].queuedEvents - queued.eventCount
+    return !streams[stream].isBlocked && repeats * WatchDelivery.overheadBytes < streamBytesMax
   }
 
   /// Queues a change that the watcher's stream accepts.
@@ -163,7 +179,6 @@ extension WatchHub.Stream {
     watcher.isQuiet = false
     lastRevision = event.revision
     queuedBytes += event.bytes
-    encodedBytes += event.encodedBytes
     queuedEvents += 1
   }
 

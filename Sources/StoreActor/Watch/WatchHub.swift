@@ -30,14 +30,14 @@ public struct WatchHub: Sendable {
     var queue: [Queued] = []
     var queuedEvents = 0
     var queuedBytes = 0
-    /// The same without deferred values.
-    var encodedBytes = 0
     /// Counts `takeOutput` calls, from 1: tells whether a remembered position is still queued.
     var epoch: UInt64 = 1
     /// Batches before this position are closed: a progress report follows them.
     var mergeFrom = 0
     /// The revision of the event that it has accepted last.
     var lastRevision: Int64 = 0
+    /// The change of a large revision at which its range watchers have last begun, and their number.
+    var overlap = (change: Revision(main: 0), watcherCount: 0)
     var isBlocked = false
     /// A closed stream keeps its slot until its watchers have been removed.
     var isClosed = false
@@ -319,7 +319,6 @@ public struct WatchHub: Sendable {
           stream: streams[position].id, outputs: streams[position].takeOutputs(from: &queued),
           eventCount: exchange(&streams[position].queuedEvents, with: 0),
           eventBytes: exchange(&streams[position].queuedBytes, with: 0)))
-      streams[position].encodedBytes = 0
       streams[position].mergeFrom = 0
       streams[position].epoch += 1
     }

@@ -69,6 +69,21 @@ import Testing
     #expect((500..<5_000).contains(store.hub.statistics.pendingEvents))
   }
 
+  @Test func watchersOfOneRangeAreChargedInAdvance() {
+    var store = store(revisions: 1, keys: 1) { $0.overlap = (watchersMin: 2, eventsMax: 5_000) }
+    for _ in 0..<100 { store.hub.create(stream: 1, request: .init("0", to: ":")) }
+    store.write((0..<500).map { WatchedStore.put("\($0)") })
+    #expect(store.hub.statistics.pendingEvents == 5_000 && store.hub.statistics.slowWatchers == 90)
+  }
+
+  @Test func watchersOfOneKeyShareALargeValue() {
+    var store = store(revisions: 1, keys: 1) { $0.bytesPerStreamMax = 10_000 }
+    let key = String(repeating: "k", count: 5_000)
+    for _ in 0..<40 { store.hub.create(stream: 1, request: .init(key)) }
+    store.write([WatchedStore.put(key)])
+    #expect(store.hub.statistics.pendingEvents == 40)
+  }
+
   @Test(arguments: [1, 500])
   func watchersOfSingleKeysShareOnePassOverALargeRevision(streams: Int) {
     var store = store(revisions: 1, keys: 1) { $0.bytesPerStreamMax = 200 }
