@@ -67,11 +67,13 @@ extension WatchHub {
       index.match(change.key, into: &found)
       guard !found.isEmpty else { continue }
       var prepared = PreparedChange(change, memory.events)
+      let isSmall = changesLeft <= limits.changesPerSmallRevisionMax
       for slot in found where wants(change, slot) {
         // A revision is never split between batches, so its first change decides for the others.
         guard
           watchers[slot].acceptedRevision == revision
-            || admits(slot, at: change.revision, changesLeft: changesLeft)
+            || isSmall && takesEvents(watchers[slot].stream)
+            || admits(slot, to: changes.suffix(changesLeft))
         else {
           markLagging(slot, next: revision)
           continue
@@ -104,26 +106,24 @@ extension WatchHub {
     }
   }
 
-  /// Whether a synced watcher may begin a revision at this change.
-  @inline(__always)
-  private mutating func admits(_ slot: Int, at change: Revision, changesLeft: Int) -> Bool {
-    let stream = watchers[slot].stream
+  /// Whether a synced watcher may begin a revision with the first of its remaining changes. `notify`
+  /// decides the usual case.
+  @inline(never)
+  private mutating func admits(_ slot: Int, to changes: ArraySlice<Change>) -> Bool {
+    let (stream, first) = (watchers[slot].stream, changes[changes.startIndex].revision)
     // A full stream still takes the rest of the revision that has filled it. Otherwise a physical
     // compaction could cancel its other watchers, although the client reads.
-    guard takesEvents(stream) || streams[stream].lastRevision == change.main && takesRepeats(stream)
+    guard takesEvents(stream) || streams[stream].lastRevision == first.main && takesRepeats(stream)
     else { return false }
-    return changesLeft <= limits.changesPerSmallRevisionMax
-      || admitsOverlap(slot, at: change, changesLeft: changesLeft)
-  }
-
-  /// Range watchers that begin together may each get all the remaining changes, and no limit can stop
-  /// them later, so they are charged in advance.
-  private mutating func admitsOverlap(_ slot: Int, at change: Revision, changesLeft: Int) -> Bool {
-    if case .single = watchers[slot].range { return true }
-    let (stream, last) = (watchers[slot].stream, streams[watchers[slot].stream].overlap)
-    let count = last.change == change ? last.watcherCount + 1 : 1
-    streams[stream].overlap = (change, count)
-    return count <= limits.overlap.watchersMin || count * changesLeft <= limits.overlap.eventsMax
+    // No limit can stop a watcher that has begun, so those that begin together are charged in advance.
+    if streams[stream].overlap.change != first { streams[stream].overlap = (first, 0, 0) }
+    streams[stream].overlap.watchers += 1
+    guard streams[stream].overlap.watchers > limits.overlap.watchersFree else { return true }
+    guard streams[stream].overlap.events < limits.overlap.eventsMax else { return false }
+    // A deletion is in key order, so the changes within a range follow each other.
+    let range = watchers[slot].range
+    streams[stream].overlap.events += changes.prefix { range.contains($0.key) }.count
+    return true
   }
 
   /// Whether the stream is within its limit if only references to shared events count, and the first

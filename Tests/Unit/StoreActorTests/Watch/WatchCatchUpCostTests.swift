@@ -70,10 +70,17 @@ import Testing
   }
 
   @Test func watchersOfOneRangeAreChargedInAdvance() {
-    var store = store(revisions: 1, keys: 1) { $0.overlap = (watchersMin: 2, eventsMax: 5_000) }
+    var store = store(revisions: 1, keys: 1) { $0.overlap = (watchersFree: 2, eventsMax: 5_000) }
     for _ in 0..<100 { store.hub.create(stream: 1, request: .init("0", to: ":")) }
     store.write((0..<500).map { WatchedStore.put("\($0)") })
-    #expect(store.hub.statistics.pendingEvents == 5_000 && store.hub.statistics.slowWatchers == 90)
+    #expect(store.hub.statistics.pendingEvents == 6_000 && store.hub.statistics.slowWatchers == 88)
+  }
+
+  @Test func changesOutsideTheirRangeAreNotCharged() {
+    var store = store(revisions: 1, keys: 1) { $0.overlap = (watchersFree: 2, eventsMax: 5_000) }
+    for _ in 0..<100 { store.hub.create(stream: 1, request: .init("100", to: "110")) }
+    store.write((100..<600).map { WatchedStore.put("\($0)") })
+    #expect(store.hub.statistics.pendingEvents == 1_000 && !store.hub.hasUnsynced)
   }
 
   @Test func watchersOfOneKeyShareALargeValue() {

@@ -44,7 +44,7 @@ import Testing
       limits.bytesPerBatchMax = 80
       limits.passSize = 6
       limits.changesPerSmallRevisionMax = 2
-      limits.overlap = (watchersMin: 1, eventsMax: 6)
+      limits.overlap = (watchersFree: 1, eventsMax: 6)
       store = WatchedStore(limits: limits)
     }
 
