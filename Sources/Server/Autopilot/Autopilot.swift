@@ -120,15 +120,6 @@ public struct Autopilot: Sendable {
     return leadership.step(observation, health, reports(observation), now: now)
   }
 
-  /// Whether a quorum of the other voters has space, or has not responded yet.
-  func mayEscapeFullDisk(_ observation: Observation) -> Bool {
-    let reports = reports(observation)
-    let hopeful = observation.view.voters.count { voter in
-      voter.id != observation.id && reports.member(voter).map { $0.pilot?.hasSpace == true } ?? true
-    }
-    return settings.handsOver && hopeful >= observation.quorum
-  }
-
   /// The leader is about to stop or to be removed.
   mutating func replaceLeader(_ observation: Observation, now: Instant) -> LeadershipMove? {
     forget(observation, now)

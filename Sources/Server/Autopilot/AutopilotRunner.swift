@@ -28,6 +28,7 @@ package actor AutopilotRunner: ProtocolActor {
   private let metrics: AutopilotMetrics
   private let electionTimeout: Duration
   private let pollTimeout: Duration
+  private let handsOver: Bool
   private let needsRepair: @Sendable () -> Bool
   private var slowness: SlownessMonitor
   private var isComparing = false
@@ -48,6 +49,7 @@ package actor AutopilotRunner: ProtocolActor {
     self.metrics = metrics
     self.needsRepair = needsRepair
     (electionTimeout, pollTimeout) = (settings.electionTimeout, settings.pollTimeout)
+    handsOver = settings.handsOver
     autopilot = Autopilot(settings: settings)
     slowness = SlownessMonitor(settings, host: host, metrics: metrics, log: runtime.log)
     obstacles = ObstacleLog(metrics: metrics, log: runtime.log)
@@ -107,14 +109,15 @@ package actor AutopilotRunner: ProtocolActor {
   /// must stop the cluster's writes.
   package func escapeFullDisk() async throws -> Bool {
     checkFitness()
-    // Just after an election, the followers' progress and reports are still missing.
     let deadline = runtime.now + electionTimeout
     while true {
-      try await pollVoters()
-      if let move = autopilot.reviewLeadership(observe(), now: runtime.now) { begin(move) }
-      guard host.raft.role == .leader, !autopilot.leadership.isHandingOver(now: runtime.now)
+      let roomy = try await pollVoters().count { $0.member?.pilot?.hasSpace == true }
+      let observation = observe()
+      if let move = autopilot.reviewLeadership(observation, now: runtime.now) { begin(move) }
+      guard observation.isLeader, !autopilot.leadership.isHandingOver(now: runtime.now)
       else { return true }
-      guard runtime.now < deadline, autopilot.mayEscapeFullDisk(observe()) else { return false }
+      // A new leader still lacks its followers' progress, and its first step drops their reports.
+      guard handsOver, roomy >= observation.quorum, runtime.now < deadline else { return false }
       try await runtime.sleep(for: host.configuration.heartbeatInterval)
     }
   }
@@ -165,20 +168,24 @@ package actor AutopilotRunner: ProtocolActor {
     return observation
   }
 
-  private func pollVoters() async throws {
+  /// Returns the reports of the other voters that have responded.
+  @discardableResult
+  private func pollVoters() async throws -> [Report] {
     let observation = observe()
     let urls = observation.view.voters.filter { $0.id != observation.id }.flatMap(\.peerURLs)
-    try await withThrowingDiscardingTaskGroup { tasks in
-      for url in urls {
-        tasks.addTask { try await self.poll(url, observation, timeout: self.pollTimeout) }
-      }
+    return try await urls.concurrentCompactMap {
+      try await self.poll($0, observation, timeout: self.pollTimeout)
     }
   }
 
-  private func poll(_ url: String, _ observation: Observation, timeout: Duration) async throws {
+  @discardableResult
+  private func poll(_ url: String, _ observation: Observation, timeout: Duration) async throws
+    -> Report?
+  {
     let report = try await runtime.exchange(
       autopilot.request(observation), with: url, timeout: timeout)
     autopilot.responded(report, at: url, now: runtime.now)
+    return report
   }
 
   private func begin(_ move: LeadershipMove) {

@@ -121,6 +121,18 @@ def test_a_leader_with_a_full_disk_hands_over_and_raises_no_alarm(path):
         assert HANDOVER in full.member.log_text() and "raising alarm" not in full.member.log_text()
 
 
+def test_a_full_leader_hands_over_just_after_its_election():
+    with FaultCluster(3, shimmed=True) as cluster, contextlib.ExitStack() as stack:
+        other = Calls(cluster.leader(), stack)
+        full, late = (Calls(member, stack) for member in cluster.followers())
+        # It responds to the new leader only when it has stored the new term.
+        late.member.disk(("sync", "/wal/", "delay", 400, 1))
+        cluster.ctl("move-leader", f"{full.member.status(5).header.member_id:x}", check=True)
+        full.member.disk(("write", ".wal", "errno", ENOSPC, -1))
+        write_until(other, lambda: HANDOVER in full.member.log_text())
+        assert "raising alarm" not in full.member.log_text()
+
+
 def test_the_alarm_is_raised_if_all_disks_are_full():
     with led_by_first() as (cluster, leader, _, _):
         for member in cluster.members:

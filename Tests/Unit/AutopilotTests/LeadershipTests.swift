@@ -119,14 +119,6 @@ import Testing
     #expect(scene.run(seconds: 20).count == 3)
   }
 
-  @Test func aFullLeaderWaitsOnlyForReportsThatCouldSaveIt() {
-    var scene = Scene(flags("a", priority: 1))
-    scene.followers = [2: flags("b", priority: 1), 3: flags("c", priority: 1)]
-    (scene.observation.hasSpace, scene.full) = (false, [2])
-    #expect(scene.leader.mayEscapeFullDisk(scene.observation))
-    #expect(scene.run(seconds: 3).isEmpty && !scene.leader.mayEscapeFullDisk(scene.observation))
-  }
-
   @Test func aFullLeaderNeedsAQuorumWithSpace() {
     var scene = regions()
     (scene.observation.hasSpace, scene.full) = (false, [2])
