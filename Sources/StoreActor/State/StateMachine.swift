@@ -336,12 +336,11 @@ public struct StateMachine<Records: RecordStore> {
   }
 
   /// etcd and Apus up to 0.6.0 log the learners that they refuse, but not their limit, which may have
-  /// changed since. So a joiner that replays such entries goes by their known results.
+  /// changed since. So a joiner that replays the log refuses those that never became members. The
+  /// reverse does not hold, because an addition in the same second gets the ID of the refused one.
   private func learnerLimit(for change: ConfChange) -> Int {
-    guard let added = settings.everAdded, membership[id: settings.member] == nil else {
-      return settings.maxLearners
-    }
-    return added.contains(change.nodeID) ? .max : 0
+    let wasRefused = settings.everAdded?.contains(change.nodeID) == false
+    return wasRefused && membership[id: settings.member] == nil ? 0 : settings.maxLearners
   }
 
   /// Etcd's older way to publish members and the version. Other requests of that kind mean nothing

@@ -55,6 +55,20 @@ def test_a_joiner_replays_the_learners_that_a_leading_etcd_has_refused_and_accep
         assert [member.metric("etcd_network_known_peers") for member in (voter, site, new)] == [4, 4, 4]
 
 
+def test_a_voter_with_the_id_of_a_refused_learner_joins_as_a_voter():
+    with Cluster(["etcd35", "apus"]) as cluster:
+        etcd = cluster.members[0]
+        cluster.move_leader(etcd)
+        add_learner(cluster, "site")
+        until(lambda: refuses_a_learner(cluster, etcd), 30)
+        new = cluster.new_member("apus", "new")
+        # etcd derives the ID from the URL and the present second.
+        time.sleep(1 - time.time() % 1)
+        assert cluster.ctl("member", "add", "new", "--learner", f"--peer-urls={new.peer_url}", endpoints=[etcd.endpoint]).returncode
+        cluster.join(new, endpoints=[etcd.endpoint]).wait_ready()
+        assert new.metric("etcd_server_is_learner") == 0
+
+
 def test_a_higher_limit_is_not_used_beside_etcd():
     with unstarted(["apus", "apus", "etcd35"], QUICK) as cluster:
         first, second, etcd = voters = list(cluster.members)
