@@ -16,7 +16,15 @@ struct PreparedChange {
     withPrevious isWanted: Bool, in queued: inout QueuedBatches,
     _ previous: (Change) -> PreviousValue?
   ) -> QueuedBatches.Event {
-    if let known = isWanted ? withPrevious : plain { return known }
+    (isWanted ? withPrevious : plain) ?? encode(withPrevious: isWanted, in: &queued, previous)
+  }
+
+  /// If this were inlined, the loop over the watchers would run out of registers.
+  @inline(never)
+  private mutating func encode(
+    withPrevious isWanted: Bool, in queued: inout QueuedBatches,
+    _ previous: (Change) -> PreviousValue?
+  ) -> QueuedBatches.Event {
     let value = isWanted ? previous(change) : nil
     // Without a previous value, both encodings are the same.
     let event =
@@ -139,9 +147,9 @@ extension WatchHub {
     _ prepared: inout PreparedChange, for slot: Int, _ previous: (Change) -> PreviousValue?
   ) {
     let stream = watchers[slot].stream
-    if streams[stream].queue.isEmpty { streamsWithOutput.append(stream) }
     let event = prepared.event(withPrevious: watchers[slot].wantsPrevious, in: &queued, previous)
-    streams[stream].add(event, for: &watchers[slot], in: &queued, limits)
+    let isFirst = streams[stream].add(event, for: &watchers[slot], in: &queued, limits)
+    if isFirst { streamsWithOutput.append(stream) }
     pendingEvents += 1
     eventsDelivered += 1
   }
@@ -155,23 +163,26 @@ extension WatchHub {
 }
 
 extension WatchHub.Stream {
+  /// - Returns: whether the stream had no output before.
   @inline(__always)
   fileprivate mutating func add(
     _ event: QueuedBatches.Event, for watcher: inout WatchHub.Watcher,
     in queued: inout QueuedBatches, _ limits: WatchLimits
-  ) {
+  ) -> Bool {
     let (continues, last) = (watcher.acceptedRevision == event.revision, watcher.batch)
     // The watcher's last batch must still be queued, open and small enough.
     let canExtend =
       last.epoch == epoch && last.position >= mergeFrom
       && last.revisionCount < limits.revisionsPerBatchMax
       && queued.batches[last.position].bytes + event.bytes <= limits.bytesPerBatchMax
+    var isFirst = false
     if continues || canExtend {
       precondition(last.epoch == epoch, "revision delivered twice")
       queued.batches[last.position].append(event)
     } else {
       let position = queued.beginBatch(with: event, watchID: watcher.id, fragment: watcher.fragment)
       watcher.batch = WatchHub.OpenBatch(epoch: epoch, position: position)
+      isFirst = queue.isEmpty
       queue.append(.batch(position))
     }
     if !continues { watcher.batch.revisionCount += 1 }
@@ -180,6 +191,7 @@ extension WatchHub.Stream {
     lastRevision = event.revision
     queuedBytes += event.bytes
     queuedEvents += 1
+    return isFirst
   }
 
   mutating func takeOutputs(from queued: inout QueuedBatches) -> [WatchOutput] {
