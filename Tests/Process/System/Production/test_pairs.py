@@ -46,7 +46,7 @@ def test_a_joiner_replays_the_learners_that_a_leading_etcd_has_refused_and_accep
         etcd, voter = cluster.members
         cluster.move_leader(etcd)
         add_learner(cluster, "former")
-        cluster.remove("former")
+        cluster.remove("former", endpoints=[etcd.endpoint])
         site = add_learner(cluster, "site")
         assert refuses_a_learner(cluster, etcd)
         new = cluster.add("apus", "new", flags=["--max-learners=3"], endpoints=[etcd.endpoint])
