@@ -122,7 +122,7 @@ extension WatchHub {
       let isLarge = revision == slice.largest.revision
       guard isLarge || !onlyLarge,
         watchers[slot].acceptedRevision == revision || takesEvents(stream)
-          || isLarge && takesRepeats(stream)
+          || isLarge && !streams[stream].isBlocked
       else { return revision }
       queue(&slice.changes[position], for: slot, previous)
     }

@@ -118,27 +118,28 @@ extension WatchHub {
   /// decides the usual case.
   @inline(never)
   private mutating func admits(_ slot: Int, to changes: ArraySlice<Change>) -> Bool {
-    let (stream, first) = (watchers[slot].stream, changes[changes.startIndex].revision)
-    // A full stream still takes the rest of the revision that has filled it. Otherwise a physical
-    // compaction could cancel its other watchers, although the client reads.
-    guard takesEvents(stream) || streams[stream].lastRevision == first.main && takesRepeats(stream)
-    else { return false }
-    // No limit can stop a watcher that has begun, so those that begin together are charged in advance.
-    if streams[stream].overlap.change != first { streams[stream].overlap = (first, 0, 0) }
+    let (stream, revision) = (watchers[slot].stream, currentRevision)
+    if streams[stream].overlap.revision != revision { streams[stream].overlap = (revision, 0, 0) }
+    guard takesEvents(stream) || completesRevision(stream) else { return false }
+    // No limit can stop a watcher that has begun, so it is charged in advance.
     streams[stream].overlap.watchers += 1
     guard streams[stream].overlap.watchers > limits.overlap.watchersFree else { return true }
-    guard streams[stream].overlap.events < limits.overlap.eventsMax else { return false }
+    guard streams[stream].overlap.events < changes.endIndex + limits.overlap.repeatsMax else {
+      return false
+    }
     // A deletion is in key order, so the changes within a range follow each other.
     let range = watchers[slot].range
     streams[stream].overlap.events += changes.prefix { range.contains($0.key) }.count
     return true
   }
 
-  /// Whether the stream is within its limit if only references to shared events count, and the first
-  /// one to each event is free. A single watcher could hold those too.
-  func takesRepeats(_ stream: Int) -> Bool {
-    let repeats = streams[stream].queuedEvents - queued.eventCount
-    return !streams[stream].isBlocked && repeats * WatchDelivery.overheadBytes < streamBytesMax
+  /// A full stream still takes the rest of the revision that has filled it. Otherwise a physical
+  /// compaction could cancel its other watchers, although the client reads. Events are shared, so only
+  /// the batches of watchers that outnumber them count against the limit.
+  private func completesRevision(_ stream: Int) -> Bool {
+    let surplus = streams[stream].overlap.watchers - queued.eventCount
+    return streams[stream].lastRevision == currentRevision && !streams[stream].isBlocked
+      && surplus * WatchDelivery.overheadBytes < streamBytesMax
   }
 
   /// Queues a change that the watcher's stream accepts.

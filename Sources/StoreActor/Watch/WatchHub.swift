@@ -36,8 +36,8 @@ public struct WatchHub: Sendable {
     var mergeFrom = 0
     /// The revision of the event that it has accepted last.
     var lastRevision: Int64 = 0
-    /// The change of a large revision at which its watchers have last begun, and what they will get.
-    var overlap = (change: Revision(main: 0), watchers: 0, events: 0)
+    /// The watchers that have begun a large revision, and the events for which they were charged.
+    var overlap = (revision: Int64(0), watchers: 0, events: 0)
     var isBlocked = false
     /// A closed stream keeps its slot until its watchers have been removed.
     var isClosed = false

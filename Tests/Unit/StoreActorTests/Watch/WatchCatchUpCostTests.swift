@@ -63,21 +63,33 @@ import Testing
   }
 
   @Test func overlappingWatchersOfAStreamDoNotMultiplyARevision() {
-    var store = store(revisions: 1, keys: 1) { $0.bytesPerStreamMax = 200 }
+    var store = store(revisions: 1, keys: 1) {
+      ($0.bytesPerStreamMax, $0.overlap) = (200, (watchersFree: 2, repeatsMax: 1_000))
+    }
     for number in 100..<600 { store.hub.create(stream: 1, request: .init("\(number)", to: ":")) }
     store.write((100..<600).map { WatchedStore.put("\($0)") })
     #expect((500..<5_000).contains(store.hub.statistics.pendingEvents))
   }
 
   @Test func watchersOfOneRangeAreChargedInAdvance() {
-    var store = store(revisions: 1, keys: 1) { $0.overlap = (watchersFree: 2, eventsMax: 5_000) }
+    var store = store(revisions: 1, keys: 1) { $0.overlap = (watchersFree: 2, repeatsMax: 5_000) }
     for _ in 0..<100 { store.hub.create(stream: 1, request: .init("0", to: ":")) }
     store.write((0..<500).map { WatchedStore.put("\($0)") })
-    #expect(store.hub.statistics.pendingEvents == 6_000 && store.hub.statistics.slowWatchers == 88)
+    #expect(store.hub.statistics.pendingEvents == 6_500 && store.hub.statistics.slowWatchers == 87)
+  }
+
+  @Test func aFewWatchersForEachOfManyRangesAreNotLeftBehind() {
+    var store = store(revisions: 1, keys: 1) { $0.bytesPerStreamMax = 2_000 }
+    for number in 0..<50 {
+      store.hub.create(stream: 1, request: .init("\(10 + number / 5)", to: "\(11 + number / 5)"))
+    }
+    _ = store.hub.takeOutput()
+    store.write((1_000..<2_000).map { WatchedStore.put("\($0)") })
+    #expect(store.hub.statistics.pendingEvents == 5_000 && !store.hub.hasUnsynced)
   }
 
   @Test func changesOutsideTheirRangeAreNotCharged() {
-    var store = store(revisions: 1, keys: 1) { $0.overlap = (watchersFree: 2, eventsMax: 5_000) }
+    var store = store(revisions: 1, keys: 1) { $0.overlap = (watchersFree: 2, repeatsMax: 5_000) }
     for _ in 0..<100 { store.hub.create(stream: 1, request: .init("100", to: "110")) }
     store.write((100..<600).map { WatchedStore.put("\($0)") })
     #expect(store.hub.statistics.pendingEvents == 1_000 && !store.hub.hasUnsynced)
