@@ -1,11 +1,11 @@
-"""Puts etcd and Apus in the same random places, and fails if a client fares worse on Apus.
+"""Puts etcd and Apus in the same random places, and fails if a client fares worse on Apus, apart from a stated exception.
 APUS_BUILD names the directory of the programs, if they are built already."""
 
 import argparse
 import sys
 
 from kit import PROGRAMS
-from kit.contest import seeds, tally
+from kit.contest import EXCEPTION, seeds, tally
 
 from .comparison import NOT_JUDGED, PASSED, VERDICTS, compare
 from .place import draw
@@ -29,7 +29,8 @@ def main():
     counts = tally(lambda name: compare(name, places[name], arguments.etcd, arguments.rounds, arguments.verbose),
                    places, arguments.jobs)
     print(", ".join(f"{each}: {counts[each]}" for each in VERDICTS))
-    return 0 if counts[PASSED] and counts[PASSED] + counts[NOT_JUDGED] == len(places) else 1
+    accepted = counts[PASSED] + counts[EXCEPTION]
+    return 0 if accepted and accepted + counts[NOT_JUDGED] == len(places) else 1
 
 
 sys.exit(main())

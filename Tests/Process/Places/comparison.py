@@ -12,12 +12,14 @@ import traceback
 from pathlib import Path
 
 from kit import Cluster, Crashed, folder_in_memory
-from kit.contest import Contest
+from kit.contest import EXCEPTION, Contest
 
+from . import exception
 from .site import Site
 from .verdict import NOISE_MAX, noise, payers
 
-VERDICTS = PASSED, FAILED, NOT_JUDGED, NOT_RUN = "passed", "failed", "not judged", "not run"
+PASSED, FAILED, NOT_JUDGED, NOT_RUN = "passed", "failed", "not judged", "not run"
+VERDICTS = PASSED, FAILED, NOT_JUDGED, NOT_RUN, EXCEPTION
 # Each run has its own process, so that the clients of one do not wait for the interpreter lock of another.
 PROCESSES = multiprocessing.get_context("forkserver")
 PROCESSES.set_forkserver_preload([__name__])
@@ -97,12 +99,15 @@ def compare(name, place, reference="etcd35", rounds=3, is_verbose=False):
     try:
         contest = judge(lambda kind: run(place, kind, barrier, logs), reference, rounds)
         verdict, text = verdict_of(contest), report(contest, is_verbose)
+        if verdict == FAILED and exception.is_met(place, contest):
+            verdict = EXCEPTION
     except Crashed as error:
         verdict, text = FAILED, str(error)
     except NotRun as error:
         verdict, text = NOT_RUN, str(error)
-    if verdict in (FAILED, NOT_RUN) or os.environ.get("APUS_KEEP"):
+    if verdict in (FAILED, NOT_RUN, EXCEPTION) or os.environ.get("APUS_KEEP"):
         text += f"  logs: {logs}\n"
     else:
         shutil.rmtree(logs)
-    return verdict, f"{name}: {verdict} ({time.monotonic() - began:.0f} s)\n{place}{text}"
+    statement = f"  {exception.STATEMENT}\n" if verdict == EXCEPTION else ""
+    return verdict, f"{name}: {verdict} ({time.monotonic() - began:.0f} s)\n{statement}{place}{text}"

@@ -1,4 +1,4 @@
-"""Runs recovery procedures on etcd and on Apus, and fails if one ends better on etcd.
+"""Runs recovery procedures on etcd and on Apus, and fails if one ends better on etcd, apart from a stated exception.
 Without plans or seeds, it runs all named plans."""
 
 import argparse

@@ -6,12 +6,14 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from kit import Crashed, Member
-from kit.contest import Contest
+from kit.contest import EXCEPTION, Contest
 
+from . import exception
 from .deployment import TIMEOUT, Deployment, Failure, WrongData
-from .plans import parse
+from .plans import Step, parse
 
-VERDICTS = BOTH, ONLY_ETCD, ONLY_APUS, NEITHER = "both", "only etcd", "only Apus", "neither"
+BOTH, ONLY_ETCD, ONLY_APUS, NEITHER = "both", "only etcd", "only Apus", "neither"
+VERDICTS = BOTH, ONLY_ETCD, ONLY_APUS, NEITHER, EXCEPTION
 # Log lines that every restart and every busy machine causes.
 ROUTINE = re.compile('"level":"info"|took too long|request stats|simple token|lost TCP|peer became|peer has closed|prober')
 
@@ -23,6 +25,7 @@ class Outcome:
     lost: set[str] = field(default_factory=set)
     logs: str = ""
     has_wrong_data: bool = False
+    meets_exception: bool = False
 
     def __str__(self) -> str:
         return f"{self.failure} ({len(self.lost)} keys lost)" if self.failure else "ends well"
@@ -41,12 +44,20 @@ def run(plan: str, kind: str, timeout: float = TIMEOUT) -> Outcome:
             try:
                 step.run(site)
             except Failure as failure:
-                logs = "".join(map(last_lines, site.supervised))
-                if os.environ.get("APUS_KEEP"):
-                    logs += f"    data and logs: {site.folder}\n"
-                return Outcome(number, f"step {number + 1}, {step.name}: {failure}", site.lost_keys(), logs,
-                               isinstance(failure, WrongData))
+                return examine(site, number, step, failure)
     return Outcome(len(steps))
+
+
+def examine(site: Deployment, number: int, step: Step, failure: Failure) -> Outcome:
+    logs = "".join(map(last_lines, site.supervised))
+    if os.environ.get("APUS_KEEP"):
+        logs += f"    data and logs: {site.folder}\n"
+    try:
+        meets_exception = exception.is_met(site, step)
+    except WrongData as error:
+        meets_exception, failure = False, error
+    return Outcome(number, f"step {number + 1}, {step.name}: {failure}", site.lost_keys(), logs,
+                   isinstance(failure, WrongData), meets_exception)
 
 
 def verdict(etcd: Outcome, apus: Outcome) -> str:
@@ -77,6 +88,9 @@ def judge(plan: str, run: Callable[[str], Outcome], reference: str = "etcd35") -
         return ONLY_ETCD, f"  scripts/procedures '{plan}'\n  {error}\n"
     if not contest.etcd and not contest.apus:
         return BOTH, ""
+    failed = [(etcd, apus) for etcd, apus in contest.outcomes if apus.failure]
+    if failed and all(apus.meets_exception and not apus.lost and not apus.has_wrong_data for _, apus in failed):
+        return EXCEPTION, f"  {exception.STATEMENT}\n  {contest.score(plan)}\n{report(plan, *failed[0])}"
     result = ONLY_ETCD if contest.lost else ONLY_APUS if contest.etcd[plan] > contest.apus[plan] else NEITHER
     example = max(contest.outcomes, key=lambda pair: verdict(*pair) == result)
     return result, f"  {contest.score(plan)}\n{report(plan, *example)}"

@@ -3,6 +3,9 @@
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor, as_completed
 
+# The verdict for a case in which Apus fares worse only as the manual says it does.
+EXCEPTION = "stated exception"
+
 
 class Contest:
     """Runs both servers at the same time, so that a busy machine affects them alike, and repeats both if Apus fails.
