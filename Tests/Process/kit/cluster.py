@@ -8,6 +8,7 @@ import signal
 import subprocess
 import tempfile
 
+from . import logs
 from .member import Member
 from .paths import ETCDCTL
 from .ports import free_ports
@@ -49,6 +50,7 @@ class Cluster:
             for member in self.members + self.former:
                 member.check_for_crash()
         finally:
+            logs.keep(self.folder)
             if not os.environ.get("APUS_KEEP"):
                 shutil.rmtree(self.folder, ignore_errors=True)
 

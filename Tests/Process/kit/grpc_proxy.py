@@ -6,7 +6,7 @@ import socket
 import subprocess
 import tempfile
 
-from . import crashes
+from . import crashes, logs
 from .paths import PROGRAMS
 from .ports import free_ports
 from .waiting import until
@@ -36,6 +36,7 @@ class GRPCProxy:
         self.process.kill()
         self.process.wait()
         text = self.log_text()
+        logs.keep(self.folder)
         shutil.rmtree(self.folder)
         if self.kind == "apus":
             crashes.check("the proxy", text, self.process)

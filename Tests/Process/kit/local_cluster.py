@@ -12,7 +12,7 @@ import tempfile
 import threading
 import urllib.request
 
-from . import crashes
+from . import crashes, logs
 from .paths import BUILD, PATH
 from .ports import free_ports
 from .waiting import poll, until
@@ -123,6 +123,7 @@ class Local:
                 os.kill(pid, signal.SIGKILL)
         if self.process:
             os.close(self.terminal)
+        logs.keep(self.folder)
         shutil.rmtree(self.folder, ignore_errors=True)
         crashes.check("the launcher", self.text(), self.process)
 

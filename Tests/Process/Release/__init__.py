@@ -1,0 +1,1 @@
+"""The checks before a release, which `scripts/test release` runs."""

@@ -1,0 +1,67 @@
+"""Runs a schedule until it ends or is interrupted."""
+
+import contextlib
+import signal
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from kit import poll
+
+from .job import Job
+from .results import FAILED, Results
+from .schedule import Schedule
+
+# For an interrupted test to remove its mounts and packet filters.
+GRACE_SECONDS = 15
+# On a hosted runner, the output is all that remains of a failure.
+LINES_OF_A_FAILURE = 100
+
+
+@contextlib.contextmanager
+def noting_interrupts() -> Iterator[list[int]]:
+    """Collects the signals, because an exception could come between the start of a process and its registration."""
+    received: list[int] = []
+    is_under_nohup = signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
+    numbers = [signal.SIGINT, signal.SIGTERM] + ([] if is_under_nohup else [signal.SIGHUP])
+    handlers = {number: signal.signal(number, lambda number, _: received.append(number)) for number in numbers}
+    try:
+        yield received
+    finally:
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
+
+
+def run(schedule: Schedule, root: Path, results: Results) -> bool:
+    """Returns False after an interrupt."""
+    jobs: list[Job] = []
+    with noting_interrupts() as interrupts:
+        try:
+            while not interrupts:
+                while part := schedule.start_next():
+                    print(f"=== {part.name}: {part.command}", flush=True)
+                    jobs.append(Job(part, root, results))
+                if not jobs:
+                    return True
+                time.sleep(0.1)
+                if (job := next(filter(Job.has_ended, jobs), None)) and not interrupts:
+                    jobs.remove(job)
+                    finish(job, schedule)
+            return False
+        finally:
+            stop(jobs)
+
+
+def finish(job: Job, schedule: Schedule) -> None:
+    result = job.finish()
+    schedule.finish(job.part, result.has_passed)
+    lines = job.output.read_text(errors="replace").splitlines()[-LINES_OF_A_FAILURE:] if result.outcome == FAILED else []
+    print(f"--- {job.part.name}: {result}", *lines, sep="\n    ", flush=True)
+
+
+def stop(jobs: list[Job]) -> None:
+    for job in jobs:
+        job.send(signal.SIGINT)
+    poll(lambda: all(job.has_ended() for job in jobs), GRACE_SECONDS)
+    for job in jobs:
+        job.abandon()
