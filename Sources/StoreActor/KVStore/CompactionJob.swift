@@ -98,10 +98,11 @@ final class CompactionJob: StoreJob {
       Int(bytes - lastBatch.bytes) / Limits.bytesPerCompactionSlice)
     // The batches during a load count together.
     if !isAtReader { lastBatch = (revision, bytes, slices) }
-    if watches.reprieve != nil,
-      !waiters.isEmpty || !waitingDefragments.isEmpty || !space.hasRoomToSpare
-    {
+    guard watches.reprieve != nil else { return }
+    if !space.hasRoomToSpare {
       watches.endReprieve()
+    } else if !waiters.isEmpty || !waitingDefragments.isEmpty {
+      watches.shortenReprieve()
     }
   }
 

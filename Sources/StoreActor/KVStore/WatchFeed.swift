@@ -99,6 +99,12 @@ final class WatchFeed: StoreJob {
     reprieve = isNeeded ? wait : nil
   }
 
+  /// A request waits for the compaction, so only quick watchers may still pass it.
+  func shortenReprieve() {
+    guard let until = reprieve?.until else { return }
+    reprieve?.until = min(until, store.clock() + Limits.urgentWatcherGrace)
+  }
+
   func endReprieve() {
     hub.compacted(to: hub.compactRevision)
     reprieve = nil
@@ -222,7 +228,7 @@ final class WatchFeed: StoreJob {
     flow.delivered += delivery.eventBytes + delivery.ownBytes
     if let values = delivery.deferred?.total {
       // One large revision leaves room for the events that follow it. Otherwise a physical compaction
-      // would cancel even a quick watcher.
+      // would cancel a watcher that is still reading that revision.
       flow.delivered += min(values.bytes, hub.memory.window / 2)
       if values.firstWithFiles < .max {
         pinning[delivery.stream, default: PinningDeliveries()]

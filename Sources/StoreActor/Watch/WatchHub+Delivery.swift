@@ -36,6 +36,25 @@ struct PreparedChange {
   }
 }
 
+/// The keys of one revision. Few revisions fill a stream, so they are sorted only on demand.
+private struct ChangedKeys {
+  private let changes: [Change]
+  private var sorted: [Bytes]?
+
+  init(_ changes: [Change]) { self.changes = changes }
+
+  var count: Int { changes.count }
+
+  /// - Parameter range: contains at least one of the keys.
+  mutating func count(in range: KeyRange) -> Int {
+    if case .single = range { return 1 }
+    let keys = sorted ?? changes.map(\.key).sorted { $0.precedes($1) }
+    sorted = keys
+    let start = keys.indices.partitionPoint { keys[$0].precedes(range.start) }
+    return (start..<keys.count).partitionPoint { range.contains(keys[$0]) } - start
+  }
+}
+
 extension WatchHub {
   /// Advances to the next revision if there are no watchers. If it returns false, call `notify`.
   mutating func pass(_ revision: Int64) -> Bool {
@@ -67,21 +86,18 @@ extension WatchHub {
     // Move the array out of `self`, so that the loop can mutate the hub.
     var found: [Int] = []
     swap(&found, &matched)
-    var changesLeft = changes.count + 1
+    var keys = ChangedKeys(changes)
     for change in changes {
-      changesLeft -= 1
       assert(change.revision.main == revision)
       found.removeAll(keepingCapacity: true)
       index.match(change.key, into: &found)
       guard !found.isEmpty else { continue }
       var prepared = PreparedChange(change, memory.events)
-      let isSmall = changesLeft <= limits.changesPerSmallRevisionMax
       for slot in found where wants(change, slot) {
         // A revision is never split between batches, so its first change decides for the others.
         guard
-          watchers[slot].acceptedRevision == revision
-            || isSmall && takesEvents(watchers[slot].stream)
-            || admits(slot, to: changes.suffix(changesLeft))
+          watchers[slot].acceptedRevision == revision || takesEvents(watchers[slot].stream)
+            || admitsToFullStream(slot, &keys)
         else {
           markLagging(slot, next: revision)
           continue
@@ -114,32 +130,21 @@ extension WatchHub {
     }
   }
 
-  /// Whether a synced watcher may begin a revision with the first of its remaining changes. `notify`
-  /// decides the usual case.
+  /// A full stream still takes the rest of the revision that has filled it, because its other watchers
+  /// would need further passes over all of it. Events are shared, so the limits apply only to what
+  /// overlapping watchers repeat: batches that outnumber the events, and references to the events.
   @inline(never)
-  private mutating func admits(_ slot: Int, to changes: ArraySlice<Change>) -> Bool {
+  private mutating func admitsToFullStream(_ slot: Int, _ keys: inout ChangedKeys) -> Bool {
     let (stream, revision) = (watchers[slot].stream, currentRevision)
-    if streams[stream].overlap.revision != revision { streams[stream].overlap = (revision, 0, 0) }
-    guard takesEvents(stream) || completesRevision(stream) else { return false }
+    guard streams[stream].lastRevision == revision, !streams[stream].isBlocked else { return false }
+    if streams[stream].excess.revision != revision { streams[stream].excess = (revision, 0, 0) }
+    let (_, batches, events) = streams[stream].excess
+    guard (batches - queued.eventCount) * WatchDelivery.overheadBytes < streamBytesMax,
+      events - keys.count < limits.repeatedEventsMax
+    else { return false }
     // No limit can stop a watcher that has begun, so it is charged in advance.
-    streams[stream].overlap.watchers += 1
-    guard streams[stream].overlap.watchers > limits.overlap.watchersFree else { return true }
-    guard streams[stream].overlap.events < changes.endIndex + limits.overlap.repeatsMax else {
-      return false
-    }
-    // A deletion is in key order, so the changes within a range follow each other.
-    let range = watchers[slot].range
-    streams[stream].overlap.events += changes.prefix { range.contains($0.key) }.count
+    streams[stream].excess = (revision, batches + 1, events + keys.count(in: watchers[slot].range))
     return true
-  }
-
-  /// A full stream still takes the rest of the revision that has filled it. Otherwise a physical
-  /// compaction could cancel its other watchers, although the client reads. Events are shared, so only
-  /// the batches of watchers that outnumber them count against the limit.
-  private func completesRevision(_ stream: Int) -> Bool {
-    let surplus = streams[stream].overlap.watchers - queued.eventCount
-    return streams[stream].lastRevision == currentRevision && !streams[stream].isBlocked
-      && surplus * WatchDelivery.overheadBytes < streamBytesMax
   }
 
   /// Queues a change that the watcher's stream accepts.

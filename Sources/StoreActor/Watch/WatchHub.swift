@@ -36,8 +36,8 @@ public struct WatchHub: Sendable {
     var mergeFrom = 0
     /// The revision of the event that it has accepted last.
     var lastRevision: Int64 = 0
-    /// The watchers that have begun a large revision, and the events for which they were charged.
-    var overlap = (revision: Int64(0), watchers: 0, events: 0)
+    /// What it has accepted of a revision for further watchers after that revision had filled it.
+    var excess = (revision: Int64(0), batches: 0, events: 0)
     var isBlocked = false
     /// A closed stream keeps its slot until its watchers have been removed.
     var isClosed = false

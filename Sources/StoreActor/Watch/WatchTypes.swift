@@ -139,9 +139,9 @@ public struct WatchLimits: Sendable {
   /// A revision with more changes is large. Watchers that a pass leaves behind need another one over
   /// all of it, so a pass may exceed that limit by one copy of it.
   public var changesPerSmallRevisionMax = Limits.eventsWithImmediatePrevious
-  /// How many watchers of a stream get a large revision at once: the free ones, and more until their
-  /// events exceed its changes by the maximum. The others continue from the history.
-  public var overlap = (watchersFree: 32, repeatsMax: 1 << 21)
+  /// A stream that a revision has filled admits further watchers until their events outnumber its
+  /// changes by this many. The others continue from the history.
+  public var repeatedEventsMax = 1 << 21
   /// Distinct revisions merged into one response.
   public var revisionsPerBatchMax = 1000
   /// Merging stops at this size. A single revision may be larger: it is never split here.

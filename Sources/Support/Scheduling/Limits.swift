@@ -59,6 +59,9 @@ public enum Limits {
   /// A compaction waits this long for the watchers that it has overtaken, if their clients read.
   /// A stream that reads nothing may keep the files of its previous values open for as long.
   public static let watcherGrace: Duration = .seconds(60)
+  /// What is left of that wait once a physical compaction or a defragmentation is requested. It is a
+  /// small part of the 5 s for which `etcdctl` waits.
+  public static let urgentWatcherGrace: Duration = .seconds(1)
 
   // MARK: - The event loop
 

@@ -40,8 +40,21 @@ struct ReprieveTests {
     #expect(!status.space.isCompacting)
   }
 
-  @Test func aPhysicalCompactionDoesNotWait() throws {
+  @Test func aQuickClientPassesAPhysicalCompaction() throws {
     try overtake(isPhysical: true)
+    for _ in 0..<100 { harness.readEvents() }
+    harness.halfASecond()
+    #expect(status.watch.watchers == 1 && status.watch.eventsDelivered == 100)
+    #expect(!status.space.isCompacting)
+  }
+
+  @Test func aPhysicalCompactionWaitsForOneSecond() throws {
+    try overtake(isPhysical: true)
+    for _ in 0..<2 {
+      #expect(status.watch.watchers == 1 && status.space.isCompacting)
+      harness.readEvents()
+      harness.halfASecond()
+    }
     #expect(status.watch.watchers == 0 && !status.space.isCompacting)
   }
 

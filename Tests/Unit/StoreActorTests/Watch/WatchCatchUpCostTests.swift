@@ -64,18 +64,33 @@ import Testing
 
   @Test func overlappingWatchersOfAStreamDoNotMultiplyARevision() {
     var store = store(revisions: 1, keys: 1) {
-      ($0.bytesPerStreamMax, $0.overlap) = (200, (watchersFree: 2, repeatsMax: 1_000))
+      ($0.bytesPerStreamMax, $0.repeatedEventsMax) = (200, 1_000)
     }
     for number in 100..<600 { store.hub.create(stream: 1, request: .init("\(number)", to: ":")) }
     store.write((100..<600).map { WatchedStore.put("\($0)") })
     #expect((500..<5_000).contains(store.hub.statistics.pendingEvents))
   }
 
-  @Test func watchersOfOneRangeAreChargedInAdvance() {
-    var store = store(revisions: 1, keys: 1) { $0.overlap = (watchersFree: 2, repeatsMax: 5_000) }
+  @Test func aStreamWithRoomLeavesNoWatcherOfOneRangeBehind() {
+    var store = store(revisions: 1, keys: 1) { $0.repeatedEventsMax = 5_000 }
     for _ in 0..<100 { store.hub.create(stream: 1, request: .init("0", to: ":")) }
     store.write((0..<500).map { WatchedStore.put("\($0)") })
-    #expect(store.hub.statistics.pendingEvents == 6_500 && store.hub.statistics.slowWatchers == 87)
+    #expect(store.hub.statistics.pendingEvents == 50_000 && !store.hub.hasUnsynced)
+  }
+
+  /// The transaction alternates between the watched range and other keys.
+  @Test(arguments: [(500, 12), (10, 100)])
+  func aFullStreamChargesWatchersForTheChangesInTheirRange(watched: Int, served: Int) {
+    var store = store(revisions: 1, keys: 1) {
+      ($0.bytesPerStreamMax, $0.repeatedEventsMax) = (20_000, 4_900)
+    }
+    let filler = String(repeating: "z", count: 20_000)
+    store.hub.create(stream: 1, request: .init(filler))
+    for _ in 0..<100 { store.hub.create(stream: 1, request: .init("100", to: "\(100 + watched)")) }
+    let keys = [filler] + (100..<600).flatMap { ["\($0)", "0\($0)"] }
+    store.write(keys.map { WatchedStore.put($0) })
+    #expect(store.hub.statistics.pendingEvents == 1 + served * watched)
+    #expect(store.hub.statistics.slowWatchers == 100 - served)
   }
 
   @Test func aFewWatchersForEachOfManyRangesAreNotLeftBehind() {
@@ -86,13 +101,6 @@ import Testing
     _ = store.hub.takeOutput()
     store.write((1_000..<2_000).map { WatchedStore.put("\($0)") })
     #expect(store.hub.statistics.pendingEvents == 5_000 && !store.hub.hasUnsynced)
-  }
-
-  @Test func changesOutsideTheirRangeAreNotCharged() {
-    var store = store(revisions: 1, keys: 1) { $0.overlap = (watchersFree: 2, repeatsMax: 5_000) }
-    for _ in 0..<100 { store.hub.create(stream: 1, request: .init("100", to: "110")) }
-    store.write((100..<600).map { WatchedStore.put("\($0)") })
-    #expect(store.hub.statistics.pendingEvents == 1_000 && !store.hub.hasUnsynced)
   }
 
   @Test func watchersOfOneKeyShareALargeValue() {

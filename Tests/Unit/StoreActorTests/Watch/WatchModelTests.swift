@@ -44,7 +44,7 @@ import Testing
       limits.bytesPerBatchMax = 80
       limits.passSize = 6
       limits.changesPerSmallRevisionMax = 2
-      limits.overlap = (watchersFree: 1, repeatsMax: 3)
+      limits.repeatedEventsMax = 0
       store = WatchedStore(limits: limits)
     }
 
