@@ -170,6 +170,16 @@ struct CheckCommand: ParsableCommand {
 
   func run() throws {
     let cluster = try ClusterFileLoader.load(config, showsWarnings: true)
+    let refusals = cluster.members.compactMap { plan in
+      let arguments = cluster.arguments(for: plan)
+      let environment = MemberEnvironment.entries(
+        from: ProcessEnvironment.entries, arguments: arguments, makesRoom: false)
+      return MemberInvocation(program: "apus", arguments: arguments, environment: environment)
+        .refusal.map { "\(config):\(plan.line): member \(plan.name) would not start: \($0)" }
+    }
+    guard refusals.isEmpty else {
+      throw failure(refusals.map(LogRecord.printable).joined(separator: "\n"))
+    }
     let names = cluster.members.map(\.name).joined(separator: ", ")
     print(
       "\(config) is valid: \(count(cluster.members.count, "member")) (\(names)), data in "

@@ -326,6 +326,13 @@ def test_mistakes_are_listed_together(local):
         assert lines[2].startswith("cluster.conf:2: `restart` cannot be")
 
 
+def test_check_finds_what_only_the_server_refuses(local):
+    (local.folder / "cluster.conf").write_text(
+        "data-dir: d\ndefaults: {log-level: loud}\nmembers: [{name: m1, client-url: 'http://127.0.0.1:2379', peer-url: 'http://127.0.0.1:2380'}]\n")
+    done = local.run("check")
+    assert done.returncode == 1 and "would not start" in done.stderr and "loud" in done.stderr
+
+
 def test_check_and_help(local):
     done = local.run("check")
     assert done.returncode == 0 and "cluster.conf is valid: 3 members" in done.stdout
