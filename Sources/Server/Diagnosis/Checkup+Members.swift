@@ -190,7 +190,7 @@ extension Checkup {
     if !seesMinutes {
       outcome.unseen = [
         counts.isEmpty
-          ? "leader changes: no metrics"
+          ? "leader changes: \(figures.whyNoMetrics)"
           : "leader changes before this command began; a longer --interval shows more"
       ]
     }

@@ -9,7 +9,8 @@ extension Checkup {
       outcome.unseen = ["no endpoint serves the member list"]
       return outcome
     }
-    let voters = figures.members.filter { !$0.isLearner }
+    let disputed = compareMemberLists(figures, &outcome)
+    let voters = figures.members.filter { !$0.isLearner && !disputed.contains($0.id) }
     outcome.seen =
       "\(counted(Double(voters.count), "voter")) and "
       + counted(Double(figures.members.count - voters.count), "learner")
@@ -26,7 +27,6 @@ extension Checkup {
         outcome.details.append("\(text), which has no effect on a voter")
       }
     }
-    compareMemberLists(figures, &outcome)
     compareLearnerLimits(figures, &outcome)
     if let values = figures.differences(in: "lease_ttl_min_seconds") {
       outcome.details.append(
@@ -35,17 +35,36 @@ extension Checkup {
     return outcome
   }
 
-  private static func compareMemberLists(_ figures: ClusterFigures, _ outcome: inout Outcome) {
-    let lists = figures.members.compactMap(figures.memberList)
-    for one in lists {
-      guard let other = lists.first(where: { $0.ids != one.ids && $0.span.overlaps(one.span) })
-      else { continue }
-      return outcome.warn(
-        "\(one.owner) and \(other.owner) have different member lists; only one of them has "
-          + one.ids.symmetricDifference(other.ids).sorted().joined(separator: ", "),
-        "give all members the same --max-learners, and replace those whose list differs from the "
-          + "leader's; see docs/operate/membership.md#replace-a-failed-member")
+  /// - Returns: the members whose vote is disputed.
+  private static func compareMemberLists(_ figures: ClusterFigures, _ outcome: inout Outcome)
+    -> [UInt64]
+  {
+    let reported = figures.members.compactMap(MemberList.init(reportedBy:))
+    let lists = reported + figures.members.compactMap(MemberList.init(inMetricsOf:))
+    for dispute in Dispute.all(in: lists, { $0.ids?.contains($1) }) {
+      outcome.warn(
+        "the member lists differ: \(String(dispute.id, radix: 16)) is a member \(dispute.sides)",
+        "give all members the same --max-learners, move the leadership to the side with more voters, "
+          + "and replace the members of the other side one at a time; see "
+          + "docs/operate/membership.md#replace-a-failed-member")
     }
+    // The leader's list may be the wrong one: old releases of etcd list an updated learner as a voter.
+    let roles = Dispute.all(in: reported) { $0.isLearner[$1] }
+    for dispute in roles {
+      let id = String(dispute.id, radix: 16)
+      outcome.warn(
+        "the member lists differ: \(id) is a learner \(dispute.sides)",
+        "stop no member, because the quorum may need it; run apusctl member remove \(id), and then "
+          + "add that host again; see docs/operate/membership.md#add-a-member")
+    }
+    let whole = reported.filter { $0.ids != nil }
+    let compared = whole.filter { whole.contains(where: $0.isComparable) }.map(\.owner.id)
+    let voters = figures.members.filter { !$0.isLearner }
+    let others = voters.filter { !compared.contains($0.id) }
+    if voters.count > 1, !others.isEmpty {
+      outcome.unseen.append("who votes according to \(others.labels): no list to compare")
+    }
+    return roles.map(\.id)
   }
 
   /// etcd and Apus up to 0.6.0 judge a new learner by their own limit, and do not report it.
@@ -72,37 +91,7 @@ extension Checkup {
   }
 }
 
-/// The IDs that one member has listed during a span of applied entries. Lists of different spans may
-/// differ merely because one member lags.
-private struct MemberList {
-  let owner: String
-  let ids: Set<String>
-  let span: ClosedRange<Double>
-}
-
 extension ClusterFigures {
-  fileprivate func memberList(of member: MemberFigures) -> MemberList? {
-    func known(_ metrics: Metrics?) -> Set<String> {
-      let series = metrics?.series("etcd_network_known_peers") ?? []
-      return Set(series.filter { $0.value > 0 }.compactMap { $0["Remote"] })
-    }
-    let (ids, applied) = (known(member.metrics), "etcd_server_proposals_applied_total")
-    guard ids.isEmpty else {
-      guard ids == known(member.earlier), let first = member.earlier?[applied],
-        let last = member.metrics?[applied], first <= last
-      else { return nil }
-      return MemberList(owner: member.label, ids: ids, span: first...last)
-    }
-    // Older releases of etcd lack that metric.
-    let identity = endpoints.compactMap { try? $0.identity.get() }.first { $0.member == member.id }
-    guard let listed = identity?.members, let index = member.answer?.appliedIndex else {
-      return nil
-    }
-    return MemberList(
-      owner: member.label, ids: Set(listed.map { String($0, radix: 16) }),
-      span: Double(index)...Double(index))
-  }
-
   /// Each member's value of a setting; nil if they are equal.
   fileprivate func differences(in setting: String) -> String? {
     let values = members.compactMap { member in member.setting(setting).map { (member.label, $0) } }

@@ -83,7 +83,7 @@ extension Checkup {
       if !unjudged.isEmpty {
         outcome.unseen.append("\(kind.name): too few samples from \(unjudged.labels) lately")
       } else if worst == nil {
-        outcome.unseen.append("\(kind.name): no metrics")
+        outcome.unseen.append("\(kind.name): \(figures.whyNoMetrics)")
       }
     }
     for member in figures.members where figures.window >= 2 && isStuck(member) {
@@ -184,7 +184,7 @@ extension Checkup {
         "no slow applies, no late heartbeats, \(NumberText.fixed(share * 100, decimals: 0)) % of"
         + " the file descriptors used"
     } else {
-      outcome.unseen = ["no metrics"]
+      outcome.unseen = [figures.whyNoMetrics]
     }
     return outcome
   }
@@ -211,7 +211,7 @@ extension Checkup {
             + "process events on separate threads")
       }
     }
-    if outcome.seen.isEmpty { outcome.unseen = ["no metrics"] }
+    if outcome.seen.isEmpty { outcome.unseen = [figures.whyNoMetrics] }
     return outcome
   }
 }

@@ -56,7 +56,11 @@ extension Checkup {
         "set the same --quota-backend-bytes on all members, because the smallest quota limits "
           + "the cluster")
     }
-    if let fullest { outcome.seen = fullest.text } else { outcome.unseen = ["quota: no metrics"] }
+    if let fullest {
+      outcome.seen = fullest.text
+    } else {
+      outcome.unseen = ["quota: \(figures.whyNoMetrics)"]
+    }
     checkFreeDisk(figures, &outcome)
     checkPrefixQuotas(figures, &outcome)
     return outcome
@@ -89,21 +93,20 @@ extension Checkup {
 
   private static func checkFreeDisk(_ figures: ClusterFigures, _ outcome: inout Outcome) {
     var least: Double?
-    for member in figures.members {
-      let disks = (member.metrics?.series("apus_disk_free_bytes") ?? []).sorted {
-        $0.value < $1.value
-      }
+    // Full disks may be the reason why no member accepts a login.
+    for (name, metrics) in figures.reports {
+      let disks = metrics.series("apus_disk_free_bytes").sorted { $0.value < $1.value }
       guard let smallest = disks.first else { continue }
       least = min(least ?? .infinity, smallest.value)
       // A defragmentation, or a snapshot from the leader, needs space for a copy of the store.
-      let copy = Double(member.answer?.sizeInUse ?? 0)
+      let copy = Double(figures.members.first { $0.label == name }?.answer?.sizeInUse ?? 0)
       guard
         let disk = disks.first(where: {
           $0.value < freeDiskBytesMin + ($0["use"] == "wal" ? 0 : copy)
         })
       else { continue }
       outcome.warn(
-        "\(member.label) has only \(NumberText.size(Int64(saturating: disk.value))) free on the disk of its "
+        "\(name) has only \(NumberText.size(Int64(saturating: disk.value))) free on the disk of its "
           + (disk["use"] == "wal" ? "WAL" : "store"),
         "enlarge the disk or move other files off it, but leave the member's own files alone; a "
           + "defragmentation needs space for a copy of the store, and a full disk stops writes",
@@ -113,7 +116,7 @@ extension Checkup {
       outcome.seen +=
         "\(outcome.seen.isEmpty ? "" : "; ")each disk has at least \(NumberText.size(Int64(saturating: least))) free"
     } else {
-      outcome.unseen.append("free disk space: no metrics")
+      outcome.unseen.append("free disk space: \(figures.whyNoMetrics)")
     }
   }
 
@@ -125,7 +128,7 @@ extension Checkup {
       let revision = metrics["etcd_debugging_mvcc_current_revision"],
       let compacted = metrics["etcd_debugging_mvcc_compact_revision"]
     else {
-      outcome.unseen = ["revisions: no metrics"]
+      outcome.unseen = ["revisions: \(figures.whyNoMetrics)"]
       return outcome
     }
     let kept = Int(saturating: revision - max(0, compacted))
@@ -185,7 +188,7 @@ extension Checkup {
     if let rate {
       outcome.seen = "\(whole(rate.rounded())) per second"
     } else {
-      outcome.unseen.append("writes per second: no metrics")
+      outcome.unseen.append("writes per second: \(figures.whyNoMetrics)")
     }
     switch figures.keys {
     case .failure(let error): outcome.unseen.append("keys: \(error.reason)")

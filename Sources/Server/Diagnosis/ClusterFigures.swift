@@ -76,6 +76,11 @@ public struct ClusterFigures: Sendable {
       }
   }
 
+  /// Most checks ignore ``MemberFigures/metricsOnly``.
+  var whyNoMetrics: String {
+    members.contains { $0.answer != nil } ? "no metrics" : "no member reports its status"
+  }
+
   /// How long ago a Unix time was, for people.
   func age(of moment: Double) -> String { NumberText.time(seconds: max(1, time - moment)) }
 }
@@ -89,6 +94,8 @@ public struct Unseen: Error, Equatable, Sendable {
 
 /// What is known of one member.
 public struct MemberFigures: Sendable {
+  public enum Role: Sendable { case voter, learner }
+
   /// What a member says of itself.
   public struct Status: Equatable, Sendable {
     public var cluster: UInt64 = 0
@@ -102,6 +109,9 @@ public struct MemberFigures: Sendable {
     public var size: Int64 = 0
     public var sizeInUse: Int64 = 0
     public var errors: [String] = []
+    public var isLearner = false
+    /// Its own member list, if it serves that.
+    public var roles: [UInt64: Role]?
 
     public init() {}
   }
@@ -113,6 +123,8 @@ public struct MemberFigures: Sendable {
   public let endpoint: String
   public var isLearner = false
   public var status: Result<Status, Unseen>
+  /// Its status from ``ClusterFigures/window`` seconds before.
+  var earlierAnswer: Status?
   /// Whether it responds on its peer port but offers no status there, as etcd does.
   public var isOpaque = false
   /// Its metrics, and those from ``ClusterFigures/window`` seconds before.
@@ -161,10 +173,11 @@ public struct MemberFigures: Sendable {
     metrics?.series("apus_setting").first { $0["name"] == name }?.value
   }
 
-  /// The same figures, with this member's metrics in an earlier survey as ``earlier``.
+  /// The same figures, with this member's metrics and status from an earlier survey.
   public func compared(with survey: [MemberFigures]) -> MemberFigures {
     var figures = self
-    figures.earlier = survey.first { $0.id == id }?.metrics
+    let before = survey.first { $0.id == id }
+    (figures.earlier, figures.earlierAnswer) = (before?.metrics, before?.answer)
     return figures
   }
 

@@ -12,8 +12,10 @@ private func member(_ id: UInt64, _ extra: String = "", before: String = "") -> 
   (status.version, status.leader, status.term) = ("3.7.1", 1, 4)
   (status.index, status.appliedIndex, status.revision) = (90_000, 90_000, 80_000)
   (status.size, status.sizeInUse) = (100_000_000, 90_000_000)
+  status.roles = [1: .voter, 2: .voter, 3: .voter]
   var member = MemberFigures(
     id: id, name: "m\(id)", endpoint: "10.0.0.\(id):2379", status: .success(status))
+  member.earlierAnswer = status
   func page(_ more: String) -> Metrics {
     Metrics(
       text: """
@@ -621,8 +623,39 @@ func memberListsAreComparedOnlyAtTheSameEntry(applied: Int, isNamed: Bool) {
     $0.members[0] = member(1, page([1, 2, 3], at: 20), before: page([1, 2, 3], at: 10))
     $0.members[1] = member(2, page([1, 2, 3, 4], at: applied), before: page([1, 2, 3, 4], at: 5))
   }
-  let text = "m1 and m2 have different member lists; only one of them has 4"
+  let text = "the member lists differ: 4 is a member according to m2, but not to m1"
   #expect(Checkup(figures).findings.map(\.text) == (isNamed ? [text] : []))
+}
+
+@Test func aFullDiskIsFoundWithoutALogin() {
+  var endpoint = EndpointFigures(address: "n1:2379", identity: .failure(Unseen("no leader")))
+  endpoint.metricsOnly = Metrics(text: "apus_disk_free_bytes{use=\"wal\"} 1e6")
+  let outcome = Checkup.space(cluster { ($0.members, $0.endpoints) = ([], [endpoint]) })
+  #expect(outcome.state == .critical && outcome.unseen == ["quota: no member reports its status"])
+}
+
+@Test func whoVotesIsCompared() {
+  func outcome(lasts: Bool = true, _ change: (inout MemberFigures.Status) -> Void) -> [String] {
+    var figures = cluster()
+    edit(&figures.members[1], change)
+    if lasts { figures.members[1].earlierAnswer = figures.members[1].answer }
+    let outcome = Checkup.membership(figures)
+    return outcome.findings.map(\.text) + outcome.unseen
+  }
+  func differ(_ claim: String) -> String {
+    "the member lists differ: \(claim) according to m2, but not to m1, m3"
+  }
+  func two(_ voters: String) -> String {
+    "the cluster has two voters (\(voters)), so the failure of either stops all writes"
+  }
+  let unseen = "who votes according to m2: no list to compare"
+  #expect(outcome { _ in } == [])
+  #expect(outcome { $0.roles?[3] = .learner } == [differ("3 is a learner"), two("m1, m2")])
+  #expect(outcome { $0.roles?[10] = .learner } == [differ("a is a member")])
+  let ownRole = outcome { ($0.roles, $0.isLearner) = (nil, true) }
+  #expect(ownRole == [differ("2 is a learner"), two("m1, m3"), unseen])
+  #expect(outcome(lasts: false) { $0.roles?[3] = .learner } == [unseen])
+  #expect(outcome { ($0.roles, $0.appliedIndex) = ([2: .learner], 5) } == [unseen])
 }
 
 @Test func adviceIsListedWithoutAFinding() {

@@ -57,14 +57,14 @@ struct ClusterProbe {
 
   /// - Parameter previous: supplies the member list if no endpoint does any more.
   func survey(after previous: Survey? = nil) async throws(CommandFailure) -> Survey {
-    let given = await observe(session.endpoints, withList: true)
+    let given = await observe(session.endpoints)
     let list = try await memberList(given, previous).ofMembers()
     let cluster = list.header.clusterID
     let members = list.members.sorted { $0.name < $1.name }
     // Behind a port-forward, a member is reachable only at the endpoint that was given.
     let missing = members.filter { member in !given.contains { $0.isOf(member.id, in: cluster) } }
       .flatMap(\.endpoints).filter { url in !given.contains { $0.endpoint.address == url.address } }
-    let all = given + (await observe(missing, withList: false))
+    let all = given + (await observe(missing))
     let advertised = Set(members.flatMap(\.endpoints).map(\.address))
     return Survey(
       list: list, members: members.map { figures(of: $0, in: cluster, all) },
@@ -102,11 +102,11 @@ struct ClusterProbe {
   // MARK: - Requests
 
   /// Queries all addresses concurrently. The results are in the same order.
-  private func observe(_ endpoints: [Endpoint], withList: Bool) async -> [Observation] {
+  private func observe(_ endpoints: [Endpoint]) async -> [Observation] {
     let (client, timeout) = (session.client, timeout)
     return await withTaskGroup(of: (Int, Observation).self) { group in
       for (index, endpoint) in endpoints.enumerated() {
-        group.addTask { (index, await Self.observe(endpoint, withList: withList, client, timeout)) }
+        group.addTask { (index, await Self.observe(endpoint, client, timeout)) }
       }
       var observations: [(Int, Observation)] = []
       for await observation in group { observations.append(observation) }
@@ -115,7 +115,7 @@ struct ClusterProbe {
   }
 
   private static func observe(
-    _ endpoint: Endpoint, withList: Bool, _ client: EtcdClient, _ timeout: Duration
+    _ endpoint: Endpoint, _ client: EtcdClient, _ timeout: Duration
   ) async -> Observation {
     async let scraped = scrape(endpoint, client, timeout)
     let start = ContinuousClock.now
@@ -130,7 +130,7 @@ struct ClusterProbe {
     // Any other learner would wait for its leader before it refuses.
     let isServingLearner = (try? page.get())?.metrics["apus_serving_learner"] == 1
     var list: Etcdserverpb_MemberListResponse?
-    if withList, case .success(let answer) = status, !answer.isLearner || isServingLearner {
+    if case .success(let answer) = status, !answer.isLearner || isServingLearner {
       list = try? await client.memberList(
         linearizable: false, CallOptions(timeout: .after(timeout), endpoint: endpoint))
     }
@@ -175,7 +175,9 @@ struct ClusterProbe {
       figures.metricsOnly = tried?.metricsOnly
       return figures
     }
-    var figures = MemberFigures(member, at: found.endpoint, status: .success(.init(status)))
+    // A load balancer may have sent the request for the list to another member.
+    let list = found.list.flatMap { $0.header.memberID == member.id ? $0 : nil }
+    var figures = MemberFigures(member, at: found.endpoint, status: .success(.init(status, list)))
     figures.answerTime = found.answerTime
     figures.certificateEnd = found.certificateEnd
     switch found.page {
@@ -230,8 +232,14 @@ extension MemberFigures {
 }
 
 extension MemberFigures.Status {
-  fileprivate init(_ response: Etcdserverpb_StatusResponse) {
+  fileprivate init(
+    _ response: Etcdserverpb_StatusResponse, _ list: Etcdserverpb_MemberListResponse?
+  ) {
     self.init()
+    isLearner = response.isLearner
+    roles = list?.members.reduce(into: [UInt64: MemberFigures.Role]()) {
+      $0[$1.id] = $1.isLearner ? .learner : .voter
+    }
     cluster = response.header.clusterID
     version = response.version
     leader = response.leader

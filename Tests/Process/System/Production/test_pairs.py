@@ -69,6 +69,20 @@ def test_a_voter_with_the_id_of_a_refused_learner_joins_as_a_voter():
         assert new.metric("etcd_server_is_learner") == 0
 
 
+def test_doctor_finds_members_that_disagree_on_who_votes():
+    with Cluster(["etcd35", "apus"]) as cluster:
+        learner = add_learner(cluster, "site")
+        identity = f"{learner.status()['header']['member_id']:x}"
+        # From now on, this etcd lists the learner as a voter.
+        cluster.ctl("member", "update", identity, f"--peer-urls={learner.peer_url}", endpoints=cluster.endpoints[:1], check=True)
+        cluster.wait_applied()
+        dispute, voters = doctor(cluster)[1]["membership"]["findings"]
+        assert f"{identity} is a learner according to m2, site, but not to m1" in dispute["finding"]
+        assert f"member remove {identity}" in dispute["advice"] and "two voters (m1, m2)" in voters["finding"]
+        cluster.remove("site", endpoints=cluster.endpoints[:1])
+        assert doctor(cluster)[1]["membership"]["findings"] == [voters]
+
+
 def test_a_higher_limit_is_not_used_beside_etcd():
     with unstarted(["apus", "apus", "etcd35"], QUICK) as cluster:
         first, second, etcd = voters = list(cluster.members)
