@@ -65,7 +65,7 @@ def main():
     if arguments.matrix:
         print(f"\n{matrix.table(results)}\n\n{matrix.summary(results)}")
     print("\n" + table(results))
-    return any(each.verdict in ("VIOLATION", "PROBLEM") for each in results)
+    return len(results) < arguments.rounds * len(runs) or any(each.verdict in ("VIOLATION", "PROBLEM") for each in results)
 
 
 if __name__ == "__main__":

@@ -219,7 +219,7 @@ class Run:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-@pytest.mark.parametrize("kinds", [("apus", "etcd34", "apus"), *(("apus", kind, kind) for kind in ["etcd35", *RELEASES])])
+@pytest.mark.parametrize("kinds", [("apus", "etcd34", "apus"), *(("apus", kind, kind) for kind in ["etcd35", *RELEASES])], ids="-".join)
 def test_all_members_stay_equal(kinds, seed):
     with Cluster(kinds, flags=["--bcrypt-cost", "4"]) as cluster:
         run = Run(cluster, seed)
