@@ -15,7 +15,7 @@ extension Checkup {
   static func members(_ figures: ClusterFigures) -> Outcome {
     guard !figures.members.isEmpty else { return unlistedMembers(figures) }
     var outcome = Outcome("members")
-    let voters = figures.members.filter { !$0.isLearner }
+    let voters = figures.undisputedVoters
     let spare = voters.count(where: figures.isRunning) - (voters.count / 2 + 1)
     let tolerance =
       spare < 0
@@ -25,6 +25,8 @@ extension Checkup {
         : "the cluster tolerates the loss of \(spare) more"
     // A membership change is a write, so it needs a quorum and a leader.
     let canChange = spare >= 0 && figures.members.contains { $0.answer?.leader ?? 0 != 0 }
+    // Members with different lists would count different quorums after a promotion.
+    let canPromote = canChange && figures.memberDisputes.isEmpty && figures.roleDisputes.isEmpty
     for member in figures.members {
       if member.answer == nil || member.name.isEmpty,
         let progress = figures.snapshotProgress(of: member)
@@ -53,7 +55,7 @@ extension Checkup {
           "the learner \(member.label) leads a cluster of its own, as after --force-new-cluster",
           "it no longer receives this cluster's writes; unless clients have moved to it, remove it "
             + "and add it again with an empty data directory")
-      } else if canChange, member.isLearner, member.permanentLearnerLag == nil,
+      } else if canPromote, member.isLearner, member.permanentLearnerLag == nil,
         let behind = figures.lag(of: member), behind < Self.lagEntriesMax
       {
         outcome.warn(

@@ -9,8 +9,8 @@ extension Checkup {
       outcome.unseen = ["no endpoint serves the member list"]
       return outcome
     }
-    let disputed = compareMemberLists(figures, &outcome)
-    let voters = figures.members.filter { !$0.isLearner && !disputed.contains($0.id) }
+    compareMemberLists(figures, &outcome)
+    let voters = figures.undisputedVoters
     outcome.seen =
       "\(counted(Double(voters.count), "voter")) and "
       + counted(Double(figures.members.count - voters.count), "learner")
@@ -35,36 +35,26 @@ extension Checkup {
     return outcome
   }
 
-  /// - Returns: the members whose vote is disputed.
-  private static func compareMemberLists(_ figures: ClusterFigures, _ outcome: inout Outcome)
-    -> [UInt64]
-  {
-    let reported = figures.members.compactMap(MemberList.init(reportedBy:))
-    let lists = reported + figures.members.compactMap(MemberList.init(inMetricsOf:))
-    for dispute in Dispute.all(in: lists, { $0.ids?.contains($1) }) {
-      outcome.warn(
-        "the member lists differ: \(String(dispute.id, radix: 16)) is a member \(dispute.sides)",
-        "give all members the same --max-learners, move the leadership to the side with more voters, "
-          + "and replace the members of the other side one at a time; see "
-          + "docs/operate/membership.md#replace-a-failed-member")
-    }
-    // The leader's list may be the wrong one: old releases of etcd list an updated learner as a voter.
-    let roles = Dispute.all(in: reported) { $0.isLearner[$1] }
-    for dispute in roles {
+  /// Any side may be needed for the quorum, so the advice removes only the disputed member.
+  private static func compareMemberLists(_ figures: ClusterFigures, _ outcome: inout Outcome) {
+    func warn(_ dispute: Dispute, is claim: String, _ details: String = "") {
       let id = String(dispute.id, radix: 16)
       outcome.warn(
-        "the member lists differ: \(id) is a learner \(dispute.sides)",
-        "stop no member, because the quorum may need it; run apusctl member remove \(id), and then "
-          + "add that host again; see docs/operate/membership.md#add-a-member")
+        "the member lists differ: \(id) is \(claim) \(dispute.sides)",
+        "do not stop or promote any member; when all others are up, run apusctl member remove "
+          + "\(id)\(details); see docs/operate/membership.md#member-lists-differ")
     }
-    let whole = reported.filter { $0.ids != nil }
+    for dispute in figures.memberDisputes {
+      warn(dispute, is: "a member", " at a leader that lists it")
+    }
+    for dispute in figures.roleDisputes { warn(dispute, is: "a learner") }
+    let whole = figures.reportedLists.filter { $0.ids != nil }
     let compared = whole.filter { whole.contains(where: $0.isComparable) }.map(\.owner.id)
     let voters = figures.members.filter { !$0.isLearner }
     let others = voters.filter { !compared.contains($0.id) }
     if voters.count > 1, !others.isEmpty {
       outcome.unseen.append("who votes according to \(others.labels): no list to compare")
     }
-    return roles.map(\.id)
   }
 
   /// etcd and Apus up to 0.6.0 judge a new learner by their own limit, and do not report it.

@@ -42,7 +42,9 @@ struct Dispute {
   let sides: String
 
   /// - Parameter claim: what a list says about an ID, if anything.
-  static func all(in lists: [MemberList], _ claim: (MemberList, UInt64) -> Bool?) -> [Dispute] {
+  fileprivate static func all(in lists: [MemberList], _ claim: (MemberList, UInt64) -> Bool?)
+    -> [Dispute]
+  {
     func owners(of side: [MemberList], against others: [MemberList]) -> String {
       Set(side.filter { others.contains(where: $0.isComparable) }.map(\.owner.label)).sorted()
         .joined(separator: ", ")
@@ -58,4 +60,23 @@ struct Dispute {
 
   /// The web UI's metrics come from a client, which must not decide how long the comparison takes.
   private static let idsMax = 256
+}
+
+extension ClusterFigures {
+  var reportedLists: [MemberList] { members.compactMap(MemberList.init(reportedBy:)) }
+
+  /// About whether an ID is a member's.
+  var memberDisputes: [Dispute] {
+    let lists = reportedLists + members.compactMap(MemberList.init(inMetricsOf:))
+    return Dispute.all(in: lists) { $0.ids?.contains($1) }
+  }
+
+  /// About whether a member is a learner.
+  var roleDisputes: [Dispute] { Dispute.all(in: reportedLists) { $0.isLearner[$1] } }
+
+  /// Old releases of etcd list an updated learner as a voter, although it has no vote.
+  var undisputedVoters: [MemberFigures] {
+    let disputed = roleDisputes.map(\.id)
+    return members.filter { !$0.isLearner && !disputed.contains($0.id) }
+  }
 }

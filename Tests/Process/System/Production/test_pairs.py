@@ -79,6 +79,7 @@ def test_doctor_finds_members_that_disagree_on_who_votes():
         dispute, voters = doctor(cluster)[1]["membership"]["findings"]
         assert f"{identity} is a learner according to m2, site, but not to m1" in dispute["finding"]
         assert f"member remove {identity}" in dispute["advice"] and "two voters (m1, m2)" in voters["finding"]
+        assert "member promote" not in str(doctor(cluster, endpoints=cluster.endpoints[1:2])[1])
         cluster.remove("site", endpoints=cluster.endpoints[:1])
         assert doctor(cluster)[1]["membership"]["findings"] == [voters]
 
