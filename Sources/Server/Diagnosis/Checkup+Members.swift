@@ -15,18 +15,20 @@ extension Checkup {
   static func members(_ figures: ClusterFigures) -> Outcome {
     guard !figures.members.isEmpty else { return unlistedMembers(figures) }
     var outcome = Outcome("members")
-    let voters = figures.undisputedVoters
+    let voters = figures.members.filter { !$0.isLearner }
     let spare = voters.count(where: figures.isRunning) - (voters.count / 2 + 1)
+    // Members with different lists count different quorums, at the latest after a promotion.
+    let listsAgree = figures.memberDisputes.isEmpty && figures.roleDisputes.isEmpty
     let tolerance =
-      spare < 0
-      ? "no majority is left (quorum is lost), so the cluster cannot accept writes"
-      : spare == 0
-        ? "one more failure will lose quorum and stop all writes"
-        : "the cluster tolerates the loss of \(spare) more"
+      switch spare {
+      case _ where !listsAgree:
+        "the size of the quorum is uncertain, because the member lists differ"
+      case ..<0: "no majority is left (quorum is lost), so the cluster cannot accept writes"
+      case 0: "one more failure will lose quorum and stop all writes"
+      default: "the cluster tolerates the loss of \(spare) more"
+      }
     // A membership change is a write, so it needs a quorum and a leader.
     let canChange = spare >= 0 && figures.members.contains { $0.answer?.leader ?? 0 != 0 }
-    // Members with different lists would count different quorums after a promotion.
-    let canPromote = canChange && figures.memberDisputes.isEmpty && figures.roleDisputes.isEmpty
     for member in figures.members {
       if member.answer == nil || member.name.isEmpty,
         let progress = figures.snapshotProgress(of: member)
@@ -47,7 +49,7 @@ extension Checkup {
           isRunning
             ? advice(forConnected: member, figures)
             : "check that it is running and reachable from this host; \(tolerance)",
-          isCritical: spare < 0 && !isRunning)
+          isCritical: spare < 0 && listsAgree && !isRunning)
       } else if member.isLearner, member.answer?.leader == member.id,
         !voters.contains(where: { $0.answer?.leader == member.id })
       {
@@ -55,7 +57,7 @@ extension Checkup {
           "the learner \(member.label) leads a cluster of its own, as after --force-new-cluster",
           "it no longer receives this cluster's writes; unless clients have moved to it, remove it "
             + "and add it again with an empty data directory")
-      } else if canPromote, member.isLearner, member.permanentLearnerLag == nil,
+      } else if canChange, listsAgree, member.isLearner, member.permanentLearnerLag == nil,
         let behind = figures.lag(of: member), behind < Self.lagEntriesMax
       {
         outcome.warn(

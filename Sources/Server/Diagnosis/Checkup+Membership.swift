@@ -10,7 +10,9 @@ extension Checkup {
       return outcome
     }
     compareMemberLists(figures, &outcome)
-    let voters = figures.undisputedVoters
+    // Old releases of etcd list an updated learner as a voter, although it has no vote.
+    let disputed = figures.roleDisputes.map(\.id)
+    let voters = figures.members.filter { !$0.isLearner && !disputed.contains($0.id) }
     outcome.seen =
       "\(counted(Double(voters.count), "voter")) and "
       + counted(Double(figures.members.count - voters.count), "learner")
@@ -41,11 +43,11 @@ extension Checkup {
       let id = String(dispute.id, radix: 16)
       outcome.warn(
         "the member lists differ: \(id) is \(claim) \(dispute.sides)",
-        "do not stop or promote any member; when all others are up, run apusctl member remove "
+        "do not stop or promote any member; run apusctl member remove "
           + "\(id)\(details); see docs/operate/membership.md#member-lists-differ")
     }
     for dispute in figures.memberDisputes {
-      warn(dispute, is: "a member", " at a leader that lists it")
+      warn(dispute, is: "a member", " through another voter that lists it")
     }
     for dispute in figures.roleDisputes { warn(dispute, is: "a learner") }
     let whole = figures.reportedLists.filter { $0.ids != nil }

@@ -73,10 +73,4 @@ extension ClusterFigures {
 
   /// About whether a member is a learner.
   var roleDisputes: [Dispute] { Dispute.all(in: reportedLists) { $0.isLearner[$1] } }
-
-  /// Old releases of etcd list an updated learner as a voter, although it has no vote.
-  var undisputedVoters: [MemberFigures] {
-    let disputed = roleDisputes.map(\.id)
-    return members.filter { !$0.isLearner && !disputed.contains($0.id) }
-  }
 }

@@ -634,6 +634,18 @@ func memberListsAreComparedOnlyAtTheSameEntry(applied: Int, isNamed: Bool) {
   #expect(outcome.state == .critical && outcome.unseen == ["quota: no member reports its status"])
 }
 
+@Test(arguments: [true, false]) func aQuorumIsCountedOnlyIfTheListsAgree(agree: Bool) {
+  var figures = cluster { $0.members.append(member(4)) }
+  for index in agree ? [0, 1] : [0] {
+    edit(&figures.members[index]) { $0.roles?[4] = .voter }
+    figures.members[index].earlierAnswer = figures.members[index].answer
+  }
+  for index in [2, 3] { figures.members[index].status = .failure(Unseen("connection refused")) }
+  let outcome = Checkup.members(figures)
+  #expect(outcome.state == (agree ? .critical : .warning))
+  #expect(outcome.findings.contains { $0.advice.contains("quorum is lost") } == agree)
+}
+
 @Test func whoVotesIsCompared() {
   func outcome(lasts: Bool = true, _ change: (inout MemberFigures.Status) -> Void) -> [String] {
     var figures = cluster()
