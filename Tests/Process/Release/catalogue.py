@@ -72,9 +72,9 @@ def extended() -> Iterator[Part]:
 
 
 def production(seed: int) -> Iterator[Part]:
-    lives = {founding: f"with_every_addition and {founding}" for founding in FOUNDINGS} | {"some": f"with_some_additions[{seed}]"}
+    lives = {founding: f"with_every_addition and {founding}" for founding in FOUNDINGS} | {"some": "with_some_additions"}
     for name, keywords in lives.items():
-        yield check(f"production.{name}", f"APUS_SEED={seed} " + pytest("System/Production", "extended", keywords), 20, LIGHT)
+        yield check(f"production.{name}", f"APUS_SEED={seed} " + pytest("System/Production", "extended", keywords), 12, LIGHT)
 
 
 def seeded(seed: int) -> Iterator[Part]:
