@@ -25,6 +25,8 @@ struct WatcherIndex: Sendable {
   private var tree = IntervalTree()
   /// Indexed by member; only meaningful for members that are present.
   private var places: [Place] = []
+  /// Reused by ``match(_:into:)``.
+  private var matching: [Int] = []
   private(set) var count = 0
 
   mutating func insert(_ member: Int, range: KeyRange) {
@@ -65,12 +67,9 @@ struct WatcherIndex: Sendable {
 
   /// Appends every member whose range contains `key`, each once, in an order that depends only on
   /// the sequence of insertions and removals.
-  func match(_ key: Bytes, into found: inout [Int]) {
-    if !singles.isEmpty, let group = singles[key] {
-      found.append(contentsOf: groups[group].members)
-    }
-    guard tree.count > 0 else { return }
-    var matching: [Int] = []
+  mutating func match(_ key: Bytes, into found: inout [Int]) {
+    matching.removeAll(keepingCapacity: true)
+    if !singles.isEmpty, let group = singles[key] { matching.append(group) }
     tree.search(key, into: &matching)
     for group in matching { found.append(contentsOf: groups[group].members) }
   }
