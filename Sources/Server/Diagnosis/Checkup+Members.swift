@@ -28,7 +28,8 @@ extension Checkup {
       default: "the cluster tolerates the loss of \(spare) more"
       }
     // A membership change is a write, so it needs a quorum and a leader.
-    let canChange = spare >= 0 && figures.members.contains { $0.answer?.leader ?? 0 != 0 }
+    let hasLeader = figures.members.contains { $0.answer?.leader ?? 0 != 0 }
+    let canChange = hasLeader && (spare >= 0 || !listsAgree)
     for member in figures.members {
       if member.answer == nil || member.name.isEmpty,
         let progress = figures.snapshotProgress(of: member)

@@ -37,14 +37,17 @@ extension Checkup {
     return outcome
   }
 
-  /// Any side may be needed for the quorum, so the advice removes only the disputed member.
+  /// Any voter may be needed for the quorum, so the advice removes only the disputed member, or the
+  /// learners that disagree with the voters.
   private static func compareMemberLists(_ figures: ClusterFigures, _ outcome: inout Outcome) {
     func warn(_ dispute: Dispute, is claim: String, _ details: String = "") {
       let id = String(dispute.id, radix: 16)
+      let learners = dispute.dissentingLearners.map { String($0, radix: 16) }
+      let removed = learners.isEmpty ? id + details : learners.joined(separator: ", and likewise ")
       outcome.warn(
         "the member lists differ: \(id) is \(claim) \(dispute.sides)",
-        "do not stop or promote any member; run apusctl member remove "
-          + "\(id)\(details); see docs/operate/membership.md#member-lists-differ")
+        "do not stop or promote any member; run apusctl member remove \(removed); "
+          + "see docs/operate/membership.md#member-lists-differ")
     }
     for dispute in figures.memberDisputes {
       warn(dispute, is: "a member", " through another voter that lists it")

@@ -40,21 +40,28 @@ struct Dispute {
   let id: UInt64
   /// As in "according to m1, m2, but not to m3".
   let sides: String
+  /// The members of one side if none of them votes, whereas the other side has a voter.
+  let dissentingLearners: [UInt64]
 
   /// - Parameter claim: what a list says about an ID, if anything.
   fileprivate static func all(in lists: [MemberList], _ claim: (MemberList, UInt64) -> Bool?)
     -> [Dispute]
   {
-    func owners(of side: [MemberList], against others: [MemberList]) -> String {
-      Set(side.filter { others.contains(where: $0.isComparable) }.map(\.owner.label)).sorted()
-        .joined(separator: ", ")
+    func owners(of side: [MemberList], against others: [MemberList]) -> [MemberFigures] {
+      side.filter { others.contains(where: $0.isComparable) }.map(\.owner)
+    }
+    func names(_ side: [MemberFigures]) -> String {
+      Set(side.map(\.label)).sorted().joined(separator: ", ")
     }
     return Set(lists.flatMap { $0.ids ?? [] }).sorted().prefix(idsMax).compactMap { id in
       let yes = lists.filter { claim($0, id) == true }
       let no = lists.filter { claim($0, id) == false }
       let (some, others) = (owners(of: yes, against: no), owners(of: no, against: yes))
-      return some.isEmpty
-        ? nil : Dispute(id: id, sides: "according to \(some), but not to \(others)")
+      guard !some.isEmpty else { return nil }
+      let voteless = [some, others].filter { $0.allSatisfy(\.isLearner) }
+      return Dispute(
+        id: id, sides: "according to \(names(some)), but not to \(names(others))",
+        dissentingLearners: voteless.count == 1 ? Set(voteless[0].map(\.id)).sorted() : [])
     }
   }
 

@@ -670,6 +670,20 @@ func memberListsAreComparedOnlyAtTheSameEntry(applied: Int, isNamed: Bool) {
   #expect(outcome { ($0.roles, $0.appliedIndex) = ([2: .learner], 5) } == [unseen])
 }
 
+@Test(arguments: [(true, "remove 4;"), (false, "remove 3 through")])
+func aVoterIsNotRemovedForALearnersList(isLearner: Bool, advice: String) {
+  var figures = cluster { $0.members.append(member(4)) }
+  figures.members[3].isLearner = isLearner
+  for index in figures.members.indices {
+    edit(&figures.members[index]) {
+      $0.roles?[4] = isLearner ? .learner : .voter
+      if index == 3 { $0.roles?[3] = nil }
+    }
+    figures.members[index].earlierAnswer = figures.members[index].answer
+  }
+  #expect(Checkup.membership(figures).findings.map { $0.advice.contains(advice) } == [true])
+}
+
 @Test func adviceIsListedWithoutAFinding() {
   let figures = cluster {
     $0.members = (1...3).map { id in
