@@ -22,12 +22,16 @@ def settled(site):
         report = json.loads(site.ask("apusctl doctor --interval=200ms --keys=false -w json || true"))
         checks.update({check["check"]: check for check in report["checks"]})
         have_answered = checks["members"]["seen"].startswith(f"{len(site.members)} of {len(site.members)} ")
-        return have_answered and not checks["members"]["unseen"] and not findings()
+        # The list of a member that lags by more than the interval cannot be compared yet.
+        return have_answered and not unseen() and not findings()
+
+    def unseen():
+        return checks["members"]["unseen"] + checks["membership"]["unseen"]
 
     def findings():
         return [finding for name in JUDGED for finding in checks[name]["findings"]]
 
-    until(is_content, 90, "content doctor", interval=1, details=lambda: findings() or checks["members"])
+    until(is_content, 90, "content doctor", interval=1, details=lambda: findings() or unseen() or checks["members"])
     return checks
 
 
