@@ -227,13 +227,12 @@ final class WatchFeed: StoreJob {
   private func charge(_ delivery: WatchDelivery, to flow: inout WatchFlow) -> Int? {
     flow.delivered += delivery.eventBytes + delivery.ownBytes
     if let values = delivery.deferred?.total {
-      // One large revision leaves room for the events that follow it. Otherwise a physical compaction
-      // would cancel a watcher that is still reading that revision.
-      flow.delivered += min(values.bytes, hub.memory.window / 2)
-      if values.firstWithFiles < .max {
-        pinning[delivery.stream, default: PinningDeliveries()]
-          .add(receipt: flow.delivered, revision: values.firstWithFiles, now: store.clock())
-      }
+      let now = store.clock()
+      flow.delivered +=
+        pinning[delivery.stream]?.charge(
+          for: values, now: now, compactRevision: hub.compactRevision) ?? 0
+      pinning[delivery.stream, default: PinningDeliveries()]
+        .add(receipt: flow.delivered, revision: values.firstWithFiles, now: now)
     }
     if flow.idleSince != nil || flow.delivered - flow.sent >= hub.memory.window {
       flow.idleSince = flow.idleSince ?? store.clock()

@@ -6,11 +6,15 @@ import ApusStorage
 public final class DeferredValues: Sendable {
   struct Total {
     var bytes = 0
+    /// The part that is too small for a file, and so is copied.
+    var bytesInMemory = 0
     /// The oldest revision whose values may keep files open, or `max`.
     var firstWithFiles = Int64.max
 
     fileprivate mutating func add(_ other: Total) {
-      (bytes, firstWithFiles) = (bytes + other.bytes, min(firstWithFiles, other.firstWithFiles))
+      bytes += other.bytes
+      bytesInMemory += other.bytesInMemory
+      firstWithFiles = min(firstWithFiles, other.firstWithFiles)
     }
   }
 
@@ -48,8 +52,10 @@ public final class DeferredValues: Sendable {
   private static func total(of batch: WatchBatch) -> Total {
     batch.events.reduce(into: Total()) { total, event in
       guard let bytes = event.deferred?.byteCount else { return }
-      let hasFile = PinnedRecord.mayHoldFile(recordBytes: bytes)
-      total.add(Total(bytes: bytes, firstWithFiles: hasFile ? event.revision.main : .max))
+      total.add(
+        PinnedRecord.mayHoldFile(recordBytes: bytes)
+          ? Total(bytes: bytes, firstWithFiles: event.revision.main)
+          : Total(bytes: bytes, bytesInMemory: bytes))
     }
   }
 }

@@ -21,6 +21,8 @@ HELD = 'apus_memory_budget_used_bytes{use="responses"}'
 WATCHERS = "etcd_debugging_mvcc_watcher_total"
 WATCHED = {"key": b"k", "range_end": b"l", "prev_kv": True}
 DELETED = {"key": b"k", "range_end": b"l"}
+# More than a stream's window.
+LARGE = {b"k%d" % number: bytes(1 << 20) for number in range(9)}
 
 
 def key(number):
@@ -153,21 +155,41 @@ def test_all_watchers_of_single_keys_get_their_values_after_a_compaction(api, co
         assert previous(event for response in responses for event in response.events) == pairs
 
 
-def test_a_stalled_watcher_holds_two_large_revisions_at_most(api):
+@contextlib.contextmanager
+def watched_deletions(api):
+    """Yields a member, a connection that has not read its watch, and a function that writes, deletes and optionally compacts `LARGE`."""
     with Cluster(["apus"]) as cluster, contextlib.closing(http2.Connection(cluster.endpoints[0])) as connection:
         client = Client(api, cluster.endpoints[0])
-        request = api.rpc.WatchRequest(create_request=WATCHED | {"filters": ["NOPUT"]})
-        connection.send_all(b"/etcdserverpb.Watch/Watch", [request.SerializeToString()])
-        pairs = {key(number): bytes(1 << 20) for number in range(9)}
-        for _ in range(4):
-            for name, value in pairs.items():
+        connection.send_all(b"/etcdserverpb.Watch/Watch", [api.rpc.WatchRequest(create_request=WATCHED | {"filters": ["NOPUT"]}).SerializeToString()])
+        until(lambda: cluster.members[0].metric(WATCHERS) == 1)
+
+        def delete(compacts):
+            for name, value in LARGE.items():
                 client.put(name, value, timeout=30)
             client.maintenance.Hash(api.rpc.HashRequest(), timeout=60)
             revision = client.kv.DeleteRange(api.rpc.DeleteRangeRequest(**DELETED), timeout=30).header.revision
-        client.kv.Compact(api.rpc.CompactionRequest(revision=revision, physical=True), timeout=30)
+            if compacts:
+                client.kv.Compact(api.rpc.CompactionRequest(revision=revision, physical=True), timeout=30)
+
+        yield cluster.members[0], connection, delete
+
+
+def test_several_deletions_before_a_compaction_do_not_cancel_a_watcher(api):
+    with watched_deletions(api) as (_, connection, delete):
+        for number in range(4):
+            delete(compacts=number == 3)
+        assert [previous(response.events) == LARGE for response in read_responses(api, connection, 5)[1:]] == [True] * 4
+
+
+def test_a_stalled_watcher_does_not_collect_compacted_values(api):
+    with watched_deletions(api) as (member, connection, delete):
+        delete(compacts=True)
+        time.sleep(5)  # The member learns within a second that the client has stalled, and then allows it two more.
+        for compacts in False, False, True:
+            delete(compacts)
+        assert member.metric(WATCHERS) == 0
         _, first, second, end = read_responses(api, connection, 4)
-        assert previous(first.events) == previous(second.events) == pairs
-        assert end.canceled and end.compact_revision == revision
+        assert previous(first.events) == previous(second.events) == LARGE and end.canceled and end.compact_revision
 
 
 @pytest.mark.extended
