@@ -74,7 +74,7 @@ def extended() -> Iterator[Part]:
 def production(seed: int) -> Iterator[Part]:
     lives = {founding: f"with_every_addition and {founding}" for founding in FOUNDINGS} | {"some": "with_some_additions"}
     for name, keywords in lives.items():
-        yield check(f"production.{name}", f"APUS_SEED={seed} " + pytest("System/Production", "extended", keywords), 7)
+        yield check(f"production.{name}", f"APUS_SEED={seed} " + pytest("System/Production", "extended", keywords), 15 if name == "some" else 8)
 
 
 def seeded(seed: int) -> Iterator[Part]:
