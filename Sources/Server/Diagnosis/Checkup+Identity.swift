@@ -15,12 +15,18 @@ extension Checkup {
       (try? endpoint.identity.get()).map { (address: endpoint.address, identity: $0) }
     }
     for (index, later) in answers.enumerated() {
-      let conflicts = answers[..<index].lazy.compactMap { earlier in
-        earlier.identity.conflict(with: later.identity).map {
-          "\(earlier.address) and \(later.address) are not in the same cluster: \($0)"
+      for earlier in answers[..<index] {
+        guard let reason = earlier.identity.conflict(with: later.identity) else { continue }
+        let both = "\(earlier.address) and \(later.address)"
+        if earlier.identity.sharesLeader(with: later.identity) {
+          outcome.warn("\(both) have the same leader, but \(reason)", differingListsAdvice)
+        } else {
+          outcome.warn(
+            "\(both) are not in the same cluster: \(reason)", separateClustersAdvice,
+            isCritical: true)
         }
+        break
       }
-      if let text = conflicts.first { outcome.warn(text, separateClustersAdvice, isCritical: true) }
     }
     for endpoint in figures.endpoints where !endpoint.isMemberURL {
       guard case .failure(let error) = endpoint.identity else { continue }
@@ -98,6 +104,12 @@ extension EndpointFigures.Identity {
     let isExcluded =
       members?.contains(other.member) == false || other.members?.contains(member) == false
     return isExcluded ? "one of them is missing from the other's member list" : nil
+  }
+
+  /// Whether they are two members of one Raft group, whatever their lists say.
+  fileprivate func sharesLeader(with other: Self) -> Bool {
+    guard let leader, let others = other.leader else { return false }
+    return cluster == other.cluster && member != other.member && leader == others
   }
 
   private func differ<Value: Equatable>(_ first: Value?, _ second: Value?) -> Bool {

@@ -18,7 +18,7 @@ extension Checkup {
     let voters = figures.members.filter { !$0.isLearner }
     let spare = voters.count(where: figures.isRunning) - (voters.count / 2 + 1)
     // Members with different lists count different quorums, at the latest after a promotion.
-    let listsAgree = figures.memberDisputes.isEmpty && figures.roleDisputes.isEmpty
+    let listsAgree = figures.listsAgree
     let tolerance =
       switch spare {
       case _ where !listsAgree:

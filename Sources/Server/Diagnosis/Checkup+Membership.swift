@@ -37,22 +37,24 @@ extension Checkup {
     return outcome
   }
 
-  /// Any voter may be needed for the quorum, so the advice removes only the disputed member, or the
-  /// learners that disagree with the voters.
+  /// Any side may be needed for the quorum, and some members may be unseen, so it names none to remove.
+  static let differingListsAdvice =
+    "do not stop, remove or promote any member yet; follow "
+    + "docs/operate/membership.md#member-lists-differ"
+
   private static func compareMemberLists(_ figures: ClusterFigures, _ outcome: inout Outcome) {
-    func warn(_ dispute: Dispute, is claim: String, _ details: String = "") {
-      let id = String(dispute.id, radix: 16)
-      let learners = dispute.dissentingLearners.map { String($0, radix: 16) }
-      let removed = learners.isEmpty ? id + details : learners.joined(separator: ", and likewise ")
+    func warn(_ dispute: Dispute, is claim: String) {
       outcome.warn(
-        "the member lists differ: \(id) is \(claim) \(dispute.sides)",
-        "do not stop or promote any member; run apusctl member remove \(removed); "
-          + "see docs/operate/membership.md#member-lists-differ")
+        "the member lists differ: \(String(dispute.id, radix: 16)) is \(claim) \(dispute.sides)",
+        differingListsAdvice)
     }
-    for dispute in figures.memberDisputes {
-      warn(dispute, is: "a member", " through another voter that lists it")
-    }
+    for dispute in figures.memberDisputes { warn(dispute, is: "a member") }
     for dispute in figures.roleDisputes { warn(dispute, is: "a learner") }
+    for member in figures.followersOfStrangers {
+      outcome.warn(
+        "\(member.label) does not list its leader \(String(member.answer?.leader ?? 0, radix: 16))",
+        "unless it is still catching up, the member lists differ; \(differingListsAdvice)")
+    }
     let whole = figures.reportedLists.filter { $0.ids != nil }
     let compared = whole.filter { whole.contains(where: $0.isComparable) }.map(\.owner.id)
     let voters = figures.members.filter { !$0.isLearner }

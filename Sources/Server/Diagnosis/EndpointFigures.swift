@@ -8,6 +8,8 @@ public struct EndpointFigures: Sendable {
     public var members: Set<UInt64>?
     /// Its own client URLs in that list.
     public var clientURLs: [String]?
+    /// Nil if it knows no leader.
+    public var leader: (id: UInt64, term: UInt64)?
     /// When its process started, in seconds since 1970.
     public var startTime: Double?
 

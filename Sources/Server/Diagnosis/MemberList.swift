@@ -11,7 +11,12 @@ struct MemberList {
       first.isLearner == last.isLearner, first.appliedIndex <= last.appliedIndex
     else { return nil }
     (owner, ids) = (member, last.roles.map { Set($0.keys) })
-    isLearner = last.roles?.mapValues { $0 == .learner } ?? [member.id: last.isLearner]
+    var roles = last.roles?.mapValues { $0 == .learner } ?? [member.id: last.isLearner]
+    // After `member update`, only this metric shows that an old etcd is still a learner (etcd#21694).
+    if [member.earlier, member.metrics].allSatisfy({ $0?["etcd_server_is_learner"] == 1 }) {
+      roles[member.id] = true
+    }
+    isLearner = roles
     span = Double(first.appliedIndex)...Double(last.appliedIndex)
   }
 
@@ -40,28 +45,21 @@ struct Dispute {
   let id: UInt64
   /// As in "according to m1, m2, but not to m3".
   let sides: String
-  /// The members of one side if none of them votes, whereas the other side has a voter.
-  let dissentingLearners: [UInt64]
 
   /// - Parameter claim: what a list says about an ID, if anything.
   fileprivate static func all(in lists: [MemberList], _ claim: (MemberList, UInt64) -> Bool?)
     -> [Dispute]
   {
-    func owners(of side: [MemberList], against others: [MemberList]) -> [MemberFigures] {
-      side.filter { others.contains(where: $0.isComparable) }.map(\.owner)
-    }
-    func names(_ side: [MemberFigures]) -> String {
-      Set(side.map(\.label)).sorted().joined(separator: ", ")
+    func owners(of side: [MemberList], against others: [MemberList]) -> String {
+      Set(side.filter { others.contains(where: $0.isComparable) }.map(\.owner.label)).sorted()
+        .joined(separator: ", ")
     }
     return Set(lists.flatMap { $0.ids ?? [] }).sorted().prefix(idsMax).compactMap { id in
       let yes = lists.filter { claim($0, id) == true }
       let no = lists.filter { claim($0, id) == false }
       let (some, others) = (owners(of: yes, against: no), owners(of: no, against: yes))
-      guard !some.isEmpty else { return nil }
-      let voteless = [some, others].filter { $0.allSatisfy(\.isLearner) }
-      return Dispute(
-        id: id, sides: "according to \(names(some)), but not to \(names(others))",
-        dissentingLearners: voteless.count == 1 ? Set(voteless[0].map(\.id)).sorted() : [])
+      return some.isEmpty
+        ? nil : Dispute(id: id, sides: "according to \(some), but not to \(others)")
     }
   }
 
@@ -80,4 +78,18 @@ extension ClusterFigures {
 
   /// About whether a member is a learner.
   var roleDisputes: [Dispute] { Dispute.all(in: reportedLists) { $0.isLearner[$1] } }
+
+  /// Those that have followed a leader that they do not list. No other list may be there to compare,
+  /// because the members that are asked come from one list.
+  var followersOfStrangers: [MemberFigures] {
+    members.filter { member in
+      [member.earlierAnswer, member.answer].allSatisfy { status in
+        status.map { $0.leader != 0 && $0.roles?.keys.contains($0.leader) == false } ?? false
+      }
+    }
+  }
+
+  var listsAgree: Bool {
+    memberDisputes.isEmpty && roleDisputes.isEmpty && followersOfStrangers.isEmpty
+  }
 }

@@ -670,18 +670,31 @@ func memberListsAreComparedOnlyAtTheSameEntry(applied: Int, isNamed: Bool) {
   #expect(outcome { ($0.roles, $0.appliedIndex) = ([2: .learner], 5) } == [unseen])
 }
 
-@Test(arguments: [(true, "remove 4;"), (false, "remove 3 through")])
-func aVoterIsNotRemovedForALearnersList(isLearner: Bool, advice: String) {
-  var figures = cluster { $0.members.append(member(4)) }
-  figures.members[3].isLearner = isLearner
-  for index in figures.members.indices {
-    edit(&figures.members[index]) {
-      $0.roles?[4] = isLearner ? .learner : .voter
-      if index == 3 { $0.roles?[3] = nil }
-    }
-    figures.members[index].earlierAnswer = figures.members[index].answer
+@Test func aLearnerThatEveryListCallsAVoterIsNamed() {
+  let metric = "etcd_server_is_learner 1"
+  let figures = cluster { $0.members[1] = member(2, metric, before: metric) }
+  let text = "the member lists differ: 2 is a learner according to m2, but not to m1, m3"
+  #expect(Checkup.membership(figures).findings.first?.text == text)
+  #expect(Checkup.membership(cluster { $0.members[1] = member(2, before: metric) }).findings == [])
+}
+
+@Test(arguments: [true, false]) func aLeaderThatIsMissingFromTheListIsNamed(lasts: Bool) {
+  var figures = cluster()
+  edit(&figures.members[1]) { $0.leader = 10 }
+  if lasts { figures.members[1].earlierAnswer = figures.members[1].answer }
+  let texts = Checkup.membership(figures).findings.map(\.text)
+  #expect(texts == (lasts ? ["m2 does not list its leader a"] : []))
+}
+
+@Test(arguments: [4, 5] as [UInt64]) func followersOfOneLeaderAreNoSeparateStores(term: UInt64) {
+  let figures = cluster {
+    $0.endpoints = [
+      endpoint("a", member: 1) { ($0.members, $0.leader) = ([1, 3], (1, 4)) },
+      endpoint("b", member: 2) { $0.leader = (1, term) },
+    ]
   }
-  #expect(Checkup.membership(figures).findings.map { $0.advice.contains(advice) } == [true])
+  let advice = Checkup.cluster(figures).findings.map { $0.advice == Checkup.differingListsAdvice }
+  #expect(advice == [term == 4])
 }
 
 @Test func adviceIsListedWithoutAFinding() {

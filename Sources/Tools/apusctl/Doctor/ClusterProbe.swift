@@ -194,6 +194,7 @@ struct ClusterProbe {
       let id = status.header.memberID
       var identity = EndpointFigures.Identity(cluster: status.header.clusterID, member: id)
       identity.members = found.list.map { Set($0.members.map(\.id)) }
+      if status.leader != 0 { identity.leader = (status.leader, status.raftTerm) }
       identity.clientURLs = found.list?.members.first { $0.id == id }?.clientUrls
       // A load balancer may have sent the request for metrics to another member.
       if let metrics = try? found.page.get().metrics,

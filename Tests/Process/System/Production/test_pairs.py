@@ -69,6 +69,17 @@ def test_a_voter_with_the_id_of_a_refused_learner_joins_as_a_voter():
         assert new.metric("etcd_server_is_learner") == 0
 
 
+def test_doctor_finds_a_learner_that_every_etcd_lists_as_a_voter():
+    with Cluster(["etcd35"]) as cluster:
+        learner = cluster.add("etcd35", "site", learner=True, endpoints=cluster.endpoints[:1])
+        learner.wait_ready()
+        identity = f"{learner.status()['header']['member_id']:x}"
+        cluster.ctl("member", "update", identity, f"--peer-urls={learner.peer_url}", endpoints=cluster.endpoints[:1], check=True)
+        cluster.wait_applied()
+        (dispute,) = doctor(cluster)[1]["membership"]["findings"]
+        assert f"{identity} is a learner according to site, but not to m1" in dispute["finding"]
+
+
 def test_doctor_finds_members_that_disagree_on_who_votes():
     with Cluster(["etcd35", "apus"]) as cluster:
         learner = add_learner(cluster, "site")
@@ -78,7 +89,7 @@ def test_doctor_finds_members_that_disagree_on_who_votes():
         cluster.wait_applied()
         dispute, voters = doctor(cluster)[1]["membership"]["findings"]
         assert f"{identity} is a learner according to m2, site, but not to m1" in dispute["finding"]
-        assert f"member remove {identity}" in dispute["advice"] and "two voters (m1, m2)" in voters["finding"]
+        assert "#member-lists-differ" in dispute["advice"] and "two voters (m1, m2)" in voters["finding"]
         assert "member promote" not in str(doctor(cluster, endpoints=cluster.endpoints[1:2])[1])
         cluster.remove("site", endpoints=cluster.endpoints[:1])
         assert doctor(cluster)[1]["membership"]["findings"] == [voters]
