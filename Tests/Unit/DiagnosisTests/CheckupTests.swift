@@ -667,7 +667,7 @@ func memberListsAreComparedOnlyAtTheSameEntry(applied: Int, isNamed: Bool) {
   let ownRole = outcome { ($0.roles, $0.isLearner) = (nil, true) }
   #expect(ownRole == [differ("2 is a learner"), two("m1, m3"), unseen])
   #expect(outcome(lasts: false) { $0.roles?[3] = .learner } == [unseen])
-  #expect(outcome { ($0.roles, $0.appliedIndex) = ([2: .learner], 5) } == [unseen])
+  #expect(outcome { ($0.roles, $0.appliedIndex) = ([1: .learner], 5) } == [unseen])
 }
 
 @Test func aLearnerThatEveryListCallsAVoterIsNamed() {
