@@ -17,6 +17,7 @@ final class WatchFeed: StoreJob {
   private var isAtReader = false
   private var flows: [WatchHub.StreamID: WatchFlow] = [:]
   private var pinning: [WatchHub.StreamID: PinningDeliveries] = [:]
+  private var lastTick: (at: Instant, gap: Duration)
   /// While a compaction waits for watchers: the previous compact revision, and the end of the wait.
   private(set) var reprieve: (keptRevision: Int64, until: Instant)? {
     didSet { previous.keptRevision = reprieve?.keptRevision }
@@ -26,6 +27,7 @@ final class WatchFeed: StoreJob {
   init(_ store: StoreState, _ readers: ReaderPool, executor: any ActorExecutor) {
     self.store = store
     self.readers = readers
+    lastTick = (store.clock(), .zero)
     previous = PreviousValues(store, executor: executor)
     load = LoadRecorder(store.settings.load, seed: ~store.machine.settings.member)
     hub = WatchHub(
@@ -70,11 +72,12 @@ final class WatchFeed: StoreJob {
   }
 
   func tick(isDiskTight: @autoclosure () -> Bool) {
-    mayCatchUp = true
+    let now = store.clock()
+    (mayCatchUp, lastTick) = (true, (now, now - lastTick.at))
     if !isAtReader { hub.shrinkIfSparse() }
     if reprieve != nil { compacted(to: hub.compactRevision) }
     if !pinning.isEmpty { endOverdueStreams(isDiskTight) }
-    hub.cancelSuspended(now: store.clock())
+    hub.cancelSuspended(now: now)
     let interval = store.settings.progressTicks
     if interval > 0, store.ticks % interval == 0 { hub.progressTick() }
   }
@@ -210,13 +213,14 @@ final class WatchFeed: StoreJob {
     // A stream may have a quarter of what is free in the events' half of the responses, so that slow
     // ones leave memory for reads. Whatever the others hold, it has its share of another eighth.
     let (half, free) = (store.settings.memory.eventBytesMax, store.settings.memory.freeForEvents)
-    let window = max(free / 4, half / 4 / max(1, flows.count), Limits.socketBytesMax)
-    hub.memory.window = min(window, store.settings.memory.watchWindowMax)
+    let share = max(free / 4, half / 4 / max(1, flows.count), Limits.socketBytesMax)
+    hub.memory.window = min(share, store.settings.memory.watchWindowMax)
     for index in deliveries.indices {
       let (delivery, stream) = (deliveries[index], deliveries[index].stream)
       for case .events(let batch) in delivery.outputs { load.record(batch.events, on: stream) }
       deliveries[index].term = store.machine.appliedTerm
-      deliveries[index].receipt = charge(delivery, to: &flows[stream, default: WatchFlow()])
+      deliveries[index].receipt = charge(
+        delivery, to: &flows[stream, default: WatchFlow()], share: share)
     }
     store.host.deliver(deliveries)
     mayCatchUp = true
@@ -224,15 +228,14 @@ final class WatchFeed: StoreJob {
 
   /// Blocks the stream if its window is full. Only some deliveries get a receipt, because returning
   /// one wakes this thread.
-  private func charge(_ delivery: WatchDelivery, to flow: inout WatchFlow) -> Int? {
+  private func charge(_ delivery: WatchDelivery, to flow: inout WatchFlow, share: Int) -> Int? {
     flow.delivered += delivery.eventBytes + delivery.ownBytes
     if let values = delivery.deferred?.total {
-      let now = store.clock()
-      flow.delivered +=
-        pinning[delivery.stream]?.charge(
-          for: values, now: now, compactRevision: hub.compactRevision) ?? 0
-      pinning[delivery.stream, default: PinningDeliveries()]
-        .add(receipt: flow.delivered, revision: values.firstWithFiles, now: now)
+      // Copied values fill the window when they reach the stream's share of the memory, which may be
+      // larger. One large revision leaves room for the events that follow it.
+      let window = hub.memory.window
+      flow.delivered += min(values.bytesInMemory / max(1, share / window), window / 2)
+      if values.firstWithFiles < .max { pin(values, for: delivery.stream, &flow) }
     }
     if flow.idleSince != nil || flow.delivered - flow.sent >= hub.memory.window {
       flow.idleSince = flow.idleSince ?? store.clock()
@@ -242,6 +245,17 @@ final class WatchFeed: StoreJob {
     }
     flow.lastReceipt = flow.delivered
     return flow.delivered
+  }
+
+  private func pin(
+    _ values: DeferredValues.Total, for id: WatchHub.StreamID, _ flow: inout WatchFlow
+  ) {
+    let (now, compacted) = (store.clock(), hub.compactRevision)
+    if pinning[id]?.areBehind(now: now, tick: lastTick.gap, compactRevision: compacted) == true {
+      flow.delivered += values.bytes - values.bytesInMemory
+    }
+    pinning[id, default: PinningDeliveries()]
+      .add(receipt: flow.delivered, revision: values.firstWithFiles, now: now)
   }
 }
 

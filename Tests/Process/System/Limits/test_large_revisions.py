@@ -192,6 +192,22 @@ def test_a_stalled_watcher_does_not_collect_compacted_values(api):
         assert previous(first.events) == previous(second.events) == LARGE and end.canceled and end.compact_revision
 
 
+def test_a_watcher_that_resumes_before_many_deletions_copies_few_of_their_values(api):
+    with Cluster(["apus"], flags=[f"--memory-budget={32 << 20}"]) as cluster, contextlib.closing(http2.Connection(cluster.endpoints[0])) as connection:
+        member, client = cluster.members[0], Client(api, cluster.endpoints[0])
+        for _ in range(20):
+            for first in range(0, 1000, 125):
+                puts = [{"request_put": {"key": key(number), "value": bytes(450)}} for number in range(first, first + 125)]
+                client.kv.Txn(api.rpc.TxnRequest(success=puts), timeout=30)
+            client.kv.DeleteRange(api.rpc.DeleteRangeRequest(**DELETED), timeout=30)
+        client.maintenance.Hash(api.rpc.HashRequest(), timeout=60)
+        request = api.rpc.WatchRequest(create_request=WATCHED | {"filters": ["NOPUT"], "start_revision": 1})
+        connection.send_all(b"/etcdserverpb.Watch/Watch", [request.SerializeToString()])
+        until(lambda: member.metric(HELD) > 1 << 20)
+        time.sleep(1)
+        assert member.metric(HELD) < 8 << 20 and member.metric("etcd_debugging_mvcc_slow_watcher_total") == 1
+
+
 @pytest.mark.extended
 def test_a_stalled_stream_gives_its_compacted_files_back_after_a_minute(api):
     with filled(api, 20_000) as (member, client, _), contextlib.closing(http2.Connection(member.endpoint)) as connection:
