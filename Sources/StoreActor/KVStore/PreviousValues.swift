@@ -62,8 +62,9 @@ final class PreviousValues {
   }
 
   /// Must follow each walk over a list of changes.
-  func finishWalk() {
+  func finishWalk(isHistory: Bool = false) {
     guard hasDeferred, let (values, view) = unpinned.take() else { return }
+    if isHistory { for value in values { value.isFromHistory = true } }
     reader.inbox.send(.pin(values, view))
   }
 

@@ -194,7 +194,7 @@ final class WatchFeed: StoreJob {
     hub.catchUp(request, changes: changes, through: through) {
       previous.value(before: $0, among: changes, &verdict)
     }
-    previous.finishWalk()
+    previous.finishWalk(isHistory: true)
   }
 
   // MARK: - Output
@@ -231,11 +231,15 @@ final class WatchFeed: StoreJob {
   private func charge(_ delivery: WatchDelivery, to flow: inout WatchFlow, share: Int) -> Int? {
     flow.delivered += delivery.eventBytes + delivery.ownBytes
     if let values = delivery.deferred?.total {
-      // Copied values fill the window when they reach the stream's share of the memory, which may be
-      // larger. One large revision leaves room for the events that follow it.
-      let window = hub.memory.window
-      flow.delivered += min(values.bytesInMemory / max(1, share / window), window / 2)
-      if values.firstWithFiles < .max { pin(values, for: delivery.stream, &flow) }
+      let (now, window) = (store.clock(), hub.memory.window)
+      let behind = pinning[delivery.stream]?.charge(
+        for: values, now: now, tick: lastTick.gap, compactRevision: hub.compactRevision)
+      // The history is read faster than a stall shows, so its copies always count. They fill the
+      // window when they reach the stream's share of the memory, which may be larger.
+      let history = min(values.bytesFromHistory / max(1, share / window), window / 2)
+      flow.delivered += max(behind ?? 0, history)
+      pinning[delivery.stream, default: PinningDeliveries()]
+        .add(receipt: flow.delivered, revision: values.firstWithFiles, now: now)
     }
     if flow.idleSince != nil || flow.delivered - flow.sent >= hub.memory.window {
       flow.idleSince = flow.idleSince ?? store.clock()
@@ -245,17 +249,6 @@ final class WatchFeed: StoreJob {
     }
     flow.lastReceipt = flow.delivered
     return flow.delivered
-  }
-
-  private func pin(
-    _ values: DeferredValues.Total, for id: WatchHub.StreamID, _ flow: inout WatchFlow
-  ) {
-    let (now, compacted) = (store.clock(), hub.compactRevision)
-    if pinning[id]?.areBehind(now: now, tick: lastTick.gap, compactRevision: compacted) == true {
-      flow.delivered += values.bytes - values.bytesInMemory
-    }
-    pinning[id, default: PinningDeliveries()]
-      .add(receipt: flow.delivered, revision: values.firstWithFiles, now: now)
   }
 }
 

@@ -8,12 +8,15 @@ public final class DeferredValues: Sendable {
     var bytes = 0
     /// The part that is too small for a file, and so is copied.
     var bytesInMemory = 0
+    /// The part of those that is copied for lagging watchers.
+    var bytesFromHistory = 0
     /// The oldest revision whose values may keep files open, or `max`.
     var firstWithFiles = Int64.max
 
     fileprivate mutating func add(_ other: Total) {
       bytes += other.bytes
       bytesInMemory += other.bytesInMemory
+      bytesFromHistory += other.bytesFromHistory
       firstWithFiles = min(firstWithFiles, other.firstWithFiles)
     }
   }
@@ -51,11 +54,13 @@ public final class DeferredValues: Sendable {
 
   private static func total(of batch: WatchBatch) -> Total {
     batch.events.reduce(into: Total()) { total, event in
-      guard let bytes = event.deferred?.byteCount else { return }
+      guard let value = event.deferred else { return }
+      let bytes = value.byteCount
       total.add(
         PinnedRecord.mayHoldFile(recordBytes: bytes)
           ? Total(bytes: bytes, firstWithFiles: event.revision.main)
-          : Total(bytes: bytes, bytesInMemory: bytes))
+          : Total(
+            bytes: bytes, bytesInMemory: bytes, bytesFromHistory: value.isFromHistory ? bytes : 0))
     }
   }
 }

@@ -13,7 +13,7 @@ struct WatchFlow {
   var idleSince: Instant?
 }
 
-/// The deliveries that a stream has not sent yet, and whose previous values keep files open.
+/// The deliveries with deferred values that a stream has not sent yet.
 struct PinningDeliveries {
   /// A stream that reads reports that once a second, at the next tick.
   private static let stall = Duration.seconds(2)
@@ -23,6 +23,7 @@ struct PinningDeliveries {
 
   var isEmpty: Bool { unsent.isEmpty }
 
+  /// - Parameter revision: the first whose values keep files open, or `max`.
   mutating func add(receipt: Int, revision: Int64, now: Instant) {
     if isEmpty { progressAt = now }
     unsent.append((receipt, revision, now))
@@ -33,18 +34,22 @@ struct PinningDeliveries {
     unsent.removeAll { $0.receipt <= receipt }
   }
 
-  /// Whether further values in files count in the stream's window. A compaction can cancel the watchers
-  /// of a full stream, so they count only if it holds compacted ones and does not keep up.
-  func areBehind(now: Instant, tick: Duration, compactRevision: Int64) -> Bool {
-    guard let compacted = unsent.first(where: { $0.revision <= compactRevision }) else {
-      return false
-    }
-    return now >= min(progressAt + Self.stall + tick, compacted.deliveredAt + Limits.watcherGrace)
+  /// How much of the values of a further delivery counts in the stream's window. A compaction can
+  /// cancel the watchers of a full stream, so nothing counts while the client keeps up. Files cost
+  /// nothing until their values are compacted.
+  func charge(
+    for values: DeferredValues.Total, now: Instant, tick: Duration, compactRevision: Int64
+  ) -> Int {
+    guard let oldest = unsent.first,
+      now >= min(progressAt + Self.stall + tick, oldest.deliveredAt + Limits.watcherGrace)
+    else { return 0 }
+    return unsent.contains { $0.revision <= compactRevision } ? values.bytes : values.bytesInMemory
   }
 
   /// The files cost space once their values are compacted, and may do so after a defragmentation.
   /// A stream that keeps reading loses them only if they are compacted and that space is needed.
   func areOverdue(now: Instant, compactRevision: Int64, isDiskTight: () -> Bool) -> Bool {
+    guard unsent.contains(where: { $0.revision < .max }) else { return false }
     let compacted = unsent.first { $0.revision <= compactRevision }
     if now >= progressAt + Limits.watcherGrace { return compacted != nil || isDiskTight() }
     return now >= (compacted?.deliveredAt ?? .never) + Limits.watcherGrace && isDiskTight()

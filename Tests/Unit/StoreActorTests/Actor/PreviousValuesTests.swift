@@ -123,14 +123,24 @@ struct PreviousValuesTests {
     #expect(verdicts == [false, isCompacted && isTight])
   }
 
-  @Test(arguments: [false, true]) func onlyAStreamWithCompactedValuesIsBehind(isCompacted: Bool) {
+  @Test(arguments: [false, true]) func valuesCountOnlyForAStreamThatIsBehind(isCompacted: Bool) {
     var pinning = PinningDeliveries()
     pinning.add(receipt: 9, revision: 4, now: .zero)
-    let verdicts = [(2, false), (3, false), (59, true), (60, true)].map { (seconds: Int, reads) in
+    func charge(at seconds: Int, reads: Bool) -> Int {
       let now = Instant.zero + .seconds(seconds)
       if reads { pinning.sent(through: 0, now: now) }
-      return pinning.areBehind(now: now, tick: .seconds(1), compactRevision: isCompacted ? 4 : 3)
+      let values = DeferredValues.Total(bytes: 100, bytesInMemory: 10, firstWithFiles: 5)
+      return pinning.charge(
+        for: values, now: now, tick: .seconds(1), compactRevision: isCompacted ? 4 : 3)
     }
-    #expect(verdicts == [false, isCompacted, false, isCompacted])
+    let counted = isCompacted ? 100 : 10
+    #expect([charge(at: 2, reads: false), charge(at: 3, reads: false)] == [0, counted])
+    #expect([charge(at: 59, reads: true), charge(at: 60, reads: true)] == [0, counted])
+  }
+
+  @Test func aStalledStreamWithoutFilesDoesNotEnd() {
+    var pinning = PinningDeliveries()
+    pinning.add(receipt: 9, revision: .max, now: .zero)
+    #expect(!pinning.areOverdue(now: .zero + .seconds(100), compactRevision: 4) { true })
   }
 }
