@@ -99,9 +99,10 @@ final class CompactionJob: StoreJob {
     // The batches during a load count together.
     if !isAtReader { lastBatch = (revision, bytes, slices) }
     guard watches.reprieve != nil else { return }
-    if !space.hasRoomToSpare {
+    let lacksRoom = !space.hasRoomToSpare
+    if lacksRoom, !watches.wouldResumeStreams {
       watches.endReprieve()
-    } else if !waiters.isEmpty || !waitingDefragments.isEmpty {
+    } else if lacksRoom || !waiters.isEmpty || !waitingDefragments.isEmpty {
       watches.shortenReprieve()
     }
   }

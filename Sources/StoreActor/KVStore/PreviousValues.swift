@@ -62,9 +62,8 @@ final class PreviousValues {
   }
 
   /// Must follow each walk over a list of changes.
-  func finishWalk(isHistory: Bool = false) {
+  func finishWalk() {
     guard hasDeferred, let (values, view) = unpinned.take() else { return }
-    if isHistory { for value in values { value.isFromHistory = true } }
     reader.inbox.send(.pin(values, view))
   }
 

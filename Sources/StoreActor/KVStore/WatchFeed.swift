@@ -62,11 +62,9 @@ final class WatchFeed: StoreJob {
       flow.sent = receipt
       pinning[stream]?.sent(through: receipt, now: store.clock())
       if pinning[stream]?.isEmpty == true { pinning.removeAndShrink(stream) }
-      // Waiting for half of the window makes the next pass over the history worth its cost.
-      let hasRoom = flow.idleSince == nil || flow.delivered - flow.sent <= hub.memory.window / 2
-      flow.idleSince = hasRoom ? nil : store.clock()
+      if flow.idleSince != nil { flow.idleSince = store.clock() }
       flows[stream] = flow
-      if hasRoom { hub.streamReady(id: stream) }
+      resumeIfHalfEmpty(stream)
     }
     mayCatchUp = true
   }
@@ -104,9 +102,14 @@ final class WatchFeed: StoreJob {
 
   /// A request waits for the compaction, so only quick watchers may still pass it.
   func shortenReprieve() {
-    guard let until = reprieve?.until else { return }
-    reprieve?.until = min(until, store.clock() + Limits.urgentWatcherGrace)
+    let soon = store.clock() + Limits.urgentWatcherGrace
+    guard let until = reprieve?.until, soon < until else { return }
+    reprieve?.until = soon
+    for stream in pinning.keys.sorted() { resumeIfHalfEmpty(stream) }
   }
+
+  /// Whether ``shortenReprieve()`` gives some stream more room.
+  var wouldResumeStreams: Bool { pinning.contains { $1.copied > 0 && keepsUp($0) } }
 
   func endReprieve() {
     hub.compacted(to: hub.compactRevision)
@@ -194,7 +197,7 @@ final class WatchFeed: StoreJob {
     hub.catchUp(request, changes: changes, through: through) {
       previous.value(before: $0, among: changes, &verdict)
     }
-    previous.finishWalk(isHistory: true)
+    previous.finishWalk()
   }
 
   // MARK: - Output
@@ -231,17 +234,9 @@ final class WatchFeed: StoreJob {
   private func charge(_ delivery: WatchDelivery, to flow: inout WatchFlow, share: Int) -> Int? {
     flow.delivered += delivery.eventBytes + delivery.ownBytes
     if let values = delivery.deferred?.total {
-      let (now, window) = (store.clock(), hub.memory.window)
-      let behind = pinning[delivery.stream]?.charge(
-        for: values, now: now, tick: lastTick.gap, compactRevision: hub.compactRevision)
-      // The history is read faster than a stall shows, so its copies always count. They fill the
-      // window when they reach the stream's share of the memory, which may be larger.
-      let history = min(values.bytesFromHistory / max(1, share / window), window / 2)
-      flow.delivered += max(behind ?? 0, history)
-      pinning[delivery.stream, default: PinningDeliveries()]
-        .add(receipt: flow.delivered, revision: values.firstWithFiles, now: now)
+      pin(values, for: delivery.stream, &flow, share: share)
     }
-    if flow.idleSince != nil || flow.delivered - flow.sent >= hub.memory.window {
+    if flow.idleSince != nil || unsentBytes(of: delivery.stream, flow) >= hub.memory.window {
       flow.idleSince = flow.idleSince ?? store.clock()
       hub.streamBlocked(id: delivery.stream)
     } else if delivery.deferred == nil, flow.delivered - flow.lastReceipt < hub.memory.window / 16 {
@@ -249,6 +244,46 @@ final class WatchFeed: StoreJob {
     }
     flow.lastReceipt = flow.delivered
     return flow.delivered
+  }
+
+  private func pin(
+    _ values: DeferredValues.Total, for id: WatchHub.StreamID, _ flow: inout WatchFlow, share: Int
+  ) {
+    let (now, window) = (store.clock(), hub.memory.window)
+    // Copied values fill the window when they reach the stream's share of the memory, which may be
+    // larger. One large revision leaves room for the events that follow it.
+    let copied = min(values.bytesInMemory / max(1, share / window), window / 2)
+    flow.delivered += copied
+    // Files cost nothing until their values are compacted, and a client that keeps up soon frees them.
+    if pinning[id]?.holdFiles(compactedAt: hub.compactRevision) == true, !keepsUp(id) {
+      flow.delivered += values.bytes - values.bytesInMemory
+    }
+    pinning[id, default: PinningDeliveries()]
+      .add(receipt: flow.delivered, revision: values.firstWithFiles, copied: copied, now: now)
+  }
+
+  private func keepsUp(_ stream: WatchHub.StreamID) -> Bool {
+    pinning[stream]?.areBehind(now: store.clock(), tick: lastTick.gap) != true
+  }
+
+  /// What counts in a stream's window. Shortly before a compaction would cancel its watchers, copied
+  /// values do not, so that a client that keeps up still gets them.
+  @inline(__always)
+  private func unsentBytes(of stream: WatchHub.StreamID, _ flow: WatchFlow) -> Int {
+    guard let until = reprieve?.until, until <= store.clock() + Limits.urgentWatcherGrace,
+      keepsUp(stream)
+    else { return flow.delivered - flow.sent }
+    return flow.delivered - flow.sent - (pinning[stream]?.copied ?? 0)
+  }
+
+  /// Waiting for half of the window makes the next pass over the history worth its cost.
+  private func resumeIfHalfEmpty(_ stream: WatchHub.StreamID) {
+    guard let flow = flows[stream],
+      flow.idleSince == nil || unsentBytes(of: stream, flow) <= hub.memory.window / 2
+    else { return }
+    flows[stream]?.idleSince = nil
+    hub.streamReady(id: stream)
+    mayCatchUp = true
   }
 }
 

@@ -9,8 +9,6 @@ import ApusStorage
 public final class DeferredValue: @unchecked Sendable {
   let revision: Revision
   let byteCount: Int
-  /// Streams that catch up at different times each get a copy. Only the store's thread uses this.
-  var isFromHistory = false
   /// Set before any stream can ask for the value, unless it is damaged.
   fileprivate var record: PinnedRecord?
   fileprivate var memory = Permit()

@@ -8,15 +8,12 @@ public final class DeferredValues: Sendable {
     var bytes = 0
     /// The part that is too small for a file, and so is copied.
     var bytesInMemory = 0
-    /// The part of those that is copied for lagging watchers.
-    var bytesFromHistory = 0
     /// The oldest revision whose values may keep files open, or `max`.
     var firstWithFiles = Int64.max
 
     fileprivate mutating func add(_ other: Total) {
       bytes += other.bytes
       bytesInMemory += other.bytesInMemory
-      bytesFromHistory += other.bytesFromHistory
       firstWithFiles = min(firstWithFiles, other.firstWithFiles)
     }
   }
@@ -54,13 +51,11 @@ public final class DeferredValues: Sendable {
 
   private static func total(of batch: WatchBatch) -> Total {
     batch.events.reduce(into: Total()) { total, event in
-      guard let value = event.deferred else { return }
-      let bytes = value.byteCount
+      guard let bytes = event.deferred?.byteCount else { return }
       total.add(
         PinnedRecord.mayHoldFile(recordBytes: bytes)
           ? Total(bytes: bytes, firstWithFiles: event.revision.main)
-          : Total(
-            bytes: bytes, bytesInMemory: bytes, bytesFromHistory: value.isFromHistory ? bytes : 0))
+          : Total(bytes: bytes, bytesInMemory: bytes))
     }
   }
 }

@@ -18,32 +18,34 @@ struct PinningDeliveries {
   /// A stream that reads reports that once a second, at the next tick.
   private static let stall = Duration.seconds(2)
 
-  private var unsent: [(receipt: Int, revision: Int64, deliveredAt: Instant)] = []
+  private var unsent: [(receipt: Int, revision: Int64, copied: Int, deliveredAt: Instant)] = []
   private var progressAt = Instant.zero
+  /// What their values in memory count in the stream's window.
+  private(set) var copied = 0
 
   var isEmpty: Bool { unsent.isEmpty }
 
   /// - Parameter revision: the first whose values keep files open, or `max`.
-  mutating func add(receipt: Int, revision: Int64, now: Instant) {
+  mutating func add(receipt: Int, revision: Int64, copied: Int = 0, now: Instant) {
     if isEmpty { progressAt = now }
-    unsent.append((receipt, revision, now))
+    unsent.append((receipt, revision, copied, now))
+    self.copied += copied
   }
 
   mutating func sent(through receipt: Int, now: Instant) {
     progressAt = now
     unsent.removeAll { $0.receipt <= receipt }
+    copied = unsent.reduce(0) { $0 + $1.copied }
   }
 
-  /// How much of the values of a further delivery counts in the stream's window. A compaction can
-  /// cancel the watchers of a full stream, so nothing counts while the client keeps up. Files cost
-  /// nothing until their values are compacted.
-  func charge(
-    for values: DeferredValues.Total, now: Instant, tick: Duration, compactRevision: Int64
-  ) -> Int {
-    guard let oldest = unsent.first,
-      now >= min(progressAt + Self.stall + tick, oldest.deliveredAt + Limits.watcherGrace)
-    else { return 0 }
-    return unsent.contains { $0.revision <= compactRevision } ? values.bytes : values.bytesInMemory
+  /// Whether the client has stalled, or needs longer than a compaction would wait for it.
+  func areBehind(now: Instant, tick: Duration) -> Bool {
+    guard let oldest = unsent.first else { return false }
+    return now >= min(progressAt + Self.stall + tick, oldest.deliveredAt + Limits.watcherGrace)
+  }
+
+  func holdFiles(compactedAt revision: Int64) -> Bool {
+    unsent.contains { $0.revision <= revision }
   }
 
   /// The files cost space once their values are compacted, and may do so after a defragmentation.

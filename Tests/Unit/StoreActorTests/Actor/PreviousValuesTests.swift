@@ -123,19 +123,15 @@ struct PreviousValuesTests {
     #expect(verdicts == [false, isCompacted && isTight])
   }
 
-  @Test(arguments: [false, true]) func valuesCountOnlyForAStreamThatIsBehind(isCompacted: Bool) {
+  @Test func aStreamIsBehindAfterAStallOrAMinute() {
     var pinning = PinningDeliveries()
     pinning.add(receipt: 9, revision: 4, now: .zero)
-    func charge(at seconds: Int, reads: Bool) -> Int {
+    let verdicts = [(2, false), (3, false), (59, true), (60, true)].map { (seconds: Int, reads) in
       let now = Instant.zero + .seconds(seconds)
       if reads { pinning.sent(through: 0, now: now) }
-      let values = DeferredValues.Total(bytes: 100, bytesInMemory: 10, firstWithFiles: 5)
-      return pinning.charge(
-        for: values, now: now, tick: .seconds(1), compactRevision: isCompacted ? 4 : 3)
+      return pinning.areBehind(now: now, tick: .seconds(1))
     }
-    let counted = isCompacted ? 100 : 10
-    #expect([charge(at: 2, reads: false), charge(at: 3, reads: false)] == [0, counted])
-    #expect([charge(at: 59, reads: true), charge(at: 60, reads: true)] == [0, counted])
+    #expect(verdicts == [false, true, false, true])
   }
 
   @Test func aStalledStreamWithoutFilesDoesNotEnd() {
