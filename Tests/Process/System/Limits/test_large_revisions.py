@@ -170,6 +170,7 @@ def watched_deletions(api):
             revision = client.kv.DeleteRange(api.rpc.DeleteRangeRequest(**DELETED), timeout=30).header.revision
             if compacts:
                 client.kv.Compact(api.rpc.CompactionRequest(revision=revision, physical=True), timeout=30)
+            return revision
 
         yield cluster.members[0], connection, delete
 
@@ -186,10 +187,11 @@ def test_a_stalled_watcher_does_not_collect_compacted_values(api):
         delete(compacts=True)
         time.sleep(5)  # The member learns within a second that the client has stalled, and then allows it two more.
         for compacts in False, False, True:
-            delete(compacts)
+            revision = delete(compacts)
         assert member.metric(WATCHERS) == 0
         _, first, second, end = read_responses(api, connection, 4)
-        assert previous(first.events) == previous(second.events) == LARGE and end.canceled and end.compact_revision
+        assert previous(first.events) == previous(second.events) == LARGE
+        assert end.canceled and end.compact_revision == revision
 
 
 def test_a_watcher_that_resumes_before_many_deletions_copies_few_of_their_values(api):
