@@ -9,6 +9,7 @@ ALLOWED = [
     # The case does not exist on etcd.
     "etcd leaves the second message unread",
     "RangeStream came with etcd 3.7",
+    "this etcd allows only one learner",
     # `scripts/test release` runs it.
     "a measurement: APUS_IDLE",
     # Another conformance test has failed, or was not selected.
@@ -22,7 +23,7 @@ ALLOWED = [
 
 
 def judged(report):
-    if report.skipped and os.environ.get("APUS_STRICT_SKIPS") == "1" and not hasattr(report, "wasxfail"):
+    if report.skipped and os.environ.get("APUS_STRICT_SKIPS") == "1":
         reason = report.longrepr[2].removeprefix("Skipped: ")
         if not any(re.match(pattern, reason) for pattern in ALLOWED):
             report.outcome = "failed"
@@ -30,7 +31,8 @@ def judged(report):
     return report
 
 
-@pytest.hookimpl(wrapper=True, tryfirst=True)
+# The innermost wrapper, because pytest-rerunfailures drops a failure that its own wrapper has not seen.
+@pytest.hookimpl(wrapper=True, trylast=True)
 def pytest_runtest_makereport():
     return judged((yield))
 

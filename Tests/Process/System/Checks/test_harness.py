@@ -91,13 +91,17 @@ def test_listed():
 def test_unlisted():
     pytest.skip("no browser")
 
+@pytest.mark.flaky(reruns=1, condition=True)
+def test_repeated():
+    pytest.skip("no browser")
+
 @pytest.mark.parametrize("sample", [])
 def test_without_samples(sample):
     pass
 """
 
 
-@pytest.mark.parametrize("strict, summary", [("1", "1 failed, 1 skipped, 1 error"), ("", "3 skipped")])
+@pytest.mark.parametrize("strict, summary", [("1", "2 failed, 1 skipped, 1 error"), ("", "4 skipped")])
 def test_ci_skips_only_for_a_listed_reason(strict, summary, tmp_path):
     (tmp_path / "test_skipped.py").write_text(SKIPPED_TESTS)
     done = subprocess.run([sys.executable, "-m", "pytest", "-p", "conftest"], cwd=tmp_path, capture_output=True, text=True,
