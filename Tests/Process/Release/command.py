@@ -3,17 +3,19 @@ A part that has passed on the same sources is not run again, so the same command
 
 Some parts need root, and APUS_DISPOSABLE_HOST=1 to install packages. APUS_SEED sets the first random seed.
 The results, the logs and the seed are in .build-release. Delete that folder to begin the checks of a new release.
-The exit code is 1 if a part has failed, or else 3 if one is incomplete. A stated exception does not affect it."""
+The exit code is 1 if a part has failed, or else 3 if one is incomplete or has not run. A stated exception does not affect it."""
 
 import argparse
 import fcntl
+import math
 import subprocess
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 from . import report
-from .results import FAILED, INCOMPLETE, Results
+from .results import FAILED, Results
 from .runner import run
 from .schedule import Part, Schedule
 
@@ -23,6 +25,7 @@ def make_parser() -> argparse.ArgumentParser:
     parser.add_argument("parts", nargs="*", metavar="PART", help="only these; a group such as `faults` stands for all its parts")
     parser.add_argument("--list", action="store_true", help="print the parts with their results, estimates and commands")
     parser.add_argument("--remaining", action="store_true", help="also leave out the parts whose last run passed on other sources")
+    parser.add_argument("--minutes", type=float, default=math.inf, help="start only the parts that are expected to end within this time")
     return parser
 
 
@@ -49,6 +52,8 @@ def main(words: list[str], root: Path, parts_for_seed: Callable[[int], list[Part
             parser.error(f"there is no part {name}: see scripts/test release --list")
     chosen = named(arguments.parts, catalogue) or [part for part in catalogue if not part.is_build]
     due = with_builds([part for part in chosen if not results.has_passed(part.name, arguments.remaining)], catalogue)
+    # A build that has passed on these sources will find nothing to do.
+    due = [replace(part, minutes=0) if results.has_passed(part.name) else part for part in due]
     shown = with_builds(chosen, catalogue)
     if arguments.list:
         report.print_list(shown, due, results, cores)
@@ -59,10 +64,12 @@ def main(words: list[str], root: Path, parts_for_seed: Callable[[int], list[Part
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             parser.error("the release checks are already running in this clone, and a second run would overload the cores")
-        print(f"expected on {cores} cores: {report.time_left(due, results, cores)}; the logs are in {results.folder}")
-        if not run(Schedule(due, cores), root, results):
-            print("interrupted; the same command continues from here", file=sys.stderr)
-            return 130
+        print(f"expected on {cores} cores: {report.duration(due, cores)}; the logs are in {results.folder}")
+        has_ended = run(Schedule(due, cores), root, results, arguments.minutes)
     report.print_summary(shown, catalogue, results)
-    outcomes = {result.outcome for part in due if (result := results.last(part.name))}
-    return 1 if FAILED in outcomes else 3 if INCOMPLETE in outcomes else 0
+    if not has_ended:
+        print("interrupted; the same command continues from here", file=sys.stderr)
+        return 130
+    if any(result.outcome == FAILED for part in due if (result := results.last(part.name))):
+        return 1
+    return 0 if all(results.has_passed(part.name) for part in due) else 3

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from kit import logs
 
-from .results import FAILED, OK, Result, Results, judge
+from .results import FAILED, INTERRUPTED, OK, Result, Results, judge
 from .schedule import Part
 
 
@@ -48,23 +48,21 @@ class Job:
         self.send(signal.SIGKILL)
         return self.process.wait()
 
-    def finish(self) -> Result:
+    def is_overdue(self) -> bool:
+        return time.monotonic() - self.began > 60 * self.part.minutes_max
+
+    def finish(self, was_stopped: bool = False) -> Result:
         outcome, remarks = judge(self.kill(), self.output.read_text(errors="replace"))
+        if was_stopped and self.is_overdue():
+            outcome, remarks = FAILED, [f"it did not end within {self.part.minutes_max:.0f} minutes"]
+        elif was_stopped:
+            outcome = INTERRUPTED
         if outcome == OK:
             shutil.rmtree(self.members, ignore_errors=True)
         else:
             logs.copy(self.scratch, self.members)
         # The output of a failure can refer to data in there.
         if outcome != FAILED:
-            self.remove_scratch()
+            # A killed test can leave a mount behind.
+            subprocess.run(["rm", "-rf", "--one-file-system", self.scratch], check=False)
         return self.results.add(self.part.name, outcome, remarks, round(time.monotonic() - self.began), self.folder)
-
-    def abandon(self) -> None:
-        """Records no result, but keeps the logs, because the part may have hung."""
-        self.kill()
-        logs.copy(self.scratch, self.members)
-        self.remove_scratch()
-
-    def remove_scratch(self) -> None:
-        # A killed test can leave a mount behind.
-        subprocess.run(["rm", "-rf", "--one-file-system", self.scratch], check=False)

@@ -1,9 +1,8 @@
 """Prints the list of the parts, and the summary of a run."""
 
 import textwrap
-from dataclasses import replace
 
-from .results import FAILED, OK, Results
+from .results import FAILED, INTERRUPTED, OK, Results
 from .schedule import ALONE, Part, expected_minutes
 
 COLUMNS = "{:52} {:19} {:15}"
@@ -19,16 +18,11 @@ def duration(parts: list[Part], cores: int) -> str:
     return f"{hours} h {minutes} min"
 
 
-def time_left(due: list[Part], results: Results, cores: int) -> str:
-    """A build that has passed on these sources will find nothing to do."""
-    return duration([replace(part, minutes=0) if results.has_passed(part.name) else part for part in due], cores)
-
-
 def print_list(parts: list[Part], due: list[Part], results: Results, cores: int) -> None:
     print(f"{HEAD} minutes  cores  command")
     for part in parts:
         print(f"{row(part, results)} {part.minutes:7.1f}  {'all' if part.weight == ALONE else part.weight:>5}  {part.command}")
-    print(f"expected on {cores} cores: {duration(parts, cores)} in all, and {time_left(due, results, cores)} for what is left")
+    print(f"expected on {cores} cores: {duration(parts, cores)} in all, and {duration(due, cores)} for what is left")
 
 
 def print_summary(parts: list[Part], catalogue: list[Part], results: Results) -> None:
@@ -39,8 +33,8 @@ def print_summary(parts: list[Part], catalogue: list[Part], results: Results) ->
         if result and result.outcome != OK:
             print(textwrap.indent("\n".join([*result.remarks, f"see {result.logs}"]), "    "))
         for earlier in results.all:
-            if earlier.part == part.name and earlier.outcome == FAILED and earlier is not result:
-                print(f"    failed earlier on {earlier.commit}: see {earlier.logs}")
+            if earlier.part == part.name and earlier.outcome in (FAILED, INTERRUPTED) and earlier is not result:
+                print(f"    {earlier.outcome.lower()} earlier on {earlier.commit}: see {earlier.logs}")
     names = [part.name for part in catalogue if not part.is_build]
     here = set(filter(results.has_passed, names))
     elsewhere = {name for name in names if results.has_passed(name, on_any_sources=True)} - here

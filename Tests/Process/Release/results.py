@@ -9,7 +9,7 @@ import time
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-OK, EXCEPTION, INCOMPLETE, FAILED = "ok", "exception", "incomplete", "FAILED"
+OK, EXCEPTION, INCOMPLETE, INTERRUPTED, FAILED = "ok", "exception", "incomplete", "interrupted", "FAILED"
 # The skipped tests of pytest, the fault runs that proved nothing or missed a crash point, and the places that were too noisy.
 OMISSIONS = re.compile(r"^(?:SKIPPED |void: |  hit .*, not: |seed \d+: not judged).*", re.MULTILINE)
 # The next line says where the manual states it.
@@ -42,34 +42,45 @@ def judge(exit_code: int, output: str) -> tuple[str, list[str]]:
     return FAILED if exit_code else INCOMPLETE if omissions else EXCEPTION if exceptions else OK, omissions + exceptions
 
 
+def replace(file: Path, text: str) -> None:
+    """Leaves the file as it was if the disk is full."""
+    new = file.with_suffix(".new")
+    new.write_text(text)
+    new.replace(file)
+
+
 class Results:
     """The folder .build-release of a clone. Results are only ever added."""
 
     def __init__(self, root: Path) -> None:
-        def shell(command: str) -> bytes:
-            return subprocess.check_output(command, shell=True, cwd=root)
-
-        self.sources = hashlib.sha256(shell(SOURCES)).hexdigest()[:12]
-        self.commit = shell("git rev-parse --short=8 HEAD").decode().strip() + ("-dirty" if shell("git status --porcelain") else "")
+        self.root = root
+        self.sources = self.present_sources()
+        self.commit = self.shell("git rev-parse --short=8 HEAD").decode().strip() + ("-dirty" if self.shell("git status --porcelain") else "")
         self.folder = root / ".build-release"
         self.folder.mkdir(exist_ok=True)
         self.file = self.folder / "results.jsonl"
         self.file.touch()
         self.all = [Result(**json.loads(line)) for line in self.file.read_text().splitlines()]
 
+    def shell(self, command: str) -> bytes:
+        return subprocess.check_output(command, shell=True, cwd=self.root)
+
+    def present_sources(self) -> str:
+        return hashlib.sha256(self.shell(SOURCES)).hexdigest()[:12]
+
     def seed(self) -> int:
         """It outlasts a change of the sources, so that a fix meets the seed that has failed."""
         file = self.folder / "seed"
         if not file.exists():
-            file.write_text(f"{time.time():.0f}\n")
+            replace(file, f"{time.time():.0f}\n")
         return int(os.environ.get("APUS_SEED") or file.read_text())
 
     def add(self, part: str, outcome: str, remarks: list[str], seconds: int, logs: Path) -> Result:
-        result = Result(part, outcome, remarks, seconds, str(logs), self.commit, self.sources)
-        with self.file.open("a") as file:
-            print(json.dumps(asdict(result)), file=file)
-        self.all.append(result)
-        return result
+        if outcome in (OK, EXCEPTION) and self.present_sources() != self.sources:
+            outcome, remarks = INCOMPLETE, ["the sources have changed since the run began", *remarks]
+        self.all.append(Result(part, outcome, remarks, seconds, str(logs), self.commit, self.sources))
+        replace(self.file, "".join(json.dumps(asdict(result)) + "\n" for result in self.all))
+        return self.all[-1]
 
     def last(self, part: str, on_any_sources: bool = False) -> Result | None:
         return next((each for each in reversed(self.all) if each.part == part and (on_any_sources or each.sources == self.sources)), None)

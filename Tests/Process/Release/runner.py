@@ -32,36 +32,35 @@ def noting_interrupts() -> Iterator[list[int]]:
             signal.signal(number, handler)
 
 
-def run(schedule: Schedule, root: Path, results: Results) -> bool:
+def run(schedule: Schedule, root: Path, results: Results, minutes: float) -> bool:
     """Returns False after an interrupt."""
+    began = time.monotonic()
     jobs: list[Job] = []
     with noting_interrupts() as interrupts:
         try:
             while not interrupts:
-                while part := schedule.start_next():
+                while part := schedule.start_next(minutes_left=minutes - (time.monotonic() - began) / 60):
                     print(f"=== {part.name}: {part.command}", flush=True)
                     jobs.append(Job(part, root, results))
                 if not jobs:
                     return True
                 time.sleep(0.1)
-                if (job := next(filter(Job.has_ended, jobs), None)) and not interrupts:
+                if job := next((job for job in jobs if job.has_ended() or job.is_overdue()), None):
                     jobs.remove(job)
-                    finish(job, schedule)
+                    end([job], schedule)
             return False
         finally:
-            stop(jobs)
+            end(jobs, schedule)
 
 
-def finish(job: Job, schedule: Schedule) -> None:
-    result = job.finish()
-    schedule.finish(job.part, result.has_passed)
-    lines = job.output.read_text(errors="replace").splitlines()[-LINES_OF_A_FAILURE:] if result.outcome == FAILED else []
-    print(f"--- {job.part.name}: {result}", *lines, sep="\n    ", flush=True)
-
-
-def stop(jobs: list[Job]) -> None:
-    for job in jobs:
+def end(jobs: list[Job], schedule: Schedule) -> None:
+    """Stops the jobs that still run, and records the results of all."""
+    stopped = [job for job in jobs if not job.has_ended()]
+    for job in stopped:
         job.send(signal.SIGINT)
-    poll(lambda: all(job.has_ended() for job in jobs), GRACE_SECONDS)
+    poll(lambda: all(job.has_ended() for job in stopped), GRACE_SECONDS)
     for job in jobs:
-        job.abandon()
+        result = job.finish(was_stopped=job in stopped)
+        schedule.finish(job.part, result.has_passed)
+        lines = job.output.read_text(errors="replace").splitlines()[-LINES_OF_A_FAILURE:] if result.outcome == FAILED else []
+        print(f"--- {job.part.name}: {result}", *lines, sep="\n    ", flush=True)

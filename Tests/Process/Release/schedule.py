@@ -27,6 +27,11 @@ class Part:
     def is_build(self) -> bool:
         return self.name.startswith("build.")
 
+    @property
+    def minutes_max(self) -> float:
+        """After this long, it counts as hung."""
+        return 2 * self.minutes + 30
+
 
 class Schedule:
     """Starts the parts in their order. A later one goes ahead if an earlier one cannot start yet."""
@@ -36,8 +41,8 @@ class Schedule:
         self.running: list[Part] = []
         self.passed: set[str] = set()
 
-    def start_next(self) -> Part | None:
-        part = next(filter(self.can_start, self.waiting), None)
+    def start_next(self, minutes_left: float = math.inf) -> Part | None:
+        part = next((part for part in self.waiting if part.minutes <= minutes_left and self.can_start(part)), None)
         if part:
             self.waiting.remove(part)
             self.running.append(part)

@@ -119,14 +119,31 @@ def test_a_cluster_leaves_its_logs(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("name", ["INT", "TERM"])
-def test_an_interrupt_ends_the_children_and_records_nothing(clone, name):
+def test_an_interrupt_ends_the_children_and_is_no_pass(clone, name):
     # The child ignores SIGINT, and holds a lock for as long as it lives.
     command = f"exec 9>.build-lock; flock 9; trap 'exit 0' INT; (trap '' INT; kill -{name} $PPID; sleep 100; touch .build-survived) & wait"
+    clone.release([part("b")])
+    clone.commit()
     assert clone.release([part("a"), part("b", command, weight=ALONE), part("c", weight=ALONE)]) == (130, ["a", "b"])
     with open(clone.root / ".build-lock") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
     assert not (clone.root / ".build-survived").exists()
-    assert clone.release([part("a"), part("b"), part("c")]) == (0, ["b", "c"])
+    assert clone.release([part("a"), part("b"), part("c")], "--remaining") == (0, ["b", "c"])
+    assert "interrupted earlier" in clone.output
+
+
+def test_a_part_that_hangs_fails(clone, monkeypatch):
+    monkeypatch.setattr(Part, "minutes_max", property(lambda part: part.minutes))
+    assert clone.release([part("a", "sleep 100", minutes=0), part("b", weight=ALONE)]) == (1, ["a", "b"])
+    assert "did not end" in clone.output
+
+
+def test_a_pass_on_changing_sources_does_not_count(clone):
+    assert clone.release([part("a", "echo >>README")]) == (3, ["a"])
+
+
+def test_a_limited_run_leaves_out_what_would_not_end(clone):
+    assert clone.release([part("a", minutes=60), part("b")], "--minutes=10") == (3, ["b"])
 
 
 def test_an_unknown_part_and_a_second_run_are_refused(clone):
