@@ -9,10 +9,17 @@ extension Checkup {
       outcome.unseen = ["no endpoint serves the member list"]
       return outcome
     }
-    compareMemberLists(figures, &outcome)
+    let disputes = figures.roleDisputes
+    compareMemberLists(figures, roleDisputes: disputes, &outcome)
     // Old releases of etcd list an updated learner as a voter, although it has no vote.
-    let disputed = figures.roleDisputes.map(\.id)
+    let disputed = disputes.map(\.id)
     let voters = figures.members.filter { !$0.isLearner && !disputed.contains($0.id) }
+    let old = figures.members.filter { $0.etcdBehaviour?.keepsLearnersInUpdates == false }
+    if voters.count > 1, !old.isEmpty {
+      outcome.unseen.append(
+        "whether all these voters have a vote, because etcd on \(old.labels) can list a learner as "
+          + "a voter after `member update`; see docs/known-problems.md#mixed-clusters")
+    }
     outcome.seen =
       "\(counted(Double(voters.count), "voter")) and "
       + counted(Double(figures.members.count - voters.count), "learner")
@@ -42,14 +49,16 @@ extension Checkup {
     "do not stop, remove or promote any member yet; follow "
     + "docs/operate/membership.md#member-lists-differ"
 
-  private static func compareMemberLists(_ figures: ClusterFigures, _ outcome: inout Outcome) {
+  private static func compareMemberLists(
+    _ figures: ClusterFigures, roleDisputes: [Dispute], _ outcome: inout Outcome
+  ) {
     func warn(_ dispute: Dispute, is claim: String) {
       outcome.warn(
         "the member lists differ: \(String(dispute.id, radix: 16)) is \(claim) \(dispute.sides)",
         differingListsAdvice)
     }
     for dispute in figures.memberDisputes { warn(dispute, is: "a member") }
-    for dispute in figures.roleDisputes { warn(dispute, is: "a learner") }
+    for dispute in roleDisputes { warn(dispute, is: "a learner") }
     for member in figures.followersOfStrangers {
       outcome.warn(
         "\(member.label) does not list its leader \(String(member.answer?.leader ?? 0, radix: 16))",
@@ -72,10 +81,7 @@ extension Checkup {
     let changed = figures.members.filter { $0.setting("max_learners") ?? 1 != 1 }
     let others = figures.members.filter { $0.metrics != nil && $0.setting("max_learners") == nil }
     guard !changed.isEmpty, !others.isEmpty else { return }
-    let fixed = others.filter { member in
-      member.apusVersion == nil
-        && member.answer.flatMap { Release($0.version) }?.behaviour.allowsOneLearner == true
-    }
+    let fixed = others.filter { $0.etcdBehaviour?.allowsOneLearner == true }
     if fixed.isEmpty {
       outcome.details.append(
         "check that --max-learners on \(others.labels) is as on \(changed.labels), or a new "
@@ -85,6 +91,13 @@ extension Checkup {
         "etcd on \(fixed.labels) allows one learner, unlike --max-learners on \(changed.labels)",
         "set --max-learners=1, or a learner that is added through etcd can make etcd exit")
     }
+  }
+}
+
+extension MemberFigures {
+  /// Nil for Apus, and for a member that has not answered.
+  fileprivate var etcdBehaviour: Behaviour? {
+    apusVersion == nil ? answer.flatMap { Release($0.version) }?.behaviour : nil
   }
 }
 

@@ -678,6 +678,16 @@ func memberListsAreComparedOnlyAtTheSameEntry(applied: Int, isNamed: Bool) {
   #expect(Checkup.membership(cluster { $0.members[1] = member(2, before: metric) }).findings == [])
 }
 
+@Test(arguments: ["3.4.23", "3.5.1", "3.6.11", "3.6.12"], [true, false])
+func theVotersOfAnOldEtcdAreNotChecked(version: String, hasMetrics: Bool) {
+  let figures = cluster {
+    $0.members[1].metrics = hasMetrics ? Metrics(text: "etcd_server_is_learner 0") : nil
+    edit(&$0.members[1]) { $0.version = version }
+  }
+  let unseen = Checkup.membership(figures).unseen
+  #expect(unseen.map { $0.contains("etcd on m2") } == (version == "3.6.12" ? [] : [true]))
+}
+
 @Test(arguments: [true, false]) func aLeaderThatIsMissingFromTheListIsNamed(lasts: Bool) {
   var figures = cluster()
   edit(&figures.members[1]) { $0.leader = 10 }
