@@ -109,6 +109,7 @@ struct EtcdImport {
       do {
         let snapshot = try RaftSnapshotFile(try WholeFile.read(path)).snapshot
         membership = try Membership(decodingV2Store: snapshot.data)
+        membership.reconcile(snapshot.metadata.confState)
       } catch {
         if error.isFailedLookAtDatabase { throw error }
         // etcd falls back on an older one too (`LoadNewestAvailable` in etcdserver/api/snap).

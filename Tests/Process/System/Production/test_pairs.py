@@ -1,5 +1,6 @@
 """Pairs of features that the production configuration avoids, or meets only with rare timing."""
 
+import json
 import signal
 import socket
 import subprocess
@@ -78,6 +79,30 @@ def test_doctor_finds_a_learner_that_every_etcd_lists_as_a_voter():
         cluster.wait_applied()
         (dispute,) = doctor(cluster)[1]["membership"]["findings"]
         assert f"{identity} is a learner according to site, but not to m1" in dispute["finding"]
+
+
+@pytest.mark.parametrize("arrival", ["in place", "by a snapshot"])
+def test_a_learner_that_etcd_lists_as_a_voter_gets_no_vote_from_apus(arrival):
+    with Cluster(["etcd35"], ["--snapshot-count=10"]) as cluster:
+        (etcd,) = cluster.members
+        learner = cluster.add("etcd35", "site", learner=True, endpoints=[etcd.endpoint])
+        learner.wait_ready()
+        identity = learner.status()["header"]["member_id"]
+        cluster.ctl("member", "update", f"{identity:x}", f"--peer-urls={learner.peer_url}", endpoints=[etcd.endpoint], check=True)
+        for _ in range(30):
+            swaps.put(etcd, "key")
+        if arrival == "in place":
+            member = etcd
+            member.kind = "apus"
+        else:
+            # After a restart, etcd's log begins at its last snapshot.
+            restart(etcd).wait_ready()
+            member = cluster.add("apus", "m2", endpoints=[etcd.endpoint])
+            member.wait_log("applied snapshot")
+        swaps.put(etcd, "key")
+        restart(member).wait_ready()
+        listed = json.loads(cluster.ctl("member", "list", "-w", "json", endpoints=[member.endpoint], check=True).stdout)["members"]
+        assert [each["ID"] for each in listed if each.get("isLearner")] == [identity]
 
 
 def test_doctor_finds_members_that_disagree_on_who_votes():
