@@ -118,6 +118,8 @@ public enum StoreInput: Sendable {
   case fetched(ReaderReport)
   /// See ``ReaderSettings/awaitsReadAhead``.
   case filesReadAhead
+  /// The ``PreviousValueReader`` could not read this event's value.
+  case checkPreviousValue(WatchEvent)
   /// A member fell behind the log and needs the whole store.
   case makeSnapshot(for: MemberID)
   /// A client wants the whole store as a snapshot file.

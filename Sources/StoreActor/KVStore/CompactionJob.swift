@@ -13,6 +13,7 @@ final class CompactionJob: StoreJob {
   private let watches: WatchFeed
   private let space: SpaceKeeper
   private let exporter: SnapshotExporter
+  private let output: StoreOutput
 
   private(set) var isUnderWay = false
   private var isPaused = false
@@ -34,7 +35,8 @@ final class CompactionJob: StoreJob {
 
   init(
     _ store: StoreState, _ committer: Committer, _ readers: ReaderPool, _ hashes: CompactionHashes,
-    _ longReads: LongReads, _ watches: WatchFeed, _ space: SpaceKeeper, _ exporter: SnapshotExporter
+    _ longReads: LongReads, _ watches: WatchFeed, _ space: SpaceKeeper,
+    _ exporter: SnapshotExporter, _ output: StoreOutput
   ) {
     self.store = store
     self.committer = committer
@@ -44,6 +46,7 @@ final class CompactionJob: StoreJob {
     self.longReads = longReads
     self.space = space
     self.exporter = exporter
+    self.output = output
     resume()
   }
 
@@ -99,10 +102,9 @@ final class CompactionJob: StoreJob {
     // The batches during a load count together.
     if !isAtReader { lastBatch = (revision, bytes, slices) }
     guard watches.reprieve != nil else { return }
-    let lacksRoom = !space.hasRoomToSpare
-    if lacksRoom, !watches.wouldResumeStreams {
+    if !space.hasRoomToSpare {
       watches.endReprieve()
-    } else if lacksRoom || !waiters.isEmpty || !waitingDefragments.isEmpty {
+    } else if !waiters.isEmpty || !waitingDefragments.isEmpty {
       watches.shortenReprieve()
     }
   }
@@ -180,6 +182,7 @@ final class CompactionJob: StoreJob {
       return false
     }
     exporter.willRemoveRecords()
+    output.keepPreviousValues(through: store.machine.kv.compactRevision)
     return store.machine.kv.compactionStep(
       keys: Limits.compactionKeysPerSlice, marks: Limits.compactionMarksPerSlice, drops: batchSize)
   }

@@ -65,18 +65,18 @@ public actor KVStore {
     readers = ReaderPool(store, inbox: inbox)
     damage = DamageWatch(store)
     watches = WatchFeed(
-      store, readers, executor: settings.readers.previousValueExecutor ?? executor)
+      store, readers, inbox: inbox, executor: settings.readers.previousValueExecutor ?? executor)
     leaseKeeper = LeaseKeeper(store, leases)
     space = SpaceKeeper(store, committer)
     longReads = LongReads(store, readers, hashes)
     reads = ReadQueue(store, readers, longReads, leaseKeeper)
     exporter = SnapshotExporter(store, committer)
-    compaction = CompactionJob(
-      store, committer, readers, hashes, longReads, watches, space, exporter)
     output = StoreOutput(store, watches, hashes, space, damage, committer)
+    compaction = CompactionJob(
+      store, committer, readers, hashes, longReads, watches, space, exporter, output)
     applier = Applier(store, tokens, watches, leaseKeeper, space, longReads, compaction, output)
     installer = SnapshotInstaller(
-      store, committer, damage, watches, leaseKeeper, longReads, compaction)
+      store, committer, damage, watches, leaseKeeper, longReads, compaction, output)
     scheduler = JobScheduler([reads, compaction, longReads, watches], inbox: inbox)
     sharedStatus = output.status
   }
@@ -130,6 +130,7 @@ public actor KVStore {
       longReads.step()
       reads.step()
     case .filesReadAhead: readers.filesReadAhead()
+    case .checkPreviousValue(let event): watches.checkPreviousValue(of: event)
     case .makeSnapshot(let member): exporter.makeSnapshot(for: member)
     case .exportSnapshot(let id): exporter.export(id: id, isPortable: true)
     case .exportForEtcd(let receiver): exporter.exportForEtcd(to: receiver)

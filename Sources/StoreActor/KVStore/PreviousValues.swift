@@ -20,16 +20,16 @@ final class PreviousValues {
   private let reader: PreviousValueReader
   /// The oldest readable revision, while a compaction waits for watchers.
   @exclusivity(unchecked) var keptRevision: Int64?
-  /// The values that the current walk has deferred, and a view that has their records.
-  private var unpinned: (values: [DeferredValue], view: LentView)?
+  /// No earlier revision has a deferred value that is neither sent nor pinned.
+  @exclusivity(unchecked) var firstUnpinned: Int64?
   /// Whether the hub has queued events with deferred values.
-  @exclusivity(unchecked) private var hasDeferred = false
+  @exclusivity(unchecked) private(set) var hasDeferred = false
 
-  init(_ store: StoreState, executor: any ActorExecutor) {
+  init(_ store: StoreState, inbox: Inbox<StoreInput>, executor: any ActorExecutor) {
     self.store = store
     reader = PreviousValueReader(
       backend: store.backend, memory: store.settings.memory.events, host: store.host,
-      executor: executor)
+      store: inbox, executor: executor)
     reader.start()
   }
 
@@ -40,31 +40,28 @@ final class PreviousValues {
     if changes.count > 1, defers(change.revision.main, among: changes, &verdict),
       let value = Self.deferredValue(change, keptRevision, &store.machine),
       // A failed read now ends only the watchers that need the value, and later their whole stream.
-      !verdict.damaged.contains(value.revision), !store.buffers.isBuffered(value.revision),
-      unpinned != nil || openView()
+      !verdict.damaged.contains(value.record), !store.buffers.isBuffered(value.record)
     {
-      unpinned?.values.append(value)
+      firstUnpinned = min(firstUnpinned ?? .max, change.revision.main)
       hasDeferred = true
-      return .deferred(value)
+      return .deferred(record: value.record, byteCount: value.bytes)
     }
     return Self.record(change.key, change.revision, keptRevision, &store.machine)
       .map(PreviousValue.record)
   }
 
-  /// During an installation, a new view may show the snapshot.
-  private func openView() -> Bool {
-    guard !store.isInstalling, store.backend.openViews < Limits.viewsWhileDeferringMax,
-      let buffers = try? BufferedRecordStore(backend: store.backend)
-    else { return false }
+  /// Without a view, the streams fail when they reach these values, and their clients watch again.
+  func pin(_ values: [DeferredValues]) {
+    guard !values.isEmpty, let buffers = try? BufferedRecordStore(backend: store.backend) else {
+      return
+    }
     let records = DiskRecords(buffers: buffers, failed: store.machine.kv.store.failed)
-    unpinned = ([], LentView(records: records))
-    return true
+    reader.inbox.send(.pin(values, LentView(records: records)))
   }
 
-  /// Must follow each walk over a list of changes.
-  func finishWalk() {
-    guard hasDeferred, let (values, view) = unpinned.take() else { return }
-    reader.inbox.send(.pin(values, view))
+  /// Only the store knows whether the value should still be there. Its read reports any damage.
+  func check(_ event: WatchEvent) {
+    _ = Self.record(event.key, event.revision, keptRevision, &store.machine)
   }
 
   /// Takes all that the hub has queued.
@@ -124,12 +121,12 @@ final class PreviousValues {
   @inline(never)
   private static func deferredValue(
     _ change: Change, _ kept: Int64?, _ machine: inout StateMachine<DiskRecords>
-  ) -> DeferredValue? {
+  ) -> (record: Revision, bytes: Int)? {
     let (key, main) = (change.key, change.revision.main)
     guard let record = machine.kv.previousRecord(of: key, before: main, kept: kept),
       let bytes = machine.kv.index.bytesReplaced(of: key, at: Revision(main: main))
     else { return nil }
-    return DeferredValue(revision: record, byteCount: bytes)
+    return (record, bytes)
   }
 
   @inline(never)

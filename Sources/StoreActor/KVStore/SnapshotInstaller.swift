@@ -15,6 +15,7 @@ final class SnapshotInstaller {
   private let leases: LeaseKeeper
   private let longReads: LongReads
   private let compaction: CompactionJob
+  private let output: StoreOutput
   private var current: Received? {
     didSet { store.isInstalling = current != nil }
   }
@@ -23,7 +24,8 @@ final class SnapshotInstaller {
 
   init(
     _ store: StoreState, _ committer: Committer, _ damage: DamageWatch, _ watches: WatchFeed,
-    _ leases: LeaseKeeper, _ longReads: LongReads, _ compaction: CompactionJob
+    _ leases: LeaseKeeper, _ longReads: LongReads, _ compaction: CompactionJob,
+    _ output: StoreOutput
   ) {
     self.store = store
     self.committer = committer
@@ -32,6 +34,7 @@ final class SnapshotInstaller {
     self.leases = leases
     self.longReads = longReads
     self.compaction = compaction
+    self.output = output
   }
 
   func install(_ snapshot: Snapshot, path: String) {
@@ -41,6 +44,7 @@ final class SnapshotInstaller {
       return
     }
     longReads.completePinnedReads()
+    output.keepPreviousValues(through: .max)
     current = (snapshot, path)
     // Raft has synced the snapshot's record, and with it all entries before.
     store.gate.advance(to: snapshot.metadata.index)
@@ -89,8 +93,7 @@ final class SnapshotInstaller {
     store.machine = try StoreLoader.load(
       backend: store.backend, settings: store.machine.settings, lessor: store.machine.lessor,
       legacyMembership: snapshot.data, position: snapshot.metadata, term: snapshot.metadata.term,
-      as: .install,
-      failed: store.machine.kv.store.failed)
+      as: .install, failed: store.machine.kv.store.failed)
     store.machine.assume(rule)
   }
 }

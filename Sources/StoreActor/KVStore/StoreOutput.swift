@@ -82,6 +82,13 @@ final class StoreOutput {
     if !events.isEmpty { watches.send(events) }
   }
 
+  /// The store is about to lose the values that the changes up to `revision` have replaced.
+  func keepPreviousValues(through revision: Int64) {
+    guard watches.hasUnpinnedValues(through: revision) else { return }
+    flush()
+    watches.pinValues(through: revision)
+  }
+
   private static func status(
     _ store: StoreState, _ watches: WatchFeed, _ hashes: CompactionHashes, _ space: SpaceKeeper
   ) -> StoreStatus {

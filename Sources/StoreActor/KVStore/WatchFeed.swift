@@ -16,7 +16,7 @@ final class WatchFeed: StoreJob {
   private var mayCatchUp = true
   private var isAtReader = false
   private var flows: [WatchHub.StreamID: WatchFlow] = [:]
-  private var pinning: [WatchHub.StreamID: PinningDeliveries] = [:]
+  private var unsent: [WatchHub.StreamID: UnsentValues] = [:]
   private var lastTick: (at: Instant, gap: Duration)
   /// While a compaction waits for watchers: the previous compact revision, and the end of the wait.
   private(set) var reprieve: (keptRevision: Int64, until: Instant)? {
@@ -24,11 +24,14 @@ final class WatchFeed: StoreJob {
   }
 
   /// - Parameter executor: for the ``PreviousValueReader``.
-  init(_ store: StoreState, _ readers: ReaderPool, executor: any ActorExecutor) {
+  init(
+    _ store: StoreState, _ readers: ReaderPool, inbox: Inbox<StoreInput>,
+    executor: any ActorExecutor
+  ) {
     self.store = store
     self.readers = readers
     lastTick = (store.clock(), .zero)
-    previous = PreviousValues(store, executor: executor)
+    previous = PreviousValues(store, inbox: inbox, executor: executor)
     load = LoadRecorder(store.settings.load, seed: ~store.machine.settings.member)
     hub = WatchHub(
       currentRevision: store.machine.kv.currentRevision,
@@ -43,7 +46,7 @@ final class WatchFeed: StoreJob {
     case .open(let stream, let address): hub.openStream(id: stream, clientAddress: address)
     case .close(let stream):
       hub.closeStream(id: stream, removing: 2)
-      pinning.removeAndShrink(stream)
+      unsent.removeAndShrink(stream)
       flows.removeAndShrink(stream)
     case .create(let stream, let request, let caller):
       // Removals keep pace with creations, however busy the store is.
@@ -60,11 +63,15 @@ final class WatchFeed: StoreJob {
     case .sent(let stream, let receipt):
       guard var flow = flows[stream] else { break }
       flow.sent = receipt
-      pinning[stream]?.sent(through: receipt, now: store.clock())
-      if pinning[stream]?.isEmpty == true { pinning.removeAndShrink(stream) }
+      unsent[stream]?.sent(through: receipt, now: store.clock())
+      if unsent[stream]?.isEmpty == true { unsent.removeAndShrink(stream) }
       if flow.idleSince != nil { flow.idleSince = store.clock() }
+      // Waiting for half of the window makes the next pass over the history worth its cost.
+      if flow.idleSince == nil || flow.unsentBytes <= hub.memory.window / 2 {
+        flow.idleSince = nil
+        hub.streamReady(id: stream)
+      }
       flows[stream] = flow
-      resumeIfHalfEmpty(stream)
     }
     mayCatchUp = true
   }
@@ -74,7 +81,7 @@ final class WatchFeed: StoreJob {
     (mayCatchUp, lastTick) = (true, (now, now - lastTick.at))
     if !isAtReader { hub.shrinkIfSparse() }
     if reprieve != nil { compacted(to: hub.compactRevision) }
-    if !pinning.isEmpty { endOverdueStreams(isDiskTight) }
+    if !unsent.isEmpty { endOverdueStreams(isDiskTight) }
     hub.cancelSuspended(now: now)
     let interval = store.settings.progressTicks
     if interval > 0, store.ticks % interval == 0 { hub.progressTick() }
@@ -86,7 +93,6 @@ final class WatchFeed: StoreJob {
     guard !hub.pass(revision) else { return }
     var verdict = PreviousValues.Verdict()
     hub.notify(changes, revision: revision) { previous.value(before: $0, among: changes, &verdict) }
-    previous.finishWalk()
   }
 
   /// Cancels the watchers that need older revisions. Their clients would then list everything again,
@@ -97,7 +103,15 @@ final class WatchFeed: StoreJob {
     let isNeeded = hub.compacted(to: revision) { stream in
       now < min(wait.until, (flows[stream]?.idleSince ?? now) + WatchFlow.patience)
     }
-    reprieve = isNeeded ? wait : nil
+    // Copies cost only memory, so a request does not wait in order to save them.
+    let savesCopies = now + Limits.urgentWatcherGrace < wait.until && wouldCopy(at: revision, now)
+    reprieve = isNeeded || savesCopies ? wait : nil
+  }
+
+  /// Values that are still in the hub have no ``UnsentValues`` yet, so the next tick decides on them.
+  private func wouldCopy(at revision: Int64, _ now: Instant) -> Bool {
+    previous.hasDeferred && hasUnpinnedValues(through: revision)
+      || unsent.values.contains { $0.deserveWait(ofCompactionAt: revision, now: now) }
   }
 
   /// A request waits for the compaction, so only quick watchers may still pass it.
@@ -105,25 +119,32 @@ final class WatchFeed: StoreJob {
     let soon = store.clock() + Limits.urgentWatcherGrace
     guard let until = reprieve?.until, soon < until else { return }
     reprieve?.until = soon
-    for stream in pinning.keys.sorted() { resumeIfHalfEmpty(stream) }
+    compacted(to: hub.compactRevision)
   }
-
-  /// Whether ``shortenReprieve()`` gives some stream more room.
-  var wouldResumeStreams: Bool { pinning.contains { $1.copied > 0 && keepsUp($0) } }
 
   func endReprieve() {
     hub.compacted(to: hub.compactRevision)
     reprieve = nil
   }
 
+  func hasUnpinnedValues(through revision: Int64) -> Bool {
+    previous.firstUnpinned.map { $0 <= revision } ?? false
+  }
+
+  /// - Precondition: all deliveries have been taken and sent.
+  func pinValues(through revision: Int64) {
+    previous.pin(unsent.keys.sorted().flatMap { unsent[$0]?.takeUnpinned(through: revision) ?? [] })
+    previous.firstUnpinned = unsent.values.compactMap(\.firstUnpinned).min()
+  }
+
+  func checkPreviousValue(of event: WatchEvent) { previous.check(event) }
+
   /// A message may be half sent, so the whole stream has to end, and not just one watcher.
   private func endOverdueStreams(_ isDiskTight: () -> Bool) {
-    let (now, compacted) = (store.clock(), hub.compactRevision)
-    let overdue = pinning.filter {
-      $1.areOverdue(now: now, compactRevision: compacted, isDiskTight: isDiskTight)
-    }
+    let now = store.clock()
+    let overdue = unsent.filter { $1.areOverdue(now: now, isDiskTight: isDiskTight) }
     for stream in overdue.keys.sorted() {
-      pinning.removeAndShrink(stream)
+      unsent.removeAndShrink(stream)
       store.host.deliver([WatchDelivery(stream: stream, outputs: [], slice: .overdue)])
     }
   }
@@ -148,14 +169,17 @@ final class WatchFeed: StoreJob {
 
   // MARK: - Catching up
 
-  var hasWork: Bool { hub.hasUnsynced && mayCatchUp && !isAtReader || hub.hasClosed }
+  var hasWork: Bool { hub.hasUnsynced && mayCatchUp && canReadHistory || hub.hasClosed }
+
+  /// During an installation, it is too late to pin the values that a pass would defer.
+  private var canReadHistory: Bool { !isAtReader && !store.isInstalling }
 
   private var passBytes: Int { min(Limits.readerBatchBytes, hub.memory.window) }
 
   /// Makes one pass over the history for lagging watchers, and more if the writes require it.
   func step() {
     hub.removeClosed(atMost: Limits.watcherRemovalsPerSlice)
-    guard hub.hasUnsynced, !isAtReader else { return }
+    guard hub.hasUnsynced, canReadHistory else { return }
     repeat {
       guard let request = hub.nextCatchUp() else { return mayCatchUp = false }
       if readers.isCold(from: Revision(main: request.from)) { return loadHistory(for: request) }
@@ -168,7 +192,7 @@ final class WatchFeed: StoreJob {
     isAtReader = true
     let finish = { [unowned self] in
       isAtReader = false
-      readHistory(for: request)
+      if canReadHistory { readHistory(for: request) }
     }
     let job = ReaderJob.loadHistory(
       from: Revision(main: request.from), records: request.recordsMax, bytes: passBytes)
@@ -197,7 +221,6 @@ final class WatchFeed: StoreJob {
     hub.catchUp(request, changes: changes, through: through) {
       previous.value(before: $0, among: changes, &verdict)
     }
-    previous.finishWalk()
   }
 
   // MARK: - Output
@@ -222,8 +245,7 @@ final class WatchFeed: StoreJob {
       let (delivery, stream) = (deliveries[index], deliveries[index].stream)
       for case .events(let batch) in delivery.outputs { load.record(batch.events, on: stream) }
       deliveries[index].term = store.machine.appliedTerm
-      deliveries[index].receipt = charge(
-        delivery, to: &flows[stream, default: WatchFlow()], share: share)
+      deliveries[index].receipt = charge(delivery, to: &flows[stream, default: WatchFlow()])
     }
     store.host.deliver(deliveries)
     mayCatchUp = true
@@ -231,12 +253,10 @@ final class WatchFeed: StoreJob {
 
   /// Blocks the stream if its window is full. Only some deliveries get a receipt, because returning
   /// one wakes this thread.
-  private func charge(_ delivery: WatchDelivery, to flow: inout WatchFlow, share: Int) -> Int? {
+  private func charge(_ delivery: WatchDelivery, to flow: inout WatchFlow) -> Int? {
     flow.delivered += delivery.eventBytes + delivery.ownBytes
-    if let values = delivery.deferred?.total {
-      pin(values, for: delivery.stream, &flow, share: share)
-    }
-    if flow.idleSince != nil || unsentBytes(of: delivery.stream, flow) >= hub.memory.window {
+    if let values = delivery.deferred { charge(values, of: delivery.stream, to: &flow) }
+    if flow.idleSince != nil || flow.unsentBytes >= hub.memory.window {
       flow.idleSince = flow.idleSince ?? store.clock()
       hub.streamBlocked(id: delivery.stream)
     } else if delivery.deferred == nil, flow.delivered - flow.lastReceipt < hub.memory.window / 16 {
@@ -246,44 +266,14 @@ final class WatchFeed: StoreJob {
     return flow.delivered
   }
 
-  private func pin(
-    _ values: DeferredValues.Total, for id: WatchHub.StreamID, _ flow: inout WatchFlow, share: Int
-  ) {
-    let (now, window) = (store.clock(), hub.memory.window)
-    // Copied values fill the window when they reach the stream's share of the memory, which may be
-    // larger. One large revision leaves room for the events that follow it.
-    let copied = min(values.bytesInMemory / max(1, share / window), window / 2)
-    flow.delivered += copied
-    // Files cost nothing until their values are compacted, and a client that keeps up soon frees them.
-    if pinning[id]?.holdFiles(compactedAt: hub.compactRevision) == true, !keepsUp(id) {
-      flow.delivered += values.bytes - values.bytesInMemory
+  /// Values cost nothing until they are pinned, and a client that keeps up soon frees them.
+  private func charge(_ values: DeferredValues, of id: WatchHub.StreamID, to flow: inout WatchFlow)
+  {
+    let now = store.clock()
+    if unsent[id]?.areHoarded(now: now, tick: lastTick.gap) == true {
+      flow.delivered += values.total.bytes
     }
-    pinning[id, default: PinningDeliveries()]
-      .add(receipt: flow.delivered, revision: values.firstWithFiles, copied: copied, now: now)
-  }
-
-  private func keepsUp(_ stream: WatchHub.StreamID) -> Bool {
-    pinning[stream]?.areBehind(now: store.clock(), tick: lastTick.gap) != true
-  }
-
-  /// What counts in a stream's window. Shortly before a compaction would cancel its watchers, copied
-  /// values do not, so that a client that keeps up still gets them.
-  @inline(__always)
-  private func unsentBytes(of stream: WatchHub.StreamID, _ flow: WatchFlow) -> Int {
-    guard let until = reprieve?.until, until <= store.clock() + Limits.urgentWatcherGrace,
-      keepsUp(stream)
-    else { return flow.delivered - flow.sent }
-    return flow.delivered - flow.sent - (pinning[stream]?.copied ?? 0)
-  }
-
-  /// Waiting for half of the window makes the next pass over the history worth its cost.
-  private func resumeIfHalfEmpty(_ stream: WatchHub.StreamID) {
-    guard let flow = flows[stream],
-      flow.idleSince == nil || unsentBytes(of: stream, flow) <= hub.memory.window / 2
-    else { return }
-    flows[stream]?.idleSince = nil
-    hub.streamReady(id: stream)
-    mayCatchUp = true
+    unsent[id, default: UnsentValues()].add(values, receipt: flow.delivered, now: now)
   }
 }
 

@@ -2,32 +2,38 @@ import ApusActors
 import ApusBase
 import ApusStorage
 
-/// What the deferred values of one delivery add up to, and the way to get them.
-public final class DeferredValues: Sendable {
+/// The deferred values of one delivery, and the way to get them.
+///
+/// Unchecked: only the ``PreviousValueReader`` uses the variable.
+public final class DeferredValues: @unchecked Sendable {
   struct Total {
     var bytes = 0
-    /// The part that is too small for a file, and so is copied.
-    var bytesInMemory = 0
-    /// The oldest revision whose values may keep files open, or `max`.
-    var firstWithFiles = Int64.max
+    var firstRevision = Int64.max
+    /// Pinning copies small values, and keeps the files of large ones open.
+    var hasSmall = false
+    var hasLarge = false
 
     fileprivate mutating func add(_ other: Total) {
       bytes += other.bytes
-      bytesInMemory += other.bytesInMemory
-      firstWithFiles = min(firstWithFiles, other.firstWithFiles)
+      firstRevision = min(firstRevision, other.firstRevision)
+      hasSmall = hasSmall || other.hasSmall
+      hasLarge = hasLarge || other.hasLarge
     }
   }
 
   let total: Total
+  let outputs: [WatchOutput]
+  /// How many events of `outputs` the stream has got.
+  var completedEvents = 0
   private let reader: Inbox<PreviousValueReader.Input>
 
-  private init(_ total: Total, _ reader: Inbox<PreviousValueReader.Input>) {
-    (self.total, self.reader) = (total, reader)
+  init(_ total: Total, in outputs: [WatchOutput], reader: Inbox<PreviousValueReader.Input>) {
+    (self.total, self.outputs, self.reader) = (total, outputs, reader)
   }
 
-  /// Asks for the ``WatchDelivery/slice`` of these events. Any thread.
+  /// Asks for the ``WatchDelivery/slice`` of the delivery's next events. Any thread.
   public func complete(_ events: [WatchEvent], for stream: WatchHub.StreamID) {
-    reader.send(.complete(events, for: stream))
+    reader.send(.complete(.init(events: events, values: self, stream: stream)))
   }
 
   /// Marks the deliveries that have deferred values.
@@ -45,17 +51,21 @@ public final class DeferredValues: Sendable {
         total.add(last.total)
       }
       deliveries[index].eventBytes -= total.bytes
-      if total.bytes > 0 { deliveries[index].deferred = DeferredValues(total, reader) }
+      guard total.bytes > 0 else { continue }
+      deliveries[index].deferred = DeferredValues(
+        total, in: deliveries[index].outputs, reader: reader)
     }
   }
 
   private static func total(of batch: WatchBatch) -> Total {
     batch.events.reduce(into: Total()) { total, event in
-      guard let bytes = event.deferred?.byteCount else { return }
+      guard event.deferredRecord != nil else { return }
+      let bytes = event.deferredBytes
+      let isLarge = PinnedRecord.mayHoldFile(recordBytes: bytes)
       total.add(
-        PinnedRecord.mayHoldFile(recordBytes: bytes)
-          ? Total(bytes: bytes, firstWithFiles: event.revision.main)
-          : Total(bytes: bytes, bytesInMemory: bytes))
+        Total(
+          bytes: bytes, firstRevision: event.revision.main, hasSmall: !isLarge,
+          hasLarge: isLarge))
     }
   }
 }

@@ -5,7 +5,8 @@ import ApusScheduling
 public enum PreviousValue: Sendable {
   /// Empty if the value is damaged.
   case record(Bytes)
-  case deferred(DeferredValue)
+  /// It stays in the store until a stream is ready to send it.
+  case deferred(record: Revision, byteCount: Int)
 }
 
 /// Events with the previous values that were deferred, or the reason why the stream has to end.
@@ -19,32 +20,37 @@ public enum WatchSlice: Sendable {
 
 /// One change in one wire form (with or without the previous key-value), encoded once and shared
 /// by every watcher that wants this form, on any thread.
-public final class WatchEvent: Sendable {
+///
+/// Unchecked: only the ``PreviousValueReader`` uses the variable.
+public final class WatchEvent: @unchecked Sendable {
   public let key: Bytes
   public let revision: Revision
   /// Field 11 of a WatchResponse, tag and length included: ready to splice. A deferred value follows it.
   public let encoded: Bytes
   /// Its size in a response, which includes a deferred value.
   public let byteCount: Int
+  private let memory: Permit
+  var pinned: PinnedValue?
+  let deferredRecord: Revision?
   /// Whether the store could not read its value, or the previous one.
   let isDamaged: Bool
-  private let memory: Permit
-  let deferred: DeferredValue?
+
+  var deferredBytes: Int { byteCount - encoded.count }
 
   init(change: Change, previous: PreviousValue?, budget: Budget?) {
     (key, revision) = (change.key, change.revision)
     let isDelete = change.kind == .delete
-    var (record, deferred): (Bytes?, DeferredValue?) = (nil, nil)
+    var (record, deferred): (Bytes?, (record: Revision, byteCount: Int)?) = (nil, nil)
     switch previous {
     case .record(let bytes): record = bytes
-    case .deferred(let value): deferred = value
+    case .deferred(let revision, let bytes): deferred = (revision, bytes)
     case nil: break
     }
     let previousBytes = record?.count ?? deferred?.byteCount
     let count =
       (isDelete ? 2 : 0) + FieldSize.content(change.keyValue.count)
       + (previousBytes.map(FieldSize.content) ?? 0)
-    self.deferred = deferred
+    deferredRecord = deferred?.record
     isDamaged = change.keyValue.isEmpty || record?.isEmpty == true
     byteCount = FieldSize.content(count)
     let encodedBytes = byteCount - (deferred?.byteCount ?? 0)

@@ -83,8 +83,6 @@ public enum Limits {
   /// A revision with more changes, or whose previous values exceed such a queue, leaves those values in
   /// the store until they are sent. This is etcd's limit for the operations of a transaction.
   public static let eventsWithImmediatePrevious = 128
-  /// Deferring takes a read view for a moment. It stops at this many, which leaves most to others.
-  public static let viewsWhileDeferringMax = 256
   /// The connections that may wait for the member to join its cluster.
   public static let earlyConnectionsMax = 1024
 

@@ -194,7 +194,7 @@ def test_a_stalled_watcher_does_not_collect_compacted_values(api):
         assert end.canceled and end.compact_revision == revision
 
 
-def test_a_watcher_that_resumes_before_many_deletions_copies_few_of_their_values(api):
+def test_a_watcher_that_resumes_before_many_deletions_does_not_copy_their_values(api):
     with Cluster(["apus"], flags=[f"--memory-budget={32 << 20}"]) as cluster, contextlib.closing(http2.Connection(cluster.endpoints[0])) as connection:
         member, client = cluster.members[0], Client(api, cluster.endpoints[0])
         for _ in range(20):
@@ -205,9 +205,8 @@ def test_a_watcher_that_resumes_before_many_deletions_copies_few_of_their_values
         client.maintenance.Hash(api.rpc.HashRequest(), timeout=60)
         request = api.rpc.WatchRequest(create_request=WATCHED | {"filters": ["NOPUT"], "start_revision": 1})
         connection.send_all(b"/etcdserverpb.Watch/Watch", [request.SerializeToString()])
-        until(lambda: member.metric(HELD) > 1 << 20)
-        time.sleep(1)
-        assert member.metric(HELD) < 8 << 20 and member.metric("etcd_debugging_mvcc_slow_watcher_total") == 1
+        until(lambda: member.metric("etcd_debugging_mvcc_events_total") == 20_000)
+        assert member.metric(HELD) < 5 << 20
 
 
 @pytest.mark.extended

@@ -123,8 +123,8 @@ import Testing
     let server = try TestServer()
     let client = try server.call(.watch, create("a")).client
     let stream = try #require(server.takeWatchStream())
-    let value = DeferredValue(revision: Revision(main: 1), byteCount: 1 << 32)
-    let output = WatchOutput.deletion("a", at: 2, previous: .deferred(value))
+    let value = PreviousValue.deferred(record: Revision(main: 1), byteCount: 1 << 32)
+    let output = WatchOutput.deletion("a", at: 2, previous: value)
     var deliveries = [WatchDelivery(stream: stream, outputs: [output])]
     DeferredValues.attach(to: &deliveries, reader: Inbox(name: "unused"))
     server.receive(.watch(deliveries))

@@ -84,18 +84,31 @@ struct PreviousValuesTests {
     #expect(try receivedValues().joined().count { $0 == 600 } == 400)
   }
 
+  /// A request that is queued before the pin finds the values removed.
   @Test(arguments: [false, true])
-  func theValuesOutliveACompactionWithoutACopy(arePinnedFirst: Bool) throws {
-    if arePinnedFirst { harness.settle() }
+  func theValuesOutliveACompactionWithoutACopy(areAskedForFirst: Bool) throws {
+    harness.settle()
+    if areAskedForFirst { askForValues() }
     try compact()
     #expect(!harness.store.status.space.isCompacting)
-    harness.halfASecond()
-    askForValues()
+    if !areAskedForFirst { askForValues() }
     harness.settle()
     #expect(try receivedValues().joined().count { $0 == 600 } == 400)
     #expect(harness.store.settings.memory.events.used < 200 * 400)
     harness.readEvents()
     #expect(harness.store.settings.memory.events.used == 0 && harness.backend.openViews == 1)
+  }
+
+  @Test func noWatcherCatchesUpWhileASnapshotIsInstalled() {
+    harness.settle()
+    let metadata = SnapshotMetadata(index: 1000, term: 2, confState: ConfState())
+    harness.store.inbox.send(.install(Snapshot(metadata: metadata, data: []), path: ""))
+    let create = WatchCreate(
+      key: Bytes("k".utf8), rangeEnd: Bytes("l".utf8), startRevision: 4, prevKV: true)
+    harness.store.inbox.send(.watch([.open(3), .create(3, create)]))
+    // The writer does not come to the file.
+    while harness.step() || harness.readerExecutor.step() {}
+    #expect(harness.store.status.watch.watchers == 3 && batches.count == 2)
   }
 
   @Test func onlyAStalledStreamEndsAndOnlyAfterACompaction() throws {
@@ -111,32 +124,39 @@ struct PreviousValuesTests {
     #expect(overdueStreams.isEmpty)
   }
 
-  @Test(arguments: [false, true], [false, true])
-  func aSlowStreamEndsOnlyIfItsCompactedValuesFillATightDisk(isCompacted: Bool, isTight: Bool) {
-    var pinning = PinningDeliveries()
-    pinning.add(receipt: 9, revision: 4, now: .zero)
-    let verdicts = [59, 60].map { (seconds: Int) in
-      let now = Instant.zero + .seconds(seconds)
-      pinning.sent(through: 0, now: now)
-      return pinning.areOverdue(now: now, compactRevision: isCompacted ? 4 : 3) { isTight }
-    }
-    #expect(verdicts == [false, isCompacted && isTight])
+  private func unsent(areLarge: Bool = true, arePinned: Bool) -> UnsentValues {
+    var unsent = UnsentValues()
+    let total = DeferredValues.Total(
+      bytes: 1, firstRevision: 4, hasSmall: !areLarge, hasLarge: areLarge)
+    let values = DeferredValues(total, in: [], reader: Inbox(name: "unused"))
+    unsent.add(values, receipt: 9, now: .zero)
+    _ = unsent.takeUnpinned(through: arePinned ? 4 : 3)
+    return unsent
   }
 
-  @Test func aStreamIsBehindAfterAStallOrAMinute() {
-    var pinning = PinningDeliveries()
-    pinning.add(receipt: 9, revision: 4, now: .zero)
+  @Test(arguments: [false, true], [false, true])
+  func aSlowStreamEndsOnlyIfItsPinnedValuesFillATightDisk(arePinned: Bool, isTight: Bool) {
+    var unsent = unsent(arePinned: arePinned)
+    let verdicts = [59, 60].map { (seconds: Int) in
+      let now = Instant.zero + .seconds(seconds)
+      unsent.sent(through: 0, now: now)
+      return unsent.areOverdue(now: now) { isTight }
+    }
+    #expect(verdicts == [false, arePinned && isTight])
+  }
+
+  @Test func valuesAreHoardedAfterAStallOrAMinute() {
+    var unsent = unsent(arePinned: true)
     let verdicts = [(2, false), (3, false), (59, true), (60, true)].map { (seconds: Int, reads) in
       let now = Instant.zero + .seconds(seconds)
-      if reads { pinning.sent(through: 0, now: now) }
-      return pinning.areBehind(now: now, tick: .seconds(1))
+      if reads { unsent.sent(through: 0, now: now) }
+      return unsent.areHoarded(now: now, tick: .seconds(1))
     }
     #expect(verdicts == [false, true, false, true])
   }
 
   @Test func aStalledStreamWithoutFilesDoesNotEnd() {
-    var pinning = PinningDeliveries()
-    pinning.add(receipt: 9, revision: .max, now: .zero)
-    #expect(!pinning.areOverdue(now: .zero + .seconds(100), compactRevision: 4) { true })
+    let unsent = unsent(areLarge: false, arePinned: true)
+    #expect(!unsent.areOverdue(now: .zero + .seconds(100)) { true })
   }
 }

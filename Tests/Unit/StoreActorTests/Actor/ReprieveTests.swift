@@ -70,36 +70,6 @@ struct ReprieveTests {
   }
 }
 
-/// The small values of two deletions fill the stream's share of the memory.
-@Test(arguments: [false, true])
-func aPhysicalCompactionCopiesSmallValuesUnlessTheClientHasStalled(hasStalled: Bool) throws {
-  let harness = try StoreHarness(compactionPause: nil, memory: MemoryBudget(bytes: 1 << 20))
-  let prefixes = ["k1", "k2", "k3", "k4", "k5"]
-  for prefix in prefixes {
-    try harness.fill(prefix, 200, value: String(repeating: "v", count: 400))
-  }
-  harness.halfASecond()
-  let create = WatchCreate(key: Bytes("k".utf8), rangeEnd: Bytes("l".utf8), prevKV: true)
-  harness.store.inbox.send(.watch([.open(1), .create(1, create)]))
-  for prefix in prefixes {
-    try harness.apply(
-      .deleteRange,
-      Etcdserverpb_DeleteRangeRequest.with {
-        ($0.key, $0.rangeEnd) = (.init(prefix.utf8), .init((prefix + ":").utf8))
-      })
-    harness.settle()
-  }
-  for _ in 0..<(hasStalled ? 8 : 1) { harness.halfASecond() }
-  #expect(harness.store.status.watch.eventsDelivered == 400)
-  try harness.apply(
-    .compaction, Etcdserverpb_CompactionRequest.with { ($0.revision, $0.physical) = (16, true) })
-  harness.settle()
-  for _ in 0..<3 { harness.halfASecond() }
-  let watch = harness.store.status.watch
-  #expect(watch.watchers == (hasStalled ? 0 : 1))
-  #expect(watch.eventsDelivered == (hasStalled ? 400 : 1_000))
-}
-
 extension StoreHarness {
   /// Takes all deliveries, as clients that read would, and returns the number of their events.
   @discardableResult func readEvents() -> Int {
