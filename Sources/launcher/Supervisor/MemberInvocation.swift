@@ -12,6 +12,7 @@ struct MemberInvocation {
   /// Why the server would reject its settings; nil if it would not, or if that is unknown.
   var refusal: String? {
     guard case .exit(let exit) = outcome else { return nil }
+    guard exit.exitCode != 0 else { return "it would only print its version or its help" }
     let logged = exit.records.last?.fields.first { $0.name == "error" }
     return logged.map { "\($0.value)" } ?? String(exit.standardError.prefix { $0 != "\n" })
   }

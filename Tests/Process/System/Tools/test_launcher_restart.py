@@ -34,6 +34,7 @@ def test_a_bad_file_stops_no_member_and_blocks_no_other_command(local):
             ("members:", "defaults: {initial-cluster-token: other}\nmembers:", "initial-cluster-token was"),
             ("name: m3", "name: m4", "is missing, though it is part of the cluster"),
             ("name: m3", "name: m3\n    log-level: nonsense", "m3 would not start: .*nonsense"),
+            ("name: m3", "name: m3\n    version: true", "m3 would not start: it would only print its version"),
             ("name: m3", "name: m3\n    heartbeat-interval: 900", "m3 would not start: .*election-timeout"),
             ("name: m3", "name: m3\n    wal-dir: wal", "m3 has its WAL in data/m3/member/wal"),
             ("members:", "defaults: {wal-dir: w}\nmembers:", "first:\n.*:3: members m1, m2, m3 would share the wal-dir w; give each member its own$"),
