@@ -104,11 +104,15 @@ struct EtcdImport {
     _ recovered: WALRecovered, of contents: SnapshotContents
   ) throws -> Membership {
     var membership = Membership()
+    // etcd refuses to promote the learners that it lists as voters.
+    var mislisted: Set<MemberID> = []
     if recovered.snapshot.index > 0 {
       let path = layout.snapshots + "/" + RaftSnapshotFile.name(recovered.snapshot)
       do {
         let snapshot = try RaftSnapshotFile(try WholeFile.read(path)).snapshot
         membership = try Membership(decodingV2Store: snapshot.data)
+        mislisted = Set(membership.confState.voters).intersection(
+          snapshot.metadata.confState.learners)
         membership.reconcile(snapshot.metadata.confState)
       } catch {
         if error.isFailedLookAtDatabase { throw error }
@@ -126,6 +130,7 @@ struct EtcdImport {
     let accepted = contents.members.map(\.key) + contents.removedMembers
     for entry in recovered.entries where entry.index <= contents.consistentIndex {
       let change = entry.kind == .configurationChange ? try? ConfChange(decoding: entry.data) : nil
+      if let change, change.kind == .addNode, mislisted.contains(change.nodeID) { continue }
       let wasAccepted = change.map { accepted.contains(Bytes($0.nodeID.hex.utf8)) } ?? false
       membership.follow(entry, maxLearners: wasAccepted ? .max : 1)
     }

@@ -92,6 +92,9 @@ def test_a_learner_that_etcd_lists_as_a_voter_gets_no_vote_from_apus(arrival):
         for _ in range(30):
             swaps.put(etcd, "key")
         if arrival == "in place":
+            restart(etcd, "--snapshot-count=1000").wait_ready()
+            # The refused entry stays in the WAL.
+            assert cluster.ctl("member", "promote", f"{identity:x}", endpoints=[etcd.endpoint]).returncode
             member = etcd
             member.kind = "apus"
         else:
