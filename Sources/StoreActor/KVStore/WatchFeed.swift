@@ -142,7 +142,9 @@ final class WatchFeed: StoreJob {
   /// A message may be half sent, so the whole stream has to end, and not just one watcher.
   private func endOverdueStreams(_ isDiskTight: () -> Bool) {
     let now = store.clock()
-    let overdue = unsent.filter { $1.areOverdue(now: now, isDiskTight: isDiskTight) }
+    let overdue = unsent.filter {
+      $1.areOverdue(now: now, tick: lastTick.gap, isDiskTight: isDiskTight)
+    }
     for stream in overdue.keys.sorted() {
       unsent.removeAndShrink(stream)
       store.host.deliver([WatchDelivery(stream: stream, outputs: [], slice: .overdue)])

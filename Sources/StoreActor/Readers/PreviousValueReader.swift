@@ -62,7 +62,10 @@ actor PreviousValueReader {
     var deliveries: [WatchDelivery] = []
     for input in batch {
       switch input {
-      case .pin(let values, let lent): pin(values, in: lent.records.buffers)
+      case .pin(let values, let lent):
+        pin(values, in: lent.records.buffers)
+        // What has failed so far may succeed now.
+        slices = [:]
       case .complete(let request):
         let identity = request.events.map(ObjectIdentifier.init)
         let result = slices[identity] ?? Self.complete(request.events, in: view)

@@ -54,10 +54,10 @@ struct UnsentValues {
     return now >= min(progressAt + Self.stall + tick, oldest.deliveredAt + Limits.watcherGrace)
   }
 
-  /// Pinned files take disk space. A stream that keeps reading loses them only if that is needed.
-  func areOverdue(now: Instant, isDiskTight: () -> Bool) -> Bool {
-    guard let oldest = pinned.first(where: \.total.hasLarge) else { return false }
+  /// Pinned files take disk space. If that is needed, they may not be hoarded at all.
+  func areOverdue(now: Instant, tick: Duration, isDiskTight: () -> Bool) -> Bool {
+    guard pinned.contains(where: \.total.hasLarge) else { return false }
     return now >= progressAt + Limits.watcherGrace
-      || now >= oldest.deliveredAt + Limits.watcherGrace && isDiskTight()
+      || areHoarded(now: now, tick: tick) && isDiskTight()
   }
 }

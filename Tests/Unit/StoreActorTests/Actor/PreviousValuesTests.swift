@@ -140,7 +140,7 @@ struct PreviousValuesTests {
     let verdicts = [59, 60].map { (seconds: Int) in
       let now = Instant.zero + .seconds(seconds)
       unsent.sent(through: 0, now: now)
-      return unsent.areOverdue(now: now) { isTight }
+      return unsent.areOverdue(now: now, tick: .zero) { isTight }
     }
     #expect(verdicts == [false, arePinned && isTight])
   }
@@ -155,8 +155,15 @@ struct PreviousValuesTests {
     #expect(verdicts == [false, true, false, true])
   }
 
+  @Test(arguments: [false, true]) func aStalledStreamEndsEarlyOnATightDisk(isTight: Bool) {
+    let verdicts = [1, 2].map { (seconds: Int) in
+      unsent(arePinned: true).areOverdue(now: .zero + .seconds(seconds), tick: .zero) { isTight }
+    }
+    #expect(verdicts == [false, isTight])
+  }
+
   @Test func aStalledStreamWithoutFilesDoesNotEnd() {
     let unsent = unsent(areLarge: false, arePinned: true)
-    #expect(!unsent.areOverdue(now: .zero + .seconds(100)) { true })
+    #expect(!unsent.areOverdue(now: .zero + .seconds(100), tick: .zero) { true })
   }
 }
