@@ -48,6 +48,9 @@ def run(schedule: Schedule, root: Path, results: Results, minutes: float) -> boo
                 if job := next((job for job in jobs if job.has_ended() or job.is_overdue()), None):
                     jobs.remove(job)
                     end([job], schedule)
+                    if results.present_sources() != results.sources:
+                        print("the sources have changed, so no further part can pass")
+                        break
             return False
         finally:
             end(jobs, schedule)
@@ -59,8 +62,8 @@ def end(jobs: list[Job], schedule: Schedule) -> None:
     for job in stopped:
         job.send(signal.SIGINT)
     poll(lambda: all(job.has_ended() for job in stopped), GRACE_SECONDS)
-    for job in jobs:
-        result = job.finish(was_stopped=job in stopped)
+    # Printing comes last, because it fails if the interrupt has also ended the reader of the output.
+    for job, result in [(job, job.finish(was_stopped=job in stopped)) for job in jobs]:
         schedule.finish(job.part, result.has_passed)
         lines = job.output.read_text(errors="replace").splitlines()[-LINES_OF_A_FAILURE:] if result.outcome == FAILED else []
         print(f"--- {job.part.name}: {result}", *lines, sep="\n    ", flush=True)

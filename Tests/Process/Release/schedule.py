@@ -30,7 +30,7 @@ class Part:
     @property
     def minutes_max(self) -> float:
         """After this long, it counts as hung."""
-        return 2 * self.minutes + 30
+        return 2 * self.minutes + 60
 
 
 class Schedule:

@@ -139,7 +139,8 @@ def test_a_part_that_hangs_fails(clone, monkeypatch):
 
 
 def test_a_pass_on_changing_sources_does_not_count(clone):
-    assert clone.release([part("a", "echo >>README")]) == (3, ["a"])
+    assert clone.release([part("a", "echo >>README"), part("b", weight=ALONE)]) == (130, ["a"])
+    assert "a: incomplete" in clone.output
 
 
 def test_a_limited_run_leaves_out_what_would_not_end(clone):
