@@ -104,14 +104,14 @@ struct EtcdImport {
     _ recovered: WALRecovered, of contents: SnapshotContents
   ) throws -> Membership {
     var membership = Membership()
-    // etcd refuses to promote the learners that it lists as voters.
-    var mislisted: Set<MemberID> = []
+    // The learners that etcd may list as voters, and then refuses to promote (etcd#21694).
+    var updated: Set<MemberID> = []
     if recovered.snapshot.index > 0 {
       let path = layout.snapshots + "/" + RaftSnapshotFile.name(recovered.snapshot)
       do {
         let snapshot = try RaftSnapshotFile(try WholeFile.read(path)).snapshot
         membership = try Membership(decodingV2Store: snapshot.data)
-        mislisted = Set(membership.confState.voters).intersection(
+        updated = Set(membership.confState.voters).intersection(
           snapshot.metadata.confState.learners)
         membership.reconcile(snapshot.metadata.confState)
       } catch {
@@ -130,10 +130,18 @@ struct EtcdImport {
     let accepted = contents.members.map(\.key) + contents.removedMembers
     for entry in recovered.entries where entry.index <= contents.consistentIndex {
       let change = entry.kind == .configurationChange ? try? ConfChange(decoding: entry.data) : nil
-      if let change, change.kind == .addNode, mislisted.contains(change.nodeID) { continue }
+      if let change, change.kind == .updateNode, membership.isLearner(change.nodeID) {
+        var trial = membership
+        if (try? trial.apply(change, maxLearners: .max)) != nil { updated.insert(change.nodeID) }
+      }
       let wasAccepted = change.map { accepted.contains(Bytes($0.nodeID.hex.utf8)) } ?? false
       membership.follow(entry, maxLearners: wasAccepted ? .max : 1)
     }
+    // etcd 3.4 always refuses. Later releases store the outcome (server/storage/schema/confstate.go).
+    if let stored = contents.confState.flatMap(ConfState.init(storedJSON:)) {
+      updated.formIntersection(stored.learners)
+    }
+    membership.reconcile(ConfState(learners: updated.sorted()))
     return membership
   }
 }

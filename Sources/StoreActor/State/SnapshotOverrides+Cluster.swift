@@ -1,6 +1,7 @@
-import ApusBase
+public import ApusBase
 import ApusCompatibility
 public import ApusStorage
+import FoundationEssentials
 public import RaftActor
 
 extension SnapshotOverrides {
@@ -22,6 +23,14 @@ extension SnapshotOverrides {
 }
 
 extension ConfState {
+  public init?(storedJSON: Bytes) {
+    struct Stored: Decodable { let voters, learners: [MemberID]? }
+    guard let stored = try? JSONDecoder().decode(Stored.self, from: Data(storedJSON)) else {
+      return nil
+    }
+    self.init(voters: stored.voters ?? [], learners: stored.learners ?? [])
+  }
+
   /// The value of ``BackendKey/confState``.
   var storedJSON: Bytes {
     let voters = voters.map(String.init).joined(separator: ",")

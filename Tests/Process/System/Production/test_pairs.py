@@ -81,20 +81,29 @@ def test_doctor_finds_a_learner_that_every_etcd_lists_as_a_voter():
         assert f"{identity} is a learner according to site, but not to m1" in dispute["finding"]
 
 
+def updated_learner(cluster, kind):
+    """Returns the ID of a learner that etcd now lists as a voter."""
+    learner = cluster.add(kind, "site", learner=True, endpoints=cluster.endpoints[:1])
+    learner.wait_ready()
+    identity = learner.status()["header"]["member_id"]
+    cluster.ctl("member", "update", f"{identity:x}", f"--peer-urls={learner.peer_url}", endpoints=cluster.endpoints[:1], check=True)
+    return identity
+
+
+def learners_after_restart(cluster, member):
+    restart(member).wait_ready()
+    listed = json.loads(cluster.ctl("member", "list", "-w", "json", endpoints=[member.endpoint], check=True).stdout)["members"]
+    return [each["ID"] for each in listed if each.get("isLearner")]
+
+
 @pytest.mark.parametrize("arrival", ["in place", "by a snapshot"])
 def test_a_learner_that_etcd_lists_as_a_voter_gets_no_vote_from_apus(arrival):
     with Cluster(["etcd35"], ["--snapshot-count=10"]) as cluster:
         (etcd,) = cluster.members
-        learner = cluster.add("etcd35", "site", learner=True, endpoints=[etcd.endpoint])
-        learner.wait_ready()
-        identity = learner.status()["header"]["member_id"]
-        cluster.ctl("member", "update", f"{identity:x}", f"--peer-urls={learner.peer_url}", endpoints=[etcd.endpoint], check=True)
+        identity = updated_learner(cluster, "etcd35")
         for _ in range(30):
             swaps.put(etcd, "key")
         if arrival == "in place":
-            restart(etcd, "--snapshot-count=1000").wait_ready()
-            # The refused entry stays in the WAL.
-            assert cluster.ctl("member", "promote", f"{identity:x}", endpoints=[etcd.endpoint]).returncode
             member = etcd
             member.kind = "apus"
         else:
@@ -103,9 +112,32 @@ def test_a_learner_that_etcd_lists_as_a_voter_gets_no_vote_from_apus(arrival):
             member = cluster.add("apus", "m2", endpoints=[etcd.endpoint])
             member.wait_log("applied snapshot")
         swaps.put(etcd, "key")
-        restart(member).wait_ready()
-        listed = json.loads(cluster.ctl("member", "list", "-w", "json", endpoints=[member.endpoint], check=True).stdout)["members"]
-        assert [each["ID"] for each in listed if each.get("isLearner")] == [identity]
+        assert learners_after_restart(cluster, member) == [identity]
+
+
+@pytest.mark.parametrize("kind", ["etcd34", "etcd35"])
+def test_a_takeover_does_not_replay_a_promotion_that_etcd_has_refused(kind):
+    with Cluster([kind]) as cluster:
+        (voter,) = cluster.members
+        identity = updated_learner(cluster, kind)
+        until(lambda: "can only promote a learner" in cluster.ctl("member", "promote", f"{identity:x}", endpoints=[voter.endpoint]).stderr)
+        # etcd 3.4 stores its applied index only with a write, and Apus applies later entries by its own rules.
+        swaps.put(voter, "key")
+        voter.kind = "apus"
+        assert learners_after_restart(cluster, voter) == [identity]
+
+
+def test_a_takeover_keeps_a_promotion_after_a_refused_update():
+    with Cluster(["etcd34"]) as cluster:
+        (voter,) = cluster.members
+        learner = cluster.add("etcd34", "m2", learner=True, endpoints=[voter.endpoint])
+        learner.wait_ready()
+        identity = f"{learner.status()['header']['member_id']:x}"
+        assert "already exists" in cluster.ctl("member", "update", identity, f"--peer-urls={voter.peer_url}", endpoints=[voter.endpoint]).stderr
+        until(lambda: cluster.ctl("member", "promote", identity, endpoints=[voter.endpoint]).returncode == 0)
+        swaps.put(voter, "key")
+        voter.kind = "apus"
+        assert learners_after_restart(cluster, voter) == []
 
 
 def test_doctor_finds_members_that_disagree_on_who_votes():
