@@ -160,7 +160,7 @@ public actor KVStore {
     readers.checkPageFaults()
     readers.renewIdleViews()
     committer.tick()
-    watches.tick(isDiskTight: space.isDiskTight)
+    watches.tick(diskShortage: space.diskShortage)
     leaseKeeper.tick()
     space.tick(isCompacting: compaction.isUnderWay)
     if !compaction.isUnderWay, space.beginGivingBack() {

@@ -42,11 +42,12 @@ final class SpaceKeeper {
   }
 
   /// Whether the WAL, a defragmentation or a snapshot may need the space that pinned files take.
-  var isDiskTight: Bool {
+  var diskShortage: DiskShortage {
+    let spare = freeDiskBytes - 2 * Self.diskBytesMin
+    if store.lacksDiskSpace || spare < 0 { return .severe }
     // Until the compaction is committed, the store's size includes the pinned values.
     let isCompacting = store.buffers.hasRemovals || hasUnfinishedCompaction
-    let liveBytes = isCompacting ? 0 : Int64(store.backend.sizeInUseBytes)
-    return store.lacksDiskSpace || freeDiskBytes < 2 * (Self.diskBytesMin + liveBytes)
+    return !isCompacting && spare < 2 * Int64(store.backend.sizeInUseBytes) ? .mild : .absent
   }
 
   var status: StoreSpace {

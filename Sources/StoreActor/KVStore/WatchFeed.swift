@@ -76,12 +76,12 @@ final class WatchFeed: StoreJob {
     mayCatchUp = true
   }
 
-  func tick(isDiskTight: @autoclosure () -> Bool) {
+  func tick(diskShortage: @autoclosure () -> DiskShortage) {
     let now = store.clock()
     (mayCatchUp, lastTick) = (true, (now, now - lastTick.at))
     if !isAtReader { hub.shrinkIfSparse() }
     if reprieve != nil { compacted(to: hub.compactRevision) }
-    if !unsent.isEmpty { endOverdueStreams(isDiskTight) }
+    if !unsent.isEmpty { endOverdueStreams(diskShortage) }
     hub.cancelSuspended(now: now)
     let interval = store.settings.progressTicks
     if interval > 0, store.ticks % interval == 0 { hub.progressTick() }
@@ -140,10 +140,10 @@ final class WatchFeed: StoreJob {
   func checkPreviousValue(of event: WatchEvent) { previous.check(event) }
 
   /// A message may be half sent, so the whole stream has to end, and not just one watcher.
-  private func endOverdueStreams(_ isDiskTight: () -> Bool) {
+  private func endOverdueStreams(_ shortage: () -> DiskShortage) {
     let now = store.clock()
     let overdue = unsent.filter {
-      $1.areOverdue(now: now, tick: lastTick.gap, isDiskTight: isDiskTight)
+      $1.areOverdue(now: now, tick: lastTick.gap, shortage: shortage)
     }
     for stream in overdue.keys.sorted() {
       unsent.removeAndShrink(stream)

@@ -1,6 +1,14 @@
 import ApusBase
 import ApusScheduling
 
+enum DiskShortage {
+  case absent
+  /// A defragmentation or a snapshot may not fit.
+  case mild
+  /// Writes may soon be refused.
+  case severe
+}
+
 /// The deliveries with deferred values that a stream has not sent yet.
 struct UnsentValues {
   private struct Delivery {
@@ -54,10 +62,11 @@ struct UnsentValues {
     return now >= min(progressAt + Self.stall + tick, oldest.deliveredAt + Limits.watcherGrace)
   }
 
-  /// Pinned files take disk space. If that is needed, they may not be hoarded at all.
-  func areOverdue(now: Instant, tick: Duration, isDiskTight: () -> Bool) -> Bool {
-    guard pinned.contains(where: \.total.hasLarge) else { return false }
+  /// Pinned files take disk space. The more that is needed, the sooner their stream has to end.
+  func areOverdue(now: Instant, tick: Duration, shortage: () -> DiskShortage) -> Bool {
+    guard let oldest = pinned.first(where: \.total.hasLarge) else { return false }
     return now >= progressAt + Limits.watcherGrace
-      || areHoarded(now: now, tick: tick) && isDiskTight()
+      || now >= oldest.deliveredAt + Limits.watcherGrace && shortage() != .absent
+      || now >= progressAt + Self.stall + tick * 2 && shortage() == .severe
   }
 }

@@ -140,7 +140,7 @@ struct PreviousValuesTests {
     let verdicts = [59, 60].map { (seconds: Int) in
       let now = Instant.zero + .seconds(seconds)
       unsent.sent(through: 0, now: now)
-      return unsent.areOverdue(now: now, tick: .zero) { isTight }
+      return unsent.areOverdue(now: now, tick: .zero) { isTight ? .mild : .absent }
     }
     #expect(verdicts == [false, arePinned && isTight])
   }
@@ -155,15 +155,17 @@ struct PreviousValuesTests {
     #expect(verdicts == [false, true, false, true])
   }
 
-  @Test(arguments: [false, true]) func aStalledStreamEndsEarlyOnATightDisk(isTight: Bool) {
+  @Test(arguments: [false, true]) func aStalledStreamEndsEarlyOnANearlyFullDisk(isFull: Bool) {
     let verdicts = [1, 2].map { (seconds: Int) in
-      unsent(arePinned: true).areOverdue(now: .zero + .seconds(seconds), tick: .zero) { isTight }
+      unsent(arePinned: true).areOverdue(now: .zero + .seconds(seconds), tick: .zero) {
+        isFull ? .severe : .mild
+      }
     }
-    #expect(verdicts == [false, isTight])
+    #expect(verdicts == [false, isFull])
   }
 
   @Test func aStalledStreamWithoutFilesDoesNotEnd() {
     let unsent = unsent(areLarge: false, arePinned: true)
-    #expect(!unsent.areOverdue(now: .zero + .seconds(100), tick: .zero) { true })
+    #expect(!unsent.areOverdue(now: .zero + .seconds(100), tick: .zero) { .severe })
   }
 }
