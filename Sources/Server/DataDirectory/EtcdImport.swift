@@ -11,7 +11,7 @@ struct EtcdImport {
   private let layout: MemberDirectory
   private var path: String
   private var overrides = SnapshotOverrides()
-  /// Set if a later release of etcd has written the file.
+  /// Set if a later release of etcd has written the file, or if it is unclear who votes.
   private(set) var refusal: String?
 
   /// Only reads. Returns nil if the WAL does not continue the file.
@@ -49,7 +49,14 @@ struct EtcdImport {
     guard version?.behaviour.hasVersionedStore != true, !contents.isWrittenByApus,
       try !listsMembersAlone(contents, recovered)
     else { return }
-    overrides.replaceMembership(try membership(recovered, of: contents))
+    let (membership, doubtful) = try membership(recovered, of: contents)
+    overrides.replaceMembership(membership)
+    // From 3.5 on, etcd stores whom its Raft counts (server/storage/schema/confstate.go).
+    let voters = contents.confState.flatMap(ConfState.init(storedJSON:))?.voters ?? []
+    guard let learner = doubtful.subtracting(voters).min() else { return }
+    refusal =
+      "etcd may list the learner \(learner.hex) as a voter after `member update`, so Apus cannot "
+      + "tell who votes. Start etcd again, remove that member, write a key, and repeat the takeover"
   }
 
   /// The store appears in one step, and the file is not changed.
@@ -102,18 +109,14 @@ struct EtcdImport {
   /// Before 3.6 the authoritative membership is in the newest `.snap` file and in the WAL.
   private func membership(
     _ recovered: WALRecovered, of contents: SnapshotContents
-  ) throws -> Membership {
-    var membership = Membership()
-    // The learners that etcd may list as voters, and then refuses to promote (etcd#21694).
-    var updated: Set<MemberID> = []
+  ) throws -> (Membership, doubtful: Set<MemberID>) {
+    var (membership, state) = (Membership(), ConfState())
     if recovered.snapshot.index > 0 {
       let path = layout.snapshots + "/" + RaftSnapshotFile.name(recovered.snapshot)
       do {
         let snapshot = try RaftSnapshotFile(try WholeFile.read(path)).snapshot
         membership = try Membership(decodingV2Store: snapshot.data)
-        updated = Set(membership.confState.voters).intersection(
-          snapshot.metadata.confState.learners)
-        membership.reconcile(snapshot.metadata.confState)
+        state = snapshot.metadata.confState
       } catch {
         if error.isFailedLookAtDatabase { throw error }
         // etcd falls back on an older one too (`LoadNewestAvailable` in etcdserver/api/snap).
@@ -125,23 +128,19 @@ struct EtcdImport {
         return try self.membership(older, of: contents)
       }
     }
+    var mislisted = MislistedLearners(listed: membership, state)
+    membership.reconcile(state)
     // etcd has judged these entries by a limit of its own. Its tables may be stale, but they show
     // whether it has ever accepted a second learner.
     let accepted = contents.members.map(\.key) + contents.removedMembers
-    for entry in recovered.entries where entry.index <= contents.consistentIndex {
+    for entry in recovered.entries {
       let change = entry.kind == .configurationChange ? try? ConfChange(decoding: entry.data) : nil
-      if let change, change.kind == .updateNode, membership.isLearner(change.nodeID) {
-        var trial = membership
-        if (try? trial.apply(change, maxLearners: .max)) != nil { updated.insert(change.nodeID) }
-      }
+      let isStored = entry.index <= contents.consistentIndex
+      if let change { mislisted.follow(change, isStored: isStored) }
+      guard isStored else { continue }
       let wasAccepted = change.map { accepted.contains(Bytes($0.nodeID.hex.utf8)) } ?? false
       membership.follow(entry, maxLearners: wasAccepted ? .max : 1)
     }
-    // etcd 3.4 always refuses. Later releases store the outcome (server/storage/schema/confstate.go).
-    if let stored = contents.confState.flatMap(ConfState.init(storedJSON:)) {
-      updated.formIntersection(stored.learners)
-    }
-    membership.reconcile(ConfState(learners: updated.sorted()))
-    return membership
+    return (membership, mislisted.doubtful)
   }
 }

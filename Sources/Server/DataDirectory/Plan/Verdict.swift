@@ -26,7 +26,7 @@ enum Verdict: Equatable, Sendable {
     case storeMissing
     case storeDamaged
     case receivedSnapshotDamaged
-    case laterVersion
+    case databaseUnsupported
     case noSpaceForWayBack(needed: Int64)
     case etcdStoreWithoutWAL
     case etcdStoreUnreadable
@@ -51,7 +51,7 @@ enum Verdict: Equatable, Sendable {
     } else if survey.walError == nil, survey.hasRivalWAL {
       self = .refused(.twoWALs)
     } else if survey.canResumeDatabase, survey.isStoreSuperseded(mayRebuild: mayRebuild) {
-      self = database?.refusal == nil ? .etcd : .refused(.laterVersion)
+      self = database?.refusal == nil ? .etcd : .refused(.databaseUnsupported)
     } else if survey.store?.damage != nil {
       self = .refused(.storeDamaged)
     } else if survey.walError != nil {
@@ -88,7 +88,9 @@ enum Verdict: Equatable, Sendable {
     guard case .refused(let refusal) = self, let database = survey.database else {
       return self == .etcd
     }
-    guard let store = survey.store, !store.isBlank, refusal != .laterVersion else { return true }
+    guard let store = survey.store, !store.isBlank, refusal != .databaseUnsupported else {
+      return true
+    }
     return database.origin == .continued && database.index > store.index
   }
 

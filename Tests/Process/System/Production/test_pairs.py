@@ -115,16 +115,25 @@ def test_a_learner_that_etcd_lists_as_a_voter_gets_no_vote_from_apus(arrival):
         assert learners_after_restart(cluster, member) == [identity]
 
 
-@pytest.mark.parametrize("kind", ["etcd34", "etcd35"])
-def test_a_takeover_does_not_replay_a_promotion_that_etcd_has_refused(kind):
+@pytest.mark.parametrize(("kind", "change"), [("etcd34", "promote"), ("etcd35", "promote"), ("etcd34", "add")])
+def test_a_takeover_is_refused_while_etcd_may_have_judged_a_change_differently(kind, change):
     with Cluster([kind]) as cluster:
         (voter,) = cluster.members
-        identity = updated_learner(cluster, kind)
-        until(lambda: "can only promote a learner" in cluster.ctl("member", "promote", f"{identity:x}", endpoints=[voter.endpoint]).stderr)
-        # etcd 3.4 stores its applied index only with a write, and Apus applies later entries by its own rules.
+        identity = f"{updated_learner(cluster, kind):x}"
+        if change == "promote":
+            until(lambda: "can only promote a learner" in cluster.ctl("member", "promote", identity, endpoints=[voter.endpoint]).stderr)
+        else:
+            # etcd 3.4 stores its applied index only with a write.
+            cluster.add(kind, "second", learner=True, endpoints=[voter.endpoint]).wait_ready()
+        voter.kind = "apus"
+        restart(voter).wait_log(f"etcd may list the learner {identity} as a voter")
+        assert voter.process.wait(30) != 0
+        voter.kind = kind
+        voter.start().wait_ready()
+        cluster.remove("site", endpoints=[voter.endpoint])
         swaps.put(voter, "key")
         voter.kind = "apus"
-        assert learners_after_restart(cluster, voter) == [identity]
+        assert len(learners_after_restart(cluster, voter)) == (change == "add")
 
 
 def test_a_takeover_keeps_a_promotion_after_a_refused_update():
