@@ -11,7 +11,7 @@ struct EtcdImport {
   private let layout: MemberDirectory
   private var path: String
   private var overrides = SnapshotOverrides()
-  /// Set if a later release of etcd has written the file, or if it is unclear who votes.
+  /// Set if a later release of etcd has written the file, or if etcd mislists a learner.
   private(set) var refusal: String?
 
   /// Only reads. Returns nil if the WAL does not continue the file.
@@ -49,14 +49,13 @@ struct EtcdImport {
     guard version?.behaviour.hasVersionedStore != true, !contents.isWrittenByApus,
       try !listsMembersAlone(contents, recovered)
     else { return }
-    let (membership, doubtful) = try membership(recovered, of: contents)
+    let (membership, mislisted) = try membership(recovered, of: contents)
     overrides.replaceMembership(membership)
-    // From 3.5 on, etcd stores whom its Raft counts (server/storage/schema/confstate.go).
-    let voters = contents.confState.flatMap(ConfState.init(storedJSON:))?.voters ?? []
-    guard let learner = doubtful.subtracting(voters).min() else { return }
+    guard let learner = mislisted.subtracting(membership.removed).min() else { return }
     refusal =
-      "etcd may list the learner \(learner.hex) as a voter after `member update`, so Apus cannot "
-      + "tell who votes. Start etcd again, remove that member, write a key, and repeat the takeover"
+      "etcd lists the learner \(learner.hex) as a voter after `member update`, so Apus would count "
+      + "other voters than etcd. Start etcd again, remove that member, write a key, and repeat the "
+      + "takeover"
   }
 
   /// The store appears in one step, and the file is not changed.
@@ -107,16 +106,20 @@ struct EtcdImport {
   }
 
   /// Before 3.6 the authoritative membership is in the newest `.snap` file and in the WAL.
+  ///
+  /// Before 3.5.31, etcd lists a learner as a voter once it is updated (etcd#21694). It then refuses
+  /// to promote it. `mislisted` has those to which that list or that promotion would give a vote.
   private func membership(
     _ recovered: WALRecovered, of contents: SnapshotContents
-  ) throws -> (Membership, doubtful: Set<MemberID>) {
-    var (membership, state) = (Membership(), ConfState())
+  ) throws -> (Membership, mislisted: Set<MemberID>) {
+    var (membership, mislisted) = (Membership(), Set<MemberID>())
     if recovered.snapshot.index > 0 {
       let path = layout.snapshots + "/" + RaftSnapshotFile.name(recovered.snapshot)
       do {
         let snapshot = try RaftSnapshotFile(try WholeFile.read(path)).snapshot
         membership = try Membership(decodingV2Store: snapshot.data)
-        state = snapshot.metadata.confState
+        mislisted = Set(membership.confState.voters)
+          .intersection(snapshot.metadata.confState.learners)
       } catch {
         if error.isFailedLookAtDatabase { throw error }
         // etcd falls back on an older one too (`LoadNewestAvailable` in etcdserver/api/snap).
@@ -128,19 +131,30 @@ struct EtcdImport {
         return try self.membership(older, of: contents)
       }
     }
-    var mislisted = MislistedLearners(listed: membership, state)
-    membership.reconcile(state)
     // etcd has judged these entries by a limit of its own. Its tables may be stale, but they show
     // whether it has ever accepted a second learner.
     let accepted = contents.members.map(\.key) + contents.removedMembers
+    // From 3.5 on, the store says whom Raft counts (server/storage/schema/confstate.go).
+    let voters = contents.confState.flatMap(ConfState.init(storedJSON:))?.voters ?? []
+    var (stored, updated) = (membership, Set<MemberID>())
     for entry in recovered.entries {
       let change = entry.kind == .configurationChange ? try? ConfChange(decoding: entry.data) : nil
-      let isStored = entry.index <= contents.consistentIndex
-      if let change { mislisted.follow(change, isStored: isStored) }
-      guard isStored else { continue }
+      if let change, !voters.contains(change.nodeID) {
+        if membership.updatesLearner(change) { updated.insert(change.nodeID) }
+        if change.kind == .addNode { mislisted.formUnion(updated.intersection([change.nodeID])) }
+      }
       let wasAccepted = change.map { accepted.contains(Bytes($0.nodeID.hex.utf8)) } ?? false
       membership.follow(entry, maxLearners: wasAccepted ? .max : 1)
+      if entry.index <= contents.consistentIndex { stored = membership }
     }
-    return (membership, mislisted.doubtful)
+    return (stored, mislisted)
+  }
+}
+
+extension Membership {
+  fileprivate func updatesLearner(_ change: ConfChange) -> Bool {
+    var trial = self
+    return change.kind == .updateNode && isLearner(change.nodeID)
+      && (try? trial.apply(change, maxLearners: .max)) != nil
   }
 }

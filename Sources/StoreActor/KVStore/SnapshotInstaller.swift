@@ -92,8 +92,8 @@ final class SnapshotInstaller {
     let rule = store.machine.membership.versions.rule
     store.machine = try StoreLoader.load(
       backend: store.backend, settings: store.machine.settings, lessor: store.machine.lessor,
-      legacyMembership: snapshot.data, position: snapshot.metadata, term: snapshot.metadata.term,
-      as: .install, failed: store.machine.kv.store.failed)
+      legacyMembership: snapshot.data, term: snapshot.metadata.term, as: .install,
+      failed: store.machine.kv.store.failed)
     store.machine.assume(rule)
   }
 }

@@ -122,8 +122,7 @@ public struct Membership: Equatable, Sendable {
     }
   }
 
-  /// Takes over who votes and who only learns, for the members that are known. Raft's state counts,
-  /// because old releases of etcd list a learner as a voter after an update (etcd#21694).
+  /// Takes over who votes and who only learns, for the members that are known.
   public mutating func reconcile(_ state: ConfState) {
     for position in members.indices {
       if state.voters.contains(members[position].id) { members[position].isLearner = false }

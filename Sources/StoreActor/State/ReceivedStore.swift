@@ -22,11 +22,10 @@ public enum ReceivedStore {
   public static func examine(_ path: String, _ snapshot: Snapshot) throws -> Lineage {
     let (index, term) = (snapshot.metadata.index, snapshot.metadata.term)
     let lineage = Lineage(stored: try check(path, endsAt: index).lineage, index: index, term: term)
-    guard var told = try? Membership(decodingV2Store: snapshot.data), told.versions.isLegacy else {
+    guard let told = try? Membership(decodingV2Store: snapshot.data), told.versions.isLegacy else {
       return lineage
     }
-    told.reconcile(snapshot.metadata.confState)
-    try WholeFile.replace(path + membersSuffix, with: told.v2StoreJSON())
+    try WholeFile.replace(path + membersSuffix, with: snapshot.data)
     return lineage
   }
 

@@ -81,59 +81,33 @@ def test_doctor_finds_a_learner_that_every_etcd_lists_as_a_voter():
         assert f"{identity} is a learner according to site, but not to m1" in dispute["finding"]
 
 
-def updated_learner(cluster, kind):
-    """Returns the ID of a learner that etcd now lists as a voter."""
-    learner = cluster.add(kind, "site", learner=True, endpoints=cluster.endpoints[:1])
-    learner.wait_ready()
-    identity = learner.status()["header"]["member_id"]
-    cluster.ctl("member", "update", f"{identity:x}", f"--peer-urls={learner.peer_url}", endpoints=cluster.endpoints[:1], check=True)
-    return identity
-
-
-def learners_after_restart(cluster, member):
+def learners_after_takeover(cluster, member):
+    member.kind = "apus"
     restart(member).wait_ready()
     listed = json.loads(cluster.ctl("member", "list", "-w", "json", endpoints=[member.endpoint], check=True).stdout)["members"]
-    return [each["ID"] for each in listed if each.get("isLearner")]
+    return [each["name"] for each in listed if each.get("isLearner")]
 
 
-@pytest.mark.parametrize("arrival", ["in place", "by a snapshot"])
-def test_a_learner_that_etcd_lists_as_a_voter_gets_no_vote_from_apus(arrival):
-    with Cluster(["etcd35"], ["--snapshot-count=10"]) as cluster:
-        (etcd,) = cluster.members
-        identity = updated_learner(cluster, "etcd35")
-        for _ in range(30):
-            swaps.put(etcd, "key")
-        if arrival == "in place":
-            member = etcd
-            member.kind = "apus"
-        else:
-            # After a restart, etcd's log begins at its last snapshot.
-            restart(etcd).wait_ready()
-            member = cluster.add("apus", "m2", endpoints=[etcd.endpoint])
-            member.wait_log("applied snapshot")
-        swaps.put(etcd, "key")
-        assert learners_after_restart(cluster, member) == [identity]
-
-
-@pytest.mark.parametrize(("kind", "change"), [("etcd34", "promote"), ("etcd35", "promote"), ("etcd34", "add")])
-def test_a_takeover_is_refused_while_etcd_may_have_judged_a_change_differently(kind, change):
-    with Cluster([kind]) as cluster:
+@pytest.mark.parametrize(("kind", "writes"), [("etcd34", 0), ("etcd35", 0), ("etcd35", 60)])
+def test_a_takeover_is_refused_if_it_would_give_a_learner_a_vote(kind, writes):
+    with Cluster([kind], ["--snapshot-count=50"]) as cluster:
         (voter,) = cluster.members
-        identity = f"{updated_learner(cluster, kind):x}"
-        if change == "promote":
+        learner = cluster.add(kind, "site", learner=True, endpoints=[voter.endpoint])
+        learner.wait_ready()
+        identity = f"{learner.status()['header']['member_id']:x}"
+        cluster.ctl("member", "update", identity, f"--peer-urls={learner.peer_url}", endpoints=[voter.endpoint], check=True)
+        for _ in range(writes):
+            swaps.put(voter, "key")
+        if not writes:
             until(lambda: "can only promote a learner" in cluster.ctl("member", "promote", identity, endpoints=[voter.endpoint]).stderr)
-        else:
-            # etcd 3.4 stores its applied index only with a write.
-            cluster.add(kind, "second", learner=True, endpoints=[voter.endpoint]).wait_ready()
         voter.kind = "apus"
-        restart(voter).wait_log(f"etcd may list the learner {identity} as a voter")
+        restart(voter).wait_log(f"etcd lists the learner {identity} as a voter")
         assert voter.process.wait(30) != 0
         voter.kind = kind
         voter.start().wait_ready()
         cluster.remove("site", endpoints=[voter.endpoint])
         swaps.put(voter, "key")
-        voter.kind = "apus"
-        assert len(learners_after_restart(cluster, voter)) == (change == "add")
+        assert learners_after_takeover(cluster, voter) == []
 
 
 def test_a_takeover_keeps_a_promotion_after_a_refused_update():
@@ -145,8 +119,7 @@ def test_a_takeover_keeps_a_promotion_after_a_refused_update():
         assert "already exists" in cluster.ctl("member", "update", identity, f"--peer-urls={voter.peer_url}", endpoints=[voter.endpoint]).stderr
         until(lambda: cluster.ctl("member", "promote", identity, endpoints=[voter.endpoint]).returncode == 0)
         swaps.put(voter, "key")
-        voter.kind = "apus"
-        assert learners_after_restart(cluster, voter) == []
+        assert learners_after_takeover(cluster, voter) == []
 
 
 def test_doctor_finds_members_that_disagree_on_who_votes():
