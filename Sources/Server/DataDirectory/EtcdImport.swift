@@ -11,8 +11,10 @@ struct EtcdImport {
   private let layout: MemberDirectory
   private var path: String
   private var overrides = SnapshotOverrides()
-  /// Set if a later release of etcd has written the file, or if etcd mislists a learner.
+  /// Set if a later release of etcd has written the file.
   private(set) var refusal: String?
+  /// Set if the import would give a learner a vote. A forced start removes that learner anyway.
+  private(set) var mislisting: String?
 
   /// Only reads. Returns nil if the WAL does not continue the file.
   ///
@@ -52,10 +54,11 @@ struct EtcdImport {
     let (membership, mislisted) = try membership(recovered, of: contents)
     overrides.replaceMembership(membership)
     guard let learner = mislisted.subtracting(membership.removed).min() else { return }
-    refusal =
+    mislisting =
       "etcd lists the learner \(learner.hex) as a voter after `member update`, so Apus would count "
-      + "other voters than etcd. Start etcd again, remove that member, write a key, and repeat the "
-      + "takeover"
+      + "other voters than etcd. Start etcd again, remove that member unless its promotion has "
+      + "succeeded, write a key, and repeat the takeover. Without a quorum, see "
+      + "docs/operate/disaster-recovery.md"
   }
 
   /// The store appears in one step, and the file is not changed.

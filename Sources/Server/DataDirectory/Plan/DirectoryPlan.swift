@@ -65,7 +65,7 @@ struct DirectoryPlan: Equatable, Sendable {
     case .read(let mayRebuild): verdict = Verdict(survey, mayRebuild: mayRebuild)
     case .start(let isForced, let keepsWayBack, let mayRebuild):
       let hasSpace = survey.freeBytes >= ExportSpace.bytes(forCopyOf: survey.database?.bytes ?? 0)
-      verdict = Verdict(survey, mayRebuild: mayRebuild && hasSpace)
+      verdict = Verdict(survey, mayRebuild: mayRebuild && hasSpace, isForced: isForced)
       start(survey, isForced: isForced, keepsWayBack: keepsWayBack)
     case .repair(let copy, let snapshot, let hardState, let lineage, let cluster):
       // The store is damaged, so its export may be the last intact copy of what it held.

@@ -56,7 +56,7 @@ private struct Texts {
     case .receivedSnapshotDamaged:
       "\(survey.receivedDamage ?? ""). Move \(layout.path) aside and replace the member (member "
         + "remove, member add)"
-    case .databaseUnsupported: survey.database?.refusal ?? ""
+    case .databaseUnsupported: survey.database?.refusal ?? survey.database?.mislisting ?? ""
     case .noSpaceForWayBack(let needed):
       "to take over \(layout.path) and keep the way back to etcd open, its disk needs "
         + "\(NumberText.size(needed)) of free space, but has \(NumberText.size(survey.freeBytes)). "

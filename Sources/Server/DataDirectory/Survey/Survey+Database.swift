@@ -26,7 +26,8 @@ extension Survey.Database {
       if let backend { try compare(file, contents, with: backend, later) }
       if origin == .unknown { origin = try origin(of: contents, among: EtcdFiles(layout).recorded) }
       guard let wal else { return }
-      refusal = try EtcdImport(layout, wal)?.refusal
+      let source = try EtcdImport(layout, wal)
+      (refusal, mislisting) = (source?.refusal, source?.mislisting)
     } catch {
       if error.isFailedLookAtDatabase { throw error }
       damage = "\(error)"

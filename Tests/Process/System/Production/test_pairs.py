@@ -81,15 +81,15 @@ def test_doctor_finds_a_learner_that_every_etcd_lists_as_a_voter():
         assert f"{identity} is a learner according to site, but not to m1" in dispute["finding"]
 
 
-def learners_after_takeover(cluster, member):
+def learners_after_takeover(cluster, member, *flags):
     member.kind = "apus"
-    restart(member).wait_ready()
+    restart(member, *flags).wait_ready()
     listed = json.loads(cluster.ctl("member", "list", "-w", "json", endpoints=[member.endpoint], check=True).stdout)["members"]
     return [each["name"] for each in listed if each.get("isLearner")]
 
 
-@pytest.mark.parametrize(("kind", "writes"), [("etcd34", 0), ("etcd35", 0), ("etcd35", 60)])
-def test_a_takeover_is_refused_if_it_would_give_a_learner_a_vote(kind, writes):
+@pytest.mark.parametrize(("kind", "writes", "is_forced"), [("etcd34", 0, False), ("etcd35", 0, True), ("etcd35", 60, False)])
+def test_a_takeover_is_refused_if_it_would_give_a_learner_a_vote(kind, writes, is_forced):
     with Cluster([kind], ["--snapshot-count=50"]) as cluster:
         (voter,) = cluster.members
         learner = cluster.add(kind, "site", learner=True, endpoints=[voter.endpoint])
@@ -103,11 +103,15 @@ def test_a_takeover_is_refused_if_it_would_give_a_learner_a_vote(kind, writes):
         voter.kind = "apus"
         restart(voter).wait_log(f"etcd lists the learner {identity} as a voter")
         assert voter.process.wait(30) != 0
-        voter.kind = kind
-        voter.start().wait_ready()
-        cluster.remove("site", endpoints=[voter.endpoint])
-        swaps.put(voter, "key")
-        assert learners_after_takeover(cluster, voter) == []
+        if is_forced:
+            learner.kill()
+        else:
+            voter.kind = kind
+            voter.start().wait_ready()
+            cluster.remove("site", endpoints=[voter.endpoint])
+            swaps.put(voter, "key")
+        assert learners_after_takeover(cluster, voter, f"--force-new-cluster={is_forced}") == []
+        assert voter.metric("etcd_network_known_peers") == 1
 
 
 def test_a_takeover_keeps_a_promotion_after_a_refused_update():
