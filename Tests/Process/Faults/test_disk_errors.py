@@ -63,7 +63,7 @@ def test_a_log_without_room_waits_for_it(code):
 @pytest.mark.parametrize("call, path, code", [
     ("write", "store.lmdb", errno.EIO), ("sync", "store.lmdb", errno.EIO), ("write", "store.lmdb", errno.EROFS),
     ("write", ".wal", errno.EIO), ("sync", ".wal", errno.EIO), ("sync", ".wal", errno.ENOSPC),
-    ("sync", ".wal", errno.EDQUOT)], ids=name)
+    ("sync", ".wal", errno.EDQUOT), ("meta", "store.lmdb", errno.EIO), ("meta", "store.lmdb", errno.ENOSPC)], ids=name)
 def test_a_broken_disk_ends_the_member_with_a_reason(call, path, code):
     with FaultCluster(1, shimmed=True) as cluster:
         member, = cluster.members

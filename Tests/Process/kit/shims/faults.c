@@ -4,8 +4,9 @@
      A rule is a line "call path-part action number times": call is write, sync, dirsync,
      create, truncate, rename, link, unlink, any of these, or allocate; action is errno, short, delay (milliseconds), torn (that many new bytes, then SIGKILL),
      kill (SIGKILL before the call, after letting `number` such calls pass) or killed (the same, after the
-     call); times < 0 means always. The path of a rename or link is "from>to". Rules are read again whenever the file
-     changes. Each hit adds a line to "<rules>.hits".
+     call); times < 0 means always. The call "meta" is LMDB's write of a meta page. A rule for "write" covers it too, except
+     with an error for lack of room, which an overwrite meets only on a copy-on-write file system.
+     The path of a rename or link is "from>to". Rules are read again whenever the file changes. Each hit adds a line to "<rules>.hits".
 
    FAULT_JOURNAL  Everything that changes files below FAULT_ROOT, and every sync, is written down, so that
      powercut.py can tell what a power cut would have left. The syncs themselves are not done: the kernel
@@ -145,9 +146,18 @@ static void load_rules(void) {
   fclose(file);
 }
 
+static int lacks_room(const struct rule *rule) {
+  return !strcmp(rule->action, "errno") && (rule->number == ENOSPC || rule->number == EDQUOT || rule->number == EFBIG);
+}
+
+static int covers(const struct rule *rule, const char *call) {
+  if (!strcmp(rule->call, call)) return 1;
+  if (!strcmp(call, "meta")) return !lacks_room(rule) && covers(rule, "write");
+  return !strcmp(rule->call, "any") && strcmp(call, "allocate");
+}
+
 static int fits(struct rule *rule, const char *call, const char *path) {
-  if (rule->times == 0 || !strstr(path, rule->part)) return 0;
-  if ((strcmp(rule->call, "any") || !strcmp(call, "allocate")) && strcmp(rule->call, call)) return 0;
+  if (rule->times == 0 || !strstr(path, rule->part) || !covers(rule, call)) return 0;
   if (!strncmp(rule->action, "kill", 4) && rule->number > 0) { rule->number--; return 0; }
   if (rule->times > 0) rule->times--;
   return 1;
@@ -224,10 +234,18 @@ static ssize_t faulty(struct rule *rule, int file, const void *bytes, size_t cou
   return written;
 }
 
+/* LMDB writes whole pages, except for the changed fields of a meta page (mdb_env_write_meta in mdb.c). */
+static int is_meta(int file, size_t count) {
+  char path[PATH_SIZE];
+  if (!rules_name || count >= 512 || !path_of(file, path)) return 0;
+  const char *name = strrchr(path, '/');
+  return name && !strcmp(name, "/store.lmdb");
+}
+
 static ssize_t write_parts(int file, const struct iovec *parts, int count, off_t at) {
   struct rule rule;
   if (kind_of(file) == 0 && !rules_name) goto plain;
-  if (hit("write", file, &rule)) return faulty(&rule, file, parts[0].iov_base, parts[0].iov_len, at);
+  if (hit(is_meta(file, parts[0].iov_len) ? "meta" : "write", file, &rule)) return faulty(&rule, file, parts[0].iov_base, parts[0].iov_len, at);
   uint64_t token = note_write(file, parts, count, at);
   ssize_t written = at < 0 ? syscall(SYS_writev, file, parts, count)
                            : syscall(SYS_pwritev, file, parts, count, (long)at, (long)0);
