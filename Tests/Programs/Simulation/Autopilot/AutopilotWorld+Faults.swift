@@ -35,6 +35,18 @@ extension AutopilotWorld {
     }
   }
 
+  /// No peer repairs a removed member, so an operator must act (docs/known-problems.md).
+  func moveDamagedStoresOfRemovedMembers() {
+    for machine in machines {
+      guard let data = machine.data, data.isStoreDamaged, data.wal == .intact,
+        oracle.membership.removed.contains(data.id)
+      else { continue }
+      note(machine, "has its files moved away by an operator")
+      (machine.data, machine.ticket) = (nil, nil)
+      restart(machine)
+    }
+  }
+
   func restart(_ machine: Machine) {
     note(machine, "stops")
     counts.crashes += 1

@@ -79,6 +79,7 @@ final class AutopilotWorld: RandomWorld {
     let (deadline, committed) = (now + Self.healingTime, oracle.committed.count)
     while let problem = unsettled(after: committed) {
       try require(now < deadline, .liveness, problem)
+      moveDamagedStoresOfRemovedMembers()
       try run(until: now + World.second)
     }
   }

@@ -132,7 +132,7 @@ extension World {
 
   /// The archive must catch up with the cluster, and then stay within one interval of it.
   func healBackup() throws(Violation) {
-    guard options.backup != nil else { return }
+    guard options.backup != nil, !awaitsRemovedVoter else { return }
     for node in nodes where node.backup?.hasWrongSettings == true {
       crash(node, power: false, "is restarted with the right settings")
     }
@@ -195,7 +195,9 @@ extension World {
 
   private func checkDelay(on leader: Node) throws(Violation) {
     let index = try writeAndFallQuiet(on: leader)
-    try run(until: now + UInt64(options.backup?.interval.components.seconds ?? 1) * Self.second)
+    // The leader measures the interval with its own clock, which may be slow.
+    let interval = UInt64(options.backup?.interval.components.seconds ?? 1) * Self.second
+    try run(until: now + interval * 1000 / UInt64(1000 + min(leader.drift, 0)))
     let histories = backup.target.catalog.histories.filter { backup.own.contains($0.id) }
     try require(
       histories.contains { $0.end.index >= index }, .backup,

@@ -139,7 +139,17 @@ extension World {
         oracle.counts.writes > writes && (options.readShare == 0 || oracle.counts.reads > reads)
       if try isConverged(on: leader), serves { return }
     }
+    if awaitsRemovedVoter { return }
     throw Violation(.liveness, "no agreement after the faults ended:\n\(describeNodes())")
+  }
+
+  /// Whether the last voter has missed the commit of the other one's removal, and so needs its vote.
+  /// etcd has the same limit (doc.go of etcd-io/raft). Two concurrent removals lead here.
+  var awaitsRemovedVoter: Bool {
+    guard let voters = oracle.voters.max(by: { $0.key < $1.key })?.value.voters, voters.count == 1,
+      let counted = slot(of: voters[0]).flatMap({ nodes[$0].core?.confState.voters })
+    else { return false }
+    return counted.count == 2 && nodes.contains { $0.isRemoved && counted.contains($0.id) }
   }
 
   /// The leader that all its members follow.
