@@ -44,6 +44,14 @@ public struct DataDirectory: Sendable {
   /// Why a member cannot continue normally from the directory, and what to do. Nil if it can.
   public var problem: String? { plan.verdict.problem(survey, layout) }
 
+  /// The ``problem``, or one in the member list, which does not matter to tools that only take the keys.
+  public var problemOfMember: String? {
+    guard plan.verdict == .etcd, let learner = survey.database?.mislisted.min() else {
+      return problem
+    }
+    return Verdict.refused(.mislistedLearner(learner)).problem(survey, layout)
+  }
+
   /// Whether a start converts the directory, so that the program that wrote it cannot use it again.
   public var needsConversion: Bool { isEtcds || backend?.format ?? .current != .current }
 

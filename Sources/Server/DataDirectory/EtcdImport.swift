@@ -13,8 +13,8 @@ struct EtcdImport {
   private var overrides = SnapshotOverrides()
   /// Set if a later release of etcd has written the file.
   private(set) var refusal: String?
-  /// Set if the import would give a learner a vote. A forced start removes that learner anyway.
-  private(set) var mislisting: String?
+  /// The learners to which the import would give a vote.
+  private(set) var mislisted: Set<MemberID> = []
 
   /// Only reads. Returns nil if the WAL does not continue the file.
   ///
@@ -53,12 +53,7 @@ struct EtcdImport {
     else { return }
     let (membership, mislisted) = try membership(recovered, of: contents)
     overrides.replaceMembership(membership)
-    guard let learner = mislisted.subtracting(membership.removed).min() else { return }
-    mislisting =
-      "etcd lists the learner \(learner.hex) as a voter after `member update`, so Apus would count "
-      + "other voters than etcd. Start etcd again, remove that member unless its promotion has "
-      + "succeeded, write a key, and repeat the takeover. Without a quorum, see "
-      + "docs/operate/disaster-recovery.md"
+    self.mislisted = mislisted.subtracting(membership.removed)
   }
 
   /// The store appears in one step, and the file is not changed.

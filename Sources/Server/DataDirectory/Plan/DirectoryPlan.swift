@@ -65,7 +65,7 @@ struct DirectoryPlan: Equatable, Sendable {
     case .read(let mayRebuild): verdict = Verdict(survey, mayRebuild: mayRebuild)
     case .start(let isForced, let keepsWayBack, let mayRebuild):
       let hasSpace = survey.freeBytes >= ExportSpace.bytes(forCopyOf: survey.database?.bytes ?? 0)
-      verdict = Verdict(survey, mayRebuild: mayRebuild && hasSpace, isForced: isForced)
+      verdict = Verdict(survey, mayRebuild: mayRebuild && hasSpace)
       start(survey, isForced: isForced, keepsWayBack: keepsWayBack)
     case .repair(let copy, let snapshot, let hardState, let lineage, let cluster):
       // The store is damaged, so its export may be the last intact copy of what it held.
@@ -96,7 +96,7 @@ struct DirectoryPlan: Equatable, Sendable {
   private mutating func start(_ survey: Survey, isForced: Bool, keepsWayBack: Bool) {
     switch verdict {
     case .empty: return
-    case .etcd: takeOver(survey, keepsWayBack: keepsWayBack)
+    case .etcd: takeOver(survey, keepsWayBack: keepsWayBack, isForced: isForced)
     case .own: resume(survey, keepsWayBack: keepsWayBack, isForced: isForced)
     case .incompleteCopy where isForced: resume(survey, keepsWayBack: keepsWayBack, isForced: true)
     case .incompleteCopy, .refused: isRefused = true
@@ -106,8 +106,15 @@ struct DirectoryPlan: Equatable, Sendable {
     steps.append(.dropReceived(through: .max, Proof("the WAL continues the store")))
   }
 
-  private mutating func takeOver(_ survey: Survey, keepsWayBack: Bool) {
+  private mutating func takeOver(_ survey: Survey, keepsWayBack: Bool, isForced: Bool) {
     guard let database = survey.database else { return }
+    // A forced start removes the other members. But a learner that passes for a voter would tell the
+    // old voters of their removal, and so stop a cluster that may be healthy.
+    let mislisted = database.mislisted.filter { !isForced || $0 == survey.wal?.owner.nodeID }
+    if let learner = mislisted.min() {
+      (verdict, isRefused) = (.refused(.mislistedLearner(learner)), true)
+      return
+    }
     let proof = Self.redundancyOfStore(survey, database)
     // The old store is freed only when the new one is complete.
     let (copy, freed) = (

@@ -56,7 +56,12 @@ private struct Texts {
     case .receivedSnapshotDamaged:
       "\(survey.receivedDamage ?? ""). Move \(layout.path) aside and replace the member (member "
         + "remove, member add)"
-    case .databaseUnsupported: survey.database?.refusal ?? survey.database?.mislisting ?? ""
+    case .databaseUnsupported: survey.database?.refusal ?? ""
+    case .mislistedLearner(let learner):
+      "etcd lists the learner \(learner.hex) as a voter after `member update`, so Apus would count "
+        + "other voters than etcd. Start etcd again, remove that member unless its promotion has "
+        + "succeeded, write a key, and repeat the takeover. Without a quorum, use `apusutl recover` "
+        + "(docs/operate/disaster-recovery.md)"
     case .noSpaceForWayBack(let needed):
       "to take over \(layout.path) and keep the way back to etcd open, its disk needs "
         + "\(NumberText.size(needed)) of free space, but has \(NumberText.size(survey.freeBytes)). "

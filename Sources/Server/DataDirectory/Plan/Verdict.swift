@@ -27,6 +27,7 @@ enum Verdict: Equatable, Sendable {
     case storeDamaged
     case receivedSnapshotDamaged
     case databaseUnsupported
+    case mislistedLearner(MemberID)
     case noSpaceForWayBack(needed: Int64)
     case etcdStoreWithoutWAL
     case etcdStoreUnreadable
@@ -43,7 +44,7 @@ enum Verdict: Equatable, Sendable {
   }
 
   /// - Parameter mayRebuild: whether an export may take the place of a damaged store.
-  init(_ survey: Survey, mayRebuild: Bool, isForced: Bool = false) {
+  init(_ survey: Survey, mayRebuild: Bool) {
     let database = survey.database
     let hasRival = database?.isExport == false
     if survey.hasUnfinishedRestore, survey.store == nil, database == nil {
@@ -51,8 +52,7 @@ enum Verdict: Equatable, Sendable {
     } else if survey.walError == nil, survey.hasRivalWAL {
       self = .refused(.twoWALs)
     } else if survey.canResumeDatabase, survey.isStoreSuperseded(mayRebuild: mayRebuild) {
-      let isSupported = database?.refusal == nil && (isForced || database?.mislisting == nil)
-      self = isSupported ? .etcd : .refused(.databaseUnsupported)
+      self = database?.refusal == nil ? .etcd : .refused(.databaseUnsupported)
     } else if survey.store?.damage != nil {
       self = .refused(.storeDamaged)
     } else if survey.walError != nil {

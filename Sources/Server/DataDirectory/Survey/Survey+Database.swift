@@ -27,7 +27,7 @@ extension Survey.Database {
       if origin == .unknown { origin = try origin(of: contents, among: EtcdFiles(layout).recorded) }
       guard let wal else { return }
       let source = try EtcdImport(layout, wal)
-      (refusal, mislisting) = (source?.refusal, source?.mislisting)
+      (refusal, mislisted) = (source?.refusal, source?.mislisted ?? [])
     } catch {
       if error.isFailedLookAtDatabase { throw error }
       damage = "\(error)"

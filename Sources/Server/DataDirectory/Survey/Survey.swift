@@ -90,8 +90,8 @@ struct Survey: Sendable {
     var damage: String?
     /// Why this release must not continue it.
     var refusal: String?
-    /// Why only a forced start may continue it.
-    var mislisting: String?
+    /// The learners to which a takeover would give a vote.
+    var mislisted: Set<MemberID> = []
 
     var isExport: Bool { origin == .export || origin == .unrecordedExport }
   }

@@ -41,7 +41,7 @@ enum CheckCommand {
       for line in advice(store, at: location, log, directory) { call.console.print(line) }
       throw CommandFailure(CommandFailure.Code.error, "\(directory.path) is damaged")
     }
-    if let problem = try examined.get().problem {
+    if let problem = try examined.get().problemOfMember {
       throw CommandFailure(CommandFailure.Code.error, problem)
     }
     if case .apus = location {

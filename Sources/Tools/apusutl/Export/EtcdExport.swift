@@ -33,7 +33,7 @@ struct EtcdExport {
     try builder.build { place in
       let member = try StoppedMember(source, timeout: timeout)
       try member.withStore(scratch: place.path + "/store.tmp") { directory, backend in
-        if let problem = directory.problem { throw StorageError(problem) }
+        if let problem = directory.problemOfMember { throw StorageError(problem) }
         let recovered = try WALReader(directory: source.wal)
           .recover(from: backend.progress.consistentIndex, isCopy: directory.isEtcds)
         let plan = try ExportPlan(

@@ -10,9 +10,10 @@ import urllib.parse
 import pytest
 from kit import PROGRAMS, Cluster, swaps, until
 from kit.backups import control, histories
+from kit.damaged_members import apusutl
 from kit.diagnosis import doctor, findings
 
-from ..Cluster.automatic import AUTO, QUICK, leads, lose_disk, put, restart, settles, unstarted
+from ..Cluster.automatic import AUTO, QUICK, has, leads, lose_disk, put, restart, settles, unstarted
 
 
 def add_learner(cluster, name, *flags):
@@ -112,6 +113,33 @@ def test_a_takeover_is_refused_if_it_would_give_a_learner_a_vote(kind, writes, i
             swaps.put(voter, "key")
         assert learners_after_takeover(cluster, voter, f"--force-new-cluster={is_forced}") == []
         assert voter.metric("etcd_network_known_peers") == 1
+
+
+def test_the_data_of_a_mislisted_learner_is_recovered_but_not_forced(tmp_path):
+    with Cluster(["etcd35"], ["--snapshot-count=50"]) as cluster:
+        (voter,) = cluster.members
+        learner = cluster.add("etcd35", "site", learner=True, endpoints=[voter.endpoint])
+        learner.wait_ready()
+        identity = f"{learner.status()['header']['member_id']:x}"
+        cluster.ctl("member", "update", identity, f"--peer-urls={learner.peer_url}", endpoints=[voter.endpoint], check=True)
+        for _ in range(60):
+            swaps.put(voter, "key", "kept")
+        cluster.wait_applied()
+        refusal = f"etcd lists the learner {identity} as a voter"
+        learner.kind = "apus"
+        restart(learner, "--force-new-cluster").wait_log(refusal)
+        assert learner.process.wait(30) != 0
+        swaps.put(voter, "later")
+        voter.stop()
+        for member in (voter, learner):
+            for command in (["check", member.data], ["export", "--data-dir", member.data, "--output-dir", tmp_path / "export"]):
+                done = apusutl(*command)
+                assert done.returncode != 0 and refusal in done.stderr
+            assert apusutl("snapshot", "save", tmp_path / f"{member.name}.db", "--data-dir", member.data).returncode == 0
+        done = apusutl("recover", learner.data, "--data-dir", tmp_path / "recovered")
+        assert done.returncode == 0 and "Warning" not in done.stderr, done.stderr
+        restart(learner, f"--data-dir={tmp_path / 'recovered'}").wait_ready()
+        assert has(cluster, learner, "key")
 
 
 def test_a_takeover_keeps_a_promotion_after_a_refused_update():
