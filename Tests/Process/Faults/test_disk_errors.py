@@ -70,7 +70,7 @@ def test_a_broken_disk_ends_the_member_with_a_reason(call, path, code):
         cluster.ctl("put", "before", "1", check=True)
         member.stopped_on_purpose = True
         member.disk((call, path, "errno", code, 1))
-        cluster.ctl("--command-timeout=1s", "put", "during", "1")
+        is_acknowledged = cluster.ctl("--command-timeout=1s", "put", "during", "1").returncode == 0
         assert until(lambda: not member.running, 10)
         assert member.process.returncode == 1
         assert path in member.log_text().splitlines()[-1]
@@ -79,6 +79,7 @@ def test_a_broken_disk_ends_the_member_with_a_reason(call, path, code):
         member.start()
         member.wait_ready()
         assert "before" in keys(cluster)
+        assert "during" in keys(cluster) or not is_acknowledged
 
 
 @pytest.mark.parametrize("call, code", [

@@ -188,6 +188,28 @@ def test_volumes_that_are_mounted_late():
         assert has(cluster, late.start(), "first")
 
 
+def test_a_removed_member_rejoins_once_its_damaged_store_is_moved_away():
+    with unstarted(flags=AUTO) as cluster:
+        late, wal = cluster.members[2], cluster.folder / "wal"
+        late.flags = [f"--wal-dir={wal}"]
+        settles(cluster.start(), cluster.members)
+        put_into_store(cluster, late, "first")
+        late.stop()
+        volume = wal.rename(cluster.folder / "volume")
+        late.start()
+        settles(cluster, cluster.members)
+        late.stop()
+        shutil.rmtree(wal)
+        volume.rename(wal)
+        late.store_tree.write_bytes(bytes(8192))
+        late.start().wait_log("standby")
+        late.stop()
+        late.store_tree.parent.rename(cluster.folder / "damaged-store")
+        late.start()
+        settles(cluster, cluster.members)
+        assert has(cluster, late, "first")
+
+
 def test_a_lone_member_keeps_its_id_without_its_wal():
     with Cluster(("apus",), flags=AUTO) as cluster:
         member = cluster.members[0]

@@ -38,11 +38,11 @@ extension AutopilotWorld {
   /// No peer repairs a removed member, so an operator must act (docs/known-problems.md).
   func moveDamagedStoresOfRemovedMembers() {
     for machine in machines {
-      guard let data = machine.data, data.isStoreDamaged, data.wal == .intact,
+      guard let data = machine.data, data.isStoreDamaged, !data.isStoreMissing, data.wal == .intact,
         oracle.membership.removed.contains(data.id)
       else { continue }
-      note(machine, "has its files moved away by an operator")
-      (machine.data, machine.ticket) = (nil, nil)
+      note(machine, "has its store moved away by an operator")
+      machine.data?.isStoreMissing = true
       restart(machine)
     }
   }

@@ -74,7 +74,7 @@ extension AutopilotWorld {
 
   private func start(_ process: SimulatedProcess, observed: RejoinCause? = nil) throws {
     let machine = process.machine
-    if machine.data?.isStoreDamaged == true, machine.data?.wal == .intact {
+    if let data = machine.data, data.isStoreDamaged, !data.isStoreMissing, data.wal == .intact {
       return try standBy(machine, Damage(kind: .store, reason: ""))
     }
     let host = SimulatedBootstrapHost(world: self, machine: machine)

@@ -22,6 +22,8 @@ struct MemberFiles {
   var stored: (lineage: Lineage, membership: Membership) = (Lineage(), Membership())
   var wal = WALState.intact
   var isStoreDamaged = false
+  /// An operator has moved the damaged store out of the directory.
+  var isStoreMissing = false
   var retirement: Retirement?
   var contradiction: Contradiction?
   var damagedValue: (revision: Revision, isMendable: Bool)?

@@ -19,6 +19,7 @@ struct SimulatedBootstrapHost: BootstrapHost, @unchecked Sendable {
       if world.plant == .lateMountRemembered { save(Retirement(member: data.id, lostEntry: nil)) }
       return .incomplete(reason: "the WAL is \(data.wal)")
     }
+    if data.isStoreMissing { return .incomplete(reason: "the store is missing") }
     return .whole(owner: data.id, data.hardState, lastIndex: LogIndex(data.entries.count))
   }
 
