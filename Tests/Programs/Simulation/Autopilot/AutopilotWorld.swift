@@ -100,7 +100,7 @@ final class AutopilotWorld: RandomWorld {
     // A second voter cannot join directly, so it waits for the operator's learner to go.
     let hasOneVoter = oracle.membership.confState.voters.count == 1
     let staying = machines.filter {
-      !$0.flags.isLeaving && !oracle.barredNames.contains($0.name)
+      !$0.flags.isLeaving && !oracle.barredNames.contains($0.name) && !isStranded($0)
         && !(hasOneVoter && $0.applicant?.obstacle == .learnerLimit)
     }
     let members = oracle.membership.members
@@ -116,6 +116,13 @@ final class AutopilotWorld: RandomWorld {
     let leader = voters.first { $0.member?.core.role == .leader }
     return leader?.flags.priority == voters.map(\.flags.priority).max()
       ? nil : "the member with the highest priority does not lead"
+  }
+
+  /// Whether it was removed, and knows no member that could tell it so (docs/known-problems.md).
+  private func isStranded(_ machine: Machine) -> Bool {
+    guard let known = machine.member?.membership.members, !known.isEmpty else { return false }
+    return known.allSatisfy { oracle.membership.removed.contains($0.id) }
+      && machine.data.map { oracle.membership.removed.contains($0.id) } == true
   }
 
   // MARK: - Time and the network
