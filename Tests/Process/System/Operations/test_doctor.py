@@ -51,7 +51,8 @@ def test_what_is_wrong_is_named(kind):
         for _ in range(20):
             if cluster.ctl("put", "large", stdin=value).returncode != 0:
                 break
-        down = cluster.followers()[0]
+        # The files of etcd differ in size, and the member that has reached the quota must still answer.
+        down = min(cluster.followers(), key=lambda member: member.status()["dbSize"])
         down.kill()
         code, checks = doctor(cluster)
         assert code == 1
