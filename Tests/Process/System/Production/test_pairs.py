@@ -71,12 +71,18 @@ def test_a_voter_with_the_id_of_a_refused_learner_joins_as_a_voter():
         assert new.metric("etcd_server_is_learner") == 0
 
 
+def add_mislisted_learner(cluster, kind):
+    """Returns a learner that etcd lists as a voter, and its ID."""
+    learner = cluster.add(kind, "site", learner=True, endpoints=cluster.endpoints[:1])
+    learner.wait_ready()
+    identity = f"{learner.status()['header']['member_id']:x}"
+    cluster.ctl("member", "update", identity, f"--peer-urls={learner.peer_url}", endpoints=cluster.endpoints[:1], check=True)
+    return learner, identity
+
+
 def test_doctor_finds_a_learner_that_every_etcd_lists_as_a_voter():
     with Cluster(["etcd35"]) as cluster:
-        learner = cluster.add("etcd35", "site", learner=True, endpoints=cluster.endpoints[:1])
-        learner.wait_ready()
-        identity = f"{learner.status()['header']['member_id']:x}"
-        cluster.ctl("member", "update", identity, f"--peer-urls={learner.peer_url}", endpoints=cluster.endpoints[:1], check=True)
+        _, identity = add_mislisted_learner(cluster, "etcd35")
         cluster.wait_applied()
         (dispute,) = doctor(cluster)[1]["membership"]["findings"]
         assert f"{identity} is a learner according to site, but not to m1" in dispute["finding"]
@@ -93,10 +99,7 @@ def learners_after_takeover(cluster, member, *flags):
 def test_a_takeover_is_refused_if_it_would_give_a_learner_a_vote(kind, writes, is_forced):
     with Cluster([kind], ["--snapshot-count=50"]) as cluster:
         (voter,) = cluster.members
-        learner = cluster.add(kind, "site", learner=True, endpoints=[voter.endpoint])
-        learner.wait_ready()
-        identity = f"{learner.status()['header']['member_id']:x}"
-        cluster.ctl("member", "update", identity, f"--peer-urls={learner.peer_url}", endpoints=[voter.endpoint], check=True)
+        learner, identity = add_mislisted_learner(cluster, kind)
         for _ in range(writes):
             swaps.put(voter, "key")
         if not writes:
@@ -118,10 +121,7 @@ def test_a_takeover_is_refused_if_it_would_give_a_learner_a_vote(kind, writes, i
 def test_the_data_of_a_mislisted_learner_is_recovered_but_not_forced(tmp_path):
     with Cluster(["etcd35"], ["--snapshot-count=50"]) as cluster:
         (voter,) = cluster.members
-        learner = cluster.add("etcd35", "site", learner=True, endpoints=[voter.endpoint])
-        learner.wait_ready()
-        identity = f"{learner.status()['header']['member_id']:x}"
-        cluster.ctl("member", "update", identity, f"--peer-urls={learner.peer_url}", endpoints=[voter.endpoint], check=True)
+        learner, identity = add_mislisted_learner(cluster, "etcd35")
         for _ in range(60):
             swaps.put(voter, "key", "kept")
         cluster.wait_applied()
