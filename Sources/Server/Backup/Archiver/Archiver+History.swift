@@ -1,4 +1,4 @@
-// Which history a member's entries belong to, and whether this member writes them.
+// Which history a member's entries belong to.
 //
 // A member continues a history only if it can prove that the last archived entry is in its own Raft
 // log (`EntryMark`). Otherwise it begins a new one, which costs a snapshot but is never wrong.
@@ -8,61 +8,6 @@ import ApusBase
 extension Archiver {
   /// A long `--backup-interval` slows a follower's surveys down by at most this factor.
   private static let surveySlowdownMax = 3
-
-  // MARK: - Roles
-
-  /// A former leader keeps writing until it sees files of its successor, which may be an etcd.
-  mutating func leaderChanged(to new: MemberID, now: Instant) {
-    guard new != leader else { return }
-    leader = new
-    clock.probeSoon()
-    nextSurvey = min(nextSurvey, now + settings.surveyInterval)
-    if isLeader {
-      // Even a writer must learn where the previous leader stopped.
-      (isWriter, needsSurvey) = (conflict == nil, true)
-      audit.isNeeded = true
-    } else if progress == nil {
-      isWriter = false
-    }
-  }
-
-  mutating func startWriting() {
-    if !isWriter { (isWriter, needsSurvey) = (conflict == nil, true) }
-  }
-
-  /// Whether a member with a better claim has written since this member's previous survey.
-  private func hasOtherWriter(_ history: HistorySurvey) -> Bool {
-    history.tail.contains { segment in
-      segment.last.index > surveyedIndex && segment.writer != settings.member
-        && (segment.writer == leader || segment.writer < settings.member)
-    }
-  }
-
-  /// Whether the archive has not grown for a whole interval although it lacks entries.
-  private mutating func hasStalled(_ histories: [HistorySurvey], now: Instant) -> Bool {
-    let ends = histories.map(\.end).filter { backlog.relation(to: $0) != .differs }
-    guard pendingSince != nil || progress == nil else {
-      stall = nil
-      return false
-    }
-    if let stall, stall.ends == ends {
-      // A member whose log does not reach the archive's end finds its history by the next segment.
-      let awaitsSegment = progress == nil && !ends.isEmpty
-      let wait = settings.surveyInterval + (awaitsSegment ? settings.extraDelay : .zero)
-      return now - stall.since >= wait && (progress == nil || isOverdue(now: now))
-    }
-    stall = (ends, now)
-    return false
-  }
-
-  /// Whether a working writer would have archived this member's oldest pending entry by now.
-  func isOverdue(now: Instant) -> Bool {
-    guard let pendingSince else { return false }
-    return now - pendingSince >= settings.surveyInterval + settings.extraDelay
-      || backlog.bytes >= settings.bufferBytes / 2
-  }
-
-  // MARK: - Surveys
 
   func isSurveyDue(now: Instant) -> Bool {
     guard canFindHistory else { return false }
@@ -91,7 +36,7 @@ extension Archiver {
 
   private mutating func scheduleSurvey(after own: HistorySurvey?, now: Instant) {
     var interval = settings.surveyInterval
-    if isLeader, conflict == nil {
+    if isLeader, isWriter {
       interval = settings.routineInterval
     } else if own?.snapshot != nil, settings.paysForRequests {
       interval = min(interval + settings.extraDelay, interval * Self.surveySlowdownMax)
@@ -107,11 +52,9 @@ extension Archiver {
     (needsSurvey, hasWrittenSinceSurvey) = (false, false)
     let own = histories.last { isOwn($0, isCurrent: false) }
     compareSettings(with: histories, own: own)
-    scheduleSurvey(after: own, now: now)
     guard adopt(own, missed: missed) else { return }
-    let mustWrite = hasStalled(histories, now: now) || isLeader || isStopping || mayReconfigure
-    let keepsWriting = isWriter && progress != nil && !(own.map(hasOtherWriter) ?? false)
-    isWriter = conflict == nil && (mustWrite || keepsWriting)
+    chooseRole(histories, own: own, now: now)
+    scheduleSurvey(after: own, now: now)
     surveyedIndex = archivedIndex
     // A history that is ahead is either this cluster's, if this member lags, or another one's.
     if isWriter, progress == nil || archivedIndex > backlog.end.index {
@@ -136,12 +79,14 @@ extension Archiver {
     let history = HistoryID(
       cluster: settings.cluster, number: min(highest, .max - 1) + 1,
       nonce: .random(in: 0...UInt32.max, using: &random))
-    progress = Progress(history: history)
+    progress = Progress(history: history, isLastResort: hasMissedEntries(after: histories))
     actions.append(.report(.historyBegun(history)))
   }
 
   mutating func logJobFailed(now: Instant) {
     needsSurvey = true
+    // The other members cannot write either, so their time begins again.
+    if backlog.followsMissedEntries { stall = nil }
     logRetry.fail(now: now, delayMax: settings.surveyInterval)
   }
 

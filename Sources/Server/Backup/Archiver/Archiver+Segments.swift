@@ -17,11 +17,7 @@ extension Archiver {
     // Other members need the first segment to find the history. And until the log has reached a
     // snapshot, the catalog shows a gap before that snapshot.
     let isUrgent = isStopping || progress.end == nil || archivedIndex < snapshotIndex
-    // A member that has just started may be unable to continue the history until it grows.
-    let isAwaited = [requestedCheck, lastStart].contains {
-      archivedIndex < $0 && $0 <= backlog.end.index
-    }
-    let delay = Self.segmentDelay + (isAwaited ? .zero : settings.extraDelay)
+    let delay = Self.segmentDelay + (awaitedSince == nil ? settings.extraDelay : .zero)
     return isUrgent || now - pendingSince >= delay
       || backlog.bytes >= min(Self.earlySegmentBytes, settings.bufferBytes / 4)
   }

@@ -22,6 +22,8 @@ public struct Archiver {
     var settingsFile: SettingsFile?
     /// The highest entry that the history has ever been seen to hold.
     var highestIndex: LogIndex = 0
+    /// This member has begun the history because no other member continued the previous one in time.
+    var isLastResort = false
 
     var lastIndex: LogIndex { max(end?.index ?? 0, snapshot?.index ?? 0) }
 
@@ -117,8 +119,9 @@ public struct Archiver {
   /// The entries up to which the operator has asked for a snapshot, and for a read-back.
   var requestedSnapshot: LogIndex = 0
   var requestedCheck: LogIndex = 0
-  /// The last entry with which a member announced its start.
-  var lastStart: LogIndex = 0
+  /// An entry that is archived without the interval's delay, because the operator waits for it, or
+  /// a member that has just started, which may be unable to recognise the history until it grows.
+  var awaitedIndex: LogIndex = 0
 
   var hashes = HashSchedule()
 
@@ -135,7 +138,7 @@ public struct Archiver {
 
   /// Whether a member that is shutting down has nothing more to wait for.
   public var isFinished: Bool {
-    isStopping && (progress == nil || pendingSince == nil || logRetry.hasFailed || conflict != nil)
+    isStopping && (progress == nil || pendingSince == nil || logRetry.hasFailed || !isWriter)
   }
 
   public func status(now: Instant) -> Status {
@@ -213,13 +216,16 @@ public struct Archiver {
     switch request.action {
     case .report: break
     case .check:
+      awaitedIndex = request.index
       if isWriter { requestedCheck = request.index }
       if request.index != audit.requested {
         (audit.requested, audit.isNeeded) = (request.index, true)
       }
     case .acceptLoss:
       if audit.accepted != audit.losses { (audit.accepted, audit.isNeeded) = (audit.losses, true) }
-    case .snapshot: if isWriter { requestedSnapshot = request.index }
+    case .snapshot:
+      awaitedIndex = request.index
+      if isWriter { requestedSnapshot = request.index }
     case .reconfigure: (mayReconfigure, needsSurvey) = (true, true)
     }
   }
@@ -228,15 +234,15 @@ public struct Archiver {
     var batch = batch
     if let last = batch.entries.lastIndex(where: \.foundsCluster) {
       // The cluster that follows such an entry must not continue the history before it.
-      backlog.restart(after: batch.entries[last].index)
+      backlog.restart(after: batch.entries[last].index, hasMissedEntries: false)
       forgetHistory()
       batch.entries.removeFirst(last + 1)
       if batch.entries.isEmpty { return }
     }
-    if isWriter, settings.extraDelay > .zero,
+    if settings.extraDelay > .zero,
       let start = batch.entries.last(where: { $0.request?.kind == .clusterMemberAttributesSet })
     {
-      lastStart = start.index
+      awaitedIndex = start.index
     }
     backlog.append(batch, at: appliedAt, timing: clock.timing(of: batch, appliedAt: appliedAt))
     if pendingSince == nil, batch.lastIndex > archivedIndex { pendingSince = appliedAt }
@@ -244,7 +250,9 @@ public struct Archiver {
 
   /// Other members have the skipped entries, and may still archive them.
   private mutating func skip(to index: LogIndex, now: Instant) {
-    backlog.restart(after: index)
+    backlog.restart(after: index, hasMissedEntries: true)
+    stall = nil
+    if isWriter { (isWriter, needsSurvey) = (false, true) }
     if pendingSince == nil, index > archivedIndex { pendingSince = now }
   }
 
@@ -261,6 +269,11 @@ public struct Archiver {
   // MARK: - Progress
 
   var archivedIndex: LogIndex { progress?.end?.index ?? 0 }
+
+  /// When the awaited entry arrived, unless it is archived.
+  var awaitedSince: Instant? {
+    archivedIndex < awaitedIndex ? backlog.arrival(after: awaitedIndex - 1) : nil
+  }
 
   /// Without a mark, a member can neither recognise a history nor begin one.
   var canFindHistory: Bool { progress != nil || backlog.end.mark != .unknown }

@@ -127,6 +127,8 @@ extension Archiver {
     case historyFound(HistoryID)
     /// Its files are gone, or another cluster has continued it.
     case historyLost(HistoryID)
+    /// The leader has missed entries that are not archived.
+    case awaitingOthers
     case gap(missing: ClosedRange<LogIndex>)
     case snapshotWritten(SnapshotName)
     case damaged(String)

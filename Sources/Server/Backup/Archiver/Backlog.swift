@@ -26,6 +26,9 @@ struct Backlog {
   /// The position before the first entry.
   private(set) var base = LogPosition(index: 0, revision: 0, time: 0, mark: .unknown)
   private(set) var bytes = 0
+  /// Whether the backlog still begins where a start or a snapshot has left it. Other members may
+  /// hold earlier entries then. They hold none that this member has had to drop.
+  private(set) var followsMissedEntries = false
 
   init(bytesMax: Int) { self.bytesMax = bytesMax }
 
@@ -35,7 +38,9 @@ struct Backlog {
 
   /// The first batch after a start may have any index.
   mutating func append(_ batch: AppliedBatch, at arrival: Instant, timing: SegmentTiming) {
-    if batch.firstIndex != end.index + 1 { restart(after: batch.firstIndex - 1) }
+    if batch.firstIndex != end.index + 1 {
+      restart(after: batch.firstIndex - 1, hasMissedEntries: true)
+    }
     let position = LogPosition(
       index: batch.lastIndex, revision: batch.revision, time: batch.time,
       mark: end.mark.advanced(over: batch.entries[...]))
@@ -45,9 +50,9 @@ struct Backlog {
     if bytes > bytesMax { dropOldest() }
   }
 
-  mutating func restart(after index: LogIndex) {
+  mutating func restart(after index: LogIndex, hasMissedEntries: Bool) {
     self = Backlog(bytesMax: bytesMax)
-    base.index = index
+    (base.index, followsMissedEntries) = (index, hasMissedEntries)
   }
 
   /// Removes the batches that have no entry above `index`.
@@ -65,7 +70,7 @@ struct Backlog {
 
   private mutating func removeFirst(_ count: Int) {
     guard count > 0 else { return }
-    base = items[count - 1].end
+    (base, followsMissedEntries) = (items[count - 1].end, false)
     bytes -= items[..<count].reduce(0) { $0 + $1.bytes }
     items.removeFirst(count)
   }

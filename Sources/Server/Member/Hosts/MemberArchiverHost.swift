@@ -72,6 +72,10 @@ final class MemberArchiverHost: ArchiverHost {
       log.warn(
         "this cluster's history in the backup was deleted, or another cluster has continued it; "
           + "a new history will begin", ("history", history.description))
+    case .awaitingOthers:
+      log.info(
+        "this member lacks the entries that follow the backup's end, so it waits for another "
+          + "member to archive them")
     case .gap(let missing):
       metrics.gaps.increment()
       log.warn(

@@ -139,6 +139,30 @@ def test_a_member_that_caught_up_by_snapshot_continues_the_history(tmp_path):
         assert revision_ranges(url) == [[(1, 83)]]
 
 
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_leader_that_has_missed_entries_lets_a_follower_archive_them(restarts, tmp_path):
+    mount = Mount(tmp_path)
+    with Cluster(flags=[f"--backup-to={mount.url}", "--snapshot-count=10", "--snapshot-catchup-entries=5"]) as cluster:
+        leader, late = cluster.leader(), cluster.followers()[0]
+        wait_archived(leader, mount.url)
+        late.kill()
+        mount.set_away(True)
+        for number in range(80):
+            cluster.ctl("put", f"key{number}", "value", endpoints=[leader.endpoint], check=True)
+        late.start().wait_ready()
+        late.wait_log("applied snapshot")
+        if restarts:
+            late.stop()
+            late.start().wait_ready()
+        cluster.move_leader(late)
+        leader.kill()
+        cluster.ctl("put", "last", "value", endpoints=[late.endpoint], check=True)
+        mount.set_away(False)
+        wait_archived(late, mount.url)
+        assert revision_ranges(mount.url) == [[(1, 82)]]
+        assert backup_json("verify", mount.url)[0]["problems"] == []
+
+
 def test_the_history_continues_while_the_autopilot_replaces_a_member(tmp_path):
     url = f"file://{tmp_path}/backup"
     with Cluster(flags=[f"--backup-to={url}", "--membership=auto"]) as cluster:

@@ -77,15 +77,9 @@ def find_who_deleted_a_key(site):
     site.paste(*steps("audit#who-deleted-this-key"), each=site.members)
 
 
-def grow(site):
-    """Adds a voter that can lead at once without beginning a new timeline (continuous-backup.md)."""
-    add_member(site)
-    site.run([OFFICE], "apusctl backup check")
-
-
 @runbook()
 def add_and_remove_a_member(site):
-    grow(site)
+    add_member(site)
     site.paste(*steps("membership#transfer-leadership"))
     leader = site.voters.pop(0)
     site.connect()
@@ -96,7 +90,7 @@ def add_and_remove_a_member(site):
 
 @runbook()
 def shrink_automatically(site):
-    grow(site)
+    add_member(site)
     name = site.voters.pop(0)
     site.paste(*steps("automatic-membership#shrink-the-cluster"), n3=name)
     site.run([name], "systemctl disable --now apus")

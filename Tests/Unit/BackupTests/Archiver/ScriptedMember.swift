@@ -16,6 +16,8 @@ final class ScriptedMember {
   /// Answers this member's requests for the progress.
   weak var leader: ScriptedMember?
   var isTargetAway = false
+  /// The target can still be listed and read.
+  var isTargetFull = false
   var isCutOff = false
   /// The wall clock at the start.
   var epoch: ArchiveTime = 0
@@ -101,7 +103,7 @@ final class ScriptedMember {
     }
   }
 
-  private func succeeds(_ body: () throws -> Void) -> Bool { call(body) != nil }
+  private func succeeds(_ body: () throws -> Void) -> Bool { !isTargetFull && call(body) != nil }
 
   private func call<Value>(_ body: () throws -> Value) -> Value? {
     isTargetAway ? nil : try? body()
