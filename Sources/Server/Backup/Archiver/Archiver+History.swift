@@ -17,6 +17,10 @@ extension Archiver {
   }
 
   mutating func beginSurvey(now: Instant) {
+    if let deferral, deferral.answers == nil {
+      logJob = .askPeers
+      return actions.append(.askPeers)
+    }
     let isRoutine =
       !needsSurvey && !(isLeader && isWriter) && now < nextFullSurvey
       && progress?.isRestorable == true
@@ -38,7 +42,7 @@ extension Archiver {
     var interval = settings.surveyInterval
     if isLeader, isWriter {
       interval = settings.routineInterval
-    } else if own?.snapshot != nil, settings.paysForRequests {
+    } else if own?.snapshot != nil, settings.paysForRequests, deferral == nil {
       interval = min(interval + settings.extraDelay, interval * Self.surveySlowdownMax)
     }
     // The random part keeps two followers from stepping in at the same moment.
@@ -79,14 +83,13 @@ extension Archiver {
     let history = HistoryID(
       cluster: settings.cluster, number: min(highest, .max - 1) + 1,
       nonce: .random(in: 0...UInt32.max, using: &random))
-    progress = Progress(history: history, isLastResort: hasMissedEntries(after: histories))
+    progress = Progress(history: history)
     actions.append(.report(.historyBegun(history)))
   }
 
   mutating func logJobFailed(now: Instant) {
     needsSurvey = true
-    // The other members cannot write either, so their time begins again.
-    if backlog.followsMissedEntries { stall = nil }
+    deferral?.answers = nil
     logRetry.fail(now: now, delayMax: settings.surveyInterval)
   }
 

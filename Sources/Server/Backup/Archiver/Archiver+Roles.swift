@@ -1,7 +1,7 @@
 // Whether this member writes the backup.
 //
-// The leader goes first, and then the followers. A member that has missed entries goes last, even if
-// it leads, because it would leave a gap or begin a new history where another member can continue.
+// The leader does, and a follower steps in if the archive stops growing. But a member that has missed
+// entries lets others go first, because it would leave a gap or begin a new history (`HeldEntries`).
 
 import ApusBase
 
@@ -27,27 +27,11 @@ extension Archiver {
 
   /// - Parameter own: the one of `histories` that is proved to be this cluster's.
   mutating func chooseRole(_ histories: [HistorySurvey], own: HistorySurvey?, now: Instant) {
-    let goesLast = hasMissedEntries(after: histories)
-    let hasStalled = hasStalled(histories, grace: goesLast ? grace : .zero, now: now)
+    let mustWrite = hasStalled(histories, now: now) || isLeader || isStopping || mayReconfigure
     let keepsWriting = isWriter && progress != nil && !(own.map(hasOtherWriter) ?? false)
-    let hasClaim = !goesLast && (isLeader || isStopping || keepsWriting)
-    let wasWriter = isWriter
-    isWriter = conflict == nil && (hasClaim || hasStalled || mayReconfigure)
-    if wasWriter, !isWriter, goesLast, isLeader { actions.append(.report(.awaitingOthers)) }
+    isWriter = conflict == nil && (mustWrite || keepsWriting)
+    letOthersGoFirst(histories, own: own)
   }
-
-  /// Whether the archive ends among entries that this member has missed, and that others may hold.
-  func hasMissedEntries(after histories: [HistorySurvey]) -> Bool {
-    guard backlog.followsMissedEntries else { return false }
-    if let progress { return progress.hasFiles && archivedIndex < backlog.base.index }
-    return histories.contains {
-      backlog.relation(to: $0.end) == .unknown && $0.end.index > settings.forcedAt
-    }
-  }
-
-  /// How much later a member that has missed entries steps in. Another follower needs two surveys,
-  /// at its slowest pace. If all members have missed entries, only the leader should step in.
-  private var grace: Duration { settings.surveyInterval * (isLeader ? 7 : 9) }
 
   /// Whether a member with a better claim has written since this member's previous survey.
   private func hasOtherWriter(_ history: HistorySurvey) -> Bool {
@@ -58,30 +42,27 @@ extension Archiver {
   }
 
   /// Whether the archive has not grown for a whole interval although it lacks entries.
-  private mutating func hasStalled(_ histories: [HistorySurvey], grace: Duration, now: Instant)
-    -> Bool
-  {
+  private mutating func hasStalled(_ histories: [HistorySurvey], now: Instant) -> Bool {
     let ends = histories.map(\.end).filter { backlog.relation(to: $0) != .differs }
     guard pendingSince != nil || progress == nil else {
       stall = nil
       return false
     }
     if let stall, stall.ends == ends {
-      // A follower whose log does not reach the archive's end finds its history by the next segment.
-      let awaitsSegment = progress == nil && !ends.isEmpty && !isLeader
-      let wait = settings.surveyInterval + grace + (awaitsSegment ? settings.extraDelay : .zero)
-      return now - stall.since >= wait && (progress == nil || isOverdue(grace: grace, now: now))
+      // A member whose log does not reach the archive's end finds its history by the next segment.
+      let awaitsSegment = progress == nil && !ends.isEmpty
+      let wait = settings.surveyInterval + (awaitsSegment ? settings.extraDelay : .zero)
+      return now - stall.since >= wait && (progress == nil || isOverdue(now: now))
     }
     stall = (ends, now)
     return false
   }
 
   /// Whether a working writer would have archived this member's pending entries by now.
-  func isOverdue(grace: Duration = .zero, now: Instant) -> Bool {
+  func isOverdue(now: Instant) -> Bool {
     guard let pendingSince else { return false }
-    let wait = settings.surveyInterval + grace
-    return now - pendingSince >= wait + settings.extraDelay
-      || awaitedSince.map { now - $0 >= wait } == true
+    return now - pendingSince >= settings.surveyInterval + settings.extraDelay
+      || now - (awaitedSince ?? now) >= settings.surveyInterval
       || backlog.bytes >= settings.bufferBytes / 2
   }
 }

@@ -79,13 +79,8 @@ extension Archiver {
     }
     logJob = nil
     guard succeeded else { return logJobFailed(now: now) }
-    let followsFailure = logRetry.hasFailed
     (logRetry, mayReconfigure) = (Backoff(), false)
     guard progress?.history == file.history else { return }
-    // A target that refused writes has also stopped the others. A history without files does not count.
-    if followsFailure, progress?.isLastResort == true, progress?.hasFiles == false {
-      return forgetHistory()
-    }
     actions.append(.report(.settingsWritten(file.settings)))
     progress?.settingsFile = file
     lastSettingsFile = file

@@ -22,8 +22,6 @@ public struct Archiver {
     var settingsFile: SettingsFile?
     /// The highest entry that the history has ever been seen to hold.
     var highestIndex: LogIndex = 0
-    /// This member has begun the history because no other member continued the previous one in time.
-    var isLastResort = false
 
     var lastIndex: LogIndex { max(end?.index ?? 0, snapshot?.index ?? 0) }
 
@@ -41,6 +39,7 @@ public struct Archiver {
     /// A snapshot that is completed during the survey may be missing from its result.
     case survey(missed: SnapshotName?)
     case confirm([HistorySurvey])
+    case askPeers
     case writeSettings(SettingsFile)
     case write(SegmentName)
   }
@@ -93,6 +92,7 @@ public struct Archiver {
   var surveyedIndex: LogIndex = 0
   /// The ends of the archive, since a survey found them while entries were pending.
   var stall: (ends: [LogPosition], since: Instant)?
+  var deferral: Deferral?
 
   var snapshotJob: SnapshotJob?
   var snapshotRetry = Backoff()
@@ -138,7 +138,8 @@ public struct Archiver {
 
   /// Whether a member that is shutting down has nothing more to wait for.
   public var isFinished: Bool {
-    isStopping && (progress == nil || pendingSince == nil || logRetry.hasFailed || !isWriter)
+    let cannotWrite = progress == nil || logRetry.hasFailed || conflict != nil || deferral != nil
+    return isStopping && (pendingSince == nil || cannotWrite)
   }
 
   public func status(now: Instant) -> Status {
@@ -154,7 +155,7 @@ public struct Archiver {
       provedIndex: progress.flatMap { $0.lastIndex <= backlog.end.index ? $0.lastIndex : nil } ?? 0,
       losses: audit.losses,
       failedUpkeep: isWriter ? Upkeep.allCases.filter(failedUpkeep.contains) : [],
-      forFollowers: isWriter && !logRetry.hasFailed ? ownProgress : nil)
+      forFollowers: isWriter && !logRetry.hasFailed ? ownProgress : nil, held: heldEntries)
   }
 
   /// The entries of a restarted member's WAL that it passes in first, as one batch.
@@ -189,6 +190,7 @@ public struct Archiver {
     case .readBack(let result): readBack(result, now: now)
     case .audited(let result): audited(result, now: now)
     case .leaderReported(let report): leaderReported(report, now: now)
+    case .peersAnswered(let answers): peersAnswered(answers)
     case .request(let request): accept(request)
     case .stop:
       // If all members stop together, none of them can rely on another.
@@ -234,7 +236,7 @@ public struct Archiver {
     var batch = batch
     if let last = batch.entries.lastIndex(where: \.foundsCluster) {
       // The cluster that follows such an entry must not continue the history before it.
-      backlog.restart(after: batch.entries[last].index, hasMissedEntries: false)
+      backlog.restart(after: batch.entries[last].index)
       forgetHistory()
       batch.entries.removeFirst(last + 1)
       if batch.entries.isEmpty { return }
@@ -250,8 +252,7 @@ public struct Archiver {
 
   /// Other members have the skipped entries, and may still archive them.
   private mutating func skip(to index: LogIndex, now: Instant) {
-    backlog.restart(after: index, hasMissedEntries: true)
-    stall = nil
+    backlog.restart(after: index)
     if isWriter { (isWriter, needsSurvey) = (false, true) }
     if pendingSince == nil, index > archivedIndex { pendingSince = now }
   }

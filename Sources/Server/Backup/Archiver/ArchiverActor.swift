@@ -13,6 +13,8 @@ public protocol ArchiverHost: Sendable {
   func pin()
   /// Calls `done` only if the leader responds.
   func askLeader(_ leader: MemberID, _ done: @escaping @Sendable (LeaderProgress) -> Void)
+  /// Calls `done` once, with the responses that arrive in time.
+  func askPeers(_ done: @escaping @Sendable ([HeldEntries]) -> Void)
 
   func report(_ event: Archiver.Event)
   func publish(_ status: Archiver.Status)
@@ -146,6 +148,7 @@ public actor ArchiverActor: InboxActor {
         do { try memory.save(points) } catch { host.failed(to: "store the backup's state", error) }
       }
     case .askLeader(let leader): host.askLeader(leader) { inbox.send(.step(.leaderReported($0))) }
+    case .askPeers: host.askPeers { inbox.send(.step(.peersAnswered($0))) }
     case .probe(let began): host.confirm { if $0 { inbox.send(.step(.probed(began: began))) } }
     case .confirm: host.confirm { inbox.send(.step(.confirmed($0))) }
     case .hash: host.hash { inbox.send(.step(.hashed($0))) }

@@ -91,6 +91,8 @@ extension Archiver {
     case remember([ArchivedPoint])
     /// Request that member's ``Status/forFollowers``. It is answered only if it succeeds.
     case askLeader(MemberID)
+    /// Request the ``Status/held`` of all other members.
+    case askPeers
     case report(Event)
   }
 
@@ -116,6 +118,7 @@ extension Archiver {
     case readBack(ReadBack.Result?)
     case audited(LossAudit.Result?)
     case leaderReported(LeaderProgress)
+    case peersAnswered([HeldEntries])
     case request(BackupRequest)
     /// The member is shutting down.
     case stop
@@ -127,7 +130,7 @@ extension Archiver {
     case historyFound(HistoryID)
     /// Its files are gone, or another cluster has continued it.
     case historyLost(HistoryID)
-    /// The leader has missed entries that are not archived.
+    /// Another member holds entries that the archive and this member lack.
     case awaitingOthers
     case gap(missing: ClosedRange<LogIndex>)
     case snapshotWritten(SnapshotName)
@@ -164,5 +167,6 @@ extension Archiver {
     public var losses: [ArchivedPoint]
     public var failedUpkeep: [Upkeep]
     public var forFollowers: LeaderProgress?
+    public var held: HeldEntries?
   }
 }

@@ -26,9 +26,6 @@ struct Backlog {
   /// The position before the first entry.
   private(set) var base = LogPosition(index: 0, revision: 0, time: 0, mark: .unknown)
   private(set) var bytes = 0
-  /// Whether the backlog still begins where a start or a snapshot has left it. Other members may
-  /// hold earlier entries then. They hold none that this member has had to drop.
-  private(set) var followsMissedEntries = false
 
   init(bytesMax: Int) { self.bytesMax = bytesMax }
 
@@ -38,9 +35,7 @@ struct Backlog {
 
   /// The first batch after a start may have any index.
   mutating func append(_ batch: AppliedBatch, at arrival: Instant, timing: SegmentTiming) {
-    if batch.firstIndex != end.index + 1 {
-      restart(after: batch.firstIndex - 1, hasMissedEntries: true)
-    }
+    if batch.firstIndex != end.index + 1 { restart(after: batch.firstIndex - 1) }
     let position = LogPosition(
       index: batch.lastIndex, revision: batch.revision, time: batch.time,
       mark: end.mark.advanced(over: batch.entries[...]))
@@ -50,9 +45,9 @@ struct Backlog {
     if bytes > bytesMax { dropOldest() }
   }
 
-  mutating func restart(after index: LogIndex, hasMissedEntries: Bool) {
+  mutating func restart(after index: LogIndex) {
     self = Backlog(bytesMax: bytesMax)
-    (base.index, followsMissedEntries) = (index, hasMissedEntries)
+    base.index = index
   }
 
   /// Removes the batches that have no entry above `index`.
@@ -70,7 +65,7 @@ struct Backlog {
 
   private mutating func removeFirst(_ count: Int) {
     guard count > 0 else { return }
-    (base, followsMissedEntries) = (items[count - 1].end, false)
+    base = items[count - 1].end
     bytes -= items[..<count].reduce(0) { $0 + $1.bytes }
     items.removeFirst(count)
   }
@@ -82,6 +77,12 @@ struct Backlog {
     let own = mark(at: position.index)
     if own.contradicts(position.mark) { return .differs }
     return own == position.mark && own != .unknown ? .same : .unknown
+  }
+
+  /// The first entry by which this member can recognise a history.
+  var firstMarked: LogIndex? {
+    guard base.mark == .unknown else { return base.index }
+    return items.first { $0.end.mark != .unknown }?.batch.entries.first { !$0.data.isEmpty }?.index
   }
 
   func mark(at index: LogIndex) -> EntryMark {

@@ -85,8 +85,7 @@ final class MemberBackup: Sendable {
 
   fileprivate var report: BackupReport? { host.withLock { $0 }?.latest.withLock { $0 } }
 
-  /// The response to a follower's request; nil unless this member is writing the backup.
-  var progress: Bytes? { host.withLock { $0 }?.progress.withLock { $0 }?.encoded }
+  var status: Archiver.Status? { host.withLock { $0 }?.status.withLock { $0 } }
 
   /// Archives the last entries. The store must have stopped.
   func finish() {

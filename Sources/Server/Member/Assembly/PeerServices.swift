@@ -68,10 +68,15 @@ actor PeerServices: InboxActor {
     case (LeaseForwarding.batchPath, "POST"): renewBatch(request)
     case (LeaseForwarding.timeToLivePath, "POST"): timeToLive(request)
     case (LeaderProgress.path, "GET"):
-      guard let progress = backup?.progress else {
+      guard let progress = backup?.status?.forFollowers else {
         return respond(request.id, 404, "this member is not writing a backup\n")
       }
-      respond(request.id, 200, "text/plain; charset=utf-8", progress)
+      respond(request.id, 200, "text/plain; charset=utf-8", progress.encoded)
+    case (HeldEntries.path, "GET"):
+      guard let held = backup?.status?.held else {
+        return respond(request.id, 404, "this member holds no entries for a backup\n")
+      }
+      respond(request.id, 200, "text/plain; charset=utf-8", held.encoded)
     case ("/members/hashkv", "GET"): hash(request)
     case ("/members", _), ("/version", _), ("/downgrade/enabled", _), ("/members/hashkv", _),
       (LeaseForwarding.renewalPath, _), (LeaseForwarding.batchPath, _),

@@ -8,7 +8,7 @@ import ApusPeerTransport
 import StoreActor
 import Synchronization
 
-/// Connects the archiver to the store, the leader, the server log and the metrics.
+/// Connects the archiver to the store, the peers, the server log and the metrics.
 final class MemberArchiverHost: ArchiverHost {
   /// A target that keeps failing is logged this often for each operation.
   private static let warningInterval = Duration.seconds(30)
@@ -21,7 +21,7 @@ final class MemberArchiverHost: ArchiverHost {
   private let runtime: LoopRuntime
   private let settings: Archiver.Settings
   let latest: Mutex<BackupReport>
-  let progress = Mutex<LeaderProgress?>(nil)
+  let status = Mutex<Archiver.Status?>(nil)
 
   init(_ wiring: MemberWiring, _ store: KVStore, settings: Archiver.Settings) {
     var report = BackupReport(cluster: settings.cluster, member: settings.member)
@@ -59,6 +59,17 @@ final class MemberArchiverHost: ArchiverHost {
         else { continue }
         return done(progress)
       }
+    }
+  }
+
+  func askPeers(_ done: @escaping @Sendable ([HeldEntries]) -> Void) {
+    let urls = store.status.membership.members.filter { $0.id != settings.member }
+      .flatMap(\.peerURLs)
+    runtime.spawn { [runtime, settings] in
+      let responses = try await urls.concurrentCompactMap {
+        try await runtime.get($0, HeldEntries.path, timeout: settings.surveyInterval)
+      }
+      done(responses.filter { $0.status == 200 }.compactMap { HeldEntries(decoding: $0.body) })
     }
   }
 
@@ -108,7 +119,7 @@ final class MemberArchiverHost: ArchiverHost {
 
   func publish(_ status: Archiver.Status) {
     latest.withLock { $0.update(status) }
-    progress.withLock { $0 = status.forFollowers }
+    self.status.withLock { $0 = status }
     metrics.hasLostFiles.set(!status.losses.isEmpty)
     metrics.hasUpkeepFailed.set(!status.failedUpkeep.isEmpty)
     metrics.settingsDiffer.set(status.conflict != nil)

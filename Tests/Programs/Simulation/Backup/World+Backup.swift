@@ -159,6 +159,11 @@ extension World {
         let progress = leader.backup?.archiver.status(now: instant(on: leader)).forFollowers
       else { return }
       answer(.leaderReported(progress), to: node, after: delay(options.backup?.latency ?? 0))
+    case .askPeers:
+      let peers = nodes.filter { $0.id != node.id && $0.isRunning && !$0.isRemoved }
+      let answers = peers.filter { _ in isHealing || chance(9, of: 10) }
+        .compactMap { $0.backup?.archiver.status(now: instant(on: $0)).held }
+      answer(.peersAnswered(answers), to: node, after: delay(options.backup?.latency ?? 0))
     case .probe(let began): node.backup?.probes.append((oracle.ruledCommit, began))
     case .confirm: node.backup?.read = (oracle.ruledCommit, now + 3 * Self.second)
     case .pin:

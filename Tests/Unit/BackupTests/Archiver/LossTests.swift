@@ -92,7 +92,6 @@ import Testing
   @Test func deletingAnEarlierHistoryIsNoLoss() throws {
     let old = try target.paths()
     let successor = start(2, remembering: first.remembered, with: 20...21)
-    successor.wait(milliseconds: 50_000)
     try target.delete(all: old)
     #expect(start(3, remembering: successor.remembered, with: 20...22).status.losses == [])
   }

@@ -18,8 +18,11 @@ import Testing
   }
 
   /// - Parameter knowsHistory: whether it is an old member that had fallen behind, or a new one.
-  private func newLeader(knowsHistory: Bool, interval: Duration = .seconds(1)) -> ScriptedMember {
+  private func newLeader(
+    beside peer: ScriptedMember?, knowsHistory: Bool, interval: Duration = .seconds(1)
+  ) -> ScriptedMember {
     let member = ScriptedMember(3, on: target) { $0.interval = interval }
+    member.peer = peer
     if knowsHistory { member.apply(1...5) }
     member.step(.installed(20))
     member.apply(21...22)
@@ -40,74 +43,92 @@ import Testing
     }
   }
 
-  @Test(arguments: [true, false], [1, 10, 300])
+  private func withoutThem(knowsHistory: Bool) -> [[ClosedRange<LogIndex>]] {
+    knowsHistory ? [[1...5, 22...22]] : [[1...5], [22...22]]
+  }
+
+  @Test(arguments: [true, false], [1, 10, 1200])
   func aFollowerWritesThemAndTheLeaderContinues(knowsHistory: Bool, seconds: Int) throws {
-    let leader = newLeader(knowsHistory: knowsHistory, interval: .seconds(seconds))
     let follower = follower(interval: .seconds(seconds))
-    // A new member announces its start, which has the same effect.
-    for member in [leader, follower] where !knowsHistory {
-      member.step(.request(BackupRequest(.check, index: 22)))
-    }
-    wait(seconds: seconds + 60, leader, follower)
+    let leader = newLeader(
+      beside: follower, knowsHistory: knowsHistory, interval: .seconds(seconds))
+    wait(seconds: seconds + 50, leader, follower)
     #expect(leader.events.count { $0 == .awaitingOthers } == 1)
     leader.apply(23...24)
     wait(seconds: seconds, leader)
     #expect(try target.restorableEntries() == [[1...24]])
   }
 
-  @Test func aLeaderThatHasRestartedWaitsToo() throws {
-    let leader = ScriptedMember(3, leader: 3, on: target)
-    leader.apply(21...22)
-    wait(seconds: 60, leader, follower())
-    #expect(try target.restorableEntries() == [[1...22]] && leader.status.isWriter)
-  }
-
-  @Test(arguments: [true, false], [3, 38, 45, 100])
-  func anOutageDoesNotUseUpTheWait(knowsHistory: Bool, seconds: Int) throws {
-    let (leader, follower) = (newLeader(knowsHistory: knowsHistory), follower())
-    for member in [leader, follower] { member.isTargetAway = true }
-    wait(seconds: seconds + 7, leader, follower)
-    for member in [leader, follower] { member.isTargetAway = false }
-    wait(seconds: 60, leader, follower)
+  @Test func aCheckDoesNotWaitForALongInterval() throws {
+    let follower = follower(interval: .seconds(3600))
+    let leader = newLeader(beside: follower, knowsHistory: true, interval: .seconds(3600))
+    for member in [leader, follower] { member.step(.request(BackupRequest(.check, index: 22))) }
+    wait(seconds: 45, leader, follower)
     #expect(try target.restorableEntries() == [[1...22]])
   }
 
-  @Test func aTargetThatRefusedWritesCausesNoNewHistory() throws {
-    let (leader, follower) = (newLeader(knowsHistory: false), follower())
-    for member in [leader, follower] { member.isTargetFull = true }
-    wait(seconds: 100, leader, follower)
-    leader.isTargetFull = false
-    wait(seconds: 10, leader, follower)
-    follower.isTargetFull = false
-    wait(seconds: 60, leader, follower)
+  @Test func bothHaveRestartedDuringAnOutage() throws {
+    let follower = ScriptedMember(2, leader: 3, on: target)
+    follower.isTargetAway = true
+    follower.apply(3...22)
+    let leader = ScriptedMember(3, leader: 3, on: target)
+    leader.peer = follower
+    leader.apply(21...22)
+    follower.isTargetAway = false
+    wait(seconds: 25, leader, follower)
     #expect(try target.restorableEntries() == [[1...22]] && leader.status.isWriter)
+  }
+
+  @Test(arguments: [true, false], [true, false])
+  func theWaitOutlastsAFailureOfTheTarget(knowsHistory: Bool, canList: Bool) throws {
+    let follower = follower()
+    let leader = newLeader(beside: follower, knowsHistory: knowsHistory)
+    for member in [leader, follower] {
+      (member.isTargetFull, member.isTargetAway) = (true, !canList)
+    }
+    wait(seconds: canList ? 800 : 2000, leader, follower)
+    for member in [leader, follower] {
+      (member.isTargetFull, member.isTargetAway) = (false, false)
+      wait(seconds: 25, leader, follower)
+    }
+    #expect(try target.restorableEntries() == [[1...22]])
+    #expect(try target.paths(endingIn: ".info").count == 1)
   }
 
   @Test(arguments: [true, false])
   func aStoppingLeaderLeavesThemToTheOthers(knowsHistory: Bool) throws {
-    let before = try target.paths()
-    let leader = newLeader(knowsHistory: knowsHistory)
+    let (before, follower) = (try target.paths(), follower())
+    let leader = newLeader(beside: follower, knowsHistory: knowsHistory)
     leader.step(.stop)
     #expect(try target.paths() == before && leader.archiver.isFinished)
+    follower.step(.stop)
+    #expect(try target.restorableEntries() == [[1...22]])
   }
 
-  @Test(arguments: [true, false], [1, 3600])
-  func theLeaderContinuesAloneIfNoMemberHasThem(knowsHistory: Bool, seconds: Int) throws {
-    let leader = newLeader(knowsHistory: knowsHistory, interval: .seconds(seconds))
-    let other = ScriptedMember(2, leader: 3, on: target) { $0.interval = .seconds(seconds) }
-    other.apply(21...22)
-    leader.step(.request(BackupRequest(.check, index: 22)))
-    // `apusctl backup check` waits a minute for a writer.
-    wait(seconds: 59, other, leader)
-    let expected =
-      knowsHistory ? [[1...5, 22...22]] : [[1...5], [22...22]] as [[ClosedRange<LogIndex>]]
-    #expect(try target.restorableEntries() == expected && !other.status.isWriter)
+  @Test(arguments: [true, false], [true, false])
+  func theLeaderContinuesAtOnceIfNoMemberHoldsThem(knowsHistory: Bool, isAlone: Bool) throws {
+    let other = ScriptedMember(2, leader: 3, on: target)
+    other.apply(7...22)
+    let leader = newLeader(beside: isAlone ? nil : other, knowsHistory: knowsHistory)
+    wait(seconds: 1, leader, other)
+    #expect(try target.restorableEntries() == withoutThem(knowsHistory: knowsHistory))
   }
 
-  @Test func theWaitEndsWhenTheOthersHaveHadToDropThem() throws {
-    let leader = newLeader(knowsHistory: false)
-    for index in 23...200 as ClosedRange<LogIndex> { leader.apply(index...index) }
-    wait(seconds: 7, leader)
-    #expect(try target.restorableEntries() == [[1...5], [200...200]])
+  @Test func aPeerWithAnotherTargetIsNotAwaited() throws {
+    let other = ScriptedMember(2, leader: 2, on: CountingTarget())
+    other.apply(1...1)
+    other.apply(2...22)
+    let leader = newLeader(beside: other, knowsHistory: false)
+    #expect(try target.restorableEntries() == withoutThem(knowsHistory: false))
+    #expect(leader.status.isWriter && other.status.held?.ends.contains(5) == true)
+  }
+
+  @Test(arguments: [true, false])
+  func aPeerThatCannotWriteIsAwaitedForALimitedTime(knowsHistory: Bool) throws {
+    let follower = follower()
+    follower.isTargetAway = true
+    let leader = newLeader(beside: follower, knowsHistory: knowsHistory)
+    wait(seconds: 1200, leader, follower)
+    #expect(try target.restorableEntries() == withoutThem(knowsHistory: knowsHistory))
   }
 }

@@ -15,6 +15,8 @@ final class ScriptedMember {
   private(set) var remembered: [ArchivedPoint] = []
   /// Answers this member's requests for the progress.
   weak var leader: ScriptedMember?
+  /// Tells this member which entries it holds.
+  weak var peer: ScriptedMember?
   var isTargetAway = false
   /// The target can still be listed and read.
   var isTargetFull = false
@@ -94,6 +96,9 @@ final class ScriptedMember {
       return leader?.status.forFollowers.flatMap {
         LeaderProgress(decoding: $0.encoded, cluster: Self.cluster)
       }.map { .leaderReported($0) }
+    case .askPeers:
+      let answer = peer?.status.held.flatMap { HeldEntries(decoding: $0.encoded) }
+      return .peersAnswered([answer].compactMap(\.self))
     case .prune(let retention, let file):
       prunes += 1
       return .pruned(isComplete: call { try retention.prune(target, under: file, now: time) })
