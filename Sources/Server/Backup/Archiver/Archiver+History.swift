@@ -64,7 +64,7 @@ extension Archiver {
     if isWriter, progress == nil || archivedIndex > backlog.end.index {
       logJob = .confirm(histories)
       actions.append(.confirm)
-    } else if !isWriter || (pendingSince == nil && agreedSettings != nil) {
+    } else if deferral == nil, !isWriter || (pendingSince == nil && agreedSettings != nil) {
       logRetry = Backoff()
     }
   }

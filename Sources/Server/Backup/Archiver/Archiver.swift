@@ -155,7 +155,8 @@ public struct Archiver {
       provedIndex: progress.flatMap { $0.lastIndex <= backlog.end.index ? $0.lastIndex : nil } ?? 0,
       losses: audit.losses,
       failedUpkeep: isWriter ? Upkeep.allCases.filter(failedUpkeep.contains) : [],
-      forFollowers: isWriter && !logRetry.hasFailed ? ownProgress : nil, held: heldEntries)
+      forFollowers: isWriter && !logRetry.hasFailed ? ownProgress : nil, held: heldEntries(now: now)
+    )
   }
 
   /// The entries of a restarted member's WAL that it passes in first, as one batch.

@@ -8,25 +8,26 @@ public struct HeldEntries: Equatable, Sendable {
   /// On the peer port.
   public static let path = "/backup/held"
 
-  /// The member can continue a history that ends at one of these entries.
-  let ends: Range<LogIndex>
+  /// The member can continue a history that ends at this entry or later, once it has caught up.
+  let first: LogIndex
+  /// Whether it is trying to archive entries, or only waiting for the end of its interval.
+  let isActive: Bool
   /// The ID of its history, or empty if it has not found one yet.
   let history: String
 
-  public var encoded: Bytes { Bytes("\(ends.lowerBound) \(ends.upperBound) \(history)".utf8) }
+  public var encoded: Bytes { Bytes("\(first) \(isActive ? 1 : 0) \(history)".utf8) }
 
   func continues(_ survey: HistorySurvey) -> Bool {
-    ends.contains(survey.end.index) && (history.isEmpty || history == survey.id.description)
+    first <= survey.end.index && (history.isEmpty || history == survey.id.description)
   }
 }
 
 extension HeldEntries {
   public init?(decoding body: Bytes) {
     let words = String(decoding: body, as: UTF8.self).split(separator: " ")
-    guard words.count >= 2, let first = LogIndex(words[0]), let last = LogIndex(words[1]),
-      first <= last
-    else { return nil }
-    self.init(ends: first..<last, history: words.count > 2 ? String(words[2]) : "")
+    guard words.count >= 2, let first = LogIndex(words[0]) else { return nil }
+    self.init(
+      first: first, isActive: words[1] == "1", history: words.count > 2 ? String(words[2]) : "")
   }
 }
 
@@ -38,13 +39,22 @@ extension Archiver {
     var answers: [HeldEntries]?
     /// Counts only while the target can be listed.
     var waited = Duration.zero
+    /// The latest surveys before which no holder was active.
+    var idleSurveys = 0
   }
 
-  var heldEntries: HeldEntries? {
-    guard conflict == nil, let first = progress == nil ? backlog.firstMarked : backlog.base.index
-    else { return nil }
+  /// The time for a follower to step in, with two surveys at its slowest pace.
+  private static let idleSurveysMax = 8
+
+  func heldEntries(now: Instant) -> HeldEntries? {
+    guard conflict == nil else { return nil }
+    guard let progress else {
+      return backlog.firstMarked.map { HeldEntries(first: $0, isActive: false, history: "") }
+    }
     return HeldEntries(
-      ends: first..<backlog.end.index, history: progress?.history.description ?? "")
+      first: backlog.base.index,
+      isActive: pendingSince != nil && (isWriter || !isOverdue(now: now)),
+      history: progress.history.description)
   }
 
   mutating func letOthersGoFirst(_ histories: [HistorySurvey], own: HistorySurvey?) {
@@ -55,19 +65,21 @@ extension Archiver {
         [own].compactMap(\.self).filter { $0.end.index < backlog.base.index }
       }
     guard isWriter, !missed.isEmpty else { return deferral = nil }
-    guard let answers = deferral?.answers, let waited = deferral?.waited else {
+    guard var wait = deferral, let answers = wait.answers else {
       (deferral, isWriter, needsSurvey) = (deferral ?? Deferral(), false, true)
       return
     }
-    guard answers.contains(where: { missed.contains(where: $0.continues) }) else {
-      return deferral = nil
-    }
-    deferral?.answers = nil
-    // A peer that has lost its access to the target must not stop the backup for good.
-    guard waited < settings.pauseMax + settings.extraDelay else { return }
-    if waited == .zero { actions.append(.report(.awaitingOthers)) }
-    deferral?.waited += settings.surveyInterval
-    isWriter = false
+    let holders = answers.filter { missed.contains(where: $0.continues) }
+    guard !holders.isEmpty else { return deferral = nil }
+    if wait.waited == .zero { actions.append(.report(.awaitingOthers)) }
+    wait.answers = nil
+    wait.waited += settings.surveyInterval
+    wait.idleSurveys = holders.contains(where: \.isActive) ? 0 : wait.idleSurveys + 1
+    deferral = wait
+    // A peer that cannot write must not stop the backup for good.
+    isWriter =
+      wait.idleSurveys > Self.idleSurveysMax
+      || wait.waited > settings.pauseMax + settings.extraDelay
   }
 
   mutating func peersAnswered(_ answers: [HeldEntries]) {

@@ -120,15 +120,36 @@ import Testing
     other.apply(2...22)
     let leader = newLeader(beside: other, knowsHistory: false)
     #expect(try target.restorableEntries() == withoutThem(knowsHistory: false))
-    #expect(leader.status.isWriter && other.status.held?.ends.contains(5) == true)
+    #expect(leader.status.isWriter && other.status.held?.first == 1)
   }
 
-  @Test(arguments: [true, false])
-  func aPeerThatCannotWriteIsAwaitedForALimitedTime(knowsHistory: Bool) throws {
+  @Test func aPeerThatIsAboutToApplyThemIsAwaited() throws {
+    let follower = ScriptedMember(2, leader: 3, on: target)
+    follower.apply(1...5)
+    let leader = newLeader(beside: follower, knowsHistory: false)
+    follower.apply(6...22)
+    wait(seconds: 30, leader, follower)
+    #expect(try target.restorableEntries() == [[1...22]])
+  }
+
+  @Test(arguments: [true, false], [true, false])
+  func aPeerThatCannotWriteIsAwaitedForALimitedTime(knowsHistory: Bool, canList: Bool) throws {
     let follower = follower()
-    follower.isTargetAway = true
+    (follower.isTargetFull, follower.isTargetAway) = (true, !canList)
     let leader = newLeader(beside: follower, knowsHistory: knowsHistory)
-    wait(seconds: 1200, leader, follower)
+    // `apusctl backup check` waits a minute for a writer.
+    wait(seconds: canList ? 1200 : 59, leader, follower)
     #expect(try target.restorableEntries() == withoutThem(knowsHistory: knowsHistory))
+  }
+
+  @Test func askingDoesNotShortenTheDelayAfterAFailure() {
+    let leader = ScriptedMember(3, on: target)
+    leader.apply(1...5)
+    leader.isTargetFull = true
+    leader.step(.installed(20))
+    leader.apply(21...22)
+    leader.step(.leader(3))
+    wait(seconds: 60, leader)
+    #expect((10...20).contains(leader.refusedWrites))
   }
 }

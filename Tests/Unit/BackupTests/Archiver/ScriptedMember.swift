@@ -11,6 +11,7 @@ final class ScriptedMember {
   private(set) var archiver: Archiver
   private(set) var events: [Archiver.Event] = []
   private(set) var prunes = 0
+  private(set) var refusedWrites = 0
   private(set) var now = Instant.zero
   private(set) var remembered: [ArchivedPoint] = []
   /// Answers this member's requests for the progress.
@@ -108,7 +109,10 @@ final class ScriptedMember {
     }
   }
 
-  private func succeeds(_ body: () throws -> Void) -> Bool { !isTargetFull && call(body) != nil }
+  private func succeeds(_ body: () throws -> Void) -> Bool {
+    if isTargetFull { refusedWrites += 1 }
+    return !isTargetFull && call(body) != nil
+  }
 
   private func call<Value>(_ body: () throws -> Value) -> Value? {
     isTargetAway ? nil : try? body()
