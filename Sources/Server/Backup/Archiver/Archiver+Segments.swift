@@ -79,7 +79,7 @@ extension Archiver {
       clockSample = nil
       return logJobFailed(now: now)
     }
-    logRetry = Backoff()
+    (logRetry, deferral) = (Backoff(), nil)
     guard var progress, progress.history == name.history else { return }
     if let end = progress.end, name.first > end.index + 1 {
       actions.append(.report(.gap(missing: end.index + 1...name.first - 1)))

@@ -140,6 +140,10 @@ import Testing
     // `apusctl backup check` waits a minute for a writer.
     wait(seconds: canList ? 1200 : 59, leader, follower)
     #expect(try target.restorableEntries() == withoutThem(knowsHistory: knowsHistory))
+    leader.apply(23...24)
+    #expect(leader.archiver.deferral == nil)
+    leader.step(.stop)
+    #expect(try target.restorableEntries().last?.last == 22...24)
   }
 
   @Test func askingDoesNotShortenTheDelayAfterAFailure() {
