@@ -55,7 +55,7 @@ extension Archiver {
 
   /// A response can only postpone surveys. Without one, as under etcd, they become due as usual.
   mutating func leaderReported(_ report: LeaderProgress, now: Instant) {
-    guard logJob == nil, !needsSurvey, !isLeader else { return }
+    guard logJob == nil, !needsSurvey, !isLeader, deferral == nil else { return }
     defer { leaderOutline = report.outline }
     let own = ownProgress?.outline
     // A leader whose folder is not shared differs for good, so only a change causes a survey.

@@ -114,6 +114,18 @@ import Testing
     #expect(try target.restorableEntries() == withoutThem(knowsHistory: knowsHistory))
   }
 
+  @Test func aFormerLeaderThatHasWaitedStillWritesWhenItStops() throws {
+    let successor = follower()
+    let former = newLeader(beside: successor, knowsHistory: true)
+    former.leader = successor
+    for member in [successor, former] { member.step(.leader(2)) }
+    wait(seconds: 20, successor, former)
+    former.apply(23...24)
+    #expect(former.archiver.deferral == nil)
+    former.step(.stop)
+    #expect(try target.restorableEntries() == [[1...24]])
+  }
+
   @Test func aPeerWithAnotherTargetIsNotAwaited() throws {
     let other = ScriptedMember(2, leader: 2, on: CountingTarget())
     other.apply(1...1)
