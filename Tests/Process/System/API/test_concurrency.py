@@ -525,6 +525,8 @@ def test_leader_is_killed(api, name):
             client.unlock(held.key)
             assert client.keys(name)[0].key == call.result().key
             # Without a quorum: an error as of any write, and an observer that insists is told.
+            # The call needs the quorum for one more read after its key has appeared.
+            client.settling = 0.5
             waiting = client.waiting_lock(name)
             next(m for m in cluster.members if m not in (leader, near)).kill()
             error = observer.answers.get(timeout=20)

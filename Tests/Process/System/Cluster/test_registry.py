@@ -160,6 +160,8 @@ def test_a_founder_by_discovery_is_repaired_without_its_member_list():
         registry.ctl("del", f"{FOLDER}/_config/size", check=True)
         for number in range(30):
             put(cluster, member, f"key{number}")
+        # Without a snapshot, the member would rebuild its store from the WAL.
+        member.wait_log("saved snapshot")
         member.stop()
         with member.store_tree.open("r+b") as file:
             file.write(bytes(member.store_tree.stat().st_size))
