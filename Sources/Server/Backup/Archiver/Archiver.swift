@@ -119,9 +119,9 @@ public struct Archiver {
   /// The entries up to which the operator has asked for a snapshot, and for a read-back.
   var requestedSnapshot: LogIndex = 0
   var requestedCheck: LogIndex = 0
-  /// An entry that is archived without the interval's delay, because the operator waits for it, or
-  /// a member that has just started, which may be unable to recognise the history until it grows.
-  var awaitedIndex: LogIndex = 0
+  /// Entries that are archived without the interval's delay. The operator waits for the one. With
+  /// the other a member has started, which may be unable to recognise the history until it grows.
+  var awaited: (request: LogIndex, start: LogIndex) = (0, 0)
 
   var hashes = HashSchedule()
 
@@ -138,7 +138,8 @@ public struct Archiver {
 
   /// Whether a member that is shutting down has nothing more to wait for.
   public var isFinished: Bool {
-    let cannotWrite = progress == nil || logRetry.hasFailed || conflict != nil || deferral != nil
+    let lacksHistory = if case .survey = logJob { false } else { progress == nil }
+    let cannotWrite = lacksHistory || logRetry.hasFailed || conflict != nil || deferral != nil
     return isStopping && (pendingSince == nil || cannotWrite)
   }
 
@@ -197,6 +198,7 @@ public struct Archiver {
       // If all members stop together, none of them can rely on another.
       isStopping = true
       logRetry = Backoff()
+      forgetDeferral()
       startWriting()
     }
   }
@@ -219,7 +221,7 @@ public struct Archiver {
     switch request.action {
     case .report: break
     case .check:
-      awaitedIndex = request.index
+      awaited.request = request.index
       if isWriter { requestedCheck = request.index }
       if request.index != audit.requested {
         (audit.requested, audit.isNeeded) = (request.index, true)
@@ -227,8 +229,9 @@ public struct Archiver {
     case .acceptLoss:
       if audit.accepted != audit.losses { (audit.accepted, audit.isNeeded) = (audit.losses, true) }
     case .snapshot:
-      awaitedIndex = request.index
+      awaited.request = request.index
       if isWriter { requestedSnapshot = request.index }
+      deferral?.hurry()
     case .reconfigure: (mayReconfigure, needsSurvey) = (true, true)
     }
   }
@@ -245,7 +248,7 @@ public struct Archiver {
     if settings.extraDelay > .zero,
       let start = batch.entries.last(where: { $0.request?.kind == .clusterMemberAttributesSet })
     {
-      awaitedIndex = start.index
+      awaited.start = start.index
     }
     backlog.append(batch, at: appliedAt, timing: clock.timing(of: batch, appliedAt: appliedAt))
     if pendingSince == nil, batch.lastIndex > archivedIndex { pendingSince = appliedAt }
@@ -272,9 +275,10 @@ public struct Archiver {
 
   var archivedIndex: LogIndex { progress?.end?.index ?? 0 }
 
-  /// When the awaited entry arrived, unless it is archived.
+  /// When the first awaited entry arrived that is not archived.
   var awaitedSince: Instant? {
-    archivedIndex < awaitedIndex ? backlog.arrival(after: awaitedIndex - 1) : nil
+    [awaited.request, awaited.start].filter { $0 > archivedIndex }.min()
+      .flatMap { backlog.arrival(after: $0 - 1) }
   }
 
   /// Without a mark, a member can neither recognise a history nor begin one.

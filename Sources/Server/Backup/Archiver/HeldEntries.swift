@@ -12,22 +12,27 @@ public struct HeldEntries: Equatable, Sendable {
   let first: LogIndex
   /// Whether it is trying to archive entries, or only waiting for the end of its interval.
   let isActive: Bool
-  /// The ID of its history, or empty if it has not found one yet.
-  let history: String
+  /// Whether its last attempt to list or to write the target has failed.
+  let hasFailed: Bool
+  /// Nil if it has not found its history yet.
+  let history: HistoryID?
 
-  public var encoded: Bytes { Bytes("\(first) \(isActive ? 1 : 0) \(history)".utf8) }
+  public var encoded: Bytes {
+    Bytes("\(first) \(isActive ? 1 : 0) \(hasFailed ? 1 : 0) \(history?.description ?? "")".utf8)
+  }
 
   func continues(_ survey: HistorySurvey) -> Bool {
-    first <= survey.end.index && (history.isEmpty || history == survey.id.description)
+    first <= survey.end.index && (history == nil || history == survey.id)
   }
 }
 
 extension HeldEntries {
-  public init?(decoding body: Bytes) {
+  public init?(decoding body: Bytes, cluster: ClusterID) {
     let words = String(decoding: body, as: UTF8.self).split(separator: " ")
-    guard words.count >= 2, let first = LogIndex(words[0]) else { return nil }
+    guard words.count >= 3, let first = LogIndex(words[0]) else { return nil }
     self.init(
-      first: first, isActive: words[1] == "1", history: words.count > 2 ? String(words[2]) : "")
+      first: first, isActive: words[1] == "1", hasFailed: words[2] == "1",
+      history: words.dropFirst(3).first.flatMap { HistoryID(cluster: cluster, name: $0) })
   }
 }
 
@@ -41,20 +46,28 @@ extension Archiver {
     var waited = Duration.zero
     /// The latest surveys before which no holder was active.
     var idleSurveys = 0
+    /// The latest surveys before which all holders had failed, since the operator asked for a snapshot.
+    var failedSurveys: Int?
+
+    mutating func hurry() { failedSurveys = failedSurveys ?? 0 }
   }
 
   /// The time for a follower to step in, with two surveys at its slowest pace.
   private static let idleSurveysMax = 8
+  /// The time for a holder to retry, in case the operator has just repaired the target.
+  private static let failedSurveysMax = 2
 
   func heldEntries(now: Instant) -> HeldEntries? {
     guard conflict == nil else { return nil }
     guard let progress else {
-      return backlog.firstMarked.map { HeldEntries(first: $0, isActive: false, history: "") }
+      return backlog.firstMarked.map {
+        HeldEntries(first: $0, isActive: false, hasFailed: logRetry.hasFailed, history: nil)
+      }
     }
     return HeldEntries(
       first: backlog.base.index,
       isActive: pendingSince != nil && (isWriter || !isOverdue(now: now)),
-      history: progress.history.description)
+      hasFailed: logRetry.hasFailed, history: progress.history)
   }
 
   mutating func letOthersGoFirst(_ histories: [HistorySurvey], own: HistorySurvey?) {
@@ -75,15 +88,22 @@ extension Archiver {
     wait.answers = nil
     wait.waited += settings.surveyInterval
     wait.idleSurveys = holders.contains(where: \.isActive) ? 0 : wait.idleSurveys + 1
+    wait.failedSurveys = wait.failedSurveys.map { holders.allSatisfy(\.hasFailed) ? $0 + 1 : 0 }
     deferral = wait
     // A peer that cannot write must not stop the backup for good.
     isWriter =
-      wait.idleSurveys > Self.idleSurveysMax
+      wait.idleSurveys > Self.idleSurveysMax || wait.failedSurveys ?? 0 > Self.failedSurveysMax
       || wait.waited > settings.pauseMax + settings.extraDelay
   }
 
+  /// A stopping member cannot reach its peers. Its last survey shows whether a holder has written.
+  mutating func forgetDeferral() {
+    deferral = nil
+    if case .askPeers = logJob { logJob = nil }
+  }
+
   mutating func peersAnswered(_ answers: [HeldEntries]) {
-    guard case .askPeers = logJob else { preconditionFailure("no peer was asked") }
+    guard case .askPeers = logJob else { return precondition(isStopping, "no peer was asked") }
     (logJob, needsSurvey) = (nil, true)
     deferral?.answers = answers
   }

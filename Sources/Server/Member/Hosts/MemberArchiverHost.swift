@@ -69,7 +69,9 @@ final class MemberArchiverHost: ArchiverHost {
       let responses = try await urls.concurrentCompactMap {
         try await runtime.get($0, HeldEntries.path, timeout: settings.surveyInterval)
       }
-      done(responses.filter { $0.status == 200 }.compactMap { HeldEntries(decoding: $0.body) })
+      done(
+        responses.filter { $0.status == 200 }
+          .compactMap { HeldEntries(decoding: $0.body, cluster: settings.cluster) })
     }
   }
 

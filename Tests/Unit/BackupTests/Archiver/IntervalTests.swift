@@ -1,4 +1,6 @@
 import ApusBase
+import RaftActor
+import StoreActor
 import Synchronization
 import Testing
 
@@ -44,6 +46,19 @@ import Testing
     leader.step(.request(BackupRequest(.check, index: 2)))
     leader.wait(milliseconds: 700)
     #expect(leader.status.checkedIndex == 2)
+  }
+
+  @Test func aStartDoesNotWaitForTheIntervalEvenAfterARepeatedCheck() throws {
+    let leader = member(1)
+    let start = Bytes().withUnsafeBytes {
+      InternalRequestEnvelope.wrap(
+        field: InternalRequestEnvelope.Kind.clusterMemberAttributesSet.rawValue, payload: $0,
+        requestID: 1, username: [])
+    }
+    leader.apply([Entry(term: 2, index: 2, data: start)])
+    leader.step(.request(BackupRequest(.check, index: 1)))
+    leader.wait(milliseconds: 700)
+    #expect(try target.restorableEntries() == [[1...2]])
   }
 
   /// Each file is stored 29.6 s after its only entry, which would hide a clock that is as fast.

@@ -126,6 +126,48 @@ import Testing
     #expect(try target.restorableEntries() == [[1...24]])
   }
 
+  @Test(arguments: [true, false], [true, false])
+  func aLeaderThatStopsJustAfterAFollowerHasWrittenArchivesTheRest(
+    knowsHistory: Bool, isAsking: Bool
+  ) throws {
+    let follower = follower()
+    let leader = newLeader(beside: follower, knowsHistory: knowsHistory)
+    leader.isCutOff = true
+    if isAsking { wait(seconds: 7, leader) }
+    follower.step(.stop)
+    leader.apply(23...24)
+    var stopping = leader.archiver
+    stopping.step(.stop, now: leader.now)
+    _ = stopping.takeActions(now: leader.now)
+    #expect(!stopping.isFinished)
+    leader.step(.stop)
+    #expect(try target.restorableEntries() == [[1...24]] && leader.archiver.isFinished)
+    if isAsking { leader.step(.peersAnswered([])) }
+  }
+
+  @Test(arguments: [true, false], [true, false])
+  func aRequestedSnapshotEndsTheWaitForAPeerThatFails(knowsHistory: Bool, canList: Bool) throws {
+    let follower = follower()
+    (follower.isTargetFull, follower.isTargetAway) = (true, !canList)
+    let leader = newLeader(beside: follower, knowsHistory: knowsHistory)
+    wait(seconds: 20, leader, follower)
+    leader.step(.request(BackupRequest(.snapshot, index: 22)))
+    wait(seconds: 19, leader, follower)
+    #expect(try target.restorableEntries() == withoutThem(knowsHistory: knowsHistory))
+  }
+
+  @Test(arguments: [true, false], [0, 30, 31, 32, 33, 34, 35])
+  func aRequestedSnapshotStillWaitsForAPeerThatCanWrite(knowsHistory: Bool, outage: Int) throws {
+    let follower = follower()
+    let leader = newLeader(beside: follower, knowsHistory: knowsHistory)
+    follower.isTargetFull = true
+    wait(seconds: outage, leader, follower)
+    follower.isTargetFull = false
+    leader.step(.request(BackupRequest(.snapshot, index: 22)))
+    wait(seconds: 30, leader, follower)
+    #expect(try target.restorableEntries() == [[1...22]])
+  }
+
   @Test func aPeerWithAnotherTargetIsNotAwaited() throws {
     let other = ScriptedMember(2, leader: 2, on: CountingTarget())
     other.apply(1...1)

@@ -98,8 +98,10 @@ final class ScriptedMember {
         LeaderProgress(decoding: $0.encoded, cluster: Self.cluster)
       }.map { .leaderReported($0) }
     case .askPeers:
-      let answer = peer?.status.held.flatMap { HeldEntries(decoding: $0.encoded) }
-      return .peersAnswered([answer].compactMap(\.self))
+      let answer = peer?.status.held.flatMap {
+        HeldEntries(decoding: $0.encoded, cluster: Self.cluster)
+      }
+      return isCutOff ? nil : .peersAnswered([answer].compactMap(\.self))
     case .prune(let retention, let file):
       prunes += 1
       return .pruned(isComplete: call { try retention.prune(target, under: file, now: time) })
