@@ -35,7 +35,7 @@ class Record:
 
     def is_worse_than(self, other, noise=0):
         return not other.failures and (bool(self.failures) or any(
-            kind not in self.latencies or p90(self.latencies[kind]) > FACTOR * p90(times) + ALLOWANCE + noise
+            kind not in self.latencies or p90(self.latencies[kind]) > FACTOR * p90(times, like=self.latencies[kind]) + ALLOWANCE + noise
             for kind, times in other.latencies.items()
             # If the other server has failed most writes, its watcher has had far less to receive.
             if kind != "event" or len(self.latencies.get(kind, ())) <= 2 * len(times)))
@@ -50,8 +50,11 @@ class Records(dict):
         self.noise = WAKEUPS * max(0, lag - IDLE_LAG)
 
 
-def p90(times):
-    return sorted(times)[math.ceil(len(times) * 0.9) - 1]
+def p90(times, like=None):
+    """The p90 of nine calls is the slowest, while that of ten leaves the slowest out. So that one more call
+    does not decide a comparison, the result is at the quantile at which the p90 of `like` really lies."""
+    count = len(like or times)
+    return sorted(times)[math.ceil(math.ceil(count * 0.9) * len(times) / count) - 1]
 
 
 def noise(records, reference):
