@@ -17,7 +17,7 @@ extension Archiver {
   }
 
   mutating func beginSurvey(now: Instant) {
-    if let deferral, deferral.answers == nil {
+    if let deferral, deferral.answers == nil, !isStopping {
       logJob = .askPeers
       return actions.append(.askPeers)
     }

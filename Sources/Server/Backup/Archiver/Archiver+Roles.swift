@@ -30,7 +30,7 @@ extension Archiver {
     let mustWrite = hasStalled(histories, now: now) || isLeader || isStopping || mayReconfigure
     let keepsWriting = isWriter && progress != nil && !(own.map(hasOtherWriter) ?? false)
     isWriter = conflict == nil && (mustWrite || keepsWriting)
-    letOthersGoFirst(histories, own: own)
+    letOthersGoFirst(histories, own: own, now: now)
   }
 
   /// Whether a member with a better claim has written since this member's previous survey.

@@ -138,15 +138,17 @@ public struct Archiver {
 
   /// Whether a member that is shutting down has nothing more to wait for.
   public var isFinished: Bool {
-    let lacksHistory = if case .survey = logJob { false } else { progress == nil }
-    let cannotWrite = lacksHistory || logRetry.hasFailed || conflict != nil || deferral != nil
+    // A member that waits for others looks once more whether they have written.
+    let isSurveying = if case .survey = logJob { true } else { false }
+    let lacksPlace = deferral == nil ? progress == nil : !isSurveying
+    let cannotWrite = lacksPlace || logRetry.hasFailed || conflict != nil
     return isStopping && (pendingSince == nil || cannotWrite)
   }
 
   public func status(now: Instant) -> Status {
     let hasFailed = isWriter && (damage != nil || inspection.hasFailed)
     return Status(
-      isWriter: isWriter,
+      isWriter: isWriter, isWaiting: deferral?.waited ?? .zero > .zero,
       isRestorable: progress?.isRestorable == true && conflict == nil && !hasFailed,
       lag: canFindHistory ? now - (pendingSince ?? now) : .zero, end: progress?.end,
       snapshot: progress?.snapshot, bufferedBytes: backlog.bytes, history: progress?.history,
@@ -193,12 +195,13 @@ public struct Archiver {
     case .audited(let result): audited(result, now: now)
     case .leaderReported(let report): leaderReported(report, now: now)
     case .peersAnswered(let answers): peersAnswered(answers)
-    case .request(let request): accept(request)
+    case .request(let request): accept(request, now: now)
     case .stop:
       // If all members stop together, none of them can rely on another.
       isStopping = true
       logRetry = Backoff()
-      forgetDeferral()
+      // The member can no longer reach its peers.
+      if case .askPeers = logJob { logJob = nil }
       startWriting()
     }
   }
@@ -217,7 +220,7 @@ public struct Archiver {
     return actions
   }
 
-  private mutating func accept(_ request: BackupRequest) {
+  private mutating func accept(_ request: BackupRequest, now: Instant) {
     switch request.action {
     case .report: break
     case .check:
@@ -231,7 +234,7 @@ public struct Archiver {
     case .snapshot:
       awaited.request = request.index
       if isWriter { requestedSnapshot = request.index }
-      deferral?.hurry()
+      noteSnapshotRequest(now: now)
     case .reconfigure: (mayReconfigure, needsSurvey) = (true, true)
     }
   }

@@ -143,6 +143,8 @@ extension Archiver {
 
   public struct Status: Equatable, Sendable {
     public var isWriter: Bool
+    /// Whether it waits for another member to archive entries that it lacks.
+    public var isWaiting: Bool
     /// Whether a snapshot leads to the end of the archive, and reading back has not failed.
     public var isRestorable: Bool
     /// The age of the oldest entry that is not known to be archived.

@@ -52,6 +52,8 @@ public struct BackupReport: Equatable, Sendable {
   /// The member's key ID and retention; empty without `--backup-to`.
   public var settings = ""
   public var isWriter = false
+  /// See ``Archiver/Status/isWaiting``.
+  public var isWaiting = false
   public var snapshotIndex: LogIndex = 0
   public var checkedIndex: LogIndex = 0
   public var conflict = ""
@@ -84,6 +86,7 @@ public struct BackupReport: Equatable, Sendable {
       case 12: provedIndex = try field.uint64()
       case 13: loss = try text()
       case 14: failedUpkeep = try text()
+      case 15: isWaiting = try field.bool()
       default: break
       }
     }
@@ -93,6 +96,7 @@ public struct BackupReport: Equatable, Sendable {
     history = status.history?.fullName ?? ""
     provedIndex = status.provedIndex
     isWriter = status.isWriter
+    isWaiting = status.isWaiting
     snapshotIndex = status.snapshot?.index ?? 0
     checkedIndex = status.checkedIndex
     conflict = status.conflict ?? ""
@@ -117,6 +121,7 @@ public struct BackupReport: Equatable, Sendable {
     writer.field(12, provedIndex)
     writer.field(13, loss.utf8)
     writer.field(14, failedUpkeep.utf8)
+    writer.field(15, isWaiting)
     return writer.bytes
   }
 }

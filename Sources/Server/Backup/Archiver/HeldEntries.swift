@@ -12,13 +12,11 @@ public struct HeldEntries: Equatable, Sendable {
   let first: LogIndex
   /// Whether it is trying to archive entries, or only waiting for the end of its interval.
   let isActive: Bool
-  /// Whether its last attempt to list or to write the target has failed.
-  let hasFailed: Bool
   /// Nil if it has not found its history yet.
   let history: HistoryID?
 
   public var encoded: Bytes {
-    Bytes("\(first) \(isActive ? 1 : 0) \(hasFailed ? 1 : 0) \(history?.description ?? "")".utf8)
+    Bytes("\(first) \(isActive ? 1 : 0) \(history?.description ?? "")".utf8)
   }
 
   func continues(_ survey: HistorySurvey) -> Bool {
@@ -29,10 +27,10 @@ public struct HeldEntries: Equatable, Sendable {
 extension HeldEntries {
   public init?(decoding body: Bytes, cluster: ClusterID) {
     let words = String(decoding: body, as: UTF8.self).split(separator: " ")
-    guard words.count >= 3, let first = LogIndex(words[0]) else { return nil }
+    guard words.count >= 2, let first = LogIndex(words[0]) else { return nil }
     self.init(
-      first: first, isActive: words[1] == "1", hasFailed: words[2] == "1",
-      history: words.dropFirst(3).first.flatMap { HistoryID(cluster: cluster, name: $0) })
+      first: first, isActive: words[1] == "1",
+      history: words.dropFirst(2).first.flatMap { HistoryID(cluster: cluster, name: $0) })
   }
 }
 
@@ -46,31 +44,25 @@ extension Archiver {
     var waited = Duration.zero
     /// The latest surveys before which no holder was active.
     var idleSurveys = 0
-    /// The latest surveys before which all holders had failed, since the operator asked for a snapshot.
-    var failedSurveys: Int?
-
-    mutating func hurry() { failedSurveys = failedSurveys ?? 0 }
+    /// The time in which `apusctl backup snapshot` has been repeating its request.
+    var requested: ClosedRange<Instant>?
   }
 
   /// The time for a follower to step in, with two surveys at its slowest pace.
   private static let idleSurveysMax = 8
-  /// The time for a holder to retry, in case the operator has just repaired the target.
-  private static let failedSurveysMax = 2
 
   func heldEntries(now: Instant) -> HeldEntries? {
     guard conflict == nil else { return nil }
     guard let progress else {
-      return backlog.firstMarked.map {
-        HeldEntries(first: $0, isActive: false, hasFailed: logRetry.hasFailed, history: nil)
-      }
+      return backlog.firstMarked.map { HeldEntries(first: $0, isActive: false, history: nil) }
     }
     return HeldEntries(
       first: backlog.base.index,
       isActive: pendingSince != nil && (isWriter || !isOverdue(now: now)),
-      hasFailed: logRetry.hasFailed, history: progress.history)
+      history: progress.history)
   }
 
-  mutating func letOthersGoFirst(_ histories: [HistorySurvey], own: HistorySurvey?) {
+  mutating func letOthersGoFirst(_ histories: [HistorySurvey], own: HistorySurvey?, now: Instant) {
     let missed =
       if progress == nil {
         histories.filter { backlog.relation(to: $0.end) == .unknown }
@@ -79,7 +71,7 @@ extension Archiver {
       }
     guard isWriter, !missed.isEmpty else { return deferral = nil }
     guard var wait = deferral, let answers = wait.answers else {
-      (deferral, isWriter, needsSurvey) = (deferral ?? Deferral(), false, true)
+      (deferral, isWriter, needsSurvey) = (deferral ?? Deferral(), false, !isStopping)
       return
     }
     let holders = answers.filter { missed.contains(where: $0.continues) }
@@ -88,18 +80,29 @@ extension Archiver {
     wait.answers = nil
     wait.waited += settings.surveyInterval
     wait.idleSurveys = holders.contains(where: \.isActive) ? 0 : wait.idleSurveys + 1
-    wait.failedSurveys = wait.failedSurveys.map { holders.allSatisfy(\.hasFailed) ? $0 + 1 : 0 }
     deferral = wait
     // A peer that cannot write must not stop the backup for good.
     isWriter =
-      wait.idleSurveys > Self.idleSurveysMax || wait.failedSurveys ?? 0 > Self.failedSurveysMax
+      wait.idleSurveys > Self.idleSurveysMax || isSnapshotOverdue(now: now)
       || wait.waited > settings.pauseMax + settings.extraDelay
   }
 
-  /// A stopping member cannot reach its peers. Its last survey shows whether a holder has written.
-  mutating func forgetDeferral() {
-    deferral = nil
-    if case .askPeers = logJob { logJob = nil }
+  mutating func noteSnapshotRequest(now: Instant) {
+    let since = snapshotRequestedSince(now: now) ?? now
+    deferral?.requested = since...now
+  }
+
+  /// A request ends with its command, so that an attempt during an outage costs no entries later.
+  private func snapshotRequestedSince(now: Instant) -> Instant? {
+    deferral?.requested.flatMap {
+      now - $0.upperBound < settings.surveyInterval ? $0.lowerBound : nil
+    }
+  }
+
+  /// Whether the operator has waited long enough for a holder to write, and none has.
+  private func isSnapshotOverdue(now: Instant) -> Bool {
+    guard let requested = snapshotRequestedSince(now: now), let stall else { return false }
+    return now - max(requested, stall.since) >= settings.surveyInterval * Self.idleSurveysMax
   }
 
   mutating func peersAnswered(_ answers: [HeldEntries]) {

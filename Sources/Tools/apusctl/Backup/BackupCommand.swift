@@ -58,7 +58,7 @@ enum BackupCommand {
     let takesSnapshot = action == .snapshot || action == .reconfigure
     var marker = try await writeMarker(session.client, at: operation.endpoint)
     if takesSnapshot {
-      try await operation.snapshot(through: marker.index)
+      try await operation.snapshot(through: marker.index) { call.console.printError("\($0).") }
       // A pass that has reached the first marker may have begun at the previous snapshot.
       marker = try await writeMarker(session.client, at: operation.endpoint)
     }

@@ -4,7 +4,7 @@ import ApusCommandKit
 import EtcdClient
 
 /// Repeats a request to all members until the writer has fulfilled it, so it survives a failover.
-struct BackupOperation {
+final class BackupOperation {
   private typealias Member = BackupMembers.Member
 
   private static let pollInterval = Duration.milliseconds(200)
@@ -15,6 +15,8 @@ struct BackupOperation {
 
   private let cluster: BackupMembers
   private let deadline: Instant
+  /// Members that write the snapshot if those they wait for do not. Only their failures count then.
+  private var waiting: Set<MemberID> = []
   /// Of the writer, if it is known and votes.
   let endpoint: Endpoint
 
@@ -81,10 +83,17 @@ struct BackupOperation {
     return [loss, upkeep].compactMap(\.self)
   }
 
-  func snapshot(through index: LogIndex) async throws(CommandFailure) {
+  func snapshot(through index: LogIndex, notify: (String) -> Void) async throws(CommandFailure) {
     _ = try await wait(BackupRequest(.snapshot, index: index), for: "the snapshot") {
       (members) throws(CommandFailure) in
       if !members.contains(where: \.report.conflict.isEmpty) { try requireAgreement(members) }
+      for member in members
+      where member.report.isWaiting && waiting.insert(member.report.member).inserted {
+        notify(
+          "\(cluster.name(of: member)) lacks some entries, and waits for another member to archive "
+            + "them. If none does (in about 45 s by default), the backup continues without them. "
+            + "To keep waiting instead, interrupt this command")
+      }
       return members.first { $0.report.snapshotIndex >= index }
     }
   }
@@ -119,10 +128,13 @@ struct BackupOperation {
     while true {
       let members = try await cluster.send(request)
       if let member = try finished(members) { return member.report }
-      if let member = members.first(where: { newFailures(of: $0) >= Self.failuresMax }) {
+      let decisive = members.filter { waiting.isEmpty || waiting.contains($0.report.member) }
+      if let member = decisive.first(where: { newFailures(of: $0) >= Self.failuresMax }) {
         throw Self.failure(line(member, \.lastFailure))
       }
-      if members.contains(where: \.report.isWriter) { writerSeenAt = .now }
+      if members.contains(where: { $0.report.isWriter || $0.report.isWaiting }) {
+        writerSeenAt = .now
+      }
       guard Instant.now - writerSeenAt < Self.writerTimeout else {
         throw Self.failure(
           "no member that responds writes the backup. Give the leader with --endpoints")

@@ -43,6 +43,16 @@ import Testing
     }
   }
 
+  /// Repeats the request, as `apusctl backup snapshot` does.
+  private func requestSnapshot(seconds: Int, _ leader: ScriptedMember, _ follower: ScriptedMember) {
+    for _ in 0..<seconds {
+      for member in [leader, follower] {
+        member.step(.request(BackupRequest(.snapshot, index: 22)))
+      }
+      wait(seconds: 1, leader, follower)
+    }
+  }
+
   private func withoutThem(knowsHistory: Bool) -> [[ClosedRange<LogIndex>]] {
     knowsHistory ? [[1...5, 22...22]] : [[1...5], [22...22]]
   }
@@ -145,26 +155,40 @@ import Testing
     if isAsking { leader.step(.peersAnswered([])) }
   }
 
-  @Test(arguments: [true, false], [true, false])
-  func aRequestedSnapshotEndsTheWaitForAPeerThatFails(knowsHistory: Bool, canList: Bool) throws {
+  @Test(arguments: [true, false])
+  func aRequestedSnapshotEndsTheWaitForAPeerThatDoesNotWrite(knowsHistory: Bool) throws {
     let follower = follower()
-    (follower.isTargetFull, follower.isTargetAway) = (true, !canList)
+    follower.isTargetFull = true
     let leader = newLeader(beside: follower, knowsHistory: knowsHistory)
     wait(seconds: 20, leader, follower)
-    leader.step(.request(BackupRequest(.snapshot, index: 22)))
-    wait(seconds: 19, leader, follower)
+    #expect(leader.status.isWaiting)
+    requestSnapshot(seconds: 47, leader, follower)
     #expect(try target.restorableEntries() == withoutThem(knowsHistory: knowsHistory))
+    #expect(!leader.status.isWaiting)
   }
 
-  @Test(arguments: [true, false], [0, 30, 31, 32, 33, 34, 35])
+  @Test(arguments: [true, false], [0, 100])
   func aRequestedSnapshotStillWaitsForAPeerThatCanWrite(knowsHistory: Bool, outage: Int) throws {
-    let follower = follower()
+    let follower = follower(interval: .seconds(outage == 0 ? 3600 : 1))
     let leader = newLeader(beside: follower, knowsHistory: knowsHistory)
     follower.isTargetFull = true
     wait(seconds: outage, leader, follower)
     follower.isTargetFull = false
-    leader.step(.request(BackupRequest(.snapshot, index: 22)))
-    wait(seconds: 30, leader, follower)
+    requestSnapshot(seconds: 60, leader, follower)
+    #expect(try target.restorableEntries() == [[1...22]])
+  }
+
+  @Test(arguments: [true, false])
+  func anInterruptedRequestLeavesTheWaitAsItWas(knowsHistory: Bool) throws {
+    let follower = follower()
+    follower.isTargetFull = true
+    let leader = newLeader(beside: follower, knowsHistory: knowsHistory)
+    for _ in 0..<3 {
+      requestSnapshot(seconds: 30, leader, follower)
+      wait(seconds: 60, leader, follower)
+    }
+    follower.isTargetFull = false
+    wait(seconds: 25, leader, follower)
     #expect(try target.restorableEntries() == [[1...22]])
   }
 
