@@ -25,6 +25,7 @@ def record(*puts, failures=0, **others):
     (record(9, *[0.1] * 9), record(9, *[0.1] * 8), False),
     (record(1, *[0.1] * 9), record(9, *[0.1] * 8), True),
     (record(9, *[0.1] * 9), record(9, 9, *[0.1] * 8), True),
+    (record(2, *[0.01] * 999), record(*[3] * 9), True),
     (record(0.1), record(0.1, failures=1), True),
     (record(0.1, failures=1), record(9, failures=5), False),
     (record(0.1, list=[1]), record(*[0.1] * 99, list=[3]), True),

@@ -52,8 +52,9 @@ class Records(dict):
 
 def p90(times, like=None):
     """The p90 of nine calls is the slowest, while that of ten leaves the slowest out. So that one more call
-    does not decide a comparison, the result is at the quantile at which the p90 of `like` really lies."""
-    count = len(like or times)
+    does not decide a comparison, the result is at the quantile at which the p90 of `like` really lies,
+    unless `like` has far fewer calls, which is how a starved client looks."""
+    count = len(like) if like and len(times) <= 1.5 * len(like) else len(times)
     return sorted(times)[math.ceil(math.ceil(count * 0.9) * len(times) / count) - 1]
 
 
