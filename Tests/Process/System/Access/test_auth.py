@@ -58,6 +58,8 @@ def test_a_lagging_member_gets_users_with_the_snapshot():
         enable(cluster, endpoints=others)
         for number in range(90):
             cluster.ctl(*ROOT, "put", f"k{number}", "v", endpoints=others[:1], check=True)
+        for member in set(cluster.members) - {late}:
+            member.wait_snapshot(45)
         late.start().wait_ready()
         late.wait_log("applied snapshot")
         check_rights(cluster, late.endpoint)

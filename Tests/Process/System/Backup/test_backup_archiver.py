@@ -128,6 +128,7 @@ def test_a_member_that_caught_up_by_snapshot_continues_the_history(tmp_path):
         late.kill()
         for number in range(80):
             cluster.ctl("put", f"key{number}", "value", endpoints=[leader.endpoint], check=True)
+        leader.wait_snapshot(50)
         late.start().wait_ready()
         late.wait_log("applied snapshot")
         cluster.ctl("put", "after", "the snapshot", check=True)
@@ -149,6 +150,7 @@ def test_a_leader_that_has_missed_entries_lets_a_follower_archive_them(restarts,
         mount.set_away(True)
         for number in range(80):
             cluster.ctl("put", f"key{number}", "value", endpoints=[leader.endpoint], check=True)
+        leader.wait_snapshot(50)
         late.start().wait_ready()
         late.wait_log("applied snapshot")
         if restarts:
@@ -161,6 +163,27 @@ def test_a_leader_that_has_missed_entries_lets_a_follower_archive_them(restarts,
         wait_archived(late, mount.url)
         assert revision_ranges(mount.url) == [[(1, 82)]]
         assert backup_json("verify", mount.url)[0]["problems"] == []
+
+
+def test_a_snapshot_ends_the_wait_for_a_member_that_cannot_archive(tmp_path):
+    for name in "ab":
+        (tmp_path / name).mkdir()
+    mount, broken = Mount(tmp_path / "a"), Mount(tmp_path / "b")
+    broken.set_away(True)
+    cluster = Cluster(("apus",) * 2, flags=["--election-timeout=500", "--heartbeat-interval=50"])
+    leader, holder = cluster.members
+    leader.flags, holder.flags = [f"--backup-to={mount.url}", "--backup-buffer-bytes=1048576"], [f"--backup-to={broken.url}"]
+    with cluster:
+        if cluster.leader() is not leader:
+            cluster.move_leader(leader)
+        wait_archived(leader, mount.url)
+        mount.set_away(True)
+        for _ in range(20):
+            cluster.ctl("put", "key", "v" * 100_000, endpoints=[leader.endpoint], check=True)
+        mount.set_away(False)
+        leader.wait_log("waits for another")
+        assert "lacks some entries" in control(cluster, "snapshot")
+        assert revision_ranges(mount.url)[0][-1][1] == 21
 
 
 def test_the_history_continues_while_the_autopilot_replaces_a_member(tmp_path):
