@@ -15,7 +15,7 @@ final class BackupOperation {
 
   private let cluster: BackupMembers
   private let deadline: Instant
-  /// Members that write the snapshot if those they wait for do not. Only their failures count then.
+  /// Members that write if those they wait for do not. While one responds, only their failures count.
   private var waiting: Set<MemberID> = []
   /// Of the writer, if it is known and votes.
   let endpoint: Endpoint
@@ -128,7 +128,8 @@ final class BackupOperation {
     while true {
       let members = try await cluster.send(request)
       if let member = try finished(members) { return member.report }
-      let decisive = members.filter { waiting.isEmpty || waiting.contains($0.report.member) }
+      let waiters = members.filter { waiting.contains($0.report.member) }
+      let decisive = waiters.isEmpty ? members : waiters
       if let member = decisive.first(where: { newFailures(of: $0) >= Self.failuresMax }) {
         throw Self.failure(line(member, \.lastFailure))
       }

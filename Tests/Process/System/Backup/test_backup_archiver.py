@@ -6,7 +6,7 @@ import subprocess
 import time
 
 import pytest
-from kit import APUSUTL, PROGRAMS, ROOT, Cluster, until
+from kit import APUSCTL, APUSUTL, PROGRAMS, ROOT, Cluster, until
 from kit.backups import Mount, backup, backup_json, control, revision_ranges, wait_archived
 from kit.local_cluster import Local
 from kit.snapshots import held, ours, restored
@@ -165,7 +165,9 @@ def test_a_leader_that_has_missed_entries_lets_a_follower_archive_them(restarts,
         assert backup_json("verify", mount.url)[0]["problems"] == []
 
 
-def test_a_snapshot_ends_the_wait_for_a_member_that_cannot_archive(tmp_path):
+@pytest.fixture
+def waiting(tmp_path):
+    """A cluster whose leader has lost entries from its buffer, and waits for a member that cannot archive them."""
     for name in "ab":
         (tmp_path / name).mkdir()
     mount, broken = Mount(tmp_path / "a"), Mount(tmp_path / "b")
@@ -182,8 +184,23 @@ def test_a_snapshot_ends_the_wait_for_a_member_that_cannot_archive(tmp_path):
             cluster.ctl("put", "key", "v" * 100_000, endpoints=[leader.endpoint], check=True)
         mount.set_away(False)
         leader.wait_log("waits for another")
-        assert "lacks some entries" in control(cluster, "snapshot")
-        assert revision_ranges(mount.url)[0][-1][1] == 21
+        yield cluster, mount.url
+
+
+def test_a_snapshot_ends_the_wait_for_a_member_that_cannot_archive(waiting):
+    cluster, url = waiting
+    assert "lacks some entries" in control(cluster, "snapshot")
+    assert revision_ranges(url)[0][-1][1] == 21
+
+
+def test_a_snapshot_fails_with_the_other_members_error_if_the_waiting_one_dies(waiting):
+    cluster, _ = waiting
+    command = [APUSCTL, "--endpoints", cluster.endpoints[0], "--command-timeout=60s", "backup", "snapshot", "--timeout=90s"]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, env={}) as process:
+        assert "lacks some entries" in process.stderr.readline()
+        cluster.members[0].kill()
+        error = process.stderr.read()
+    assert process.returncode == 1 and "symbolic links" in error and "timed out" not in error, error
 
 
 def test_the_history_continues_while_the_autopilot_replaces_a_member(tmp_path):
