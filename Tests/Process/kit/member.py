@@ -135,9 +135,12 @@ class Member:
     def wait_ready(self, timeout=40, needs=()):
         self.wait_log(self.ready_line, timeout, needs)
 
+    def has_snapshot(self, index):
+        """Whether it has saved a snapshot beyond `index`. Until then, a follower that is behind gets entries from the log."""
+        return any(int(each) > index for each in re.findall(r'"snapshot-index":(\d+)', self.log_since_start()))
+
     def wait_snapshot(self, index):
-        """Waits for a snapshot beyond `index`. Until then, a follower that is behind gets entries from the log."""
-        until(lambda: any(int(each) > index for each in re.findall(r'"snapshot-index":(\d+)', self.log_since_start())), 30, "snapshot")
+        until(lambda: self.has_snapshot(index), 30, "snapshot")
 
     def wait_log(self, text, timeout=20, needs=()):
         """Fails at once when this member has ended, or one of those that it `needs`."""

@@ -3,7 +3,6 @@
 import contextlib
 import json
 import os
-import re
 import shutil
 import signal
 import socket
@@ -99,7 +98,7 @@ def test_a_store_that_a_snapshot_cannot_be_compared_with_is_kept(tmp_path):
                 transfer(others[0], ids[1])
                 transfer(others[1], ids[0])
             # Until the others have trimmed their logs, they send entries instead of a snapshot.
-            return all(any(int(index) > last_index for index in re.findall(r'"snapshot-index":(\d+)', member.log_since_start())) for member in others)
+            return all(member.has_snapshot(last_index) for member in others)
 
         # Each leader writes one entry, whereas a term can pass without a leader.
         last_index = others[0].status()["raftIndex"] + 165
