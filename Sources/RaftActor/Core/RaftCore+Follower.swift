@@ -10,7 +10,12 @@ extension RaftCore {
   mutating func onLeaderMessage(_ message: Message) {
     // Nobody else can lead this term.
     guard role != .leader else { return }
-    if role != .follower || leader == 0 { becomeFollower(term: term, leader: message.from) }
+    if role != .follower || leader == 0 {
+      becomeFollower(term: term, leader: message.from)
+      // The append response waits for a sync, and a leader that has handed over exits before that.
+      // Its successor would then fail the first quorum check if the others still sync the term.
+      if vote == leader, message.kind == .append { sendHeartbeatResponse(context: []) }
+    }
     electionElapsed = 0
     leader = message.from
     if succession.isLeaderGone { succession = Succession() }
@@ -132,11 +137,15 @@ extension RaftCore {
       return
     }
     raiseCommit(to: message.commit)
+    sendHeartbeatResponse(context: message.context)
+  }
+
+  /// Without a context it confirms no read, at an etcd leader too (`stepLeader` in raft.go).
+  private mutating func sendHeartbeatResponse(context: Bytes) {
     send(
       Message(
-        kind: .heartbeatResponse, to: message.from, term: term, commit: storeLag,
-        rejectHint: extensions,
-        context: message.context))
+        kind: .heartbeatResponse, to: leader, term: term, commit: storeLag, rejectHint: extensions,
+        context: context))
   }
 
   private mutating func onSnapshot(_ message: Message) {

@@ -23,6 +23,20 @@ def test_an_election_ends_although_syncs_take_longer_than_its_timeout():
         until(lambda: not cluster.ctl("put", "key", "value", endpoints=[survivors[0].endpoint]).returncode, 30)
 
 
+def test_the_successor_of_a_stopped_leader_outlasts_a_slow_voter():
+    """Only the old leader can respond before the first quorum check. The slow voter does so before the second."""
+    with FaultCluster(3, ["--election-timeout=2000"], shimmed=True) as cluster, contextlib.ExitStack() as stack:
+        leader, (successor, slow) = Calls(cluster.leader(), stack), cluster.followers()
+        client, term = Calls(successor, stack), leader.member.status(10).raftTerm
+        leader.member.disk(slow_syncs(50))
+        slow.disk(slow_syncs(3500, times=1))
+        leader.put()
+        leader.member.stop()
+        client.put()
+        status = successor.status(10)
+        assert (status.leader, status.raftTerm) == (status.header.member_id, term + 1)
+
+
 def test_a_single_member_restarts_on_a_slow_disk():
     with Cluster(("apus",), flags=QUICK) as cluster:
         (member,) = cluster.members

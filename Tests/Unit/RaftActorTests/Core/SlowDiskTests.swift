@@ -49,6 +49,19 @@ import Testing
     #expect(group.core(3).role == .leader && group.core(3).term == 2)
   }
 
+  @Test func aSuccessorStaysIfTheOldLeaderExitsAsSoonAsItHearsOfIt() {
+    var group = CoreGroup([1, 2, 3])
+    group.elect(1)
+    group.syncTicks = [1: 1, 3: 15]
+    _ = group.with(1) { $0.transferLeader(to: 2) }
+    group.settle()
+    group.tick(1)
+    #expect(group.core(1).leader == 2 && group.core(2).commit == 1)
+    group.cores[1] = nil
+    run(&group, ticks: 40)
+    #expect(group.core(2).role == .leader && group.core(2).term == 2 && group.core(2).commit == 2)
+  }
+
   @Test(arguments: [true, false]) func theReserveRunsOutOnlyIfOthersCommit(othersCommit: Bool) {
     var group = CoreGroup([1, 2, 3]) { ($0.maxApplyAheadBytes, $0.maxApplyAheadTicks) = (500, 20) }
     group.elect(1)
