@@ -96,12 +96,49 @@ import Testing
     #expect(start(3, remembering: successor.remembered, with: 20...22).status.losses == [])
   }
 
-  @Test func retentionIsNoLossEvenToAMemberThatWasAway() throws {
-    let points = first.remembered
+  private func outliveRetention() {
     for index in 6...40 as ClosedRange<LogIndex> {
       first.apply(index...index)
       first.wait(milliseconds: 3_600_000, tick: 1_800_000)
     }
+  }
+
+  /// Stores the newest snapshot again, as if another member had taken it at `index` and `time`.
+  private func addSnapshot(at index: LogIndex, time: (ArchiveTime) -> ArchiveTime) throws {
+    let newest = try #require(target.snapshots(of: first.remembered[0].history).last)
+    let position = LogPosition(
+      index: index, revision: 1, time: time(newest.position.time), mark: newest.position.mark)
+    let name = SnapshotName(history: newest.history, position: position, writer: 3)
+    try target.store(target.contents(of: newest.path), as: name.path)
+  }
+
+  private func losses(among points: [ArchivedPoint]) throws -> [ArchivedPoint] {
+    let history = points[0].history
+    let audit = LossAudit(
+      cluster: history.cluster, expected: points, own: history, retention: .zero, accepted: [],
+      mayWrite: false)
+    return try audit.run(on: target) { 0 }.losses
+  }
+
+  @Test func aLateSnapshotOfADeposedLeaderDoesNotTurnRetentionIntoALoss() throws {
+    let points = first.remembered
+    outliveRetention()
+    try addSnapshot(at: 4) { $0 }
+    #expect(try losses(among: points) == [])
+  }
+
+  @Test func aSnapshotFromASlowClockHidesNoLoss() throws {
+    outliveRetention()
+    let middle = try target.snapshots(of: first.remembered[0].history)[1]
+    try addSnapshot(at: 41) { _ in 0 }
+    try target.delete(all: target.paths().filter { $0 == middle.path || $0.contains("/log/") })
+    let lost = ArchivedPoint(middle.history, middle.position)
+    #expect(try losses(among: [lost]) == [lost])
+  }
+
+  @Test func retentionIsNoLossEvenToAMemberThatWasAway() throws {
+    let points = first.remembered
+    outliveRetention()
     #expect(try target.restorableEntries()[0][0].lowerBound > 5 && first.status.losses == [])
     #expect(start(2, remembering: points, with: 1...40).status.losses == [])
   }
