@@ -151,11 +151,14 @@ public final class EventLoop: ActorExecutor, @unchecked Sendable {
   }
 
   private func closeResources() {
+    let last = lastResource
     for (_, resource) in resources.sorted(by: { $0.key < $1.key }) { resource.loopWillClose() }
-    // Close callbacks run here, and the work that they leave behind.
-    while !resources.isEmpty {
+    // Close callbacks run here, and the work that they leave behind. What that work opens is left to
+    // the next round, because it may not close by itself before a timeout.
+    var isClosing: Bool { resources.keys.contains { $0 <= last } }
+    while isClosing {
       let next = endTurn()
-      poll(blocking: next.mayBlock && !resources.isEmpty)
+      poll(blocking: next.mayBlock && isClosing)
     }
   }
 

@@ -486,5 +486,24 @@ extension ActorsSuite {
       run(loop)
       #expect(closed >= 1)
     }
+
+    @Test func aStoppedLoopDoesNotWaitForWhatACloseCallbackOpens() throws {
+      let loop = try EventLoop()
+      var (wasOpened, hasFired) = (false, false)
+      let listener = try Listener.listen(on: .tcp(host: "127.0.0.1", port: 0), loop: loop) {
+        server in
+        server.onClose = {
+          wasOpened = true
+          let timer = LoopTimer(loop: loop) { hasFired = true }
+          timer.schedule(after: .seconds(5))
+        }
+        loop.stop()
+      }
+      Connector.connect(
+        to: .tcp(host: "127.0.0.1", port: listener.boundPort), timeout: .seconds(1), loop: loop
+      ) { _ in }
+      run(loop)
+      #expect(wasOpened && !hasFired)
+    }
   }
 }
