@@ -117,7 +117,7 @@ import Testing
     let audit = LossAudit(
       cluster: history.cluster, expected: points, own: history, retention: .zero, accepted: [],
       mayWrite: false)
-    return try audit.run(on: target) { 0 }.losses
+    return try audit.run(on: target) { first.time }.losses
   }
 
   @Test func aLateSnapshotOfADeposedLeaderDoesNotTurnRetentionIntoALoss() throws {
