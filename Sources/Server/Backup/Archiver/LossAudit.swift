@@ -22,6 +22,7 @@ public struct LossAudit: Sendable {
   let own: HistoryID?
   /// The member's, for a history that records none.
   let retention: Duration
+  let snapshotInterval: Duration
   let accepted: [ArchivedPoint]
   let mayWrite: Bool
 
@@ -71,23 +72,20 @@ public struct LossAudit: Sendable {
   }
 
   /// Retention deletes a snapshot only if a later one is older than the window.
-  ///
-  /// That need not be the first one in the target, because a deposed leader can store a snapshot of
-  /// an earlier state late. But a time before the point's comes from a slow clock, and must not hide a
-  /// loss.
   private func hasExpired(_ point: ArchivedPoint, in history: HistorySurvey?, _ now: ArchiveTime)
     -> Bool
   {
-    guard let history else { return false }
-    let later = history.snapshots.filter {
-      $0.position.index > point.position.index
-        && ($0 == history.oldestSnapshot || $0.position.time >= point.position.time)
-    }
-    guard let oldest = later.map(\.position.time).min() else { return false }
+    guard let history, let oldest = history.oldestSnapshot?.position,
+      oldest.index > point.position.index
+    else { return false }
     let recorded = history.settingsFiles.map(\.settings.retention)
-    let age = Duration.milliseconds(max(now, history.end.time) - oldest)
-    return (recorded.isEmpty ? [retention] : recorded).contains { window in
-      window > .zero && age >= window - min(window / 4, Self.clockSlackMax)
+    let now = max(now, history.end.time)
+    return (recorded.isEmpty ? [retention] : recorded).filter { $0 > .zero }.contains { window in
+      let rule = Retention(
+        window: window - min(window / 4, Self.clockSlackMax), snapshotInterval: snapshotInterval)
+      // A deposed leader can store an earlier state late, in front of the snapshot that was kept.
+      return .milliseconds(now - oldest.time) >= rule.window
+        || rule.oldestNeeded(of: history.snapshots, now: now) != nil
     }
   }
 }

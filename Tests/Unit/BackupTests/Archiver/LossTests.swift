@@ -5,6 +5,8 @@ import Testing
 @testable import ApusBackup
 
 @Suite struct LossTests {
+  private static let hour: ArchiveTime = 3_600_000
+
   private let target = CountingTarget()
   /// Has archived entries 1 to 5, with snapshots of both.
   private let first: ScriptedMember
@@ -112,28 +114,37 @@ import Testing
     try target.store(target.contents(of: newest.path), as: name.path)
   }
 
-  private func losses(among points: [ArchivedPoint]) throws -> [ArchivedPoint] {
+  private func losses(among points: [ArchivedPoint], now: ArchiveTime) throws -> [ArchivedPoint] {
     let history = points[0].history
     let audit = LossAudit(
-      cluster: history.cluster, expected: points, own: history, retention: .zero, accepted: [],
-      mayWrite: false)
-    return try audit.run(on: target) { first.time }.losses
+      cluster: history.cluster, expected: points, own: history, retention: .zero,
+      snapshotInterval: .seconds(3600), accepted: [], mayWrite: false)
+    return try audit.run(on: target) { now }.losses
   }
 
   @Test func aLateSnapshotOfADeposedLeaderDoesNotTurnRetentionIntoALoss() throws {
     let points = first.remembered
     outliveRetention()
-    try addSnapshot(at: 4) { $0 }
-    #expect(try losses(among: points) == [])
+    try addSnapshot(at: 6) { $0 }
+    #expect(try losses(among: points, now: first.time) == [])
   }
 
+  /// The cluster has been idle, so the wrong time is both expired and later than the lost snapshot.
   @Test func aSnapshotFromASlowClockHidesNoLoss() throws {
-    outliveRetention()
-    let middle = try target.snapshots(of: first.remembered[0].history)[1]
-    try addSnapshot(at: 41) { _ in 0 }
-    try target.delete(all: target.paths().filter { $0 == middle.path || $0.contains("/log/") })
-    let lost = ArchivedPoint(middle.history, middle.position)
-    #expect(try losses(among: [lost]) == [lost])
+    let oldest = first.remembered[0]
+    try addSnapshot(at: 6) { $0 + 95 * Self.hour }
+    try addSnapshot(at: 7) { _ in 50 * Self.hour }
+    try target.delete(all: target.snapshots(of: oldest.history).prefix(2).map(\.path))
+    #expect(try losses(among: [oldest], now: 100 * Self.hour) == [oldest])
+  }
+
+  /// Retention deletes the oldest files first.
+  @Test func aHoleAfterAnEarlierSnapshotIsALossHoweverOldItIs() throws {
+    let newest = first.remembered[1]
+    try addSnapshot(at: 6) { $0 + 1 }
+    try target.delete(all: target.paths().filter { $0.contains("/0000000000000005-") })
+    try addSnapshot(at: 7) { $0 + 50 * Self.hour }
+    #expect(try losses(among: [newest], now: 100 * Self.hour) == [newest])
   }
 
   @Test func retentionIsNoLossEvenToAMemberThatWasAway() throws {
