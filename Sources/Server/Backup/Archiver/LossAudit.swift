@@ -79,14 +79,18 @@ public struct LossAudit: Sendable {
       oldest.index > point.position.index
     else { return false }
     let recorded = history.settingsFiles.map(\.settings.retention)
-    let now = max(now, history.end.time)
-    return (recorded.isEmpty ? [retention] : recorded).filter { $0 > .zero }.contains { window in
-      let rule = Retention(
-        window: window - min(window / 4, Self.clockSlackMax), snapshotInterval: snapshotInterval)
-      // A deposed leader can store an earlier state late, in front of the snapshot that was kept.
-      return .milliseconds(now - oldest.time) >= rule.window
-        || rule.oldestNeeded(of: history.snapshots, now: now) != nil
+    let windows = (recorded.isEmpty ? [retention] : recorded).map {
+      $0 - min($0 / 4, Self.clockSlackMax)
     }
+    let now = max(now, history.end.time)
+    if windows.contains(where: { $0 > .zero && .milliseconds(now - oldest.time) >= $0 }) {
+      return true
+    }
+    // A deposed leader can store an earlier state late, in front of the snapshot that was kept.
+    // Only the present retention counts here, or a former one and a slow clock could hide a loss.
+    guard let window = windows.last, window > .zero else { return false }
+    let rule = Retention(window: window, snapshotInterval: snapshotInterval)
+    return rule.oldestNeeded(of: history.snapshots, now: now) != nil
   }
 }
 

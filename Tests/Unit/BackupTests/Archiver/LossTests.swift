@@ -130,9 +130,11 @@ import Testing
   }
 
   /// The cluster has been idle, so the wrong time is both expired and later than the lost snapshot.
-  @Test func aSnapshotFromASlowClockHidesNoLoss() throws {
+  @Test(arguments: [24, 2]) func aSnapshotFromASlowClockHidesNoLoss(formerHours: Int) throws {
     let oldest = first.remembered[0]
-    try addSnapshot(at: 6) { $0 + 95 * Self.hour }
+    let former = HistorySettings(keyID: "none", retention: .seconds(3600 * formerHours))
+    try SettingsFile(history: oldest.history, number: 0, settings: former).write(to: target)
+    try addSnapshot(at: 6) { _ in 99 * Self.hour }
     try addSnapshot(at: 7) { _ in 50 * Self.hour }
     try target.delete(all: target.snapshots(of: oldest.history).prefix(2).map(\.path))
     #expect(try losses(among: [oldest], now: 100 * Self.hour) == [oldest])
