@@ -79,15 +79,14 @@ public struct LossAudit: Sendable {
       oldest.index > point.position.index
     else { return false }
     let recorded = history.settingsFiles.map(\.settings.retention)
-    let windows = (recorded.isEmpty ? [retention] : recorded).map {
-      $0 - min($0 / 4, Self.clockSlackMax)
-    }
+    let windows = recorded.isEmpty ? [retention] : recorded
     let now = max(now, history.end.time)
-    if windows.contains(where: { $0 > .zero && .milliseconds(now - oldest.time) >= $0 }) {
+    let age = Duration.milliseconds(now - oldest.time)
+    if windows.contains(where: { $0 > .zero && age >= $0 - min($0 / 4, Self.clockSlackMax) }) {
       return true
     }
-    // A deposed leader can store an earlier state late, in front of the snapshot that was kept.
-    // Only the present retention counts here, or a former one and a slow clock could hide a loss.
+    // A deposed leader can store an earlier state late, in front of the snapshot that was kept. A
+    // slow clock looks the same, so this excuses only what the present retention would delete now.
     guard let window = windows.last, window > .zero else { return false }
     let rule = Retention(window: window, snapshotInterval: snapshotInterval)
     return rule.oldestNeeded(of: history.snapshots, now: now) != nil
