@@ -80,8 +80,7 @@ public struct LossAudit: Sendable {
     else { return false }
     let recorded = history.settingsFiles.map(\.settings.retention)
     let windows = recorded.isEmpty ? [retention] : recorded
-    let now = max(now, history.end.time)
-    let age = Duration.milliseconds(now - oldest.time)
+    let age = Duration.milliseconds(max(now, history.end.time) - oldest.time)
     if windows.contains(where: { $0 > .zero && age >= $0 - min($0 / 4, Self.clockSlackMax) }) {
       return true
     }
