@@ -39,8 +39,8 @@ extension Archiver {
       .audit(
         LossAudit(
           cluster: settings.cluster, expected: audit.expected, own: progress?.history,
-          retention: settings.shared.retention, snapshotInterval: settings.snapshotInterval,
-          accepted: audit.accepted, mayWrite: conflict == nil)))
+          retention: settings.shared.retention, accepted: audit.accepted, mayWrite: conflict == nil)
+      ))
   }
 
   mutating func audited(_ result: LossAudit.Result?, now: Instant) {

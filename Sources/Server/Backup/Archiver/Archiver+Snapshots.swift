@@ -43,7 +43,7 @@ extension Archiver {
 
   mutating func pinned(_ index: LogIndex?, now: Instant) {
     snapshotJob = nil
-    if let progress, agreedSettings != nil, var position = index.flatMap(backlog.position(at:)) {
+    if let progress, let agreedSettings, var position = index.flatMap(backlog.position(at:)) {
       // Files are never replaced, so another snapshot of the same entry needs a later name.
       if let previous = progress.snapshot, previous.index == position.index {
         position.time = max(position.time, previous.time + 1)
@@ -51,22 +51,25 @@ extension Archiver {
       let name = SnapshotName(
         history: progress.history, position: position, writer: settings.member)
       snapshotJob = .write(name, began: now)
-      actions.append(.writeSnapshot(name))
+      let write = SnapshotWrite(name: name, retention: settings.retention, settings: agreedSettings)
+      actions.append(.writeSnapshot(write))
     } else {
       snapshotFailed(now: now)
     }
     trimBacklog()
   }
 
-  mutating func snapshotWritten(_ succeeded: Bool, now: Instant) {
+  mutating func snapshotWritten(_ isStored: Bool?, now: Instant) {
     guard case .write(let name, let began) = snapshotJob else {
       preconditionFailure("no snapshot was begun")
     }
     snapshotJob = nil
-    guard succeeded else { return snapshotFailed(now: now) }
-    note(.snapshot, hasFailed: false)
+    guard let isStored else { return snapshotFailed(now: now) }
     // A target that is too slow causes one gap after another. Snapshots get half of its time then.
     snapshotRetry = Backoff(notBefore: now + (now - began))
+    // The target has later snapshots than this member knows of.
+    guard isStored else { return needsSurvey = true }
+    note(.snapshot, hasFailed: false)
     // A target that damages every file must not cause one snapshot after another.
     if damage != nil { nextRepair = now + settings.retryIntervalMax }
     (nextPrune, inspection.next) = (now, now)

@@ -185,7 +185,7 @@ public struct Archiver {
     case .confirmed(let succeeded): confirmed(succeeded, now: now)
     case .segmentWritten(let succeeded): segmentWritten(succeeded, now: now)
     case .pinned(let index): pinned(index, now: now)
-    case .snapshotWritten(let succeeded): snapshotWritten(succeeded, now: now)
+    case .snapshotWritten(let isStored): snapshotWritten(isStored, now: now)
     case .hashed(let hash): hashes.finish(hash, now: now)
     case .pruned(let isComplete): pruned(isComplete, now: now)
     case .probed(let began): clock.probed(began: began)

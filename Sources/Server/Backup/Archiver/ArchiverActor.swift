@@ -115,17 +115,18 @@ public actor ArchiverActor: InboxActor {
         host.wrote(bytes: file.count)
         return true
       }
-    case .writeSnapshot(let name):
+    case .writeSnapshot(let write):
       guard let source else { preconditionFailure("a snapshot without a view") }
       let directory = scratchDirectory
       run(
         Archiver.Upkeep.snapshot.rawValue, on: snapshotThread,
-        answer: { .snapshotWritten($0 ?? false) }
+        answer: { .snapshotWritten(isStored: $0) }
       ) {
-        let upload = try SnapshotUpload(source, as: name, in: directory)
-        try upload.send(to: target)
-        host.wrote(bytes: upload.byteCount)
-        return true
+        let upload = try SnapshotUpload(source, as: write.name, in: directory)
+        return try write.run(on: target, now: WallClock.now.archiveTime) {
+          try upload.send(to: target)
+          host.wrote(bytes: upload.byteCount)
+        }
       }
     case .prune(let retention, let settings):
       run(Archiver.Upkeep.prune.rawValue, on: snapshotThread, answer: { .pruned(isComplete: $0) }) {

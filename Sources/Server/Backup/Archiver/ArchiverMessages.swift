@@ -81,7 +81,7 @@ extension Archiver {
     case writeSegment(Segment, ClockSample?)
     /// Open a view of the store. It can be closed unless `writeSnapshot` follows the answer at once.
     case pin
-    case writeSnapshot(SnapshotName)
+    case writeSnapshot(SnapshotWrite)
     case hash
     case prune(Retention, under: SettingsFile)
     case merge(LogMerge)
@@ -111,7 +111,8 @@ extension Archiver {
     case segmentWritten(Bool)
     /// The last entry that the view contains.
     case pinned(LogIndex?)
-    case snapshotWritten(Bool)
+    /// False only if the snapshot had expired.
+    case snapshotWritten(isStored: Bool?)
     case hashed(KeyValueHash?)
     case pruned(isComplete: Bool?)
     case merged(next: LogIndex?)

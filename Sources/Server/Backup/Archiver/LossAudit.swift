@@ -22,7 +22,6 @@ public struct LossAudit: Sendable {
   let own: HistoryID?
   /// The member's, for a history that records none.
   let retention: Duration
-  let snapshotInterval: Duration
   let accepted: [ArchivedPoint]
   let mayWrite: Bool
 
@@ -79,16 +78,10 @@ public struct LossAudit: Sendable {
       oldest.index > point.position.index
     else { return false }
     let recorded = history.settingsFiles.map(\.settings.retention)
-    let windows = recorded.isEmpty ? [retention] : recorded
     let age = Duration.milliseconds(max(now, history.end.time) - oldest.time)
-    if windows.contains(where: { $0 > .zero && age >= $0 - min($0 / 4, Self.clockSlackMax) }) {
-      return true
+    return (recorded.isEmpty ? [retention] : recorded).contains { window in
+      window > .zero && age >= window - min(window / 4, Self.clockSlackMax)
     }
-    // A deposed leader can store an earlier state late, in front of the snapshot that was kept. A
-    // slow clock looks the same, so this excuses only what the present retention would delete now.
-    guard let window = windows.last, window > .zero else { return false }
-    let rule = Retention(window: window, snapshotInterval: snapshotInterval)
-    return rule.oldestNeeded(of: history.snapshots, now: now) != nil
   }
 }
 

@@ -27,13 +27,10 @@ public struct Retention: Sendable {
     throws -> Bool
   {
     let snapshots = try target.snapshots(of: settings.history)
-    guard let base = oldestNeeded(of: snapshots, now: now) else { return true }
-    guard try !isJustUpgraded(settings, in: target, now: now) else { return true }
-    let kept = base.position.index
+    guard let kept = try firstKept(of: snapshots, in: target, under: settings, now: now) else {
+      return true
+    }
     let expired = snapshots.filter { $0.position.index < kept }
-    // The older files are redundant only if the snapshot that replaces them can be read.
-    if !expired.isEmpty { try target.check(base.path) }
-    guard try target.settingsFiles(of: settings.history).last == settings else { return true }
     var budget = Self.deletionsMax
     // Snapshots go first, so that an interrupted pass leaves no gap in the catalog.
     guard try delete(expired.map(\.path), from: target, &budget) else { return false }
@@ -51,13 +48,37 @@ public struct Retention: Sendable {
     return true
   }
 
+  /// Whether ``prune(_:under:now:)`` would delete this snapshot if the target had it.
+  func wouldDelete(
+    _ name: SnapshotName, from target: any BackupTarget, under settings: SettingsFile,
+    now: ArchiveTime
+  ) throws -> Bool {
+    let index = name.position.index
+    let later = try target.snapshots(of: name.history).filter { $0.position.index > index }
+    return try firstKept(of: [name] + later, in: target, under: settings, now: now) ?? 0 > index
+  }
+
+  /// The entry before which files may be deleted, or nil if none may be.
+  private func firstKept(
+    of snapshots: [SnapshotName], in target: any BackupTarget, under settings: SettingsFile,
+    now: ArchiveTime
+  ) throws -> LogIndex? {
+    guard let base = oldestNeeded(of: snapshots, now: now),
+      try !isJustUpgraded(settings, in: target, now: now)
+    else { return nil }
+    let kept = base.position.index
+    // The older files are redundant only if the snapshot that replaces them can be read.
+    if snapshots.contains(where: { $0.position.index < kept }) { try target.check(base.path) }
+    return try target.settingsFiles(of: settings.history).last == settings ? kept : nil
+  }
+
   /// The newest snapshot that is older than the window.
   ///
   /// The time between two snapshots counts for at most two intervals. A clock that jumps ahead by
   /// years therefore shortens the window by no more than that.
   ///
   /// - Parameter snapshots: in the order in which the cluster passed their states.
-  func oldestNeeded(of snapshots: [SnapshotName], now: ArchiveTime) -> SnapshotName? {
+  private func oldestNeeded(of snapshots: [SnapshotName], now: ArchiveTime) -> SnapshotName? {
     var (age, later) = (Duration.zero, Duration.milliseconds(now))
     for snapshot in snapshots.reversed() {
       let time = Duration.milliseconds(snapshot.position.time)

@@ -122,7 +122,8 @@ extension World {
         try target.store(segment.encoded(), as: segment.name.path)
         return true
       }
-    case .writeSnapshot(let name):
+    case .writeSnapshot(let write):
+      let (name, clockError) = (write.name, node.backup?.clockError ?? 0)
       let image = plant == .snapshotAheadOfItsName ? currentImage(node) : node.backup?.pinned
       guard let image else {
         throw Violation(.backup, "\(node.id) writes a snapshot without a view")
@@ -131,9 +132,10 @@ extension World {
       images.append(image)
       let file = ArchiveEncoder(path: name.path).encode(
         Self.imageData(images.count - 1), isLast: true)
-      callTarget(for: node, answer: { .snapshotWritten($0 ?? false) }) {
-        try target.store(file, as: name.path)
-        return true
+      callTarget(for: node, answer: { .snapshotWritten(isStored: $0) }) { [unowned self] in
+        try write.run(on: target, now: wallClock + clockError) {
+          try target.store(file, as: name.path)
+        }
       }
     case .prune(let retention, let file):
       try checkHistory(file.history, of: node)

@@ -98,10 +98,10 @@ import Testing
     #expect(start(3, remembering: successor.remembered, with: 20...22).status.losses == [])
   }
 
-  private func outliveRetention() {
-    for index in 6...40 as ClosedRange<LogIndex> {
-      first.apply(index...index)
-      first.wait(milliseconds: 3_600_000, tick: 1_800_000)
+  private func outliveRetention(on member: ScriptedMember) {
+    for index in 9...43 as ClosedRange<LogIndex> {
+      member.apply(index...index)
+      member.wait(milliseconds: 3_600_000, tick: 1_800_000)
     }
   }
 
@@ -117,16 +117,20 @@ import Testing
   private func losses(among points: [ArchivedPoint], now: ArchiveTime) throws -> [ArchivedPoint] {
     let history = points[0].history
     let audit = LossAudit(
-      cluster: history.cluster, expected: points, own: history, retention: .zero,
-      snapshotInterval: .seconds(3600), accepted: [], mayWrite: false)
+      cluster: history.cluster, expected: points, own: history, retention: .zero, accepted: [],
+      mayWrite: false)
     return try audit.run(on: target) { now }.losses
   }
 
-  @Test func aLateSnapshotOfADeposedLeaderDoesNotTurnRetentionIntoALoss() throws {
-    let points = first.remembered
-    outliveRetention()
-    try addSnapshot(at: 6) { $0 }
-    #expect(try losses(among: points, now: first.time) == [])
+  @Test func aLeaderThatWakesAfterTheRetentionStoresNoSnapshotOfItsOldState() throws {
+    let (points, successor) = (first.remembered, start(2, remembering: []))
+    outliveRetention(on: successor)
+    let snapshots = try target.snapshots(of: points[0].history)
+    (first.epoch, first.isCutOff) = (successor.time, true)
+    first.apply(6...6)
+    #expect(try target.snapshots(of: points[0].history) == snapshots)
+    #expect(first.status.snapshot == snapshots.last?.position && first.status.failedUpkeep == [])
+    #expect(try losses(among: points, now: first.time) == [] && first.status.losses == [])
   }
 
   /// The cluster has been idle, so the wrong time is both expired and later than the lost snapshot.
@@ -151,9 +155,10 @@ import Testing
 
   @Test func retentionIsNoLossEvenToAMemberThatWasAway() throws {
     let points = first.remembered
-    outliveRetention()
+    first.apply(6...8)
+    outliveRetention(on: first)
     #expect(try target.restorableEntries()[0][0].lowerBound > 5 && first.status.losses == [])
-    #expect(start(2, remembering: points, with: 1...40).status.losses == [])
+    #expect(start(2, remembering: points, with: 1...43).status.losses == [])
   }
 
   /// Under a bucket lock, merging leaves the small files to retention.

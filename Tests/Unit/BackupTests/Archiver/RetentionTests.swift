@@ -46,6 +46,32 @@ import Testing
     #expect(try retention.prune(target, under: settings(history), now: second * 1000))
   }
 
+  private func storesSnapshot(at index: LogIndex, in history: HistoryID) throws -> Bool {
+    let position = LogPosition(index: index, revision: 1, time: 64_000, mark: .unknown)
+    let name = SnapshotName(history: history, position: position, writer: 1)
+    let write = SnapshotWrite(name: name, retention: retention, settings: settings(history))
+    let isStored = try write.run(on: target, now: 64_000) { try target.storeEmpty(name) }
+    #expect(try target.snapshots(of: history).contains(name) == isStored)
+    return isStored
+  }
+
+  @Test(arguments: [29, 30, 31, 65])
+  func aLateSnapshotIsDroppedOnlyIfItHasExpired(index: LogIndex) throws {
+    #expect(try storesSnapshot(at: index, in: try write(1, 10...65)) == (index >= 30))
+  }
+
+  @Test func aLateSnapshotIsStoredIfItsReplacementIsDamaged() throws {
+    let history = try write(1, 30...65)
+    try target.flipBit(in: target.snapshots(of: history)[0].path)
+    #expect(try storesSnapshot(at: 29, in: history))
+  }
+
+  @Test func aLateSnapshotIsStoredIfTheRetentionHasChanged() throws {
+    let history = try write(1, 30...65)
+    try settings(history, number: 2).write(to: target)
+    #expect(try storesSnapshot(at: 29, in: history))
+  }
+
   @Test func theWholeWindowStaysRestorable() throws {
     try prune(try write(1, 10...65), second: 64)
     #expect(try target.restorableEntries() == [[30...65]])

@@ -82,11 +82,16 @@ final class ScriptedMember {
           try sample?.write(to: target)
           try target.store(segment.encoded(), as: segment.name.path)
         })
-    case .writeSnapshot(let name): return .snapshotWritten(succeeds { try target.storeEmpty(name) })
+    case .writeSnapshot(let write):
+      var isStored: Bool?
+      _ = succeeds {
+        isStored = try write.run(on: target, now: time) { try target.storeEmpty(write.name) }
+      }
+      return .snapshotWritten(isStored: isStored)
     case .merge(let merge): return .merged(next: call { try merge.run(on: target) })
     case .readBack(let pass): return .readBack(call { try pass.run(on: target) })
     case .probe(let began): return isCutOff ? nil : .probed(began: began)
-    case .confirm: return .confirmed(true)
+    case .confirm: return .confirmed(!isCutOff)
     case .pin: return .pinned(applied)
     case .hash: return .hashed(nil)
     case .audit(let audit): return .audited(call { try audit.run(on: target) { time } })
