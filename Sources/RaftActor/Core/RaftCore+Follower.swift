@@ -10,12 +10,7 @@ extension RaftCore {
   mutating func onLeaderMessage(_ message: Message) {
     // Nobody else can lead this term.
     guard role != .leader else { return }
-    if role != .follower || leader == 0 {
-      becomeFollower(term: term, leader: message.from)
-      // The append response waits for a sync, and a leader that has handed over exits before that.
-      // Its successor would then fail the first quorum check if the others still sync the term.
-      if vote == leader, message.kind == .append { sendHeartbeatResponse(context: []) }
-    }
+    if role != .follower || leader == 0 { becomeFollower(term: term, leader: message.from) }
     electionElapsed = 0
     leader = message.from
     if succession.isLeaderGone { succession = Succession() }
@@ -137,15 +132,16 @@ extension RaftCore {
       return
     }
     raiseCommit(to: message.commit)
-    sendHeartbeatResponse(context: message.context)
-  }
-
-  /// Without a context it confirms no read, at an etcd leader too (`stepLeader` in raft.go).
-  private mutating func sendHeartbeatResponse(context: Bytes) {
-    send(
-      Message(
-        kind: .heartbeatResponse, to: leader, term: term, commit: storeLag, rejectHint: extensions,
-        context: context))
+    var response = Message(
+      kind: .heartbeatResponse, to: message.from, term: term, commit: storeLag,
+      rejectHint: extensions, context: message.context)
+    send(response)
+    // That response waits until the term is durable. On a slow disk the leader would fail its quorum
+    // check meanwhile, and the next term would need the same sync. So a copy goes ahead in the
+    // durable term. It confirms no read, because it has no context.
+    guard term > durableTerm, extendedTerm == term, !isWALStalled else { return }
+    (response.term, response.logTerm, response.context) = (durableTerm, term, [])
+    send(response)
   }
 
   private mutating func onSnapshot(_ message: Message) {

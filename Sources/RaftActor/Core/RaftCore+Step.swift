@@ -53,6 +53,9 @@ extension RaftCore {
       // Send the candidate the current term at once. Otherwise two members that need each other's
       // votes could keep raising their terms alternately, and never campaign in the same one.
       send(Message(kind: .voteResponse, to: message.from, term: term, reject: true))
+    case .heartbeatResponse:
+      // The sender follows this member, and is still syncing the term.
+      return message.logTerm == term
     default:
       break
     }

@@ -24,12 +24,11 @@ def test_an_election_ends_although_syncs_take_longer_than_its_timeout():
 
 
 def test_the_successor_of_a_stopped_leader_outlasts_a_slow_voter():
-    """Only the old leader can respond before the first quorum check. The slow voter does so before the second."""
+    """The slow voter's sync outlasts two quorum checks."""
     with FaultCluster(3, ["--election-timeout=2000"], shimmed=True) as cluster, contextlib.ExitStack() as stack:
         leader, (successor, slow) = Calls(cluster.leader(), stack), cluster.followers()
         client, term = Calls(successor, stack), leader.member.status(10).raftTerm
-        leader.member.disk(slow_syncs(50))
-        slow.disk(slow_syncs(3500, times=1))
+        slow.disk(slow_syncs(5000, times=1))
         leader.put()
         leader.member.stop()
         client.put()

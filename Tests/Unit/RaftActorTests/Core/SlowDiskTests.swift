@@ -49,17 +49,64 @@ import Testing
     #expect(group.core(3).role == .leader && group.core(3).term == 2)
   }
 
-  @Test func aSuccessorStaysIfTheOldLeaderExitsAsSoonAsItHearsOfIt() {
-    var group = CoreGroup([1, 2, 3])
+  /// Member 1 has handed over to member 2 and exited, while member 3 still syncs the new term.
+  private func afterHandover(syncTicks: Int, etcd: MemberID? = nil) -> CoreGroup {
+    var group = CoreGroup([1, 2, 3]) {
+      ($0.session, $0.maxApplyAheadTicks) = ($0.id == etcd ? nil : $0.id, 70)
+    }
     group.elect(1)
-    group.syncTicks = [1: 1, 3: 15]
+    group.syncTicks = [1: 1, 3: syncTicks]
     _ = group.with(1) { $0.transferLeader(to: 2) }
     group.settle()
     group.tick(1)
     #expect(group.core(1).leader == 2 && group.core(2).commit == 1)
-    group.cores[1] = nil
-    run(&group, ticks: 40)
+    (group.cores[1], group.sent) = (nil, [])
+    return group
+  }
+
+  @Test(arguments: [15, 25, 60]) func aSuccessorWaitsForAVoterThatSyncsItsTerm(syncTicks: Int) {
+    var group = afterHandover(syncTicks: syncTicks)
+    run(&group, ticks: syncTicks - 1)
+    let early = group.sent.filter { $0.from == 3 }
+    #expect(!early.isEmpty && early.allSatisfy { $0.term == 1 })
+    run(&group, ticks: 2)
     #expect(group.core(2).role == .leader && group.core(2).term == 2 && group.core(2).commit == 2)
+  }
+
+  @Test func aSuccessorDoesNotWaitForAHungVoter() {
+    var group = afterHandover(syncTicks: 1000)
+    run(&group, ticks: 90)
+    #expect(group.core(2).role != .leader)
+  }
+
+  @Test func etcdGetsNoResponseInAnEarlierTerm() {
+    var group = afterHandover(syncTicks: 15, etcd: 2)
+    run(&group, ticks: 9)
+    #expect(!group.sent.contains { $0.from == 3 })
+  }
+
+  @Test func aResponseInAnEarlierTermConfirmsNoRead() {
+    var group = CoreGroup([1, 2, 3]) { $0.session = $0.id }
+    group.elect(1)
+    group.syncTicks = [3: 25]
+    _ = group.with(1) { $0.transferLeader(to: 2) }
+    group.settle()
+    group.cores[1] = nil
+    _ = group.with(2) { $0.readIndex(context: [1]) }
+    run(&group, ticks: 24)
+    #expect(group.core(2).commit == 2 && group.readStates[2] == [])
+    run(&group, ticks: 2)
+    #expect(group.readStates[2]?.map(\.context) == [[1]])
+  }
+
+  @Test func aDelayedResponseOfAnEarlierTermIsNoSignOfLife() {
+    var group = afterHandover(syncTicks: 1000)
+    group.cores[3] = nil
+    for _ in 0..<10 {
+      group.queue.append(Message(kind: .heartbeatResponse, to: 2, from: 3, term: 1))
+      group.tick(2)
+    }
+    #expect(group.core(2).role != .leader)
   }
 
   @Test(arguments: [true, false]) func theReserveRunsOutOnlyIfOthersCommit(othersCommit: Bool) {
