@@ -138,9 +138,11 @@ extension RaftCore {
     send(response)
     // That response waits until the term is durable. On a slow disk the leader would fail its quorum
     // check meanwhile, and the next term would need the same sync. So a copy goes ahead in the
-    // durable term. It confirms no read, because it has no context.
+    // durable term. It also confirms reads, or a leader would expire leases that it cannot renew.
+    // That needs no sync: it only claims that this member has not yet taken part in a later term.
+    // With asynchronous writes, etcd's Raft does not hold this response back either (`send` in raft.go).
     guard term > durableTerm, extendedTerm == term, !isWALStalled else { return }
-    (response.term, response.logTerm, response.context) = (durableTerm, term, [])
+    (response.term, response.logTerm) = (durableTerm, term)
     send(response)
   }
 

@@ -1,6 +1,7 @@
 """On slow disks and across regions, a cluster has a leader, and the right one."""
 
 import contextlib
+import time
 
 from kit import Cluster, poll, until
 
@@ -34,6 +35,24 @@ def test_the_successor_of_a_stopped_leader_outlasts_a_slow_voter():
         client.put()
         status = successor.status(10)
         assert (status.leader, status.raftTerm) == (status.header.member_id, term + 1)
+
+
+def test_leases_are_renewed_while_a_needed_voter_syncs_the_new_term():
+    with FaultCluster(3, shimmed=True) as cluster, contextlib.ExitStack() as stack:
+        leader, (successor, slow) = cluster.leader(), cluster.followers()
+        client, target = Calls(successor, stack), successor.status(10).header.member_id
+        lease = client.leases.LeaseGrant(client.rpc.LeaseGrantRequest(TTL=3), timeout=10).ID
+        client.put(lease)
+        slow.disk(slow_syncs(6000, times=1))
+        cluster.ctl("move-leader", f"{target:x}", endpoints=[leader.endpoint], check=True)
+        # The successor counts leases down once it has committed in its term, for which it needs the old leader.
+        assert client.renew(lease) == 3
+        leader.stop()
+        end = time.monotonic() + 7
+        while time.monotonic() < end:
+            assert client.renew(lease) == 3
+            time.sleep(0.2)
+        assert client.look_up(lease).keys == [b"k"]
 
 
 def test_a_single_member_restarts_on_a_slow_disk():

@@ -85,7 +85,7 @@ import Testing
     #expect(!group.sent.contains { $0.from == 3 })
   }
 
-  @Test func aResponseInAnEarlierTermConfirmsNoRead() {
+  @Test func aVoterThatSyncsTheTermConfirmsReads() {
     var group = CoreGroup([1, 2, 3]) { $0.session = $0.id }
     group.elect(1)
     group.syncTicks = [3: 25]
@@ -93,10 +93,22 @@ import Testing
     group.settle()
     group.cores[1] = nil
     _ = group.with(2) { $0.readIndex(context: [1]) }
-    run(&group, ticks: 24)
-    #expect(group.core(2).commit == 2 && group.readStates[2] == [])
-    run(&group, ticks: 2)
-    #expect(group.readStates[2]?.map(\.context) == [[1]])
+    run(&group, ticks: 1)
+    #expect(group.core(3).durableTerm == 1 && group.readStates[2]?.map(\.context) == [[1]])
+  }
+
+  @Test func aVoterThatSyncsALaterTermConfirmsNoReadOfTheOldLeader() {
+    var group = CoreGroup([1, 2, 3]) { $0.session = $0.id }
+    group.elect(1)
+    group.syncTicks = [3: 25]
+    _ = group.with(1) { $0.transferLeader(to: 2) }
+    group.drops = { $0.kind != .timeoutNow && Set([$0.from, $0.to]) == [1, 2] }
+    group.settle()
+    #expect(group.core(3).term == 2 && group.core(3).durableTerm == 1)
+    #expect(group.core(1).role == .leader)
+    _ = group.with(1) { $0.readIndex(context: [1]) }
+    run(&group, ticks: 40)
+    #expect(group.readStates[1] == [])
   }
 
   @Test func aDelayedResponseOfAnEarlierTermIsNoSignOfLife() {
