@@ -10,6 +10,9 @@ struct ElectionBackoff: Sendable {
 
   private(set) var factor = 1
   private var participants: Set<MemberID> = []
+  /// A candidate has become a voter by entries that this member lacks, and may need its vote. So this
+  /// member must not keep raising the term while it cannot win, even with `--pre-vote=false`.
+  var needsPreVotes = false
 
   mutating func heard(_ voter: MemberID) { participants.insert(voter) }
 

@@ -18,7 +18,7 @@ extension RaftCore {
   /// Starts an election now, as when the election timeout passes.
   public mutating func campaign() {
     guard canCampaign else { return }
-    if configuration.preVote {
+    if configuration.preVote || backoff.needsPreVotes {
       becomePreCandidate()
     } else {
       becomeCandidate(isTransfer: false)
@@ -34,6 +34,12 @@ extension RaftCore {
   mutating func drawElectionTimeout() {
     let ticks = configuration.electionTicks * backoff.factor
     electionTimeout = ticks + Int(generator.next() % UInt64(ticks))
+  }
+
+  /// The backoff gives a round time to end, so it holds only for a member that has voted in it.
+  /// Otherwise a rival that cannot win, and has not backed off, could keep its term ahead forever.
+  var isElectionDue: Bool {
+    electionElapsed >= (vote == 0 ? electionTimeout / backoff.factor : electionTimeout)
   }
 
   /// Shortens the random part of the election timeout, after the connection to the leader broke.

@@ -17,7 +17,12 @@ extension RaftCore {
       break
     case .vote, .voteResponse:
       if passesTermRules(message) { dispatch(message) }
-      if leader == 0, isVoter(message.from) { backoff.heard(message.from) }
+      guard leader == 0 else { return }
+      if isVoter(message.from) {
+        backoff.heard(message.from)
+      } else if message.kind == .vote, log.isUpToDate(index: message.index, term: message.logTerm) {
+        backoff.needsPreVotes = true
+      }
     default:
       if passesTermRules(message) { dispatch(message) }
     }

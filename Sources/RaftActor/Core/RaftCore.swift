@@ -222,10 +222,10 @@ public struct RaftCore: Sendable {
       tickLeader()
     } else if electionElapsed >= configuration.electionTicks && canBeginSuccession {
       succeedSilentLeader(unlikely: unlikely)
-    } else if electionElapsed >= electionTimeout && isPromotable {
+    } else if isElectionDue && isPromotable {
       electionElapsed = 0
       campaign()
-    } else if electionElapsed >= electionTimeout && leader != 0 && isServingLearner {
+    } else if isElectionDue && leader != 0 && isServingLearner {
       // A voter forgets its leader by campaigning. Only then can its clients be told to go elsewhere.
       becomeFollower(term: term, leader: 0)
     } else {

@@ -158,6 +158,32 @@ import Testing
     #expect(group.core(1).status.reserve == .full(isDraining: false))
   }
 
+  /// The first member has missed changes of the membership, so it hears no quorum and cannot win.
+  @Test(arguments: [true, false]) func aMemberThatHasBackedOffIsNotOutrun(isKnown: Bool) {
+    for stale in stride(from: 10 as MemberID, through: 400, by: 10) {
+      var group = CoreGroup([])
+      let current = stale + 1
+      let former = [stale, stale + 2, stale + 3] + (isKnown ? [current] : [])
+      group.add(stale, members: former, term: 1) { $0.preVote = false }
+      group.add(current, members: [stale, current], term: 1, entries: log(1)) { $0.preVote = false }
+      _ = group.with(current) {
+        $0.backoff.heard(stale)
+        $0.backoff.beginRound(voters: 2)
+      }
+      group.tick(stale, times: 100)
+      run(&group, ticks: 600)
+      #expect(group.core(stale).leader == current)
+    }
+  }
+
+  @Test(arguments: [[25, 25, 25], [15, 15, 25, 25, 35]])
+  func withoutPreVotesASplitVoteEnds(syncTicks: [Int]) {
+    var group = CoreGroup(Array(1...MemberID(syncTicks.count))) { $0.preVote = false }
+    group.syncTicks = Dictionary(uniqueKeysWithValues: zip(group.ids, syncTicks))
+    run(&group, ticks: 1500)
+    #expect(group.core(1).commit > 0)
+  }
+
   @Test func aMinorityDoesNotBackOff() {
     var group = survivors([0, 0, 0], preVote: false)
     group.drops = { $0.to == 3 || $0.from == 3 }
