@@ -99,6 +99,7 @@ final class Machine {
     process.take()?.kill()
     (start, member, actors, pausedUntil, witnessedLogs) = (nil, nil, nil, 0, [])
     metrics.damage.isDamaged.set(false)
+    metrics.damage.historiesDiffer.set(false)
     run += 1
   }
 }
