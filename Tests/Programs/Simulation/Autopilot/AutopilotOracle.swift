@@ -95,6 +95,8 @@ struct AutopilotOracle {
         voters.append(member.id)
         break
       }
+      // The voters stay the same, so they may have lost their quorum only before.
+      return
     case .remove(let member, _):
       let isIntact = machine(member)?.usableData?.id == member.id
       try require(
