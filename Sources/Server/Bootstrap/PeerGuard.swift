@@ -109,16 +109,8 @@ package actor PeerGuard: ProtocolActor, KinSource {
     if standings[peer] ?? .unreachable == .unreachable, examining[peer] == nil { examine(peer) }
   }
 
-  /// From its return on, being known to the others says nothing about an earlier run.
-  ///
-  /// So a founder first waits until its WAL holds an entry of a leader. After a crash, its directory
-  /// would otherwise look like an emptied one.
-  package func willPublish() async throws {
-    while start.lastTerm == Term.founding, host.raft.durable <= start.lastIndex {
-      try await runtime.sleep(for: host.configuration.heartbeatInterval / 10)
-    }
-    isFounding = false
-  }
+  /// From now on, being known to the others says nothing about an earlier run.
+  package func willPublish() { isFounding = false }
 
   package func peers() -> [MemberRecord] {
     host.store.membership.members.filter {

@@ -33,7 +33,6 @@ package struct StartingPoint: Sendable {
   /// The lineage of the entries that the store and the WAL show to be committed.
   let committed: Lineage
   let lastIndex: LogIndex
-  let lastTerm: Term
   /// Set for a founder of a cluster of several members that has not taken part in it yet.
   package var founding: FoundingData?
   package var contradiction: Contradiction?
@@ -45,7 +44,6 @@ package struct StartingPoint: Sendable {
   ) {
     committed = applied.following(entries, through: commit)
     lastIndex = entries.last?.index ?? applied.index
-    lastTerm = entries.last?.term ?? applied.term
     var (founders, current) = (Membership(), membership)
     for entry in entries where entry.kind == .configurationChange && entry.index > applied.index {
       if entry.term == Term.founding { founders.follow(entry, maxLearners: .max) }

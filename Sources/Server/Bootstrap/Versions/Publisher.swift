@@ -51,6 +51,7 @@ package actor Publisher: ProtocolActor {
         runtime.spawn { try await self.ask(peer, at: urls) }
       case .propose(let announcement, let forEtcd34):
         logIntent(announcement, from: status.versions.clusterVersion)
+        peerGuard.assumeIsolated { $0.willPublish() }
         runtime.spawn { try await self.propose(announcement, forEtcd34: forEtcd34) }
       case .published: host.published()
       case .excludeOlderPeers(let isOn): host.excludeOlderPeers(isOn)
@@ -78,7 +79,6 @@ package actor Publisher: ProtocolActor {
   }
 
   private func propose(_ announcement: Announcement, forEtcd34: Bool) async throws {
-    try await peerGuard.willPublish()
     let own = PublishedMember(
       id: host.owner.nodeID, name: host.configuration.name,
       clientURLs: host.configuration.advertiseClientURLs.map(\.description))

@@ -2,7 +2,6 @@ import ApusAutopilot
 import ApusBase
 import ApusBootstrap
 import ApusCompatibility
-import ApusDataDirectory
 import RaftActor
 import StoreActor
 
@@ -52,9 +51,6 @@ extension AutopilotWorld {
     _ member: Machine.Member
   ) throws {
     if plant == .silentPeerAwaited, process.respondedURLs.count < machines.count - 1 { return }
-    try require(
-      process.machine.data?.readableWAL?.isAtFounding != true, .recovery,
-      "\(process.machine.name) announces itself while its files look like an emptied member's")
     let (kind, payload) = (announcement.kind, announcement.payload)
     _ = member.core.propose([
       announcement.legacy?.entry(id: id, repeating: kind, payload)
