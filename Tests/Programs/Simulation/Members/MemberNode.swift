@@ -85,6 +85,8 @@ final class MemberNode {
   var bugs: PlantedBugs?
   var incarnation = 0
   var pausedUntil: UInt64 = 0
+  /// When the events that its pauses have put off are due, even if those pauses were ended early.
+  var deferredUntil: UInt64 = 0
   /// Until then the thread of its WAL hangs, and nothing reaches that disk.
   var logStalledUntil: UInt64 = 0
   /// Until when its link to each other member is sending.

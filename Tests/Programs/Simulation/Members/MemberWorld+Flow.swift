@@ -43,8 +43,10 @@ extension MemberWorld {
 
   /// Once clients are quiet and their last requests have timed out, no member holds a permit.
   func checkPermitsReturn() throws(Violation) {
-    let deadline = now + options.requestTimeout + World.second
+    let quietSince = now
     while let node = nodes.first(where: holdsPermits) {
+      // Its requests time out by its ticks, which a pause puts off.
+      let deadline = max(quietSince, node.deferredUntil) + options.requestTimeout + World.second
       try require(now < deadline, .budgets, "\(node.id) has not returned all permits")
       try run(until: now + 100 * World.millisecond)
     }

@@ -190,6 +190,7 @@ public final class MemberWorld: SimulatedWorld {
     guard node.actors != nil, node.incarnation == incarnation else { return nil }
     if node.pausedUntil > now {
       queue.add(event, at: node.pausedUntil)
+      node.deferredUntil = max(node.deferredUntil, node.pausedUntil)
       return nil
     }
     steps += 1
