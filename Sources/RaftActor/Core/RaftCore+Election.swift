@@ -9,12 +9,6 @@ extension RaftCore {
   /// Whether this member takes part in an election, and its term or its vote is not durable yet.
   var isSyncingVote: Bool { leader == 0 && (term != durableTerm || vote != durableVote) }
 
-  /// Whether this member's WAL still shows the founding term, as that of an emptied founder does.
-  ///
-  /// A later term tells the next start that the member has taken part in the cluster. So a founder
-  /// does not raise its term without pre-votes, and does not announce itself before it has synced one.
-  var isFounding: Bool { durableTerm == Term.founding }
-
   /// Whether this member can still win its term. A candidate that times out asks for pre-votes, but
   /// neither its term nor its log changes until it has won those. So the votes of slow members count.
   private var awaitsVotes: Bool {
@@ -24,7 +18,7 @@ extension RaftCore {
   /// Starts an election now, as when the election timeout passes.
   public mutating func campaign() {
     guard canCampaign else { return }
-    if configuration.preVote || backoff.needsPreVotes || isFounding {
+    if configuration.preVote || backoff.needsPreVotes {
       becomePreCandidate()
     } else {
       becomeCandidate(isTransfer: false)

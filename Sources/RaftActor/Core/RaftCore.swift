@@ -419,8 +419,6 @@ public struct RaftCore: Sendable {
       sendAfterSync(message)
     case .voteResponse where !message.reject:
       sendAfterSync(message)
-    case .proposal where isFounding && term > durableTerm:
-      sendAfterSync(message)
     case .preVote:
       outNow.append(message)
     case .preVoteResponse where !message.reject:

@@ -258,7 +258,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
     if state.cluster != host.owner.clusterID || kinship.isStranger(state) { return .stranger }
     guard let data = start.founding else { return .kin }
     if let origin = state.origin, origin != data.fingerprint.hex { return .stranger }
-    if isFounding, state.origin == nil, !showsEarlierRun(state) {
+    if isFounding, state.origin == nil, !state.hasSeenRun(of: host.owner.nodeID) {
       let hash = try await runtime.hash(
         of: state.url, at: data.hash.revision, isComputed: true, asker: host.owner,
         timeout: timeout)
@@ -270,13 +270,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
       if !state.members.isEmpty, data.differs(from: hash, of: state) { return .stranger }
     }
     guard isFounding else { return .kin }
-    return showsEarlierRun(state) ? .stranger : state.members.isEmpty ? nil : .kin
-  }
-
-  /// Whether the peer knows this founder from a run with another data directory. A founder syncs a
-  /// later term before it announces itself, so a directory with such a term may be the one of that run.
-  private func showsEarlierRun(_ peer: PeerState) -> Bool {
-    start.term == Term.founding && peer.hasSeenRun(of: host.owner.nodeID)
+    return state.hasSeenRun(of: host.owner.nodeID) ? .stranger : state.members.isEmpty ? nil : .kin
   }
 
   private func leaveIfOutvoted(by peer: MemberID) throws {
@@ -295,7 +289,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
       let canServe = outvoter == nil && voters.count { !strangers.contains($0) } > voters.count / 2
       // Only a peer that compares fingerprints too will ignore this member in return.
       let mayIgnore = canServe && state.origin ?? data.fingerprint.hex != data.fingerprint.hex
-      if showsEarlierRun(state), !(mayIgnore && data.isRestored) {
+      if state.hasSeenRun(of: host.owner.nodeID), !(mayIgnore && data.isRestored) {
         try host.rejoinOrExit(.earlierRun(of: host.owner.nodeID))
       }
       if !mayIgnore { try host.exit(FoundingData.mismatch(host.owner.nodeID, peer)) }

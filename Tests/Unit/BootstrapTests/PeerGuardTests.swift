@@ -51,8 +51,7 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
 
   lazy var peerGuard = {
     var start = StartingPoint(
-      member: 1, applied: own, membership, entries: [],
-      hardState: HardState(term: 2, commit: 10), told: [])
+      member: 1, applied: own, membership, entries: [], commit: 10, told: [])
     start.contradiction = contradiction
     return PeerGuard(start, host: self, runtime: self)
   }()

@@ -33,7 +33,6 @@ package struct StartingPoint: Sendable {
   /// The lineage of the entries that the store and the WAL show to be committed.
   let committed: Lineage
   let lastIndex: LogIndex
-  let term: Term
   /// Set for a founder of a cluster of several members that has not taken part in it yet.
   package var founding: FoundingData?
   package var contradiction: Contradiction?
@@ -41,15 +40,14 @@ package struct StartingPoint: Sendable {
   /// - Parameter told: the members of the running cluster that this one joins, if it does.
   package init(
     member: MemberID, applied: Lineage, _ membership: Membership, entries: [Entry],
-    hardState: HardState, told: [MemberRecord]
+    commit: LogIndex, told: [MemberRecord]
   ) {
-    committed = applied.following(entries, through: hardState.commit)
+    committed = applied.following(entries, through: commit)
     lastIndex = entries.last?.index ?? applied.index
-    term = hardState.term
     var (founders, current) = (Membership(), membership)
     for entry in entries where entry.kind == .configurationChange && entry.index > applied.index {
       if entry.term == Term.founding { founders.follow(entry, maxLearners: .max) }
-      if entry.index <= hardState.commit { current.follow(entry, maxLearners: .max) }
+      if entry.index <= commit { current.follow(entry, maxLearners: .max) }
     }
     peers = JoiningPeers(
       local: member, told: told.map(\.peer), founders: founders.members.map(\.peer),

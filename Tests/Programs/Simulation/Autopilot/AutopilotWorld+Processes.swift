@@ -30,7 +30,7 @@ extension AutopilotWorld {
       generator: SeededGenerator(seed: random.next()))
     var start = StartingPoint(
       member: data.id, applied: data.stored.lineage, data.stored.membership, entries: data.entries,
-      hardState: data.hardState, told: told)
+      commit: data.hardState.commit, told: told)
     machine.data?.forceMark =
       machine.hasForceFlag ? ForceFlag.Mark(process.configuration, start) : nil
     start.contradiction = data.contradiction

@@ -19,10 +19,8 @@ struct CoreGroup {
   var syncTicks: [MemberID: Int] = [:]
   private var unsynced: [MemberID: [(ticksLeft: Int, effects: RaftCore.Effects)]] = [:]
 
-  init(
-    _ ids: [MemberID], term: Term = 0, configure: (inout RaftCore.Configuration) -> Void = { _ in }
-  ) {
-    for id in ids { add(id, members: ids, term: term, configure: configure) }
+  init(_ ids: [MemberID], configure: (inout RaftCore.Configuration) -> Void = { _ in }) {
+    for id in ids { add(id, members: ids, configure: configure) }
   }
 
   mutating func add(

@@ -234,12 +234,12 @@ import Testing
 
   @Test func memberWithHigherTermMakesOldLeaderStepDownThroughAppend() {
     // A member that raised its term without pre-vote and could not win is not stuck.
-    var group = CoreGroup([1, 2, 3], term: 2) { $0.preVote = false }
+    var group = CoreGroup([1, 2, 3]) { $0.preVote = false }
     group.elect(1)
     group.drops = { $0.to == 3 || $0.from == 3 }
     group.tick(3, times: 60)
     let raised = group.core(3).term
-    #expect(raised > 3)
+    #expect(raised > 1)
     group.drops = { _ in false }
     group.tick(1, times: 1)
     #expect(group.core(1).term >= raised && group.core(1).role == .follower)

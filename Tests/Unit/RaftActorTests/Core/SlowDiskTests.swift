@@ -14,7 +14,7 @@ import Testing
     var group = CoreGroup([])
     let members = Array(1...MemberID(syncTicks.count * 2 - 1))
     for (id, ticks) in zip(members, syncTicks) {
-      group.add(id, members: members, term: 2) { $0.preVote = preVote }
+      group.add(id, members: members) { $0.preVote = preVote }
       group.syncTicks[id] = ticks
     }
     return group
@@ -27,7 +27,7 @@ import Testing
   @Test(arguments: disks) func theFirstRoundHasAWinner(syncTicks: [Int]) {
     var group = survivors(syncTicks, preVote: true)
     run(&group, ticks: 25 + 3 * (syncTicks.max() ?? 0))
-    #expect(group.core(1).commit == 1 && group.core(1).term == 3)
+    #expect(group.core(1).commit == 1 && group.core(1).term == 1)
   }
 
   @Test(arguments: disks) func withoutPreVotesTheRoundsGetLonger(syncTicks: [Int]) {
@@ -164,8 +164,8 @@ import Testing
       var group = CoreGroup([])
       let current = stale + 1
       let former = [stale, stale + 2, stale + 3] + (isKnown ? [current] : [])
-      group.add(stale, members: former, term: 2) { $0.preVote = false }
-      group.add(current, members: [stale, current], term: 2, entries: log(1)) { $0.preVote = false }
+      group.add(stale, members: former, term: 1) { $0.preVote = false }
+      group.add(current, members: [stale, current], term: 1, entries: log(1)) { $0.preVote = false }
       _ = group.with(current) {
         $0.backoff.heard(stale)
         $0.backoff.beginRound(voters: 2)
@@ -178,7 +178,7 @@ import Testing
 
   @Test(arguments: [[25, 25, 25], [15, 15, 25, 25, 35]])
   func withoutPreVotesASplitVoteEnds(syncTicks: [Int]) {
-    var group = CoreGroup(Array(1...MemberID(syncTicks.count)), term: 2) { $0.preVote = false }
+    var group = CoreGroup(Array(1...MemberID(syncTicks.count))) { $0.preVote = false }
     group.syncTicks = Dictionary(uniqueKeysWithValues: zip(group.ids, syncTicks))
     run(&group, ticks: 1500)
     #expect(group.core(1).commit > 0)
@@ -188,6 +188,6 @@ import Testing
     var group = survivors([0, 0, 0], preVote: false)
     group.drops = { $0.to == 3 || $0.from == 3 }
     run(&group, ticks: 200)
-    #expect(group.cores.values.allSatisfy { $0.term > 7 && $0.electionTimeout < 20 })
+    #expect(group.cores.values.allSatisfy { $0.term > 5 && $0.electionTimeout < 20 })
   }
 }
