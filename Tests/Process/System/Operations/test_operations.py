@@ -196,6 +196,8 @@ def test_slow_requests_are_told_without_their_values():
     with Cluster(["apus"], flags=["--warning-apply-duration=1ns", "--warning-unary-request-duration=1ns"]) as cluster:
         cluster.ctl("put", "visible-key", "secret-value", check=True)
         cluster.ctl("get", "visible-key", check=True)
+        # The log is written in the background, and the line about the range comes last.
+        cluster.members[0].wait_log("/etcdserverpb.KV/Range")
         text = cluster.members[0].log_text()
         lines = [json.loads(line) for line in text.splitlines()]
         slow = [line for line in lines if line["msg"] == "apply request took too long"]
