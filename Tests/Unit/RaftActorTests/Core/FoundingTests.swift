@@ -3,9 +3,9 @@ import Testing
 
 @testable import RaftActor
 
+/// A member's first proposal announces it. The later that happens, the more writes the member can
+/// acknowledge while its peers would still admit it again with an empty directory.
 @Suite struct FoundingTests {
-  /// The first proposal announces the founder. If it waited, the founder could acknowledge writes
-  /// before the cluster lists it as started, and would be admitted again after losing them.
   @Test func aFoundersProposalDoesNotWaitForTheSyncOfTheTerm() throws {
     var core = makeCore(
       1, members: [1, 2, 3], hardState: HardState(term: Term.founding), entries: log(1))
@@ -13,5 +13,21 @@ import Testing
     _ = core.propose([[7]])
     let effects = try #require(take(&core))
     #expect(effects.mustSync && effects.sendNow.map(\.kind) == [.proposal])
+  }
+
+  /// In term 2, the founder has already voted for a candidate that did not win.
+  @Test(arguments: [Term.founding, 2])
+  func aLateFounderGetsNoEntriesWhileItSyncsTheLeadersTerm(term: Term) {
+    var group = CoreGroup([])
+    for id: MemberID in 1...3 {
+      group.add(id, members: [1, 2, 3], term: term, entries: log(1)) { $0.session = id }
+    }
+    group.drops = { $0.to == 3 }
+    group.elect(1)
+    (group.drops, group.syncTicks) = ({ _ in false }, [3: 5])
+    for _ in 0..<4 { for id in group.ids { group.tick(id) } }
+    #expect(group.core(3).leader == 1 && group.core(3).log.lastIndex == 1)
+    for _ in 0..<10 { for id in group.ids { group.tick(id) } }
+    #expect(group.core(3).durable == 2)
   }
 }
