@@ -141,17 +141,10 @@ extension RaftCore {
     // durable term. It also confirms reads, or a leader would expire leases that it cannot renew.
     // That needs no sync: it only claims that this member has not yet taken part in a later term.
     // With asynchronous writes, etcd's Raft does not hold this response back either (`send` in raft.go).
-    guard term > durableTerm, extendedTerm == term, !isWALStalled, !isNewcomer else { return }
+    guard term > durableTerm, extendedTerm == term, !isWALStalled else { return }
     (response.term, response.logTerm) = (durableTerm, term)
     send(response)
   }
-
-  /// Whether this member has not yet stored an entry of a leader.
-  ///
-  /// Such a member still has to announce itself, which later lets its peers refuse it if it returns
-  /// emptied. If it responded early, the leader would send entries ahead of that announcement, and the
-  /// member could acknowledge writes before anyone knows that it has run.
-  private var isNewcomer: Bool { log.term(at: durable).map { $0 <= Term.founding } ?? false }
 
   private mutating func onSnapshot(_ message: Message) {
     guard let snapshot = message.snapshot, snapshot.metadata.index > 0 else { return }
