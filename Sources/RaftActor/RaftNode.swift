@@ -19,6 +19,8 @@ public enum RaftInput: Sendable {
   case announcementDue
   /// This member has watchers or serializable reads, so it needs to learn of commits promptly.
   case observed
+  /// See ``RaftCore/published()``.
+  case published
   /// Stand for election at once; for a member that is alone.
   case campaign
   /// Requests that only count if this member still leads in this term.
@@ -203,6 +205,7 @@ public actor RaftNode {
     case .announceCommit: core.announceCommit()
     case .announcementDue: announcementDue()
     case .observed: core.observed()
+    case .published: core.published()
     case .campaign:
       campaignsWhenReady = true
       campaignIfReady()

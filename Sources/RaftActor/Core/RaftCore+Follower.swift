@@ -142,6 +142,9 @@ extension RaftCore {
     // That needs no sync: it only claims that this member has not yet taken part in a later term.
     // With asynchronous writes, etcd's Raft does not hold this response back either (`send` in raft.go).
     guard term > durableTerm, extendedTerm == term, !isWALStalled else { return }
+    // For a new member, the copy would speed up its first acknowledgement but not its publication.
+    // In between, its peers would admit it again with an empty directory, and could lose that write.
+    guard hasPublished || !configuration.isNew else { return }
     (response.term, response.logTerm) = (durableTerm, term)
     send(response)
   }

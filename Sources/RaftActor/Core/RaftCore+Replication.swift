@@ -149,19 +149,15 @@ extension RaftCore {
   mutating func onHeartbeatResponse(_ message: Message) {
     guard let slot = memberSlot(message.from) else { return }
     members[slot].recentActive = true
-    if let round = ReadQueue.decode(message.context), round <= reads.lastRound {
-      members[slot].readRound = max(members[slot].readRound, round)
-      confirmReads()
-    }
-    // A follower that still syncs this term gets no further entries, because its proposals would wait
-    // behind their sync. A new member would then acknowledge writes before it has announced itself,
-    // and until it has, its peers cannot refuse it if it returns with an empty directory.
-    guard message.term == term else { return }
     members[slot].paused = false
     members[slot].isStoreBehind = message.commit != 0
     members[slot].setExtended(message.rejectHint & extensions != 0, configuration)
     if members[slot].match < log.lastIndex || members[slot].state == .probe {
       members[slot].appendDue = true
+    }
+    if let round = ReadQueue.decode(message.context), round <= reads.lastRound {
+      members[slot].readRound = max(members[slot].readRound, round)
+      confirmReads()
     }
   }
 

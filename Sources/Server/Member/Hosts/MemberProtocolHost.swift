@@ -174,6 +174,10 @@ extension MemberProtocolHost: PublisherHost {
     }
   }
 
-  func published() { controller.send(.published) }
+  func published() {
+    raftNode.inbox.send(.published)
+    controller.send(.published)
+  }
+
   func excludeOlderPeers(_ isOn: Bool) { peers.submit(.excludeOlderPeers(isOn)) }
 }

@@ -15,20 +15,15 @@ import Testing
     #expect(effects.mustSync && effects.sendNow.map(\.kind) == [.proposal])
   }
 
-  /// In term 2, the member has stored an entry of an earlier leader, which may not have heard of it.
-  @Test(arguments: [[Term.founding], [Term.founding, 2]])
-  func aMemberGetsNoEntriesWhileItSyncsTheLeadersTerm(terms: [Term]) throws {
-    var group = CoreGroup([])
-    let (term, entries) = (try #require(terms.last), log(1, 2).prefix(terms.count))
-    for id: MemberID in 1...3 {
-      group.add(id, members: [1, 2, 3], term: term, entries: Array(entries)) { $0.session = id }
+  @Test(arguments: [true, false]) func aNewMemberRespondsEarlyOnlyOncePublished(isPublished: Bool)
+    throws
+  {
+    var core = makeCore(1, members: [1, 2, 3], hardState: HardState(term: 2), entries: log(1, 2)) {
+      ($0.session, $0.isNew) = (1, true)
     }
-    group.drops = { $0.to == 3 }
-    group.elect(1)
-    (group.drops, group.syncTicks) = ({ _ in false }, [3: 5])
-    for _ in 0..<4 { for id in group.ids { group.tick(id) } }
-    #expect(group.core(3).leader == 1 && group.core(3).log.lastIndex == entries.count)
-    for _ in 0..<10 { for id in group.ids { group.tick(id) } }
-    #expect(group.core(3).durable == entries.count + 1)
+    if isPublished { core.published() }
+    core.step(Message(kind: .heartbeat, to: 1, from: 2, term: 3, rejectHint: core.extensions))
+    let effects = try #require(take(&core))
+    #expect(effects.sendNow.map(\.kind) == (isPublished ? [.heartbeatResponse] : []))
   }
 }

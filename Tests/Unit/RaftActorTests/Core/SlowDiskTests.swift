@@ -49,21 +49,12 @@ import Testing
     #expect(group.core(3).role == .leader && group.core(3).term == 2)
   }
 
-  /// Member 1 leads term 2, and all three members have stored its first entry.
-  private func runningCluster(etcd: MemberID? = nil) -> CoreGroup {
-    var group = CoreGroup([])
-    for id: MemberID in 1...3 {
-      group.add(id, members: [1, 2, 3], term: Term.founding) {
-        ($0.session, $0.maxApplyAheadTicks) = (id == etcd ? nil : id, 70)
-      }
-    }
-    group.elect(1)
-    return group
-  }
-
   /// Member 1 has handed over to member 2 and exited, while member 3 still syncs the new term.
   private func afterHandover(syncTicks: Int, etcd: MemberID? = nil) -> CoreGroup {
-    var group = runningCluster(etcd: etcd)
+    var group = CoreGroup([1, 2, 3]) {
+      ($0.session, $0.maxApplyAheadTicks) = ($0.id == etcd ? nil : $0.id, 70)
+    }
+    group.elect(1)
     group.syncTicks = [1: 1, 3: syncTicks]
     _ = group.with(1) { $0.transferLeader(to: 2) }
     group.settle()
@@ -77,9 +68,9 @@ import Testing
     var group = afterHandover(syncTicks: syncTicks)
     run(&group, ticks: syncTicks - 1)
     let early = group.sent.filter { $0.from == 3 }
-    #expect(!early.isEmpty && early.allSatisfy { $0.term == 2 })
+    #expect(!early.isEmpty && early.allSatisfy { $0.term == 1 })
     run(&group, ticks: 2)
-    #expect(group.core(2).role == .leader && group.core(2).term == 3 && group.core(2).commit == 2)
+    #expect(group.core(2).role == .leader && group.core(2).term == 2 && group.core(2).commit == 2)
   }
 
   @Test func aSuccessorDoesNotWaitForAHungVoter() {
@@ -95,23 +86,25 @@ import Testing
   }
 
   @Test func aVoterThatSyncsTheTermConfirmsReads() {
-    var group = runningCluster()
+    var group = CoreGroup([1, 2, 3]) { $0.session = $0.id }
+    group.elect(1)
     group.syncTicks = [3: 25]
     _ = group.with(1) { $0.transferLeader(to: 2) }
     group.settle()
     group.cores[1] = nil
     _ = group.with(2) { $0.readIndex(context: [1]) }
     run(&group, ticks: 1)
-    #expect(group.core(3).durableTerm == 2 && group.readStates[2]?.map(\.context) == [[1]])
+    #expect(group.core(3).durableTerm == 1 && group.readStates[2]?.map(\.context) == [[1]])
   }
 
   @Test func aVoterThatSyncsALaterTermConfirmsNoReadOfTheOldLeader() {
-    var group = runningCluster()
+    var group = CoreGroup([1, 2, 3]) { $0.session = $0.id }
+    group.elect(1)
     group.syncTicks = [3: 25]
     _ = group.with(1) { $0.transferLeader(to: 2) }
     group.drops = { $0.kind != .timeoutNow && Set([$0.from, $0.to]) == [1, 2] }
     group.settle()
-    #expect(group.core(3).term == 3 && group.core(3).durableTerm == 2)
+    #expect(group.core(3).term == 2 && group.core(3).durableTerm == 1)
     #expect(group.core(1).role == .leader)
     _ = group.with(1) { $0.readIndex(context: [1]) }
     run(&group, ticks: 40)
@@ -122,7 +115,7 @@ import Testing
     var group = afterHandover(syncTicks: 1000)
     group.cores[3] = nil
     for _ in 0..<10 {
-      group.queue.append(Message(kind: .heartbeatResponse, to: 2, from: 3, term: 2))
+      group.queue.append(Message(kind: .heartbeatResponse, to: 2, from: 3, term: 1))
       group.tick(2)
     }
     #expect(group.core(2).role != .leader)
