@@ -42,6 +42,8 @@ struct Progress: Sendable {
   var preVote: Bool?
   var inflight: Inflight
   var lag = AcknowledgementLag()
+  /// See ``RaftCore/PeerStatus/isReliedOn``.
+  var isReliedOn = false
 
   init(
     id: MemberID, isLearner: Bool, next: LogIndex, recentActive: Bool,
@@ -55,7 +57,7 @@ struct Progress: Sendable {
       maxMessages: configuration.maxInflightMessages, maxBytes: configuration.maxInflightBytes)
   }
 
-  /// Forgets everything but identity: a new term starts.
+  /// Forgets what held only for the term that has ended.
   mutating func reset(next: LogIndex) {
     match = 0
     self.next = next
