@@ -94,9 +94,6 @@ extension RaftCore {
     public var lagTicks = 0
     /// Whether it has reported that its store is far behind its log. etcd never does.
     public var isStoreBehind = false
-    /// Whether this process, as the leader of any term, has committed an entry that would have been at
-    /// risk without that member's copy.
-    public var isReliedOn = false
   }
 
   /// Whether a member can still hide its slow WAL by applying entries that only others have synced.

@@ -42,8 +42,6 @@ struct Progress: Sendable {
   var preVote: Bool?
   var inflight: Inflight
   var lag = AcknowledgementLag()
-  /// See ``RaftCore/PeerStatus/isReliedOn``.
-  var isReliedOn = false
 
   init(
     id: MemberID, isLearner: Bool, next: LogIndex, recentActive: Bool,
@@ -57,7 +55,7 @@ struct Progress: Sendable {
       maxMessages: configuration.maxInflightMessages, maxBytes: configuration.maxInflightBytes)
   }
 
-  /// Forgets what held only for the term that has ended.
+  /// Forgets everything but identity: a new term starts.
   mutating func reset(next: LogIndex) {
     match = 0
     self.next = next

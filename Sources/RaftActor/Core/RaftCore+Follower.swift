@@ -143,7 +143,7 @@ extension RaftCore {
     // With asynchronous writes, etcd's Raft does not hold this response back either (`send` in raft.go).
     guard term > durableTerm, extendedTerm == term, !isWALStalled else { return }
     // For a new member, the copy would speed up its first acknowledgement but not its publication.
-    // In between, only the leader's memory keeps it from returning with an empty directory.
+    // In between, its peers would admit it again with an empty directory, and could lose that write.
     guard hasPublished || !configuration.isNew else { return }
     (response.term, response.logTerm) = (durableTerm, term)
     send(response)

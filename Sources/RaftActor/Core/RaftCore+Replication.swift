@@ -10,12 +10,6 @@ extension RaftCore {
     let index = Quorum.reached(&scratch)
     guard index > commit, log.term(at: index) == term else { return }
     if forwardedThrough > commit { announcesToForwarders = true }
-    // If one of its holders were emptied, the voters that lack the entry would be a quorum.
-    if scratch.count(where: { $0 < index }) + 1 >= Quorum.size(voters: scratch.count) {
-      for slot in members.indices where !members[slot].isLearner && members[slot].match >= index {
-        members[slot].isReliedOn = true
-      }
-    }
     raiseCommit(to: index)
     // A member that is being removed must learn of that commit before the leader stops sending to
     // it.

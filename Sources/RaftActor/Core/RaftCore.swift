@@ -514,6 +514,6 @@ extension Progress {
     RaftCore.PeerStatus(
       id: id, isLearner: isLearner, match: match, next: next, state: state,
       recentActive: recentActive, inflightMessages: inflight.count, lagTicks: lag.ticks,
-      isStoreBehind: isStoreBehind, isReliedOn: isReliedOn)
+      isStoreBehind: isStoreBehind)
   }
 }

@@ -66,10 +66,6 @@ extension Observation {
       term: raft.term, commit: raft.commit, applied: applied.index)
     isLearnerLimitFixed = membership.versions.learnerLimit(flag: .max) == 1
     mayHaveEtcd = membership.versions.oldestEtcd != nil
-    for peer in raft.peers where peer.isReliedOn || raft.role == .leader && peer.match > 0 {
-      guard let slot = view.members.firstIndex(where: { $0.id == peer.id }) else { continue }
-      view.members[slot].hasRun = true
-    }
     guard raft.role == .leader else { return }
     isSettled =
       applied.term == raft.term && raft.pendingConfIndex <= min(applied.index, raft.applied)
@@ -79,6 +75,9 @@ extension Observation {
       progress[peer.id] = Progress(
         match: peer.match, isActive: peer.recentActive, isReplicating: peer.state == .replicate,
         lagTicks: peer.lagTicks, hasCaughtUp: raft.hasCaughtUp(peer.id))
+      if peer.match > 0, let slot = view.members.firstIndex(where: { $0.id == peer.id }) {
+        view.members[slot].hasRun = true
+      }
     }
   }
 }

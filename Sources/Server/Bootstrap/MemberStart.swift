@@ -4,7 +4,6 @@ package import ApusConfiguration
 import ApusDataDirectory
 import ApusIntegrity
 package import ApusPeerTransport
-import StoreActor
 
 /// Takes a process from its flags and its data directory to a place in a cluster.
 package actor MemberStart: ProtocolActor {
@@ -16,7 +15,7 @@ package actor MemberStart: ProtocolActor {
   }
 
   /// As long as etcd waits for the other founders (`BootstrapTimeoutEffective`).
-  private static let peersTimeout: Duration = .seconds(1)
+  private static let foundersTimeout: Duration = .seconds(1)
 
   package nonisolated let runtime: any ProtocolRuntime
   private let configuration: MemberConfiguration
@@ -52,10 +51,7 @@ package actor MemberStart: ProtocolActor {
     case .empty where settings.mayFound: return .found(try await found())
     case .empty:
       let flags = try InitialClusterSource(configuration: configuration, log: log).expected()
-      let cluster = try await ExistingCluster.find(flags, runtime)
-      let urls = cluster.members.filter { $0.id != cluster.local }.flatMap(\.peerURLs)
-      try await refuseEarlierRun(of: cluster.local, asking: urls)
-      return .join(cluster)
+      return .join(try await ExistingCluster.find(flags, runtime))
     }
   }
 
@@ -64,22 +60,17 @@ package actor MemberStart: ProtocolActor {
     application?.called(byMemberAt: urls, now: runtime.now)
   }
 
-  /// The ``PeerGuard`` repeats the check with the peers that are not running yet.
+  /// A member that starts under its old ID after losing its data could vote twice in one term. The
+  /// ``PeerGuard`` asks the peers that are not running yet.
   private func found() async throws -> InitialIdentities {
     let founders = try await InitialClusterSource(configuration: configuration, log: log)
       .newCluster(runtime)
     let urls = founders.members.filter { $0.id != founders.localID }.flatMap(\.peerURLs)
-    try await refuseEarlierRun(of: founders.localID, asking: urls.map(\.description))
-    return founders
-  }
-
-  /// A member that starts under its old ID after losing its data could vote twice in one term, or for
-  /// a candidate that lacks a committed entry.
-  private func refuseEarlierRun(of member: MemberID, asking urls: [String]) async throws {
-    let peers = try await runtime.survey(urls, timeout: Self.peersTimeout)
-    if peers.contains(where: { $0.hasSeenRun(of: member) }) {
-      throw StorageError(RejoinCause.earlierRun(of: member).reason)
+    let peers = try await runtime.survey(urls.map(\.description), timeout: Self.foundersTimeout)
+    if peers.contains(where: { $0.hasSeenRun(of: founders.localID) }) {
+      throw StorageError(RejoinCause.earlierRun(of: founders.localID).reason)
     }
+    return founders
   }
 
   /// Exchanges reports with the other members in rounds, until the process may found or join.

@@ -125,7 +125,6 @@ package actor PeerGuard: ProtocolActor, KinSource {
       owner: host.owner, leader: host.raft.leader, lineage: committed,
       sizeBytes: host.store.sizeInUseBytes)
     report.isIntact = host.metrics.isDamaged.value == 0
-    report.reliesOn = host.raft.peers.filter(\.isReliedOn).map(\.id)
     return report
   }
 
@@ -250,7 +249,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
       runtime.shuffled(urls(of: peer)).prefix(1), host.configuration.requestTimeout
     )
     // The URL may have passed to another member.
-    let answer = try await ask(peer, at: Array(url)).first {
+    let answer = try await runtime.survey(Array(url), timeout: timeout).first {
       $0.history?.id ?? peer == peer && ($0.cluster == host.owner.clusterID || isFoundedAgain($0))
     }
     states[peer] = answer
@@ -264,21 +263,14 @@ package actor PeerGuard: ProtocolActor, KinSource {
         of: state.url, at: data.hash.revision, isComputed: true, asker: host.owner,
         timeout: timeout)
       // The member list must be newer than the hash.
-      guard let newer = try await ask(peer, at: [state.url]).first else { return nil }
+      guard let newer = try await runtime.survey([state.url], timeout: timeout).first else {
+        return nil
+      }
       (state, states[peer]) = (newer, newer)
       if !state.members.isEmpty, data.differs(from: hash, of: state) { return .stranger }
     }
     guard isFounding else { return .kin }
     return state.hasSeenRun(of: host.owner.nodeID) ? .stranger : state.members.isEmpty ? nil : .kin
-  }
-
-  private func ask(_ peer: MemberID, at urls: [String]) async throws -> [PeerState] {
-    var answers = try await runtime.survey(urls, timeout: host.configuration.requestTimeout)
-    // Once its messages have reached Raft, the peer may rely on this run instead of an earlier one.
-    if standings[peer] != nil {
-      for slot in answers.indices { answers[slot].history?.reliesOn = nil }
-    }
-    return answers
   }
 
   private func leaveIfOutvoted(by peer: MemberID) throws {

@@ -19,8 +19,6 @@ package struct HistoryReport: Codable, Sendable {
   package var isIntact = true
   /// Whether a call that adopts a lock's key writes it again. Nil in release 0.2.0.
   package var stampsLocks: Bool? = true
-  /// See ``RaftCore/PeerStatus/isReliedOn``. Nil before release 0.7.0.
-  package var reliesOn: [MemberID]?
 
   package init(owner: WALMetadata, leader: MemberID, lineage: Lineage, sizeBytes: Int64) {
     cluster = owner.clusterID
@@ -43,13 +41,11 @@ package struct PeerState: Sendable {
   package let members: [MemberRecord]
   package let origin: String?
   /// Nil for etcd and for Apus before 0.2.0.
-  package var history: HistoryReport?
+  package let history: HistoryReport?
 
-  /// A member publishes its client URLs before it serves, so they prove that it has run. But its
-  /// acknowledgements count before that, which only the leader that has counted them knows.
+  /// A member publishes its client URLs before it serves, so they prove that it has run.
   package func hasSeenRun(of member: MemberID) -> Bool {
     members.contains { $0.id == member && !$0.clientURLs.isEmpty }
-      || history?.reliesOn?.contains(member) == true
   }
 }
 
