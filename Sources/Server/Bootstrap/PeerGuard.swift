@@ -25,9 +25,9 @@ package actor PeerGuard: ProtocolActor, KinSource {
   private let start: StartingPoint
   /// True for a founder until it publishes its client URLs.
   private var isFounding: Bool
-  private var standings: [MemberID: Standing] = [:] {
-    didSet { kin.withLock { $0 = Array(standings.filter { $1 == .kin }.keys) } }
-  }
+  /// Nil once this member has caught up with the cluster for the first time.
+  private var newcomer: Newcomer? { didSet { updateKin() } }
+  private var standings: [MemberID: Standing] = [:] { didSet { updateKin() } }
   /// Lets most messages pass without entering the actor, which costs as much as decoding them.
   private nonisolated let kin = Mutex<[MemberID]>([])
   private var held: [MemberID: [Message]] = [:]
@@ -52,6 +52,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
     self.host = host
     self.start = start
     isFounding = start.founding != nil
+    newcomer = start.committed.term > Term.founding ? nil : Newcomer()
   }
 
   /// Examines peers again whenever their standing may have changed.
@@ -61,6 +62,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
       try await runtime.sleep(for: host.configuration.electionTimeout)
       let leader = host.raft.leader
       hasHadLeader = hasHadLeader || leader != 0
+      if newcomer?.hasCaughtUp(with: committed) == true { newcomer = nil }
       accusers = accusers.filter {
         runtime.now - $0.value.at < host.configuration.surveyTimeout * 2
       }
@@ -175,6 +177,11 @@ package actor PeerGuard: ProtocolActor, KinSource {
 
   // MARK: - Messages
 
+  private func updateKin() {
+    let routine = newcomer == nil ? Array(standings.filter { $1 == .kin }.keys) : []
+    kin.withLock { $0 = routine }
+  }
+
   private func admits(_ message: Message) -> Bool {
     guard let standing = standings[message.from] else {
       if held[message.from] == nil { hold(message.from) }
@@ -185,6 +192,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
     if standing == .unreachable, start.contradiction != nil, kinship.copy.contradiction != nil {
       return false
     }
+    guard newcomer?.admits(message, lastIndex: host.raft.lastIndex) != false else { return false }
     guard message.asksForVote else { return true }
     // This founder may have voted in an earlier run, which only the candidate could tell it.
     if isFounding, standing == .unreachable, message.logTerm > Term.founding { return false }
@@ -237,6 +245,10 @@ package actor PeerGuard: ProtocolActor, KinSource {
         log.error(
           "ignoring a member that has another history than this one", ("remote-peer-id", peer.hex),
           ("advice", Damage.historyAdvice))
+      }
+      // A caller that is no member may be left over from before a forced start.
+      if let state = states[peer], isMember(peer) {
+        newcomer?.committed[peer] = standing == .stranger ? nil : state.history?.lineage
       }
       settle(peer, as: standing)
       if standing == .stranger { try leaveIfOutvoted(by: peer) }
@@ -330,6 +342,10 @@ package actor PeerGuard: ProtocolActor, KinSource {
     return Kinship(
       copy, removed: store.membership.removed, isCurrent: store.applied >= start.lastIndex,
       host.configuration)
+  }
+
+  private func isMember(_ peer: MemberID) -> Bool {
+    start.peers.peers(of: host.store.membership).contains { $0.id == peer }
   }
 
   private func urls(of peer: MemberID) -> [String] {

@@ -1,14 +1,59 @@
-"""A founder that was emptied does not return under its ID."""
+"""A new member that was emptied is refused under its old ID, or at least does no harm."""
 
 import shutil
 import time
 
 import grpc
 import pytest
-from kit import protos
+from kit import protos, until
 from kit.client import Client
 
 from .injectors import FaultCluster
+
+# A leader must outlast a few slow syncs of a voter that it needs.
+PATIENT = ["--election-timeout=3000"]
+SLOW_SYNC = ("sync", "/wal/", "delay", 500, -1)
+
+
+def empty(*members):
+    for member in members:
+        member.stop()
+        shutil.rmtree(member.data)
+
+
+def start_together(members):
+    for member in members:
+        member.start()
+    for member in members:
+        member.wait_ready()
+
+
+def leader_and_follower(cluster, pair):
+    leader = cluster.leader()
+    return leader, next(member for member in pair if member is not leader)
+
+
+def expect_write_to_survive(new, leader, follower):
+    """Only the leader and the new member hold the write. The leader fails soon after the emptied member has started."""
+    Client(protos.load(), leader.endpoint).put(b"k", b"v", timeout=20)
+    new.kill()
+    follower.kill()
+    leader.stop()
+    shutil.rmtree(new.data)
+    leader.flags = ["--election-timeout=50000"]  # so that it does not repair the emptied member
+    leader.start().wait_log("added remote peer")
+    new.disk()
+    new.start()
+    until(lambda: not new.running or "peer became active" in new.log_since_start(), 30, "a connection or a refusal")
+    time.sleep(2)  # for the comparison of their histories
+    leader.kill()
+    follower.flags = ["--election-timeout=500"]
+    follower.start().wait_log("pre-candidate")
+    time.sleep(3)  # for an election that must not succeed
+    assert "elected leader" not in follower.log_since_start()
+    leader.flags = []
+    leader.start().wait_ready()
+    assert Client(protos.load(), leader.endpoint).get(b"k", timeout=20).kvs
 
 
 def test_an_emptied_founder_is_refused_after_it_has_run_alone_without_pre_votes():
@@ -21,32 +66,50 @@ def test_an_emptied_founder_is_refused_after_it_has_run_alone_without_pre_votes(
         emptied.wait_log("candidate at term")
         time.sleep(2)  # for the sync of its vote
         emptied.stop()
-        for member in others:
-            member.start()
-        for member in others:
-            member.wait_ready()
+        start_together(others)
         assert emptied.start().process.wait(15) == 1
         assert "has already been bootstrapped" in emptied.log_since_start()
 
 
 def test_a_founder_that_is_not_listed_yet_does_not_respond_before_its_sync():
-    """An early response would let it acknowledge writes before its peers could refuse it when emptied."""
+    """An early response would let it acknowledge writes long before the cluster lists it."""
     with FaultCluster(3, shimmed=True) as cluster:
         new, *others = cluster.members
-        for member in cluster.members:
-            member.stop()
-            shutil.rmtree(member.data)
+        empty(*cluster.members)
         new.start().wait_log("starting local member")
         new.disk(("sync", "/wal/", "delay", 60_000, -1))
-        for member in others:
-            member.start()
-        for member in others:
-            member.wait_ready()
+        start_together(others)
         new.wait_log("elected leader")
-        leader = cluster.leader()
+        leader, follower = leader_and_follower(cluster, others)
         client = Client(protos.load(), leader.endpoint)
         client.get(b"k", timeout=10)
-        next(member for member in others if member is not leader).kill()
+        follower.kill()
         with pytest.raises(grpc.RpcError):
             client.get(b"k", timeout=1)
         new.kill()
+
+
+def test_a_founder_that_is_emptied_before_it_is_listed_loses_no_write():
+    """It announces itself late, because it waits for the version of the paused follower."""
+    with FaultCluster(3, flags=PATIENT, shimmed=True) as cluster:
+        new, *others = cluster.members
+        empty(*cluster.members)
+        new.start().wait_log("starting local member")
+        new.disk(SLOW_SYNC)
+        new.pause()
+        start_together(others)
+        leader, follower = leader_and_follower(cluster, others)
+        follower.pause()
+        new.resume()
+        expect_write_to_survive(new, leader, follower)
+
+
+def test_an_added_voter_that_is_emptied_before_it_is_listed_loses_no_write():
+    """It announces itself late, because it must first apply its own addition."""
+    with FaultCluster(2, flags=[*PATIENT, "--strict-reconfig-check=false"], shimmed=True) as cluster:
+        leader, follower = leader_and_follower(cluster, cluster.members)
+        new = cluster.new_member("apus", "m3")
+        new.disk(SLOW_SYNC)
+        cluster.join(new, learner=False).wait_log("elected leader")
+        follower.kill()
+        expect_write_to_survive(new, leader, follower)

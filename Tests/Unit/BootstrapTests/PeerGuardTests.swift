@@ -51,7 +51,7 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
 
   lazy var peerGuard = {
     var start = StartingPoint(
-      member: 1, applied: own, membership, entries: [], commit: 10, told: [])
+      member: 1, applied: lineage, membership, entries: [], commit: applied, told: [])
     start.contradiction = contradiction
     return PeerGuard(start, host: self, runtime: self)
   }()
@@ -132,7 +132,8 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     generator: SeededGenerator(seed: 1)
   ).status
   var store: any AppliedState { self }
-  let (applied, lineage) = (own.index, own)
+  var lineage = own
+  var applied: LogIndex { lineage.index }
   let (revision, sizeInUseBytes): (Int64, Int64) = (5, 0)
   let valueDamage: ValueDamage? = nil
   func send(_ input: RaftInput) {
@@ -233,6 +234,33 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     scene.peers[3] = nil
     scene.reconnect(3)
     #expect(scene.passes(request))
+  }
+
+  @Test(arguments: [
+    (Message(kind: .vote, to: 1, from: 2, term: 4, logTerm: 3, index: 20), true),
+    (Message(kind: .vote, to: 1, from: 2, term: 4, logTerm: 3, index: 19), false),
+    (Message(kind: .preVote, to: 1, from: 2, term: 4, logTerm: 2, index: 30), false),
+    (Message(kind: .voteResponse, to: 1, from: 2, term: 4), false),
+    (Message(kind: .heartbeat, to: 1, from: 2, term: 3), true),
+    (Message(kind: .append, to: 1, from: 2, term: 2), false),
+  ])
+  func aNewcomerRemembersWhatAFailedPeerHadCommitted(message: Message, passes: Bool) {
+    scene.lineage = Lineage()
+    scene.meet(3, Lineage(index: 20, term: 3))
+    scene.peers[3] = nil
+    scene.reconnect(3)
+    scene.meet(2, own)
+    #expect(scene.passes(message) == passes)
+  }
+
+  @Test func aNewcomerHeedsOnlyTheLatestReportsOfMembers() {
+    scene.lineage = Lineage()
+    scene.meet(2, own)
+    scene.meet(3, distant)
+    #expect(!scene.passes(heartbeat))
+    scene.meet(3, own)
+    scene.meet(4, distant)
+    #expect(scene.passes(heartbeat))
   }
 
   @Test(arguments: [
