@@ -2,7 +2,7 @@ package import ApusAutopilot
 import ApusBase
 package import ApusConfiguration
 import ApusDataDirectory
-import ApusIntegrity
+package import ApusIntegrity
 package import ApusPeerTransport
 
 /// Takes a process from its flags and its data directory to a place in a cluster.
@@ -15,7 +15,7 @@ package actor MemberStart: ProtocolActor {
   }
 
   /// As long as etcd waits for the other founders (`BootstrapTimeoutEffective`).
-  private static let foundersTimeout: Duration = .seconds(1)
+  package static let foundersTimeout: Duration = .seconds(1)
 
   package nonisolated let runtime: any ProtocolRuntime
   private let configuration: MemberConfiguration
@@ -23,6 +23,8 @@ package actor MemberStart: ProtocolActor {
   private let disk: any BootstrapHost
   /// Set while a process with `--membership=auto` waits for its admission.
   package private(set) var application: AutomaticStart?
+  /// What the peers have said to a member that founds or joins by its flags.
+  package private(set) var answers: [PeerState] = []
 
   package init(
     _ configuration: MemberConfiguration, _ settings: AutopilotSettings, disk: any BootstrapHost,
@@ -51,7 +53,9 @@ package actor MemberStart: ProtocolActor {
     case .empty where settings.mayFound: return .found(try await found())
     case .empty:
       let flags = try InitialClusterSource(configuration: configuration, log: log).expected()
-      return .join(try await ExistingCluster.find(flags, runtime))
+      let found = try await ExistingCluster.find(flags, runtime)
+      answers = found.answers
+      return .join(found.cluster)
     }
   }
 
@@ -66,8 +70,8 @@ package actor MemberStart: ProtocolActor {
     let founders = try await InitialClusterSource(configuration: configuration, log: log)
       .newCluster(runtime)
     let urls = founders.members.filter { $0.id != founders.localID }.flatMap(\.peerURLs)
-    let peers = try await runtime.survey(urls.map(\.description), timeout: Self.foundersTimeout)
-    if peers.contains(where: { $0.hasSeenRun(of: founders.localID) }) {
+    answers = try await runtime.survey(urls.map(\.description), timeout: Self.foundersTimeout)
+    if answers.contains(where: { $0.hasSeenRun(of: founders.localID) }) {
       throw StorageError(RejoinCause.earlierRun(of: founders.localID).reason)
     }
     return founders

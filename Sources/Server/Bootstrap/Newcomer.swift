@@ -1,4 +1,5 @@
 import ApusBase
+import ApusPeerTransport
 import RaftActor
 
 /// What its peers have committed, as seen by a member that has started without any entry of a leader.
@@ -6,22 +7,33 @@ import RaftActor
 /// Such a member may have acknowledged those entries in an earlier run, and lost its disk before the
 /// cluster listed it. So it supports no leader that lacks them, even after the peer that holds them has
 /// failed. That delays no election among intact members, which such a candidate cannot win anyway (Raft,
-/// section 5.4).
-struct Newcomer {
-  /// The latest report of each peer.
-  var committed: [MemberID: Lineage] = [:]
+/// section 5.4.1).
+struct Newcomer: Sendable {
+  /// Those known at the start. Others, which it meets while it replays the log, may be left over from
+  /// before a forced start.
+  let peers: [PeerMember]
+  private var committed: [MemberID: Lineage] = [:]
 
+  init(peers: [PeerMember]) { self.peers = peers }
+
+  /// Replaces the peer's earlier report.
+  mutating func record(_ lineage: Lineage?, of peer: MemberID) {
+    if peers.contains(where: { $0.id == peer }) { committed[peer] = lineage }
+  }
+
+  /// A peer whose committed entries the message could put at risk.
+  ///
   /// - Parameter lastIndex: the end of this member's log.
-  func admits(_ message: Message, lastIndex: LogIndex) -> Bool {
-    committed.values.allSatisfy { known in
+  func witness(against message: Message, lastIndex: LogIndex) -> MemberID? {
+    committed.filter { _, known in
       switch message.kind {
-      case .vote, .preVote: (message.logTerm, message.index) >= (known.term, known.index)
-      case .voteResponse, .preVoteResponse: message.reject || lastIndex >= known.index
+      case .vote, .preVote: (message.logTerm, message.index) < (known.term, known.index)
+      case .voteResponse, .preVoteResponse: !message.reject && lastIndex < known.index
       // A leader that was paused may not know that it has been deposed.
-      case .append, .heartbeat: message.term >= known.term
-      default: true
+      case .append, .heartbeat: message.term < known.term
+      default: false
       }
-    }
+    }.keys.min()
   }
 
   /// From then on, the member's own log protects those entries.

@@ -46,13 +46,14 @@ package actor PeerGuard: ProtocolActor, KinSource {
   /// When each peer's report may be checked again.
   private var removalCheckDue: [MemberID: Instant] = [:]
   private var hasHadLeader = false
+  private var hasNamedWitness = false
 
   package init(_ start: StartingPoint, host: any PeerGuardHost, runtime: any ProtocolRuntime) {
     self.runtime = runtime
     self.host = host
     self.start = start
     isFounding = start.founding != nil
-    newcomer = start.committed.term > Term.founding ? nil : Newcomer()
+    newcomer = start.newcomer
   }
 
   /// Examines peers again whenever their standing may have changed.
@@ -192,7 +193,15 @@ package actor PeerGuard: ProtocolActor, KinSource {
     if standing == .unreachable, start.contradiction != nil, kinship.copy.contradiction != nil {
       return false
     }
-    guard newcomer?.admits(message, lastIndex: host.raft.lastIndex) != false else { return false }
+    if let witness = newcomer?.witness(against: message, lastIndex: host.raft.lastIndex) {
+      if !exchange(&hasNamedWitness, with: true) {
+        log.warn(
+          "supporting no leader that lacks the entries that a peer has committed",
+          ("remote-peer-id", witness.hex),
+          ("advice", "if no leader is elected, start that peer, and do not restart this member"))
+      }
+      return false
+    }
     guard message.asksForVote else { return true }
     // This founder may have voted in an earlier run, which only the candidate could tell it.
     if isFounding, standing == .unreachable, message.logTerm > Term.founding { return false }
@@ -246,9 +255,8 @@ package actor PeerGuard: ProtocolActor, KinSource {
           "ignoring a member that has another history than this one", ("remote-peer-id", peer.hex),
           ("advice", Damage.historyAdvice))
       }
-      // A caller that is no member may be left over from before a forced start.
-      if let state = states[peer], isMember(peer) {
-        newcomer?.committed[peer] = standing == .stranger ? nil : state.history?.lineage
+      if let state = states[peer] {
+        newcomer?.record(standing == .stranger ? nil : state.history?.lineage, of: peer)
       }
       settle(peer, as: standing)
       if standing == .stranger { try leaveIfOutvoted(by: peer) }
@@ -342,10 +350,6 @@ package actor PeerGuard: ProtocolActor, KinSource {
     return Kinship(
       copy, removed: store.membership.removed, isCurrent: store.applied >= start.lastIndex,
       host.configuration)
-  }
-
-  private func isMember(_ peer: MemberID) -> Bool {
-    start.peers.peers(of: host.store.membership).contains { $0.id == peer }
   }
 
   private func urls(of peer: MemberID) -> [String] {

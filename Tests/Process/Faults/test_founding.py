@@ -42,14 +42,17 @@ def expect_write_to_survive(new, leader, follower):
     shutil.rmtree(new.data)
     leader.flags = ["--election-timeout=50000"]  # so that it does not repair the emptied member
     leader.start().wait_log("added remote peer")
-    new.disk()
+    # The leader fails after the member's first question, but before they can connect.
+    new.disk(("sync", "/wal", "delay", 2000, 1))
+    hits = new.disk_hits()
     new.start()
-    until(lambda: not new.running or "peer became active" in new.log_since_start(), 30, "a connection or a refusal")
-    time.sleep(2)  # for the comparison of their histories
+    until(lambda: not new.running or new.disk_hits() > hits, 30, "a sync or a refusal")
     leader.kill()
     follower.flags = ["--election-timeout=500"]
     follower.start().wait_log("pre-candidate")
-    time.sleep(3)  # for an election that must not succeed
+    # On a busy machine, the leader may have listed the member after all.
+    until(lambda: "supporting no leader" in new.log_since_start() or "been bootstrapped" in new.log_since_start(), 30, "a refusal")
+    time.sleep(2)  # for an election that must not succeed
     assert "elected leader" not in follower.log_since_start()
     leader.flags = []
     leader.start().wait_ready()

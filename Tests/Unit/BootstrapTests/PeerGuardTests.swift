@@ -241,6 +241,7 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     (Message(kind: .vote, to: 1, from: 2, term: 4, logTerm: 3, index: 19), false),
     (Message(kind: .preVote, to: 1, from: 2, term: 4, logTerm: 2, index: 30), false),
     (Message(kind: .voteResponse, to: 1, from: 2, term: 4), false),
+    (Message(kind: .voteResponse, to: 1, from: 2, term: 4, reject: true), true),
     (Message(kind: .heartbeat, to: 1, from: 2, term: 3), true),
     (Message(kind: .append, to: 1, from: 2, term: 2), false),
   ])
@@ -253,14 +254,28 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     #expect(scene.passes(message) == passes)
   }
 
-  @Test func aNewcomerHeedsOnlyTheLatestReportsOfMembers() {
+  @Test func aNewcomerHeedsOnlyTheLatestReportsOfItsFirstPeers() {
     scene.lineage = Lineage()
     scene.meet(2, own)
     scene.meet(3, distant)
     #expect(!scene.passes(heartbeat))
     scene.meet(3, own)
+    scene.membership = Membership(members: [1, 2, 3, 4].map(record), removed: [])
     scene.meet(4, distant)
     #expect(scene.passes(heartbeat))
+  }
+
+  @Test(arguments: [(own, false), (longer, true)])
+  func aNewcomerForgetsTheReportsOnceItHasCaughtUp(reached: Lineage, passes: Bool) {
+    scene.lineage = Lineage()
+    scene.meet(2, own)
+    scene.meet(3, longer)
+    (scene.lineage, scene.peers[3]) = (reached, nil)
+    scene.spawn { [peerGuard = scene.peerGuard] in try await peerGuard.run() }
+    scene.reconnect(3)
+    scene.passTime()
+    let request = Message(kind: .vote, to: 1, from: 2, term: 3, logTerm: 2, index: 10)
+    #expect(scene.passes(request) == passes)
   }
 
   @Test(arguments: [

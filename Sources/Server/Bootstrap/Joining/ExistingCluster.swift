@@ -81,9 +81,10 @@ extension ExistingCluster {
 
   /// Asks the members in `--initial-cluster`. The first good answer counts.
   ///
+  /// - Returns: also the answers of all members.
   /// - Throws: what keeps this member from joining, in etcd's words.
   static func find(_ flags: MemberConfiguration, _ runtime: any ProtocolRuntime) async throws
-    -> Self
+    -> (cluster: Self, answers: [PeerState])
   {
     _ = try flags.checkInitialCluster()
     for url in flags.initialCluster.filter({ $0.name != flags.name }).flatMap(\.peerURLs).sorted() {
@@ -95,10 +96,13 @@ extension ExistingCluster {
       var cluster = try ExistingCluster(
         id: peer.cluster, members: peer.members, expected: flags.initialCluster, name: flags.name,
         maxLearners: flags.maxLearners, resolve: HostResolution(log: runtime.log).resolve)
+      // A peer that hangs must not cost a second timeout.
+      let others = cluster.members.filter { $0.id != cluster.local }.compactMap(\.peerURLs.first)
+      async let answers = runtime.survey(others, timeout: flags.requestTimeout)
       try await cluster.checkVersions(isAdmitted: false, timeout: flags.requestTimeout, runtime)
       try await cluster.askForRemovedMembers(
         beginningAt: url.description, timeout: flags.requestTimeout, runtime)
-      return cluster
+      return (cluster, try await answers)
     }
     throw ConfigurationError(
       "cannot fetch cluster info from peer urls: could not retrieve cluster information from the "
