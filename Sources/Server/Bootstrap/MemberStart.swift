@@ -55,6 +55,7 @@ package actor MemberStart: ProtocolActor {
       let flags = try InitialClusterSource(configuration: configuration, log: log).expected()
       let found = try await ExistingCluster.find(flags, runtime)
       answers = found.answers
+      try refuseEarlierRun(of: found.cluster.local)
       return .join(found.cluster)
     }
   }
@@ -64,17 +65,20 @@ package actor MemberStart: ProtocolActor {
     application?.called(byMemberAt: urls, now: runtime.now)
   }
 
-  /// A member that starts under its old ID after losing its data could vote twice in one term. The
-  /// ``PeerGuard`` asks the peers that are not running yet.
+  /// The ``PeerGuard`` asks the peers that are not running yet.
   private func found() async throws -> InitialIdentities {
     let founders = try await InitialClusterSource(configuration: configuration, log: log)
       .newCluster(runtime)
     let urls = founders.members.filter { $0.id != founders.localID }.flatMap(\.peerURLs)
     answers = try await runtime.survey(urls.map(\.description), timeout: Self.foundersTimeout)
-    if answers.contains(where: { $0.hasSeenRun(of: founders.localID) }) {
-      throw StorageError(RejoinCause.earlierRun(of: founders.localID).reason)
-    }
+    try refuseEarlierRun(of: founders.localID)
     return founders
+  }
+
+  /// A member that starts under its old ID after losing its data could vote twice in one term.
+  private func refuseEarlierRun(of member: MemberID) throws {
+    guard answers.contains(where: { $0.hasSeenRun(of: member) }) else { return }
+    throw StorageError(RejoinCause.earlierRun(of: member).reason)
   }
 
   /// Exchanges reports with the other members in rounds, until the process may found or join.

@@ -6,8 +6,7 @@ import RaftActor
 ///
 /// Such a member may have acknowledged those entries in an earlier run, and lost its disk before the
 /// cluster listed it. So it supports no leader that lacks them, even after the peer that holds them has
-/// failed. That delays no election among intact members, which such a candidate cannot win anyway (Raft,
-/// section 5.4.1).
+/// failed. Among intact members of one history, such a candidate cannot win anyway (Raft, section 5.4.1).
 struct Newcomer: Sendable {
   /// Those known at the start. Others, which it meets while it replays the log, may be left over from
   /// before a forced start.

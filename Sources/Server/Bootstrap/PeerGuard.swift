@@ -198,7 +198,11 @@ package actor PeerGuard: ProtocolActor, KinSource {
         log.warn(
           "supporting no leader that lacks the entries that a peer has committed",
           ("remote-peer-id", witness.hex),
-          ("advice", "if no leader is elected, start that peer, and do not restart this member"))
+          (
+            "advice",
+            "if no leader is elected, start that peer, and do not restart this member. If you are "
+              + "restoring or founding the cluster again, do so on that peer first"
+          ))
       }
       return false
     }

@@ -1,0 +1,34 @@
+import ApusBase
+import ApusStorage
+import RaftActor
+import StoreActor
+import Testing
+
+@testable import ApusBootstrap
+@testable import ApusIntegrity
+
+@Suite struct NewcomerTests {
+  enum Peer: CaseIterable { case kin, ofOtherCluster, withOtherData, thatListsTheMember }
+
+  @Test(arguments: Peer.allCases) func onlyAPeerOfTheSameHistoryIsHeededAtTheStart(peer: Peer) {
+    var members = [1, 2, 3].map { MemberRecord(id: $0, peerURLs: ["http://m\($0):2380"]) }
+    var start = StartingPoint(
+      member: 1, applied: Lineage(index: 3, term: Term.founding),
+      Membership(members: members, removed: []), entries: [], commit: 3, told: [])
+    #expect(start.urlsToAsk == ["http://m2:2380", "http://m3:2380"])
+    let hash = KeyValueHash(hash: 0, revision: 1, compactRevision: 0)
+    start.founding = FoundingData(hash: hash, hasLeases: false, fingerprint: 7)
+
+    if peer == .thatListsTheMember { members[0].clientURLs = ["http://m1:2379"] }
+    let owner = WALMetadata(nodeID: 3, clusterID: peer == .ofOtherCluster ? 8 : 9)
+    let answer = PeerState(
+      url: "http://m3:2380", cluster: owner.clusterID, members: members,
+      origin: UInt64(peer == .withOtherData ? 6 : 7).hex,
+      history: HistoryReport(
+        owner: owner, leader: 0, lineage: Lineage(index: 20, term: 2), sizeBytes: 0))
+    start.heed([answer], cluster: 9)
+
+    let request = Message(kind: .vote, to: 1, from: 2, term: 3, logTerm: 2, index: 10)
+    #expect(start.newcomer?.witness(against: request, lastIndex: 3) == (peer == .kin ? 3 : nil))
+  }
+}
