@@ -10,14 +10,19 @@ import RaftActor
 struct Newcomer: Sendable {
   /// Those known at the start. Others, which it meets while it replays the log, may be left over from
   /// before a forced start.
-  let peers: [PeerMember]
+  private(set) var peers: [PeerMember]
   private var committed: [MemberID: Lineage] = [:]
 
   init(peers: [PeerMember]) { self.peers = peers }
 
   /// Replaces the peer's earlier report.
   mutating func record(_ lineage: Lineage?, of peer: MemberID) {
-    if peers.contains(where: { $0.id == peer }) { committed[peer] = lineage }
+    guard peers.contains(where: { $0.id == peer }) else { return }
+    committed[peer] = lineage
+    // One of two histories has been abandoned, and this member cannot tell which.
+    if committed.values.contains(where: { lineage?.conflicts(with: $0) == true }) {
+      (peers, committed) = ([], [:])
+    }
   }
 
   /// A peer whose committed entries the message could put at risk.

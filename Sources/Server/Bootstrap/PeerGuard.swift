@@ -200,8 +200,8 @@ package actor PeerGuard: ProtocolActor, KinSource {
           ("remote-peer-id", witness.hex),
           (
             "advice",
-            "if no leader is elected, start that peer, and do not restart this member. If you are "
-              + "restoring or founding the cluster again, do so on that peer first"
+            "if you have restored or founded the cluster again, restart this member once no old "
+              + "member runs. Otherwise do not restart it, and start that peer if no leader is elected"
           ))
       }
       return false

@@ -31,4 +31,14 @@ import Testing
     let request = Message(kind: .vote, to: 1, from: 2, term: 3, logTerm: 2, index: 10)
     #expect(start.newcomer?.witness(against: request, lastIndex: 3) == (peer == .kin ? 3 : nil))
   }
+
+  @Test(arguments: [(LogIndex(10), true), (20, false)])
+  func reportsOfTwoHistoriesEndTheCaution(index: LogIndex, isCautious: Bool) {
+    var newcomer = Newcomer(
+      peers: [2, 3].map { MemberRecord(id: $0, peerURLs: []).peer })
+    newcomer.record(Lineage(index: 20, term: 5), of: 3)
+    newcomer.record(Lineage(index: index, term: 2), of: 2)
+    let heartbeat = Message(kind: .heartbeat, to: 1, from: 2, term: 2)
+    #expect((newcomer.witness(against: heartbeat, lastIndex: 3) != nil) == isCautious)
+  }
 }

@@ -5,6 +5,7 @@ import ApusConfiguration
 import ApusIntegrity
 import ApusObservability
 import ApusPeerTransport
+import RaftActor
 package import StoreActor
 
 /// A running cluster that this member is about to join, as one of its members tells it.
@@ -81,7 +82,7 @@ extension ExistingCluster {
 
   /// Asks the members in `--initial-cluster`. The first good answer counts.
   ///
-  /// - Returns: also the answers of all members.
+  /// - Returns: also the answers of its members, except those that hold another history.
   /// - Throws: what keeps this member from joining, in etcd's words.
   static func find(_ flags: MemberConfiguration, _ runtime: any ProtocolRuntime) async throws
     -> (cluster: Self, answers: [PeerState])
@@ -102,7 +103,11 @@ extension ExistingCluster {
       try await cluster.checkVersions(isAdmitted: false, timeout: flags.requestTimeout, runtime)
       try await cluster.askForRemovedMembers(
         beginningAt: url.description, timeout: flags.requestTimeout, runtime)
-      return (cluster, try await answers)
+      let kin = try await answers.filter { answer in
+        guard let first = peer.history, let other = answer.history else { return true }
+        return !first.lineage.conflicts(with: other.lineage)
+      }
+      return (cluster, kin)
     }
     throw ConfigurationError(
       "cannot fetch cluster info from peer urls: could not retrieve cluster information from the "
