@@ -19,10 +19,12 @@ struct Newcomer: Sendable {
   mutating func record(_ lineage: Lineage?, of peer: MemberID) {
     guard peers.contains(where: { $0.id == peer }) else { return }
     committed[peer] = lineage
-    // One of two histories has been abandoned, and this member cannot tell which.
-    if committed.values.contains(where: { lineage?.conflicts(with: $0) == true }) {
-      (peers, committed) = ([], [:])
+    guard let lineage else { return }
+    let isOneHistory = committed.values.allSatisfy {
+      $0.coverage(of: lineage) == .complete || lineage.coverage(of: $0) == .complete
     }
+    // One of them may have been abandoned, and this member cannot tell which.
+    if !isOneHistory { (peers, committed) = ([], [:]) }
   }
 
   /// A peer whose committed entries the message could put at risk.

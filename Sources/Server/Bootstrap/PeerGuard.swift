@@ -200,8 +200,9 @@ package actor PeerGuard: ProtocolActor, KinSource {
           ("remote-peer-id", witness.hex),
           (
             "advice",
-            "if you have restored or founded the cluster again, restart this member once no old "
-              + "member runs. Otherwise do not restart it, and start that peer if no leader is elected"
+            "if that peer still ran on data from before a restore or a new founding, stop it and "
+              + "restart this member. Otherwise do not restart this member, and start that peer if "
+              + "no leader is elected"
           ))
       }
       return false

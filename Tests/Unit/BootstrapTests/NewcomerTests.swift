@@ -32,13 +32,17 @@ import Testing
     #expect(start.newcomer?.witness(against: request, lastIndex: 3) == (peer == .kin ? 3 : nil))
   }
 
-  @Test(arguments: [(LogIndex(10), true), (20, false)])
-  func reportsOfTwoHistoriesEndTheCaution(index: LogIndex, isCautious: Bool) {
-    var newcomer = Newcomer(
-      peers: [2, 3].map { MemberRecord(id: $0, peerURLs: []).peer })
-    newcomer.record(Lineage(index: 20, term: 5), of: 3)
-    newcomer.record(Lineage(index: index, term: 2), of: 2)
-    let heartbeat = Message(kind: .heartbeat, to: 1, from: 2, term: 2)
+  /// The second lineage conflicts with the first report. The third ends before that report begins.
+  @Test(arguments: [
+    (Lineage(index: 10, term: 2), true), (Lineage(index: 11, term: 3), false),
+    (Lineage(index: 5, term: 2), false),
+  ])
+  func reportsThatMayBeOfTwoHistoriesEndTheCaution(other: Lineage, isCautious: Bool) {
+    var newcomer = Newcomer(peers: [2, 3].map { MemberRecord(id: $0, peerURLs: []).peer })
+    let entry = Entry(term: 5, index: 11, kind: .normal, data: [])
+    newcomer.record(Lineage(index: 10, term: 2).following([entry]), of: 3)
+    newcomer.record(other, of: 2)
+    let heartbeat = Message(kind: .heartbeat, to: 1, from: 2, term: 3)
     #expect((newcomer.witness(against: heartbeat, lastIndex: 3) != nil) == isCautious)
   }
 }

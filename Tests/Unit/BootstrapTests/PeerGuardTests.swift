@@ -15,6 +15,8 @@ import Testing
 private let own = Lineage(index: 10, term: 2)
 private let longer = own.following(
   (11...20).map { Entry(term: 2, index: $0, kind: .normal, data: []) })
+private let inLaterTerm = own.following(
+  (11...20).map { Entry(term: 3, index: $0, kind: .normal, data: []) })
 private let conflicting = Lineage(index: 10, term: 3)
 /// It no longer remembers term 2.
 private let distant = Lineage(index: 900, term: 400)
@@ -247,7 +249,7 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
   ])
   func aNewcomerRemembersWhatAFailedPeerHadCommitted(message: Message, passes: Bool) {
     scene.lineage = Lineage()
-    scene.meet(3, Lineage(index: 20, term: 3))
+    scene.meet(3, inLaterTerm)
     scene.peers[3] = nil
     scene.reconnect(3)
     scene.meet(2, own)
@@ -257,12 +259,13 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
   @Test func aNewcomerHeedsOnlyTheLatestReportsOfItsFirstPeers() {
     scene.lineage = Lineage()
     scene.meet(2, own)
-    scene.meet(3, distant)
-    #expect(!scene.passes(heartbeat))
+    scene.meet(3, inLaterTerm)
+    let deposed = Message(kind: .heartbeat, to: 1, from: 2, term: 2)
+    #expect(!scene.passes(deposed))
     scene.meet(3, own)
     scene.membership = Membership(members: [1, 2, 3, 4].map(record), removed: [])
-    scene.meet(4, distant)
-    #expect(scene.passes(heartbeat))
+    scene.meet(4, inLaterTerm)
+    #expect(scene.passes(deposed))
   }
 
   @Test(arguments: [(own, false), (longer, true)])

@@ -82,7 +82,8 @@ extension ExistingCluster {
 
   /// Asks the members in `--initial-cluster`. The first good answer counts.
   ///
-  /// - Returns: also the answers of its members, except those that hold another history.
+  /// - Returns: also the answers of the members that provably hold all that the first one holds.
+  ///   Any other lags behind it, or may be left over from before a restore.
   /// - Throws: what keeps this member from joining, in etcd's words.
   static func find(_ flags: MemberConfiguration, _ runtime: any ProtocolRuntime) async throws
     -> (cluster: Self, answers: [PeerState])
@@ -104,8 +105,8 @@ extension ExistingCluster {
       try await cluster.askForRemovedMembers(
         beginningAt: url.description, timeout: flags.requestTimeout, runtime)
       let kin = try await answers.filter { answer in
-        guard let first = peer.history, let other = answer.history else { return true }
-        return !first.lineage.conflicts(with: other.lineage)
+        guard let first = peer.history, let other = answer.history else { return false }
+        return other.lineage.coverage(of: first.lineage) == .complete
       }
       return (cluster, kin)
     }
