@@ -217,7 +217,13 @@ package struct StorageLoader: Sendable {
     let record = configuration.directory.contradiction
     start.contradiction = try record.read()
     if start.committed.term > start.contradiction?.term ?? .max { try? record.remove() }
-    let origin = start.founding?.fingerprint ?? previous?.origin
+    var origin = start.founding?.fingerprint ?? previous?.origin
+    // A crash before the store's first commit loses the origin, but leaves the founding data unchanged.
+    let storeTerm = applied == 0 ? entries.first?.term : machine.lineage.term
+    if origin == nil, storeTerm == Term.founding, confState.voters.count > 1 {
+      // A damaged value has no fingerprint, and is reported once the member runs.
+      origin = try? FoundingData(machine, backend).fingerprint
+    }
     machine.setWALTie(try WALTie.renew(in: log, previous: previous, origin: origin)?.encoded)
     return MemberStorage(
       member: member, cluster: cluster, log: Handover(log), backend: backend,

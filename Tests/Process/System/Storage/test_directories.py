@@ -180,6 +180,25 @@ def test_a_founder_with_other_data_does_not_serve(backups, others, their_backup)
         cluster.__exit__()
 
 
+def test_a_founder_that_was_killed_before_its_first_commit_still_refuses_other_data(backups):
+    cluster = Cluster(flags=["--backend-batch-interval=1m"])
+    empty, survivor, other = cluster.members
+    try:
+        for member in (survivor, other):
+            restore(backups / "a", member)
+            member.start()
+        for member in (survivor, other):
+            member.wait_ready()
+        for member in (survivor, other):
+            member.kill()
+        survivor.start()
+        other.start()
+        survivor.wait_ready()
+        assert "began with different data" in last_words(empty.start())
+    finally:
+        cluster.__exit__()
+
+
 def test_one_restored_member_does_not_rejoin_its_old_cluster(tmp_path):
     with Cluster() as cluster:
         put(cluster, "a")
