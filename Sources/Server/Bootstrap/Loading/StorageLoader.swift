@@ -217,14 +217,21 @@ package struct StorageLoader: Sendable {
     let record = configuration.directory.contradiction
     start.contradiction = try record.read()
     if start.committed.term > start.contradiction?.term ?? .max { try? record.remove() }
-    var origin = start.founding?.fingerprint ?? previous?.origin
-    // A crash before the store's first commit loses the origin, but leaves the founding data unchanged.
-    let storeTerm = applied == 0 ? entries.first?.term : machine.lineage.term
-    if origin == nil, storeTerm == Term.founding, confState.voters.count > 1 {
-      // A damaged value has no fingerprint, and is reported once the member runs.
-      origin = try? FoundingData(machine, backend).fingerprint
+    let origin = start.founding?.fingerprint ?? previous?.origin
+    let tie = try WALTie.renew(in: log, previous: previous, origin: origin)
+    machine.setWALTie(tie?.encoded)
+    if let tie, tie.origin != previous?.origin {
+      // Once the member has followed a leader, its origin cannot be computed again after a crash.
+      var batch = WriteBatch()
+      batch.put(.meta, BackendKey.walTie, tie.encoded)
+      let (index, term) = (backend.progress.consistentIndex, backend.progress.term)
+      do throws(BackendError) {
+        try backend.commit(batch, consistentIndex: index, term: term)
+      } catch {
+        guard error.mayPass else { throw error }
+      }
+      try machine.kv.store.buffers.renew()
     }
-    machine.setWALTie(try WALTie.renew(in: log, previous: previous, origin: origin)?.encoded)
     return MemberStorage(
       member: member, cluster: cluster, log: Handover(log), backend: backend,
       machine: Handover(machine), applied: applied, revision: revision, membership: membership,
