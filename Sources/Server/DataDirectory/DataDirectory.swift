@@ -60,7 +60,12 @@ public struct DataDirectory: Sendable {
     survey.wal.map { ($0.owner.nodeID, $0.hardState, $0.lastIndex) }
   }
 
-  public var tie: WALTie? { survey.store?.index == 0 || isEtcds ? nil : survey.store?.tie }
+  /// The store's tie to the WAL beside it.
+  public var tie: WALTie? {
+    guard let store = survey.store, let tie = store.tie, !isEtcds else { return nil }
+    // A store that has applied nothing pairs with any WAL, so its tie may be left over from another.
+    return store.index > 0 || survey.wal?.runs.contains(tie.run) == true ? tie : nil
+  }
 
   /// The store that a start would continue from, without a change to the directory.
   ///

@@ -44,8 +44,9 @@ extension WALTie {
     wal.append(run: tie.run)
     do throws(WALError) { try wal.flush(sync: true) } catch {
       guard error.isRefusalForSpace else { throw error }
-      if let previous { wal.append(run: previous.run) }
-      return previous
+      guard let previous else { return nil }
+      wal.append(run: previous.run)
+      return WALTie(owner: previous.owner, run: previous.run, origin: origin)
     }
     return tie
   }

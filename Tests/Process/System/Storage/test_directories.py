@@ -180,12 +180,14 @@ def test_a_founder_with_other_data_does_not_serve(backups, others, their_backup)
         cluster.__exit__()
 
 
-def test_a_founder_that_was_killed_before_its_first_commit_still_refuses_other_data(backups):
+@pytest.mark.parametrize("is_late_one_restored", [False, True])
+def test_a_founder_that_was_killed_before_its_first_commit_still_refuses_other_data(backups, is_late_one_restored):
     cluster = Cluster(flags=["--backend-batch-interval=1m"])
-    empty, survivor, other = cluster.members
+    late, survivor, other = cluster.members
     try:
-        for member in (survivor, other):
+        for member in [late] if is_late_one_restored else [survivor, other]:
             restore(backups / "a", member)
+        for member in (survivor, other):
             member.start()
         for member in (survivor, other):
             member.wait_ready()
@@ -194,7 +196,12 @@ def test_a_founder_that_was_killed_before_its_first_commit_still_refuses_other_d
         survivor.start()
         other.start()
         survivor.wait_ready()
-        assert "began with different data" in last_words(empty.start())
+        # The hashes cannot be compared after a compaction.
+        survivor_only = {"endpoints": [survivor.endpoint], "check": True}
+        for _ in range(5):
+            cluster.ctl("put", "k", "v", **survivor_only)
+        cluster.ctl("compact", "5", **survivor_only)
+        assert "began with different data" in last_words(late.start())
     finally:
         cluster.__exit__()
 
