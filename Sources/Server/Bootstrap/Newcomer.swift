@@ -12,8 +12,13 @@ struct Newcomer: Sendable {
   /// before a forced start.
   private(set) var peers: [PeerMember]
   private var committed: [MemberID: Lineage] = [:]
+  /// The last founding entry that this member held at its start. It is 0 if the member has just joined.
+  private let foundingIndex: LogIndex
 
-  init(peers: [PeerMember]) { self.peers = peers }
+  init(peers: [PeerMember], foundingIndex: LogIndex) {
+    self.peers = peers
+    self.foundingIndex = foundingIndex
+  }
 
   /// Replaces the peer's earlier report.
   mutating func record(_ lineage: Lineage?, of peer: MemberID) {
@@ -40,6 +45,21 @@ struct Newcomer: Sendable {
       default: false
       }
     }.keys.min()
+  }
+
+  /// Whether the message is part of an election between this member and a peer that both hold only
+  /// the founding entries.
+  ///
+  /// The cluster may have been founded again under the same ID, and then the reported entries never
+  /// arrive. Nothing tells that from a lost disk, so the election goes ahead, as it does on etcd.
+  func isFirstElection(_ message: Message, lastIndex: LogIndex) -> Bool {
+    guard foundingIndex > 0, lastIndex == foundingIndex else { return false }
+    return switch message.kind {
+    case .vote, .preVote: message.logTerm == Term.founding
+    // A peer with a longer log would have refused.
+    case .voteResponse, .preVoteResponse: !message.reject
+    default: false
+    }
   }
 
   /// From then on, the member's own log protects those entries.

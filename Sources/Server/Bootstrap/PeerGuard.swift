@@ -25,7 +25,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
   private let start: StartingPoint
   /// True for a founder until it publishes its client URLs.
   private var isFounding: Bool
-  /// Nil once this member has caught up with the cluster for the first time.
+  /// Nil once this member has caught up for the first time, or has taken part in the first election.
   private var newcomer: Newcomer? { didSet { updateKin() } }
   private var standings: [MemberID: Standing] = [:] { didSet { updateKin() } }
   /// Lets most messages pass without entering the actor, which costs as much as decoding them.
@@ -193,7 +193,9 @@ package actor PeerGuard: ProtocolActor, KinSource {
     if standing == .unreachable, start.contradiction != nil, kinship.copy.contradiction != nil {
       return false
     }
-    if let witness = newcomer?.witness(against: message, lastIndex: host.raft.lastIndex) {
+    let lastIndex = host.raft.lastIndex
+    if newcomer?.isFirstElection(message, lastIndex: lastIndex) == true { newcomer = nil }
+    if let witness = newcomer?.witness(against: message, lastIndex: lastIndex) {
       if !exchange(&hasNamedWitness, with: true) {
         log.warn(
           "supporting no leader that lacks the entries that a peer has committed",
@@ -282,7 +284,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
     stampsLocks[peer] = state.history?.stampsLocks
     if state.cluster != host.owner.clusterID || kinship.isStranger(state) { return .stranger }
     guard let data = start.founding else { return .kin }
-    if let origin = state.origin, origin != data.fingerprint.hex { return .stranger }
+    if data.differs(fromOriginOf: state) { return .stranger }
     if isFounding, state.origin == nil, !state.hasSeenRun(of: host.owner.nodeID) {
       let hash = try await runtime.hash(
         of: state.url, at: data.hash.revision, isComputed: true, asker: host.owner,
@@ -313,7 +315,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
       let voters = start.peers.peers(of: host.store.membership).map(\.id)
       let canServe = outvoter == nil && voters.count { !strangers.contains($0) } > voters.count / 2
       // Only a peer that compares fingerprints too will ignore this member in return.
-      let mayIgnore = canServe && state.origin ?? data.fingerprint.hex != data.fingerprint.hex
+      let mayIgnore = canServe && data.differs(fromOriginOf: state)
       if state.hasSeenRun(of: host.owner.nodeID), !(mayIgnore && data.isRestored) {
         try host.rejoinOrExit(.earlierRun(of: host.owner.nodeID))
       }

@@ -1,4 +1,4 @@
-"""A new member that was emptied is refused under its old ID, or at least does no harm."""
+"""A new member that was emptied is refused under its old ID, or at least does no harm. Real founders are not held up."""
 
 import shutil
 import time
@@ -116,3 +116,21 @@ def test_an_added_voter_that_is_emptied_before_it_is_listed_loses_no_write():
         cluster.join(new, learner=False).wait_log("elected leader")
         follower.kill()
         expect_write_to_survive(new, leader, follower)
+
+
+@pytest.mark.parametrize("candidate", ["the founder that met it", "the other founder"])
+def test_a_member_from_before_a_new_founding_does_not_hold_up_the_first_election(candidate):
+    never_campaigns = ["--election-timeout=50000", "--initial-election-tick-advance=false"]
+    with FaultCluster(3) as cluster:
+        new, other, old = cluster.members
+        empty(*cluster.members)
+        start_together([other, old])
+        empty(other)
+        old.stop()
+        for member in (old, other if candidate == "the founder that met it" else new):
+            member.flags = never_campaigns
+        old.start().wait_log("added remote peer")
+        new.start().wait_log("starting local member")
+        old.stop()
+        other.start().wait_ready()
+        Client(protos.load(), new.endpoint).put(b"k", b"v", timeout=20)

@@ -10,6 +10,8 @@ import Testing
 @Suite struct NewcomerTests {
   enum Peer: CaseIterable { case kin, ofOtherCluster, withOtherData, thatListsTheMember }
 
+  private let peers = [2, 3].map { MemberRecord(id: $0, peerURLs: []).peer }
+
   @Test(arguments: Peer.allCases) func onlyAPeerOfTheSameHistoryIsHeededAtTheStart(peer: Peer) {
     var members = [1, 2, 3].map { MemberRecord(id: $0, peerURLs: ["http://m\($0):2380"]) }
     var start = StartingPoint(
@@ -38,11 +40,25 @@ import Testing
     (Lineage(index: 5, term: 2), false),
   ])
   func reportsThatMayBeOfTwoHistoriesEndTheCaution(other: Lineage, isCautious: Bool) {
-    var newcomer = Newcomer(peers: [2, 3].map { MemberRecord(id: $0, peerURLs: []).peer })
+    var newcomer = Newcomer(peers: peers, foundingIndex: 3)
     let entry = Entry(term: 5, index: 11, kind: .normal, data: [])
     newcomer.record(Lineage(index: 10, term: 2).following([entry]), of: 3)
     newcomer.record(other, of: 2)
     let heartbeat = Message(kind: .heartbeat, to: 1, from: 2, term: 3)
     #expect((newcomer.witness(against: heartbeat, lastIndex: 3) != nil) == isCautious)
+  }
+
+  @Test(arguments: [
+    (Message(kind: .preVote, to: 1, from: 2, term: 2, logTerm: Term.founding, index: 3), true),
+    (Message(kind: .vote, to: 1, from: 2, term: 2, logTerm: Term.founding, index: 3), true),
+    (Message(kind: .vote, to: 1, from: 2, term: 3, logTerm: 2, index: 4), false),
+    (Message(kind: .preVoteResponse, to: 1, from: 2, term: 2), true),
+    (Message(kind: .voteResponse, to: 1, from: 2, term: 2, reject: true), false),
+    (Message(kind: .heartbeat, to: 1, from: 2, term: 2), false),
+  ])
+  func anElectionIsTheFirstOnlyIfNeitherHoldsALeadersEntry(message: Message, isFirst: Bool) {
+    let newcomer = Newcomer(peers: peers, foundingIndex: 3)
+    #expect(newcomer.isFirstElection(message, lastIndex: 3) == isFirst)
+    #expect(!newcomer.isFirstElection(message, lastIndex: 4))
   }
 }

@@ -22,6 +22,11 @@ package struct FoundingData: Sendable {
 
   var isRestored: Bool { hash.revision > 1 }
 
+  /// False if the peer sends no fingerprint.
+  func differs(fromOriginOf peer: PeerState) -> Bool {
+    peer.origin.map { $0 != fingerprint.hex } ?? false
+  }
+
   /// What the hash at this member's revision proves of a peer that sends no fingerprint, like etcd.
   func differs(from answer: PeerHashAnswer, of peer: PeerState) -> Bool {
     // Revisions never decrease, so a founder with the same data has reached this one.

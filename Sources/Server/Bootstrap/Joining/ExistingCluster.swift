@@ -18,6 +18,11 @@ package struct ExistingCluster: Equatable, Sendable {
   var rule: RecordedRule?
   /// The present and the removed members. Nil if only etcd has responded, which does not list the latter.
   var everAdded: Set<MemberID>?
+
+  /// One for each of the other members.
+  fileprivate var peerURLs: [String] {
+    members.filter { $0.id != local }.compactMap(\.peerURLs.first)
+  }
 }
 
 extension ExistingCluster {
@@ -99,7 +104,7 @@ extension ExistingCluster {
         id: peer.cluster, members: peer.members, expected: flags.initialCluster, name: flags.name,
         maxLearners: flags.maxLearners, resolve: HostResolution(log: runtime.log).resolve)
       // A peer that hangs must not cost a second timeout.
-      let others = cluster.members.filter { $0.id != cluster.local }.compactMap(\.peerURLs.first)
+      let others = cluster.peerURLs
       async let answers = runtime.survey(others, timeout: flags.requestTimeout)
       try await cluster.checkVersions(isAdmitted: false, timeout: flags.requestTimeout, runtime)
       try await cluster.askForRemovedMembers(
@@ -133,7 +138,8 @@ extension ExistingCluster {
   mutating func checkVersions(
     isAdmitted: Bool, timeout: Duration, _ runtime: any ProtocolRuntime
   ) async throws {
-    let bodies = try await members.filter { $0.id != local }.compactMap(\.peerURLs.first)
+    let bodies =
+      try await peerURLs
       .concurrentCompactMap { try await runtime.get($0, "/version", timeout: timeout) }
       .filter { $0.status == 200 }.map(\.body)
     let answers = bodies.compactMap(VersionAnswer.init(page:))

@@ -56,7 +56,8 @@ package struct StartingPoint: Sendable {
       local: member, told: told.map(\.peer), founders: founders.members.map(\.peer),
       removed: current.removed, abandoned: current.abandoned)
     guard committed.term <= Term.founding else { return }
-    newcomer = Newcomer(peers: peers.peers(of: membership).filter { $0.id != member })
+    newcomer = Newcomer(
+      peers: peers.peers(of: membership).filter { $0.id != member }, foundingIndex: committed.index)
   }
 
   /// The peers whose answers ``heed(_:cluster:)`` needs. Empty unless the member is a ``Newcomer``.
@@ -67,8 +68,10 @@ package struct StartingPoint: Sendable {
   package mutating func heed(_ answers: [PeerState], cluster: ClusterID) {
     // A peer that lists this member, or began with other data, may belong to an abandoned history.
     for answer in answers where answer.cluster == cluster && !answer.hasSeenRun(of: peers.local) {
-      if let founding, let origin = answer.origin, origin != founding.fingerprint.hex { continue }
-      if let history = answer.history { newcomer?.record(history.lineage, of: history.id) }
+      guard let history = answer.history, founding?.differs(fromOriginOf: answer) != true else {
+        continue
+      }
+      newcomer?.record(history.lineage, of: history.id)
     }
   }
 }
