@@ -21,22 +21,26 @@ struct Newcomer: Sendable {
   }
 
   /// Replaces the peer's earlier report.
+  ///
+  /// - Parameter lineage: nil if the peer has none, like etcd.
   mutating func record(_ lineage: Lineage?, of peer: MemberID) {
     guard peers.contains(where: { $0.id == peer }) else { return }
     committed[peer] = lineage
-    guard let lineage else { return }
-    let isOneHistory = committed.values.allSatisfy {
-      $0.coverage(of: lineage) == .complete || lineage.coverage(of: $0) == .complete
+    let isOneHistory = lineage.map { lineage in
+      committed.values.allSatisfy {
+        $0.coverage(of: lineage) == .complete || lineage.coverage(of: $0) == .complete
+      }
     }
     // One of them may have been abandoned, and this member cannot tell which.
-    if !isOneHistory { (peers, committed) = ([], [:]) }
+    if isOneHistory != true { (peers, committed) = ([], [:]) }
   }
 
   /// A peer whose committed entries the message could put at risk.
   ///
   /// - Parameter lastIndex: the end of this member's log.
   func witness(against message: Message, lastIndex: LogIndex) -> MemberID? {
-    committed.filter { _, known in
+    guard !isFirstElection(message, lastIndex: lastIndex) else { return nil }
+    return committed.filter { _, known in
       switch message.kind {
       case .vote, .preVote: (message.logTerm, message.index) < (known.term, known.index)
       case .voteResponse, .preVoteResponse: !message.reject && lastIndex < known.index
@@ -52,7 +56,7 @@ struct Newcomer: Sendable {
   ///
   /// The cluster may have been founded again under the same ID, and then the reported entries never
   /// arrive. Nothing tells that from a lost disk, so the election goes ahead, as it does on etcd.
-  func isFirstElection(_ message: Message, lastIndex: LogIndex) -> Bool {
+  private func isFirstElection(_ message: Message, lastIndex: LogIndex) -> Bool {
     guard foundingIndex > 0, lastIndex == foundingIndex else { return false }
     return switch message.kind {
     case .vote, .preVote: message.logTerm == Term.founding
@@ -60,6 +64,11 @@ struct Newcomer: Sendable {
     case .voteResponse, .preVoteResponse: !message.reject
     default: false
     }
+  }
+
+  /// Whether the message comes from the winner of such an election, which ends the caution.
+  func isFromFirstLeader(_ message: Message) -> Bool {
+    [.append, .heartbeat].contains(message.kind) && committed[message.from]?.term == Term.founding
   }
 
   /// From then on, the member's own log protects those entries.

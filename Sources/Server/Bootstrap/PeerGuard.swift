@@ -25,7 +25,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
   private let start: StartingPoint
   /// True for a founder until it publishes its client URLs.
   private var isFounding: Bool
-  /// Nil once this member has caught up for the first time, or has taken part in the first election.
+  /// Nil once this member has caught up for the first time, has led, or follows the first leader.
   private var newcomer: Newcomer? { didSet { updateKin() } }
   private var standings: [MemberID: Standing] = [:] { didSet { updateKin() } }
   /// Lets most messages pass without entering the actor, which costs as much as decoding them.
@@ -63,7 +63,9 @@ package actor PeerGuard: ProtocolActor, KinSource {
       try await runtime.sleep(for: host.configuration.electionTimeout)
       let leader = host.raft.leader
       hasHadLeader = hasHadLeader || leader != 0
-      if newcomer?.hasCaughtUp(with: committed) == true { newcomer = nil }
+      if leader == host.owner.nodeID || newcomer?.hasCaughtUp(with: committed) == true {
+        newcomer = nil
+      }
       accusers = accusers.filter {
         runtime.now - $0.value.at < host.configuration.surveyTimeout * 2
       }
@@ -193,9 +195,8 @@ package actor PeerGuard: ProtocolActor, KinSource {
     if standing == .unreachable, start.contradiction != nil, kinship.copy.contradiction != nil {
       return false
     }
-    let lastIndex = host.raft.lastIndex
-    if newcomer?.isFirstElection(message, lastIndex: lastIndex) == true { newcomer = nil }
-    if let witness = newcomer?.witness(against: message, lastIndex: lastIndex) {
+    if newcomer?.isFromFirstLeader(message) == true { newcomer = nil }
+    if let witness = newcomer?.witness(against: message, lastIndex: host.raft.lastIndex) {
       if !exchange(&hasNamedWitness, with: true) {
         log.warn(
           "supporting no leader that lacks the entries that a peer has committed",
@@ -263,7 +264,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
           ("advice", Damage.historyAdvice))
       }
       if let state = states[peer] {
-        newcomer?.record(standing == .stranger ? nil : state.history?.lineage, of: peer)
+        newcomer?.record(standing == .stranger ? Lineage() : state.history?.lineage, of: peer)
       }
       settle(peer, as: standing)
       if standing == .stranger { try leaveIfOutvoted(by: peer) }

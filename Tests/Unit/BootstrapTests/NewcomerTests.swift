@@ -35,11 +35,12 @@ import Testing
   }
 
   /// The second lineage conflicts with the first report. The third ends before that report begins.
+  /// etcd reports none.
   @Test(arguments: [
     (Lineage(index: 10, term: 2), true), (Lineage(index: 11, term: 3), false),
-    (Lineage(index: 5, term: 2), false),
+    (Lineage(index: 5, term: 2), false), (nil, false),
   ])
-  func reportsThatMayBeOfTwoHistoriesEndTheCaution(other: Lineage, isCautious: Bool) {
+  func reportsThatMayBeOfTwoHistoriesEndTheCaution(other: Lineage?, isCautious: Bool) {
     var newcomer = Newcomer(peers: peers, foundingIndex: 3)
     let entry = Entry(term: 5, index: 11, kind: .normal, data: [])
     newcomer.record(Lineage(index: 10, term: 2).following([entry]), of: 3)
@@ -53,12 +54,22 @@ import Testing
     (Message(kind: .vote, to: 1, from: 2, term: 2, logTerm: Term.founding, index: 3), true),
     (Message(kind: .vote, to: 1, from: 2, term: 3, logTerm: 2, index: 4), false),
     (Message(kind: .preVoteResponse, to: 1, from: 2, term: 2), true),
-    (Message(kind: .voteResponse, to: 1, from: 2, term: 2, reject: true), false),
+    (Message(kind: .voteResponse, to: 1, from: 2, term: 2), true),
     (Message(kind: .heartbeat, to: 1, from: 2, term: 2), false),
   ])
-  func anElectionIsTheFirstOnlyIfNeitherHoldsALeadersEntry(message: Message, isFirst: Bool) {
-    let newcomer = Newcomer(peers: peers, foundingIndex: 3)
-    #expect(newcomer.isFirstElection(message, lastIndex: 3) == isFirst)
-    #expect(!newcomer.isFirstElection(message, lastIndex: 4))
+  func anElectionGoesAheadIfNeitherHoldsALeadersEntry(message: Message, passes: Bool) {
+    var newcomer = Newcomer(peers: peers, foundingIndex: 3)
+    newcomer.record(Lineage(index: 20, term: 5), of: 3)
+    #expect((newcomer.witness(against: message, lastIndex: 3) == nil) == passes)
+    #expect(newcomer.witness(against: message, lastIndex: 4) == 3)
+  }
+
+  @Test(arguments: [(Term.founding, true), (2, false)])
+  func onlyALeaderThatHadCommittedNothingIsTheFirst(term: Term, isFirst: Bool) {
+    var newcomer = Newcomer(peers: peers, foundingIndex: 3)
+    newcomer.record(Lineage(index: 3, term: term), of: 2)
+    #expect(newcomer.isFromFirstLeader(Message(kind: .append, to: 1, from: 2, term: 2)) == isFirst)
+    #expect(!newcomer.isFromFirstLeader(Message(kind: .append, to: 1, from: 3, term: 2)))
+    #expect(!newcomer.isFromFirstLeader(Message(kind: .vote, to: 1, from: 2, term: 2)))
   }
 }
