@@ -182,6 +182,8 @@ extension StateMachine where Records == DiskRecords {
   /// Has the next commit store `tie`, and the first commit after each installed snapshot too.
   public mutating func setWALTie(_ tie: Bytes?) {
     settings.walTie = tie
-    if let tie { kv.store.buffers.put(.meta, BackendKey.walTie, tie) }
+    // An earlier tie may belong to another WAL.
+    guard let tie else { return kv.store.buffers.delete(.meta, BackendKey.walTie) }
+    kv.store.buffers.put(.meta, BackendKey.walTie, tie)
   }
 }

@@ -1,5 +1,6 @@
 """A new member that was emptied is refused under its old ID, or at least does no harm. Real founders are not held up."""
 
+import errno
 import shutil
 import time
 
@@ -120,17 +121,36 @@ def test_an_added_voter_that_is_emptied_before_it_is_listed_loses_no_write():
 
 @pytest.mark.parametrize("candidate", ["the founder that met it", "the other founder"])
 def test_a_member_from_before_a_new_founding_does_not_hold_up_the_first_election(candidate):
-    never_campaigns = ["--election-timeout=50000", "--initial-election-tick-advance=false"]
     with FaultCluster(3) as cluster:
         new, other, old = cluster.members
         empty(*cluster.members)
         start_together([other, old])
         empty(other)
         old.stop()
-        for member in (old, other if candidate == "the founder that met it" else new):
-            member.flags = never_campaigns
+        old.flags = ["--election-timeout=50000", "--initial-election-tick-advance=false"]
+        hesitant = other if candidate == "the founder that met it" else new
+        hesitant.flags = ["--election-timeout=5000", "--initial-election-tick-advance=false"]
         old.start().wait_log("added remote peer")
         new.start().wait_log("starting local member")
         old.stop()
         other.start().wait_ready()
         Client(protos.load(), new.endpoint).put(b"k", b"v", timeout=20)
+
+
+def test_a_store_does_not_keep_its_tie_to_a_deleted_wal_on_a_full_disk():
+    with FaultCluster(2, shimmed=True) as cluster:
+        founder, other = cluster.members
+        empty(*cluster.members)
+        founder.start().wait_log("starting local member")
+        founder.kill()
+        shutil.rmtree(founder.data / "member" / "wal")
+        # The start syncs the founding entries, and then marks its run in the WAL.
+        founder.disk(("sync", ".wal", "delay", 2000, 1))
+        founder.start()
+        until(founder.disk_hits, 30, "the first sync")
+        founder.disk(("write", ".wal", "errno", errno.ENOSPC, 1))
+        other.start()
+        founder.wait_ready()
+        founder.stop()
+        founder.disk()
+        founder.start().wait_ready()
