@@ -12,13 +12,8 @@ struct Newcomer: Sendable {
   /// before a forced start.
   private(set) var peers: [PeerMember]
   private var committed: [MemberID: Lineage] = [:]
-  /// The last founding entry that this member held at its start. It is 0 if the member has just joined.
-  private let foundingIndex: LogIndex
 
-  init(peers: [PeerMember], foundingIndex: LogIndex) {
-    self.peers = peers
-    self.foundingIndex = foundingIndex
-  }
+  init(peers: [PeerMember]) { self.peers = peers }
 
   /// Replaces the peer's earlier report.
   ///
@@ -39,7 +34,7 @@ struct Newcomer: Sendable {
   ///
   /// - Parameter lastIndex: the end of this member's log.
   func witness(against message: Message, lastIndex: LogIndex) -> MemberID? {
-    guard !isFirstElection(message, lastIndex: lastIndex) else { return nil }
+    guard !isFreshFounder(message.from) else { return nil }
     return committed.filter { _, known in
       switch message.kind {
       case .vote, .preVote: (message.logTerm, message.index) < (known.term, known.index)
@@ -51,25 +46,16 @@ struct Newcomer: Sendable {
     }.keys.min()
   }
 
-  /// Whether the message is part of an election between this member and a peer that both hold only
-  /// the founding entries.
-  ///
-  /// The cluster may have been founded again under the same ID, and then the reported entries never
-  /// arrive. Nothing tells that from a lost disk, so the election goes ahead, as it does on etcd.
-  private func isFirstElection(_ message: Message, lastIndex: LogIndex) -> Bool {
-    guard foundingIndex > 0, lastIndex == foundingIndex else { return false }
-    return switch message.kind {
-    case .vote, .preVote: message.logTerm == Term.founding
-    // A peer with a longer log would have refused.
-    case .voteResponse, .preVoteResponse: !message.reject
-    default: false
-    }
+  /// Whether the message shows that a fresh founder has won an election, which ends the caution.
+  func isFromFirstLeader(_ message: Message) -> Bool {
+    [.append, .heartbeat].contains(message.kind) && isFreshFounder(message.from)
   }
 
-  /// Whether the message comes from the winner of such an election, which ends the caution.
-  func isFromFirstLeader(_ message: Message) -> Bool {
-    [.append, .heartbeat].contains(message.kind) && committed[message.from]?.term == Term.founding
-  }
+  /// A peer that has committed only the founding entries may have founded the cluster again under the
+  /// same ID, and then the reported entries never arrive. Nothing tells that from a lost disk, so an
+  /// election with such a peer goes ahead, as it does on etcd. One more entry must be enough to end the
+  /// exemption, because a follower that has served may remember no later commit after a crash.
+  private func isFreshFounder(_ peer: MemberID) -> Bool { committed[peer]?.term == Term.founding }
 
   /// From then on, the member's own log protects those entries.
   func hasCaughtUp(with own: Lineage) -> Bool {

@@ -41,7 +41,7 @@ import Testing
     (Lineage(index: 5, term: 2), false), (nil, false),
   ])
   func reportsThatMayBeOfTwoHistoriesEndTheCaution(other: Lineage?, isCautious: Bool) {
-    var newcomer = Newcomer(peers: peers, foundingIndex: 3)
+    var newcomer = Newcomer(peers: peers)
     let entry = Entry(term: 5, index: 11, kind: .normal, data: [])
     newcomer.record(Lineage(index: 10, term: 2).following([entry]), of: 3)
     newcomer.record(other, of: 2)
@@ -49,27 +49,23 @@ import Testing
     #expect((newcomer.witness(against: heartbeat, lastIndex: 3) != nil) == isCautious)
   }
 
-  @Test(arguments: [
-    (Message(kind: .preVote, to: 1, from: 2, term: 2, logTerm: Term.founding, index: 3), true),
-    (Message(kind: .vote, to: 1, from: 2, term: 2, logTerm: Term.founding, index: 3), true),
-    (Message(kind: .vote, to: 1, from: 2, term: 3, logTerm: 2, index: 4), false),
-    (Message(kind: .preVoteResponse, to: 1, from: 2, term: 2), true),
-    (Message(kind: .voteResponse, to: 1, from: 2, term: 2), true),
-    (Message(kind: .heartbeat, to: 1, from: 2, term: 2), false),
-  ])
-  func anElectionGoesAheadIfNeitherHoldsALeadersEntry(message: Message, passes: Bool) {
-    var newcomer = Newcomer(peers: peers, foundingIndex: 3)
-    newcomer.record(Lineage(index: 20, term: 5), of: 3)
-    #expect((newcomer.witness(against: message, lastIndex: 3) == nil) == passes)
-    #expect(newcomer.witness(against: message, lastIndex: 4) == 3)
-  }
-
-  @Test(arguments: [(Term.founding, true), (2, false)])
-  func onlyALeaderThatHadCommittedNothingIsTheFirst(term: Term, isFirst: Bool) {
-    var newcomer = Newcomer(peers: peers, foundingIndex: 3)
-    newcomer.record(Lineage(index: 3, term: term), of: 2)
-    #expect(newcomer.isFromFirstLeader(Message(kind: .append, to: 1, from: 2, term: 2)) == isFirst)
-    #expect(!newcomer.isFromFirstLeader(Message(kind: .append, to: 1, from: 3, term: 2)))
-    #expect(!newcomer.isFromFirstLeader(Message(kind: .vote, to: 1, from: 2, term: 2)))
+  /// The second request comes from a winner whose first entry has reached nobody.
+  @Test(
+    arguments: [
+      Message(kind: .preVote, to: 1, from: 2, term: 2, logTerm: Term.founding, index: 3),
+      Message(kind: .vote, to: 1, from: 2, term: 3, logTerm: 2, index: 4),
+      Message(kind: .voteResponse, to: 1, from: 2, term: 2),
+      Message(kind: .append, to: 1, from: 2, term: 2),
+    ], [(3, true), (4, false)] as [(commit: LogIndex, isFresh: Bool)])
+  func aPeerIsExemptUntilItHasCommittedALeadersEntry(
+    message: Message, peer: (commit: LogIndex, isFresh: Bool)
+  ) {
+    let entries = zip(4..., [2, 2, 5]).map { Entry(term: $1, index: $0, kind: .normal, data: []) }
+    let history = Lineage(index: 3, term: Term.founding).following(entries)
+    var newcomer = Newcomer(peers: peers)
+    newcomer.record(history, of: 3)
+    newcomer.record(history.prefix(through: peer.commit), of: 2)
+    #expect((newcomer.witness(against: message, lastIndex: 4) == nil) == peer.isFresh)
+    #expect(newcomer.isFromFirstLeader(message) == (peer.isFresh && message.kind == .append))
   }
 }

@@ -56,8 +56,7 @@ package struct StartingPoint: Sendable {
       local: member, told: told.map(\.peer), founders: founders.members.map(\.peer),
       removed: current.removed, abandoned: current.abandoned)
     guard committed.term <= Term.founding else { return }
-    newcomer = Newcomer(
-      peers: peers.peers(of: membership).filter { $0.id != member }, foundingIndex: committed.index)
+    newcomer = Newcomer(peers: peers.peers(of: membership).filter { $0.id != member })
   }
 
   /// The peers whose answers ``heed(_:cluster:)`` needs. Empty unless the member is a ``Newcomer``.
