@@ -195,6 +195,10 @@ package actor PeerGuard: ProtocolActor, KinSource {
     if standing == .unreachable, start.contradiction != nil, kinship.copy.contradiction != nil {
       return false
     }
+    // If the peer cannot be dialed, only its request shows that it holds just the founding entries.
+    if message.asksForVote, message.logTerm == Term.founding, states[message.from] == nil {
+      newcomer?.record(Lineage(index: message.index, term: Term.founding), of: message.from)
+    }
     if newcomer?.isFromFirstLeader(message) == true { newcomer = nil }
     if let witness = newcomer?.witness(against: message, lastIndex: host.raft.lastIndex) {
       if !exchange(&hasNamedWitness, with: true) {

@@ -256,6 +256,19 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     #expect(scene.passes(message) == passes)
   }
 
+  @Test(arguments: [(Term.founding, true), (2, false)])
+  func aNewcomerLearnsFromItsRequestThatAnUnreachablePeerIsFresh(logTerm: Term, passes: Bool) {
+    scene.lineage = Lineage()
+    let entries = (4...20).map { Entry(term: 3, index: $0, kind: .normal, data: []) }
+    scene.meet(3, Lineage(index: 3, term: Term.founding).following(entries))
+    scene.peers[3] = nil
+    scene.reconnect(3)
+    scene.reconnect(2)
+    let request = Message(kind: .vote, to: 1, from: 2, term: 2, logTerm: logTerm, index: 3)
+    #expect(scene.passes(request) == passes)
+    #expect(scene.passes(Message(kind: .append, to: 1, from: 2, term: 2)) == passes)
+  }
+
   @Test func aNewcomerHeedsOnlyTheLatestReportsOfItsFirstPeers() {
     scene.lineage = Lineage()
     scene.meet(2, own)
