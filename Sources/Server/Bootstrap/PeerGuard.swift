@@ -195,9 +195,9 @@ package actor PeerGuard: ProtocolActor, KinSource {
     if standing == .unreachable, start.contradiction != nil, kinship.copy.contradiction != nil {
       return false
     }
-    // If the peer cannot be dialed, only its request shows that it holds just the founding entries.
-    if message.asksForVote, message.logTerm == Term.founding, states[message.from] == nil {
-      newcomer?.record(Lineage(index: message.index, term: Term.founding), of: message.from)
+    // A peer that cannot be dialed gives no report, but an election may show what it would say.
+    if states[message.from] == nil, isFromFreshFounder(message) {
+      newcomer?.record(start.committed, of: message.from)
     }
     if newcomer?.isFromFirstLeader(message) == true { newcomer = nil }
     if let witness = newcomer?.witness(against: message, lastIndex: host.raft.lastIndex) {
@@ -225,6 +225,18 @@ package actor PeerGuard: ProtocolActor, KinSource {
       }
       return theirs.index > max(message.index, committed.index)
         && theirs.coverage(of: committed) == .complete
+    }
+  }
+
+  /// Whether the message proves that its sender holds only the founding entries.
+  private func isFromFreshFounder(_ message: Message) -> Bool {
+    guard start.committed.term == Term.founding else { return false }
+    return switch message.kind {
+    case .vote, .preVote: message.logTerm == Term.founding
+    // A peer with a longer log than this member's would have refused.
+    case .voteResponse, .preVoteResponse:
+      !message.reject && host.raft.lastIndex == start.committed.index
+    default: false
     }
   }
 

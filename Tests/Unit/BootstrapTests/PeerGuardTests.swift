@@ -256,17 +256,21 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     #expect(scene.passes(message) == passes)
   }
 
-  @Test(arguments: [(Term.founding, true), (2, false)])
-  func aNewcomerLearnsFromItsRequestThatAnUnreachablePeerIsFresh(logTerm: Term, passes: Bool) {
-    scene.lineage = Lineage()
-    let entries = (4...20).map { Entry(term: 3, index: $0, kind: .normal, data: []) }
-    scene.meet(3, Lineage(index: 3, term: Term.founding).following(entries))
+  @Test(arguments: [
+    (Message(kind: .vote, to: 1, from: 2, term: 2, logTerm: Term.founding), true),
+    (Message(kind: .vote, to: 1, from: 2, term: 2, logTerm: 2, index: 4), false),
+    (Message(kind: .voteResponse, to: 1, from: 2, term: 2), true),
+    (Message(kind: .voteResponse, to: 1, from: 2, term: 2, reject: true), false),
+  ])
+  func anElectionShowsANewcomerThatAnUnreachablePeerIsFresh(message: Message, isFresh: Bool) {
+    scene.lineage = Lineage(index: scene.raft.lastIndex, term: Term.founding)
+    let entries = (1...20).map { Entry(term: 3, index: $0, kind: .normal, data: []) }
+    scene.meet(3, scene.lineage.following(entries))
     scene.peers[3] = nil
     scene.reconnect(3)
     scene.reconnect(2)
-    let request = Message(kind: .vote, to: 1, from: 2, term: 2, logTerm: logTerm, index: 3)
-    #expect(scene.passes(request) == passes)
-    #expect(scene.passes(Message(kind: .append, to: 1, from: 2, term: 2)) == passes)
+    #expect(scene.passes(message) == (isFresh || message.reject))
+    #expect(scene.passes(Message(kind: .append, to: 1, from: 2, term: 2)) == isFresh)
   }
 
   @Test func aNewcomerHeedsOnlyTheLatestReportsOfItsFirstPeers() {
