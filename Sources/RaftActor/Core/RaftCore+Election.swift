@@ -93,6 +93,7 @@ extension RaftCore {
     // Anything in the log may be an unapplied membership change.
     pendingConfIndex = log.lastIndex
     appendToLog(kind: .normal, data: [])
+    if members.count > 1 { introduce() }
   }
 
   /// What every change of term or role does.

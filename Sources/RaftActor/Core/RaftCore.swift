@@ -49,8 +49,8 @@ public struct RaftCore: Sendable {
     public var announcesCommitLazily: Bool
     /// Whether this member has the clients of a follower even while it is a learner.
     public var servesAsLearner = false
-    /// Whether the cluster has yet to record that this member has run. See ``RaftCore/published()``.
-    public var isNew = false
+    /// Set if the cluster has yet to record that this member has run.
+    public var introduction: Introduction?
 
     public init(
       id: MemberID, electionTicks: Int = 10, heartbeatTicks: Int = 1,
@@ -118,8 +118,8 @@ public struct RaftCore: Sendable {
   var generator: SeededGenerator
   /// The last term whose leader has offered the failover extensions to this member.
   var extendedTerm: Term?
-  /// Whether the cluster has recorded, since this member's start, that it has run.
-  var hasPublished = false
+  /// Nil once the cluster has recorded that this member has run.
+  var introduction: Introduction?
   var succession = Succession()
   /// The leader's request to take over the leadership, until this member can follow it.
   var takeover: (lastIndex: LogIndex, byOperator: Bool, ticksLeft: Int)?
@@ -179,6 +179,7 @@ public struct RaftCore: Sendable {
   ) {
     self.configuration = configuration
     self.generator = generator
+    introduction = configuration.introduction
     term = hardState.term
     vote = hardState.vote
     log = RaftLog(baseIndex: snapshot.index, baseTerm: snapshot.term)
@@ -291,10 +292,6 @@ public struct RaftCore: Sendable {
   public mutating func observed() {
     if !isServingLearner { observedTicks = configuration.electionTicks }
   }
-
-  /// The cluster has recorded that this member has run, so its peers will refuse it if it returns
-  /// with an empty directory.
-  public mutating func published() { hasPublished = true }
 
   /// The state machine now is the snapshot at `index`.
   public mutating func snapshotInstalled(_ index: LogIndex) {

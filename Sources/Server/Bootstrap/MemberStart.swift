@@ -2,7 +2,7 @@ package import ApusAutopilot
 import ApusBase
 package import ApusConfiguration
 import ApusDataDirectory
-package import ApusIntegrity
+import ApusIntegrity
 package import ApusPeerTransport
 
 /// Takes a process from its flags and its data directory to a place in a cluster.
@@ -15,7 +15,7 @@ package actor MemberStart: ProtocolActor {
   }
 
   /// As long as etcd waits for the other founders (`BootstrapTimeoutEffective`).
-  package static let foundersTimeout: Duration = .seconds(1)
+  private static let foundersTimeout: Duration = .seconds(1)
 
   package nonisolated let runtime: any ProtocolRuntime
   private let configuration: MemberConfiguration
@@ -23,8 +23,6 @@ package actor MemberStart: ProtocolActor {
   private let disk: any BootstrapHost
   /// Set while a process with `--membership=auto` waits for its admission.
   package private(set) var application: AutomaticStart?
-  /// What the peers have said to a member that founds or joins by its flags.
-  package private(set) var answers: [PeerState] = []
 
   package init(
     _ configuration: MemberConfiguration, _ settings: AutopilotSettings, disk: any BootstrapHost,
@@ -53,10 +51,7 @@ package actor MemberStart: ProtocolActor {
     case .empty where settings.mayFound: return .found(try await found())
     case .empty:
       let flags = try InitialClusterSource(configuration: configuration, log: log).expected()
-      let found = try await ExistingCluster.find(flags, runtime)
-      answers = found.answers
-      try refuseEarlierRun(of: found.cluster.local)
-      return .join(found.cluster)
+      return .join(try await ExistingCluster.find(flags, runtime))
     }
   }
 
@@ -65,20 +60,17 @@ package actor MemberStart: ProtocolActor {
     application?.called(byMemberAt: urls, now: runtime.now)
   }
 
-  /// The ``PeerGuard`` asks the peers that are not running yet.
+  /// A member that starts under its old ID after losing its data could vote twice in one term. The
+  /// ``PeerGuard`` asks the peers that are not running yet.
   private func found() async throws -> InitialIdentities {
     let founders = try await InitialClusterSource(configuration: configuration, log: log)
       .newCluster(runtime)
     let urls = founders.members.filter { $0.id != founders.localID }.flatMap(\.peerURLs)
-    answers = try await runtime.survey(urls.map(\.description), timeout: Self.foundersTimeout)
-    try refuseEarlierRun(of: founders.localID)
+    let peers = try await runtime.survey(urls.map(\.description), timeout: Self.foundersTimeout)
+    if peers.contains(where: { $0.hasSeenRun(of: founders.localID) }) {
+      throw StorageError(RejoinCause.earlierRun(of: founders.localID).reason)
+    }
     return founders
-  }
-
-  /// A member that starts under its old ID after losing its data could vote twice in one term.
-  private func refuseEarlierRun(of member: MemberID) throws {
-    guard answers.contains(where: { $0.hasSeenRun(of: member) }) else { return }
-    throw StorageError(RejoinCause.earlierRun(of: member).reason)
   }
 
   /// Exchanges reports with the other members in rounds, until the process may found or join.

@@ -23,11 +23,11 @@ package actor PeerGuard: ProtocolActor, KinSource {
   package nonisolated let runtime: any ProtocolRuntime
   private let host: any PeerGuardHost
   private let start: StartingPoint
-  /// True for a founder until it publishes its client URLs.
+  /// True for a founder until it has a leader.
   private var isFounding: Bool
-  /// Nil once this member has caught up for the first time, has led, or follows the first leader.
-  private var newcomer: Newcomer? { didSet { updateKin() } }
-  private var standings: [MemberID: Standing] = [:] { didSet { updateKin() } }
+  private var standings: [MemberID: Standing] = [:] {
+    didSet { kin.withLock { $0 = Array(standings.filter { $1 == .kin }.keys) } }
+  }
   /// Lets most messages pass without entering the actor, which costs as much as decoding them.
   private nonisolated let kin = Mutex<[MemberID]>([])
   private var held: [MemberID: [Message]] = [:]
@@ -46,14 +46,12 @@ package actor PeerGuard: ProtocolActor, KinSource {
   /// When each peer's report may be checked again.
   private var removalCheckDue: [MemberID: Instant] = [:]
   private var hasHadLeader = false
-  private var hasNamedWitness = false
 
   package init(_ start: StartingPoint, host: any PeerGuardHost, runtime: any ProtocolRuntime) {
     self.runtime = runtime
     self.host = host
     self.start = start
     isFounding = start.founding != nil
-    newcomer = start.newcomer
   }
 
   /// Examines peers again whenever their standing may have changed.
@@ -63,9 +61,6 @@ package actor PeerGuard: ProtocolActor, KinSource {
       try await runtime.sleep(for: host.configuration.electionTimeout)
       let leader = host.raft.leader
       hasHadLeader = hasHadLeader || leader != 0
-      if leader == host.owner.nodeID || newcomer?.hasCaughtUp(with: committed) == true {
-        newcomer = nil
-      }
       accusers = accusers.filter {
         runtime.now - $0.value.at < host.configuration.surveyTimeout * 2
       }
@@ -92,6 +87,26 @@ package actor PeerGuard: ProtocolActor, KinSource {
     return areRoutine ? messages : assumeIsolated { own in messages.filter { own.admits($0) } }
   }
 
+  /// Adds this member's origin to each vote request for a peer that it does not list as having run.
+  /// A new founder would ask for both facts before it votes, but may be unable to dial this member.
+  /// etcd reads `rejectHint` only in append responses (`stepLeader` in raft.go).
+  ///
+  /// Call it on the actor's executor.
+  package nonisolated func addingOrigin(to messages: [Message]) -> [Message] {
+    guard messages.contains(where: \.asksForVote), let origin = start.origin else {
+      return messages
+    }
+    let membership = assumeIsolated { $0.host.store.membership }
+    return messages.map { message in
+      guard message.asksForVote, membership[id: message.to]?.clientURLs.isEmpty == true else {
+        return message
+      }
+      var request = message
+      request.rejectHint = origin
+      return request
+    }
+  }
+
   /// The gate before a snapshot from the leader replaces the store.
   package func admits(snapshot: Lineage, from leader: MemberID) async throws -> Bool {
     guard standings[leader] != .stranger else { return false }
@@ -114,8 +129,8 @@ package actor PeerGuard: ProtocolActor, KinSource {
     if standings[peer] ?? .unreachable == .unreachable, examining[peer] == nil { examine(peer) }
   }
 
-  /// From now on, being known to the others says nothing about an earlier run.
-  package func willPublish() { isFounding = false }
+  /// A new member introduces itself to its leader, so being listed no longer shows an earlier run.
+  package func foundLeader() { isFounding = false }
 
   package func peers() -> [MemberRecord] {
     host.store.membership.members.filter {
@@ -180,11 +195,6 @@ package actor PeerGuard: ProtocolActor, KinSource {
 
   // MARK: - Messages
 
-  private func updateKin() {
-    let routine = newcomer == nil ? Array(standings.filter { $1 == .kin }.keys) : []
-    kin.withLock { $0 = routine }
-  }
-
   private func admits(_ message: Message) -> Bool {
     guard let standing = standings[message.from] else {
       if held[message.from] == nil { hold(message.from) }
@@ -195,28 +205,11 @@ package actor PeerGuard: ProtocolActor, KinSource {
     if standing == .unreachable, start.contradiction != nil, kinship.copy.contradiction != nil {
       return false
     }
-    // A peer that cannot be dialed gives no report, but an election may show what it would say.
-    if states[message.from] == nil, isFromFreshFounder(message) {
-      newcomer?.record(start.committed, of: message.from)
-    }
-    if newcomer?.isFromFirstLeader(message) == true { newcomer = nil }
-    if let witness = newcomer?.witness(against: message, lastIndex: host.raft.lastIndex) {
-      if !exchange(&hasNamedWitness, with: true) {
-        log.warn(
-          "supporting no leader that lacks the entries that a peer has committed",
-          ("remote-peer-id", witness.hex),
-          (
-            "advice",
-            "if that peer still ran on data from before a restore or a new founding, stop it and "
-              + "restart this member. Otherwise do not restart this member, and start that peer if "
-              + "no leader is elected"
-          ))
-      }
-      return false
-    }
     guard message.asksForVote else { return true }
-    // This founder may have voted in an earlier run, which only the candidate could tell it.
-    if isFounding, standing == .unreachable, message.logTerm > Term.founding { return false }
+    // This founder may have voted in an earlier run, which only the candidate can tell it.
+    if isFounding, standing == .unreachable, message.logTerm > Term.founding {
+      guard message.rejectHint == start.origin else { return false }
+    }
     // A candidate that lacks a committed entry can win only if a majority has gone back in time (Raft,
     // section 5.4). Ignoring it lets the complete member lead, and bring the others up to date.
     return !host.store.membership.confState.voters.contains { voter in
@@ -225,18 +218,6 @@ package actor PeerGuard: ProtocolActor, KinSource {
       }
       return theirs.index > max(message.index, committed.index)
         && theirs.coverage(of: committed) == .complete
-    }
-  }
-
-  /// Whether the message proves that its sender holds only the founding entries.
-  private func isFromFreshFounder(_ message: Message) -> Bool {
-    guard start.committed.term == Term.founding else { return false }
-    return switch message.kind {
-    case .vote, .preVote: message.logTerm == Term.founding
-    // A peer with a longer log than this member's would have refused.
-    case .voteResponse, .preVoteResponse:
-      !message.reject && host.raft.lastIndex == start.committed.index
-    default: false
     }
   }
 
@@ -278,9 +259,6 @@ package actor PeerGuard: ProtocolActor, KinSource {
         log.error(
           "ignoring a member that has another history than this one", ("remote-peer-id", peer.hex),
           ("advice", Damage.historyAdvice))
-      }
-      if let state = states[peer] {
-        newcomer?.record(standing == .stranger ? Lineage() : state.history?.lineage, of: peer)
       }
       settle(peer, as: standing)
       if standing == .stranger { try leaveIfOutvoted(by: peer) }

@@ -1,4 +1,4 @@
-"""A new member that was emptied is refused under its old ID, or at least does no harm. Real founders are not held up."""
+"""A new member that was emptied after it has acknowledged a write is refused under its old ID. Real founders are not held up."""
 
 import errno
 import shutil
@@ -6,7 +6,7 @@ import time
 
 import grpc
 import pytest
-from kit import protos, until
+from kit import free_ports, protos, until
 from kit.client import Client
 
 from .injectors import FaultCluster
@@ -34,30 +34,14 @@ def leader_and_follower(cluster, pair):
     return leader, next(member for member in pair if member is not leader)
 
 
-def expect_write_to_survive(new, leader, follower):
-    """Only the leader and the new member hold the write. The leader fails soon after the emptied member has started."""
-    Client(protos.load(), leader.endpoint).put(b"k", b"v", timeout=20)
+def expect_refusal_after_a_write(new, leader):
+    """Only the leader and the new member hold the write."""
+    Client(protos.load(), leader.endpoint).put(b"k", b"v", timeout=30)
     new.kill()
-    follower.kill()
-    leader.stop()
     shutil.rmtree(new.data)
-    leader.flags = ["--election-timeout=50000"]  # so that it does not repair the emptied member
-    leader.start().wait_log("added remote peer")
-    # The leader fails after the member's first question, but before they can connect.
-    new.disk(("sync", "/wal", "delay", 2000, 1))
-    hits = new.disk_hits()
-    new.start()
-    until(lambda: not new.running or new.disk_hits() > hits, 30, "a sync or a refusal")
-    leader.kill()
-    follower.flags = ["--election-timeout=500"]
-    follower.start().wait_log("pre-candidate")
-    # On a busy machine, the leader may have listed the member after all.
-    until(lambda: "supporting no leader" in new.log_since_start() or "been bootstrapped" in new.log_since_start(), 30, "a refusal")
-    time.sleep(2)  # for an election that must not succeed
-    assert "elected leader" not in follower.log_since_start()
-    leader.flags = []
-    leader.start().wait_ready()
-    assert Client(protos.load(), leader.endpoint).get(b"k", timeout=20).kvs
+    new.disk()
+    assert new.start().process.wait(30) == 1
+    assert "has already been bootstrapped" in new.log_since_start()
 
 
 def test_an_emptied_founder_is_refused_after_it_has_run_alone_without_pre_votes():
@@ -93,9 +77,10 @@ def test_a_founder_that_is_not_listed_yet_does_not_respond_before_its_sync():
         new.kill()
 
 
-def test_a_founder_that_is_emptied_before_it_is_listed_loses_no_write():
-    """It announces itself late, because it waits for the version of the paused follower."""
-    with FaultCluster(3, flags=PATIENT, shimmed=True) as cluster:
+@pytest.mark.parametrize("flags", [PATIENT, []], ids=["one term", "the leader steps down"])
+def test_a_founder_is_listed_with_its_first_write_beside_a_hung_peer(flags):
+    """It cannot learn the version of the paused follower, which its regular announcement waits for."""
+    with FaultCluster(3, flags=flags, shimmed=True) as cluster:
         new, *others = cluster.members
         empty(*cluster.members)
         new.start().wait_log("starting local member")
@@ -105,18 +90,32 @@ def test_a_founder_that_is_emptied_before_it_is_listed_loses_no_write():
         leader, follower = leader_and_follower(cluster, others)
         follower.pause()
         new.resume()
-        expect_write_to_survive(new, leader, follower)
+        new.wait_log("elected leader")
+        expect_refusal_after_a_write(new, leader)
 
 
-def test_an_added_voter_that_is_emptied_before_it_is_listed_loses_no_write():
-    """It announces itself late, because it must first apply its own addition."""
+def test_an_added_voter_is_listed_with_its_first_write():
+    """Its regular announcement waits until it has applied its own addition."""
     with FaultCluster(2, flags=[*PATIENT, "--strict-reconfig-check=false"], shimmed=True) as cluster:
         leader, follower = leader_and_follower(cluster, cluster.members)
         new = cluster.new_member("apus", "m3")
         new.disk(SLOW_SYNC)
         cluster.join(new, learner=False).wait_log("elected leader")
         follower.kill()
-        expect_write_to_survive(new, leader, follower)
+        expect_refusal_after_a_write(new, leader)
+
+
+def test_a_late_founder_votes_for_a_member_that_it_cannot_dial():
+    with FaultCluster(3) as cluster:
+        late, survivor, failed = cluster.members
+        empty(*cluster.members)
+        start_together([survivor, failed])
+        Client(protos.load(), survivor.endpoint).put(b"k", b"v", timeout=20)
+        survivor.stop()
+        failed.kill()
+        survivor.flags = [f"--listen-peer-urls=http://127.0.0.1:{free_ports(1)[0]}"]
+        start_together([survivor, late])
+        assert Client(protos.load(), late.endpoint).get(b"k", timeout=20).kvs
 
 
 @pytest.mark.parametrize("candidate", ["the founder that met it", "the other founder"])

@@ -15,8 +15,6 @@ import Testing
 private let own = Lineage(index: 10, term: 2)
 private let longer = own.following(
   (11...20).map { Entry(term: 2, index: $0, kind: .normal, data: []) })
-private let inLaterTerm = own.following(
-  (11...20).map { Entry(term: 3, index: $0, kind: .normal, data: []) })
 private let conflicting = Lineage(index: 10, term: 3)
 /// It no longer remembers term 2.
 private let distant = Lineage(index: 900, term: 400)
@@ -33,6 +31,7 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
   var configuration: MemberConfiguration
   var membership = Membership(members: [1, 2, 3].map(record), removed: [])
   var contradiction: Contradiction?
+  var founding: FoundingData?
   /// A peer without a lineage is etcd.
   var peers: [MemberID: (lineage: Lineage?, leader: MemberID)] = [:]
   var listedByPeers = [1, 2, 3].map(record)
@@ -53,8 +52,8 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
 
   lazy var peerGuard = {
     var start = StartingPoint(
-      member: 1, applied: lineage, membership, entries: [], commit: applied, told: [])
-    start.contradiction = contradiction
+      member: 1, applied: own, membership, entries: [], commit: 10, told: [])
+    (start.contradiction, start.founding, start.origin) = (contradiction, founding, 7)
     return PeerGuard(start, host: self, runtime: self)
   }()
 
@@ -134,8 +133,7 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     generator: SeededGenerator(seed: 1)
   ).status
   var store: any AppliedState { self }
-  var lineage = own
-  var applied: LogIndex { lineage.index }
+  let (applied, lineage) = (own.index, own)
   let (revision, sizeInUseBytes): (Int64, Int64) = (5, 0)
   let valueDamage: ValueDamage? = nil
   func send(_ input: RaftInput) {
@@ -228,6 +226,26 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     #expect(!areStamped())
   }
 
+  @Test(arguments: [(7, true), (8, false), (0, false)] as [(UInt64, Bool)])
+  func aFounderVotesForAnUnreachableCandidateOnlyWithItsOwnOrigin(origin: UInt64, passes: Bool) {
+    let empty = KeyValueHash(hash: 0, revision: 1, compactRevision: 0)
+    scene.founding = FoundingData(hash: empty, hasLeases: false, fingerprint: 7)
+    scene.reconnect(2)
+    for _ in 0..<4 { scene.passTime() }
+    let request = Message(kind: .vote, to: 1, from: 2, term: 3, logTerm: 2, rejectHint: origin)
+    #expect(scene.passes(request) == passes)
+  }
+
+  @Test func aCandidateTellsItsOriginOnlyToVotersThatHaveNotRun() {
+    var listed = record(3)
+    listed.clientURLs = ["http://m3:2379"]
+    scene.membership = Membership(members: [record(1), record(2), listed], removed: [])
+    let messages = [(.vote, 2), (.preVote, 2), (.vote, 3), (.vote, 4), (.heartbeat, 2)].map {
+      (kind: Message.Kind, peer: MemberID) in Message(kind: kind, to: peer, from: 1, term: 3)
+    }
+    #expect(scene.peerGuard.addingOrigin(to: messages).map(\.rejectHint) == [7, 7, 0, 0, 0])
+  }
+
   @Test func twoOlderCopiesElectNobodyWhileTheCompleteMemberResponds() {
     let request = Message(kind: .preVote, to: 1, from: 2, term: 3, logTerm: 2, index: 10)
     scene.meet(2, own)
@@ -236,66 +254,6 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     scene.peers[3] = nil
     scene.reconnect(3)
     #expect(scene.passes(request))
-  }
-
-  @Test(arguments: [
-    (Message(kind: .vote, to: 1, from: 2, term: 4, logTerm: 3, index: 20), true),
-    (Message(kind: .vote, to: 1, from: 2, term: 4, logTerm: 3, index: 19), false),
-    (Message(kind: .preVote, to: 1, from: 2, term: 4, logTerm: 2, index: 30), false),
-    (Message(kind: .voteResponse, to: 1, from: 2, term: 4), false),
-    (Message(kind: .voteResponse, to: 1, from: 2, term: 4, reject: true), true),
-    (Message(kind: .heartbeat, to: 1, from: 2, term: 3), true),
-    (Message(kind: .append, to: 1, from: 2, term: 2), false),
-  ])
-  func aNewcomerRemembersWhatAFailedPeerHadCommitted(message: Message, passes: Bool) {
-    scene.lineage = Lineage()
-    scene.meet(3, inLaterTerm)
-    scene.peers[3] = nil
-    scene.reconnect(3)
-    scene.meet(2, own)
-    #expect(scene.passes(message) == passes)
-  }
-
-  @Test(arguments: [
-    (Message(kind: .vote, to: 1, from: 2, term: 2, logTerm: Term.founding), true),
-    (Message(kind: .vote, to: 1, from: 2, term: 2, logTerm: 2, index: 4), false),
-    (Message(kind: .voteResponse, to: 1, from: 2, term: 2), true),
-    (Message(kind: .voteResponse, to: 1, from: 2, term: 2, reject: true), false),
-  ])
-  func anElectionShowsANewcomerThatAnUnreachablePeerIsFresh(message: Message, isFresh: Bool) {
-    scene.lineage = Lineage(index: scene.raft.lastIndex, term: Term.founding)
-    let entries = (1...20).map { Entry(term: 3, index: $0, kind: .normal, data: []) }
-    scene.meet(3, scene.lineage.following(entries))
-    scene.peers[3] = nil
-    scene.reconnect(3)
-    scene.reconnect(2)
-    #expect(scene.passes(message) == (isFresh || message.reject))
-    #expect(scene.passes(Message(kind: .append, to: 1, from: 2, term: 2)) == isFresh)
-  }
-
-  @Test func aNewcomerHeedsOnlyTheLatestReportsOfItsFirstPeers() {
-    scene.lineage = Lineage()
-    scene.meet(2, own)
-    scene.meet(3, inLaterTerm)
-    let deposed = Message(kind: .heartbeat, to: 1, from: 2, term: 2)
-    #expect(!scene.passes(deposed))
-    scene.meet(3, own)
-    scene.membership = Membership(members: [1, 2, 3, 4].map(record), removed: [])
-    scene.meet(4, inLaterTerm)
-    #expect(scene.passes(deposed))
-  }
-
-  @Test(arguments: [(own, false), (longer, true)])
-  func aNewcomerForgetsTheReportsOnceItHasCaughtUp(reached: Lineage, passes: Bool) {
-    scene.lineage = Lineage()
-    scene.meet(2, own)
-    scene.meet(3, longer)
-    (scene.lineage, scene.peers[3]) = (reached, nil)
-    scene.spawn { [peerGuard = scene.peerGuard] in try await peerGuard.run() }
-    scene.reconnect(3)
-    scene.passTime()
-    let request = Message(kind: .vote, to: 1, from: 2, term: 3, logTerm: 2, index: 10)
-    #expect(scene.passes(request) == passes)
   }
 
   @Test(arguments: [

@@ -5,7 +5,6 @@ import ApusConfiguration
 import ApusIntegrity
 import ApusObservability
 import ApusPeerTransport
-import RaftActor
 package import StoreActor
 
 /// A running cluster that this member is about to join, as one of its members tells it.
@@ -18,11 +17,6 @@ package struct ExistingCluster: Equatable, Sendable {
   var rule: RecordedRule?
   /// The present and the removed members. Nil if only etcd has responded, which does not list the latter.
   var everAdded: Set<MemberID>?
-
-  /// One for each of the other members.
-  fileprivate var peerURLs: [String] {
-    members.filter { $0.id != local }.compactMap(\.peerURLs.first)
-  }
 }
 
 extension ExistingCluster {
@@ -87,11 +81,9 @@ extension ExistingCluster {
 
   /// Asks the members in `--initial-cluster`. The first good answer counts.
   ///
-  /// - Returns: also the answers of the members that provably hold all that the first one holds.
-  ///   Any other lags behind it, or may be left over from before a restore.
   /// - Throws: what keeps this member from joining, in etcd's words.
   static func find(_ flags: MemberConfiguration, _ runtime: any ProtocolRuntime) async throws
-    -> (cluster: Self, answers: [PeerState])
+    -> Self
   {
     _ = try flags.checkInitialCluster()
     for url in flags.initialCluster.filter({ $0.name != flags.name }).flatMap(\.peerURLs).sorted() {
@@ -103,17 +95,10 @@ extension ExistingCluster {
       var cluster = try ExistingCluster(
         id: peer.cluster, members: peer.members, expected: flags.initialCluster, name: flags.name,
         maxLearners: flags.maxLearners, resolve: HostResolution(log: runtime.log).resolve)
-      // A peer that hangs must not cost a second timeout.
-      let others = cluster.peerURLs
-      async let answers = runtime.survey(others, timeout: flags.requestTimeout)
       try await cluster.checkVersions(isAdmitted: false, timeout: flags.requestTimeout, runtime)
       try await cluster.askForRemovedMembers(
         beginningAt: url.description, timeout: flags.requestTimeout, runtime)
-      let kin = try await answers.filter { answer in
-        guard let first = peer.history, let other = answer.history else { return false }
-        return other.lineage.coverage(of: first.lineage) == .complete
-      }
-      return (cluster, kin)
+      return cluster
     }
     throw ConfigurationError(
       "cannot fetch cluster info from peer urls: could not retrieve cluster information from the "
@@ -138,8 +123,7 @@ extension ExistingCluster {
   mutating func checkVersions(
     isAdmitted: Bool, timeout: Duration, _ runtime: any ProtocolRuntime
   ) async throws {
-    let bodies =
-      try await peerURLs
+    let bodies = try await members.filter { $0.id != local }.compactMap(\.peerURLs.first)
       .concurrentCompactMap { try await runtime.get($0, "/version", timeout: timeout) }
       .filter { $0.status == 200 }.map(\.body)
     let answers = bodies.compactMap(VersionAnswer.init(page:))

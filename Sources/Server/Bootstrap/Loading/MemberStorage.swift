@@ -1,7 +1,5 @@
 package import ApusBase
 package import ApusDataDirectory
-package import ApusIntegrity
-import ApusPeerTransport
 package import ApusStorage
 package import RaftActor
 package import StoreActor
@@ -24,9 +22,7 @@ package struct MemberStorage {
   package let entries: [Entry]
   package let confState: ConfState
   package let isNew: Bool
-  package var start: StartingPoint
-  /// The fingerprint of the data with which this member founded its cluster, if it is known.
-  package let origin: UInt64?
+  package let start: StartingPoint
 }
 
 /// What a member knows about its cluster before it has applied its WAL.
@@ -37,8 +33,11 @@ package struct StartingPoint: Sendable {
   let lastIndex: LogIndex
   /// Set for a founder of a cluster of several members that has not taken part in it yet.
   package var founding: FoundingData?
+  /// The fingerprint of the data with which this member founded its cluster, if it is known.
+  package var origin: UInt64?
   package var contradiction: Contradiction?
-  private(set) var newcomer: Newcomer?
+  /// This member's own record. Nil if it has joined, and was restarted before it got its addition.
+  let own: MemberRecord?
 
   /// - Parameter told: the members of the running cluster that this one joins, if it does.
   package init(
@@ -55,23 +54,7 @@ package struct StartingPoint: Sendable {
     peers = JoiningPeers(
       local: member, told: told.map(\.peer), founders: founders.members.map(\.peer),
       removed: current.removed, abandoned: current.abandoned)
-    guard committed.term <= Term.founding else { return }
-    newcomer = Newcomer(peers: peers.peers(of: membership).filter { $0.id != member })
-  }
-
-  /// The peers whose answers ``heed(_:cluster:)`` needs. Empty unless the member is a ``Newcomer``.
-  package var urlsToAsk: [String] { newcomer?.peers.flatMap(\.urls) ?? [] }
-
-  /// Takes note of what the peers have answered before the start, because a candidate may reach the
-  /// member before they do.
-  package mutating func heed(_ answers: [PeerState], cluster: ClusterID) {
-    // A peer that lists this member, or began with other data, may belong to an abandoned history.
-    for answer in answers where answer.cluster == cluster && !answer.hasSeenRun(of: peers.local) {
-      guard let history = answer.history, founding?.differs(fromOriginOf: answer) != true else {
-        continue
-      }
-      newcomer?.record(history.lineage, of: history.id)
-    }
+    own = current[id: member] ?? told.first { $0.id == member }
   }
 }
 

@@ -1,5 +1,6 @@
 package import ApusBase
 import ApusCompatibility
+package import ApusConfiguration
 package import RaftActor
 import StoreActor
 
@@ -24,6 +25,29 @@ package struct EncodedAnnouncement: Sendable {
       legacy = .clusterVersion(id: 0, version: version.description)
     // A request without fields says that no downgrade is enabled.
     case .endOfDowngrade: (kind, payload) = (.downgradeInfoSet, [])
+    }
+  }
+}
+
+extension PublishedMember {
+  init(_ id: MemberID, _ configuration: MemberConfiguration) {
+    self.init(
+      id: id, name: configuration.name,
+      clientURLs: configuration.advertiseClientURLs.map(\.description))
+  }
+}
+
+extension StartingPoint {
+  /// This member's attributes, unless the cluster has recorded its client URLs. The entry has both forms,
+  /// because the member does not know its peers' releases yet.
+  package func introduction(_ configuration: MemberConfiguration) -> Introduction? {
+    guard own?.clientURLs.isEmpty ?? true else { return nil }
+    let request = EncodedAnnouncement(.member(nil), by: PublishedMember(peers.local, configuration))
+    // Nobody waits for the result, so any request ID will do that no other request has.
+    return request.legacy.map {
+      Introduction(
+        payload: $0.entry(id: ~peers.local, repeating: request.kind, request.payload),
+        isOfLearner: own?.isLearner == true)
     }
   }
 }

@@ -24,10 +24,9 @@ package actor Publisher: ProtocolActor {
   package nonisolated let runtime: any ProtocolRuntime
   package private(set) var core: VersionCore
   private let host: any PublisherHost
-  private let peerGuard: PeerGuard
 
-  package init(host: any PublisherHost, peerGuard: PeerGuard, runtime: any ProtocolRuntime) {
-    (self.runtime, self.host, self.peerGuard) = (runtime, host, peerGuard)
+  package init(host: any PublisherHost, runtime: any ProtocolRuntime) {
+    (self.runtime, self.host) = (runtime, host)
     core = .init(id: host.owner.nodeID, heartbeatInterval: host.configuration.heartbeatInterval)
   }
 
@@ -51,7 +50,6 @@ package actor Publisher: ProtocolActor {
         runtime.spawn { try await self.ask(peer, at: urls) }
       case .propose(let announcement, let forEtcd34):
         logIntent(announcement, from: status.versions.clusterVersion)
-        peerGuard.assumeIsolated { $0.willPublish() }
         runtime.spawn { try await self.propose(announcement, forEtcd34: forEtcd34) }
       case .published: host.published()
       case .excludeOlderPeers(let isOn): host.excludeOlderPeers(isOn)
@@ -79,9 +77,7 @@ package actor Publisher: ProtocolActor {
   }
 
   private func propose(_ announcement: Announcement, forEtcd34: Bool) async throws {
-    let own = PublishedMember(
-      id: host.owner.nodeID, name: host.configuration.name,
-      clientURLs: host.configuration.advertiseClientURLs.map(\.description))
+    let own = PublishedMember(host.owner.nodeID, host.configuration)
     var encoded = EncodedAnnouncement(announcement, by: own)
     if !forEtcd34 { encoded.legacy = nil }
     let isApplied = try await host.propose(encoded)

@@ -191,12 +191,13 @@ final class MemberProcess {
     if configuration.registry != nil { try requirePorts() }
     let observed = MemberProcessHost.takeCause()
     let disk = MemberDisk(loader, isWALDamaged: observed?.isDamage == true)
-    var (plan, answers) = try LoopRuntime.run(dialing: dialing, log: log) {
-      [configuration, metrics] runtime in
-      let start = MemberStart(
-        configuration, AutopilotSettings(configuration), disk: disk, runtime: runtime)
-      let display = ApplicantServer(configuration, metrics: metrics, runtime: runtime)
-      return (try await start.run(observed: observed, display: display), await start.answers)
+    let plan = try LoopRuntime.run(dialing: dialing, log: log) { [configuration, metrics] runtime in
+      try await MemberStart(
+        configuration, AutopilotSettings(configuration), disk: disk, runtime: runtime
+      )
+      .run(
+        observed: observed,
+        display: ApplicantServer(configuration, metrics: metrics, runtime: runtime))
     }
     guard let plan else {
       log.named("autopilot").info("examining the data directory again")
@@ -209,14 +210,7 @@ final class MemberProcess {
       log.info("server has already been initialized")
       if directory.needsConversion || configuration.forceNewCluster { try requirePorts() }
     }
-    var storage = try loader.load(plan, from: directory)
-    if case .restart = plan, case let urls = storage.start.urlsToAsk, !urls.isEmpty {
-      answers = try LoopRuntime.run(dialing: dialing, log: log) {
-        try await $0.survey(urls, timeout: MemberStart.foundersTimeout)
-      }
-    }
-    storage.start.heed(answers, cluster: storage.cluster)
-    return storage
+    return try loader.load(plan, from: directory)
   }
 
   /// Opens and closes all ports, so that a start that must fail does so before it changes the data.

@@ -73,7 +73,9 @@ final class MemberRaftHost: RaftHost {
     logWriter.inbox.send(batch)
   }
 
-  func send(_ messages: [Message]) { peers.submit(.send(messages)) }
+  func send(_ messages: [Message]) {
+    peers.submit(.send(protocols.peerGuard.addingOrigin(to: messages)))
+  }
 
   func apply(_ entries: [Entry], synced: LogIndex) {
     if let index = entries.last?.index { timeline.committed(through: index) }
@@ -89,6 +91,7 @@ final class MemberRaftHost: RaftHost {
       "raft state changed", ("role", "\(state.role)"), ("leader", state.leader.hex),
       ("term", state.term))
     for line in electionLines.withLock({ $0.lines(for: state) }) { log.info(line) }
+    if state.leader != 0 { protocols.peerGuard.assumeIsolated { $0.foundLeader() } }
     store.inbox.send(.role(state))
     servers.send(.softState(state))
     controller.send(.statusChanged)

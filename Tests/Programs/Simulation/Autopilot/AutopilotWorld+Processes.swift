@@ -11,6 +11,9 @@ import StoreActor
 
 /// What a running member does around the code under test.
 extension AutopilotWorld {
+  /// All founders begin with an empty store.
+  static let origin: UInt64 = 1
+
   func startMember(_ process: SimulatedProcess, _ data: MemberFiles, told: [MemberRecord] = [])
     throws
   {
@@ -23,11 +26,6 @@ extension AutopilotWorld {
     settings.session = random.next()
     settings.maxApplyAheadBytes = .max
     settings.maxApplyAheadTicks = Int(options.requestTimeout) / 1000 / options.tick
-    let core = RaftCore(
-      configuration: settings,
-      hardState: data.hardState, snapshot: SnapshotMetadata(), entries: data.entries,
-      applied: data.stored.lineage.index, confState: data.stored.membership.confState,
-      generator: SeededGenerator(seed: random.next()))
     var start = StartingPoint(
       member: data.id, applied: data.stored.lineage, data.stored.membership, entries: data.entries,
       commit: data.hardState.commit, told: told)
@@ -36,8 +34,15 @@ extension AutopilotWorld {
     start.contradiction = data.contradiction
     if data.readableWAL?.isAtFounding == true, data.entries.count > 1 {
       let empty = KeyValueHash(hash: 0, revision: 1, compactRevision: 0)
-      start.founding = FoundingData(hash: empty, hasLeases: false, fingerprint: 0)
+      start.founding = FoundingData(hash: empty, hasLeases: false, fingerprint: Self.origin)
     }
+    start.origin = Self.origin
+    settings.introduction = start.introduction(process.configuration)
+    let core = RaftCore(
+      configuration: settings,
+      hardState: data.hardState, snapshot: SnapshotMetadata(), entries: data.entries,
+      applied: data.stored.lineage.index, confState: data.stored.membership.confState,
+      generator: SeededGenerator(seed: random.next()))
     let member = Machine.Member(
       core: core, data, peers: start.peers, syncTimer: SyncTimer { process.now })
     let host = SimulatedMemberHost(process: process, member: member, owner: data.owner)
@@ -46,7 +51,7 @@ extension AutopilotWorld {
     let autopilot = AutopilotRunner(
       process.settings, host: host, metrics: machine.metrics.autopilot, runtime: process,
       needsRepair: { damage.assumeIsolated { $0.needsRepair } })
-    let publisher = Publisher(host: host, peerGuard: peerGuard, runtime: process)
+    let publisher = Publisher(host: host, runtime: process)
     (machine.member, machine.actors) = (member, (peerGuard, damage, autopilot, publisher))
     process.spawn { try await publisher.run() }
     process.spawn { try await peerGuard.run() }
@@ -142,6 +147,9 @@ extension AutopilotWorld {
         machine.data?.entries.replaceSubrange(Int(first.index - 1)..., with: effects.entries)
       }
       if let state = effects.hardState { machine.data?.hardState = state }
+      if effects.softState?.leader ?? 0 != 0 {
+        machine.actors?.peerGuard.assumeIsolated { $0.foundLeader() }
+      }
       if effects.softState?.role == .candidate { member.stoodAt = now }
       if let state = effects.softState, state.role == .leader {
         note(machine, "leads term \(state.term)")
@@ -181,6 +189,7 @@ extension AutopilotWorld {
 
   private func send(_ message: Message, from sender: Machine) {
     guard let receiver = homes[message.to] else { return }
+    let message = peerGuard(of: sender)?.addingOrigin(to: [message]).first ?? message
     send(from: sender, to: receiver) { [self, cluster = sender.data?.cluster] in
       guard let member = receiver.member, member.core.id == message.to,
         receiver.data?.cluster == cluster, !member.membership.removed.contains(message.from)

@@ -51,7 +51,8 @@ extension AutopilotWorld {
         ]))
     case "/members":
       let headers = [
-        HTTPField("X-Etcd-Cluster-ID", data.cluster.hex), HTTPField(PeerState.originHeader, "0"),
+        HTTPField("X-Etcd-Cluster-ID", data.cluster.hex),
+        HTTPField(PeerState.originHeader, Self.origin.hex),
       ]
       let list = member.membership.members.map { $0.encodedJSON() }.joined(
         separator: Bytes(",".utf8))

@@ -122,7 +122,11 @@ extension SimulatedMemberHost: PublisherHost {
     return member.announcements.remove(id) == nil
   }
 
-  func published() { member.isServing = true }
+  func published() {
+    member.core.published()
+    member.isServing = true
+  }
+
   /// The simulated network admits every release.
   func excludeOlderPeers(_ isOn: Bool) {}
 }

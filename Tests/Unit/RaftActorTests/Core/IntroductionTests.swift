@@ -1,0 +1,64 @@
+import ApusBase
+import Testing
+
+@testable import RaftActor
+
+@Suite struct IntroductionTests {
+  private func newMember(isLearner: Bool = false) -> RaftCore {
+    makeCore(1, members: [1, 2, 3], hardState: HardState(term: Term.founding), entries: log(1)) {
+      ($0.session, $0.introduction) = (1, Introduction(payload: [7], isOfLearner: isLearner))
+    }
+  }
+
+  private func heartbeat(from leader: MemberID, term: Term) -> Message {
+    Message(kind: .heartbeat, to: 1, from: leader, term: term, rejectHint: 1)
+  }
+
+  @Test func itWaitsForTheSyncOfTheTermAndPrecedesTheFirstResponseToEachLeader() throws {
+    var core = newMember()
+    for leader: MemberID in [2, 3] {
+      core.step(heartbeat(from: leader, term: leader))
+      core.step(heartbeat(from: leader, term: leader))
+      let effects = try #require(take(&core))
+      #expect(effects.sendNow.isEmpty)
+      #expect(
+        effects.sendAfterSync.map(\.kind) == [.proposal, .heartbeatResponse, .heartbeatResponse])
+      #expect(effects.sendAfterSync.first?.to == leader)
+      #expect(effects.sendAfterSync.first?.entries.map(\.data) == [[7]])
+    }
+  }
+
+  @Test func itPrecedesTheResponseInATermThatIsDurable() throws {
+    var core = newMember()
+    core.step(Message(kind: .vote, to: 1, from: 2, term: 2, logTerm: 1, index: 1))
+    core.persisted(try #require(take(&core)).sequence)
+    core.step(heartbeat(from: 2, term: 2))
+    #expect(take(&core)?.sendNow.map(\.kind) == [.proposal, .heartbeatResponse])
+  }
+
+  @Test func aLearnerWaitsForItsFirstAcknowledgement() {
+    var core = newMember(isLearner: true)
+    core.step(heartbeat(from: 2, term: 2))
+    core.step(Message(kind: .append, to: 1, from: 2, term: 2, logTerm: 2, index: 9))
+    #expect(take(&core)?.sendAfterSync.map(\.kind) == [.heartbeatResponse, .appendResponse])
+    core.step(Message(kind: .append, to: 1, from: 2, term: 2, logTerm: 1, index: 1))
+    #expect(take(&core)?.sendAfterSync.map(\.kind) == [.proposal, .appendResponse])
+  }
+
+  @Test func aNewLeaderAppendsItBeforeAnyWrite() throws {
+    var core = newMember()
+    core.becomeCandidate(isTransfer: false)
+    core.persisted(try #require(take(&core)).sequence)
+    core.step(Message(kind: .voteResponse, to: 1, from: 2, term: 2))
+    #expect(take(&core)?.entries.map(\.data) == [[], [7]])
+  }
+
+  @Test func aPublishedMemberOmitsItAndRespondsEarly() throws {
+    var core = newMember()
+    core.published()
+    core.step(heartbeat(from: 2, term: 2))
+    let effects = try #require(take(&core))
+    #expect(effects.sendNow.map(\.kind) == [.heartbeatResponse])
+    #expect(effects.sendAfterSync.map(\.kind) == [.heartbeatResponse])
+  }
+}
