@@ -18,7 +18,7 @@ extension RaftCore {
   /// Starts an election now, as when the election timeout passes.
   public mutating func campaign() {
     guard canCampaign else { return }
-    if configuration.preVote || backoff.needsPreVotes {
+    if configuration.preVote || backoff.needsPreVotes || wouldLookEmptiedAsCandidate {
       becomePreCandidate()
     } else {
       becomeCandidate(isTransfer: false)
@@ -93,7 +93,6 @@ extension RaftCore {
     // Anything in the log may be an unapplied membership change.
     pendingConfIndex = log.lastIndex
     appendToLog(kind: .normal, data: [])
-    if members.count > 1 { introduce() }
   }
 
   /// What every change of term or role does.

@@ -15,7 +15,7 @@ extension RaftCore {
     leader = message.from
     if succession.isLeaderGone { succession = Succession() }
     if message.rejectHint & extensions != 0 { extendedTerm = term }
-    if introduction?.isOfLearner == false { introduce() }
+    introduceToLeader()
     switch message.kind {
     case .append: onAppend(message)
     case .heartbeat: onHeartbeat(message)
@@ -109,7 +109,6 @@ extension RaftCore {
   }
 
   private mutating func acceptAppend(of message: Message, index: LogIndex) {
-    if index > 0 { introduce() }
     acknowledged = (term, index, canWaitForCommits)
     send(
       Message(
@@ -144,8 +143,9 @@ extension RaftCore {
     // That needs no sync: it only claims that this member has not yet taken part in a later term.
     // With asynchronous writes, etcd's Raft does not hold this response back either (`send` in raft.go).
     guard term > durableTerm, extendedTerm == term, !isWALStalled else { return }
-    // A new member's copy would overtake its introduction.
-    guard introduction == nil else { return }
+    // For a new member, the copy would speed up its first acknowledgement but not its publication.
+    // In between, its peers would admit it again with an empty directory, and could lose that write.
+    guard !isNew else { return }
     (response.term, response.logTerm) = (durableTerm, term)
     send(response)
   }

@@ -1,36 +1,42 @@
-public import ApusBase
+import ApusBase
 
-/// The entry by which the cluster first records that a member has run.
-///
-/// Peers refuse an emptied member only if they have applied such an entry. So a new member proposes it
-/// ahead of its responses to each leader, and the first writes that it acknowledges are committed
-/// together with it. An ordinary proposal would come too late, especially after a change of leader.
-public struct Introduction: Sendable {
-  let payload: Bytes
-  /// A learner waits for its first acknowledgement, which no quorum counts. Until then it has nothing to
-  /// forget, so it may start again with an empty directory, for example on a larger disk.
-  let isOfLearner: Bool
-  /// The last term in which it was proposed.
-  fileprivate var term: Term = 0
-
-  public init(payload: Bytes, isOfLearner: Bool) {
-    (self.payload, self.isOfLearner) = (payload, isOfLearner)
-  }
-}
+// Peers refuse an emptied founder only if the cluster has recorded that it has run. So a new founder
+// proposes that record ahead of its responses to each leader, and the first writes that it acknowledges
+// are committed together with it. An ordinary proposal would come too late, especially after a change
+// of leader.
+//
+// The record must not be committed while the founder's own WAL still looks like that of an emptied one,
+// which has no entry of a leader, and has only voted for itself (`WALRecovered.isAtFounding`).
 
 extension RaftCore {
-  /// Proposes the introduction to the present leader, unless this member has done so in this term.
-  mutating func introduce() {
-    guard let pending = introduction, pending.term != term else { return }
-    introduction?.term = term
-    guard role != .leader else { return appendToLog(kind: .normal, data: pending.payload) }
+  /// The cluster has recorded that this member has run.
+  public mutating func published() { isNew = false }
+
+  /// Called before a follower responds to its leader.
+  mutating func introduceToLeader() {
+    guard let payload = takeIntroduction() else { return }
     let proposal = Message(
-      kind: .proposal, to: leader, from: id,
-      entries: [Entry(term: 0, index: 0, data: pending.payload)])
-    // A founder that forgot the term in a crash would look emptied, and would be refused.
-    if term > durableTerm { outAfterSync.append(proposal) } else { outNow.append(proposal) }
+      kind: .proposal, to: leader, from: id, entries: [Entry(term: 0, index: 0, data: payload)])
+    if term > durableTerm || vote == id {
+      outAfterSync.append(proposal)
+    } else {
+      outNow.append(proposal)
+    }
   }
 
-  /// The cluster has recorded that this member has run.
-  public mutating func published() { introduction = nil }
+  /// Called before a leader counts its own sync.
+  mutating func introduceAsLeader() {
+    guard isNew, members.count > 1, log.term(at: durable) == term, let payload = takeIntroduction()
+    else { return }
+    appendToLog(kind: .normal, data: payload)
+  }
+
+  /// Whether a vote for itself would erase the WAL's only sign that this founder has taken part.
+  var wouldLookEmptiedAsCandidate: Bool {
+    isNew && log.lastTerm == Term.founding && term > Term.founding && vote != id
+  }
+
+  private mutating func takeIntroduction() -> Bytes? {
+    isNew && exchange(&introducedTerm, with: term) != term ? configuration.introduction : nil
+  }
 }

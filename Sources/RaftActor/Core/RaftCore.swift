@@ -49,8 +49,10 @@ public struct RaftCore: Sendable {
     public var announcesCommitLazily: Bool
     /// Whether this member has the clients of a follower even while it is a learner.
     public var servesAsLearner = false
-    /// Set if the cluster has yet to record that this member has run.
-    public var introduction: Introduction?
+    /// Whether the cluster has yet to record that this member has run. See ``RaftCore/published()``.
+    public var isNew = false
+    /// The entry that records this, if a new member is to propose it to each leader at once.
+    public var introduction: Bytes?
 
     public init(
       id: MemberID, electionTicks: Int = 10, heartbeatTicks: Int = 1,
@@ -118,8 +120,10 @@ public struct RaftCore: Sendable {
   var generator: SeededGenerator
   /// The last term whose leader has offered the failover extensions to this member.
   var extendedTerm: Term?
-  /// Nil once the cluster has recorded that this member has run.
-  var introduction: Introduction?
+  /// False once the cluster has recorded that this member has run.
+  var isNew: Bool
+  /// The last term in which this member has proposed its introduction.
+  var introducedTerm: Term = 0
   var succession = Succession()
   /// The leader's request to take over the leadership, until this member can follow it.
   var takeover: (lastIndex: LogIndex, byOperator: Bool, ticksLeft: Int)?
@@ -179,7 +183,7 @@ public struct RaftCore: Sendable {
   ) {
     self.configuration = configuration
     self.generator = generator
-    introduction = configuration.introduction
+    isNew = configuration.isNew
     term = hardState.term
     vote = hardState.vote
     log = RaftLog(baseIndex: snapshot.index, baseTerm: snapshot.term)
@@ -258,7 +262,9 @@ public struct RaftCore: Sendable {
       countVote(from: id, granted: true)
     }
     if let own = memberSlot(id) { _ = members[own].acknowledge(durable) }
-    if role == .leader { advanceCommit() }
+    guard role == .leader else { return }
+    introduceAsLeader()
+    advanceCommit()
   }
 
   /// The state machine contains all entries up to `index`.

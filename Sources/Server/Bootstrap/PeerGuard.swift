@@ -87,26 +87,6 @@ package actor PeerGuard: ProtocolActor, KinSource {
     return areRoutine ? messages : assumeIsolated { own in messages.filter { own.admits($0) } }
   }
 
-  /// Adds this member's origin to each vote request for a peer that it does not list as having run.
-  /// A new founder would ask for both facts before it votes, but may be unable to dial this member.
-  /// etcd reads `rejectHint` only in append responses (`stepLeader` in raft.go).
-  ///
-  /// Call it on the actor's executor.
-  package nonisolated func addingOrigin(to messages: [Message]) -> [Message] {
-    guard messages.contains(where: \.asksForVote), let origin = start.origin else {
-      return messages
-    }
-    let membership = assumeIsolated { $0.host.store.membership }
-    return messages.map { message in
-      guard message.asksForVote, membership[id: message.to]?.clientURLs.isEmpty == true else {
-        return message
-      }
-      var request = message
-      request.rejectHint = origin
-      return request
-    }
-  }
-
   /// The gate before a snapshot from the leader replaces the store.
   package func admits(snapshot: Lineage, from leader: MemberID) async throws -> Bool {
     guard standings[leader] != .stranger else { return false }
@@ -206,10 +186,8 @@ package actor PeerGuard: ProtocolActor, KinSource {
       return false
     }
     guard message.asksForVote else { return true }
-    // This founder may have voted in an earlier run, which only the candidate can tell it.
-    if isFounding, standing == .unreachable, message.logTerm > Term.founding {
-      guard message.rejectHint == start.origin else { return false }
-    }
+    // This founder may have voted in an earlier run, which only the candidate could tell it.
+    if isFounding, standing == .unreachable, message.logTerm > Term.founding { return false }
     // A candidate that lacks a committed entry can win only if a majority has gone back in time (Raft,
     // section 5.4). Ignoring it lets the complete member lead, and bring the others up to date.
     return !host.store.membership.confState.voters.contains { voter in

@@ -1,4 +1,4 @@
-"""A new member that was emptied after it has acknowledged a write is refused under its old ID. Real founders are not held up."""
+"""A founder that was emptied after it has acknowledged a write is refused under its old ID. Real founders are not held up."""
 
 import errno
 import shutil
@@ -6,7 +6,7 @@ import time
 
 import grpc
 import pytest
-from kit import free_ports, protos, until
+from kit import protos, until
 from kit.client import Client
 
 from .injectors import FaultCluster
@@ -32,16 +32,6 @@ def start_together(members):
 def leader_and_follower(cluster, pair):
     leader = cluster.leader()
     return leader, next(member for member in pair if member is not leader)
-
-
-def expect_refusal_after_a_write(new, leader):
-    """Only the leader and the new member hold the write."""
-    Client(protos.load(), leader.endpoint).put(b"k", b"v", timeout=30)
-    new.kill()
-    shutil.rmtree(new.data)
-    new.disk()
-    assert new.start().process.wait(30) == 1
-    assert "has already been bootstrapped" in new.log_since_start()
 
 
 def test_an_emptied_founder_is_refused_after_it_has_run_alone_without_pre_votes():
@@ -91,31 +81,12 @@ def test_a_founder_is_listed_with_its_first_write_beside_a_hung_peer(flags):
         follower.pause()
         new.resume()
         new.wait_log("elected leader")
-        expect_refusal_after_a_write(new, leader)
-
-
-def test_an_added_voter_is_listed_with_its_first_write():
-    """Its regular announcement waits until it has applied its own addition."""
-    with FaultCluster(2, flags=[*PATIENT, "--strict-reconfig-check=false"], shimmed=True) as cluster:
-        leader, follower = leader_and_follower(cluster, cluster.members)
-        new = cluster.new_member("apus", "m3")
-        new.disk(SLOW_SYNC)
-        cluster.join(new, learner=False).wait_log("elected leader")
-        follower.kill()
-        expect_refusal_after_a_write(new, leader)
-
-
-def test_a_late_founder_votes_for_a_member_that_it_cannot_dial():
-    with FaultCluster(3) as cluster:
-        late, survivor, failed = cluster.members
-        empty(*cluster.members)
-        start_together([survivor, failed])
-        Client(protos.load(), survivor.endpoint).put(b"k", b"v", timeout=20)
-        survivor.stop()
-        failed.kill()
-        survivor.flags = [f"--listen-peer-urls=http://127.0.0.1:{free_ports(1)[0]}"]
-        start_together([survivor, late])
-        assert Client(protos.load(), late.endpoint).get(b"k", timeout=20).kvs
+        Client(protos.load(), leader.endpoint).put(b"k", b"v", timeout=30)
+        new.kill()
+        shutil.rmtree(new.data)
+        new.disk()
+        assert new.start().process.wait(30) == 1
+        assert "has already been bootstrapped" in new.log_since_start()
 
 
 @pytest.mark.parametrize("candidate", ["the founder that met it", "the other founder"])

@@ -31,7 +31,6 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
   var configuration: MemberConfiguration
   var membership = Membership(members: [1, 2, 3].map(record), removed: [])
   var contradiction: Contradiction?
-  var founding: FoundingData?
   /// A peer without a lineage is etcd.
   var peers: [MemberID: (lineage: Lineage?, leader: MemberID)] = [:]
   var listedByPeers = [1, 2, 3].map(record)
@@ -53,7 +52,7 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
   lazy var peerGuard = {
     var start = StartingPoint(
       member: 1, applied: own, membership, entries: [], commit: 10, told: [])
-    (start.contradiction, start.founding, start.origin) = (contradiction, founding, 7)
+    start.contradiction = contradiction
     return PeerGuard(start, host: self, runtime: self)
   }()
 
@@ -224,26 +223,6 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     #expect(areStamped())
     scene.meet(3, nil)
     #expect(!areStamped())
-  }
-
-  @Test(arguments: [(7, true), (8, false), (0, false)] as [(UInt64, Bool)])
-  func aFounderVotesForAnUnreachableCandidateOnlyWithItsOwnOrigin(origin: UInt64, passes: Bool) {
-    let empty = KeyValueHash(hash: 0, revision: 1, compactRevision: 0)
-    scene.founding = FoundingData(hash: empty, hasLeases: false, fingerprint: 7)
-    scene.reconnect(2)
-    for _ in 0..<4 { scene.passTime() }
-    let request = Message(kind: .vote, to: 1, from: 2, term: 3, logTerm: 2, rejectHint: origin)
-    #expect(scene.passes(request) == passes)
-  }
-
-  @Test func aCandidateTellsItsOriginOnlyToVotersThatHaveNotRun() {
-    var listed = record(3)
-    listed.clientURLs = ["http://m3:2379"]
-    scene.membership = Membership(members: [record(1), record(2), listed], removed: [])
-    let messages = [(.vote, 2), (.preVote, 2), (.vote, 3), (.vote, 4), (.heartbeat, 2)].map {
-      (kind: Message.Kind, peer: MemberID) in Message(kind: kind, to: peer, from: 1, term: 3)
-    }
-    #expect(scene.peerGuard.addingOrigin(to: messages).map(\.rejectHint) == [7, 7, 0, 0, 0])
   }
 
   @Test func twoOlderCopiesElectNobodyWhileTheCompleteMemberResponds() {

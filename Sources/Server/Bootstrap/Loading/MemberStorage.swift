@@ -23,6 +23,8 @@ package struct MemberStorage {
   package let confState: ConfState
   package let isNew: Bool
   package let start: StartingPoint
+  /// The fingerprint of the data with which this member founded its cluster, if it is known.
+  package let origin: UInt64?
 }
 
 /// What a member knows about its cluster before it has applied its WAL.
@@ -33,11 +35,9 @@ package struct StartingPoint: Sendable {
   let lastIndex: LogIndex
   /// Set for a founder of a cluster of several members that has not taken part in it yet.
   package var founding: FoundingData?
-  /// The fingerprint of the data with which this member founded its cluster, if it is known.
-  package var origin: UInt64?
   package var contradiction: Contradiction?
-  /// This member's own record. Nil if it has joined, and was restarted before it got its addition.
-  let own: MemberRecord?
+  /// Whether committed entries add this member, as they do for a founder, but the store lacks its client URLs.
+  let needsIntroduction: Bool
 
   /// - Parameter told: the members of the running cluster that this one joins, if it does.
   package init(
@@ -54,7 +54,7 @@ package struct StartingPoint: Sendable {
     peers = JoiningPeers(
       local: member, told: told.map(\.peer), founders: founders.members.map(\.peer),
       removed: current.removed, abandoned: current.abandoned)
-    own = current[id: member] ?? told.first { $0.id == member }
+    needsIntroduction = current[id: member]?.clientURLs.isEmpty == true
   }
 }
 

@@ -217,8 +217,8 @@ package struct StorageLoader: Sendable {
     let record = configuration.directory.contradiction
     start.contradiction = try record.read()
     if start.committed.term > start.contradiction?.term ?? .max { try? record.remove() }
-    start.origin = start.founding?.fingerprint ?? previous?.origin
-    let tie = try WALTie.renew(in: log, previous: previous, origin: start.origin)
+    let origin = start.founding?.fingerprint ?? previous?.origin
+    let tie = try WALTie.renew(in: log, previous: previous, origin: origin)
     machine.setWALTie(tie?.encoded)
     if let tie, tie.origin != previous?.origin {
       // Once the member has followed a leader, its origin cannot be computed again after a crash.
@@ -236,7 +236,7 @@ package struct StorageLoader: Sendable {
       member: member, cluster: cluster, log: Handover(log), backend: backend,
       machine: Handover(machine), applied: applied, revision: revision, membership: membership,
       hardState: hardState, base: base, entries: entries, confState: confState, isNew: isNew,
-      start: start)
+      start: start, origin: origin)
   }
 
   private func force(

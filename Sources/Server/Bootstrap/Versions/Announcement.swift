@@ -38,16 +38,15 @@ extension PublishedMember {
 }
 
 extension StartingPoint {
-  /// This member's attributes, unless the cluster has recorded its client URLs. The entry has both forms,
-  /// because the member does not know its peers' releases yet.
-  package func introduction(_ configuration: MemberConfiguration) -> Introduction? {
-    guard own?.clientURLs.isEmpty ?? true else { return nil }
+  /// See ``RaftCore/Configuration/introduction``. The entry has both forms, because the member does not
+  /// know its peers' releases yet.
+  ///
+  /// A member that joins has none. While it waits for its data, it must not count as started, and may
+  /// begin again with an empty directory.
+  package func introduction(_ configuration: MemberConfiguration) -> Bytes? {
+    guard needsIntroduction else { return nil }
     let request = EncodedAnnouncement(.member(nil), by: PublishedMember(peers.local, configuration))
     // Nobody waits for the result, so any request ID will do that no other request has.
-    return request.legacy.map {
-      Introduction(
-        payload: $0.entry(id: ~peers.local, repeating: request.kind, request.payload),
-        isOfLearner: own?.isLearner == true)
-    }
+    return request.legacy?.entry(id: ~peers.local, repeating: request.kind, request.payload)
   }
 }

@@ -36,8 +36,7 @@ actor PeerServices: InboxActor {
 
   init(_ wiring: MemberWiring, _ store: KVStore, _ peers: PeerTransport) {
     cluster = wiring.storage.cluster
-    originHeaders =
-      wiring.storage.start.origin.map { [HTTPField(PeerState.originHeader, $0.hex)] } ?? []
+    originHeaders = wiring.storage.origin.map { [HTTPField(PeerState.originHeader, $0.hex)] } ?? []
     backup = wiring.backup
     wayBack = wiring.configuration.wayBack.target
     inbox = wiring.servicesInbox

@@ -73,9 +73,7 @@ final class MemberRaftHost: RaftHost {
     logWriter.inbox.send(batch)
   }
 
-  func send(_ messages: [Message]) {
-    peers.submit(.send(protocols.peerGuard.addingOrigin(to: messages)))
-  }
+  func send(_ messages: [Message]) { peers.submit(.send(messages)) }
 
   func apply(_ entries: [Entry], synced: LogIndex) {
     if let index = entries.last?.index { timeline.committed(through: index) }

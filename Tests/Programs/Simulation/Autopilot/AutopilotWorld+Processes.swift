@@ -11,9 +11,6 @@ import StoreActor
 
 /// What a running member does around the code under test.
 extension AutopilotWorld {
-  /// All founders begin with an empty store.
-  static let origin: UInt64 = 1
-
   func startMember(_ process: SimulatedProcess, _ data: MemberFiles, told: [MemberRecord] = [])
     throws
   {
@@ -34,9 +31,9 @@ extension AutopilotWorld {
     start.contradiction = data.contradiction
     if data.readableWAL?.isAtFounding == true, data.entries.count > 1 {
       let empty = KeyValueHash(hash: 0, revision: 1, compactRevision: 0)
-      start.founding = FoundingData(hash: empty, hasLeases: false, fingerprint: Self.origin)
+      start.founding = FoundingData(hash: empty, hasLeases: false, fingerprint: 0)
     }
-    start.origin = Self.origin
+    settings.isNew = data.stored.membership[id: data.id]?.clientURLs.isEmpty ?? true
     settings.introduction = start.introduction(process.configuration)
     let core = RaftCore(
       configuration: settings,
@@ -189,7 +186,6 @@ extension AutopilotWorld {
 
   private func send(_ message: Message, from sender: Machine) {
     guard let receiver = homes[message.to] else { return }
-    let message = peerGuard(of: sender)?.addingOrigin(to: [message]).first ?? message
     send(from: sender, to: receiver) { [self, cluster = sender.data?.cluster] in
       guard let member = receiver.member, member.core.id == message.to,
         receiver.data?.cluster == cluster, !member.membership.removed.contains(message.from)

@@ -51,8 +51,7 @@ extension AutopilotWorld {
         ]))
     case "/members":
       let headers = [
-        HTTPField("X-Etcd-Cluster-ID", data.cluster.hex),
-        HTTPField(PeerState.originHeader, Self.origin.hex),
+        HTTPField("X-Etcd-Cluster-ID", data.cluster.hex), HTTPField(PeerState.originHeader, "0"),
       ]
       let list = member.membership.members.map { $0.encodedJSON() }.joined(
         separator: Bytes(",".utf8))

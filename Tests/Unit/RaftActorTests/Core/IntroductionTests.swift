@@ -4,9 +4,9 @@ import Testing
 @testable import RaftActor
 
 @Suite struct IntroductionTests {
-  private func newMember(isLearner: Bool = false) -> RaftCore {
+  private func newMember() -> RaftCore {
     makeCore(1, members: [1, 2, 3], hardState: HardState(term: Term.founding), entries: log(1)) {
-      ($0.session, $0.introduction) = (1, Introduction(payload: [7], isOfLearner: isLearner))
+      ($0.session, $0.isNew, $0.introduction, $0.preVote) = (1, true, [7], false)
     }
   }
 
@@ -36,21 +36,32 @@ import Testing
     #expect(take(&core)?.sendNow.map(\.kind) == [.proposal, .heartbeatResponse])
   }
 
-  @Test func aLearnerWaitsForItsFirstAcknowledgement() {
-    var core = newMember(isLearner: true)
-    core.step(heartbeat(from: 2, term: 2))
-    core.step(Message(kind: .append, to: 1, from: 2, term: 2, logTerm: 2, index: 9))
-    #expect(take(&core)?.sendAfterSync.map(\.kind) == [.heartbeatResponse, .appendResponse])
-    core.step(Message(kind: .append, to: 1, from: 2, term: 2, logTerm: 1, index: 1))
+  @Test func aDefeatedCandidateFirstSyncsAnEntryOfTheLeader() throws {
+    var core = newMember()
+    core.campaign()
+    core.persisted(try #require(take(&core)).sequence)
+    let entries = [Entry(term: 2, index: 2, data: [])]
+    core.step(
+      Message(kind: .append, to: 1, from: 2, term: 2, logTerm: 1, index: 1, entries: entries))
     #expect(take(&core)?.sendAfterSync.map(\.kind) == [.proposal, .appendResponse])
   }
 
-  @Test func aNewLeaderAppendsItBeforeAnyWrite() throws {
+  @Test func aLeaderAppendsItOnceItsFirstEntryIsDurable() throws {
     var core = newMember()
-    core.becomeCandidate(isTransfer: false)
+    core.campaign()
     core.persisted(try #require(take(&core)).sequence)
     core.step(Message(kind: .voteResponse, to: 1, from: 2, term: 2))
-    #expect(take(&core)?.entries.map(\.data) == [[], [7]])
+    let first = try #require(take(&core))
+    #expect(first.entries.map(\.data) == [[]])
+    core.persisted(first.sequence)
+    #expect(take(&core)?.entries.map(\.data) == [[7]])
+  }
+
+  @Test func aFounderThatHasMetALeaderVotesForItselfOnlyAfterPreVotes() {
+    var core = newMember()
+    core.step(heartbeat(from: 2, term: 2))
+    core.campaign()
+    #expect(core.role == .preCandidate && core.vote == 0)
   }
 
   @Test func aPublishedMemberOmitsItAndRespondsEarly() throws {
