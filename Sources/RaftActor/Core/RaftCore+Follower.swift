@@ -109,6 +109,7 @@ extension RaftCore {
   }
 
   private mutating func acceptAppend(of message: Message, index: LogIndex) {
+    introduceToLeader()
     acknowledged = (term, index, canWaitForCommits)
     send(
       Message(

@@ -14,7 +14,9 @@ extension RaftCore {
 
   /// Called before a follower responds to its leader.
   mutating func introduceToLeader() {
-    guard let payload = takeIntroduction() else { return }
+    guard isNew, vote != id || log.lastTerm > Term.founding, let payload = takeIntroduction() else {
+      return
+    }
     let proposal = Message(
       kind: .proposal, to: leader, from: id, entries: [Entry(term: 0, index: 0, data: payload)])
     if term > durableTerm || vote == id {
@@ -31,12 +33,12 @@ extension RaftCore {
     appendToLog(kind: .normal, data: payload)
   }
 
-  /// Whether a vote for itself would erase the WAL's only sign that this founder has taken part.
-  var wouldLookEmptiedAsCandidate: Bool {
-    isNew && log.lastTerm == Term.founding && term > Term.founding && vote != id
-  }
+  /// Whether a vote for itself would erase the WAL's only sign that this founder has introduced itself.
+  var wouldLookEmptiedAsCandidate: Bool { introducedTerm != 0 && log.lastTerm == Term.founding }
 
   private mutating func takeIntroduction() -> Bytes? {
-    isNew && exchange(&introducedTerm, with: term) != term ? configuration.introduction : nil
+    guard let payload = configuration.introduction, introducedTerm != term else { return nil }
+    introducedTerm = term
+    return payload
   }
 }

@@ -23,7 +23,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
   package nonisolated let runtime: any ProtocolRuntime
   private let host: any PeerGuardHost
   private let start: StartingPoint
-  /// True for a founder until it has a leader.
+  /// True for a founder until its ``Publisher`` announces it.
   private var isFounding: Bool
   private var standings: [MemberID: Standing] = [:] {
     didSet { kin.withLock { $0 = Array(standings.filter { $1 == .kin }.keys) } }
@@ -60,7 +60,6 @@ package actor PeerGuard: ProtocolActor, KinSource {
     while true {
       try await runtime.sleep(for: host.configuration.electionTimeout)
       let leader = host.raft.leader
-      hasHadLeader = hasHadLeader || leader != 0
       accusers = accusers.filter {
         runtime.now - $0.value.at < host.configuration.surveyTimeout * 2
       }
@@ -109,8 +108,11 @@ package actor PeerGuard: ProtocolActor, KinSource {
     if standings[peer] ?? .unreachable == .unreachable, examining[peer] == nil { examine(peer) }
   }
 
-  /// A new member introduces itself to its leader, so being listed no longer shows an earlier run.
-  package func foundLeader() { isFounding = false }
+  /// Must be called at once, because a founder now introduces itself to that leader.
+  package func foundLeader() { hasHadLeader = true }
+
+  /// From now on, this member may serve, and so is no longer refused for the data that it began with.
+  package func willPublish() { isFounding = false }
 
   package func peers() -> [MemberRecord] {
     host.store.membership.members.filter {
@@ -258,7 +260,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
     if state.cluster != host.owner.clusterID || kinship.isStranger(state) { return .stranger }
     guard let data = start.founding else { return .kin }
     if data.differs(fromOriginOf: state) { return .stranger }
-    if isFounding, state.origin == nil, !state.hasSeenRun(of: host.owner.nodeID) {
+    if isFounding, state.origin == nil, !showsEarlierRun(state) {
       let hash = try await runtime.hash(
         of: state.url, at: data.hash.revision, isComputed: true, asker: host.owner,
         timeout: timeout)
@@ -270,7 +272,12 @@ package actor PeerGuard: ProtocolActor, KinSource {
       if !state.members.isEmpty, data.differs(from: hash, of: state) { return .stranger }
     }
     guard isFounding else { return .kin }
-    return state.hasSeenRun(of: host.owner.nodeID) ? .stranger : state.members.isEmpty ? nil : .kin
+    return showsEarlierRun(state) ? .stranger : state.members.isEmpty ? nil : .kin
+  }
+
+  /// Once a founder has introduced itself to a leader, being listed says nothing about an earlier run.
+  private func showsEarlierRun(_ peer: PeerState) -> Bool {
+    !hasHadLeader && peer.hasSeenRun(of: host.owner.nodeID)
   }
 
   private func leaveIfOutvoted(by peer: MemberID) throws {
@@ -289,7 +296,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
       let canServe = outvoter == nil && voters.count { !strangers.contains($0) } > voters.count / 2
       // Only a peer that compares fingerprints too will ignore this member in return.
       let mayIgnore = canServe && data.differs(fromOriginOf: state)
-      if state.hasSeenRun(of: host.owner.nodeID), !(mayIgnore && data.isRestored) {
+      if showsEarlierRun(state), !(mayIgnore && data.isRestored) {
         try host.rejoinOrExit(.earlierRun(of: host.owner.nodeID))
       }
       if !mayIgnore { try host.exit(FoundingData.mismatch(host.owner.nodeID, peer)) }

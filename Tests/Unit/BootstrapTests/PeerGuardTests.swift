@@ -31,6 +31,8 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
   var configuration: MemberConfiguration
   var membership = Membership(members: [1, 2, 3].map(record), removed: [])
   var contradiction: Contradiction?
+  var founding: FoundingData?
+  var originOfPeers: UInt64?
   /// A peer without a lineage is etcd.
   var peers: [MemberID: (lineage: Lineage?, leader: MemberID)] = [:]
   var listedByPeers = [1, 2, 3].map(record)
@@ -52,7 +54,7 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
   lazy var peerGuard = {
     var start = StartingPoint(
       member: 1, applied: own, membership, entries: [], commit: 10, told: [])
-    start.contradiction = contradiction
+    (start.contradiction, start.founding) = (contradiction, founding)
     return PeerGuard(start, host: self, runtime: self)
   }()
 
@@ -111,9 +113,10 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     }
     if query.path == "/members" {
       let list = listedByPeers.map { String(decoding: $0.encodedJSON(), as: UTF8.self) }
+      let origin = originOfPeers.map { [HTTPField(PeerState.originHeader, $0.hex)] } ?? []
       return .success(
         PeerResponse(
-          status: 200, headers: HTTP1Headers([HTTPField("X-Etcd-Cluster-ID", "9")]),
+          status: 200, headers: HTTP1Headers([HTTPField("X-Etcd-Cluster-ID", "9")] + origin),
           body: Bytes("[\(list.joined(separator: ","))]".utf8)))
     }
     guard let lineage = peer.lineage else { return .success(PeerResponse(status: 404, text: "")) }
@@ -223,6 +226,20 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     #expect(areStamped())
     scene.meet(3, nil)
     #expect(!areStamped())
+  }
+
+  @Test(arguments: [(false, 7, true), (true, 7, false), (true, 8, true)] as [(Bool, UInt64, Bool)])
+  func aFounderWithALeaderMayBeListedButStillComparesData(
+    hasLeader: Bool, origin: UInt64, stops: Bool
+  ) {
+    let empty = KeyValueHash(hash: 0, revision: 1, compactRevision: 0)
+    scene.founding = FoundingData(hash: empty, hasLeases: false, fingerprint: 7)
+    scene.originOfPeers = origin
+    scene.listedByPeers[0].clientURLs = ["http://m1:2379"]
+    if hasLeader { scene.peerGuard.assumeIsolated { $0.foundLeader() } }
+    scene.meet(2, own)
+    scene.meet(3, own)
+    #expect(scene.hasStopped == stops)
   }
 
   @Test func twoOlderCopiesElectNobodyWhileTheCompleteMemberResponds() {

@@ -41,8 +41,8 @@ extension StartingPoint {
   /// See ``RaftCore/Configuration/introduction``. The entry has both forms, because the member does not
   /// know its peers' releases yet.
   ///
-  /// A member that joins has none. While it waits for its data, it must not count as started, and may
-  /// begin again with an empty directory.
+  /// A member that joins has none before it holds its own addition. While it waits for its data, it must
+  /// not count as started, and may begin again with an empty directory.
   package func introduction(_ configuration: MemberConfiguration) -> Bytes? {
     guard needsIntroduction else { return nil }
     let request = EncodedAnnouncement(.member(nil), by: PublishedMember(peers.local, configuration))

@@ -24,9 +24,10 @@ package actor Publisher: ProtocolActor {
   package nonisolated let runtime: any ProtocolRuntime
   package private(set) var core: VersionCore
   private let host: any PublisherHost
+  private let peerGuard: PeerGuard
 
-  package init(host: any PublisherHost, runtime: any ProtocolRuntime) {
-    (self.runtime, self.host) = (runtime, host)
+  package init(host: any PublisherHost, peerGuard: PeerGuard, runtime: any ProtocolRuntime) {
+    (self.runtime, self.host, self.peerGuard) = (runtime, host, peerGuard)
     core = .init(id: host.owner.nodeID, heartbeatInterval: host.configuration.heartbeatInterval)
   }
 
@@ -50,6 +51,7 @@ package actor Publisher: ProtocolActor {
         runtime.spawn { try await self.ask(peer, at: urls) }
       case .propose(let announcement, let forEtcd34):
         logIntent(announcement, from: status.versions.clusterVersion)
+        peerGuard.assumeIsolated { $0.willPublish() }
         runtime.spawn { try await self.propose(announcement, forEtcd34: forEtcd34) }
       case .published: host.published()
       case .excludeOlderPeers(let isOn): host.excludeOlderPeers(isOn)

@@ -31,7 +31,7 @@ final class SlowProtocols: Sendable {
     let main = runtime(wiring.log)
     self.peers = peers
     peerGuard = PeerGuard(wiring.storage.start, host: host, runtime: main)
-    publisher = Publisher(host: host, runtime: main)
+    publisher = Publisher(host: host, peerGuard: peerGuard, runtime: main)
     damage = DamageMonitor(
       host: host, disk: ServingFiles(wiring.storage.backend, host: host, runtime: host.files),
       kin: peerGuard, runtime: main)

@@ -48,7 +48,7 @@ extension AutopilotWorld {
     let autopilot = AutopilotRunner(
       process.settings, host: host, metrics: machine.metrics.autopilot, runtime: process,
       needsRepair: { damage.assumeIsolated { $0.needsRepair } })
-    let publisher = Publisher(host: host, runtime: process)
+    let publisher = Publisher(host: host, peerGuard: peerGuard, runtime: process)
     (machine.member, machine.actors) = (member, (peerGuard, damage, autopilot, publisher))
     process.spawn { try await publisher.run() }
     process.spawn { try await peerGuard.run() }

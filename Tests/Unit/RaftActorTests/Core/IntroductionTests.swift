@@ -40,6 +40,9 @@ import Testing
     var core = newMember()
     core.campaign()
     core.persisted(try #require(take(&core)).sequence)
+    core.step(heartbeat(from: 2, term: 2))
+    let early = try #require(take(&core))
+    #expect((early.sendNow + early.sendAfterSync).map(\.kind) == [.heartbeatResponse])
     let entries = [Entry(term: 2, index: 2, data: [])]
     core.step(
       Message(kind: .append, to: 1, from: 2, term: 2, logTerm: 1, index: 1, entries: entries))
@@ -62,6 +65,13 @@ import Testing
     core.step(heartbeat(from: 2, term: 2))
     core.campaign()
     #expect(core.role == .preCandidate && core.vote == 0)
+  }
+
+  @Test func aFounderThatHasMetNoLeaderVotesForItselfAgain() {
+    var core = newMember()
+    core.step(Message(kind: .vote, to: 1, from: 2, term: 2, logTerm: 1, index: 1))
+    core.campaign()
+    #expect(core.role == .candidate && core.vote == 1)
   }
 
   @Test func aPublishedMemberOmitsItAndRespondsEarly() throws {
