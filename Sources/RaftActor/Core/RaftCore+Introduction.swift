@@ -33,8 +33,9 @@ extension RaftCore {
     appendToLog(kind: .normal, data: payload)
   }
 
-  /// Whether a vote for itself would erase the WAL's only sign that this founder has introduced itself.
-  var wouldLookEmptiedAsCandidate: Bool { introducedTerm != 0 && log.lastTerm == Term.founding }
+  /// Such a founder always asks for pre-votes, because a vote for itself would make it look emptied again.
+  /// It wins them only if a majority has no entry of a leader either, and then nobody lists it.
+  var isFreshFounder: Bool { isNew && log.lastTerm == Term.founding }
 
   private mutating func takeIntroduction() -> Bytes? {
     guard let payload = configuration.introduction, introducedTerm != term else { return nil }

@@ -6,7 +6,7 @@ import Testing
 @Suite struct IntroductionTests {
   private func newMember() -> RaftCore {
     makeCore(1, members: [1, 2, 3], hardState: HardState(term: Term.founding), entries: log(1)) {
-      ($0.session, $0.isNew, $0.introduction, $0.preVote) = (1, true, [7], false)
+      ($0.session, $0.isNew, $0.introduction) = (1, true, [7])
     }
   }
 
@@ -38,7 +38,7 @@ import Testing
 
   @Test func aDefeatedCandidateFirstSyncsAnEntryOfTheLeader() throws {
     var core = newMember()
-    core.campaign()
+    core.becomeCandidate(isTransfer: false)
     core.persisted(try #require(take(&core)).sequence)
     core.step(heartbeat(from: 2, term: 2))
     let early = try #require(take(&core))
@@ -51,7 +51,7 @@ import Testing
 
   @Test func aLeaderAppendsItOnceItsFirstEntryIsDurable() throws {
     var core = newMember()
-    core.campaign()
+    core.becomeCandidate(isTransfer: false)
     core.persisted(try #require(take(&core)).sequence)
     core.step(Message(kind: .voteResponse, to: 1, from: 2, term: 2))
     let first = try #require(take(&core))
@@ -60,18 +60,15 @@ import Testing
     #expect(take(&core)?.entries.map(\.data) == [[7]])
   }
 
-  @Test func aFounderThatHasMetALeaderVotesForItselfOnlyAfterPreVotes() {
-    var core = newMember()
-    core.step(heartbeat(from: 2, term: 2))
+  @Test(arguments: [(Term.founding, RaftCore.Role.preCandidate), (2, .candidate)])
+  func aFounderNeedsPreVotesUntilItHasAnEntryOfALeader(lastTerm: Term, role: RaftCore.Role) {
+    var core = makeCore(
+      1, members: [1, 2, 3], hardState: HardState(term: 2), entries: log(1, lastTerm)
+    ) {
+      ($0.isNew, $0.preVote) = (true, false)
+    }
     core.campaign()
-    #expect(core.role == .preCandidate && core.vote == 0)
-  }
-
-  @Test func aFounderThatHasMetNoLeaderVotesForItselfAgain() {
-    var core = newMember()
-    core.step(Message(kind: .vote, to: 1, from: 2, term: 2, logTerm: 1, index: 1))
-    core.campaign()
-    #expect(core.role == .candidate && core.vote == 1)
+    #expect(core.role == role)
   }
 
   @Test func aPublishedMemberOmitsItAndRespondsEarly() throws {
