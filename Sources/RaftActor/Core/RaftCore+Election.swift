@@ -18,7 +18,7 @@ extension RaftCore {
   /// Starts an election now, as when the election timeout passes.
   public mutating func campaign() {
     guard canCampaign else { return }
-    if configuration.preVote || backoff.needsPreVotes || isFreshFounder {
+    if configuration.preVote || backoff.needsPreVotes || needsPreVotesAsFounder {
       becomePreCandidate()
     } else {
       becomeCandidate(isTransfer: false)

@@ -33,13 +33,16 @@ extension RaftCore {
     appendToLog(kind: .normal, data: payload)
   }
 
-  /// Such a founder always asks for pre-votes, because a vote for itself would make it look emptied again.
-  /// It wins them only if a majority has no entry of a leader either, and then nobody lists it.
-  var isFreshFounder: Bool { isNew && log.lastTerm == Term.founding }
+  /// A vote for itself makes a founder without a leader's entry look emptied. That must not happen once
+  /// it may be listed, and a lone vote in the first election would delay its introduction. In all other
+  /// cases the vote is welcome, because it subjects a founder that really was emptied to the check again.
+  var needsPreVotesAsFounder: Bool {
+    isNew && log.lastTerm == Term.founding && (mayBeIntroduced || term == Term.founding)
+  }
 
   private mutating func takeIntroduction() -> Bytes? {
     guard let payload = configuration.introduction, introducedTerm != term else { return nil }
-    introducedTerm = term
+    (introducedTerm, mayBeIntroduced) = (term, true)
     return payload
   }
 }

@@ -124,6 +124,8 @@ public struct RaftCore: Sendable {
   var isNew: Bool
   /// The last term in which this member has proposed its introduction.
   var introducedTerm: Term = 0
+  /// Whether it has done so at all, or its hard state allows that it did before its restart.
+  var mayBeIntroduced: Bool
   var succession = Succession()
   /// The leader's request to take over the leadership, until this member can follow it.
   var takeover: (lastIndex: LogIndex, byOperator: Bool, ticksLeft: Int)?
@@ -184,6 +186,7 @@ public struct RaftCore: Sendable {
     self.configuration = configuration
     self.generator = generator
     isNew = configuration.isNew
+    mayBeIntroduced = hardState.term > Term.founding && hardState.vote != configuration.id
     term = hardState.term
     vote = hardState.vote
     log = RaftLog(baseIndex: snapshot.index, baseTerm: snapshot.term)

@@ -139,8 +139,8 @@ extension MemberDirectory {
 }
 
 extension WALRecovered {
-  /// Whether the WAL holds a bootstrap or a restore, and the member has neither followed a leader nor
-  /// voted for another member since.
+  /// Whether the WAL holds a bootstrap or a restore, and no later term unless the member has voted
+  /// for itself in it.
   public var isAtFounding: Bool {
     (entries.last?.term ?? snapshot.term) == Term.founding
       && (hardState.term == Term.founding || hardState.vote == metadata.nodeID)

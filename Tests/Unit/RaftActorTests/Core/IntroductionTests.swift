@@ -6,7 +6,7 @@ import Testing
 @Suite struct IntroductionTests {
   private func newMember() -> RaftCore {
     makeCore(1, members: [1, 2, 3], hardState: HardState(term: Term.founding), entries: log(1)) {
-      ($0.session, $0.isNew, $0.introduction) = (1, true, [7])
+      ($0.session, $0.isNew, $0.introduction, $0.preVote) = (1, true, [7], false)
     }
   }
 
@@ -61,12 +61,25 @@ import Testing
   }
 
   @Test(arguments: [(Term.founding, RaftCore.Role.preCandidate), (2, .candidate)])
-  func aFounderNeedsPreVotesUntilItHasAnEntryOfALeader(lastTerm: Term, role: RaftCore.Role) {
+  func aRestartedFounderNeedsPreVotesUntilItHasAnEntryOfALeader(lastTerm: Term, role: RaftCore.Role)
+  {
     var core = makeCore(
       1, members: [1, 2, 3], hardState: HardState(term: 2), entries: log(1, lastTerm)
     ) {
       ($0.isNew, $0.preVote) = (true, false)
     }
+    core.campaign()
+    #expect(core.role == role)
+  }
+
+  @Test(
+    arguments: [(nil, .preCandidate), (.heartbeat, .preCandidate), (.vote, .candidate)]
+      as [(Message.Kind?, RaftCore.Role)])
+  func aFounderOmitsPreVotesOnlyAfterAnElectionWithoutALeader(
+    heard: Message.Kind?, role: RaftCore.Role
+  ) {
+    var core = newMember()
+    if let heard { core.step(Message(kind: heard, to: 1, from: 2, term: 2, logTerm: 1, index: 1)) }
     core.campaign()
     #expect(core.role == role)
   }
