@@ -18,7 +18,7 @@ extension RaftCore {
   /// Starts an election now, as when the election timeout passes.
   public mutating func campaign() {
     guard canCampaign else { return }
-    if configuration.preVote || backoff.needsPreVotes || needsPreVotesAsFounder {
+    if configuration.preVote || backoff.needsPreVotes {
       becomePreCandidate()
     } else {
       becomeCandidate(isTransfer: false)
@@ -90,6 +90,7 @@ extension RaftCore {
     reset(term: term)
     role = .leader
     leader = id
+    meetLeader()
     // Anything in the log may be an unapplied membership change.
     pendingConfIndex = log.lastIndex
     appendToLog(kind: .normal, data: [])

@@ -15,7 +15,7 @@ extension RaftCore {
     leader = message.from
     if succession.isLeaderGone { succession = Succession() }
     if message.rejectHint & extensions != 0 { extendedTerm = term }
-    introduceToLeader()
+    meetLeader()
     switch message.kind {
     case .append: onAppend(message)
     case .heartbeat: onHeartbeat(message)
@@ -109,7 +109,6 @@ extension RaftCore {
   }
 
   private mutating func acceptAppend(of message: Message, index: LogIndex) {
-    introduceToLeader()
     acknowledged = (term, index, canWaitForCommits)
     send(
       Message(

@@ -5,44 +5,37 @@ import ApusBase
 // are committed together with it. An ordinary proposal would come too late, especially after a change
 // of leader.
 //
-// The record must not be committed while the founder's own WAL still looks like that of an emptied one,
-// which has no entry of a leader, and has only voted for itself (`WALRecovered.isAtFounding`).
+// Until it has an entry of a leader, only ``HardState/hasMetLeader`` tells such a founder from an
+// emptied one.
 
 extension RaftCore {
-  /// The cluster has recorded that this member has run.
-  public mutating func published() { isNew = false }
+  /// The cluster has recorded that this member has run. It then has entries of a leader, which precede
+  /// the next hard state in the WAL.
+  public mutating func published() { (isNew, hasMetLeader) = (false, false) }
 
-  /// Called before a follower responds to its leader.
-  mutating func introduceToLeader() {
-    guard isNew, vote != id || log.lastTerm > Term.founding, let payload = takeIntroduction() else {
-      return
-    }
-    let proposal = Message(
-      kind: .proposal, to: leader, from: id, entries: [Entry(term: 0, index: 0, data: payload)])
-    if term > durableTerm || vote == id {
-      outAfterSync.append(proposal)
-    } else {
-      outNow.append(proposal)
-    }
+  /// Whether a crash would now leave a WAL that looks like that of an emptied founder
+  /// (`WALRecovered.isAtFounding`), so that the member must not announce itself yet.
+  var isSyncingFirstLeader: Bool {
+    hasMetLeader && !hasDurablyMetLeader && (term > durableTerm || vote == id)
+  }
+
+  /// Called when this member hears from a leader, or becomes one.
+  mutating func meetLeader() {
+    guard isNew, configuration.introduction != nil else { return }
+    hasMetLeader = true
+    guard role != .leader, let payload = takeIntroduction() else { return }
+    send(Message(kind: .proposal, to: leader, entries: [Entry(term: 0, index: 0, data: payload)]))
   }
 
   /// Called before a leader counts its own sync.
   mutating func introduceAsLeader() {
-    guard isNew, members.count > 1, log.term(at: durable) == term, let payload = takeIntroduction()
-    else { return }
+    guard isNew, members.count > 1, !isSyncingFirstLeader, let payload = takeIntroduction() else {
+      return
+    }
     appendToLog(kind: .normal, data: payload)
   }
 
-  /// A vote for itself makes a founder without a leader's entry look emptied. That must not happen once
-  /// it may be listed, and a lone vote in the first election would delay its introduction. In all other
-  /// cases the vote is welcome, because it subjects a founder that really was emptied to the check again.
-  var needsPreVotesAsFounder: Bool {
-    isNew && log.lastTerm == Term.founding && (mayBeIntroduced || term == Term.founding)
-  }
-
   private mutating func takeIntroduction() -> Bytes? {
-    guard let payload = configuration.introduction, introducedTerm != term else { return nil }
-    (introducedTerm, mayBeIntroduced) = (term, true)
-    return payload
+    exchange(&introducedTerm, with: term) == term ? nil : configuration.introduction
   }
 }

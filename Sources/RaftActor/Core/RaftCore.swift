@@ -86,6 +86,7 @@ public struct RaftCore: Sendable {
     var last: LogIndex
     var term: Term
     var vote: MemberID
+    var hasMetLeader: Bool
   }
 
   let configuration: Configuration
@@ -96,6 +97,7 @@ public struct RaftCore: Sendable {
   public internal(set) var vote: MemberID
   public internal(set) var log: RaftLog
   public internal(set) var commit: LogIndex
+  var hasMetLeader: Bool
 
   // Pointers into the log.
   public internal(set) var applied: LogIndex
@@ -106,6 +108,7 @@ public struct RaftCore: Sendable {
   public internal(set) var durable: LogIndex
   var durableTerm: Term
   var durableVote: MemberID
+  var hasDurablyMetLeader: Bool
   /// For how long writes have been pending without any of them becoming durable.
   var stalledTicks = 0
   var overdue = OverdueIndex()
@@ -124,8 +127,6 @@ public struct RaftCore: Sendable {
   var isNew: Bool
   /// The last term in which this member has proposed its introduction.
   var introducedTerm: Term = 0
-  /// Whether it has done so at all, or its hard state allows that it did before its restart.
-  var mayBeIntroduced: Bool
   var succession = Succession()
   /// The leader's request to take over the leadership, until this member can follow it.
   var takeover: (lastIndex: LogIndex, byOperator: Bool, ticksLeft: Int)?
@@ -186,7 +187,7 @@ public struct RaftCore: Sendable {
     self.configuration = configuration
     self.generator = generator
     isNew = configuration.isNew
-    mayBeIntroduced = hardState.term > Term.founding && hardState.vote != configuration.id
+    (hasMetLeader, hasDurablyMetLeader) = (hardState.hasMetLeader, hardState.hasMetLeader)
     term = hardState.term
     vote = hardState.vote
     log = RaftLog(baseIndex: snapshot.index, baseTerm: snapshot.term)
@@ -260,7 +261,9 @@ public struct RaftCore: Sendable {
     precondition(last <= log.lastIndex, "durable beyond the log")
     durable = last
     stalledTicks = 0
-    (durableTerm, durableVote) = (newest.term, newest.vote)
+    (durableTerm, durableVote, hasDurablyMetLeader) = (
+      newest.term, newest.vote, newest.hasMetLeader
+    )
     if role == .candidate && newest.term == term && newest.vote == id {
       countVote(from: id, granted: true)
     }
@@ -340,7 +343,7 @@ public struct RaftCore: Sendable {
       flushReplication()
     }
     let soft = SoftState(role: role, leader: leader, term: term)
-    let hard = HardState(term: term, vote: vote, commit: commit)
+    let hard = HardState(term: term, vote: vote, commit: commit, hasMetLeader: hasMetLeader)
     guard hasOutput(soft, hard) else { return false }
     sequence += 1
     effects.sequence = sequence
@@ -377,11 +380,13 @@ public struct RaftCore: Sendable {
     }
     effects.mustSync =
       effects.snapshot != nil || !effects.entries.isEmpty || hard.term != lastHardState.term
-      || hard.vote != lastHardState.vote
+      || hard.vote != lastHardState.vote || hard.hasMetLeader && !lastHardState.hasMetLeader
     lastHardState = hard
     if effects.mustSync {
       pendingWrites.append(
-        PendingWrite(sequence: effects.sequence, last: written, term: term, vote: vote))
+        PendingWrite(
+          sequence: effects.sequence, last: written, term: term, vote: vote,
+          hasMetLeader: hasMetLeader))
     }
   }
 
@@ -432,6 +437,9 @@ public struct RaftCore: Sendable {
     case .vote, .appendResponse:
       sendAfterSync(message)
     case .voteResponse where !message.reject:
+      sendAfterSync(message)
+    case .proposal where isSyncingFirstLeader, .heartbeatResponse where isSyncingFirstLeader:
+      // A founder's introduction waits, and its responses must not overtake it.
       sendAfterSync(message)
     case .preVote:
       outNow.append(message)

@@ -1,16 +1,18 @@
 public import ApusBase
 
 // HardState: term 1, vote 2, commit 3. All three are always written: etcd's log has them so.
+// Field 1002 is Apus's own, and etcd skips it.
 extension HardState: WireMessage {
   public var encodedCount: Int {
     3 + ProtobufWriter.varintCount(term) + ProtobufWriter.varintCount(vote)
-      + ProtobufWriter.varintCount(commit)
+      + ProtobufWriter.varintCount(commit) + (hasMetLeader ? 3 : 0)
   }
 
   public func encode(into writer: inout ProtobufWriter) {
     writer.field(1, always: term)
     writer.field(2, always: vote)
     writer.field(3, always: commit)
+    writer.field(1002, hasMetLeader)
   }
 
   public init(decoding buffer: UnsafeRawBufferPointer) throws(WireError) {
@@ -21,6 +23,7 @@ extension HardState: WireMessage {
       case 1: term = try field.uint64()
       case 2: vote = try field.uint64()
       case 3: commit = try field.uint64()
+      case 1002: hasMetLeader = try field.bool()
       default: break
       }
     }

@@ -151,7 +151,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
     if isLed, runtime.now - since > host.configuration.electionTimeout * 3 { refuted.insert(peer) }
     let report = RemovalReport(
       member: own, accuser: peer, membership: host.store.membership, committed: committed,
-      hasServed: hasHadLeader || leader != 0 || committed.index > start.lastIndex,
+      hasServed: hasHadLeader || committed.index > start.lastIndex,
       isRefuted: refuted.contains(peer))
     var isTrue = report.membership.removed.contains(own)
     if !isTrue, !isLed {
@@ -277,7 +277,7 @@ package actor PeerGuard: ProtocolActor, KinSource {
 
   /// Once a founder has introduced itself to a leader, being listed says nothing about an earlier run.
   private func showsEarlierRun(_ peer: PeerState) -> Bool {
-    !hasHadLeader && peer.hasSeenRun(of: host.owner.nodeID)
+    !hasHadLeader && !start.hasMetLeader && peer.hasSeenRun(of: host.owner.nodeID)
   }
 
   private func leaveIfOutvoted(by peer: MemberID) throws {

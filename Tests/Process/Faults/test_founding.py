@@ -6,13 +6,14 @@ import time
 
 import grpc
 import pytest
-from kit import protos, until
+from kit import open_channel, protos, until
 from kit.client import Client
 
 from .injectors import FaultCluster
 
 # A leader must outlast a few slow syncs of a voter that it needs.
 PATIENT = ["--election-timeout=3000"]
+PASSIVE = ["--election-timeout=50000", "--initial-election-tick-advance=false"]
 SLOW_SYNC = ("sync", "/wal/", "delay", 500, -1)
 
 
@@ -34,19 +35,65 @@ def leader_and_follower(cluster, pair):
     return leader, next(member for member in pair if member is not leader)
 
 
-def test_an_emptied_founder_is_refused_after_it_has_run_alone_without_pre_votes():
-    with FaultCluster(3, flags=["--pre-vote=false"]) as cluster:
-        emptied, *others = cluster.members
+def is_listed(member, by):
+    api = protos.load()
+    with open_channel(by.endpoint) as channel:
+        members = api.grpc.ClusterStub(channel).MemberList(api.rpc.MemberListRequest(), timeout=10).members
+    return any(other.name == member.name and other.clientURLs for other in members)
+
+
+def vote_alone(member):
+    """A candidate's election timer stands still until its vote is durable, so the second election proves the first vote."""
+    member.start()
+    until(lambda: member.log_since_start().count("became candidate at term") > 1, 30, "two elections")
+    member.kill()
+
+
+@pytest.mark.parametrize("has_voted", [False, True], ids=["alone", "after a vote for another"])
+def test_an_emptied_founder_is_refused_after_it_has_run_alone_without_pre_votes(has_voted):
+    with FaultCluster(5, flags=["--pre-vote=false"]) as cluster:
+        emptied, candidate, *others = cluster.members
         for member in cluster.members:
             member.stop()
         shutil.rmtree(emptied.data)
-        emptied.start()
-        emptied.wait_log("candidate at term")
-        time.sleep(2)  # for the sync of its vote
-        emptied.stop()
+        if has_voted:
+            empty(candidate)
+            emptied.flags = PASSIVE
+            emptied.start()
+            candidate.start()
+            emptied.wait_log("became follower at term")
+            emptied.stop()
+            candidate.stop()
+            emptied.flags = []
+        vote_alone(emptied)
         start_together(others)
         assert emptied.start().process.wait(15) == 1
         assert "has already been bootstrapped" in emptied.log_since_start()
+
+
+def test_an_intact_founder_that_is_listed_before_its_first_snapshot_is_admitted():
+    flags = ["--pre-vote=false", "--snapshot-count=10", "--snapshot-catchup-entries=5"]
+    with FaultCluster(3, flags=flags, shimmed=True) as cluster:
+        late, *others = cluster.members
+        empty(*cluster.members)
+        start_together(others)
+        client = Client(protos.load(), others[0].endpoint)
+        for _ in range(100):
+            client.put(b"k", b"v")
+            time.sleep(0.02)  # The Raft log is trimmed only after the store's commits.
+        late.flags = PASSIVE
+        late.disk(("write", "/snap/", "delay", 60_000, -1))
+        late.start()
+        until(late.disk_hits, 30, "the snapshot")
+        until(lambda: is_listed(late, by=others[0]), 30, "the founder's client URLs")
+        for member in cluster.members:
+            member.kill()
+        late.flags = []
+        late.disk()
+        vote_alone(late)
+        start_together(others)
+        late.start().wait_ready()
+        assert Client(protos.load(), late.endpoint).get(b"k").kvs[0].version == 100
 
 
 def test_a_founder_that_is_not_listed_yet_does_not_respond_before_its_sync():
@@ -97,7 +144,7 @@ def test_a_member_from_before_a_new_founding_does_not_hold_up_the_first_election
         start_together([other, old])
         empty(other)
         old.stop()
-        old.flags = ["--election-timeout=50000", "--initial-election-tick-advance=false"]
+        old.flags = PASSIVE
         hesitant = other if candidate == "the founder that met it" else new
         hesitant.flags = ["--election-timeout=5000", "--initial-election-tick-advance=false"]
         old.start().wait_log("added remote peer")

@@ -32,6 +32,7 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
   var membership = Membership(members: [1, 2, 3].map(record), removed: [])
   var contradiction: Contradiction?
   var founding: FoundingData?
+  var hardState = HardState(term: 2, commit: 10)
   var originOfPeers: UInt64?
   /// A peer without a lineage is etcd.
   var peers: [MemberID: (lineage: Lineage?, leader: MemberID)] = [:]
@@ -53,7 +54,7 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
 
   lazy var peerGuard = {
     var start = StartingPoint(
-      member: 1, applied: own, membership, entries: [], commit: 10, told: [])
+      member: 1, applied: own, membership, entries: [], hardState: hardState, told: [])
     (start.contradiction, start.founding) = (contradiction, founding)
     return PeerGuard(start, host: self, runtime: self)
   }()
@@ -240,6 +241,13 @@ private final class Scene: PeerGuardHost, AppliedState, ProtocolRuntime, ActorEx
     scene.meet(2, own)
     scene.meet(3, own)
     #expect(scene.hasStopped == stops)
+  }
+
+  @Test(arguments: [(7, false), (8, true)] as [(UInt64, Bool)])
+  func theSameHoldsAfterARestart(origin: UInt64, stops: Bool) {
+    scene.hardState.hasMetLeader = true
+    aFounderWithALeaderMayBeListedButStillComparesData(
+      hasLeader: false, origin: origin, stops: stops)
   }
 
   @Test func twoOlderCopiesElectNobodyWhileTheCompleteMemberResponds() {

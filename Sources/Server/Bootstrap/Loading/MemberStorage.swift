@@ -38,23 +38,29 @@ package struct StartingPoint: Sendable {
   package var contradiction: Contradiction?
   /// Whether committed entries add this member, as they do for a founder, but the store lacks its client URLs.
   let needsIntroduction: Bool
+  /// Whether the store lacks this member's client URLs.
+  let isUnlisted: Bool
+  /// See ``HardState/hasMetLeader``.
+  let hasMetLeader: Bool
 
   /// - Parameter told: the members of the running cluster that this one joins, if it does.
   package init(
     member: MemberID, applied: Lineage, _ membership: Membership, entries: [Entry],
-    commit: LogIndex, told: [MemberRecord]
+    hardState: HardState, told: [MemberRecord]
   ) {
-    committed = applied.following(entries, through: commit)
+    committed = applied.following(entries, through: hardState.commit)
     lastIndex = entries.last?.index ?? applied.index
     var (founders, current) = (Membership(), membership)
     for entry in entries where entry.kind == .configurationChange && entry.index > applied.index {
       if entry.term == Term.founding { founders.follow(entry, maxLearners: .max) }
-      if entry.index <= commit { current.follow(entry, maxLearners: .max) }
+      if entry.index <= hardState.commit { current.follow(entry, maxLearners: .max) }
     }
     peers = JoiningPeers(
       local: member, told: told.map(\.peer), founders: founders.members.map(\.peer),
       removed: current.removed, abandoned: current.abandoned)
     needsIntroduction = current[id: member]?.clientURLs.isEmpty == true
+    isUnlisted = membership[id: member]?.clientURLs.isEmpty ?? true
+    hasMetLeader = hardState.hasMetLeader
   }
 }
 

@@ -210,7 +210,7 @@ package struct StorageLoader: Sendable {
     let confState = membership.confState(applied: applied, entries: entries)
     var start = StartingPoint(
       member: member, applied: machine.lineage, membership, entries: entries,
-      commit: hardState.commit, told: joining?.members ?? [])
+      hardState: hardState, told: joining?.members ?? [])
     if isAtFounding, confState.voters.count > 1 {
       start.founding = try FoundingData(machine, backend)
     }

@@ -38,15 +38,19 @@ extension PublishedMember {
 }
 
 extension StartingPoint {
-  /// See ``RaftCore/Configuration/introduction``. The entry has both forms, because the member does not
-  /// know its peers' releases yet.
+  /// Tells Raft whether this member is new, and how it introduces itself. The entry has both forms,
+  /// because the member does not know its peers' releases yet.
   ///
-  /// A member that joins has none before it holds its own addition. While it waits for its data, it must
-  /// not count as started, and may begin again with an empty directory.
-  package func introduction(_ configuration: MemberConfiguration) -> Bytes? {
-    guard needsIntroduction else { return nil }
+  /// A member that joins has no introduction before it holds its own addition. While it waits for its
+  /// data, it must not count as started, and may begin again with an empty directory.
+  package func introduce(
+    _ configuration: MemberConfiguration, in raft: inout RaftCore.Configuration
+  ) {
+    raft.isNew = isUnlisted
+    guard needsIntroduction else { return }
     let request = EncodedAnnouncement(.member(nil), by: PublishedMember(peers.local, configuration))
     // Nobody waits for the result, so any request ID will do that no other request has.
-    return request.legacy?.entry(id: ~peers.local, repeating: request.kind, request.payload)
+    raft.introduction = request.legacy?.entry(
+      id: ~peers.local, repeating: request.kind, request.payload)
   }
 }

@@ -18,8 +18,7 @@ extension MemberWiring {
       preVote: configuration.preVote, announcesCommitLazily: true)
     settings.session = .random(in: 0...UInt64.max)
     settings.servesAsLearner = configuration.servesAsLearner
-    settings.isNew = storage.membership[id: storage.member]?.clientURLs.isEmpty ?? true
-    settings.introduction = storage.start.introduction(configuration)
+    storage.start.introduce(configuration, in: &settings)
     settings.maxApplyAheadBytes = Limits.applyAheadBytesMax
     let requestTicks = Int(
       configuration.requestTimeout.wholeNanoseconds

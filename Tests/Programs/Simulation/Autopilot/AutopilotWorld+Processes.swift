@@ -25,7 +25,7 @@ extension AutopilotWorld {
     settings.maxApplyAheadTicks = Int(options.requestTimeout) / 1000 / options.tick
     var start = StartingPoint(
       member: data.id, applied: data.stored.lineage, data.stored.membership, entries: data.entries,
-      commit: data.hardState.commit, told: told)
+      hardState: data.hardState, told: told)
     machine.data?.forceMark =
       machine.hasForceFlag ? ForceFlag.Mark(process.configuration, start) : nil
     start.contradiction = data.contradiction
@@ -33,8 +33,7 @@ extension AutopilotWorld {
       let empty = KeyValueHash(hash: 0, revision: 1, compactRevision: 0)
       start.founding = FoundingData(hash: empty, hasLeases: false, fingerprint: 0)
     }
-    settings.isNew = data.stored.membership[id: data.id]?.clientURLs.isEmpty ?? true
-    settings.introduction = start.introduction(process.configuration)
+    start.introduce(process.configuration, in: &settings)
     let core = RaftCore(
       configuration: settings,
       hardState: data.hardState, snapshot: SnapshotMetadata(), entries: data.entries,

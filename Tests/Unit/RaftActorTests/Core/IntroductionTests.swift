@@ -4,8 +4,8 @@ import Testing
 @testable import RaftActor
 
 @Suite struct IntroductionTests {
-  private func newMember() -> RaftCore {
-    makeCore(1, members: [1, 2, 3], hardState: HardState(term: Term.founding), entries: log(1)) {
+  private func newMember(_ state: HardState = HardState(term: Term.founding)) -> RaftCore {
+    makeCore(1, members: [1, 2, 3], hardState: state, entries: log(1)) {
       ($0.session, $0.isNew, $0.introduction, $0.preVote) = (1, true, [7], false)
     }
   }
@@ -36,17 +36,19 @@ import Testing
     #expect(take(&core)?.sendNow.map(\.kind) == [.proposal, .heartbeatResponse])
   }
 
-  @Test func aDefeatedCandidateFirstSyncsAnEntryOfTheLeader() throws {
+  @Test func aDefeatedCandidateFirstSyncsThatItHasMetALeader() throws {
     var core = newMember()
-    core.becomeCandidate(isTransfer: false)
+    core.campaign()
     core.persisted(try #require(take(&core)).sequence)
     core.step(heartbeat(from: 2, term: 2))
-    let early = try #require(take(&core))
-    #expect((early.sendNow + early.sendAfterSync).map(\.kind) == [.heartbeatResponse])
-    let entries = [Entry(term: 2, index: 2, data: [])]
-    core.step(
-      Message(kind: .append, to: 1, from: 2, term: 2, logTerm: 1, index: 1, entries: entries))
-    #expect(take(&core)?.sendAfterSync.map(\.kind) == [.proposal, .appendResponse])
+    let effects = try #require(take(&core))
+    #expect(effects.mustSync)
+    #expect(effects.hardState == HardState(term: 2, vote: 1, hasMetLeader: true))
+    #expect(effects.sendNow.isEmpty)
+    #expect(effects.sendAfterSync.map(\.kind) == [.proposal, .heartbeatResponse])
+    core.persisted(effects.sequence)
+    core.step(heartbeat(from: 2, term: 2))
+    #expect(take(&core)?.sendNow.map(\.kind) == [.heartbeatResponse])
   }
 
   @Test func aLeaderAppendsItOnceItsFirstEntryIsDurable() throws {
@@ -56,32 +58,31 @@ import Testing
     core.step(Message(kind: .voteResponse, to: 1, from: 2, term: 2))
     let first = try #require(take(&core))
     #expect(first.entries.map(\.data) == [[]])
+    #expect(core.isSyncingFirstLeader)
     core.persisted(first.sequence)
     #expect(take(&core)?.entries.map(\.data) == [[7]])
   }
 
-  @Test(arguments: [(Term.founding, RaftCore.Role.preCandidate), (2, .candidate)])
-  func aRestartedFounderNeedsPreVotesUntilItHasAnEntryOfALeader(lastTerm: Term, role: RaftCore.Role)
-  {
-    var core = makeCore(
-      1, members: [1, 2, 3], hardState: HardState(term: 2), entries: log(1, lastTerm)
-    ) {
-      ($0.isNew, $0.preVote) = (true, false)
-    }
+  @Test(arguments: [(.heartbeat, true), (.vote, false)] as [(Message.Kind, Bool)])
+  func aLoneVoteAfterARestartKeepsWhetherItHasMetALeader(heard: Message.Kind, hasMet: Bool) throws {
+    var core = newMember()
+    core.step(Message(kind: heard, to: 1, from: 2, term: 2, logTerm: 1, index: 1))
+    core = newMember(try #require(take(&core)?.hardState))
     core.campaign()
-    #expect(core.role == role)
+    #expect(take(&core)?.hardState == HardState(term: 3, vote: 1, hasMetLeader: hasMet))
   }
 
-  @Test(
-    arguments: [(nil, .preCandidate), (.heartbeat, .preCandidate), (.vote, .candidate)]
-      as [(Message.Kind?, RaftCore.Role)])
-  func aFounderOmitsPreVotesOnlyAfterAnElectionWithoutALeader(
-    heard: Message.Kind?, role: RaftCore.Role
-  ) {
-    var core = newMember()
-    if let heard { core.step(Message(kind: heard, to: 1, from: 2, term: 2, logTerm: 1, index: 1)) }
-    core.campaign()
-    #expect(core.role == role)
+  @Test func aPublishedFounderWritesTheHardStateOfEtcd() throws {
+    var core = newMember(HardState(term: 2, hasMetLeader: true))
+    core.published()
+    #expect(take(&core)?.hardState == HardState(term: 2))
+  }
+
+  @Test func theMarkIsEncodedInTheHardState() throws {
+    let state = HardState(term: 2, vote: 1, commit: 3, hasMetLeader: true)
+    #expect(state.encoded() == [0x08, 2, 0x10, 1, 0x18, 3, 0xd0, 0x3e, 1])
+    #expect(state.encodedCount == 9)
+    #expect(try HardState(decoding: state.encoded()) == state)
   }
 
   @Test func aPublishedMemberOmitsItAndRespondsEarly() throws {
